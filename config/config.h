@@ -156,6 +156,7 @@ struct config {
     int64_t discovery_limit, discovery_interval_ms;
     int64_t cluster_groups, cluster_replicas, cluster_node_timeout_ms, cluster_transfer_rate;
     int64_t election_timeout_ms, heartbeat_ms;
+    bool throttle_large_messages;
     int64_t shards;
     int64_t disk_free_limit, memory_high_watermark, memory_total;
     double disk_free_relative, memory_relative; /* of the machine's memory; disk: 0: disk_free_limit counts */

@@ -212,6 +212,8 @@ const struct key keys[] = {
     {"channel_max", KEY_INTEGER, AT(channel_max), "2047", 0, 65535, "Channels per connection; 0 means 65535."},
     {"max_message_size", KEY_INTEGER, AT(max_message_size), "134217728", 1, 536870912,
      "The largest message body, in bytes."},
+    {"throttle_large_messages", KEY_BOOLEAN, AT(throttle_large_messages), "true", 0, 0,
+     "Messages above 1 MiB slow down while small ones come, so that those keep their latency."},
     {"handshake_timeout", KEY_INTEGER, AT(handshake_timeout_ms), "10000", 100, 600000,
      "Milliseconds that a client may take to open its connection."},
     {"publish_timeout_ms", KEY_INTEGER, AT(publish_timeout_ms), "10000", 100, 600000,

@@ -57,6 +57,7 @@ static int open_log(struct engine *e, struct err *err)
     struct log_params params = {
         .fs = e->params.fs,
         .executor = e->params.log_executor,
+        .remover = e->params.store_executor,
         .directory = directory,
         .group_count = e->params.placement->group_count,
         .file_size = e->params.log_file_size,

@@ -100,6 +100,7 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
         .heartbeat_ms = e->params.heartbeat_ms,
         .commits_ride = id != 0,
         .work_left = &e->work_left,
+        .foreground = e->params.foreground,
         .saves_room = &e->saves_room,
         .checkpoint_log_bytes = e->params.checkpoint_log_bytes,
         .transfer_rate = e->params.transfer_rate,

@@ -17,6 +17,7 @@ struct session_protocol {
     void (*abandon)(struct session *s);
     void (*trust)(struct session *s);
     size_t (*input)(struct session *s, const uint8_t *data, size_t size, uint64_t now_ms);
+    bool (*reads_large)(const struct session *s); /* NULL: it has no large messages */
     bool (*stalled)(const struct session *s);
     struct buf *(*output)(struct session *s);
     void (*written)(struct session *s, uint64_t now_ms);

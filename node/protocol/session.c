@@ -101,6 +101,11 @@ void session_activate(struct session *s, uint16_t channel, uint32_t reader, bool
     if (s->protocol->activate) s->protocol->activate(s, channel, reader, active);
 }
 
+bool session_reads_large(const struct session *s)
+{
+    return s->protocol->reads_large && s->protocol->reads_large(s);
+}
+
 bool session_is_holding(const struct session *s, uint16_t channel)
 {
     return s->protocol->is_holding(s, channel);

@@ -88,6 +88,7 @@ uint64_t session_deadline_ms(const struct session *s); /* when session_tick() is
 void session_tick(struct session *s, uint64_t now_ms);
 
 enum session_state session_state(const struct session *s);
+bool session_reads_large(const struct session *s);        /* its last input had a part of a large body, and more follows */
 bool session_wants_deliveries(const struct session *s);   /* the output is below its high water mark */
 void session_drained(struct session *s, uint64_t now_ms); /* it is so again */
 

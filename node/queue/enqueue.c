@@ -2,6 +2,8 @@
 #include "node/queue/machine_internal.h"
 #include "node/queue/port_id.h"
 
+enum { SMALL_MESSAGE_MAX = 64 << 10 /* bytes; who sends more does not count milliseconds */ };
+
 static uint64_t expiry(const struct queue_machine *m, const struct queue *q, uint64_t ttl_ms)
 {
     uint64_t ttl = q->settings.message_ttl_ms >= 0 ? (uint64_t)q->settings.message_ttl_ms : UINT64_MAX;
@@ -172,6 +174,7 @@ void enqueue(struct queue_machine *m, struct machine_port *port, const struct co
                              .size = (uint32_t)c.content.size,
                              .body = (uint32_t)parsed.body.size};
     bool refused = false;
+    m->small_messages += command->payload.size <= SMALL_MESSAGE_MAX;
     if ((c.flags & ENQUEUE_WHOLE) && !all_would_take(m, &c, content.body)) {
         if (port) port_table_refuse(&port->base, command->number, effects);
         return;

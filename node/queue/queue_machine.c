@@ -154,6 +154,11 @@ static uint64_t machine_replay_work(void *self)
     return ((struct queue_machine *)self)->deliveries;
 }
 
+static uint64_t machine_small_messages(void *self)
+{
+    return ((struct queue_machine *)self)->small_messages;
+}
+
 struct machine queue_machine_as_machine(struct queue_machine *m)
 {
     static const struct machine_ops ops = {.apply = machine_apply,
@@ -165,7 +170,8 @@ struct machine queue_machine_as_machine(struct queue_machine *m)
                                            .deadline_ms = machine_deadline,
                                            .unknown = machine_unknown,
                                            .time_ms = machine_time,
-                                           .replay_work = machine_replay_work};
+                                           .replay_work = machine_replay_work,
+                                           .small_messages = machine_small_messages};
     return (struct machine){&ops, m};
 }
 

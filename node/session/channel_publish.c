@@ -101,6 +101,7 @@ static void gather_large(struct channel *ch, struct slice part)
     }
     memcpy(p->large->data + CHUNK_SPACE + p->body.size, part.data, part.size);
     p->body.size += part.size;
+    ch->session->reads_large = p->body.size < p->body_size;
 }
 
 void channel_publish_body(struct channel *ch, struct slice part)

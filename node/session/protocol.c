@@ -28,7 +28,13 @@ static void trust(struct session *s)
 
 static size_t take_input(struct session *s, const uint8_t *data, size_t size, uint64_t now_ms)
 {
+    own(s)->reads_large = false;
     return amqp_session_input(own(s), data, size, now_ms);
+}
+
+static bool reads_large(const struct session *s)
+{
+    return own(s)->reads_large;
 }
 
 static bool stalled(const struct session *s)
@@ -170,6 +176,7 @@ const struct session_protocol amqp_protocol = {
     .abandon = abandon,
     .trust = trust,
     .input = take_input,
+    .reads_large = reads_large,
     .stalled = stalled,
     .output = output,
     .written = written,

@@ -92,6 +92,7 @@ struct amqp_session {
     bool left;                          /* backend.leave() was called */
     bool parts_in_peace;                /* the last word is close-ok: the connection ends with it */
     struct list dirty;                  /* channels with news for the end of the turn */
+    bool reads_large;                   /* see session_reads_large() */
     struct channel *borrower;           /* its content points into the input of this call */
     struct buf user, vhost, mechanism, client_properties, connection_name;
     struct session_tls *tls;       /* NULL: plain */

@@ -79,6 +79,7 @@ void carrier_link_params(struct shard *s, struct link_params *params)
         .secret_size = settings->secret_size,
         .tls_listener = settings->link_listener_tls,
         .tls_dialler = settings->link_dialler_tls,
+        .foreground = node_foreground(s->node),
         .self = s,
         .up = on_up,
         .down = on_down,

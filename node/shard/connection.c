@@ -16,6 +16,7 @@ struct connection {
     struct list link;           /* shard.connections */
     struct list dirty_link;     /* shard.dirty */
     struct list congested_link; /* shard.congested */
+    struct list paused_link;    /* shard.paused */
     uint64_t connected_at_ms;   /* wall clock */
     uint64_t serial;            /* rising along shard.connections */
     uint64_t accepted_ms;
@@ -47,6 +48,26 @@ static void stop_reading(struct connection *c, enum shard_wait why)
     list_append(&c->shard->congested, &c->congested_link);
 }
 
+/* Beside small messages a large body takes one step in a millisecond. False: there are none, and it goes on. */
+static bool pause_bulk(struct connection *c)
+{
+    struct shard *s = c->shard;
+    if (!foreground_is_active(node_foreground(s->node))) return false;
+    if (list_empty(&s->paused)) s->resume_at_ms = uv_hrtime() / 1000000 + 1;
+    if (list_empty(&c->paused_link)) list_append(&s->paused, &c->paused_link);
+    return true;
+}
+
+static void resume_bulk(struct shard *s)
+{
+    while (!list_empty(&s->paused) && shard_now_ms(s) >= s->resume_at_ms) {
+        struct connection *c = LIST_ITEM(s->paused.next, struct connection, paused_link);
+        list_remove(&c->paused_link);
+        if (list_empty(&c->congested_link)) net_socket_read(c->socket, true);
+        touch(c);
+    }
+}
+
 static size_t on_data(void *self, const uint8_t *data, size_t size)
 {
     struct connection *c = self;
@@ -56,6 +77,7 @@ static size_t on_data(void *self, const uint8_t *data, size_t size)
     if (used || session_output(c->session)->size != before) touch(c); /* a part of a frame is no news */
     if (broker_connection_congested(c->broker)) stop_reading(c, WAIT_UNANSWERED);
     else if (engine_is_congested(c->shard->engine)) stop_reading(c, WAIT_SHARDS);
+    else if (session_reads_large(c->session) && pause_bulk(c)) net_socket_read(c->socket, false);
     return used;
 }
 
@@ -148,6 +170,7 @@ static void on_closed(void *self)
     list_remove(&c->link);
     list_remove(&c->dirty_link);
     list_remove(&c->congested_link);
+    list_remove(&c->paused_link);
     turn_soon(c->shard);
     mem_free(c->refused);
     mem_free(c);
@@ -204,6 +227,7 @@ static struct connection *open_connection(struct shard *s, int fd, const struct 
     c->connected_at_ms = shard_clock_ms();
     list_init(&c->dirty_link);
     list_init(&c->congested_link);
+    list_init(&c->paused_link);
     c->serial = ++s->connection_serial;
     list_append(&s->connections, &c->link);
     s->sockets_open++;
@@ -244,6 +268,7 @@ static void close_socket(struct connection *c)
 /* Sessions make what they held back for the whole turn: coalesced confirms, acks of no-ack consumers. */
 void connections_turn(struct shard *s)
 {
+    resume_bulk(s);
     LIST_FOR(&s->dirty, link) {
         struct connection *c = LIST_ITEM(link, struct connection, dirty_link);
         if (c->session && !c->closing) session_turn_end(c->session, shard_now_ms(s));
@@ -258,7 +283,8 @@ static void write_one(struct connection *c)
     if (out->size) {
         net_socket_write(c->socket, out);
         session_written(c->session, shard_now_ms(s));
-        if (net_socket_flushed(c->socket) && session_output(c->session)->size) touch(c); /* a large body, piece by piece */
+        bool more = net_socket_flushed(c->socket) && session_output(c->session)->size; /* of a large body */
+        if (more && !pause_bulk(c)) touch(c);
     }
     bool wants = session_wants_deliveries(c->session);
     if (wants && was_over) session_drained(c->session, shard_now_ms(s));

@@ -30,6 +30,7 @@ struct node {
     atomic_bool suspended; /* on purpose: the listeners are closed, the node runs */
     atomic_bool reset_wanted;
     atomic_ullong limits[NODE_LIMIT_COUNT];
+    struct foreground foreground;
     uint64_t started_ms, up_since_ms; /* wall clock; and one that nobody sets */
 };
 
@@ -55,6 +56,7 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
         return code;
     }
     spread_log(&n->settings);
+    foreground_init(&n->foreground);
     atomic_init(&n->epoch, epoch);
     atomic_init(&n->limits[NODE_LIMIT_MEMORY], settings->memory_limit);
     atomic_init(&n->limits[NODE_LIMIT_DISK], settings->disk_free_limit);
@@ -77,6 +79,11 @@ void node_removed(struct shard *s)
     logger_printf(n->settings.logger, LOG_WARN, s->id,
                   "node removed_from_cluster action=\"it stops; start it with --reset to use the machine again\"");
     kill(getpid(), SIGTERM);
+}
+
+struct foreground *node_foreground(struct node *n)
+{
+    return n->settings.throttles ? &n->foreground : NULL;
 }
 
 bool node_removed_any(const struct node *n)

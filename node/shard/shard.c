@@ -30,7 +30,8 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
     s->log_executor = executor_uv_open(&s->loop, "log");
     s->store_executor = executor_uv_open(&s->loop, "store");
     s->read_executor = executor_uv_open(&s->loop, "read");
-    fs_counted_init(&s->fs, fs_posix());
+    fs_posix_throttled(&s->throttled_fs, node_foreground(s->node));
+    fs_counted_init(&s->fs, &s->throttled_fs);
     shard_world(s, &s->engine_io);
     fill_membership(s);
     s->engine = engine_create(&(struct engine_params){
@@ -39,6 +40,7 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
         .log_executor = s->log_executor,
         .store_executor = s->store_executor,
         .read_executor = s->read_executor,
+        .foreground = node_foreground(s->node),
         .data_dir = settings->data_dir,
         .node = settings->node,
         .epoch = epoch,
@@ -73,6 +75,7 @@ int shard_open(struct shard **out, struct node *node, const struct node_settings
     list_init(&s->connections);
     list_init(&s->dirty);
     list_init(&s->congested);
+    list_init(&s->paused);
     s->outside_answers = outside_answers_create();
     pthread_mutex_init(&s->calls_lock, NULL);
     pthread_cond_init(&s->calls_done, NULL);

@@ -57,6 +57,7 @@ struct node_settings {
     uint64_t disk_free_limit, memory_limit; /* bytes, at the start (node_limit_any()); 0: no alarm */
     uint64_t memory_total;                  /* of the machine */
     uint64_t log_file_size, log_bytes_max, log_cache_size, checkpoint_log_bytes, transfer_rate;
+    bool throttles; /* bulk work makes way for small messages */
     const struct net_entrance *entrances;                     /* by AMQP listener */
     struct tls_context *link_listener_tls, *link_dialler_tls; /* NULL: links are plain */
     struct certificate_login certificate_login;

@@ -14,6 +14,7 @@
 #include "node/shard/shard.h"
 #include "replication/link/link.h"
 #include "replication/sys/fs_counted.h"
+#include "replication/sys/throttle.h"
 #include "replication/sys/wake.h"
 
 enum {
@@ -76,7 +77,8 @@ struct shard {
     struct engine *engine;
     struct engine_io engine_io;
     struct membership_params membership;
-    struct fs_counted fs; /* of log and stores */
+    struct fs throttled_fs;
+    struct fs_counted fs; /* of log and stores, in front of it */
     struct executor *log_executor, *store_executor, *read_executor;
     struct links *links; /* the line of this shard's number, with every node */
     struct links *further[LINK_SHARDS_MAX]; /* lines.c: by line / shard_count; [0] is NULL */
@@ -91,6 +93,8 @@ struct shard {
     struct list connections;
     struct list dirty;                     /* connections with something to do at the end of the turn */
     struct list congested;                 /* connections that are not read at present */
+    struct list paused;                    /* connections in the middle of a large body, beside small messages ... */
+    uint64_t resume_at_ms;                 /* ... which go on then */
     size_t connection_count, sockets_open; /* the latter: with those that are not listed */
     uint64_t connections_opened, connections_closed, connection_serial;
     struct connection *walked; /* by shard_next_connection(), last; NULL: it is gone */
@@ -126,6 +130,9 @@ struct shard {
     uint64_t join_again_ms[64]; /* by node that asks to be a member; shard 0 */
     char *peer_names[64];       /* as told by each peer's hello; NULL: never met */
 };
+
+/* node.c */
+struct foreground *node_foreground(struct node *n); /* NULL: nothing is throttled */
 
 /* loop.c */
 void loop_setup(struct shard *s);

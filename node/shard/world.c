@@ -1,7 +1,6 @@
 /* What an engine needs of the world: clocks, links, siblings, sockets (struct engine_io). */
 #include "node/shard/outside.h"
 #include "node/shard/shard_internal.h"
-#include "replication/sys/processor.h"
 
 #include <sys/random.h>
 #include <time.h>
@@ -123,12 +122,6 @@ static void io_turn_soon(void *self)
     turn_soon(self);
 }
 
-static void io_opens(void *self, struct group_params *params)
-{
-    (void)self;
-    params->waited_ns = processor_waited_ns;
-}
-
 static bool io_may_block(void *self)
 {
     return shard_may_block(self);
@@ -237,7 +230,6 @@ void shard_world(struct shard *s, struct engine_io *io)
         .second = io_second,
         .no_room = io_no_room,
         .step_ended = io_step_ended,
-        .opens = io_opens,
         .sessions = io_sessions,
         .write = io_write,
     };

@@ -128,6 +128,7 @@ void settings_fill(struct node_settings *s, const struct config *c)
         .log_cache_size = (uint64_t)c->wal_cache_size,
         .checkpoint_log_bytes = (uint64_t)c->checkpoint_log_bytes,
         .transfer_rate = (uint64_t)c->cluster_transfer_rate,
+        .throttles = c->throttle_large_messages,
         .vhost_max = (uint64_t)c->vhost_max,
         .default_vhost = c->default_vhost,
         .user = c->default_user,

@@ -26,6 +26,16 @@ static void stop_at_unknown(struct group *g, const struct entry *e, const char *
     g->params.io->unknown(g->params.io->self, g->params.id, e->index, what);
 }
 
+/* A disk that is short needs its checkpoints and removals at full speed. */
+static void note_small_messages(struct group *g)
+{
+    const struct machine *m = &g->params.machine;
+    uint64_t count = g->params.foreground && m->ops->small_messages ? m->ops->small_messages(m->self) : 0;
+    bool hurried = g->params.saves_room && *g->params.saves_room;
+    if (count != g->small_messages && !hurried) foreground_note(g->params.foreground, g->now_ms);
+    g->small_messages = count;
+}
+
 static void apply_command(struct group *g, const struct entry *e)
 {
     const struct machine *m = &g->params.machine;
@@ -36,6 +46,7 @@ static void apply_command(struct group *g, const struct entry *e)
         stop_at_unknown(g, e, unknown);
         return;
     }
+    note_small_messages(g);
     if (effects) g->params.io->effects(g->params.io->self, g->params.id);
 }
 
@@ -70,6 +81,12 @@ void apply_committed(struct group *g)
         if (!e) {
             note(g, 0, "apply_stopped index=%llu error=\"%s\"", (unsigned long long)g->applied + 1, err.text);
             CHECK(!"a committed entry cannot be read");
+        }
+        if (checkpoint_goes_first(g, e)) {
+            entry_unref(e);
+            g->apply_waits = true;
+            g->applied_bytes = GROUP_APPLY_BYTES_PER_TURN; /* nothing more in this turn */
+            return;
         }
         g->applied++;
         g->applied_bytes += e->size;

@@ -12,11 +12,7 @@ int group_propose(struct group *g, struct part chunk)
                 (g->batch_bytes && g->batch_bytes + chunk.size > GROUP_BATCH_BYTES_MAX);
     if (full || core_transferring(g->core)) return ERR_BUSY;
     group_wake(g);
-    if (pieces_wanted(g, chunk)) {
-        if (group_sends_pieces(g)) return ERR_BUSY;
-        pieces_begin(g, chunk);
-        return 0;
-    }
+    if (pieces_wanted(g, chunk)) return pieces_begin(g, chunk);
     if (!g->batch_count) g->batch_count = 1; /* the header's place, filled when it is sealed */
     g->batch[g->batch_count++] = chunk;
     g->batch_bytes += chunk.size;

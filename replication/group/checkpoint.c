@@ -192,10 +192,31 @@ static bool much_is_dead(struct group *g)
     return disk > live + GROUP_DEAD_BYTES_MIN && disk - live > disk / 2;
 }
 
+/* A large message fills the group's share by itself, and most are consumed at once: a checkpoint right behind it would write
+ * it again for nothing. */
+static bool log_is_long(const struct group *g)
+{
+    bool spares = g->now_ms < g->spared_until_ms && !(g->params.saves_room && *g->params.saves_room);
+    return log_group_bytes(g->params.log, g->params.id) > g->params.checkpoint_log_bytes + (spares ? g->spared_bytes : 0);
+}
+
+bool checkpoint_goes_first(struct group *g, const struct entry *e)
+{
+    struct entry_piece piece;
+    if (!entry_piece_read(e, &piece)) return false;
+    if (piece.first && g->spared_bytes) {
+        g->spared_bytes = 0;
+        if (log_is_long(g)) return true;
+    }
+    g->spared_bytes = piece.chunk_size;
+    g->spared_until_ms = g->now_ms + GROUP_SPARED_MS;
+    return false;
+}
+
 void checkpoint_policy(struct group *g)
 {
     if (g->checkpoint_running || g->now_ms < g->checkpoint_again_ms) return;
-    if (g->checkpoint_missed || log_group_bytes(g->params.log, g->params.id) > g->params.checkpoint_log_bytes ||
-        replay_work(g) - g->replay_work > GROUP_REPLAY_WORK_MAX || much_is_dead(g))
+    if (g->checkpoint_missed || log_is_long(g) || replay_work(g) - g->replay_work > GROUP_REPLAY_WORK_MAX ||
+        much_is_dead(g))
         group_checkpoint(g);
 }

@@ -186,6 +186,7 @@ void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms)
     checkpoint_turn(g);
     g->applied_bytes = 0;
     if (g->dropped) return;
+    if (g->apply_waits) checkpoint_policy(g); /* the next entry may wait for just that */
     core_turn(g);
     election_turn(g);
     leadership_turn(g);

@@ -104,7 +104,7 @@ struct group_params {
     uint32_t trailing_entries; /* 0: GROUP_TRAILING_ENTRIES */
     uint64_t transfer_rate;    /* bytes per second to a lagging replica; 0: no limit */
     uint32_t piece_bytes;      /* of a large chunk in one entry; 0: the product's, once group_know_pieces() was called */
-    uint64_t (*waited_ns)(void); /* processor_waited_ns(), by which large chunks make way; NULL: they do not */
+    struct foreground *foreground; /* hears of small messages, and large chunks make way for them; may be NULL */
     uint64_t seed;
     struct group_faults faults;
 };

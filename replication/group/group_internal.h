@@ -6,6 +6,7 @@
 #include "replication/group/message.h"
 #include "replication/group/raft_core.h"
 #include "replication/store/run.h"
+#include "replication/sys/throttle.h"
 
 enum {
     GROUP_TRAILING_BYTES = 8 << 20,  /* log kept behind a checkpoint, so that a brief absence needs no transfer */
@@ -13,6 +14,7 @@ enum {
     GROUP_CATCH_UP_BYTES = 512 << 20, /* log kept at most for a replica that is on its way back */
     GROUP_CATCH_UP_ENTRIES = 1 << 17,
     GROUP_DEAD_BYTES_MIN = 8 << 20, /* dead bytes in segments worth a checkpoint of their own */
+    GROUP_SPARED_MS = 3000, /* a consumer has so long to take a large message before it is written a second time */
     GROUP_DEAD_CHECK_MS = 2000,
     GROUP_REPLAY_WORK_MAX = 1 << 20, /* since the last checkpoint, as the machine counts it: a start repeats it in half a second */
     GROUP_WORK_PER_TURN = 4000000, /* on the machine for a checkpoint, in ns by estimate */
@@ -63,8 +65,9 @@ struct takeover {
 struct large { /* a leader's chunk that goes in pieces */
     struct part chunk; /* blob NULL: none */
     uint32_t sent;
-    uint64_t waited_ns; /* for the processor, when the last piece went */
-    uint64_t next_ms;   /* not before */
+    struct throttle throttle; /* a step is the write of a piece to this node's log */
+    uint64_t quickest_ns;     /* of these steps; 0: there was none */
+    uint64_t next_ms;         /* not before */
 };
 struct joined { /* the pieces of a chunk that were applied */
     uint64_t term;
@@ -138,6 +141,8 @@ struct group {
     uint64_t proposed_ms[GROUP_ENTRIES_IN_FLIGHT_MAX]; /* by index: when our own entries were */
 
     bool checkpoint_running, relieving;
+    uint32_t spared_bytes; /* of the newest large chunk, which calls for no checkpoint ... */
+    uint64_t spared_until_ms; /* ... for so long */
     bool checkpoint_missed; /* one was due while a chunk came in pieces: behind its last one */
     struct fiber *fiber; /* works on the machine, which stands still as long */
     bool settling;       /* it ends the checkpoint; else it takes the state down */
@@ -146,6 +151,7 @@ struct group {
     uint64_t checkpoint_index, checkpoint_term;
     uint64_t snapshot_index;
     uint64_t dead_check_at_ms;
+    uint64_t small_messages; /* of the machine, when the foreground was told last */
     uint64_t replay_work; /* of the machine when the last checkpoint began */
     struct installs *installs; /* snapshot_internal.h */
 };
@@ -210,7 +216,7 @@ void writes_clear(struct group *g);
 
 /* pieces.c */
 bool pieces_wanted(const struct group *g, struct part chunk); /* it is too large for one entry */
-void pieces_begin(struct group *g, struct part chunk);        /* takes over the reference */
+int pieces_begin(struct group *g, struct part chunk);        /* takes over the reference */
 void pieces_seal(struct group *g);
 void pieces_drop(struct group *g);
 uint64_t pieces_deadline_ms(const struct group *g);
@@ -225,6 +231,8 @@ void election_turn(struct group *g);
 uint32_t election_rank(const struct group *g, uint8_t dead, uint8_t node); /* when a leader is dead: 0 stands first */
 
 /* checkpoint.c */
+/* Asked before each entry is applied. True, once: it begins another large chunk, and a checkpoint is due before that. */
+bool checkpoint_goes_first(struct group *g, const struct entry *e);
 void checkpoint_policy(struct group *g);
 void checkpoint_turn(struct group *g); /* goes on with what a checkpoint does to the machine */
 /* Log kept at most for replicas on their way back; urgent: the disk is short of room. */

@@ -10,8 +10,8 @@
 enum {
     PIECE_BYTES = 512 << 10,              /* of a chunk, in one entry: some milliseconds of a slow disk */
     PIECES_IN_FLIGHT_BYTES_MAX = 4 << 20, /* not committed */
-    PAUSE_FACTOR = 4,  /* of what this thread waited for the processor since the last piece: others want it */
-    PAUSE_MAX_MS = 10, /* so a busy machine takes 50 MB/s */
+    THROTTLED_PARTS = 4,                  /* beside small messages a piece is so many times smaller ... */
+    THROTTLED_PART_NS = 2000000,          /* ... but has another part for so much that the disk takes in any case */
 };
 
 static uint32_t piece_bytes(const struct group *g)
@@ -36,10 +36,15 @@ bool group_sends_pieces(const struct group *g)
     return g->large.chunk.blob != NULL;
 }
 
-void pieces_begin(struct group *g, struct part chunk)
+/* ERR_BUSY: another one is under way. That one hurries from now on, or the throttle would make a line that never ends. */
+int pieces_begin(struct group *g, struct part chunk)
 {
-    CHECK(!group_sends_pieces(g));
-    g->large = (struct large){.chunk = chunk, .waited_ns = g->params.waited_ns ? g->params.waited_ns() : 0};
+    if (group_sends_pieces(g)) {
+        g->large.throttle = (struct throttle){0};
+        return ERR_BUSY;
+    }
+    g->large = (struct large){.chunk = chunk, .throttle = {g->params.foreground}};
+    return 0;
 }
 
 void pieces_drop(struct group *g)
@@ -55,14 +60,24 @@ static bool may_go(const struct group *g, uint32_t size)
            (!in_flight || g->in_flight_bytes + size <= PIECES_IN_FLIGHT_BYTES_MAX);
 }
 
-/* Copying pieces keeps all replicas busy, and what is small waits for its turn on each of their machines. */
-static void make_way(struct group *g)
+/* A small message waits for the piece that is being written, on each replica. */
+static uint32_t next_size(const struct group *g)
+{
+    const struct large *l = &g->large;
+    uint32_t left = l->chunk.size - l->sent, size = piece_bytes(g);
+    uint64_t parts = 1 + l->quickest_ns / THROTTLED_PART_NS;
+    if (parts < THROTTLED_PARTS && foreground_is_active(l->throttle.foreground))
+        size = size / THROTTLED_PARTS * (uint32_t)parts;
+    return left < size ? left : size;
+}
+
+static void pause_after_write(struct group *g)
 {
     struct large *l = &g->large;
-    if (!g->params.waited_ns) return;
-    uint64_t waited = g->params.waited_ns(), pause_ms = PAUSE_FACTOR * (waited - l->waited_ns) / 1000000;
-    l->waited_ns = waited;
-    l->next_ms = g->now_ms + (pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
+    uint64_t took_ns = throttle_end(&l->throttle);
+    if (!took_ns) return;
+    if (!l->quickest_ns || took_ns < l->quickest_ns) l->quickest_ns = took_ns;
+    l->next_ms = g->now_ms + throttle_pause_ms(&l->throttle);
 }
 
 uint64_t pieces_deadline_ms(const struct group *g)
@@ -74,13 +89,15 @@ uint64_t pieces_deadline_ms(const struct group *g)
 void pieces_seal(struct group *g)
 {
     struct large *l = &g->large;
-    uint32_t left = l->chunk.size - l->sent, size = left < piece_bytes(g) ? left : piece_bytes(g);
-    if (!group_sends_pieces(g) || g->now_ms < l->next_ms || !may_go(g, size)) return;
+    if (!group_sends_pieces(g)) return;
+    pause_after_write(g);
+    uint32_t size = next_size(g);
+    if (g->now_ms < l->next_ms || !may_go(g, size)) return;
     struct entry_piece piece = {.first = !l->sent, .chunk_size = l->chunk.size, .time_ms = g->machine_ms};
     struct part parts[] = {entry_piece_header(&piece), {blob_ref(l->chunk.blob), l->chunk.offset + l->sent, size}};
     if (!batch_submit(g, parts, 2)) return; /* not a leader any more: the rest is dropped soon */
     l->sent += size;
-    make_way(g);
+    throttle_begin(&l->throttle);
     if (l->sent == l->chunk.size) pieces_drop(g);
 }
 

@@ -105,12 +105,13 @@ void link_conn_put(struct link_conn *c, uint64_t way, uint8_t type, struct slice
 
 bool link_conn_may_flush(const struct link_conn *c)
 {
-    return c->flushed < LINK_FLUSH_BYTES && link_lanes_bytes(c);
+    return c->flushed < LINK_FLUSH_BYTES && link_lanes_ready(c);
 }
 
 void link_conn_want(struct link_conn *c)
 {
-    bool more = link_lanes_bytes(c) && (!c->tls || tls_is_open(c->tls));
+    bool more = link_lanes_ready(c) && (!c->tls || tls_is_open(c->tls));
+    if (c->large.paused) link_resume_soon(c->links);
     loop_watch_want(c->watch, LOOP_READ | (c->blocked || more ? LOOP_WRITE : 0u));
 }
 
@@ -119,6 +120,7 @@ void link_conn_flush(struct link_conn *c)
     struct iovec iovecs[LINK_IOVECS_MAX];
     list_remove(&c->dirty_link);
     c->flushed = 0;
+    link_lanes_begin(c);
     if (c->overrun) {
         link_conn_cut(c, "the peer does not read");
         return;
@@ -131,6 +133,7 @@ void link_conn_flush(struct link_conn *c)
         struct link_write w;
         size_t sent;
         link_lanes_choose(c, iovecs, &w);
+        if (!w.bytes) break;
         if (!link_conn_write(c, iovecs, w.count, w.bytes, &sent)) return;
         link_lanes_written(&w, sent);
         c->flushed += sent;

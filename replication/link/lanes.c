@@ -9,6 +9,22 @@ uint64_t link_lanes_bytes(const struct link_conn *c)
     return c->urgent.bytes + c->out.bytes + c->large.out.bytes + c->large.bytes;
 }
 
+/* A line that is faster than its reader fills the kernel's buffers, and small frames wait behind megabytes there. */
+void link_lanes_begin(struct link_conn *c)
+{
+    const struct link_params *params = &c->links->params;
+    struct link_large *l = &c->large;
+    l->paused = false;
+    if (!l->bytes || l->bulk_ms == loop_now_ms(params->loop)) return;
+    l->bulk_ms = loop_now_ms(params->loop);
+    l->bulk_left = foreground_is_active(params->foreground) ? LINK_BULK_STEP : UINT64_MAX;
+}
+
+bool link_lanes_ready(const struct link_conn *c)
+{
+    return link_lanes_bytes(c) > (c->large.paused ? c->large.bytes : 0);
+}
+
 /* False: nothing may follow, because the lane's last frame is not whole. */
 static bool add(struct link_write *w, struct iovec *iovecs, struct link_out *o, size_t limit)
 {

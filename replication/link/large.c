@@ -151,7 +151,8 @@ static bool stage_way(struct link_large *l, struct large_way *way, uint64_t smal
 {
     struct large_frame *f = LIST_ITEM(way->frames.next, struct large_frame, link);
     bool whole = f->size <= LINK_WHOLE_MAX && f->part_count <= LINK_PIECE_PARTS;
-    if (!f->sent && small_done < f->after) return false;
+    bool bulk = f->size >= LINK_BULK_MIN;
+    if ((!f->sent && small_done < f->after) || (bulk && !l->bulk_left)) return false;
     if (!f->sent && !whole) {
         f->slot = find_slot(l, f->size);
         if (f->slot == NO_SLOT) return false;
@@ -160,6 +161,7 @@ static bool stage_way(struct link_large *l, struct large_way *way, uint64_t smal
     uint32_t before = f->sent;
     if (whole) put_some(l, f, f->type, slice_of(NULL, 0), f->size);
     else put_piece(l, f);
+    if (bulk) l->bulk_left -= l->bulk_left < LINK_PIECE_MAX ? l->bulk_left : LINK_PIECE_MAX;
     way->bytes -= f->sent - before;
     l->bytes -= f->sent - before;
     way->end = l->out.put;
@@ -178,7 +180,9 @@ void link_large_stage(struct link_large *l, uint64_t small_done, size_t limit)
         list_remove(&way->link);
         if (!list_empty(&way->frames)) list_append(&l->ways, &way->link);
         waiting = went ? 0 : waiting + 1;
-        if (waiting > l->by_key.count) return;
+        if (waiting <= l->by_key.count) continue;
+        l->paused = !l->bulk_left;
+        return;
     }
     if (list_empty(&l->ways) && !l->out.bytes && l->by_key.count) free_ways(l);
 }

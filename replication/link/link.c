@@ -4,6 +4,7 @@
 #include "replication/link/link_internal.h"
 
 static void on_tick(void *self);
+static void on_resume(void *self);
 
 int link_open(struct links **out, const struct link_params *params, struct err *err)
 {
@@ -26,6 +27,7 @@ int link_open(struct links **out, const struct link_params *params, struct err *
     list_init(&l->conns);
     list_init(&l->gone);
     list_init(&l->dirty);
+    l->resume = loop_timer_open(params->loop, on_resume, l);
     l->tick = loop_timer_open(params->loop, on_tick, l);
     loop_timer_start(l->tick, LINK_TICK_MS, LINK_TICK_MS);
     *out = l;
@@ -60,6 +62,7 @@ void link_close(struct links *l)
     LIST_FOR_SAFE(&l->conns, link) link_conn_cut(LIST_ITEM(link, struct link_conn, link), NULL);
     for (unsigned node = 0; node < LINK_NODES_MAX; node++)
         if (l->peers[node]) link_peer_close(l->peers[node]);
+    loop_timer_close(l->resume, NULL, NULL);
     loop_timer_close(l->tick, on_closed, l);
 }
 
@@ -160,6 +163,25 @@ void link_send_on(struct links *l, uint8_t node, uint64_t way, uint8_t type, str
 void link_flush(struct links *l)
 {
     while (!list_empty(&l->dirty)) link_conn_flush(LIST_ITEM(l->dirty.next, struct link_conn, dirty_link));
+}
+
+void link_resume_soon(struct links *l)
+{
+    if (!l->resuming) loop_timer_start(l->resume, 1, 0);
+    l->resuming = true;
+}
+
+/* By the poll, as after a full socket: so a turn follows, and who waits for room on the link sees it. */
+static void on_resume(void *self)
+{
+    struct links *l = self;
+    l->resuming = false;
+    LIST_FOR(&l->conns, link) {
+        struct link_conn *c = LIST_ITEM(link, struct link_conn, link);
+        if (!c->large.paused) continue;
+        c->large.paused = false;
+        link_conn_want(c);
+    }
 }
 
 void link_set_epoch(struct links *l, uint32_t epoch)

@@ -20,6 +20,7 @@
 #include "replication/link/pieces.h"
 #include "replication/sys/loop.h"
 #include "replication/sys/socket.h"
+#include "replication/sys/throttle.h"
 #include "replication/sys/tls.h"
 
 enum {
@@ -45,6 +46,8 @@ enum {
     LINK_RUN_MAX = 64 << 10,         /* after so many bytes of small frames others may go in between */
     LINK_STAGE_BYTES = 128 << 10,    /* of large frames that are chosen for the next write */
     LINK_FLUSH_BYTES = 1 << 20,      /* written before the loop goes on with something else */
+    LINK_BULK_MIN = 6 << 20,         /* of a frame that has a large message: batches of small ones are smaller */
+    LINK_BULK_STEP = 128 << 10,      /* of such frames in a millisecond, beside small messages */
     LINK_UNSENT_MAX = 128 << 10,     /* what the kernel takes ahead of the line; urgent frames wait behind it */
     LINK_SMALL_KEEP = 1 << 20,       /* the out buffer is given back when it grew beyond this and is empty */
 };
@@ -88,6 +91,9 @@ struct link_large {
     struct list ways;      /* those with frames, in turn */
     uint64_t bytes;        /* of frames, not chosen yet */
     uint32_t free_slots;
+    uint64_t bulk_left; /* bytes of bulk frames that may be chosen ... */
+    uint64_t bulk_ms;   /* ... in this millisecond */
+    bool paused;        /* nothing can be chosen before the next */
     struct link_out out; /* what is chosen */
 };
 
@@ -175,8 +181,12 @@ struct links {
     struct list conns, gone, dirty;
     unsigned pending; /* connections whose handshake is not over */
     struct loop_timer *tick;
-    bool closing;
+    struct loop_timer *resume; /* of connections whose large frames pause */
+    bool resuming, closing;
 };
+
+/* link.c */
+void link_resume_soon(struct links *l); /* connections that pause are flushed in the next millisecond */
 
 /* conn.c: a connection's bytes */
 struct iovec;
@@ -219,6 +229,8 @@ void link_large_put(struct link_large *l, uint64_t way, uint64_t after, uint8_t 
 void link_large_stage(struct link_large *l, uint64_t small_done, size_t limit);
 
 /* lanes.c: what is written next */
+void link_lanes_begin(struct link_conn *c);       /* a flush */
+bool link_lanes_ready(const struct link_conn *c); /* something may be written now */
 uint64_t link_lanes_bytes(const struct link_conn *c); /* waiting in all */
 void link_lanes_choose(struct link_conn *c, struct iovec *iovecs, struct link_write *w);
 void link_lanes_written(struct link_write *w, size_t bytes);

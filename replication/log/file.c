@@ -93,9 +93,42 @@ void file_remove_free(struct log *l)
     l->params.fs->unlink(l->params.fs, path, &err); /* left behind, it is free after the next recovery */
 }
 
+struct removal {
+    struct job job;
+    struct log *log;
+    char path[LOG_PATH_SIZE];
+};
+
+static void run_removal(struct job *job)
+{
+    struct removal *r = (struct removal *)job;
+    fs_unlink_bulk(r->log->params.fs, r->path, NULL); /* left behind, it is free after the next recovery */
+}
+
+static void on_removed(struct job *job)
+{
+    struct removal *r = (struct removal *)job;
+    r->log->removals--;
+    mem_free(r);
+}
+
+/* As file_remove_free(), but away from the loop. Room that is short does not wait behind a checkpoint, which may need it. */
+static void remove_free_soon(struct log *l)
+{
+    if (!l->params.remover || l->tight) {
+        file_remove_free(l);
+        return;
+    }
+    struct removal *r = mem_alloc(sizeof *r);
+    *r = (struct removal){.job = {.run = run_removal, .done = on_removed}, .log = l};
+    file_path(l, l->free_files[--l->free_count], true, r->path, sizeof r->path);
+    l->removals++;
+    executor_submit(l->params.remover, &r->job);
+}
+
 void log_shrink(struct log *l)
 {
-    if (l->free_least > LOG_FREE_FILES_MIN) file_remove_free(l);
+    if (l->free_least > LOG_FREE_FILES_MIN) remove_free_soon(l);
     l->free_least = l->free_count;
     cache_forget_before(l, l->shrunk_lsn);
     l->shrunk_lsn = l->next_lsn;
@@ -109,11 +142,13 @@ static void recycle_or_remove(struct log *l, struct log_file *f)
     struct err err;
     file_path(l, f->sequence, false, path, sizeof path);
     file_path(l, f->sequence, true, kept, sizeof kept);
-    if (f->recyclable && wants_free(l) && !fs->rename(fs, path, kept, &err)) {
-        file_keep_free(l, f->sequence);
+    if (fs->rename(fs, path, kept, &err)) {
+        fs->unlink(fs, path, &err); /* left behind, it is dropped by the next recovery */
         return;
     }
-    fs->unlink(fs, path, &err); /* left behind, it is dropped by the next recovery */
+    bool wanted = f->recyclable && wants_free(l);
+    file_keep_free(l, f->sequence);
+    if (!wanted) remove_free_soon(l);
 }
 
 /* A file may go when nothing in it is needed, when the record that says so is durable, and when the next file's header

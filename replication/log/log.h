@@ -22,6 +22,7 @@ enum {
 struct log_params {
     struct fs *fs;
     struct executor *executor;
+    struct executor *remover; /* removes files, which takes tens of milliseconds; NULL: the caller's thread does */
     const char *directory; /* of this shard's log */
     uint32_t
         group_count; /* groups are numbered 0 .. group_count - 1 in whole cluster; those of other shards stay empty */

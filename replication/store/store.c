@@ -62,7 +62,7 @@ struct removal {
 static void run_removal(struct job *job)
 {
     struct removal *r = LIST_ITEM(job, struct removal, job);
-    r->store->params.fs->unlink(r->store->params.fs, r->path, NULL); /* if it stays, the next start removes it */
+    fs_unlink_bulk(r->store->params.fs, r->path, NULL); /* if it stays, the next start removes it */
 }
 
 static void on_removed(struct job *job)
@@ -111,7 +111,7 @@ int segment_open(struct store *store, struct segment *s, struct err *err)
     if (s->file) return 0;
     char path[STORE_PATH_MAX];
     segment_path(store, s, path);
-    return store->params.fs->open(store->params.fs, path, FS_READ_ONLY, &s->file, err);
+    return store->params.fs->open(store->params.fs, path, FS_READ_ONLY | FS_BULK, &s->file, err);
 }
 
 void store_shrink(struct store *store)

@@ -10,6 +10,7 @@
 #include "base/err.h"
 #include "base/slice.h"
 
+struct foreground; /* throttle.h */
 struct iovec;
 struct file; /* opened by an fs; its own type behind */
 
@@ -34,6 +35,7 @@ struct fs {
     int (*size)(struct file *, uint64_t *size, struct err *);
     int (*mkdir)(struct fs *, const char *path, struct err *); /* one folder; ERR_EXISTS. fs_make_folder() makes it last */
     int (*unlink)(struct fs *, const char *path, struct err *);
+    int (*unlink_bulk)(struct fs *, const char *path, struct err *); /* may be NULL: call fs_unlink_bulk() */
     int (*rename)(struct fs *, const char *from, const char *to, struct err *);
     int (*link)(struct fs *, const char *from, const char *to, struct err *); /* another name; ERR_REFUSED: not here */
     int (*sync_dir)(struct fs *, const char *path, struct err *); /* ERR_REFUSED: this user or file system may not */
@@ -42,6 +44,11 @@ struct fs {
 };
 
 struct fs *fs_posix(void); /* the operating system's; constant, never freed */
+/* The same, but while `foreground` has small messages, large ones are written and read with pauses, and files go in steps. */
+void fs_posix_throttled(struct fs *fs, struct foreground *foreground);
+
+/* Removes a file that may be large and that this process has not open, and takes its time: for an executor's job. */
+int fs_unlink_bulk(struct fs *fs, const char *path, struct err *err);
 
 /* Reads a whole file into memory (mem_free by the caller); ERR_NOT_FOUND when it is not there. */
 int fs_read_file(struct fs *fs, const char *path, uint8_t **data, size_t *size, struct err *err);

@@ -109,6 +109,11 @@ static int counted_unlink(struct fs *fs, const char *path, struct err *err)
     return inner->unlink(inner, path, err);
 }
 
+static int counted_unlink_bulk(struct fs *fs, const char *path, struct err *err)
+{
+    return fs_unlink_bulk(((struct fs_counted *)fs->self)->inner, path, err);
+}
+
 static int counted_rename(struct fs *fs, const char *from, const char *to, struct err *err)
 {
     struct fs *inner = ((struct fs_counted *)fs->self)->inner;
@@ -147,6 +152,7 @@ void fs_counted_init(struct fs_counted *c, struct fs *inner)
                .size = counted_size,
                .mkdir = counted_mkdir,
                .unlink = counted_unlink,
+               .unlink_bulk = counted_unlink_bulk,
                .rename = counted_rename,
                .link = counted_link,
                .sync_dir = counted_sync_dir,

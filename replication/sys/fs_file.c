@@ -91,3 +91,8 @@ int fs_write_file(struct fs *fs, const char *path, struct slice content, struct 
     if (!code) code = fs->sync_dir(fs, folder, err);
     return code;
 }
+
+int fs_unlink_bulk(struct fs *fs, const char *path, struct err *err)
+{
+    return fs->unlink_bulk ? fs->unlink_bulk(fs, path, err) : fs->unlink(fs, path, err);
+}

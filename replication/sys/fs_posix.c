@@ -2,6 +2,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -12,29 +13,31 @@
 
 #include "base/mem.h"
 #include "replication/sys/fs.h"
-#include "replication/sys/processor.h"
+#include "replication/sys/throttle.h"
 
 enum {
-    BULK_STEP = 512 << 10, /* bytes that the disk gets at a time */
-    LARGE = 8 << 20,       /* bytes of one part, a message: its writer leaves the processor to others between the steps */
+    BULK_STEP = 512 << 10,      /* bytes that the disk gets, or gets back, at a time */
+    THROTTLED_STEP = 128 << 10, /* ... of a large message beside small ones */
+    LARGE = 2 << 20,            /* bytes of one part or read: that is one message, as small ones come in less */
 };
 
 struct file {
     int fd;
     bool bulk;
+    const struct foreground *foreground; /* of a bulk file; may be NULL */
     size_t waiting; /* written since the disk had it all */
     char *path;     /* for words only */
 };
 
 static int posix_open(struct fs *fs, const char *path, int flags, struct file **out, struct err *err)
 {
-    (void)fs;
     int how = (flags & FS_READ_ONLY ? O_RDONLY : O_RDWR) | (flags & FS_CREATE ? O_CREAT : 0) | (flags & FS_TRUNCATE ? O_TRUNC : 0);
     int fd = open(path, how | O_CLOEXEC, 0640);
     if (fd < 0) return (int)err_set_errno(err, errno, "open %s", path);
     struct file *f = mem_alloc(sizeof *f);
     f->fd = fd;
     f->bulk = flags & FS_BULK;
+    f->foreground = f->bulk ? fs->self : NULL;
     f->waiting = 0;
     f->path = mem_strdup(path);
     *out = f;
@@ -50,9 +53,12 @@ static void posix_close(struct file *f)
 
 static int posix_pread(struct file *f, void *data, size_t size, uint64_t offset, size_t *got, struct err *err)
 {
+    struct throttle throttle = {size >= LARGE ? f->foreground : NULL};
     *got = 0;
     while (*got < size) {
-        ssize_t n = pread(f->fd, (uint8_t *)data + *got, size - *got, (off_t)(offset + *got));
+        throttle_sleep(&throttle);
+        size_t left = size - *got, step = left > BULK_STEP && foreground_is_active(throttle.foreground) ? BULK_STEP : left;
+        ssize_t n = pread(f->fd, (uint8_t *)data + *got, step, (off_t)(offset + *got));
         if (n < 0 && errno == EINTR) continue;
         if (n < 0) return (int)err_set_errno(err, errno, "read %s at %llu", f->path, (unsigned long long)offset);
         if (n == 0) break;
@@ -96,23 +102,23 @@ static int posix_pwritev(struct file *f, const struct iovec *given, int count, u
 {
     struct iovec parts[IOV_MAX];
     size_t done = 0; /* of given[0] */
-    bool large = f->bulk && has_large_part(given, count);
-    uint64_t waited = large ? processor_waited_ns() : 0;
+    struct throttle throttle = {has_large_part(given, count) ? f->foreground : NULL};
     while (count > 0) {
+        throttle_sleep(&throttle);
+        size_t step = foreground_is_active(throttle.foreground) ? THROTTLED_STEP : BULK_STEP;
         int now = count < IOV_MAX ? count : IOV_MAX, code = 0;
         memcpy(parts, given, (size_t)now * sizeof *parts);
         parts[0].iov_base = (uint8_t *)parts[0].iov_base + done;
         parts[0].iov_len -= done;
-        if (f->bulk) now = cut(parts, now, BULK_STEP - f->waiting);
+        if (f->bulk) now = cut(parts, now, step - f->waiting % step);
         ssize_t n = pwritev(f->fd, parts, now, (off_t)offset);
         if (n < 0 && errno == EINTR) continue;
         if (n < 0) return (int)err_set_errno(err, errno, "write %s at %llu", f->path, (unsigned long long)offset);
         offset += (uint64_t)n;
         f->waiting += (size_t)n;
         for (done += (size_t)n; count > 0 && done >= given->iov_len; count--) done -= given++->iov_len;
-        if (f->bulk && f->waiting == BULK_STEP) code = give_to_disk(f, err);
+        if (f->bulk && f->waiting >= step) code = give_to_disk(f, err);
         if (code) return code;
-        if (large) processor_make_way(&waited);
     }
     return 0;
 }
@@ -189,6 +195,33 @@ static int posix_sync_dir(struct fs *fs, const char *path, struct err *err)
     return code;
 }
 
+static bool name_stays_gone(struct fs *fs, const char *path)
+{
+    char *copy = mem_strdup(path);
+    int code = posix_sync_dir(fs, dirname(copy), NULL);
+    mem_free(copy);
+    return !code;
+}
+
+/* A disk that is told of free blocks takes up to a millisecond for each megabyte, and syncs wait meanwhile. So the file loses
+ * its name first, for good, and then its blocks bit by bit. One that has another name (fs.link, a backup) keeps them. */
+static int posix_unlink_bulk(struct fs *fs, const char *path, struct err *err)
+{
+    struct throttle throttle = {fs->self};
+    struct stat st;
+    int fd = foreground_is_active(throttle.foreground) ? open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW) : -1;
+    int code = posix_unlink(fs, path, err);
+    if (fd < 0) return code;
+    bool in_steps = !code && !fstat(fd, &st) && !st.st_nlink && st.st_size >= LARGE && name_stays_gone(fs, path);
+    for (off_t size = in_steps ? st.st_size : 0; size > 0 && foreground_is_active(throttle.foreground);) {
+        throttle_sleep(&throttle);
+        size = (size - 1) / BULK_STEP * BULK_STEP;
+        if (ftruncate(fd, size)) break; /* the rest goes at once */
+    }
+    close(fd);
+    return code;
+}
+
 static int posix_list(struct fs *fs, const char *path, fs_list_cb each, void *arg, struct err *err)
 {
     (void)fs;
@@ -218,4 +251,11 @@ struct fs *fs_posix(void)
         .rename = posix_rename, .link = posix_link, .sync_dir = posix_sync_dir, .list = posix_list, .free_bytes = posix_free_bytes,
     };
     return &fs;
+}
+
+void fs_posix_throttled(struct fs *fs, struct foreground *foreground)
+{
+    *fs = *fs_posix();
+    fs->self = foreground;
+    fs->unlink_bulk = posix_unlink_bulk;
 }

@@ -334,6 +334,11 @@ static uint64_t pace_bytes(const struct world *w)
     return w->options.pressure ? PACE_BYTES_MAX / SIM_LINK_SCALE : 0;
 }
 
+static uint64_t world_now_ns(void *self)
+{
+    return ((struct world *)self)->now_ms * 1000000;
+}
+
 static void create_engine(struct sim_shard *s)
 {
     struct sim_node *n = s->node;
@@ -341,12 +346,14 @@ static void create_engine(struct sim_shard *s)
     for (int i = 0; i < 3; i++) s->executors[i] = jobs_create();
     s->epoch = n->epoch;
     memset(s->past, 0, sizeof s->past);
+    n->foreground = (struct foreground){.now_ns = world_now_ns, .self = w};
     struct engine_params params = {
         .io = &s->io,
         .fs = disk_fs(n->disk),
         .log_executor = s->executors[0],
         .store_executor = s->executors[1],
         .read_executor = s->executors[2],
+        .foreground = w->options.seed % 2 ? &n->foreground : NULL,
         .data_dir = "",
         .node = n->id,
         .epoch = n->epoch,

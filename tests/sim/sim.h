@@ -18,6 +18,7 @@
 #include "replication/cluster/layout.h"
 #include "replication/cluster/placement.h"
 #include "replication/link/past.h"
+#include "replication/sys/throttle.h"
 #include "tests/sim/disk.h"
 
 enum {
@@ -146,6 +147,7 @@ struct sim_node {
     bool ghost; /* crashed: what it still does has no effect */
     bool stop_wanted;
     uint32_t epoch;
+    struct foreground foreground;
     int64_t clock_off_ms; /* its wall clock */
     uint64_t paused_until_ms, slow_until_ms, full_until_ms, start_at_ms, started_ms;
     struct disk *disk;

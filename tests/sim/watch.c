@@ -78,6 +78,12 @@ static uint64_t watched_time(void *self)
     return g->inner.ops->time_ms ? g->inner.ops->time_ms(g->inner.self) : 0;
 }
 
+static uint64_t watched_small_messages(void *self)
+{
+    struct sim_group *g = self;
+    return g->inner.ops->small_messages ? g->inner.ops->small_messages(g->inner.self) : 0;
+}
+
 static const struct machine_ops watched = {.apply = watched_apply,
                                            .checkpoint = watched_checkpoint,
                                            .checkpoint_done = watched_checkpoint_done,
@@ -86,7 +92,8 @@ static const struct machine_ops watched = {.apply = watched_apply,
                                            .check = watched_check,
                                            .deadline_ms = watched_deadline,
                                            .unknown = watched_unknown,
-                                           .time_ms = watched_time};
+                                           .time_ms = watched_time,
+                                           .small_messages = watched_small_messages};
 
 void watch_machine(struct sim_group *g, struct machine *machine)
 {

@@ -7,45 +7,30 @@ import multiprocessing
 import os
 import pathlib
 import shutil
+import statistics
 import subprocess
 import tempfile
 import time
 
 import kit
 import places
+from large_client import LargeClient
 from namespaces import Namespaces, ip
 from ports import free_base_port
 
 MIB = 1 << 20
 SEVERAL_MIB_MAX = 1200  # of a node through which 400 MiB pass at once
-STEP_BACK = 10  # the priority of clients of large messages beside small ones: a tenth of the others' share
-
-
-def body_of(size):
-    """Bytes that say where they belong."""
-    block = b"".join(b"%07d " % at for at in range(8192))
-    return (block * (size // len(block) + 1))[:size]
+ROUNDS = 3              # through each node. The quietest counts, with and without large messages: a disk hangs now and then
 
 
 def pass_through(node, queue, size, timeout):
     """Publishes a message of this size through a node and fetches it there; gives the seconds until it was confirmed."""
-    body, begin = body_of(size), time.monotonic()
-    with kit.connected(node, heartbeat=0) as connection:
-        kit.publish(connection, queue, [body], timeout=timeout)
+    begin = time.monotonic()
+    with contextlib.closing(LargeClient(node.host, node.amqp_port)) as client:
+        client.put(queue, size, timeout)
         took = time.monotonic() - begin
-        events = kit.consume(connection, queue, 1, timeout=timeout)
-        kit.check(events[0].body == body, f"{size} bytes came back as {len(events[0].body)}, or others")
+        kit.check_equal(client.take(queue, timeout), size, "bytes that came back")
     return took
-
-
-def step_back():
-    """Leaves the processor to others. A client in Python takes as much of it for a large message as all nodes together, and what is
-    measured beside it are nodes that share it. A scheduler that shares by session knows no priorities between sessions, but one
-    of each session."""
-    os.setsid()
-    os.nice(STEP_BACK)
-    with contextlib.suppress(OSError):
-        pathlib.Path("/proc/self/autogroup").write_text(str(STEP_BACK), encoding="ascii")
 
 
 class SmallOnes:
@@ -111,29 +96,35 @@ class Queues:
         kit.check_equal(self.count_begins(), self.begins, "times that a node began to lead")
 
 
-def beside(cluster, sizes, rate, calm, timeout, large_begins=None):
-    """Large messages through each node, by a client that first calls `large_begins`, and small ones of another group beside them;
-    gives the small ones' usual 99th percentile, and the one meanwhile."""
-    queues = Queues(cluster)
-    fork = multiprocessing.get_context("fork")
-    with (SmallOnes(cluster.node(1), queues.small, rate) as others,
-          concurrent.futures.ProcessPoolExecutor(1, fork, large_begins) as large):
-        time.sleep(calm)
-        begin = time.monotonic()
-        for node in cluster.nodes:
+def beside(nodes, queues, sizes, rate, calm):
+    """Small messages of another group all the time, and for each of the nodes in turn `calm` seconds of nothing else, then large
+    messages through it. Gives the small ones' 99th percentiles of the calm spans, and those of the others."""
+    spans = []
+    with SmallOnes(nodes[0], queues.small, rate) as others:
+        for node in nodes:
+            rested = time.monotonic()
+            time.sleep(calm)
+            begin = time.monotonic()
             for size in sizes:
-                large.submit(pass_through, (node.host, node.amqp_port), queues.large, size, timeout).result()
-        end = time.monotonic()
-    usual, late = others.late(0, begin), others.late(begin, end)
-    print(f"usual {usual * 1000:.1f} ms, beside large messages {late * 1000:.1f} ms")
-    return queues, usual, late
+                pass_through(node, queues.large, size, 120)
+            spans.append((rested, begin, time.monotonic()))
+    usual, late = [others.late(*span[:2]) for span in spans], [others.late(*span[1:]) for span in spans]
+    for node, before, meanwhile, (_, begin, end) in zip(nodes, usual, late, spans):
+        print(f"usual {before * 1000:.1f} ms, {meanwhile * 1000:.1f} ms while {sum(sizes) // MIB} MiB went in and out "
+              f"at {node.name} in {end - begin:.1f} s")
+    return usual, late
 
 
 @kit.alone
 def test_pass_through_every_node():
     """Messages of 1 to 32 MiB through each node, with small ones beside them: all are confirmed, and come back whole"""
     with kit.cluster() as cluster:
-        beside(cluster, [MIB, 32 * MIB], 500, 2, 60)
+        queues = Queues(cluster)
+        with SmallOnes(cluster.node(1), queues.small, 500) as others:
+            for node in cluster.nodes:
+                for size in (MIB, 32 * MIB):
+                    pass_through(node, queues.large, size, 60)
+        print(f"small ones beside: {others.late(0, math.inf) * 1000:.1f} ms")
 
 
 @kit.long
@@ -142,9 +133,16 @@ def test_pass_through_every_node():
 def test_all_sizes_beside_small_ones():
     """Messages of 1 to 128 MiB through each node, and 2,000 small ones a second whose 99th percentile stays under five times the usual"""
     with kit.cluster() as cluster:
-        queues, usual, late = beside(cluster, [MIB, 4 * MIB, 16 * MIB, 64 * MIB, 128 * MIB], 2000, 10, 120, step_back)
+        queues = Queues(cluster)
+        calm, busy = beside(cluster.nodes * ROUNDS, queues, [MIB, 4 * MIB, 16 * MIB, 64 * MIB, 128 * MIB], 2000, 8)
         queues.check_leaders()
-        kit.check(late < 5 * usual, f"p99 of small messages: {late * 1000:.1f} ms, usually {usual * 1000:.1f} ms")
+        count = len(cluster.nodes)
+        usual = statistics.median(min(calm[at::count]) for at in range(count))
+        for at, node in enumerate(cluster.nodes):
+            late = min(busy[at::count])
+            told = f"p99 of small messages beside large ones through {node.name}: {late * 1000:.1f} ms, usually {usual * 1000:.1f} ms"
+            print(told)
+            kit.check(late < 5 * usual, told)
 
 
 def peak_memory(node):

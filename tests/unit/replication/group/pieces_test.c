@@ -1,6 +1,8 @@
 /* A chunk that is too large for one entry goes in pieces, and the machine gets it whole. */
 #include "tests/unit/replication/group/group_bench.h"
 
+#include "replication/sys/throttle.h"
+
 enum { PIECE = 1000, CHUNK = 5 * PIECE + 300, LARGE = 3 << 20, PEER = 2 };
 
 /* What the machine got to see. */
@@ -91,39 +93,83 @@ static void a_flush_has_one_piece_at_most(void **state)
     }
 }
 
-static uint64_t waited;
-
-static uint64_t waited_ns(void)
+static uint64_t bench_now_ns(void *self)
 {
-    return waited;
+    return ((struct bench *)self)->now_ms * 1000000;
 }
 
-/* One piece at a time: how many milliseconds until the next is in the log. */
-static uint64_t next_piece_after_ms(struct bench *b)
+static uint32_t last_piece_size(struct bench *b)
 {
-    uint64_t last = status(b).last_index, begin = b->now_ms;
-    for (acknowledge(b, PEER); status(b).last_index == last; acknowledge(b, PEER))
-        assert_true(group_deadline_ms(b->group) <= begin + 10); /* nothing else wakes the loop then */
-    return b->now_ms - begin;
+    return log_entry_size(b->log, b->params.id, status(b).last_index) - ENTRY_HEADER_SIZE;
 }
 
-static void pieces_make_way_on_a_busy_machine(void **state)
+/* The disk takes so long for the piece at hand. Returns how many milliseconds later the next one is in the log. */
+static uint64_t pause_after_write_ms(struct bench *b, uint64_t write_ms)
+{
+    uint64_t last = status(b).last_index, written_ms = b->now_ms += write_ms;
+    log_flush(b->log);
+    while (jobs_pending(b->jobs)) jobs_step(b->jobs);
+    group_durable(b->group, b->now_ms);
+    for (group_turn(b->group, b->now_ms, 0); status(b).last_index == last; group_turn(b->group, b->now_ms, 0))
+        b->now_ms = group_deadline_ms(b->group); /* nothing else wakes the loop */
+    return b->now_ms - written_ms;
+}
+
+static void pieces_are_small_and_pause_beside_small_messages(void **state)
 {
     struct bench *b = *state;
-    waited = 5000000000;
-    b->params.waited_ns = waited_ns;
+    struct foreground foreground = {.now_ns = bench_now_ns, .self = b};
+    b->params.foreground = &foreground;
     lead(b);
     assert_int_equal(group_propose(b->group, chunk_of(CHUNK)), 0);
-    waited += 2000000;
-    turn(b);
-    assert_in_range(next_piece_after_ms(b), 7, 10);
-    assert_in_range(next_piece_after_ms(b), 1, 2); /* nothing was waited for since */
-    waited += 900000000;
-    next_piece_after_ms(b);
-    assert_in_range(next_piece_after_ms(b), 9, 12);
-    for (int i = 0; i < 8; i++) acknowledge(b, PEER);
+    group_turn(b->group, b->now_ms, 0);
+    assert_int_equal(last_piece_size(b), PIECE);
+    foreground_note(&foreground, b->now_ms);
+    assert_int_equal(pause_after_write_ms(b, 3), 0);
+    assert_int_equal(last_piece_size(b), PIECE / 4);
+    assert_int_equal(pause_after_write_ms(b, 3), 3 * THROTTLE_PAUSE_FACTOR);
+    assert_int_equal(last_piece_size(b), PIECE / 2); /* a slow disk gets more at a time */
+    assert_int_equal(pause_after_write_ms(b, 1), THROTTLE_PAUSE_FACTOR);
+    assert_int_equal(last_piece_size(b), PIECE / 4);
+    struct part next = chunk_of(CHUNK); /* when large ones queue up, they hurry */
+    assert_int_equal(group_propose(b->group, next), ERR_BUSY);
+    blob_unref(next.blob);
+    assert_int_equal(pause_after_write_ms(b, 3), 0);
+    assert_int_equal(last_piece_size(b), PIECE);
+    for (int i = 0; i < 200 && !seen.chunks; i++) acknowledge(b, PEER);
     assert_int_equal(seen.size, CHUNK);
     assert_true(seen.sound);
+}
+
+static void pass_large_chunk(struct bench *b)
+{
+    uint32_t before = seen.chunks;
+    assert_int_equal(group_propose(b->group, chunk_of(CHUNK)), 0);
+    for (int i = 0; i < 16; i++) acknowledge(b, PEER);
+    assert_int_equal(seen.chunks, before + 1);
+}
+
+static void a_large_chunk_has_some_seconds_before_it_is_written_again(void **state)
+{
+    struct bench *b = *state;
+    b->params.checkpoint_log_bytes = 4 * PIECE;
+    lead(b);
+    pass_large_chunk(b);
+    assert_int_equal(status(b).snapshot_index, 0);
+    for (uint64_t end_ms = b->now_ms + 4000; b->now_ms < end_ms;) acknowledge(b, PEER);
+    assert_true(status(b).snapshot_index >= seen.index);
+}
+
+static void a_checkpoint_that_was_put_off_comes_before_the_next_large_chunk(void **state)
+{
+    struct bench *b = *state;
+    b->params.checkpoint_log_bytes = 4 * PIECE;
+    lead(b);
+    for (int i = 0; i < 3; i++) {
+        uint64_t before = seen.index;
+        pass_large_chunk(b);
+        assert_int_equal(status(b).snapshot_index, before);
+    }
 }
 
 static void small_chunks_go_between_the_pieces(void **state)
@@ -240,7 +286,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_large_chunk_is_seen_whole_behind_its_last_piece, set_up_pieces, tear_down),
         cmocka_unit_test_setup_teardown(a_flush_has_one_piece_at_most, set_up_pieces, tear_down),
-        cmocka_unit_test_setup_teardown(pieces_make_way_on_a_busy_machine, set_up_pieces, tear_down),
+        cmocka_unit_test_setup_teardown(pieces_are_small_and_pause_beside_small_messages, set_up_pieces, tear_down),
+        cmocka_unit_test_setup_teardown(a_large_chunk_has_some_seconds_before_it_is_written_again, set_up_pieces, tear_down),
+        cmocka_unit_test_setup_teardown(a_checkpoint_that_was_put_off_comes_before_the_next_large_chunk, set_up_pieces, tear_down),
         cmocka_unit_test_setup_teardown(small_chunks_go_between_the_pieces, set_up_pieces, tear_down),
         cmocka_unit_test_setup_teardown(nothing_goes_in_pieces_before_all_know_them, set_up_pieces, tear_down),
         cmocka_unit_test_setup_teardown(a_checkpoint_waits_for_the_last_piece, set_up_pieces, tear_down),

@@ -60,6 +60,7 @@ struct bench_setting { /* zero: as usual */
     const char *told;   /* as listening address */
     const char *listen; /* really */
     struct tls_context *tls_listener, *tls_dialler;
+    const struct foreground *foreground;
 };
 
 static inline void on_up(void *self, uint8_t node, uint32_t epoch, const char *name)
@@ -232,6 +233,7 @@ static inline struct bench_node *node_open(struct bench *b, uint8_t node, struct
         .secret_size = strlen(secret),
         .tls_listener = setting.tls_listener,
         .tls_dialler = setting.tls_dialler,
+        .foreground = setting.foreground,
         .self = n,
         .up = on_up,
         .down = on_down,

@@ -1,6 +1,7 @@
 /* Large frames travel in pieces: what may pass them, what stays in order, and what a peer may send of them. */
 #include "base/random.h"
 #include "replication/link/pieces.h"
+#include "replication/sys/throttle.h"
 #include "tests/unit/replication/link/link_bench.h"
 
 enum { MIB = 1 << 20 };
@@ -243,6 +244,32 @@ static void a_damaged_piece_cuts_the_link(void **state)
     bench_close(b);
 }
 
+static void a_large_message_takes_its_time_beside_small_ones(void **state)
+{
+    (void)state;
+    struct foreground foreground;
+    foreground_init(&foreground);
+    foreground_note(&foreground, UINT64_MAX / 2);
+    struct bench *b = bench_open();
+    struct bench_node *one = node_open(b, 1, (struct bench_setting){.level = pieces.level, .foreground = &foreground});
+    struct bench_node *two = node_open(b, 2, pieces);
+    introduce(one, two);
+    WAIT_FOR(b, both_up(one, two));
+    struct blob *blob = blob_create(32 * MIB);
+    memset(blob->data, 1, blob->size);
+    uint64_t began_ms = uv_now(&b->loop);
+    send_numbered(one, 1, 0, blob, blob->size);
+    send_numbered(one, 1, 1, blob, 10);
+    for (uint32_t i = 0; i < 4; i++) send_numbered(one, 2, i, blob, 4 * MIB); /* batches of small ones */
+    WAIT_FOR(b, two->next_of[2] == 4);
+    assert_int_equal(two->next_of[1], 0);
+    WAIT_FOR(b, two->next_of[1] == 2);
+    assert_true(uv_now(&b->loop) - began_ms >= 255); /* 128 KiB in each */
+    assert_true(two->in_order);
+    blob_unref(blob);
+    bench_close(b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -254,6 +281,7 @@ int main(void)
         cmocka_unit_test(a_link_that_breaks_in_the_middle_of_a_frame_starts_afresh),
         cmocka_unit_test(pieces_that_belong_nowhere_cut_the_link),
         cmocka_unit_test(a_damaged_piece_cuts_the_link),
+        cmocka_unit_test(a_large_message_takes_its_time_beside_small_ones),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

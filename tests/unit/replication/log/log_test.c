@@ -479,6 +479,31 @@ static void many_groups_share_the_files(void **state)
     bench_end(&b);
 }
 
+static void files_are_removed_away_from_the_loop(void **state)
+{
+    (void)state;
+    struct bench b;
+    struct executor *remover = jobs_create();
+    bench_start(&b);
+    b.params.remover = remover;
+    bench_open(&b);
+    burst(&b, 1);
+    assert_true(bench_count_files(&b, ".free") > LOG_FREE_FILES_MIN);
+    assert_false(log_idle(b.log));
+    burst(&b, 81); /* writes into none of those that are about to go */
+    bench_append_range(&b, 1, 161, 170, 1, 100);
+    bench_flush(&b);
+    while (jobs_pending(remover)) jobs_step(remover);
+    assert_in_range(bench_count_files(&b, ".free"), 0, LOG_FREE_FILES_MIN);
+    assert_true(log_idle(b.log));
+    b.params.remover = NULL;
+    bench_crash(&b, 3);
+    bench_open(&b);
+    assert_true(bench_holds(&b, 1, 170, 1, 100));
+    bench_end(&b);
+    jobs_destroy(remover);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -503,6 +528,7 @@ int main(void)
         cmocka_unit_test(the_group_that_holds_the_oldest_file_is_named),
         cmocka_unit_test(a_restart_does_not_lengthen_the_reach_of_a_group),
         cmocka_unit_test(many_groups_share_the_files),
+        cmocka_unit_test(files_are_removed_away_from_the_loop),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -13,6 +14,7 @@
 
 #include "base/mem.h"
 #include "replication/sys/fs.h"
+#include "replication/sys/throttle.h"
 
 enum {
     PARTS = 2000,          /* more than one call takes */
@@ -109,11 +111,89 @@ static void little_of_a_bulk_file_waits_for_the_sync(void **state)
     mem_free(bytes);
 }
 
+/* A clock that stands still, and sees the sizes that a file has between steps. */
+struct watch {
+    struct foreground foreground;
+    struct fs fs;
+    FILE *file;
+    off_t size;
+    unsigned sizes;
+};
+
+static uint64_t look_at_size(void *self)
+{
+    struct watch *w = self;
+    struct stat st;
+    assert_int_equal(fstat(fileno(w->file), &st), 0);
+    w->sizes += st.st_size != w->size;
+    w->size = st.st_size;
+    return 1;
+}
+
+static void watch_file(struct watch *w, off_t size)
+{
+    *w = (struct watch){.foreground = {.now_ns = look_at_size, .self = w}, .file = fopen(path, "w"), .size = size};
+    assert_int_equal(truncate(path, size), 0);
+    foreground_note(&w->foreground, 0);
+    fs_posix_throttled(&w->fs, &w->foreground);
+}
+
+static void a_large_message_goes_to_the_disk_and_back_in_steps(void **state)
+{
+    (void)state;
+    struct watch w;
+    struct file *f;
+    size_t got;
+    uint8_t *bytes = mem_alloc(SIZE), *back = mem_alloc(SIZE);
+    fill(bytes);
+    watch_file(&w, 0);
+    assert_int_equal(w.fs.open(&w.fs, path, FS_BULK, &f, NULL), 0);
+    assert_int_equal(w.fs.pwritev(f, &(struct iovec){bytes, 200001}, 1, 0, NULL), 0);
+    assert_int_equal(w.fs.pwritev(f, &(struct iovec){bytes + 200001, SIZE - 200001}, 1, 200001, NULL), 0);
+    assert_in_range(w.sizes, 60, 64);
+    assert_int_equal(w.fs.pread(f, back, SIZE, 0, &got, NULL), 0);
+    assert_int_equal(got, SIZE);
+    assert_memory_equal(back, bytes, SIZE);
+    w.fs.close(f);
+    fclose(w.file);
+    mem_free(back);
+    mem_free(bytes);
+}
+
+static void a_large_file_gives_its_blocks_back_in_steps(void **state)
+{
+    (void)state;
+    struct watch w;
+    watch_file(&w, SIZE);
+    assert_int_equal(fs_unlink_bulk(&w.fs, path, NULL), 0);
+    assert_in_range(w.sizes, 15, 16);
+    assert_int_equal(fs_unlink_bulk(&w.fs, path, NULL), ERR_NOT_FOUND);
+    fclose(w.file);
+}
+
+static void a_file_with_another_name_stays_whole(void **state)
+{
+    (void)state;
+    struct watch w;
+    char other[sizeof path];
+    snprintf(other, sizeof other, "%s/other", directory);
+    watch_file(&w, SIZE);
+    assert_int_equal(link(path, other), 0);
+    assert_int_equal(fs_unlink_bulk(&w.fs, other, NULL), 0);
+    look_at_size(&w);
+    assert_int_equal(w.size, SIZE);
+    assert_int_equal(access(other, F_OK), -1);
+    fclose(w.file);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_bulk_file_has_what_was_written),
         cmocka_unit_test(little_of_a_bulk_file_waits_for_the_sync),
+        cmocka_unit_test(a_large_message_goes_to_the_disk_and_back_in_steps),
+        cmocka_unit_test(a_large_file_gives_its_blocks_back_in_steps),
+        cmocka_unit_test(a_file_with_another_name_stays_whole),
     };
     return cmocka_run_group_tests(tests, make_directory, remove_directory);
 }
