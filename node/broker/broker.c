@@ -135,9 +135,9 @@ bool broker_has_work(const struct broker *b)
 
 uint64_t broker_deadline_ms(const struct broker *b)
 {
-    uint64_t ports = ports_deadline_ms(b);
+    uint64_t ports = ports_deadline_ms(b), hosts = hosts_deadline_ms(b);
     uint64_t at = ports < b->tick_at_ms ? ports : b->tick_at_ms;
-    return b->births_at_ms && b->births_at_ms < at ? b->births_at_ms : at;
+    return hosts < at ? hosts : at;
 }
 
 /* --- listings --- */

@@ -24,6 +24,7 @@ void host_applied(struct host *h);              /* its machine has filled the ef
 void hosts_turn(struct broker *b); /* of those that are not idle */
 void host_tick(struct host *h);         /* now and then: nodes that are silent, queues that are gone */
 void host_node_changed(struct host *h); /* one came, or is lost */
+uint64_t hosts_deadline_ms(const struct broker *b);
 bool hosts_have_work(const struct broker *b);
 
 bool host_leads(const struct host *h);

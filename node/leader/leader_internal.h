@@ -4,6 +4,7 @@
 
 #include "base/map.h"
 #include "base/mem.h"
+#include "node/leader/lag.h"
 #include "node/leader/leader.h"
 #include "node/port/port.h"
 
@@ -43,6 +44,8 @@ struct host {
     bool leads;
     uint64_t term;
     struct list waiting;         /* struct mail: chunks the group had no room for */
+    struct lag lag;
+    bool lag_held;               /* some of them wait for consumers */
     uint64_t large_port;         /* whose chunk goes in pieces ... */
     bool large_makes_queues;     /* ... and all others wait for it */
     struct map_u64 backlogs;     /* port -> struct backlog: deliveries that cannot go yet (load.c) ... */

@@ -172,6 +172,7 @@ struct queue_machine {
     size_t due_count, due_capacity;
     uint64_t run_number; /* given last to a run of a log */
     uint64_t deliveries; /* since it was made, replayed ones too */
+    uint64_t awaited;    /* messages that came to queues with consumers, counted in the same way */
     uint64_t small_messages; /* that came, counted in the same way */
     struct pile pending; /* struct pending_content */
     struct page **indexed; /* pages whose index the running checkpoint writes */

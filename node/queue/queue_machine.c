@@ -175,6 +175,12 @@ struct machine queue_machine_as_machine(struct queue_machine *m)
     return (struct machine){&ops, m};
 }
 
+void queue_machine_traffic(const struct queue_machine *m, uint64_t *awaited, uint64_t *deliveries)
+{
+    *awaited = m->awaited;
+    *deliveries = m->deliveries;
+}
+
 static void tell_cancelled(const struct machine_port *port, struct effects *effects)
 {
     for (uint32_t i = 0; i < port->cancelled_count; i++) {
