@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <sys/resource.h>
 
+#include "base/hash.h"
 #include "base/map.h"
 #include "base/mem.h"
 #include "node/http/state/shards.h"
@@ -17,6 +18,7 @@ struct walk {
     uint64_t cursor;
     uint32_t group;
     bool more;
+    uint64_t groups_digest;
     struct stats node;
     struct map_str vhosts; /* name -> struct look, that a vhost's queues are added up in */
 };
@@ -34,6 +36,22 @@ static struct look *add(struct looks *l, const char *format, ...)
     struct look *look = &l->items[l->count++];
     *look = (struct look){.key = mem_strdup(key)};
     return look;
+}
+
+/* All at once would take as much memory as a tenth of the connections. */
+static void hand_over(struct looks *l)
+{
+    l->book(l->arg, l->items, l->count);
+    while (l->count) mem_free(l->items[--l->count].key);
+}
+
+static void walk_over(struct shard *s, void (*look_at_slice)(struct shard *s, void *arg), struct walk *w)
+{
+    w->cursor = 0;
+    do {
+        shard_call_any(s, look_at_slice, w);
+        hand_over(w->looks);
+    } while (w->more);
 }
 
 static void look_at_channels(struct looks *l, const struct shard_connection_info *c)
@@ -60,10 +78,24 @@ static void look_at_connections(struct shard *s, void *arg)
     }
 }
 
+/* Figures of queues change with entries and with checkpoints. */
+static void look_at_progress(struct shard *s, struct walk *w)
+{
+    for (uint32_t id = 0; id < shard_settings(s)->placement.group_count; id++) {
+        const struct group *group = broker_group(shard_broker(s), id);
+        struct group_status status;
+        if (!group) continue;
+        group_status(group, &status);
+        uint64_t progress[] = {id, status.applied_index, status.snapshot_index, broker_leader(shard_broker(s), id)};
+        w->groups_digest = hash_bytes(progress, sizeof progress, w->groups_digest);
+    }
+}
+
 static void look_at_closed(struct shard *s, void *arg)
 {
     struct walk *w = arg;
     struct shard_figures figures;
+    look_at_progress(s, w);
     shard_figures(s, &figures);
     stats_of_session(&w->node, &figures.clients);
     w->node.values[STAT_CONNECTION_CREATED] += figures.connections_opened;
@@ -92,9 +124,8 @@ static void look_at_queue(struct walk *w, struct shard *s, const struct queue_st
 {
     const struct queue_record *record = topology_queue_by_id(broker_topology(shard_broker(s)), q->id);
     if (broker_leader(shard_broker(s), w->group) == shard_settings(s)->node) {
-        w->node.values[STAT_READY] += q->ready;
-        w->node.values[STAT_UNACKED] += q->unacked;
-        w->node.values[STAT_MESSAGES] += q->ready + q->unacked;
+        w->looks->ready += q->ready;
+        w->looks->unacked += q->unacked;
     }
     if (record) stats_of_queue(&look_of_vhost(w, record->vhost)->stats, q);
     struct look *look = add(w->looks, "queue %llu", (unsigned long long)q->id);
@@ -161,9 +192,7 @@ static void look_at_shards(struct http *h, struct walk *w)
 {
     for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
         struct shard *shard = node_shard(h->params.node, i);
-        w->cursor = 0;
-        do shard_call_any(shard, look_at_connections, w);
-        while (w->more);
+        walk_over(shard, look_at_connections, w);
         shard_call_any(shard, look_at_closed, w);
     }
 }
@@ -171,12 +200,13 @@ static void look_at_shards(struct http *h, struct walk *w)
 static void look_at_groups(struct http *h, struct walk *w)
 {
     const struct node_settings *settings = node_settings(h->params.node);
-    for (w->group = 1; w->group < settings->placement.group_count; w->group++) {
-        struct shard *shard = node_shard(h->params.node, (uint16_t)(w->group % settings->shard_count));
-        w->cursor = 0;
-        do shard_call_any(shard, look_at_queues, w);
-        while (w->more);
-    }
+    struct looks *l = w->looks;
+    l->queues_still = w->groups_digest == l->groups_digest;
+    if (l->queues_still) return;
+    l->groups_digest = w->groups_digest;
+    l->ready = l->unacked = 0;
+    for (w->group = 1; w->group < settings->placement.group_count; w->group++)
+        walk_over(node_shard(h->params.node, (uint16_t)(w->group % settings->shard_count)), look_at_queues, w);
 }
 
 static void move_vhosts(struct walk *w)
@@ -197,9 +227,11 @@ static void learn_last_queue(struct shard *s, void *arg)
     ((struct looks *)arg)->last_queue_id = topology_last_queue_id(broker_topology(shard_broker(s)));
 }
 
-void looks_take(struct looks *l, struct http *h)
+void looks_take(struct looks *l, struct http *h, looks_book *book, void *arg)
 {
     struct walk w = {.looks = l};
+    l->book = book;
+    l->arg = arg;
     shard_call_any(node_shard(h->params.node, 0), learn_last_queue, l);
     look_at_shards(h, &w);
     look_at_groups(h, &w);
@@ -207,11 +239,12 @@ void looks_take(struct looks *l, struct http *h)
     look_at_flows(h, l);
     look_at_process(&w.node, node_settings(h->params.node));
     move_vhosts(&w);
+    w.node.values[STAT_READY] = l->ready;
+    w.node.values[STAT_UNACKED] = l->unacked;
+    w.node.values[STAT_MESSAGES] = l->ready + l->unacked;
     add(l, "node")->stats = w.node;
-}
-
-void looks_free(struct looks *l)
-{
-    for (size_t i = 0; i < l->count; i++) mem_free(l->items[i].key);
+    hand_over(l);
     mem_free(l->items);
+    l->items = NULL;
+    l->capacity = 0;
 }

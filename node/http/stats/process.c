@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <stdio.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -18,6 +19,8 @@ uint64_t process_resident_bytes(void)
 
 uint64_t process_open_files(void)
 {
+    struct stat folder; /* Linux 6.2 and newer tell the number as its size, which spares the list */
+    if (!stat("/proc/self/fd", &folder) && folder.st_size > 0) return (uint64_t)folder.st_size;
     uint64_t count = 0;
     DIR *d = opendir("/proc/self/fd");
     if (!d) return 0;

@@ -39,6 +39,7 @@ struct sampler {
     struct map_str series; /* guarded by `lock`, with what is in it */
     uint64_t round, looked_at_ms, kept, taken_over;
     uint64_t last_look_ms;         /* wall clock */
+    struct looks looks;            /* the thread's */
     struct births queues;          /* guarded by `lock` */
     json_t *no_rate, *no_messages; /* shared by all that stands still: lists of many queues are made of little else */
 };
@@ -60,10 +61,11 @@ static const struct family {
     const char *prefix; /* of keys */
     uint64_t kinds;
     bool global, always;
+    bool of_queues; /* left out of a round in which they stand still */
 } families[] = {
     {"node", KIND(STAT_KINDS) - 1, true, true},
-    {"vhost ", MESSAGES | LENGTHS, true, true},
-    {"queue ", MESSAGES | LENGTHS, false, false},
+    {"vhost ", MESSAGES | LENGTHS, true, true, true},
+    {"queue ", MESSAGES | LENGTHS, false, false, true},
     {"exchange ", KIND(STAT_PUBLISH_IN) | KIND(STAT_PUBLISH_OUT), false, false},
     {"connection ", KIND(STAT_RECV_OCT) | KIND(STAT_SEND_OCT), false, false},
     {"channel ", MESSAGES, false, false},
@@ -165,15 +167,25 @@ static void free_series(struct sampler *s, struct series *series)
     mem_free(series);
 }
 
-/* What was not seen any more goes. */
-static void forget(struct sampler *s)
+static void book_unchanged(struct sampler *s, struct series *series, uint64_t at_ms)
+{
+    for (unsigned i = 0; series->changed_ms >= s->last_look_ms && i < width_of(series->family); i++)
+        series->columns[i].rate = 0;
+    if (series->samples) add_samples(series, at_ms);
+}
+
+/* What was not seen any more goes, unless nobody has looked for it. */
+static void book_unseen(struct sampler *s, uint64_t at_ms)
 {
     struct series **gone = mem_alloc((s->series.count + 1) * sizeof(struct series *));
     size_t count = 0, at = 0;
     struct series *series;
     struct slice key;
-    while ((series = map_str_next(&s->series, &at, &key)))
-        if (series->round != s->round) gone[count++] = series;
+    while ((series = map_str_next(&s->series, &at, &key))) {
+        if (series->round == s->round) continue;
+        if (s->looks.queues_still && series->family->of_queues) book_unchanged(s, series, at_ms);
+        else gone[count++] = series;
+    }
     for (size_t i = 0; i < count; i++) {
         map_str_remove(&s->series, slice_str(gone[i]->key));
         free_series(s, gone[i]);
@@ -181,22 +193,32 @@ static void forget(struct sampler *s)
     mem_free(gone);
 }
 
+struct round {
+    struct sampler *sampler;
+    double seconds; /* since the one before; 0: there was none */
+    uint64_t at_ms; /* wall clock */
+};
+
+static void book_slice(void *arg, const struct look *items, size_t count)
+{
+    const struct round *r = arg;
+    pthread_mutex_lock(&r->sampler->lock);
+    for (size_t i = 0; i < count; i++) book(r->sampler, &items[i], r->seconds, r->at_ms);
+    pthread_mutex_unlock(&r->sampler->lock);
+}
+
 static void round_of_looks(struct sampler *s)
 {
-    struct looks l = {0};
-    looks_take(&l, s->http);
-    uint64_t now = now_ms(CLOCK_MONOTONIC), at_ms = now_ms(CLOCK_REALTIME);
-    pthread_mutex_lock(&s->lock);
-    double seconds = s->looked_at_ms ? (double)(now - s->looked_at_ms) / 1000 : 0;
+    uint64_t now = now_ms(CLOCK_MONOTONIC);
+    struct round r = {s, s->looked_at_ms ? (double)(now - s->looked_at_ms) / 1000 : 0, now_ms(CLOCK_REALTIME)};
     s->looked_at_ms = now;
-    s->last_look_ms = at_ms;
-    births_note(&s->queues, l.last_queue_id, at_ms);
-    s->round++;
-    for (size_t i = 0; i < l.count; i++) book(s, &l.items[i], seconds, at_ms);
-    forget(s);
+    looks_take(&s->looks, s->http, book_slice, &r);
+    pthread_mutex_lock(&s->lock);
+    book_unseen(s, r.at_ms);
+    s->last_look_ms = r.at_ms;
+    births_note(&s->queues, s->looks.last_queue_id, r.at_ms);
     pthread_mutex_unlock(&s->lock);
-    looks_free(&l);
-    history_look(s->http->history, at_ms);
+    history_look(s->http->history, r.at_ms);
 }
 
 static void *run(void *arg)
@@ -204,6 +226,7 @@ static void *run(void *arg)
     struct sampler *s = arg;
     pthread_mutex_lock(&s->lock);
     while (!s->stopping) {
+        s->round++;
         pthread_mutex_unlock(&s->lock);
         round_of_looks(s);
         struct timespec until = wait_end(STATS_INTERVAL_MS);

@@ -93,12 +93,19 @@ struct look {
     char *key; /* owned */
     struct stats stats;
 };
+typedef void looks_book(void *arg, const struct look *items, size_t count); /* borrows them */
+/* Zeroed at first, and kept from one round to the next. */
 struct looks {
+    uint64_t last_queue_id; /* the highest that was ever given */
+    bool queues_still;      /* nothing has happened to any since the round before: queues and vhosts were left out */
+    /* looks.c's own */
+    looks_book *book;
+    void *arg;
     struct look *items;
     size_t count, capacity;
-    uint64_t last_queue_id; /* the highest that was ever given */
+    uint64_t groups_digest; /* of how far each group was, and who led it */
+    uint64_t ready, unacked; /* in the queues that this node led then */
 };
-void looks_take(struct looks *l, struct http *h);
-void looks_free(struct looks *l);
+void looks_take(struct looks *l, struct http *h, looks_book *book, void *arg); /* slice by slice */
 
 #endif
