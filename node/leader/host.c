@@ -43,7 +43,8 @@ static void drop_waiting(struct host *h)
 
 static void stop_leading(struct host *h)
 {
-    h->leads = h->lag_held = false;
+    h->leads = false;
+    h->backpressure = (struct backpressure){0};
     drop_waiting(h);
     load_abandon(h);
     meta_wait_abandon(h);
@@ -113,29 +114,13 @@ static void hello(struct host *h, struct mail *m)
     mail_destroy(m);
 }
 
-static void look_at_lag(struct host *h)
-{
-    struct lag_counts counts;
-    if (!h->queues) return;
-    queue_machine_traffic(h->queues, &counts.came, &counts.delivered);
-    lag_note(&h->lag, counts, h->broker->now_ms);
-}
-
-/* A batch of a client that only publishes. Who has had deliveries may bring the very acks that are waited for. */
-static bool waits_for_consumers(const struct host *h, const struct mail *m)
-{
-    struct chunk chunk;
-    if (!lag_holds(&h->lag) || !m->port || port_id_node(m->port) == PORT_NODE_GROUP) return false;
-    return chunk_decode(part_slice(m->part), &chunk) && chunk.count >= LAG_BATCH_MIN && !chunk.received;
-}
-
 /* True: the mail is done with (proposed or refused for good). A port's chunks stay in order: what follows a large one waits
  * until all of that is on its way. What makes queues goes before all that comes after it. */
 static bool offer(struct host *h, struct mail *m)
 {
     if (topology_level(h->broker->params.topology) >= HOST_LEVEL_PIECES) group_know_pieces(h->group);
-    if (waits_for_consumers(h, m)) {
-        h->lag_held = true;
+    if (backpressure_holds(h, m)) {
+        h->backpressure.holding = true;
         return false;
     }
     bool busy = group_sends_pieces(h->group);
@@ -151,19 +136,19 @@ static bool offer(struct host *h, struct mail *m)
     return true;
 }
 
-/* Chunks of other ports pass a large one, those that wait for its end, and those that wait for consumers. */
+/* Chunks of other ports pass a large one, those that wait for its end, and those that backpressure holds. */
 static void offer_again(struct host *h)
 {
     struct map_u64 stayed = {0}; /* ports */
-    if (h->lag_held) look_at_lag(h);
-    h->lag_held = false;
+    if (h->backpressure.holding) backpressure_look(h);
+    h->backpressure.holding = false;
     LIST_FOR_SAFE(&h->waiting, link) {
         struct mail *m = LIST_ITEM(link, struct mail, link);
         if (stayed.count && map_u64_get(&stayed, m->port)) continue;
         list_remove(&m->link);
         if (offer(h, m)) continue;
         list_insert_before(link_next, link);
-        if (!group_sends_pieces(h->group) && !waits_for_consumers(h, m)) break;
+        if (!group_sends_pieces(h->group) && !backpressure_holds(h, m)) break;
         map_u64_set(&stayed, m->port, m);
     }
     map_u64_close(&stayed);
@@ -182,7 +167,7 @@ void host_mail(struct host *h, struct mail *m)
         if (list_empty(&h->waiting) && offer(h, m)) return;
         list_append(&h->waiting, &m->link);
         host_wake(h);
-        if (h->lag_held) offer_again(h); /* it may pass those in this very turn */
+        if (h->backpressure.holding) offer_again(h); /* it may pass those in this very turn */
     }
 }
 
@@ -249,7 +234,8 @@ void hosts_turn(struct broker *b)
 static bool has_work(const struct host *h)
 {
     if (!h->leads) return false;
-    return !chunk_writer_empty(&h->system) || doomed_has_work(h) || (h->lag_held && !lag_holds(&h->lag)) ||
+    return !chunk_writer_empty(&h->system) || doomed_has_work(h) ||
+           (h->backpressure.holding && !h->backpressure.on) ||
            (h->queues && (dead_letter_has_work(h) || settings_has_work(h)));
 }
 
@@ -265,14 +251,14 @@ uint64_t hosts_deadline_ms(const struct broker *b)
 {
     uint64_t at = b->births_at_ms ? b->births_at_ms : UINT64_MAX;
     LIST_FOR(&b->awake, link) {
-        if (LIST_ITEM(link, struct host, awake_link)->lag_held) return b->now_ms + 1;
+        if (LIST_ITEM(link, struct host, awake_link)->backpressure.holding) return b->now_ms + 1;
     }
     return at;
 }
 
 void host_applied(struct host *h)
 {
-    look_at_lag(h);
+    backpressure_look(h);
     carry_effects(h, h->effects);
     effects_clear(h->effects);
 }

@@ -13,7 +13,6 @@
 
 enum {
     LAG_MESSAGES_MAX = 2048,  /* that consumers may be behind: two usual windows */
-    LAG_BATCH_MIN = 16,       /* commands of a chunk that may have to wait; ordinary load has fewer */
     LAG_SPAN_MS = 100,        /* speeds are compared over so long ... */
     LAG_WAIT_MAX_MS = 40,     /* ... and publishers wait for so much of it at most */
     LAG_DELIVERED_MIN = 2048, /* in a span, by consumers that are worth waiting for ... */

@@ -31,6 +31,14 @@ struct births {
     uint64_t newest;
 };
 
+/* backpressure.c */
+struct backpressure {
+    struct lag lag;
+    uint64_t outrun_ms; /* since when publishers are ahead of the running checkpoint; 0: they are not */
+    bool on;
+    bool holding; /* chunks in host.waiting */
+};
+
 struct host {
     struct broker *broker;
     uint32_t id;
@@ -44,8 +52,7 @@ struct host {
     bool leads;
     uint64_t term;
     struct list waiting;         /* struct mail: chunks the group had no room for */
-    struct lag lag;
-    bool lag_held;               /* some of them wait for consumers */
+    struct backpressure backpressure;
     uint64_t large_port;         /* whose chunk goes in pieces ... */
     bool large_makes_queues;     /* ... and all others wait for it */
     struct map_u64 backlogs;     /* port -> struct backlog: deliveries that cannot go yet (load.c) ... */
@@ -105,6 +112,10 @@ void committed_abandon(struct host *h);
 void host_answer_hello(struct host *h, const struct mail *m); /* now, whatever is under way */
 void host_wake(struct host *h); /* it has turns again; by who puts something where a turn looks for it */
 void host_propose(struct host *h, struct blob *chunk, bool makes_queues); /* of the system; moves */
+
+/* backpressure.c */
+void backpressure_look(struct host *h); /* after each entry, and in each turn while it is holding */
+bool backpressure_holds(const struct host *h, const struct mail *chunk);
 
 /* births.c */
 void births_again(struct host *h);         /* a new leader: all that may be missing */

@@ -25,6 +25,7 @@ static bool store_content(struct queue_machine *m, struct checkpoint *c, struct 
 {
     *before = s->where;
     if (!s->where.segment) {
+        m->saving_weight += s->size + MESSAGE_OVERHEAD;
         s->where = checkpoint_add(c, stored_part(s));
         return true;
     }
@@ -315,11 +316,17 @@ static void encode_histories(struct buf *b, const struct queue_machine *m, struc
     }
 }
 
+bool queue_machine_outruns_checkpoint(const struct queue_machine *m)
+{
+    return m->saving_weight > UNSAVED_WEIGHT_MAX && m->unsaved_weight > UNSAVED_WEIGHT_MAX;
+}
+
 void machine_checkpoint(void *self, struct checkpoint *c)
 {
     struct queue_machine *m = self;
     struct fiber *f = checkpoint_fiber(c);
     CHECK(!m->pending.count && !m->indexed_count);
+    m->unsaved_weight = 0;
     for (size_t i = 0; i < m->queue_count; i++) store_queue(m, c, m->order[i]);
     store_dead_letters(m, c);
     struct buf *b = checkpoint_manifest(c);

@@ -82,4 +82,5 @@ void machine_checkpoint_done(void *self, bool durable, struct fiber *f)
     }
     pile_close(&m->pending);
     m->indexed_count = 0;
+    m->saving_weight = 0;
 }

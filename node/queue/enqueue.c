@@ -73,6 +73,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
     q->ready++;
     q->ready_bytes += content->body;
     q->counts.enqueued++;
+    m->unsaved_weight += content->size + MESSAGE_OVERHEAD;
     m->awaited += q->consumer_count > 0;
     if (c->flags & ENQUEUE_MARKED) note_marks(m, q, c, windowed, level_of(q, c), number);
     if (slot->expires_ms) {

@@ -13,6 +13,7 @@
 enum {
     PORT_WINDOW_MESSAGES = 2048, /* deliveries sent to a port above what it has received */
     PORT_WINDOW_BYTES = 4 << 20, /* and their bytes; one message may always go */
+    UNSAVED_WEIGHT_MAX = 24 << 20, /* bytes of memory for messages that come while a backlog is written to segments */
 };
 
 struct queue_machine;
@@ -90,6 +91,8 @@ const struct queue_settings *queue_machine_settings(const struct queue_machine *
 struct part queue_machine_head(const struct queue_machine *m, uint64_t queue);
 /* Since it was made: messages that came to queues with consumers, and deliveries. */
 void queue_machine_traffic(const struct queue_machine *m, uint64_t *awaited, uint64_t *deliveries);
+/* A checkpoint writes a backlog, and more than UNSAVED_WEIGHT_MAX has come behind it. */
+bool queue_machine_outruns_checkpoint(const struct queue_machine *m);
 size_t queue_machine_count(const struct queue_machine *m); /* queues */
 /* Adds up to `count_max` queues in order of their ids (`id`: how many); start with *cursor = 0; false at the end. */
 bool queue_machine_sum(const struct queue_machine *m, uint64_t *cursor, size_t count_max, struct queue_stat *sum);
