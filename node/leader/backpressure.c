@@ -20,6 +20,11 @@ void backpressure_look(struct host *h)
     p->on = lag_holds(&p->lag) || (p->outrun_ms && now_ms < p->outrun_ms + CHECKPOINT_WAIT_MS);
 }
 
+bool backpressure_has_work(const struct host *h)
+{
+    return h->backpressure.holding && (h->backpressure.passable || !h->backpressure.on);
+}
+
 /* Only of a client that does nothing but publish. Who has had deliveries may bring the very acks that are waited for. */
 bool backpressure_holds(const struct host *h, const struct mail *chunk)
 {

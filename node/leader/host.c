@@ -141,7 +141,7 @@ static void offer_again(struct host *h)
 {
     struct map_u64 stayed = {0}; /* ports */
     if (h->backpressure.holding) backpressure_look(h);
-    h->backpressure.holding = false;
+    h->backpressure.holding = h->backpressure.passable = false;
     LIST_FOR_SAFE(&h->waiting, link) {
         struct mail *m = LIST_ITEM(link, struct mail, link);
         if (stayed.count && map_u64_get(&stayed, m->port)) continue;
@@ -167,7 +167,7 @@ void host_mail(struct host *h, struct mail *m)
         if (list_empty(&h->waiting) && offer(h, m)) return;
         list_append(&h->waiting, &m->link);
         host_wake(h);
-        if (h->backpressure.holding) offer_again(h); /* it may pass those in this very turn */
+        h->backpressure.passable = h->backpressure.holding;
     }
 }
 
@@ -234,8 +234,7 @@ void hosts_turn(struct broker *b)
 static bool has_work(const struct host *h)
 {
     if (!h->leads) return false;
-    return !chunk_writer_empty(&h->system) || doomed_has_work(h) ||
-           (h->backpressure.holding && !h->backpressure.on) ||
+    return !chunk_writer_empty(&h->system) || doomed_has_work(h) || backpressure_has_work(h) ||
            (h->queues && (dead_letter_has_work(h) || settings_has_work(h)));
 }
 

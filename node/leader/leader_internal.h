@@ -36,7 +36,8 @@ struct backpressure {
     struct lag lag;
     uint64_t outrun_ms; /* since when publishers are ahead of the running checkpoint; 0: they are not */
     bool on;
-    bool holding; /* chunks in host.waiting */
+    bool holding;  /* chunks in host.waiting ... */
+    bool passable; /* ... behind which others have come, that need not wait for the next turn */
 };
 
 struct host {
@@ -115,6 +116,7 @@ void host_propose(struct host *h, struct blob *chunk, bool makes_queues); /* of 
 
 /* backpressure.c */
 void backpressure_look(struct host *h); /* after each entry, and in each turn while it is holding */
+bool backpressure_has_work(const struct host *h);
 bool backpressure_holds(const struct host *h, const struct mail *chunk);
 
 /* births.c */

@@ -1,5 +1,5 @@
 /* Chunks on their way into a group: which may pass which. */
-#include "node/leader/leader.h"
+#include "node/leader/leader_internal.h"
 #include "tests/unit/replication/group/group_bench.h"
 
 enum {
@@ -7,8 +7,9 @@ enum {
     LARGE = 5 * PIECE,
     SMALL = 100,
     PEER = 2,
+    CONSUMER = 4, /* the port that has had a delivery */
     SEEN_MAX = 16,
-    NAME_AT = 4,  /* in a chunk, behind its size */
+    NAME_AT = CHUNK_HEADER_SIZE,
     PER_PORT = 10 /* a chunk's name is port * PER_PORT + number */
 };
 
@@ -74,18 +75,26 @@ static int tear_down_host(void **state)
     return 0;
 }
 
-static void send(struct place *p, uint32_t port, uint32_t number, uint32_t size)
+static void send_commands(struct place *p, uint32_t port, uint32_t number, uint32_t size, uint32_t count)
 {
-    struct blob *blob = blob_create(size);
+    struct chunk_writer w = {0};
     uint32_t name = port * PER_PORT + number;
-    memset(blob->data, 0, size);
-    memcpy(blob->data, &size, sizeof size);
-    memcpy(blob->data + NAME_AT, &name, sizeof name);
+    chunk_writer_begin(&w, port, 0, 0);
+    buf_put_le32(&w.bytes, name);
+    while (w.bytes.size < size) buf_put_u8(&w.bytes, 0);
+    w.count = count;
+    struct blob *blob = chunk_writer_finish(&w, port == CONSUMER);
+    chunk_writer_close(&w);
     struct mail *m = mail_create(MAIL_CHUNK);
     m->port = port;
     m->term = status(p->bench).term;
     m->part = (struct part){blob, 0, size};
     host_mail(p->host, m);
+}
+
+static void send(struct place *p, uint32_t port, uint32_t number, uint32_t size)
+{
+    send_commands(p, port, number, size, 1);
 }
 
 static void turns(struct place *p, int count)
@@ -133,11 +142,33 @@ static void chunks_pass_a_large_one_that_waits(void **state)
     expect((uint32_t[]){31, 32, 11, 21, 22, 12}, 6);
 }
 
+static void backpressure_holds_only_batches_of_publishers_and_keeps_their_order(void **state)
+{
+    struct place *p = *state;
+    p->host->backpressure.on = true;
+    send_commands(p, 1, 1, SMALL, 100);
+    turns(p, 1);
+    assert_false(hosts_have_work(&p->broker));
+    assert_int_equal(hosts_deadline_ms(&p->broker), p->broker.now_ms + 1);
+    send(p, 1, 2, SMALL);
+    send(p, 2, 1, SMALL);
+    send_commands(p, CONSUMER, 1, SMALL, 100);
+    assert_true(hosts_have_work(&p->broker));
+    turns(p, 3);
+    expect((uint32_t[]){21, 41}, 2);
+    p->host->backpressure.on = false;
+    assert_true(hosts_have_work(&p->broker));
+    turns(p, 3);
+    expect((uint32_t[]){21, 41, 11, 12}, 4);
+    assert_int_equal(hosts_deadline_ms(&p->broker), UINT64_MAX);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(chunks_of_other_ports_pass_a_large_one, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(chunks_pass_a_large_one_that_waits, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(backpressure_holds_only_batches_of_publishers_and_keeps_their_order, set_up_host, tear_down_host),
     };
     group_library_init();
     return cmocka_run_group_tests(tests, NULL, NULL);
