@@ -64,6 +64,23 @@ def test_of_all_things():
             api("GET", "/queues?" + wrong, expect=400)
 
 
+@kit.limit(240)
+def test_of_queues_that_stand_still():
+    """While nothing happens rates fall to zero, and lengths keep their samples; then they move again"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
+        api = Api(cluster.nodes[0])
+        kit.declare(connection, "still")
+
+        def rest_at(length, samples):
+            things = api.get(f"/queues/%2F/still?{RANGES}"), api.get(f"/vhosts/%2F?{RANGES}"), api.get(f"/overview?{RANGES}")["queue_totals"]
+            return all(details["rate"] == 0 and [one["sample"] for one in details.get("samples", [])[:samples]] == [length] * samples
+                       for details in (thing["messages_details"] for thing in things))
+
+        for length, samples in ((10, 3), (20, 1)):
+            kit.publish(connection, "still", kit.numbered(10))
+            kit.wait_for(f"{samples} samples of {length} messages, and no rate", lambda: rest_at(length, samples), timeout=60)
+
+
 def test_retention_and_modes():
     """Policies of the configuration say which spans are kept; with rates_mode none there are counters without rates"""
     settings = {"management.sample_retention_policies.global.minute": 5, "management.sample_retention_policies.global.hour": 120,
