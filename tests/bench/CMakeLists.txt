@@ -8,3 +8,8 @@ set_target_properties(warren-bench PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_B
 add_executable(warren-crowd crowd/crowd.c connection.c)
 target_link_libraries(warren-crowd node_amqp)
 set_target_properties(warren-crowd PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+
+# build/warren-floor: the system calls of a confirm and nothing else, as a yardstick for processor time.
+add_executable(warren-floor floor/floor.c)
+target_link_libraries(warren-floor base)
+set_target_properties(warren-floor PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})

@@ -18,6 +18,7 @@ ROWS = [
     ("latency-p50", "confirm p50 at 2,000/s", "ms", ("max", 1 / 3)),
     ("latency-p99", "confirm p99 at 2,000/s", "ms", ("max", 1 / 2)),
     ("latency-cpu", "CPU at 2,000/s", "s/million", None),
+    ("floor", "CPU of the bare system calls", "s/million", None),
     ("latency-end-to-end-p50", "end to end p50 at 2,000/s", "ms", None),
     ("latency-end-to-end-p99", "end to end p99 at 2,000/s", "ms", None),
     ("cpu-1q-128", "CPU, 1 queue, 128 B", "s/million", ("max", 1 / 10)),
@@ -32,6 +33,9 @@ ROWS = [
     ("memory-load", "memory, 8 queues, 1 KiB, full load", "MB", None),
     ("memory-rest", "memory a minute after it", "MB", None),
     ("drain", "drain of 200,000", "msg/s", None),
+    ("queues-declare", "20,000 declares, 1 channel", "s", None),
+    ("queues-declare-channels", "20,000 declares, 20 channels", "s", None),
+    ("queues-idle", "a node idle, 20,000 queues", "% of a core", None),
     ("stream-amqp", "1 stream, 128 B, AMQP 0-9-1", "msg/s", ("min", 10)),
     ("throughput-stream", "1 stream, 128 B, frames of 500", "msg/s", None),
     ("stream-ratio", "the same to 1 queue", "times", None),
@@ -40,7 +44,8 @@ ROWS = [
     ("stream-readers-ratio", "the same to 1 reader", "times", None),
     *((f"alone-{key}", f"one node: {words}", unit, None) for key, words, unit in (
         ("latency-p50", "confirm p50 at 2,000/s", "ms"), ("latency-p99", "confirm p99 at 2,000/s", "ms"),
-        ("latency-cpu", "CPU at 2,000/s", "s/million"),
+        ("latency-cpu", "CPU at 2,000/s", "s/million"), ("floor", "CPU of the bare system calls", "s/million"),
+        ("queues-idle", "idle, 20,000 queues", "% of a core"),
         ("throughput-1q-128", "1 queue, 128 B", "msg/s"), ("throughput-1q-1024", "1 queue, 1 KiB", "msg/s"),
         ("throughput-1q-16384", "1 queue, 16 KiB", "msg/s"),
         ("consumed-1q-128", "consumed of confirmed, 128 B", "%"), ("consumed-1q-1024", "consumed of confirmed, 1 KiB", "%"),
@@ -53,6 +58,7 @@ ROWS = [
 # What is wanted of Warren itself.
 OWN = {"stream-ratio": ("min", 3), "stream-readers-ratio": ("max", 10), "latency-cpu": ("max", 150), "alone-latency-cpu": ("max", 70),
        "alone-latency-p50": ("max", 0.5), "alone-latency-p99": ("max", 2), "shards-cpu": ("max", 1.25), "shards-one-client": ("min", 1),
+       "queues-declare": ("max", 5), "queues-declare-channels": ("max", 5), "queues-idle": ("max", 0.1), "alone-queues-idle": ("max", 0.1),
        **{key: ("min", 98) for key, *_ in ROWS if "consumed-" in key}}
 TITLES = {"warren": "Warren", "rabbitmq": "RabbitMQ"}
 PAUSE_MEDIAN_MS, PAUSE_P95_MS = 100, 300

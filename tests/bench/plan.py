@@ -4,6 +4,7 @@ import time
 import typing
 
 import alone
+import many_queues
 import measures
 
 Figures = typing.Iterator[dict[str, typing.Any]]
@@ -36,6 +37,17 @@ class Plan:
         """Something of a single node."""
         names = [f"alone-{kind}-1q-{size}" for kind in ("throughput", "consumed") for size in measures.SIZES]
         return self.wants("alone-latency", *names)
+
+    def of_machine(self, bench: typing.Any) -> Figures:
+        """What no broker can do without."""
+        if self.wants("floor"):
+            yield from attempt(bench, measures.floor, bench, self.seconds / 2)
+
+    def of_many_queues(self, bench: typing.Any, run_node: RunNode) -> Figures:
+        """Of Warren, and last, since the queues stay."""
+        if self.wants("queues"):
+            with run_node(1) as one:
+                yield many_queues.measure(bench.system, one.system)
 
     def of_cluster(self, bench: typing.Any) -> Figures:
         """Everything that three nodes can show, in the order in which it disturbs the rest least."""

@@ -1,0 +1,53 @@
+"""20,000 queues: how long one connection takes to declare them, and what they cost a node that has nothing to do."""
+
+import pathlib
+import time
+import typing
+
+import brokers  # noqa: F401  (the way to ha/lib)
+import amqp
+import measures
+
+QUEUES = 20_000
+CHANNELS = 20
+IDLE_S = 10.0
+
+
+def declare(system: typing.Any, prefix: str, channels: int) -> float:
+    """Seconds for all. Each channel waits for its declare-ok before it asks again."""
+    node = system.cluster.nodes[0]
+    with amqp.connected(node.host, node.amqp_port) as connection:
+        for channel in range(2, channels + 1):
+            connection.open_channel(channel)
+        free, began = list(range(1, channels + 1)), time.monotonic()
+        for at in range(QUEUES + channels):
+            channel = free.pop() if free else answered(connection)
+            if at < QUEUES:
+                connection.send(channel, "queue.declare", queue=f"{measures.PREFIX}{prefix}-{at}", durable=True)
+        return time.monotonic() - began
+
+
+def answered(connection: amqp.Connection) -> int:
+    """The channel of the next declare-ok."""
+    event = connection.poll(amqp.CALL_TIMEOUT)
+    if not event or event.name != "queue.declare-ok":
+        raise measures.Failed(f"{event} instead of queue.declare-ok")
+    return int(event.channel)
+
+
+def node_cpu_seconds(system: typing.Any) -> float:
+    """Of one node on average, by the scheduler's nanoseconds: an idle node has a clock tick in seconds."""
+    tasks = [task for pid in system.pids() for task in pathlib.Path(f"/proc/{pid}/task").iterdir()]
+    return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks) / 1e9 / len(system.pids())
+
+
+def measure(cluster: typing.Any, single: typing.Any) -> dict[str, float]:
+    """Three nodes and one idle side by side, once they have given back the memory that declaring took."""
+    found = {"queues-declare": declare(cluster, "one", 1)}
+    declare(single, "one", CHANNELS)
+    time.sleep(measures.REST_S)
+    before = [node_cpu_seconds(system) for system in (cluster, single)]
+    time.sleep(IDLE_S)
+    for name, system, used in zip(("queues-idle", "alone-queues-idle"), (cluster, single), before):
+        found[name] = 100 * (node_cpu_seconds(system) - used) / IDLE_S
+    return {**found, "queues-declare-channels": declare(cluster, "several", CHANNELS)}
