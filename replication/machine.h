@@ -38,8 +38,8 @@ struct machine_ops {
     uint64_t (*time_ms)(void *machine);                 /* of the last entry, as it counts; NULL: it counts no time */
     /* Counts, since the machine was made, what takes long in a replay though the log has few bytes of it. NULL: nothing does. */
     uint64_t (*replay_work)(void *machine);
-    /* Counts the small messages that have come, for which bulk work makes way (sys/throttle.h). NULL: none do. */
-    uint64_t (*small_messages)(void *machine);
+    /* Counts the bytes of small messages that have come, for which bulk work makes way (sys/throttle.h). NULL: none do. */
+    uint64_t (*small_bytes)(void *machine);
 };
 
 struct machine {

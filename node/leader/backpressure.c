@@ -3,7 +3,8 @@
 #include "node/leader/leader_internal.h"
 
 enum {
-    BATCH_COMMANDS_MIN = 16,                     /* of a chunk that may have to wait; ordinary load has fewer */
+    BATCH_COMMANDS_MIN = 16,                     /* of a chunk that may have to wait; ordinary load has fewer ... */
+    BATCH_BYTES_MIN = 64 << 10,                  /* ... and less */
     CHECKPOINT_WAIT_MS = PORT_SILENCE_MS * 3 / 4 /* for one at most: then ports would begin to send again */
 };
 
@@ -30,5 +31,6 @@ bool backpressure_holds(const struct host *h, const struct mail *chunk)
 {
     struct chunk head;
     if (!h->backpressure.on || !chunk->port || port_id_node(chunk->port) == PORT_NODE_GROUP) return false;
-    return chunk_decode(part_slice(chunk->part), &head) && head.count >= BATCH_COMMANDS_MIN && !head.received;
+    if (!chunk_decode(part_slice(chunk->part), &head) || head.received) return false;
+    return head.count >= BATCH_COMMANDS_MIN || head.size >= BATCH_BYTES_MIN;
 }

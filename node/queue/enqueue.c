@@ -176,7 +176,7 @@ void enqueue(struct queue_machine *m, struct machine_port *port, const struct co
                              .size = (uint32_t)c.content.size,
                              .body = (uint32_t)parsed.body.size};
     bool refused = false;
-    m->small_messages += command->payload.size <= SMALL_MESSAGE_MAX;
+    if (command->payload.size <= SMALL_MESSAGE_MAX) m->small_bytes += command->payload.size;
     if ((c.flags & ENQUEUE_WHOLE) && !all_would_take(m, &c, content.body)) {
         if (port) port_table_refuse(&port->base, command->number, effects);
         return;

@@ -176,7 +176,7 @@ struct queue_machine {
     uint64_t deliveries; /* since it was made, replayed ones too */
     uint64_t saving_weight, unsaved_weight; /* memory of what the running checkpoint stores, and of what came since */
     uint64_t awaited;    /* messages that came to queues with consumers, counted in the same way */
-    uint64_t small_messages; /* that came, counted in the same way */
+    uint64_t small_bytes; /* of small messages that came, counted in the same way */
     struct pile pending; /* struct pending_content */
     struct page **indexed; /* pages whose index the running checkpoint writes */
     size_t indexed_count, indexed_capacity;

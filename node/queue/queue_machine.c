@@ -154,9 +154,9 @@ static uint64_t machine_replay_work(void *self)
     return ((struct queue_machine *)self)->deliveries;
 }
 
-static uint64_t machine_small_messages(void *self)
+static uint64_t machine_small_bytes(void *self)
 {
-    return ((struct queue_machine *)self)->small_messages;
+    return ((struct queue_machine *)self)->small_bytes;
 }
 
 struct machine queue_machine_as_machine(struct queue_machine *m)
@@ -171,7 +171,7 @@ struct machine queue_machine_as_machine(struct queue_machine *m)
                                            .unknown = machine_unknown,
                                            .time_ms = machine_time,
                                            .replay_work = machine_replay_work,
-                                           .small_messages = machine_small_messages};
+                                           .small_bytes = machine_small_bytes};
     return (struct machine){&ops, m};
 }
 

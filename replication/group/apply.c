@@ -27,13 +27,13 @@ static void stop_at_unknown(struct group *g, const struct entry *e, const char *
 }
 
 /* A disk that is short needs its checkpoints and removals at full speed. */
-static void note_small_messages(struct group *g)
+static void note_small_bytes(struct group *g)
 {
     const struct machine *m = &g->params.machine;
-    uint64_t count = g->params.foreground && m->ops->small_messages ? m->ops->small_messages(m->self) : 0;
+    uint64_t count = g->params.foreground && m->ops->small_bytes ? m->ops->small_bytes(m->self) : 0;
     bool hurried = g->params.saves_room && *g->params.saves_room;
-    if (count != g->small_messages && !hurried) foreground_note(g->params.foreground, g->now_ms);
-    g->small_messages = count;
+    if (count > g->small_bytes && !hurried) foreground_note(g->params.foreground, g->now_ms, count - g->small_bytes);
+    g->small_bytes = count;
 }
 
 static void apply_command(struct group *g, const struct entry *e)
@@ -46,7 +46,7 @@ static void apply_command(struct group *g, const struct entry *e)
         stop_at_unknown(g, e, unknown);
         return;
     }
-    note_small_messages(g);
+    note_small_bytes(g);
     if (effects) g->params.io->effects(g->params.io->self, g->params.id);
 }
 

@@ -151,7 +151,7 @@ struct group {
     uint64_t checkpoint_index, checkpoint_term;
     uint64_t snapshot_index;
     uint64_t dead_check_at_ms;
-    uint64_t small_messages; /* of the machine, when the foreground was told last */
+    uint64_t small_bytes; /* of the machine, when the foreground was told last */
     uint64_t replay_work; /* of the machine when the last checkpoint began */
     struct installs *installs; /* snapshot_internal.h */
 };

@@ -2,7 +2,7 @@
 
 #include <time.h>
 
-enum { MS = 1000000 /* ns */ };
+enum { MS = 1000000 /* ns */, COUNT_MS = 50 /* over which bytes are counted */ };
 
 static uint64_t system_now_ns(void *self)
 {
@@ -17,16 +17,23 @@ void foreground_init(struct foreground *f)
     *f = (struct foreground){.now_ns = system_now_ns};
 }
 
-/* All shards call this in most turns, so the word that they share is seldom written. */
-void foreground_note(struct foreground *f, uint64_t now_ms)
+/* Of shards that find a count due at the same moment, one ends it. */
+void foreground_note(struct foreground *f, uint64_t now_ms, uint64_t bytes)
 {
-    if (atomic_load_explicit(&f->until_ms, memory_order_relaxed) < now_ms + FOREGROUND_MS * 9 / 10)
-        atomic_store_explicit(&f->until_ms, now_ms + FOREGROUND_MS, memory_order_relaxed);
+    uint64_t since_ms = atomic_load(&f->counted_ms);
+    atomic_fetch_add(&f->bytes, bytes);
+    if ((since_ms && now_ms < since_ms + COUNT_MS) ||
+        !atomic_compare_exchange_strong(&f->counted_ms, &since_ms, now_ms))
+        return;
+    bool full = atomic_exchange(&f->bytes, 0) / FOREGROUND_FULL_BYTES_A_MS > now_ms - since_ms;
+    atomic_store(full ? &f->full_until_ms : &f->until_ms, now_ms + FOREGROUND_MS);
 }
 
 bool foreground_is_active(const struct foreground *f)
 {
-    return f && f->now_ns(f->self) / MS < atomic_load_explicit(&f->until_ms, memory_order_relaxed);
+    if (!f) return false;
+    uint64_t now_ms = f->now_ns(f->self) / MS;
+    return now_ms < atomic_load(&f->until_ms) && now_ms >= atomic_load(&f->full_until_ms);
 }
 
 static uint64_t now_ns(const struct throttle *t)

@@ -13,7 +13,9 @@
 #include <stdint.h>
 
 enum {
-    FOREGROUND_MS = 250,       /* for so long after a small message the next one is expected */
+    FOREGROUND_MS = 250, /* for so long after a small message the next one is expected */
+    FOREGROUND_FULL_BYTES_A_MS =
+        32 << 10,              /* of small messages: they are bulk work themselves, and checkpoints must keep up */
     THROTTLE_PAUSE_FACTOR = 2, /* of what a step took */
     THROTTLE_PAUSE_MAX_MS = 8, /* a disk that has hung for a moment is not left idle for long */
 };
@@ -21,7 +23,8 @@ enum {
 struct foreground {
     uint64_t (*now_ns)(void *self); /* monotonic */
     void *self;
-    _Atomic uint64_t until_ms;
+    _Atomic uint64_t until_ms, full_until_ms;
+    _Atomic uint64_t counted_ms, bytes; /* what has come since then */
 };
 
 struct throttle {
@@ -32,9 +35,9 @@ struct throttle {
 
 /* With the system's clock. */
 void foreground_init(struct foreground *f);
-/* A small message has come. `now_ms` is of the foreground's clock. */
-void foreground_note(struct foreground *f, uint64_t now_ms);
-/* Small messages have come lately. False of NULL. */
+/* So many bytes of small messages have come. `now_ms` is of the foreground's clock. */
+void foreground_note(struct foreground *f, uint64_t now_ms, uint64_t bytes);
+/* Small messages have come lately, and not at full load. False of NULL. */
 bool foreground_is_active(const struct foreground *f);
 
 /* Around a step. The end says how many nanoseconds it took; 0 when none was begun, or no small messages came. */

@@ -78,10 +78,10 @@ static uint64_t watched_time(void *self)
     return g->inner.ops->time_ms ? g->inner.ops->time_ms(g->inner.self) : 0;
 }
 
-static uint64_t watched_small_messages(void *self)
+static uint64_t watched_small_bytes(void *self)
 {
     struct sim_group *g = self;
-    return g->inner.ops->small_messages ? g->inner.ops->small_messages(g->inner.self) : 0;
+    return g->inner.ops->small_bytes ? g->inner.ops->small_bytes(g->inner.self) : 0;
 }
 
 static const struct machine_ops watched = {.apply = watched_apply,
@@ -93,7 +93,7 @@ static const struct machine_ops watched = {.apply = watched_apply,
                                            .deadline_ms = watched_deadline,
                                            .unknown = watched_unknown,
                                            .time_ms = watched_time,
-                                           .small_messages = watched_small_messages};
+                                           .small_bytes = watched_small_bytes};
 
 void watch_machine(struct sim_group *g, struct machine *machine)
 {

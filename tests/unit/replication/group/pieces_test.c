@@ -124,7 +124,7 @@ static void pieces_are_small_and_pause_beside_small_messages(void **state)
     assert_int_equal(group_propose(b->group, chunk_of(CHUNK)), 0);
     group_turn(b->group, b->now_ms, 0);
     assert_int_equal(last_piece_size(b), PIECE);
-    foreground_note(&foreground, b->now_ms);
+    foreground_note(&foreground, b->now_ms, 1);
     assert_int_equal(pause_after_write_ms(b, 3), 0);
     assert_int_equal(last_piece_size(b), PIECE / 4);
     assert_int_equal(pause_after_write_ms(b, 3), 3 * THROTTLE_PAUSE_FACTOR);

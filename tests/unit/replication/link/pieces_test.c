@@ -249,7 +249,7 @@ static void a_large_message_takes_its_time_beside_small_ones(void **state)
     (void)state;
     struct foreground foreground;
     foreground_init(&foreground);
-    foreground_note(&foreground, UINT64_MAX / 2);
+    foreground_note(&foreground, UINT64_MAX / 2, 1);
     struct bench *b = bench_open();
     struct bench_node *one = node_open(b, 1, (struct bench_setting){.level = pieces.level, .foreground = &foreground});
     struct bench_node *two = node_open(b, 2, pieces);

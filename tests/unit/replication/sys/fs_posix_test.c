@@ -134,7 +134,7 @@ static void watch_file(struct watch *w, off_t size)
 {
     *w = (struct watch){.foreground = {.now_ns = look_at_size, .self = w}, .file = fopen(path, "w"), .size = size};
     assert_int_equal(truncate(path, size), 0);
-    foreground_note(&w->foreground, 0);
+    foreground_note(&w->foreground, 0, 1);
     fs_posix_throttled(&w->fs, &w->foreground);
 }
 

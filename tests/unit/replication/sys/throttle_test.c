@@ -30,7 +30,7 @@ static void there_are_pauses_only_while_small_messages_come(void **state)
     struct foreground f = {.now_ns = read_clock, .self = &now_ns};
     struct throttle t = {&f};
     assert_int_equal(pause_after_ms(&t, MS), 0);
-    foreground_note(&f, now_ns / MS);
+    foreground_note(&f, now_ns / MS, 1);
     assert_int_equal(pause_after_ms(&t, MS), THROTTLE_PAUSE_FACTOR);
     now_ns += (uint64_t)FOREGROUND_MS * MS;
     assert_int_equal(pause_after_ms(&t, MS), 0);
@@ -43,7 +43,7 @@ static void short_pauses_add_up_and_long_ones_are_cut(void **state)
     uint64_t now_ns = MS;
     struct foreground f = {.now_ns = read_clock, .self = &now_ns};
     struct throttle t = {&f};
-    foreground_note(&f, now_ns / MS);
+    foreground_note(&f, now_ns / MS, 1);
     for (int i = 1; i <= 5; i++) assert_int_equal(pause_after_ms(&t, MS / 5 / THROTTLE_PAUSE_FACTOR), i / 5);
     assert_int_equal(pause_after_ms(&t, (uint64_t)100 * MS), THROTTLE_PAUSE_MAX_MS);
 }
@@ -54,12 +54,25 @@ static void a_thread_sleeps_for_its_pause(void **state)
     struct foreground f;
     struct throttle t = {&f};
     foreground_init(&f);
-    foreground_note(&f, UINT64_MAX / 2);
+    foreground_note(&f, UINT64_MAX / 2, 1);
     throttle_begin(&t);
     uint64_t ended_ns = f.now_ns(NULL) + MS;
     while (f.now_ns(NULL) < ended_ns) continue;
     throttle_sleep(&t);
     assert_true(f.now_ns(NULL) >= ended_ns + (uint64_t)THROTTLE_PAUSE_FACTOR * MS);
+}
+
+static void nothing_is_throttled_at_full_load(void **state)
+{
+    (void)state;
+    uint64_t now_ns = MS;
+    struct foreground f = {.now_ns = read_clock, .self = &now_ns};
+    for (int round = 0; round < 3; round++) {
+        bool full = round == 1;
+        for (int ms = 0; ms < 2 * FOREGROUND_MS; ms++, now_ns += MS)
+            foreground_note(&f, now_ns / MS, full ? 2 * FOREGROUND_FULL_BYTES_A_MS : FOREGROUND_FULL_BYTES_A_MS / 2);
+        assert_int_equal(foreground_is_active(&f), !full);
+    }
 }
 
 int main(void)
@@ -68,6 +81,7 @@ int main(void)
         cmocka_unit_test(there_are_pauses_only_while_small_messages_come),
         cmocka_unit_test(short_pauses_add_up_and_long_ones_are_cut),
         cmocka_unit_test(a_thread_sleeps_for_its_pause),
+        cmocka_unit_test(nothing_is_throttled_at_full_load),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
