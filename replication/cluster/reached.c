@@ -36,12 +36,13 @@ int reached_open(struct reached *r, struct fs *fs, struct executor *executor, co
     r->began = true;
     r->written = position_in(slice_of(found, size));
     mem_free(found);
-    if (r->at_open >= r->written) return 0;
+    /* Positions leap at a start, far beyond any file that is missing; only reached_accept() writes where they leapt to. */
+    if (log_end(log) >= r->written || r->at_open == r->written) return 0;
     return (int)err_set(err, ERR_REFUSED,
                         "the write-ahead log ends at position %" PRIu64 ", but this node had written up to %" PRIu64
                         ": files of it are missing, and with them what it promised to the others. Put them back; or "
                         "forget this node, and let the machine join as a new one (a new node.id, --reset)",
-                        r->at_open, r->written);
+                        log_end(log), r->written);
 }
 
 static void run(struct job *job)

@@ -153,6 +153,11 @@ uint64_t log_durable(const struct log *l)
     return l->durable;
 }
 
+uint64_t log_end(const struct log *l)
+{
+    return l->claim;
+}
+
 void log_on_durable(struct log *l, void (*callback)(void *arg), void *arg)
 {
     l->durable_cb = callback;

@@ -77,6 +77,7 @@ void log_flush(struct log *log);
 bool log_flush_here(struct log *log);
 bool log_flush_is_little(const struct log *log); /* log_flush_here() would do it */
 uint64_t log_durable(const struct log *log); /* every position <= this is on stable storage */
+uint64_t log_end(const struct log *log);     /* behind the last durable record: less, from a start until the next flush */
 /* Called on the shard's thread whenever log_durable() grew. */
 void log_on_durable(struct log *log, void (*callback)(void *arg), void *arg);
 

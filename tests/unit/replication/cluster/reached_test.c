@@ -207,6 +207,21 @@ static void a_person_may_accept_what_is_left(void **state)
     close_bench(b);
 }
 
+static void a_lost_file_is_missed_though_older_ones_are_there(void **state)
+{
+    struct bench *b = *state;
+    struct err err;
+    struct blob *blob = blob_copy("keeps its file", 14);
+    struct entry *entry = entry_from_blob(ENTRY_COMMAND, 1, 1, blob, 0, blob->size);
+    log_append_entry(b->log, 0, entry);
+    entry_unref(entry);
+    blob_unref(blob);
+    vote(b, 5);
+    crash(b, true);
+    delete_newest_file(b);
+    assert_int_equal(open_bench(b, &err), ERR_REFUSED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -216,6 +231,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_crash_at_the_first_start_is_no_loss, set_up, tear_down),
         cmocka_unit_test_setup_teardown(every_start_goes_on, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_person_may_accept_what_is_left, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_lost_file_is_missed_though_older_ones_are_there, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
