@@ -282,7 +282,7 @@ static bool still(const struct world *w)
             struct group_status status, leads;
             uint64_t cursor = 0;
             struct queue_stat stat;
-            if (!topology_group_is_there(node_topology(n), g)) continue;
+            if (!topology_group_is_there(node_topology(n), g) && !node_group(n, g)) continue;
             if (!world_leader_of(w, g, &leads)) return false;
             bool here = node_group(n, g) != NULL;
             if (here != is_member(&leads, node)) return false;
