@@ -63,7 +63,7 @@ def test_vhosts_and_users():
         kit.check_equal(len(other.get("/users/ann/permissions")), 1, "permissions of a user")
 
         ann = Api(cluster.nodes[1], "ann", "secret")
-        kit.check_equal(ann.get("/whoami"), {"name": "ann", "tags": ["management"]}, "whoami")
+        kit.check_equal(ann.get("/whoami"), {"name": "ann", "tags": ["management"], "is_internal_user": True}, "whoami")
         kit.check_equal([v["name"] for v in ann.get("/vhosts")], ["shop"], "vhosts that ann sees")
         ann.put("/queues/shop/ann.box")
         refusal = ann.put("/queues/shop/box", expect=401).json

@@ -26,7 +26,7 @@ def test_transient_ends_with_the_last_process():
             kit.start(cluster, node)
         for kind in ("queues", "exchanges"):
             kit.check_equal(names(cluster.nodes[0], kind), everything, f"{kind} after each node restarted")
-        kit.check_equal(kit.queue_facts(cluster.nodes[2], "transient")["messages"], 10, "messages")
+        kit.wait_for("the node that came last has the messages", lambda: kit.queue_facts(cluster.nodes[2], "transient")["messages"] == 10)
 
         owner = kit.connect(cluster.nodes[1])
         kit.declare(owner, "mine", exclusive=True)
