@@ -143,10 +143,11 @@ void incoming_data(struct group *g, uint64_t id, struct reader *r)
     range.segment = (uint32_t)reader_varint(r);
     range.offset = (uint32_t)reader_varint(r);
     range.size = (uint32_t)reader_varint(r);
-    if (r->failed || reader_left(r) != range.size || !installs(g)->receiving || in->id != id || in->abandoned) return;
+    bool whole = reader_left(r) == range.size || (range.segment && !reader_left(r)); /* or dropped */
+    if (r->failed || !whole || !installs(g)->receiving || in->id != id || in->abandoned) return;
     in->heard_ms = g->now_ms;
     if (in->outstanding) in->outstanding--;
-    struct slice bytes = reader_bytes(r, range.size);
+    struct slice bytes = reader_bytes(r, reader_left(r));
     if (in->stage == FETCHING_MANIFEST && !range.segment && range.offset == in->manifest.size) {
         buf_put_slice(&in->manifest, bytes);
         if (in->manifest.size == in->manifest_size) open_sink(g);

@@ -69,8 +69,21 @@ static void give_up(struct group *g, const struct answer *a)
 {
     g->checkpoint_missed = true;
     struct outgoing *o = outgoing_to(g, a->node);
-    if (o && o->id == a->id) outgoing_close(o);
+    if (o && o->id == a->id) {
+        installs(g)->given_up = o->index;
+        outgoing_close(o);
+    }
     say_gone(g, a->node, a->id);
+}
+
+/* No newer one has come of that. It may need a commit, and the commit this very replica: after a restart a leader does not
+ * know that the entry which dropped the run is committed. So this one goes without the run's bytes, which nobody needs. */
+static bool goes_without(struct group *g, const struct answer *a, struct transfer_range range)
+{
+    const struct outgoing *o = outgoing_to(g, a->node);
+    if (!o || o->id != a->id || o->closing || g->checkpoint_running) return false;
+    return o->index == installs(g)->given_up && o->index == g->snapshot_index &&
+           transfer_source_has_dropped(o->source, range);
 }
 
 static void on_range_read(void *arg, struct transfer_range range, struct blob *bytes, const struct err *err)
@@ -82,6 +95,9 @@ static void on_range_read(void *arg, struct transfer_range range, struct blob *b
         struct part part = {bytes, 0, bytes->size};
         transfer_send(g, a->node, &b, &part);
         blob_unref(bytes);
+    } else if (err->code == ERR_NOT_FOUND && goes_without(g, a, range)) {
+        struct buf b = transfer_range_head(TRANSFER_DATA, a->id, range);
+        transfer_send(g, a->node, &b, NULL);
     } else if (err->code == ERR_NOT_FOUND) {
         give_up(g, a);
     } else {

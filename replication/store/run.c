@@ -334,7 +334,7 @@ void runs_adopt(struct store *store, const struct manifest *m)
         r->current = true;
         r->stored_lines = named.lines;
         r->received[0] = r->received[1] = 0;
-        if (r->live || r->retired || r->writing.line_count) continue; /* the last: it was dropped while it is written */
+        if (r->live || r->writing.line_count) continue; /* the last: it was dropped while it is written */
         forget_unwritten(r);
         r->queue = named.queue;
         r->first = named.first;

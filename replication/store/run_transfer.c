@@ -1,6 +1,7 @@
 /* Runs on their way to another replica. They are the same on all, so what is here of one stays, and only the rest is
  * fetched. */
 #include <stdio.h>
+#include <sys/uio.h>
 #include <zlib.h>
 
 #include "replication/store/store_internal.h"
@@ -37,6 +38,32 @@ bool run_file_is_gone(const struct store *store, const struct manifest *m, uint3
     if ((file & 1) != RUN_FILE_DATA || !run_of_file(m, file, &named)) return false;
     const struct run *r = map_u64_get(&store->runs.by_number, named.number);
     return !r || r->retired;
+}
+
+int run_file_mark_dropped(const struct store *store, const struct manifest *m, uint32_t file, struct err *err)
+{
+    struct fs *fs = store->params.fs;
+    struct manifest_run run;
+    struct file *index;
+    char data_path[RUN_PATH_MAX], index_path[RUN_PATH_MAX];
+    CHECK(run_of_file(m, file, &run));
+    struct run_head head = {
+        .version = RUN_VERSION, .number = run.number, .queue = run.queue, .first = run.first, .flags = RUN_RETIRED};
+    memcpy(head.magic, RUN_MAGIC, sizeof head.magic);
+    run_paths(store, run.number, data_path, index_path);
+    int code = fs->open(fs, index_path, FS_CREATE, &index, err);
+    if (code) return code;
+    code = fs->pwritev(index, &(struct iovec){&head, sizeof head}, 1, 0, err);
+    if (!code) code = fs->sync(index, err);
+    fs->close(index);
+    return code ? code : fs->sync_dir(fs, store->directory, err);
+}
+
+void run_file_dropped(struct store *store, const struct manifest *m, uint32_t file)
+{
+    struct manifest_run named;
+    CHECK(run_of_file(m, file, &named));
+    run_add(store, named.number)->retired = true;
 }
 
 uint32_t run_file_begin(struct store *store, const struct manifest *m, uint32_t file)

@@ -122,6 +122,11 @@ void transfer_source_read(struct transfer_source *s, struct transfer_range range
     executor_submit(s->store->params.read_executor, &r->job);
 }
 
+bool transfer_source_has_dropped(const struct transfer_source *s, struct transfer_range range)
+{
+    return run_file_is_gone(s->store, &s->head, range.segment | RUN_FILE_DATA);
+}
+
 /* Of the files that come before this one; of all when there is no such file. They go in the sink's order. */
 static uint64_t bytes_before(const struct manifest *m, uint32_t file)
 {
@@ -169,10 +174,12 @@ struct incoming {
     struct segment *same;   /* of our own, with the same bytes: it gets another name, and nothing is fetched; pinned */
     struct file *file;
     uint32_t written;
+    bool dropped; /* of a run: what comes of it is only counted */
 };
 
 struct transfer_sink {
     struct job job; /* one at a time */
+    uint32_t skipped; /* by this job, of a run that was dropped */
     struct store *store;
     struct buf manifest; /* with our lineage */
     struct manifest head;
@@ -367,11 +374,21 @@ static void run_write(struct job *job)
     in->file = NULL;
 }
 
+static void run_skip(struct job *job)
+{
+    struct transfer_sink *sink = LIST_ITEM(job, struct transfer_sink, job);
+    struct incoming *in = &sink->files[sink->at_file];
+    bool last = in->written + sink->skipped == in->segment.size;
+    if (!last || !run_file_mark_dropped(sink->store, &sink->head, in->segment.id, &sink->err)) in->written += sink->skipped;
+}
+
 static void on_done(struct job *job)
 {
     struct transfer_sink *sink = LIST_ITEM(job, struct transfer_sink, job);
     sink->busy = false;
     sink->store->reads--;
+    const struct incoming *in = &sink->files[sink->at_file];
+    if (in->dropped && in->written == in->segment.size) run_file_dropped(sink->store, &sink->head, in->segment.id);
     skip_written(sink);
     sink->done(sink->arg, sink->err.code ? &sink->err : NULL);
 }
@@ -392,10 +409,16 @@ void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range
 {
     skip_written(sink);
     if (sink->at_file == sink->file_count || sink->busy) return;
-    const struct incoming *in = &sink->files[sink->at_file];
-    if (range.segment != in->segment.id || range.offset != in->written || bytes.size != range.size ||
-        bytes.size > in->segment.size - in->written)
+    struct incoming *in = &sink->files[sink->at_file];
+    if (range.segment != in->segment.id || range.offset != in->written || !range.size ||
+        range.size > in->segment.size - in->written)
         return;
+    if (is_of_run(in)) in->dropped |= !bytes.size || run_file_is_gone(sink->store, &sink->head, in->segment.id | RUN_FILE_DATA);
+    if (in->dropped) {
+        sink->skipped = range.size;
+        submit(sink, run_skip, done, arg);
+    }
+    if (in->dropped || bytes.size != range.size) return;
     buf_clear(&sink->bytes);
     buf_put_slice(&sink->bytes, bytes);
     sink->bytes_offset = range.offset;
@@ -487,7 +510,7 @@ void transfer_sink_close(struct transfer_sink *sink)
         char path[STORE_PATH_MAX];
         if (in->file) store->params.fs->close(in->file);
         if (is_of_run(in)) {
-            run_file_end(store, head, in->segment.id, in->written, sink->finished || sink->in_doubt);
+            run_file_end(store, head, in->segment.id, in->dropped ? 0 : in->written, sink->finished || sink->in_doubt);
             continue;
         }
         segment_path(store, &in->segment, path);

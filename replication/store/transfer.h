@@ -30,6 +30,7 @@ typedef void (*transfer_read_cb)(void *arg, struct transfer_range range, struct 
 void transfer_source_read(struct transfer_source *s, struct transfer_range range, transfer_read_cb done, void *arg);
 /* How much of the checkpoint a replica has when this range is the next that it asks for. */
 unsigned transfer_source_done_percent(const struct transfer_source *s, struct transfer_range next);
+bool transfer_source_has_dropped(const struct transfer_source *source, struct transfer_range range); /* its run */
 bool transfer_source_idle(const struct transfer_source *s);
 void transfer_source_close(struct transfer_source *s); /* idle */
 
@@ -42,7 +43,8 @@ uint64_t transfer_sink_kept_bytes(const struct transfer_sink *sink);
 bool transfer_sink_next(struct transfer_sink *sink, struct transfer_range *range);
 /* Asks again for what was asked for and has not come (the link broke). */
 void transfer_sink_rewind(struct transfer_sink *sink);
-/* Writes a range; takes no reference. Ranges come in the order in which they were asked for; another one is ignored. */
+/* Writes a range; takes no reference. Ranges come in the order in which they were asked for; another one is ignored. One
+ * of a run without bytes says that the source has dropped the run: it is kept here as dropped, too. */
 typedef void (*transfer_sink_cb)(void *arg, const struct err *err);
 void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range, struct slice bytes,
                          transfer_sink_cb done, void *arg);

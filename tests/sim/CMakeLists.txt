@@ -19,6 +19,7 @@ add_test(NAME sim/replicas COMMAND warren-sim --seeds 1-80 --replicas)
 set_tests_properties(sim/replicas PROPERTIES LABELS sim TIMEOUT 900)
 add_test(NAME sim/features COMMAND warren-sim --seeds 1-150 --features)
 add_test(NAME sim/features-calm COMMAND warren-sim --seeds 1-20 --features --calm)
+# Seed 1 has a leader that has dropped a run of its checkpoint, and can commit only once a follower has that checkpoint.
 add_test(NAME sim/features-membership COMMAND warren-sim --seeds 1-50 --features --membership)
 set_tests_properties(sim/features sim/features-calm sim/features-membership PROPERTIES LABELS sim TIMEOUT 900)
 # Log queues: publishers with references, readers that come back, retention by size, age and policies.

@@ -6,6 +6,7 @@
 enum { CRASH_SEEDS = 4, OPERATIONS_MAX = 200 };
 
 struct run_bench {
+    bool sends_dropped; /* in a transfer, as ranges without bytes */
     struct store_bench *b;
     struct run *run;
     uint64_t next; /* offset */
@@ -440,10 +441,10 @@ static unsigned carry(struct run_bench *from, struct store_bench *to, unsigned m
         struct blob *bytes;
         transfer_source_read(source, range, on_range, &bytes);
         run_reads(from->b);
-        whole = bytes != NULL;
+        whole = bytes != NULL || (from->sends_dropped && transfer_source_has_dropped(source, range));
         if (!whole) break;
         ranges++;
-        transfer_sink_write(sink, range, slice_of(bytes->data, bytes->size), on_sink, err);
+        transfer_sink_write(sink, range, bytes ? slice_of(bytes->data, bytes->size) : slice_of(NULL, 0), on_sink, err);
         run_jobs(to);
         blob_unref(bytes);
     }
@@ -586,6 +587,30 @@ static void a_damaged_piece_is_refused(void **state)
         assert_false(run_piece_open((struct part){r->piece.blob, 0, size}, &p));
 }
 
+static void a_dropped_run_can_be_sent_without_its_bytes(void **state)
+{
+    struct run_bench *r = *state;
+    struct store_bench *to = bench_create();
+    struct err err;
+    uint64_t kept;
+    fill(r, 10);
+    uint32_t size = run_size(r->run);
+    assert_int_equal(carry(r, to, 2, &kept, &err), 2); /* a part came while it was there */
+    run_drop(r->run);
+    settle(r->b, 11);
+    r->sends_dropped = true;
+    carry(r, to, 100, &kept, &err);
+    assert_int_equal(err.code, 0);
+    for (int start = 0; start < 2; start++) {
+        struct run *run = run_restore(to->store, 7);
+        assert_non_null(run);
+        assert_int_equal(run_size(run), size);
+        assert_int_equal(run_next(run), r->next);
+        bench_reopen(to);
+    }
+    bench_destroy(to);
+}
+
 int main(void)
 {
 #define T(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
@@ -607,6 +632,7 @@ int main(void)
         T(only_what_is_missing_of_a_run_is_sent),
         T(a_transfer_that_broke_off_goes_on_where_it_was),
         T(a_run_that_is_dropped_meanwhile_ends_the_transfer),
+        T(a_dropped_run_can_be_sent_without_its_bytes),
         T(a_run_that_was_dropped_before_a_crash_ends_the_transfer),
         T(what_comes_damaged_is_fetched_again),
         T(a_damaged_piece_is_refused),
