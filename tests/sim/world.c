@@ -268,6 +268,16 @@ static void tick(struct world *w)
     fleeting_tick(w);
 }
 
+/* Also those of no queue: half messages that are committed, and delayed ones that are due. */
+static bool has_letters(struct queue_machine *m)
+{
+    struct effects letters = {0};
+    queue_machine_dead_letters(m, 0, 1, &letters);
+    bool some = letters.count > 0;
+    effects_close(&letters);
+    return some;
+}
+
 static bool still(const struct world *w)
 {
     if (!controlled_at_rest(w) || !upgrade_at_rest(w)) return false;
@@ -290,6 +300,7 @@ static bool still(const struct world *w)
             group_status(node_group(n, g), &status);
             if (status.applied_index != status.commit_index || status.applied_index != leads.applied_index)
                 return false;
+            if (g && has_letters(node_queues(n, g))) return false;
             while (g && queue_machine_next(node_queues(n, g), &cursor, &stat))
                 if (stat.ready != stat.log_messages || stat.unacked || stat.delayed || stat.dead_letters_pending) return false;
         }
