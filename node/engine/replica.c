@@ -133,6 +133,17 @@ static int open_store(struct engine *e, uint32_t id, struct err *err)
     return store_open(&e->groups[id].store, &store, err);
 }
 
+/* Where a full disk keeps a replica on the list, its manifest goes before the files that it names. Whatever a crash leaves
+ * then is empty or below its floor again. */
+static int remove_manifest(struct engine *e, uint32_t id, struct err *err)
+{
+    char directory[512], path[sizeof directory + 16];
+    group_directory(e, id, directory, sizeof directory);
+    snprintf(path, sizeof path, "%s/manifest", directory);
+    int code = e->params.fs->unlink(e->params.fs, path, err);
+    return code && code != ERR_NOT_FOUND ? code : e->params.fs->sync_dir(e->params.fs, directory, err);
+}
+
 /* What was dropped, came back and is not past its floor is worth nothing: a leader fills it anew. */
 static int open_at_start(struct engine *e, uint32_t id, struct err *err)
 {
@@ -143,6 +154,7 @@ static int open_at_start(struct engine *e, uint32_t id, struct err *err)
     e->groups[id].store = NULL;
     e->replicas[id].kind = REPLICA_DROPPED;
     code = write_replicas(e, err);
+    if (code == ERR_NO_SPACE) code = remove_manifest(e, id, err);
     return code ? code : forget_rests(e, id, err);
 }
 

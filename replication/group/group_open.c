@@ -115,7 +115,7 @@ bool group_below_floor(struct log *log, struct store *store, uint32_t id, struct
     if (!floor.index) return false;
     log_group_state(log, id, &state);
     store_manifest(store, &m);
-    uint64_t index = m.index, term = m.term;
+    uint64_t index = m.index ? m.index : state.snapshot_index, term = m.index ? m.term : state.snapshot_term;
     if (state.last_index >= state.first_index && state.last_index > index) {
         index = state.last_index;
         term = log_entry_term(log, id, index);
