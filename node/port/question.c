@@ -108,8 +108,9 @@ void question_ask_again(struct question *q)
 {
     struct broker *b = q->port->broker;
     if (q->kind == QUESTION_REFRESH) {
-        command_empty_encode(port_write(q->port), COMMAND_NOTHING);
-        question_on(q, q->port);
+        struct port *p = broker_meta_port(b); /* another one, under a new epoch */
+        command_empty_encode(port_write(p), COMMAND_NOTHING);
+        question_on(q, p);
     } else if (q->change_type == TOPOLOGY_QUEUE_DECLARE && !q->channel && !q->done) {
         question_free(q); /* its connection's end may stand behind it already: a queue made now would stay for ever */
     } else {

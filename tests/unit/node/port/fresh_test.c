@@ -36,7 +36,13 @@ static void on_registry(struct session *s, uint64_t now_ms)
     (void)s, (void)now_ms;
 }
 
-static const struct session_protocol protocol = {.reply = on_reply, .registry_changed = on_registry};
+static void on_close(struct session *s, uint16_t reply_code, const char *text, uint64_t now_ms)
+{
+    (void)s, (void)text, (void)now_ms;
+    assert_int_equal(reply_code, 320);
+}
+
+static const struct session_protocol protocol = {.reply = on_reply, .registry_changed = on_registry, .close = on_close};
 
 static void send_on_link(void *self, uint8_t node, struct slice head, const struct part *parts, uint32_t count)
 {
@@ -133,12 +139,25 @@ static void who_leaves_meanwhile_is_forgotten(void **state)
     assert_int_equal(b.replies, 0);
 }
 
+/* Put on the old port again, two such questions chased each other until memory ran out. */
+static void under_a_new_epoch_the_new_port_asks(void **state)
+{
+    (void)state;
+    struct bench b;
+    begin(&b);
+    broker_topology_refresh(&b.broker);
+    broker_take_epoch(&b.broker, b.broker.epoch + 1);
+    assert_int_equal(broker_meta_port(&b.broker)->last_number, 1);
+    end(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_copy_that_is_behind_catches_up_first),
         cmocka_unit_test(a_copy_that_stays_behind_knows_nothing),
         cmocka_unit_test(who_leaves_meanwhile_is_forgotten),
+        cmocka_unit_test(under_a_new_epoch_the_new_port_asks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
