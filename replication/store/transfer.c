@@ -179,6 +179,7 @@ struct incoming {
 
 struct transfer_sink {
     struct job job; /* one at a time */
+    bool run_lost;    /* its sync failed: what can be read of it, our own part too, may never reach the disk */
     uint32_t skipped; /* by this job, of a run that was dropped */
     struct store *store;
     struct buf manifest; /* with our lineage */
@@ -369,6 +370,9 @@ static void run_write(struct job *job)
     if (!fs->sync(in->file, &sink->err)) {
         if (is_of_run(in)) verify_run(sink, in);
         else verify_records(sink, in, path);
+    } else if (is_of_run(in)) {
+        sink->run_lost = true;
+        in->written = 0;
     }
     fs->close(in->file);
     in->file = NULL;
@@ -387,6 +391,7 @@ static void on_done(struct job *job)
     struct transfer_sink *sink = LIST_ITEM(job, struct transfer_sink, job);
     sink->busy = false;
     sink->store->reads--;
+    if (sink->run_lost) store_fail(sink->store, &sink->err); /* the next start writes it anew */
     const struct incoming *in = &sink->files[sink->at_file];
     if (in->dropped && in->written == in->segment.size) run_file_dropped(sink->store, &sink->head, in->segment.id);
     skip_written(sink);

@@ -55,6 +55,9 @@ endforeach()
 # A node starts on a full disk, with a replica that it must give up.
 add_test(NAME sim/full-disk-at-start COMMAND warren-sim --seeds 1798171634-1798171634 --run 30000 --membership --features)
 set_tests_properties(sim/full-disk-at-start PROPERTIES LABELS sim TIMEOUT 900)
+# The sync of a run fails in a transfer, the next transfer comes, and then the power goes.
+add_test(NAME sim/run-lost-in-transfer COMMAND warren-sim --seeds 1798174077-1798174077 --run 30000 --logs)
+set_tests_properties(sim/run-lost-in-transfer PROPERTIES LABELS sim TIMEOUT 900)
 add_test(NAME sim/slow-disks COMMAND warren-sim --seeds 1-100 --slow-disks)
 set_tests_properties(sim/slow-disks PROPERTIES LABELS sim TIMEOUT 900)
 # What is broken on purpose must be found.
