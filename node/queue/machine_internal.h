@@ -139,9 +139,9 @@ struct timer {
     uint64_t queue;
 };
 
-/* A content that the running checkpoint stores; `before` is where it was, `after` where it will be. */
 enum { MESSAGE_OVERHEAD = 128 /* bytes of memory beside a content: its slot, and what a checkpoint notes of it */ };
 
+/* A content that the running checkpoint stores; `before` is where it was, `after` where it will be. */
 struct pending_content {
     struct page *page; /* NULL: a dead letter */
     uint16_t offset;   /* of the slot within the page's numbers */
@@ -175,7 +175,7 @@ struct queue_machine {
     uint64_t run_number; /* given last to a run of a log */
     uint64_t deliveries; /* since it was made, replayed ones too */
     uint64_t saving_weight, unsaved_weight; /* memory of what the running checkpoint stores, and of what came since */
-    uint64_t awaited;    /* messages that came to queues with consumers, counted in the same way */
+    uint64_t awaited;    /* messages that came to queues with consumers, counted as deliveries are */
     uint64_t small_bytes; /* of small messages that came, counted in the same way */
     struct pile pending; /* struct pending_content */
     struct page **indexed; /* pages whose index the running checkpoint writes */

@@ -216,7 +216,7 @@ void writes_clear(struct group *g);
 
 /* pieces.c */
 bool pieces_wanted(const struct group *g, struct part chunk); /* it is too large for one entry */
-int pieces_begin(struct group *g, struct part chunk);        /* takes over the reference */
+int pieces_begin(struct group *g, struct part chunk);         /* takes over the reference, unless ERR_BUSY */
 void pieces_seal(struct group *g);
 void pieces_drop(struct group *g);
 uint64_t pieces_deadline_ms(const struct group *g);

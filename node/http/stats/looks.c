@@ -38,7 +38,7 @@ static struct look *add(struct looks *l, const char *format, ...)
     return look;
 }
 
-/* All at once would take as much memory as a tenth of the connections. */
+/* All at once would take up to 1 KiB for each connection. */
 static void hand_over(struct looks *l)
 {
     l->book(l->arg, l->items, l->count);
