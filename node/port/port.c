@@ -8,21 +8,18 @@
 
 enum { TAG_CAPACITY_MIN = 16 };
 
+/* The name of a closed port comes again as late as can be. What it sent twice is still answered, with GONE, and a new port
+ * that heard this would believe that the cluster has given its node up. */
 static uint64_t new_port_id(struct broker *b)
 {
     struct ports *ports = b->ports;
-    uint32_t counter = ports->free_counter_count ? ports->free_counters[--ports->free_counter_count] : ++ports->counter;
-    CHECK(counter < 1u << 26);
-    return port_id(b->params.node, b->epoch, counter << 6 | b->params.shard);
-}
-
-static void give_back_port_id(struct broker *b, uint64_t id)
-{
-    struct ports *ports = b->ports;
-    if (port_id_epoch(id) != b->epoch) return;
-    ports->free_counters = mem_grow(ports->free_counters, &ports->free_counter_capacity, ports->free_counter_count + 1,
-                                    sizeof *ports->free_counters);
-    ports->free_counters[ports->free_counter_count++] = port_id_counter(id) >> 6;
+    uint64_t id;
+    CHECK(ports->by_id.count < PORT_COUNTER_MAX);
+    do {
+        ports->counter = ports->counter % PORT_COUNTER_MAX + 1;
+        id = port_id(b->params.node, b->epoch, ports->counter * BROKER_SHARDS_MAX + b->params.shard);
+    } while (map_u64_get(&ports->by_id, id));
+    return id;
 }
 
 static struct port *port_open_as(struct broker *b, uint64_t id, uint32_t group, uint8_t kind)
@@ -87,10 +84,7 @@ void port_free(struct port *p)
     port_close_batch(p);
     mem_free(p->tags);
     mem_free(p->refused);
-    if (map_u64_get(&b->ports->by_id, p->id) == p) {
-        map_u64_remove(&b->ports->by_id, p->id);
-        give_back_port_id(b, p->id);
-    }
+    if (map_u64_get(&b->ports->by_id, p->id) == p) map_u64_remove(&b->ports->by_id, p->id);
     parting_port_done(p);
     mem_free(p);
 }

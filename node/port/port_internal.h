@@ -88,6 +88,8 @@ struct port {
     struct list dirty_link; /* ports.dirty, ports.patient */
 };
 
+enum { PORT_COUNTER_MAX = UINT32_MAX / BROKER_SHARDS_MAX }; /* of a shard; then they count from 1 again */
+
 struct port *port_open(struct broker *b, uint32_t group, uint8_t kind);
 /* COMMAND_CLOSE, after what is under way, if the group knows the port; frees when that is applied. */
 void port_close(struct port *p);
@@ -300,9 +302,7 @@ struct ports {
     unsigned unanswered_connections; /* which are so many */
     uint64_t unanswered_max;         /* broker_bound_unanswered() */
     struct port *meta;
-    uint32_t counter;
-    uint32_t *free_counters;
-    size_t free_counter_count, free_counter_capacity;
+    uint32_t counter; /* of the last one that was opened */
     uint64_t token_counter;
     struct list questions;
     struct list behind; /* struct question, which waits for the topology */

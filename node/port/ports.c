@@ -41,7 +41,6 @@ void ports_close(struct broker *b)
     pace_close(b);
     mem_free(ports->reach);
     mem_free(ports->of_group);
-    mem_free(ports->free_counters);
     mem_free(ports);
 }
 
@@ -104,7 +103,6 @@ void broker_take_epoch(struct broker *b, uint32_t epoch)
 {
     if (epoch <= b->epoch) return;
     b->epoch = epoch;
-    b->ports->free_counter_count = 0;
     if (b->ports->meta) {
         struct port *old = b->ports->meta;
         b->ports->meta = NULL;
