@@ -367,6 +367,7 @@ static void on_written(struct job *job)
         if (c->in_doubt && !s->live && !s->users) segment_forget(store, s);
     }
     segments_drop_unused(store);
+    runs_unpin(store);
     runs_drop_unused(store);
     checkpoint_free(c);
 }

@@ -276,11 +276,41 @@ int store_read_now(struct store *store, uint32_t segment, uint32_t offset, void 
     return (int)err_set(err, ERR_CORRUPT, "%s: the record at offset %u is damaged", path, offset - RECORD_HEADER_SIZE);
 }
 
+/* A read whose bytes are thrown away: the system's cache has them then, and no block of a reader makes room for them. */
+struct hint {
+    struct job job;
+    struct store *store;
+    struct segment *segment;
+    uint32_t offset, size;
+};
+
+static void run_hint(struct job *job)
+{
+    struct hint *h = LIST_ITEM(job, struct hint, job);
+    uint8_t *bytes = mem_alloc(h->size);
+    size_t got;
+    h->store->params.fs->pread(h->segment->file, bytes, h->size, h->offset, &got, NULL); /* the real read tells of a fault */
+    mem_free(bytes);
+}
+
+static void on_hinted(struct job *job)
+{
+    struct hint *h = LIST_ITEM(job, struct hint, job);
+    h->store->reads--;
+    h->segment->users--;
+    segment_drop_if_unused(h->store, h->segment);
+    mem_free(h);
+}
+
 void store_read_hint(struct store *store, uint32_t segment, uint32_t offset, uint32_t size)
 {
     struct segment *s = segment_find(store, segment);
-    if (!s || offset < RECORD_HEADER_SIZE || block_at(store, s, offset - RECORD_HEADER_SIZE)) return;
-    start_read(store, s, offset - RECORD_HEADER_SIZE, size + RECORD_HEADER_SIZE, NULL);
+    if (!s || offset < RECORD_HEADER_SIZE || segment_open(store, s, NULL)) return;
+    struct hint *h = mem_alloc(sizeof *h);
+    *h = (struct hint){{.run = run_hint, .done = on_hinted}, store, s, offset - RECORD_HEADER_SIZE, size + RECORD_HEADER_SIZE};
+    store->reads++;
+    s->users++;
+    executor_submit(store->params.read_executor, &h->job);
 }
 
 void blocks_forget(struct store *store, const struct segment *s)

@@ -170,15 +170,15 @@ struct departure {
     bool retires;
 };
 
-static int mark_retired(struct fs *fs, const struct departure *d)
+static int mark_retired(struct fs *fs, const char *index_path, struct err *err)
 {
     struct file *index;
     const uint8_t flag = RUN_RETIRED;
     struct iovec part = {(void *)&flag, 1};
-    int code = fs->open(fs, d->index, 0, &index, NULL);
+    int code = fs->open(fs, index_path, 0, &index, err);
     if (code) return code;
-    code = fs->pwritev(index, &part, 1, RUN_HEAD_FLAGS_AT, NULL);
-    if (!code) code = fs->sync(index, NULL);
+    code = fs->pwritev(index, &part, 1, RUN_HEAD_FLAGS_AT, err);
+    if (!code) code = fs->sync(index, err);
     fs->close(index);
     return code;
 }
@@ -191,7 +191,7 @@ static void run_departure(struct job *job)
     if (!d->retires) { /* if they stay, the next start removes them */
         fs->unlink(fs, d->data, NULL);
         fs->unlink(fs, d->index, NULL);
-    } else if (!mark_retired(fs, d) && !fs->open(fs, d->data, FS_TRUNCATE, &data, NULL)) {
+    } else if (!mark_retired(fs, d->index, NULL) && !fs->open(fs, d->data, FS_TRUNCATE, &data, NULL)) {
         fs->close(data);
     }
 }
@@ -200,6 +200,7 @@ static void on_departed(struct job *job)
 {
     struct departure *d = LIST_ITEM(job, struct departure, job);
     d->store->reads--;
+    d->store->runs.departures--;
     mem_free(d);
 }
 
@@ -209,6 +210,7 @@ static void depart(struct run *r, bool retires)
     *d = (struct departure){.job = {.run = run_departure, .done = on_departed}, .store = r->store, .retires = retires};
     run_paths(r->store, r->number, d->data, d->index);
     r->store->reads++;
+    r->store->runs.departures++;
     executor_submit(r->store->params.read_executor, &d->job);
 }
 
@@ -297,6 +299,8 @@ static int by_number(const void *a, const void *b)
     return left < right ? -1 : left > right;
 }
 
+/* They stay as they are until the checkpoint is over. A drop would sync the index too, and of two who sync a file only one may
+ * hear that it failed. */
 uint32_t runs_name(struct store *store, struct buf *named, struct buf *unsynced)
 {
     size_t at = 0;
@@ -308,7 +312,8 @@ uint32_t runs_name(struct store *store, struct buf *named, struct buf *unsynced)
     for (uint32_t i = 0; i < count; i++) {
         r = live[i];
         CHECK(r->lines);
-        r->named = true;
+        r->named = r->pinned = true;
+        r->users++;
         manifest_put_run(named, (struct manifest_run){r->number, r->queue, r->first, r->next, r->size, r->lines});
         if ((!r->current || r->lines != r->stored_lines) && !r->retired) buf_put_le64(unsynced, r->number);
     }
@@ -321,6 +326,19 @@ void runs_unname(struct store *store)
     size_t at = 0;
     struct run *r;
     while ((r = map_u64_next(&store->runs.by_number, &at, NULL))) r->named = false;
+}
+
+void runs_unpin(struct store *store)
+{
+    size_t at = 0, count = 0;
+    struct run *r, **pinned = mem_alloc((store->runs.by_number.count + 1) * sizeof(struct run *));
+    while ((r = map_u64_next(&store->runs.by_number, &at, NULL)))
+        if (r->pinned) pinned[count++] = r;
+    for (size_t i = 0; i < count; i++) {
+        pinned[i]->pinned = false;
+        run_release(pinned[i]);
+    }
+    mem_free(pinned);
 }
 
 void runs_adopt(struct store *store, const struct manifest *m)
@@ -398,6 +416,7 @@ int run_check_files(struct run *r, struct err *err)
     int code = fs->open(fs, index_path, FS_READ_ONLY, &index, err);
     if (code) return (int)err_wrap(err, "the manifest names a run that cannot be opened");
     code = read_head(r, index_path, index, err);
+    if (!code && r->retired) code = mark_retired(fs, index_path, err); /* only the cache may have had the flag */
     if (!code && !r->retired) {
         code = fs->open(fs, data_path, FS_READ_ONLY, &data, err);
         if (!code) code = check_size(r, data_path, data, r->size, err);

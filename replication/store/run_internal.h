@@ -58,6 +58,7 @@ struct run {
     bool live;             /* the machine has it */
     bool current;          /* the durable manifest names it */
     bool named;            /* the manifest that is being written does */
+    bool pinned;           /* the running checkpoint is one of its users */
     bool retired;          /* its bytes are gone, or about to go */
     uint32_t users;        /* jobs and transfers that are at its files */
     struct run_buffer filling, writing;
@@ -74,6 +75,7 @@ struct runs {
     uint64_t entry;
     struct list dirty, writing, open;
     size_t open_count;
+    size_t departures; /* jobs that remove or empty files */
     struct job job;
     bool busy;
     struct err err; /* of the job */
@@ -107,8 +109,9 @@ uint32_t run_file_size(const struct manifest *m, uint32_t file); /* 0: there is 
 void run_file_path(const struct store *store, const struct manifest *m, uint32_t file, char path[static RUN_PATH_MAX]);
 /* The run's data: it was dropped, and after a crash its file may be as long as ever, with anything in it. */
 bool run_file_is_gone(const struct store *store, const struct manifest *m, uint32_t file);
-/* The sender has dropped the run. First, on an executor, its head says so here too; then the store is told. */
-int run_file_mark_dropped(const struct store *store, const struct manifest *m, uint32_t file, struct err *err);
+/* The sender has dropped the run. First, on an executor, its head says so here too; then the store is told.
+ * *lost: as of run_sync(). */
+int run_file_mark_dropped(const struct store *store, const struct manifest *m, uint32_t file, bool *lost, struct err *err);
 void run_file_dropped(struct store *store, const struct manifest *m, uint32_t file);
 /* The run is kept for the transfer. Returns how much of the file is here already. */
 uint32_t run_file_begin(struct store *store, const struct manifest *m, uint32_t file);
@@ -123,6 +126,7 @@ void run_close_files(struct run *r);
 /* What the next manifest says of them, and into `unsynced` the numbers of those that must be synced before. */
 uint32_t runs_name(struct store *store, struct buf *named, struct buf *unsynced);
 void runs_unname(struct store *store);                          /* that manifest is durable, or will never be */
+void runs_unpin(struct store *store);                           /* its checkpoint is over: what was dropped may go */
 void runs_adopt(struct store *store, const struct manifest *m); /* it is the durable one */
 /* Any thread. *lost is set when a sync failed: the kernel may have dropped what the next one would call durable, and only
  * the log can bring it again. */

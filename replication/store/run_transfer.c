@@ -40,22 +40,25 @@ bool run_file_is_gone(const struct store *store, const struct manifest *m, uint3
     return !r || r->retired;
 }
 
-int run_file_mark_dropped(const struct store *store, const struct manifest *m, uint32_t file, struct err *err)
+int run_file_mark_dropped(const struct store *store, const struct manifest *m, uint32_t file, bool *lost, struct err *err)
 {
     struct fs *fs = store->params.fs;
     struct manifest_run run;
-    struct file *index;
+    struct file *data, *index;
     char data_path[RUN_PATH_MAX], index_path[RUN_PATH_MAX];
     CHECK(run_of_file(m, file, &run));
     struct run_head head = {
         .version = RUN_VERSION, .number = run.number, .queue = run.queue, .first = run.first, .flags = RUN_RETIRED};
     memcpy(head.magic, RUN_MAGIC, sizeof head.magic);
     run_paths(store, run.number, data_path, index_path);
-    int code = fs->open(fs, index_path, FS_CREATE, &index, err);
+    int code = fs->open(fs, data_path, FS_CREATE, &data, err); /* a run has both names, though none of its bytes came */
+    if (code) return code;
+    fs->close(data);
+    code = fs->open(fs, index_path, FS_CREATE, &index, err);
     if (code) return code;
     code = fs->pwritev(index, &(struct iovec){&head, sizeof head}, 1, 0, err);
-    if (!code) code = fs->sync(index, err);
     fs->close(index);
+    if (!code) code = run_sync(store, run.number, lost, err);
     return code ? code : fs->sync_dir(fs, store->directory, err);
 }
 

@@ -78,16 +78,22 @@ void segment_forget(struct store *store, struct segment *s)
     segment_free(store, s);
 }
 
-void segment_drop_if_unused(struct store *store, struct segment *s)
+void segment_remove_file(struct store *store, const struct segment *s)
 {
-    if (s->live || s->current || s->writing || s->users || store->counts_closed) return;
     struct removal *r = mem_zalloc(sizeof *r);
     r->job = (struct job){.run = run_removal, .done = on_removed};
     r->store = store;
     segment_path(store, s, r->path);
-    segment_forget(store, s);
     store->reads++;
     executor_submit(store->params.executor, &r->job);
+}
+
+void segment_drop_if_unused(struct store *store, struct segment *s)
+{
+    if (s->live || s->current || s->writing || s->users || store->counts_closed) return;
+    struct segment name = {.key = s->key, .id = s->id};
+    segment_forget(store, s); /* which closes the file first: who closes it last frees its blocks */
+    segment_remove_file(store, &name);
 }
 
 void segments_drop_unused(struct store *store)

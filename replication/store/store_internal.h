@@ -98,6 +98,7 @@ bool manifest_adopt(struct store *store, struct buf *bytes, struct err *err);
 /* Any thread. Writes the manifest's file. *in_doubt: it failed after the new one got its name, so either may be there
  * after a crash, and the files of both must stay. */
 int manifest_write(const struct store *store, struct slice manifest, bool *in_doubt, struct err *err);
+void segment_remove_file(struct store *store, const struct segment *s); /* on the executor; it must not be open */
 void segment_forget(struct store *store, struct segment *s); /* its file stays, for the next start to judge */
 
 /* checkpoint.c: what the checkpoint names of runs is written, or will not be. */

@@ -178,7 +178,8 @@ struct incoming {
 };
 
 struct transfer_sink {
-    struct job job; /* one at a time */
+    struct job job;     /* one at a time */
+    struct job barrier; /* before it, on the thread that removes runs: it may write files of the same names */
     bool run_lost;    /* its sync failed: what can be read of it, our own part too, may never reach the disk */
     uint32_t skipped; /* by this job, of a run that was dropped */
     struct store *store;
@@ -383,7 +384,8 @@ static void run_skip(struct job *job)
     struct transfer_sink *sink = LIST_ITEM(job, struct transfer_sink, job);
     struct incoming *in = &sink->files[sink->at_file];
     bool last = in->written + sink->skipped == in->segment.size;
-    if (!last || !run_file_mark_dropped(sink->store, &sink->head, in->segment.id, &sink->err)) in->written += sink->skipped;
+    if (last && run_file_mark_dropped(sink->store, &sink->head, in->segment.id, &sink->run_lost, &sink->err)) return;
+    in->written += sink->skipped;
 }
 
 static void on_done(struct job *job)
@@ -398,6 +400,17 @@ static void on_done(struct job *job)
     sink->done(sink->arg, sink->err.code ? &sink->err : NULL);
 }
 
+static void run_barrier(struct job *job)
+{
+    (void)job;
+}
+
+static void on_barrier(struct job *job)
+{
+    struct transfer_sink *sink = LIST_ITEM(job, struct transfer_sink, barrier);
+    executor_submit(sink->store->params.executor, &sink->job);
+}
+
 static void submit(struct transfer_sink *sink, void (*run)(struct job *), transfer_sink_cb done, void *arg)
 {
     CHECK(!sink->busy);
@@ -406,7 +419,9 @@ static void submit(struct transfer_sink *sink, void (*run)(struct job *), transf
     sink->done = done;
     sink->arg = arg;
     sink->job = (struct job){.run = run, .done = on_done};
-    executor_submit(sink->store->params.executor, &sink->job);
+    sink->barrier = (struct job){.run = run_barrier, .done = on_barrier};
+    if (sink->store->runs.departures) executor_submit(sink->store->params.read_executor, &sink->barrier);
+    else executor_submit(sink->store->params.executor, &sink->job);
 }
 
 void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range, struct slice bytes,
@@ -512,15 +527,13 @@ void transfer_sink_close(struct transfer_sink *sink)
     }
     for (uint32_t i = 0; i < sink->file_count; i++) {
         struct incoming *in = &sink->files[i];
-        char path[STORE_PATH_MAX];
         if (in->file) store->params.fs->close(in->file);
         if (is_of_run(in)) {
             run_file_end(store, head, in->segment.id, in->dropped ? 0 : in->written, sink->finished || sink->in_doubt);
             continue;
         }
-        segment_path(store, &in->segment, path);
-        if (!sink->finished && !sink->in_doubt && (in->written || in->file))
-            store->params.fs->unlink(store->params.fs, path, NULL);
+        bool in_vain = !sink->finished && !sink->in_doubt && (in->written || in->file);
+        if (in_vain && !store->counts_closed) segment_remove_file(store, &in->segment); /* else the next start does it */
         if (!in->same) continue;
         in->same->users--;
         segment_drop_if_unused(store, in->same);

@@ -314,6 +314,45 @@ static void a_run_may_be_dropped_while_it_is_written(void **state)
     assert_null(disk_name(r->b->files.disk, BENCH_FOLDER "/run-", 0));
 }
 
+static void opens_after_power_cuts(const struct disk *disk)
+{
+    for (uint64_t seed = 1; seed <= 20; seed++) {
+        struct store_bench *after = bench_create_on(disk_after_crash(disk, seed));
+        bench_open(after);
+        bench_destroy(after);
+    }
+}
+
+/* A failed sync is reported once. If the drop heard of it, the checkpoint would not. */
+static void a_drop_hides_no_failed_sync_from_a_checkpoint(void **state)
+{
+    struct run_bench *r = *state;
+    append(r, 3, 100);
+    settle(r->b, 1);
+    begin(r->b, 10);
+    submit(r->b, "machine");
+    disk_fail_next_sync(r->b->files.disk);
+    run_drop(r->run);
+    run_reads(r->b);
+    settle(r->b, 2);
+    assert_true(r->b->failed);
+    opens_after_power_cuts(r->b->files.disk);
+}
+
+static void a_drop_that_only_the_cache_knows_is_written_again_at_start(void **state)
+{
+    struct run_bench *r = *state;
+    append(r, 3, 100);
+    checkpoint(r, 10);
+    disk_fail_next_sync(r->b->files.disk);
+    run_drop(r->run);
+    bench_reopen(r->b);
+    r->run = run_restore(r->b->store, 7);
+    append(r, 3, 100); /* as the log brings it again; a dropped run is not written */
+    checkpoint(r, 20);
+    opens_after_power_cuts(r->b->files.disk);
+}
+
 static void a_full_disk_is_waited_for(void **state)
 {
     struct run_bench *r = *state;
@@ -445,7 +484,7 @@ static unsigned carry(struct run_bench *from, struct store_bench *to, unsigned m
         if (!whole) break;
         ranges++;
         transfer_sink_write(sink, range, bytes ? slice_of(bytes->data, bytes->size) : slice_of(NULL, 0), on_sink, err);
-        run_jobs(to);
+        while (!transfer_sink_idle(sink)) run_jobs(to);
         blob_unref(bytes);
     }
     bool complete = transfer_sink_complete(sink) && !err->code;
@@ -553,6 +592,20 @@ static void a_run_that_was_dropped_before_a_crash_ends_the_transfer(void **state
     bench_destroy(to);
 }
 
+/* Its bytes can still be read, and the next transfer would count on them. */
+static void a_run_whose_sync_fails_in_a_transfer_ends_the_store(void **state)
+{
+    struct store_bench *to = bench_create();
+    struct err err;
+    uint64_t kept;
+    fill(*state, 10);
+    disk_fail_next_sync(to->files.disk);
+    carry(*state, to, 100, &kept, &err);
+    assert_int_equal(err.code, ERR_IO);
+    assert_int_equal(to->told.code, ERR_IO);
+    bench_destroy(to);
+}
+
 static void what_comes_damaged_is_fetched_again(void **state)
 {
     struct run_bench *r = *state;
@@ -585,6 +638,40 @@ static void a_damaged_piece_is_refused(void **state)
     struct run_piece p;
     for (uint32_t size = 0; size < r->piece.size; size++)
         assert_false(run_piece_open((struct part){r->piece.blob, 0, size}, &p));
+}
+
+static void a_dropped_run_reaches_who_has_none_of_it(void **state)
+{
+    struct run_bench *r = *state;
+    struct store_bench *to = bench_create();
+    struct err err;
+    uint64_t kept;
+    fill(r, 10);
+    run_drop(r->run);
+    settle(r->b, 11);
+    r->sends_dropped = true;
+    carry(r, to, 100, &kept, &err);
+    assert_int_equal(err.code, 0);
+    assert_non_null(run_restore(to->store, 7));
+    opens_after_power_cuts(to->files.disk);
+    bench_destroy(to);
+}
+
+static void a_transfer_waits_until_older_files_of_the_same_name_are_gone(void **state)
+{
+    struct run_bench *r = *state;
+    struct store_bench *to = bench_create();
+    struct err err;
+    uint64_t kept;
+    fill(r, 10);
+    carry(r, to, 2, &kept, &err);
+    begin(to, 5); /* a checkpoint of its own gives up what came */
+    submit(to, "machine");
+    while (jobs_pending(to->jobs)) jobs_step(to->jobs);
+    carry(r, to, 100, &kept, &err);
+    assert_int_equal(err.code, 0);
+    assert_non_null(run_restore(to->store, 7));
+    bench_destroy(to);
 }
 
 static void a_dropped_run_can_be_sent_without_its_bytes(void **state)
@@ -626,14 +713,19 @@ int main(void)
         T(a_run_that_no_manifest_names_is_removed_at_start),
         T(a_dropped_run_frees_its_bytes_at_once),
         T(a_run_may_be_dropped_while_it_is_written),
+        T(a_drop_hides_no_failed_sync_from_a_checkpoint),
+        T(a_drop_that_only_the_cache_knows_is_written_again_at_start),
         T(a_full_disk_is_waited_for),
         T(a_run_that_could_not_be_synced_ends_the_store),
         cmocka_unit_test(a_crash_at_any_operation_leaves_what_the_manifest_says),
         T(only_what_is_missing_of_a_run_is_sent),
         T(a_transfer_that_broke_off_goes_on_where_it_was),
         T(a_run_that_is_dropped_meanwhile_ends_the_transfer),
+        T(a_dropped_run_reaches_who_has_none_of_it),
+        T(a_transfer_waits_until_older_files_of_the_same_name_are_gone),
         T(a_dropped_run_can_be_sent_without_its_bytes),
         T(a_run_that_was_dropped_before_a_crash_ends_the_transfer),
+        T(a_run_whose_sync_fails_in_a_transfer_ends_the_store),
         T(what_comes_damaged_is_fetched_again),
         T(a_damaged_piece_is_refused),
     };
