@@ -44,20 +44,30 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     reply(port, command, REPLY_OK, q->ready, 0, effects);
 }
 
-static uint64_t purge_level(struct queue_machine *m, struct queue *q, uint8_t level)
+static void purge_page(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first)
 {
     struct level *l = q->levels[level];
-    uint64_t number, count = 0;
-    struct slot *slot;
-    while (level_front(l, m->store, &number, &slot)) {
+    for (uint64_t number = first; number < first + PAGE_SLOTS && l->ready; number++) {
+        struct slot *slot = level_slot(l, number, m->store);
+        if (!slot || slot->state != SLOT_READY) continue;
         q->ready--;
         q->ready_bytes -= slot->content.body;
         q->expiring -= slot->expires_ms != 0;
         queue_forget(q, level, number);
         level_remove(l, number, slot, m->store);
-        count++;
     }
-    return count;
+}
+
+static uint64_t purge_level(struct queue_machine *m, struct queue *q, uint8_t level)
+{
+    struct level *l = q->levels[level];
+    uint64_t before = l->ready;
+    for (uint64_t first = l->front / PAGE_SLOTS * PAGE_SLOTS; l->ready && first < l->next; first += PAGE_SLOTS) {
+        struct page *p = level_page(l, first);
+        if (p && page_may_go_unread(p)) queue_drop_page(m, q, level, p);
+        else if (p && p->ready) purge_page(m, q, level, first);
+    }
+    return before - l->ready;
 }
 
 static void purge(struct queue_machine *m, struct machine_port *port, const struct command *command,

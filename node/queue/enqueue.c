@@ -18,11 +18,20 @@ static bool is_full(const struct queue *q, uint32_t body)
            (s->max_length_bytes >= 0 && q->ready_bytes + body > (uint64_t)s->max_length_bytes);
 }
 
-static bool over_length(const struct queue *q)
+static bool over_length(const struct queue_settings *s, uint64_t ready, uint64_t bytes)
 {
-    const struct queue_settings *s = &q->settings;
-    return (s->max_length >= 0 && q->ready > (uint64_t)s->max_length) ||
-           (s->max_length_bytes >= 0 && q->ready_bytes > (uint64_t)s->max_length_bytes);
+    return (s->max_length >= 0 && ready > (uint64_t)s->max_length) || (s->max_length_bytes >= 0 && bytes > (uint64_t)s->max_length_bytes);
+}
+
+/* A deep queue that gets a limit loses whole pages from `first` on, unless somebody wants their messages. */
+static void drop_head_pages(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first, struct effects *effects)
+{
+    for (; !q->settings.has_dead_letter_exchange; first += PAGE_SLOTS) {
+        struct page *p = level_page(q->levels[level], first);
+        if (!p || !page_may_go_unread(p) || !over_length(&q->settings, q->ready - PAGE_SLOTS, q->ready_bytes - p->bytes)) return;
+        queue_drop_page(m, q, level, p);
+        if (effects) m->figures.dead[false][DEAD_MAXLEN] += PAGE_SLOTS;
+    }
 }
 
 void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effects)
@@ -31,8 +40,10 @@ void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effect
     uint8_t level;
     uint64_t number;
     struct slot *slot;
-    while (over_length(q) && queue_front(m, q, &level, &number, &slot))
+    while (over_length(&q->settings, q->ready, q->ready_bytes) && queue_front(m, q, &level, &number, &slot)) {
         bury(m, q, level, number, slot, DEAD_MAXLEN, effects);
+        if ((number + 1) % PAGE_SLOTS == 0) drop_head_pages(m, q, level, number + 1, effects);
+    }
 }
 
 static uint8_t level_of(const struct queue *q, const struct command_enqueue *c)

@@ -163,6 +163,7 @@ bool level_seek(struct level *l, struct store *store, uint64_t *number, struct s
             at = (at / PAGE_SLOTS + 1) * PAGE_SLOTS - 1;
             continue;
         }
+        if (p->paged_out) page_read_ahead(p, store);
         if (p->paged_out && !page_in(p, store)) break;
         *slot = slot_in(p, at);
         if (!*slot || (*slot)->state != SLOT_READY) continue;
@@ -269,6 +270,24 @@ void level_remove(struct level *l, uint64_t number, struct slot *slot, struct st
 {
     struct stored content = level_take(l, number, slot);
     stored_drop(&content, store);
+    level_trim(l);
+}
+
+bool page_may_go_unread(const struct page *p)
+{
+    return p->paged_out && !p->pending && p->number * PAGE_SLOTS >= p->level->scanned;
+}
+
+void level_drop_page(struct level *l, struct page *p, struct store *store)
+{
+    CHECK(page_may_go_unread(p));
+    page_release_out(p, store);
+    page_drop_index(p, store);
+    level_expiry_move(l, p, UINT64_MAX);
+    l->ready -= PAGE_SLOTS;
+    l->pages_out--;
+    *at(l, p->number - l->first_page) = NULL;
+    free_page(p);
     level_trim(l);
 }
 

@@ -56,6 +56,7 @@ struct page {
     uint16_t base, count, capacity;
     uint16_t ready, live;
     bool paged_out;
+    bool read_ahead;       /* it is out, and its index was asked for */
     bool touched;          /* something was delivered or removed: it stays in memory */
     bool orphan;           /* its queue went while a checkpoint was at it, which frees it */
     struct level *level;   /* NULL: orphan */
@@ -107,6 +108,9 @@ void level_set_ready(struct level *l, uint64_t number, struct slot *slot);   /* 
 void level_remove(struct level *l, uint64_t number, struct slot *slot, struct store *store);
 /* Takes the content out of the slot instead of dropping it. */
 struct stored level_take(struct level *l, uint64_t number, struct slot *slot);
+/* A page that is out goes with all its messages, and nothing is read: a deep queue has a hundred thousand of them. */
+bool page_may_go_unread(const struct page *p);
+void level_drop_page(struct level *l, struct page *p, struct store *store);
 /* Drops pages at the head that have nothing live. */
 void level_trim(struct level *l);
 
@@ -128,6 +132,8 @@ void level_expiry_move(struct level *l, struct page *p, uint64_t earliest_ms);
 
 /* --- page_out.c --- */
 bool page_in(struct page *p, struct store *store); /* false: the segment is damaged, and the store has said so */
+/* For who takes pages in order: another thread fetches the next indexes from the disk, so that page_in() need not wait. */
+void page_read_ahead(const struct page *p, struct store *store);
 void page_out(struct page *p);
 bool page_may_go_out(const struct page *p);
 /* Writes the index of a page that may go out into the checkpoint, if it has none. */

@@ -3,6 +3,8 @@
 #include "base/mem.h"
 #include "node/queue/page.h"
 
+enum { PAGES_AHEAD = 8 /* a few entries of a fast consumer */ };
+
 bool page_may_go_out(const struct page *p)
 {
     return !p->touched && !p->paged_out && p->slots && p->base == 0 && p->count == PAGE_SLOTS &&
@@ -98,10 +100,20 @@ bool page_in(struct page *p, struct store *store)
         page_free_slots(p);
         return false;
     }
-    p->paged_out = false;
+    p->paged_out = p->read_ahead = false;
     p->level->pages_out--;
     page_drop_index(p, store);
     return true;
+}
+
+void page_read_ahead(const struct page *p, struct store *store)
+{
+    for (uint64_t number = p->number + 1; number <= p->number + PAGES_AHEAD; number++) {
+        struct page *next = level_page(p->level, number * PAGE_SLOTS);
+        if (!next || !next->paged_out || next->read_ahead) continue;
+        next->read_ahead = true;
+        store_read_hint(store, next->index.segment, next->index.offset, next->index.size);
+    }
 }
 
 uint32_t page_index_size(const struct page *p)

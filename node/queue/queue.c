@@ -128,6 +128,15 @@ bool queue_front(struct queue_machine *m, struct queue *q, uint8_t *level, uint6
     return false;
 }
 
+void queue_drop_page(struct queue_machine *m, struct queue *q, uint8_t level, struct page *p)
+{
+    q->ready -= PAGE_SLOTS;
+    q->ready_bytes -= p->bytes;
+    q->expiring -= p->expiring;
+    for (unsigned i = 0; q->dedup && i < PAGE_SLOTS; i++) queue_forget(q, level, p->number * PAGE_SLOTS + i);
+    level_drop_page(q->levels[level], p, m->store);
+}
+
 void queue_used(struct queue_machine *m, struct queue *q)
 {
     if (q->claimed && !q->consumer_count) return; /* who looks at it does not keep it */

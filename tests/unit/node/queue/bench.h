@@ -82,6 +82,7 @@ static inline void bench_close(struct bench *b)
 {
     effects_clear(&b->effects);
     bench_run_reads(b); /* what was read ahead */
+    while (jobs_pending(b->jobs)) jobs_step(b->jobs); /* files that only those reads had kept */
     queue_machine_destroy(b->queues);
     store_close(b->store);
 }

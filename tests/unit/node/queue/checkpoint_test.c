@@ -75,6 +75,64 @@ static void a_deep_queue_is_out_of_memory_and_comes_back_in_order(void **state)
     hears(b, "1:empty");
 }
 
+static void indexes_of_pages_are_read_ahead_once(void **state)
+{
+    struct bench *b = *state;
+    struct store_figures figures;
+    unsigned ahead = 0;
+    declare(b, 1);
+    publish_numbers(b, 1, 0, DEEP);
+    checkpoint(b);
+    for (unsigned i = 0; i < DEEP / 100; i++) {
+        ack_range_of_gets(b, 1, 1, 100);
+        for (; jobs_pending(b->reads); ahead++) jobs_step(b->reads);
+    }
+    store_figures(b->store, &figures);
+    assert_true(ahead > 0);
+    assert_int_equal(ahead, figures.index_reads - 1); /* all but the first */
+}
+
+/* Two replicas of a deep queue with keys, times to live and an unacked message; only the first has pages that are out. Both get
+ * this limit, or with QUEUE_NO_LIMIT a purge. Returns how many indexes the first has read. */
+static uint64_t shorten_two(struct bench *b, int64_t max_length)
+{
+    struct bench *replicas[2] = {b, bench_create()};
+    struct store_figures figures;
+    for (int i = 0; i < 2; i++) {
+        struct queue_settings settings = plain_settings();
+        settings.message_ttl_ms = 60000;
+        settings.deduplicates = true;
+        configure(replicas[i], 1, settings);
+        struct chunk_writer *w = begin(replicas[i], 0);
+        for (unsigned n = 0; n < DEEP; n++)
+            command_enqueue_marked_encode(w, 0, 0, 0, UINT64_MAX, &(uint64_t){1}, 1, &(struct enqueue_marks){.key = slice_of(&n, sizeof n)},
+                                          &(struct content){.properties = slice_of("\0\0", 2), .body = slice_str("m")});
+        end(replicas[i], 0);
+        get(replicas[i], 1, 1);
+        if (i == 0) checkpoint(b);
+        settings.max_length = max_length;
+        if (max_length == QUEUE_NO_LIMIT) ask_queue(replicas[i], 0, COMMAND_PURGE, 1);
+        else configure(replicas[i], 1, settings);
+    }
+    assert_int_equal(digest(b), digest(replicas[1]));
+    bench_destroy(replicas[1]);
+    store_figures(b->store, &figures);
+    restart(b);
+    return figures.index_reads;
+}
+
+static void a_purge_reads_no_page(void **state)
+{
+    assert_int_equal(shorten_two(*state, QUEUE_NO_LIMIT), 0);
+    counts(*state, 1, 0, 1);
+}
+
+static void a_new_limit_reads_only_the_page_where_it_ends(void **state)
+{
+    assert_int_equal(shorten_two(*state, 2500), 1);
+    counts(*state, 1, 2500, 1);
+}
+
 static void segments_go_when_their_messages_are_gone(void **state)
 {
     struct bench *b = *state;
@@ -276,6 +334,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         BENCH_TEST(an_empty_machine_has_a_checkpoint_too),
         BENCH_TEST(a_deep_queue_is_out_of_memory_and_comes_back_in_order),
+        BENCH_TEST(indexes_of_pages_are_read_ahead_once),
+        BENCH_TEST(a_purge_reads_no_page),
+        BENCH_TEST(a_new_limit_reads_only_the_page_where_it_ends),
         BENCH_TEST(segments_go_when_their_messages_are_gone),
         BENCH_TEST(a_deleted_queue_frees_its_segments),
         BENCH_TEST(a_few_that_stay_do_not_pin_a_segment),
