@@ -107,7 +107,7 @@ bool engine_idle(const struct engine *e)
 {
     for (uint32_t id = 0; id < e->params.placement->group_count; id++)
         if (e->groups[id].group && (!group_idle(e->groups[id].group) || !store_idle(e->groups[id].store))) return false;
-    return log_idle(e->log) && reached_idle(&e->reached);
+    return !e->removals && log_idle(e->log) && reached_idle(&e->reached);
 }
 
 bool engine_hurry(struct engine *e)

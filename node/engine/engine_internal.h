@@ -19,7 +19,8 @@ struct engine_group {
     struct effects effects;
     bool leaving; /* the leader has dropped it: closed when nothing is under way */
     struct group_floor floor;
-    uint64_t forget_lsn; /* not opened again before this is durable */
+    uint64_t forget_lsn; /* not opened again before this is durable ... */
+    bool removing;       /* ... or while its files go */
 };
 
 struct engine {
@@ -37,6 +38,7 @@ struct engine {
     struct replica *replicas;    /* by group id, as on the disk */
     struct engine_group *groups; /* by group id; .group NULL when not here */
     uint64_t founded_index;      /* topology_index() when spare groups were last looked at */
+    unsigned removals;           /* under way */
 
     struct ring **rings_in; /* from each sibling */
     struct list *overflow;  /* towards each sibling: mail that did not fit */
@@ -70,5 +72,8 @@ void replicas_turn(struct engine *e);
  * this program does not know. */
 void replicas_topology_applied(void *engine, uint64_t index, struct slice command);
 void replicas_ask(struct engine *e); /* once a second: those that hear no leader */
+
+/* removal.c */
+void removal_begin(struct engine *e, uint32_t group, const char *directory); /* of a closed replica that is listed as dropped */
 
 #endif

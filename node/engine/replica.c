@@ -65,12 +65,17 @@ static int read_replicas(struct engine *e, struct err *err)
     return write_replicas(e, err);
 }
 
-static int forget_rests(struct engine *e, uint32_t id, struct err *err)
+static void forget_entries(struct engine *e, uint32_t id)
 {
-    char directory[512];
     struct log_group_state state;
     log_group_state(e->log, id, &state);
     if (state.last_index || state.snapshot_index) e->groups[id].forget_lsn = log_forget_group(e->log, id);
+}
+
+static int forget_rests(struct engine *e, uint32_t id, struct err *err)
+{
+    char directory[512];
+    forget_entries(e, id);
     group_directory(e, id, directory, sizeof directory);
     return replica_remove_files(e->params.fs, directory, err);
 }
@@ -197,7 +202,7 @@ static void open_new(struct engine *e, uint32_t id, enum replica_kind kind)
 
 void replica_open(struct engine *e, uint32_t id)
 {
-    if (e->stopping || log_durable(e->log) < e->groups[id].forget_lsn) return; /* it asks again */
+    if (e->stopping || e->groups[id].removing || log_durable(e->log) < e->groups[id].forget_lsn) return; /* it asks again */
     e->replicas[id].founders = 0;
     open_new(e, id, REPLICA_JOINED);
 }
@@ -255,16 +260,16 @@ void replicas_turn(struct engine *e)
         struct engine_group *g = &e->groups[id];
         if (!g->leaving || !group_idle(g->group) || !store_idle(g->store)) continue;
         e->replicas[id] = (struct replica){REPLICA_DROPPED, g->floor, 0};
-        int code = write_replicas(e, &err);
-        if (!code) {
-            broker_remove_group(e->broker, id);
-            replica_close(e, id);
-            code = forget_rests(e, id, &err);
-        }
-        if (code) {
+        if (write_replicas(e, &err)) {
             stop_for(e, "not_removed", &err);
             return;
         }
+        broker_remove_group(e->broker, id);
+        replica_close(e, id);
+        forget_entries(e, id);
+        char directory[512];
+        group_directory(e, id, directory, sizeof directory);
+        removal_begin(e, id, directory);
         engine_note(e, LOG_INFO, "replica removed group=%u", id);
     }
 }

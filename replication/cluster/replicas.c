@@ -85,7 +85,7 @@ int replica_remove_files(struct fs *fs, const char *directory, struct err *err)
         snprintf(path, sizeof path, "%s/%s", directory, (char *)names.data + at);
         code = fs->unlink(fs, path, err);
     }
-    if (!code && names.size) code = fs->sync_dir(fs, directory, err);
+    if (!code) code = fs->sync_dir(fs, directory, err); /* also for files that others have removed */
     buf_close(&names);
     return code == ERR_NOT_FOUND ? 0 : code;
 }
