@@ -163,6 +163,12 @@ static uint64_t io_queued(void *self, uint8_t node, uint32_t group)
     return e->io->queued_before(e->io->self, node, group, UINT64_MAX);
 }
 
+static uint64_t io_queued_large(void *self, uint8_t node, uint64_t way)
+{
+    struct engine *e = self;
+    return e->io->queued_before(e->io->self, node, way, 0);
+}
+
 static uint32_t io_peer_epoch(void *self, uint8_t node)
 {
     struct engine *e = self;
@@ -286,6 +292,7 @@ void carrier_open(struct engine *e)
         .connected = io_connected,
         .reaches = io_reaches,
         .queued = io_queued,
+        .queued_large = io_queued_large,
         .peer_epoch = io_peer_epoch,
         .epoch_gone = io_epoch_gone,
         .random_bytes = io_random_bytes,

@@ -95,6 +95,7 @@ int engine_open(struct engine *e, struct err *err)
         .local_users = e->params.local_users,
         .open_to_all = e->params.open_to_all,
         .pace_bytes = e->params.pace_bytes,
+        .bulk_bytes = e->params.bulk_bytes,
         .question_timeout_ms = e->params.session->publish_timeout_ms,
         .membership = e->params.membership,
     };

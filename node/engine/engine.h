@@ -47,7 +47,7 @@ struct engine_io {
     bool (*reaches)(void *self, uint8_t node, uint32_t group); /* by the line of this group */
     uint32_t (*peer_epoch)(void *self, uint8_t node); /* 0: never seen */
     uint64_t (*queued_bytes)(void *self, uint8_t node);
-    /* What a frame of this way has to wait for, of what was sent before the link came to `position`. */
+    /* What a frame of this way has to wait for: its large frames, and small ones from before the link came to `position`. */
     uint64_t (*queued_before)(void *self, uint8_t node, uint64_t way, uint64_t position);
     uint64_t (*position)(void *self, uint8_t node, uint32_t group);
     /* --- the node --- */
@@ -85,7 +85,7 @@ struct engine_params {
     const struct membership_params *membership; /* as in broker_params */
     const char *const *local_users;
     bool open_to_all;    /* no users */
-    uint64_t pace_bytes; /* as in broker_params */
+    uint64_t pace_bytes, bulk_bytes; /* as in broker_params */
     uint32_t election_timeout_ms, heartbeat_ms, node_timeout_ms;
     uint64_t disconnected_timeout_ms;
     uint64_t log_file_size, log_bytes_max, log_cache_size, checkpoint_log_bytes, transfer_rate;

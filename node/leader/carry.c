@@ -43,19 +43,29 @@ static void send_off(struct host *h, struct mail *m, uint8_t node, uint16_t shar
     else b->io->post(b->io->self, shard, m);
 }
 
+static void send_outbox(struct host *h, struct mail **box, uint8_t node, uint16_t shard)
+{
+    struct mail *m = *box;
+    if (!m) return;
+    *box = NULL;
+    send_off(h, m, node, shard);
+}
+
 void carry_flush(struct host *h)
 {
     struct broker *b = h->broker;
-    for (unsigned node = 0; node < BROKER_NODES_MAX; node++) {
-        struct mail *m = h->outbox_nodes[node];
-        h->outbox_nodes[node] = NULL;
-        if (m) send_off(h, m, (uint8_t)node, 0);
-    }
-    for (uint16_t shard = 0; shard < b->params.shard_count; shard++) {
-        struct mail *m = h->outbox_shards[shard];
-        h->outbox_shards[shard] = NULL;
-        if (m) send_off(h, m, b->params.node, shard);
-    }
+    for (unsigned node = 0; node < BROKER_NODES_MAX; node++) send_outbox(h, &h->outbox_nodes[node], (uint8_t)node, 0);
+    for (unsigned node = 0; h->bulks && node < BROKER_NODES_MAX; node++) send_outbox(h, &h->bulks[node].outbox, (uint8_t)node, 0);
+    for (uint16_t shard = 0; shard < b->params.shard_count; shard++) send_outbox(h, &h->outbox_shards[shard], b->params.node, shard);
+}
+
+/* Whether contents of so many bytes for a port of another node take the way of large deliveries. */
+static bool goes_in_bulk(struct host *h, uint8_t node, uint64_t port, uint64_t bytes)
+{
+    if (bulk_has_port(h, node, port)) return true;
+    if (!bulk_is_large(h->broker, bytes)) return false;
+    send_outbox(h, &h->outbox_nodes[node], node, 0);
+    return bulk_add_port(h, node, port);
 }
 
 void carry_effect(struct host *h, const struct effect *e)
@@ -73,14 +83,14 @@ void carry_effect(struct host *h, const struct effect *e)
         if (p) port_effect(p, e);
         return;
     }
-    struct mail **box = own ? &h->outbox_shards[shard] : &h->outbox_nodes[node];
+    bool bulk = !own && goes_in_bulk(h, node, e->port, e->content.size);
+    struct mail **box = own ? &h->outbox_shards[shard] : bulk ? &h->bulks[node].outbox : &h->outbox_nodes[node];
     if (!*box) *box = effects_mail(h, MAIL_EFFECTS);
     mail_add_effect(*box, e);
     (*box)->a += e->content.size;
-    if ((*box)->a < CARRY_BYTES_MAX) return;
-    struct mail *full = *box;
-    *box = NULL;
-    send_off(h, full, node, shard);
+    (*box)->b = bulk;
+    if (bulk && e->type == EFFECT_APPLIED && e->code == APPLIED_CLOSE) bulk_forget_port(h, node, e->port);
+    if ((*box)->a >= CARRY_BYTES_MAX) send_outbox(h, box, node, shard);
 }
 
 static void carry_one(struct host *h, struct effect *e)
@@ -136,7 +146,12 @@ void carry_welcome(struct host *h, uint64_t port, struct effects *effects)
     if (!node || node >= BROKER_NODES_MAX) return;
     struct mail *m = effects_mail(h, MAIL_WELCOME);
     m->port = port;
-    for (size_t i = 0; i < effects->count; i++)
-        if (!load_defer(h, &effects->items[i])) mail_add_effect(m, &effects->items[i]);
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < effects->count; i++) {
+        if (load_defer(h, &effects->items[i])) continue;
+        mail_add_effect(m, &effects->items[i]);
+        bytes += effects->items[i].content.size;
+    }
+    m->b = node != b->params.node && goes_in_bulk(h, node, port, bytes);
     send_off(h, m, node, shard);
 }

@@ -60,6 +60,7 @@ void host_close(struct host *h)
     list_remove(&h->awake_link);
     reads_close(h);
     births_close(h);
+    bulk_close(h);
     effects_close(&h->answers);
     map_u64_close(&h->backlogs);
     mem_free(h->outbox_nodes);

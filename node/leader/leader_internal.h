@@ -11,6 +11,13 @@
 enum {
     BROKER_TOPOLOGY_WAIT_MS = 2000, /* a change is answered when every connected node applied it, or after this */
     BROKER_RECONCILE_MS = 300,      /* after deletes: how soon the leader looks for queues that are gone */
+    BULK_BYTES = 128 << 10,         /* a delivery above this is large: a link cuts it into pieces */
+};
+
+/* The way of large deliveries to one node (bulk.c). */
+struct bulk {
+    struct map_u64 ports; /* that may have something on it */
+    struct mail *outbox;  /* their effects of this carry; NULL: none */
 };
 
 /* Readers of logs that this replica serves (reads.c). */
@@ -60,6 +67,7 @@ struct host {
     struct list held_backlogs;   /* ... because the link to their node has enough to do */
     struct mail **outbox_nodes;  /* per node: effects of this carry, NULL if none */
     struct mail **outbox_shards; /* per sibling shard */
+    struct bulk *bulks;          /* per node; NULL until the first large delivery */
     struct list held;            /* meta group: struct held, replies that wait for the nodes to apply (meta_wait.c) */
     uint64_t applied_by[BROKER_NODES_MAX]; /* meta group: topology index each node has applied */
     uint64_t makers; /* meta group: bit per node that makes the queues of groups that it leads (births.c) */
@@ -94,6 +102,14 @@ void carry_effect(struct host *h, const struct effect *e); /* one, to its port; 
 void carry_flush(struct host *h);
 
 uint8_t carry_node(struct broker *b, uint64_t port); /* where it lives; 0: nobody knows */
+
+/* bulk.c; `node` is never this one */
+bool bulk_is_large(const struct broker *b, uint64_t bytes);
+uint64_t bulk_queued(const struct host *h, uint8_t node);           /* bytes that wait on the link */
+bool bulk_has_port(struct host *h, uint8_t node, uint64_t port);    /* what it hears next must take that way */
+bool bulk_add_port(struct host *h, uint8_t node, uint64_t port);    /* with an empty outbox; false: it could lose its order */
+void bulk_forget_port(struct host *h, uint8_t node, uint64_t port); /* one that it has, and that is closed */
+void bulk_close(struct host *h);
 
 /* doomed.c: queues that go by themselves, and who is told when they are gone */
 void doomed_delete(struct host *h, uint64_t queue);

@@ -35,11 +35,27 @@ struct deferred {
     bool unreadable;
 };
 
-static bool has_room(const struct host *h, uint8_t node)
+/* Of a delivery, also of one that is held. */
+static uint32_t size_of(const struct effect *e)
+{
+    return e->content.size ? e->content.size : e->location.size;
+}
+
+/* Large deliveries count only for those that would wait behind them. */
+static bool has_room(struct host *h, uint8_t node, const struct effect *e)
 {
     const struct broker *b = h->broker;
     if (!node || node == b->params.node) return true;
-    return b->io->queued(b->io->self, node, h->id) + b->reading[node] < LOAD_AHEAD_MAX;
+    uint64_t ahead = b->io->queued(b->io->self, node, h->id) + b->reading[node].small;
+    if (bulk_is_large(b, size_of(e)) || bulk_has_port(h, node, e->port)) ahead += bulk_queued(h, node) + b->reading[node].large;
+    return ahead < LOAD_AHEAD_MAX;
+}
+
+/* The sum in which a read counts. */
+static uint64_t *reading(struct broker *b, const struct deferred *d)
+{
+    struct reading *sums = &b->reading[d->backlog->node];
+    return bulk_is_large(b, d->effect.location.size) ? &sums->large : &sums->small;
 }
 
 static void drop(struct deferred *d)
@@ -75,7 +91,7 @@ static void loaded(void *arg, struct part content, const struct err *err)
         return;
     }
     d->state = DEFERRED_READY;
-    h->broker->reading[backlog->node] -= d->effect.location.size;
+    *reading(h->broker, d) -= d->effect.location.size;
     if (content.blob) {
         d->effect.content = (struct part){blob_ref(content.blob), content.offset, content.size};
     } else {
@@ -107,7 +123,7 @@ static void begin(struct deferred *d)
     if (d->effect.content.blob) blob_ref(d->effect.content.blob);
     if (d->state == DEFERRED_READY) return;
     d->backlog->reads++;
-    h->broker->reading[d->backlog->node] += d->effect.location.size;
+    *reading(h->broker, d) += d->effect.location.size;
     store_fetch(h->store, d->effect.location, loaded, d);
 }
 
@@ -131,7 +147,7 @@ bool load_defer(struct host *h, struct effect *e)
     struct backlog *backlog = h->backlogs.count ? map_u64_get(&h->backlogs, e->port) : NULL;
     bool delivers = e->type == EFFECT_DELIVER;
     uint8_t node = backlog ? backlog->node : delivers ? carry_node(h->broker, e->port) : 0;
-    bool held = delivers && ((backlog && backlog->held) || !has_room(h, node));
+    bool held = delivers && ((backlog && backlog->held) || !has_room(h, node, e));
     bool elsewhere = !held && is_elsewhere(e) && !find_cached(h, e);
     if (!backlog && !held && !elsewhere) return false;
     struct deferred *d = mem_zalloc(sizeof *d);
@@ -162,20 +178,25 @@ static uint32_t release(struct host *h, struct deferred *d)
     if (is_elsewhere(&d->effect)) find_cached(h, &d->effect);
     begin(d);
     effects_clear(found);
-    return d->effect.content.blob ? d->effect.content.size : d->effect.location.size;
+    return size_of(&d->effect);
 }
 
-/* The next that are held of one port. */
-static void release_some(struct host *h, struct backlog *backlog)
+/* The next that are held of one port. False: there is no room for the first of them. */
+static bool release_some(struct host *h, struct backlog *backlog)
 {
     uint64_t bytes = 0;
-    list_remove(&backlog->held_link);
+    size_t held = backlog->held;
     for (struct list *link = backlog->deferred.next; backlog->held && bytes < LOAD_TURN_BYTES; link = link->next) {
         struct deferred *d = LIST_ITEM(link, struct deferred, link);
-        if (d->state == DEFERRED_HELD) bytes += release(h, d);
+        if (d->state != DEFERRED_HELD) continue;
+        if (!has_room(h, backlog->node, &d->effect)) break;
+        bytes += release(h, d);
     }
+    if (backlog->held == held) return false;
+    list_remove(&backlog->held_link);
     if (backlog->held) list_append(&h->held_backlogs, &backlog->held_link);
     drain(backlog);
+    return true;
 }
 
 void load_turn(struct host *h)
@@ -184,8 +205,7 @@ void load_turn(struct host *h)
     list_init(&waiting);
     while (!list_empty(&h->held_backlogs)) {
         struct backlog *backlog = LIST_ITEM(h->held_backlogs.next, struct backlog, held_link);
-        if (has_room(h, backlog->node)) {
-            release_some(h, backlog);
+        if (release_some(h, backlog)) {
             carry_flush(h); /* what went counts from here on */
             continue;
         }
@@ -205,7 +225,7 @@ static void abandon(struct host *h, struct backlog *backlog)
     list_remove(&backlog->held_link);
     LIST_FOR_SAFE(&backlog->deferred, link) {
         struct deferred *d = LIST_ITEM(link, struct deferred, link);
-        if (d->state == DEFERRED_READING) h->broker->reading[backlog->node] -= d->effect.location.size;
+        if (d->state == DEFERRED_READING) *reading(h->broker, d) -= d->effect.location.size;
         else drop(d);
     }
     if (!backlog->reads) mem_free(backlog);

@@ -100,6 +100,11 @@ struct part mail_encode(const struct mail *m, struct buf *head)
     return large ? m->effects.items[m->effects.count - 1].content : m->part;
 }
 
+uint64_t mail_bulk_way(uint32_t group)
+{
+    return UINT64_C(1) << 32 | group;
+}
+
 uint64_t mail_way(struct slice head)
 {
     struct reader r = reader_of(head);
@@ -109,6 +114,8 @@ uint64_t mail_way(struct slice head)
     uint32_t group = reader_le32(&r);
     reader_le64(&r);
     uint64_t port = reader_le64(&r);
+    reader_le64(&r);
+    if ((type == MAIL_EFFECTS || type == MAIL_WELCOME) && reader_le64(&r)) return mail_bulk_way(group);
     bool by_port = type == MAIL_CHUNK || type == MAIL_HELLO || type == MAIL_READ || type == MAIL_PIECE ||
                    type == MAIL_SEEK || type == MAIL_PLACE;
     return by_port ? port : group;

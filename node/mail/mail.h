@@ -18,7 +18,7 @@ enum mail_type {
     MAIL_CHUNK = 1, /* part: the chunk */
     MAIL_HELLO,     /* a: dseq in hand, b: 1 if commands of the port had been applied before */
     /* group -> port */
-    MAIL_EFFECTS, /* effects for ports of one shard (ring) or one node (link) */
+    MAIL_EFFECTS, /* effects for ports of one shard (ring) or one node (link); b: 1 on mail_bulk_way() */
     MAIL_WELCOME, /* the same, answering MAIL_HELLO of `port` */
     /* who leads: from the group's shard to its siblings (ring), from a new leader to every node (link) */
     MAIL_LEADER, /* a: node (0: unknown), b: generation */
@@ -79,6 +79,7 @@ struct part mail_encode(const struct mail *m, struct buf *head);
 /* What the mail with this head must stay in order with, as a number (replication/link/link.h): a port's words to its
  * group, or a group's words. */
 uint64_t mail_way(struct slice head);
+uint64_t mail_bulk_way(uint32_t group); /* of a group's large deliveries; its usual way is its number */
 /* Reads a frame that lies in `blob`: parts in the mail refer to it. NULL: the bytes are no mail (a peer's fault). */
 struct mail *mail_decode(struct blob *blob, uint32_t offset, uint32_t size);
 

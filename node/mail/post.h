@@ -29,6 +29,8 @@ struct broker_io {
     bool (*reaches)(void *self, uint8_t node, uint32_t group); /* as in engine_io; NULL: no node that was lost */
     /* Bytes on this shard's link that what the group says to the node has to wait for. A turn follows when they drain. */
     uint64_t (*queued)(void *self, uint8_t node, uint32_t group);
+    /* Bytes of this way (mail_way()) that frames of other ways can pass there. */
+    uint64_t (*queued_large)(void *self, uint8_t node, uint64_t way);
     uint32_t (*peer_epoch)(void *self, uint8_t node); /* 0: never seen */
     void (*epoch_gone)(void *self,
                        uint32_t epoch); /* the cluster gave this node up: the node must take a newer epoch */
@@ -55,6 +57,12 @@ struct broker_params {
     bool open_to_all;                 /* no users: for the simulator */
     const struct membership_params *membership;
     uint64_t pace_bytes; /* on their way to a node without an answer (node/port/pace.h); 0: as many as usual */
+    uint64_t bulk_bytes; /* a delivery above this is large (node/leader/bulk.c); 0: as usual */
+};
+
+/* Bytes that are being read from segments for deliveries to one node. */
+struct reading {
+    uint64_t small, large;
 };
 
 struct leader {
@@ -81,7 +89,7 @@ struct broker {
     uint64_t settings_version;                 /* node/leader: policy_version() that all hosts know of */
     uint64_t births_at_ms;                     /* node/leader: new queues are proposed then; 0: there are none */
     struct membership *membership;             /* node/control; NULL: no controller runs */
-    uint64_t reading[BROKER_NODES_MAX];        /* node/leader: bytes that are being read for deliveries to that node */
+    struct reading reading[BROKER_NODES_MAX];  /* node/leader */
     bool seeding;                              /* node/control: what a new cluster starts with is on its way */
     uint64_t topology_done[BROKER_SHARDS_MAX]; /* node/broker: index this shard has applied; shard 0: all of them */
     uint64_t topology_told;                    /* node/broker, shard 0: index told to the meta leader */

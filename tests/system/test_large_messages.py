@@ -14,6 +14,8 @@ import time
 
 import kit
 import places
+from certificates import Authority
+from cluster_node import Node
 from large_client import LargeClient
 from namespaces import Namespaces, ip
 from ports import free_base_port
@@ -145,6 +147,25 @@ def test_all_sizes_beside_small_ones():
             kit.check(late < 5 * usual, told)
 
 
+@kit.long
+@kit.alone
+@kit.limit(300)
+def test_throttle_and_its_switch() -> None:
+    """Beside small messages 128 MiB need a second from node to node, over TLS too, and less with throttle_large_messages = false"""
+    authority = Authority(pathlib.Path(tempfile.mkdtemp()))
+    certificate, key = authority.issue("node")
+    tls = {"cluster.ssl.cacertfile": str(authority.file), "cluster.ssl.certfile": str(certificate), "cluster.ssl.keyfile": str(key)}
+    took = {}
+    for switch in ("true", "false"):
+        with kit.cluster(settings={**tls, "throttle_large_messages": switch}) as cluster:
+            queues = Queues(cluster)
+            with SmallOnes(cluster.node(1), queues.small, 100):
+                took[switch] = min(pass_through(cluster.node(3), queues.large, 128 * MIB, 60) for _ in range(2))
+    told = f"confirmed after {took['true']:.1f} s, and after {took['false']:.1f} s without the throttle"
+    print(told)
+    kit.check(took["true"] > max(1, 1.2 * took["false"]), told)
+
+
 def peak_memory(node):
     """The most that the node ever had resident, in MiB."""
     lines = pathlib.Path(f"/proc/{node.process.pid()}/status").read_text(encoding="ascii").splitlines()
@@ -229,3 +250,35 @@ def test_slow_line():
         print(f"small ones beside: {late * 1000:.0f} ms")
         kit.check(late < 0.5, f"p99 of small messages beside: {late * 1000:.0f} ms")
         queues.check_leaders()
+
+
+def queue_of_group(node: Node, group: int) -> str:
+    """Declares queues until one is in this group."""
+    with kit.connected(node) as connection:
+        for at in range(200):
+            kit.declare(connection, f"neighbour.{at}")
+            if kit.queue_facts(node, f"neighbour.{at}")["group"] == group:
+                return f"neighbour.{at}"
+    raise AssertionError(f"no new queue comes to group {group}")
+
+
+@kit.limit(240)
+def test_small_ones_pass_a_large_delivery() -> None:
+    """While 32 MiB are on a slow line to a consumer, small messages of the same group are confirmed and delivered at its node"""
+    with slow_lines("100mbit") as cluster:
+        queues, leader, node = Queues(cluster), cluster.node(1), cluster.node(2)
+        neighbour = queue_of_group(leader, queues.groups[0])
+        with contextlib.closing(LargeClient(leader.host, leader.amqp_port)) as publisher:
+            publisher.put(queues.large, 32 * MIB, 60)
+        with contextlib.closing(LargeClient(node.host, node.amqp_port)) as large, \
+                contextlib.closing(LargeClient(node.host, node.amqp_port)) as small, concurrent.futures.ThreadPoolExecutor(1) as pool:
+            taken, moments = pool.submit(large.take, queues.large, 60), [time.monotonic()]
+            while not taken.done():
+                small.put(neighbour, 100, 60)
+                small.take(neighbour, 60)
+                moments.append(time.monotonic())
+            kit.check_equal(taken.result(), 32 * MIB, "bytes that came")
+        longest, whole = max(end - begin for begin, end in zip(moments, moments[1:])), moments[-1] - moments[0]
+        told = f"{len(moments) - 1} small ones went in and out in {whole:.1f} s, the slowest in {longest:.2f} s"
+        print(told)
+        kit.check(longest < whole / 2, told)
