@@ -52,14 +52,9 @@ foreach(seed 277 533)
   add_test(NAME sim/full-disks-${seed} COMMAND warren-sim --seeds ${seed}-${seed} --full-disks)
   set_tests_properties(sim/full-disks-${seed} PROPERTIES LABELS sim TIMEOUT 900)
 endforeach()
-# A node starts on a full disk, with a replica that it must give up.
-add_test(NAME sim/full-disk-at-start COMMAND warren-sim --seeds 1798171634-1798171634 --run 30000 --membership --features)
-set_tests_properties(sim/full-disk-at-start PROPERTIES LABELS sim TIMEOUT 900)
-# The sync of a run fails in a transfer, the next transfer comes, and then the power goes.
-add_test(NAME sim/run-lost-in-transfer COMMAND warren-sim --seeds 1798174077-1798174077 --run 30000 --logs)
-set_tests_properties(sim/run-lost-in-transfer PROPERTIES LABELS sim TIMEOUT 900)
 add_test(NAME sim/slow-disks COMMAND warren-sim --seeds 1-100 --slow-disks)
-set_tests_properties(sim/slow-disks PROPERTIES LABELS sim TIMEOUT 900)
+add_test(NAME sim/bad-syncs COMMAND warren-sim --seeds 1-40 --bad-syncs --logs)
+set_tests_properties(sim/slow-disks sim/bad-syncs PROPERTIES LABELS sim TIMEOUT 900)
 # What is broken on purpose must be found.
 foreach(bug forget-log confirm-before-sync skip-sync drop-acks send-before-vote trust-cache)
     add_test(NAME sim/finds-${bug} COMMAND warren-sim --seeds 1-1500 --bug ${bug})

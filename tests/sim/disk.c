@@ -50,7 +50,8 @@ struct disk {
     struct names now, durable;
     struct change *changes;
     size_t change_count, change_capacity;
-    bool fail_sync, full, crash_wanted, kill_only, ignore_repeats, skip_syncs;
+    const char *fail_sync; /* part of a path; NULL: none fails */
+    bool full, crash_wanted, kill_only, ignore_repeats, skip_syncs;
     uint64_t crash_change, crash_seed;
     uint64_t size; /* bytes of all its files, at most; 0: no end */
     struct disk *crashed;
@@ -293,11 +294,11 @@ static int do_sync(struct file *f, struct err *err)
     before_change(f->disk);
     struct inode *i = f->inode;
     if (f->disk->skip_syncs) return 0;
-    if (!f->disk->fail_sync) {
+    if (!f->disk->fail_sync || !strstr(f->path, f->disk->fail_sync)) {
         sync_inode(i);
         return 0;
     }
-    f->disk->fail_sync = false;
+    f->disk->fail_sync = NULL;
     clean(i);
     return (int)err_set_errno(err, EIO, "fdatasync %s", f->path);
 }
@@ -544,7 +545,12 @@ void disk_skip_syncs(struct disk *d, bool skip)
 
 void disk_fail_next_sync(struct disk *d)
 {
-    d->fail_sync = true;
+    d->fail_sync = "";
+}
+
+void disk_fail_next_sync_of(struct disk *d, const char *part)
+{
+    d->fail_sync = part;
 }
 
 void disk_ignore_repeats(struct disk *d)

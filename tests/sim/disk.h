@@ -26,6 +26,7 @@ void disk_kill_at(struct disk *d, uint64_t change); /* the same, but only the pr
 struct disk *disk_take_crashed(struct disk *d);
 
 void disk_fail_next_sync(struct disk *d);
+void disk_fail_next_sync_of(struct disk *d, const char *part); /* of a file with this in its path; borrowed until then */
 /* Planted bug: a sync of bytes says that it is done, and does nothing. */
 void disk_skip_syncs(struct disk *d, bool skip);
 /* Planted bug: who writes again what a failed sync left readable writes in vain, as if it had trusted the cache. */

@@ -25,6 +25,7 @@ static const char help[] = "usage: warren-sim [OPTIONS]\n\n"
                            "  --slow-lines     now and then a slow line, and a message that it needs long for\n"
                            "  --full-disks     disks fill, and consumers make room\n"
                            "  --slow-disks     one write in twenty takes up to a second\n"
+                           "  --bad-syncs      syncs of segments, runs, manifests and lists fail often\n"
                            "  --trap NAME      instead of faults by chance what leads to one of the Raft library's\n"
                            "                   faults: lost-answers, old-disk, old-term\n"
                            "  --bug NAME       breaks the product on purpose; then it is a failure when no seed finds "
@@ -108,14 +109,14 @@ static int run(const struct course *c)
             return 0;
         }
         if (!kept) {
-            printf("seed %llu: FAILED: %s\nrepeat it with: warren-sim --seeds %llu-%llu --run %llu --shards %u%s%s%s%s%s%s%s%s -v\n",
+            printf("seed %llu: FAILED: %s\nrepeat it with: warren-sim --seeds %llu-%llu --run %llu --shards %u%s%s%s%s%s%s%s%s%s -v\n",
                    (unsigned long long)seed, why, (unsigned long long)seed, (unsigned long long)seed,
                    (unsigned long long)options.run_ms, options.shards,
                    options.membership ? " --membership"
                    : options.replicas ? " --replicas"
                                       : "",
                    options.features ? " --features" : options.logs ? " --logs" : "", options.pressure ? " --pressure" : "",
-                   options.full_disks ? " --full-disks" : "",
+                   options.full_disks ? " --full-disks" : "", options.bad_syncs ? " --bad-syncs" : "",
                    options.slow_disks ? " --slow-disks" : options.slow_lines ? " --slow-lines" : "", options.calm ? " --calm" : "", options.trap ? " --trap " : "",
                    trap_word(options.trap));
             return 1;
@@ -138,7 +139,7 @@ int main(int argc, char **argv)
         {"trap", required_argument, NULL, 'T'},  {"shards", required_argument, NULL, 'S'},
         {"slow-lines", no_argument, NULL, 'L'},  {"help", no_argument, NULL, 'h'},
         {"full-disks", no_argument, NULL, 'U'}, {"logs", no_argument, NULL, 'G'},
-        {"slow-disks", no_argument, NULL, 'D'},  {0}};
+        {"slow-disks", no_argument, NULL, 'D'},  {"bad-syncs", no_argument, NULL, 'B'}, {0}};
     struct course c = {.options = {.run_ms = 12000, .settle_ms = 40000, .shards = 1}, .first = 1, .last = 20};
     unsigned long long first, last;
     int option;
@@ -176,6 +177,9 @@ int main(int argc, char **argv)
             break;
         case 'D':
             c.options.slow_disks = true;
+            break;
+        case 'B':
+            c.options.bad_syncs = true;
             break;
         case 'P':
             c.options.pressure = true;

@@ -6,13 +6,12 @@
 enum {
     DELAY_MS = 3,
     RETRY_MS = 150,
-    WHOLE_MAX = 1 << 10, /* a larger packet lets small ones pass, and those of other ways share the line with it */
     HELD_WAYS_MAX = 16,
 };
 
 /* What has to wait behind packets that are still on the line. */
 struct held {
-    bool small, all;
+    bool all;
     uint64_t ways[HELD_WAYS_MAX];
     unsigned way_count;
 };
@@ -81,9 +80,13 @@ bool net_connected(struct world *w, uint32_t line, uint8_t a, uint8_t b)
     return p && p->up;
 }
 
-static bool is_small(const struct packet *packet)
+static bool has_large(const struct list *packets, uint64_t way)
 {
-    return packet->blob->size <= WHOLE_MAX;
+    for (const struct list *link = packets->previous; link != packets; link = link->previous) {
+        const struct packet *last = LIST_ITEM(link, struct packet, link);
+        if (last->way == way) return last->large;
+    }
+    return false;
 }
 
 uint64_t net_queued(struct world *w, uint32_t line, uint8_t from, uint8_t to)
@@ -103,8 +106,7 @@ uint64_t net_queued_before(struct world *w, uint32_t line, uint8_t from, uint8_t
     LIST_FOR(&p->packets[direction(p, from)], link)
     {
         const struct packet *packet = LIST_ITEM(link, struct packet, link);
-        if (packet->position > position) break;
-        if (is_small(packet) || packet->way == way) bytes += packet->blob->size;
+        if (packet->large ? packet->way == way : packet->position <= position) bytes += packet->blob->size;
     }
     return bytes;
 }
@@ -142,6 +144,7 @@ void net_send(struct world *w, uint32_t line, uint8_t from, uint8_t to, uint64_t
         list_append(&p->urgent[d], &packet->link);
         return;
     }
+    packet->large = size > SIM_WHOLE_MAX || has_large(&p->packets[d], way);
     if (packet->due_ms < p->last_due_ms[d]) packet->due_ms = p->last_due_ms[d];
     p->last_due_ms[d] = packet->due_ms;
     list_append(&p->packets[d], &packet->link);
@@ -206,7 +209,6 @@ void net_cut(struct world *w, uint8_t a, uint8_t b, bool one_way, bool cut)
 
 static bool must_wait(const struct held *h, const struct packet *packet)
 {
-    if (h->all || (h->small && is_small(packet))) return true;
     for (unsigned i = 0; i < h->way_count; i++)
         if (h->ways[i] == packet->way) return true;
     return false;
@@ -214,33 +216,31 @@ static bool must_wait(const struct held *h, const struct packet *packet)
 
 static void hold(struct held *h, const struct packet *packet)
 {
-    h->small |= is_small(packet);
-    h->all |= h->way_count == HELD_WAYS_MAX;
+    h->all = !packet->large || h->way_count == HELD_WAYS_MAX;
     if (!h->all) h->ways[h->way_count++] = packet->way;
 }
 
-/* The line takes up to `room` bytes; packets that are through go to `whole`. */
-static void carry(struct world *w, struct net_pair *p, int d, struct list *packets, size_t *room, struct list *whole)
+/* The line takes up to `room` bytes; packets that are through go to `whole`. If it is `shared`, a large packet leaves half of
+ * the room to those behind it. */
+static void carry(struct world *w, struct net_pair *p, int d, struct list *packets, bool shared, size_t *room, struct list *whole)
 {
     uint8_t from = d == 0 ? p->a : p->b, to = d == 0 ? p->b : p->a;
     struct held held = {0};
     LIST_FOR_SAFE(packets, link)
     {
         struct packet *packet = LIST_ITEM(link, struct packet, link);
-        if (held.all || packet->due_ms > w->now_ms) return; /* so are those behind it, but for some urgent ones */
-        if (!must_wait(&held, packet)) {
-            size_t some = packet->left < *room ? packet->left : *room;
-            packet->left -= some;
-            *room -= some;
-            if (!packet->left) {
-                list_remove(link);
-                list_append(whole, link);
-                continue;
-            }
-            if (some && !is_small(packet))
-                node_coming(w->nodes[to], p->line, from, packet->type,
-                            slice_of(packet->blob->data, packet->blob->size - packet->left));
+        if (held.all || !*room || packet->due_ms > w->now_ms) return; /* so are those behind it, but for some urgent ones */
+        if (must_wait(&held, packet)) continue;
+        size_t share = shared && packet->large ? (*room + 1) / 2 : *room, some = packet->left < share ? packet->left : share;
+        packet->left -= some;
+        *room -= some;
+        if (!packet->left) {
+            list_remove(link);
+            list_append(whole, link);
+            continue;
         }
+        if (packet->blob->size > SIM_WHOLE_MAX)
+            node_coming(w->nodes[to], p->line, from, packet->type, slice_of(packet->blob->data, packet->blob->size - packet->left));
         hold(&held, packet);
     }
 }
@@ -253,8 +253,9 @@ static void deliver(struct world *w, struct net_pair *p, int d)
     list_init(&whole);
     size_t room = w->options.pressure ? SIM_LINK_BYTES_A_MS : SIZE_MAX;
     if (w->now_ms < p->slow_until_ms) room = p->speed;
-    carry(w, p, d, &p->urgent[d], &room, &whole);
-    carry(w, p, d, &p->packets[d], &room, &whole);
+    carry(w, p, d, &p->urgent[d], false, &room, &whole);
+    carry(w, p, d, &p->packets[d], true, &room, &whole);
+    carry(w, p, d, &p->packets[d], false, &room, &whole); /* what nobody else wanted */
     while (p->up && !list_empty(&whole)) {
         struct packet *packet = LIST_ITEM(whole.next, struct packet, link);
         list_remove(&packet->link);

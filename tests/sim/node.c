@@ -372,6 +372,7 @@ static void create_engine(struct sim_shard *s)
         .log_bytes_max = 512 << 10,
         .log_cache_size = 16 << 10,
         .checkpoint_log_bytes = w->options.trap == TRAP_LOST_ANSWERS ? 2 << 10 : SIM_CHECKPOINT_LOG_BYTES,
+        .bulk_bytes = SIM_WHOLE_MAX,
         .work_per_turn = WORK_PER_TURN,
     };
     controlled_params(n, &params);

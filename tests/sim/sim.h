@@ -41,6 +41,7 @@ enum {
     SIM_LOG_FILE_SIZE = 96 << 10,
     SIM_CHECKPOINT_LOG_BYTES = 24 << 10,
     SIM_LINK_SILENCE_MS = 1000, /* a link that carries nothing for so long is given up */
+    SIM_WHOLE_MAX = 1 << 10,    /* a larger packet lets small ones pass, and those of other ways share the line with it */
     /* With --pressure everything about links is so many times smaller than in the product, except messages. */
     SIM_LINK_SCALE = 16,
     SIM_LINK_QUEUE_MAX = 8 << 20, /* bytes that wait; one more and the link is cut */
@@ -75,6 +76,7 @@ struct sim_options {
     bool logs;          /* log queues: log_client.c */
     bool full_disks;    /* they fill, and consumers make room: filling.c */
     bool slow_disks;    /* one write in twenty is slow */
+    bool bad_syncs;     /* syncs of other files than the log fail often */
     bool slow_lines;    /* some messages keep a slow line busy for longer than an election takes */
     uint16_t shards;    /* of each node; 0: as each has chosen at its start */
     bool pressure;      /* slow links, and clients that have more under way than these hold */
@@ -89,6 +91,7 @@ struct packet {
     struct list link;
     uint64_t due_ms, way, position;
     size_t left; /* bytes that the line has not carried */
+    bool large;  /* or behind a large one of its way */
     uint8_t type;
     struct blob *blob;
 };

@@ -130,9 +130,22 @@ static void slow_lines(struct world *w)
     net_slow(w, a, b, speed, until_ms);
 }
 
+/* With --bad-syncs. A disk that fails by chance nearly always meets the log, which has most of the syncs. */
+static void bad_syncs(struct world *w)
+{
+    static const char *const files[] = {".index", ".data", ".seg", "manifest", "replicas", "reached"};
+    if (!w->options.bad_syncs || w->now_ms < CALM_UNTIL_MS || w->touched || random_below(&w->random, 300)) return;
+    struct sim_node *n = w->nodes[some_node(w)];
+    const char *file = files[random_below(&w->random, sizeof files / sizeof *files)];
+    if (!n->running) return;
+    world_say(w, "on node %u the next sync of a file with '%s' fails", n->id, file);
+    disk_fail_next_sync_of(n->disk, file);
+}
+
 static void fates(struct world *w)
 {
     slow_lines(w);
+    bad_syncs(w);
     if (w->now_ms >= CALM_UNTIL_MS) filling_fates(w);
     if (w->options.trap && w->now_ms >= CALM_UNTIL_MS) trap_tick(w);
     if (w->now_ms < CALM_UNTIL_MS || w->options.calm || w->options.trap || w->touched ||
