@@ -16,6 +16,13 @@ void buf_reserve_slow(struct buf *b, size_t more)
     b->data = mem_grow(b->data, &b->capacity, b->size + more < 64 ? 64 : b->size + more, 1);
 }
 
+void buf_set(struct buf *b, struct slice bytes)
+{
+    uint8_t *copy = bytes.size ? memcpy(mem_alloc(bytes.size), bytes.data, bytes.size) : NULL;
+    mem_free(b->data);
+    *b = (struct buf){copy, bytes.size, bytes.size};
+}
+
 void buf_printf(struct buf *b, const char *format, ...)
 {
     va_list arguments;

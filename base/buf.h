@@ -25,6 +25,7 @@ static inline void buf_init(struct buf *b)
 }
 void buf_close(struct buf *b);                     /* frees; the struct is an empty buffer again */
 void buf_reserve_slow(struct buf *b, size_t more); /* grows so that `more` bytes fit behind `size` */
+void buf_set(struct buf *b, struct slice bytes);   /* a copy without room to spare, for what stays long as it is */
 
 static inline void buf_clear(struct buf *b)
 {

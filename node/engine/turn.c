@@ -83,6 +83,7 @@ static void each_second(struct engine *e)
         for (uint32_t g = 0; g < e->params.placement->group_count; g++)
             if (e->groups[g].store) store_shrink(e->groups[g].store);
     }
+    log_age_cache(e->log);
     e->io->second(e->io->self);
     reached_turn(&e->reached, e->now_ms);
     relieve_log(e);

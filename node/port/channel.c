@@ -103,8 +103,8 @@ static void count_here(struct broker_connection *c, uint8_t what, int difference
 static void backend_entered(void *self, struct slice user, struct slice vhost)
 {
     struct broker_connection *c = self;
-    buf_put_slice(&c->user, user);
-    buf_put_slice(&c->vhost, vhost);
+    buf_set(&c->user, user);
+    buf_set(&c->vhost, vhost);
     census_add(c->broker, BACKEND_CONNECTIONS_OF_USER, user, 1);
     census_add(c->broker, BACKEND_CONNECTIONS_OF_VHOST, vhost, 1);
     count_here(c, BACKEND_CONNECTIONS_OF_NODE, 1);

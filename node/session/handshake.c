@@ -151,7 +151,7 @@ static bool open_vhost(struct amqp_session *s, const struct amqp_connection_open
         return true;
     }
     if (!s->trusted && !is_within_limits(s, vhost)) return true;
-    buf_put_slice(&s->vhost, vhost);
+    buf_set(&s->vhost, vhost);
     backend->entered(backend->self, user, vhost);
     struct amqp_method m = amqp_method_of(AMQP_CONNECTION_OPEN_OK);
     session_handshake_send(s, &m);

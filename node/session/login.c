@@ -29,8 +29,8 @@ static void read_client(struct amqp_session *s, struct slice properties)
 {
     struct amqp_value capabilities;
     struct slice name;
-    buf_put_slice(&s->client_properties, properties);
-    if (amqp_table_find_string(properties, "connection_name", &name)) buf_put_slice(&s->connection_name, name);
+    buf_set(&s->client_properties, properties);
+    if (amqp_table_find_string(properties, "connection_name", &name)) buf_set(&s->connection_name, name);
     if (!amqp_table_find(properties, "capabilities", &capabilities) || capabilities.type != 'F') return;
     amqp_table_find_bool(capabilities.bytes, "consumer_cancel_notify", &s->cancel_notify);
     amqp_table_find_bool(capabilities.bytes, "authentication_failure_close", &s->failure_close);
@@ -122,8 +122,7 @@ static void send_challenge(struct amqp_session *s, struct slice user)
 {
     struct amqp_method m = amqp_method_of(AMQP_CONNECTION_SECURE);
     m.connection_secure.challenge = slice_str("Please tell me your password");
-    buf_clear(&s->user);
-    buf_put_slice(&s->user, user);
+    buf_set(&s->user, user);
     s->challenged = true;
     session_handshake_send(s, &m);
 }
@@ -161,11 +160,11 @@ bool session_login_start(struct amqp_session *s, const struct amqp_connection_st
         return true;
     }
     read_client(s, ok->client_properties);
-    buf_put_slice(&s->mechanism, ok->mechanism);
+    buf_set(&s->mechanism, ok->mechanism);
     if (challenge) {
         send_challenge(s, user);
     } else if (known) {
-        buf_put_slice(&s->user, user);
+        buf_set(&s->user, user);
         finish(s, welcome);
     }
     return true;

@@ -130,8 +130,6 @@ void log_shrink(struct log *l)
 {
     if (l->free_least > LOG_FREE_FILES_MIN) remove_free_soon(l);
     l->free_least = l->free_count;
-    cache_forget_before(l, l->shrunk_lsn);
-    l->shrunk_lsn = l->next_lsn;
     for (unsigned i = 0; i < 2 && !l->writing && !l->waiting; i++) buf_close(&l->flushes[i].bytes);
 }
 

@@ -93,8 +93,10 @@ struct entry *log_entry(struct log *log, uint32_t group, uint64_t index, struct 
 void log_trim(struct log *log, uint32_t group, uint64_t snapshot_index, uint64_t snapshot_term, uint64_t keep_from);
 
 /* For a timer of some seconds: gives a free file back to the file system if there were always more than enough since
- * the last call, and forgets entries that were in memory at that call. */
+ * the last call. */
 void log_shrink(struct log *log);
+/* Once a second: forgets entries that were in memory at the last call. A follower that is further behind gets them from the file. */
+void log_age_cache(struct log *log);
 
 /* For a timer of some milliseconds: tries again what found no room on the disk. */
 void log_retry(struct log *log);

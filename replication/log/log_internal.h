@@ -117,7 +117,7 @@ struct log {
     struct cached *cache; /* ring, oldest first */
     size_t cache_head, cache_count, cache_capacity;
     uint64_t cache_bytes;
-    uint64_t shrunk_lsn; /* next_lsn at the last log_shrink() */
+    uint64_t aged_lsn; /* next_lsn at the last log_age_cache() */
     uint64_t *free_files; /* sequences of files to recycle */
     size_t free_count, free_capacity;
     size_t removals;   /* under way */

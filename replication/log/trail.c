@@ -88,6 +88,12 @@ void cache_forget_before(struct log *l, uint64_t lsn)
     }
 }
 
+void log_age_cache(struct log *l)
+{
+    cache_forget_before(l, l->aged_lsn);
+    l->aged_lsn = l->next_lsn;
+}
+
 void trail_append(struct log *l, uint32_t group, uint64_t index, uint64_t term, uint8_t type, uint64_t lsn,
                   uint32_t size, struct entry *entry)
 {

@@ -394,15 +394,15 @@ static void what_was_there_at_the_last_look_leaves_memory(void **state)
     bench_open(&b);
     bench_append_range(&b, 1, 1, 5, 1, 100);
     bench_flush(&b);
-    log_shrink(b.log);
+    log_age_cache(b.log);
     assert_int_equal(b.log->cache_bytes, 500);
     bench_append_range(&b, 1, 6, 8, 1, 100);
-    log_shrink(b.log);
+    log_age_cache(b.log);
     assert_int_equal(b.log->cache_bytes, 300);
-    log_shrink(b.log); /* the writer needs them */
+    log_age_cache(b.log); /* the writer needs them */
     assert_int_equal(b.log->cache_bytes, 300);
     bench_flush(&b);
-    log_shrink(b.log);
+    log_age_cache(b.log);
     assert_int_equal(b.log->cache_bytes, 0);
     for (uint64_t i = 1; i <= 8; i++) assert_true(bench_holds(&b, 1, i, 1, 100));
     bench_end(&b);
