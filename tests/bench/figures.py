@@ -54,11 +54,23 @@ ROWS = [
     ("shards-2", "one node: 64 queues, 2 shards", "msg/s", None),
     ("shards-cpu", "CPU a message, 2 shards to 1", "times", None),
     ("shards-one-client", "1 client, 2 shards to 1", "times", None),
+    ("scale-clients-memory", "50,000 connections, each", "KiB", None),
+    ("scale-clients-storm", "10,600 clients back after a kill", "s", None),
+    ("scale-clients-health", "slowest health check beside them", "ms", None),
+    ("scale-depth-memory", "one node: 100 million messages, memory", "MiB", None),
+    ("scale-depth-in", "in, of a short queue's speed", "%", None),
+    ("scale-depth-out", "out, of a short queue's speed", "%", None),
+    ("scale-depth-start", "start, killed in the drain", "s", None),
+    ("scale-queues-memory", "one node: 100,000 queues of 5, memory", "MiB", None),
+    ("scale-queues-start", "start after a kill", "s", None),
 ]
 # What is wanted of Warren itself.
 OWN = {"stream-ratio": ("min", 3), "stream-readers-ratio": ("max", 10), "latency-cpu": ("max", 150), "alone-latency-cpu": ("max", 70),
        "alone-latency-p50": ("max", 0.5), "alone-latency-p99": ("max", 2), "shards-cpu": ("max", 1.25), "shards-one-client": ("min", 1),
        "queues-declare": ("max", 5), "queues-declare-channels": ("max", 5), "queues-idle": ("max", 0.1), "alone-queues-idle": ("max", 0.1),
+       "scale-clients-memory": ("max", 6), "scale-clients-storm": ("max", 5), "scale-depth-memory": ("max", 150),
+       "scale-depth-in": ("min", 70), "scale-depth-out": ("min", 70), "scale-depth-start": ("max", 2),
+       "latency-p50": ("max", 0.5), "latency-p99": ("max", 2),
        **{key: ("min", 98) for key, *_ in ROWS if "consumed-" in key}}
 TITLES = {"warren": "Warren", "rabbitmq": "RabbitMQ"}
 PAUSE_MEDIAN_MS, PAUSE_P95_MS = 100, 300
@@ -115,7 +127,7 @@ def rows(results):
             more, ratios = ratio_cells(mine, found.get(system, []))
             cells += more
             if system == "rabbitmq" and ratios and wanted:
-                good = verdict(statistics.median(ratios), wanted)
+                good = (f"{good}; ratio " if good else "") + verdict(statistics.median(ratios), wanted)
         yield cells + [good]
     kills = {system: [ms for figures in rounds for ms in figures.get("pauses", [])] for system, rounds in results.items()}
     if not any(kills.values()):

@@ -6,6 +6,7 @@ import typing
 import alone
 import many_queues
 import measures
+import scale
 
 Figures = typing.Iterator[dict[str, typing.Any]]
 RunNode = typing.Callable[[int], typing.ContextManager[typing.Any]]   # a node of Warren with so many shards; gives its load tool
@@ -48,6 +49,12 @@ class Plan:
         if self.wants("queues"):
             with run_node(1) as one:
                 yield many_queues.measure(bench.system, one.system)
+
+    def of_scale(self, bench: typing.Any, run_nodes: scale.RunNodes) -> Figures:
+        """Of Warren; ten minutes together."""
+        for name, measure in (("scale-clients", scale.clients), ("scale-queues", scale.queues), ("scale-depth", scale.deep_queue)):
+            if self.wants(name):
+                yield from attempt(bench, measure, run_nodes)
 
     def of_cluster(self, bench: typing.Any) -> Figures:
         """Everything that three nodes can show, in the order in which it disturbs the rest least."""
