@@ -513,6 +513,10 @@ void client_tick(struct client *c)
         return;
     }
     if (!node_alive(c->w->nodes[c->node])) return; /* it hangs */
+    if (!node_group(c->w->nodes[c->node], 0)) {    /* the cluster has let it go, and a real process would end */
+        hang_up(c);
+        return;
+    }
     if (c->blocked != filling_blocks(c->w)) {
         c->blocked = !c->blocked;
         session_block(c->session, c->blocked ? "low on disk" : NULL);

@@ -396,6 +396,10 @@ void log_client_tick(struct log_client *c)
         return;
     }
     if (!node_alive(c->w->nodes[c->node])) return; /* it hangs */
+    if (!node_group(c->w->nodes[c->node], 0)) {    /* the cluster has let it go, and a real process would end */
+        hang_up(c);
+        return;
+    }
     if (c->step == RUNNING && !c->reader) publish_some(c);
     if (c->step == RUNNING && c->owed && (c->finishing || random_percent(&c->w->random, 20))) {
         stream_frame_put(&c->input, &(struct stream_frame){.key = STREAM_CREDIT, .credit = c->owed});
