@@ -14,6 +14,16 @@
 static void closed(struct connection *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static size_t take_frames(struct connection *c, const uint8_t *data, size_t size);
 
+/* Beyond 14,000 connections between two addresses Linux searches a millisecond for each free port, which clients on machines
+ * of their own never see. Where another address cannot be had, the usual one does. */
+static void choose_source(const struct connection *c)
+{
+    struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK - 1 + c->source)};
+    int on = 1;
+    if (!c->source || strcmp(c->uri->host, "127.0.0.1")) return;
+    if (!setsockopt(c->fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof on)) (void)bind(c->fd, (struct sockaddr *)&from, sizeof from);
+}
+
 void connection_open(struct connection *c, const struct bench_uri *uri)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *a;
@@ -34,6 +44,7 @@ void connection_open(struct connection *c, const struct bench_uri *uri)
     }
     c->fd = socket(a->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (c->fd >= 0) setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    if (c->fd >= 0) choose_source(c);
     if (c->fd < 0 || (connect(c->fd, a->ai_addr, a->ai_addrlen) && errno != EINPROGRESS))
         closed(c, "connect to %s:%s: %s", uri->host, uri->port, strerror(errno));
     else c->writable_wanted = true;

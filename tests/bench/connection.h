@@ -50,6 +50,7 @@ struct connection {
     void *owner;
     const struct bench_uri *uri;
     int fd;
+    uint8_t source; /* to 127.0.0.1 it comes from 127.0.0.source; 0: the kernel chooses */
     enum connection_state state;
     unsigned step;
     uint32_t frame_max;

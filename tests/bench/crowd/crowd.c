@@ -25,6 +25,7 @@ enum {
     EVENTS_MAX = 512,
     AGAIN_MS = 20, /* until a client that was refused tries the next address */
     SPARE_FILES = 64,
+    SOURCES = 16, /* loopback addresses that clients come from */
 };
 
 struct crowd;
@@ -306,7 +307,7 @@ int main(int argc, char **argv)
         struct client *c = &w->clients[i];
         *c = (struct client){.crowd = w, .number = i, .address = i % w->address_count};
         list_init(&c->again_link);
-        c->connection = (struct connection){.events = &events, .owner = c, .fd = -1};
+        c->connection = (struct connection){.events = &events, .owner = c, .fd = -1, .source = (uint8_t)(1 + i % SOURCES)};
         c->uri = (struct bench_uri){.user = "guest", .password = "guest", .vhost = "/"};
     }
     run(w);
