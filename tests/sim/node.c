@@ -73,7 +73,7 @@ static void io_send(void *self, uint8_t to, uint64_t way, uint8_t type, struct s
                     uint32_t part_count)
 {
     struct sim_shard *s = self;
-    if (s->node->w->options.bugs.slow_heartbeats && way == LINK_URGENT) way = 0;
+    if (s->node->w->options.bugs.slow_heartbeats) way = 0; /* nothing passes anything */
     if (!s->node->ghost)
         net_send(s->node->w, shard_line_of_frame(s, to, type, head), s->node->id, to, way, type, head, parts, part_count);
 }
