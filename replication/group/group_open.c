@@ -98,6 +98,8 @@ static int reconcile_log(struct group *g, struct log_group_state *state, uint64_
             err, ERR_CORRUPT,
             "the log was trimmed up to entry %llu, but the newest checkpoint ends at %llu: a manifest is missing",
             (unsigned long long)state->first_index - 1, (unsigned long long)snapshot_index);
+    if (state->term < snapshot_term) /* the log had no room for that term, so nobody has heard of a vote in it */
+        log_append_vote(g->params.log, g->params.id, snapshot_term, 0);
     bool reaches = state->first_index <= snapshot_index && snapshot_index <= state->last_index;
     bool other = reaches && log_entry_term(g->params.log, g->params.id, snapshot_index) !=
                                 snapshot_term; /* died between manifest and log */

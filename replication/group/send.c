@@ -75,6 +75,14 @@ void send_entries(struct group *g, const struct core_message *m)
     buf_close(&joined);
 }
 
+/* A refusal promises nothing, and is what makes a leader offer its checkpoint. That may be the only way to the room that the
+ * vote waits for: the files of an old checkpoint go with it. */
+static bool waits_for_vote(const struct group *g, const struct core_message *m)
+{
+    if (!g->held_count && g->hold_lsn <= log_durable(g->params.log)) return false;
+    return !(m->type == CORE_APPEND_ENTRIES_RESULT && m->rejected && log_waits_for_room(g->params.log));
+}
+
 void send_core_message(struct group *g, const struct core_message *m)
 {
     if (!io(g)->connected(io(g)->self, m->peer)) return; /* the next heartbeat repairs it */
@@ -86,7 +94,7 @@ void send_core_message(struct group *g, const struct core_message *m)
     bool append = m->type == CORE_APPEND_ENTRIES;
     if (append && !m->entry_count && g->now_ms - g->sent_at_ms[m->peer & 63] < g->params.heartbeat_ms / 2 && g->leading)
         return;
-    if (g->held_count || g->hold_lsn > log_durable(g->params.log)) {
+    if (waits_for_vote(g, m)) {
         struct core_message bare = *m; /* a leader has entries to send only when its vote was durable long since */
         bare.entry_count = 0;
         bare.entries = NULL;

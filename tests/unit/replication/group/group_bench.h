@@ -32,6 +32,7 @@ struct bench {
     uint64_t asked_term;        /* of the last request for a vote */
     bool asked, asked_pre_vote; /* not answered yet */
     uint8_t asked_version;
+    unsigned refusals, successes; /* of its answers to a leader */
     uint64_t waiting, congestion; /* bytes on the link to any peer */
     struct heard {                /* what a peer got to hear of us as its leader */
         uint64_t entries, messages, last_prev, last_commit;
@@ -96,6 +97,7 @@ static inline void on_send(void *self, uint32_t group, uint8_t to, uint8_t kind,
         b->heard[to].last_commit = m.commit;
     }
     if (m.type == CORE_APPEND_ENTRIES && m.entry_count && to == 3) b->sent_to_third = m.prev_index + 1;
+    if (m.type == CORE_APPEND_ENTRIES_RESULT) ++*(m.rejected ? &b->refusals : &b->successes);
     message_close(&m);
     blob_unref(blob);
     buf_close(&bytes);

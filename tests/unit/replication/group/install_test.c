@@ -34,6 +34,7 @@ static void make_checkpoint(struct bench *b, struct store *store)
     bool ready = false;
     core_configuration_encode(b->params.members, b->params.member_count, &members);
     struct checkpoint *c = store_checkpoint_begin(store, INDEX, TERM, 1, buf_slice(&members));
+    buf_put_slice(checkpoint_manifest(c), slice_str("machine"));
     store_checkpoint_run(store, c, on_ready, &ready);
     while (jobs_pending(b->jobs)) jobs_step(b->jobs);
     assert_true(ready);
@@ -91,6 +92,33 @@ static void give_room(struct bench *b)
     assert_false(log_waits_for_room(b->log));
 }
 
+/* Or a new leader would never offer its checkpoint. */
+static void without_room_for_the_new_term_it_refuses_and_promises_nothing(void **state)
+{
+    struct bench *b = *state;
+    struct core_message heartbeat = {.type = CORE_APPEND_ENTRIES, .version = 1, .term = TERM};
+    assert_int_equal(group_open(&b->group, &b->params, b->now_ms, NULL), 0);
+    disk_leave_room(b->disk, LITTLE_ROOM);
+    turn(b);
+    say(b, LEADER, heartbeat);
+    heartbeat.prev_index = INDEX;
+    heartbeat.prev_term = TERM;
+    say(b, LEADER, heartbeat);
+    assert_int_equal(b->refusals, 1);
+    assert_int_equal(b->successes, 0);
+    give_room(b);
+    assert_int_not_equal(b->successes, 0);
+}
+
+static void a_start_takes_the_term_of_a_checkpoint_that_the_log_has_missed(void **state)
+{
+    struct bench *b = *state;
+    make_checkpoint(b, b->store);
+    b->params.machine.ops = &restoring;
+    assert_int_equal(group_open(&b->group, &b->params, b->now_ms, NULL), 0);
+    assert_int_equal(status(b).term, TERM);
+}
+
 /* The files of the old checkpoint may hold the room that the log waits for: they go only when the new one is in its
  * place. */
 static void a_checkpoint_is_installed_while_the_log_waits_for_room(void **state)
@@ -136,6 +164,8 @@ static void a_checkpoint_that_finds_no_room_at_its_end_is_asked_for_again(void *
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(without_room_for_the_new_term_it_refuses_and_promises_nothing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_start_takes_the_term_of_a_checkpoint_that_the_log_has_missed, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_checkpoint_is_installed_while_the_log_waits_for_room, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_checkpoint_that_finds_no_room_at_its_end_is_asked_for_again, set_up,
                                         tear_down),
