@@ -179,7 +179,14 @@ void group_relieve(struct group *g, bool urgent)
         return;
     }
     /* Only what the last checkpoint left for brief absences holds the log, or the last entry, which stays until there is
-     * another one: an entry that says nothing makes room for the next checkpoint. */
+     * another one: an entry that says nothing makes room for the next checkpoint. The leader's own log may need none. */
+    uint8_t leader = core_leader(g->core);
+    if (leader && leader != g->params.node) snapshot_ask_for_barrier(g, leader);
+    else checkpoint_barrier(g);
+}
+
+void checkpoint_barrier(struct group *g)
+{
     if (g->leading && g->commit == core_last_index(g->core)) core_submit(g->core, ENTRY_BARRIER, g->now_ms);
 }
 

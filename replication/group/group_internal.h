@@ -233,6 +233,7 @@ uint32_t election_rank(const struct group *g, uint8_t dead, uint8_t node); /* wh
 /* checkpoint.c */
 /* Asked before each entry is applied. True, once: it begins another large chunk, and a checkpoint is due before that. */
 bool checkpoint_goes_first(struct group *g, const struct entry *e);
+void checkpoint_barrier(struct group *g); /* an idle leader proposes an empty entry: each checkpoint needs a new one */
 void checkpoint_policy(struct group *g);
 void checkpoint_turn(struct group *g); /* goes on with what a checkpoint does to the machine */
 /* Log kept at most for replicas on their way back; urgent: the disk is short of room. */
@@ -240,6 +241,7 @@ uint64_t catch_up_bytes(const struct group *g, bool urgent);
 
 /* snapshot.c */
 void snapshot_offer(struct group *g, uint8_t node);
+void snapshot_ask_for_barrier(struct group *g, uint8_t leader);
 void snapshot_receive(struct group *g, uint8_t from, struct slice bytes);
 void snapshot_turn(struct group *g);
 void snapshot_close(struct group *g);

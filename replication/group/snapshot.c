@@ -7,7 +7,8 @@
  *     READ   varint segment, varint offset, varint size  follower -> leader; segment 0 is the manifest
  *     DATA   the same, then the bytes                    leader -> follower
  *     GONE                                             leader -> follower: this transfer is not known
- *     DONE                                             follower -> leader: it is installed, or not needed any more */
+ *     DONE                                             follower -> leader: it is installed, or not needed any more
+ *     BARRIER                                          follower -> leader: it needs an entry to trim its log; transfer 0 */
 #include "replication/group/snapshot_internal.h"
 
 struct installs *installs(struct group *g)
@@ -65,6 +66,9 @@ void snapshot_receive(struct group *g, uint8_t from, struct slice bytes)
     case TRANSFER_DONE:
         outgoing_done(g, from, id);
         return;
+    case TRANSFER_BARRIER:
+        checkpoint_barrier(g);
+        return;
     case TRANSFER_GONE:
         if (installs(g)->receiving && installs(g)->in.id == id && installs(g)->in.stage <= FETCHING_SEGMENTS)
             incoming_close(g);
@@ -72,6 +76,12 @@ void snapshot_receive(struct group *g, uint8_t from, struct slice bytes)
     default:
         note(g, 1, "transfer_unreadable node=%u type=%u", from, type);
     }
+}
+
+void snapshot_ask_for_barrier(struct group *g, uint8_t leader)
+{
+    struct buf b = transfer_head(TRANSFER_BARRIER, 0);
+    transfer_send(g, leader, &b, NULL);
 }
 
 void snapshot_turn(struct group *g)

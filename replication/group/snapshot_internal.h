@@ -10,9 +10,10 @@ enum {
     TRANSFER_WINDOW = 4,            /* ranges asked for at once */
     TRANSFER_LOOK_MS = 100,         /* between two looks at one on its way in */
     TRANSFER_STALL_MS = 3000,       /* the follower asks again after so long without an answer */
-    TRANSFER_FORGET_MS = 60 * 1000  /* the leader lets the files go when nobody asks for so long */
+    TRANSFER_FORGET_MS = 60 * 1000, /* the leader lets the files go when nobody asks for so long ... */
+    TRANSFER_FORGET_SOON_MS = 3 * TRANSFER_STALL_MS /* ... or so long, if it leads no more or a disk is short */
 };
-enum transfer_type { TRANSFER_OFFER = 1, TRANSFER_READ, TRANSFER_DATA, TRANSFER_GONE, TRANSFER_DONE };
+enum transfer_type { TRANSFER_OFFER = 1, TRANSFER_READ, TRANSFER_DATA, TRANSFER_GONE, TRANSFER_DONE, TRANSFER_BARRIER };
 
 /* One on its way out. */
 struct outgoing {

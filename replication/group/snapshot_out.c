@@ -134,7 +134,8 @@ void outgoing_turn(struct group *g, struct outgoing *o)
         *a = (struct answer){g, o->node, o->id};
         transfer_source_read(o->source, range, on_range_read, a);
     }
-    bool silent = g->now_ms > o->used_ms + TRANSFER_FORGET_MS;
+    bool soon = core_state(g->core) != CORE_LEADER || (g->params.saves_room && *g->params.saves_room);
+    bool silent = g->now_ms > o->used_ms + (soon ? TRANSFER_FORGET_SOON_MS : TRANSFER_FORGET_MS); /* a DONE may be lost */
     if (o->closing || silent) outgoing_close(o);
 }
 

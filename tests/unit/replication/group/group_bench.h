@@ -27,6 +27,7 @@ struct bench {
     uint64_t now_ms, applied;
     uint64_t machine_at_ms;     /* when the machine wants an entry, by the wall clock */
     uint64_t transfer;          /* the last one that was offered */
+    uint8_t transfer_type;      /* of the last message about checkpoints */
     uint64_t sent_bytes;        /* of transfers */
     uint64_t sent_to_third;     /* the first of the entries that went there last */
     uint64_t asked_term;        /* of the last request for a vote */
@@ -67,6 +68,7 @@ static inline void on_written(void *self, bool durable, struct fiber *f)
 static inline void on_transfer(struct bench *b, struct slice head, const struct part *parts, uint32_t part_count)
 {
     struct reader r = reader_of(slice_of(head.data + 2, head.size - 2));
+    b->transfer_type = head.data[1];
     b->transfer = reader_varint(&r);
     for (uint32_t i = 0; i < part_count; i++) b->sent_bytes += parts[i].size;
 }

@@ -316,6 +316,38 @@ static void the_last_entry_of_a_quiet_group_does_not_hold_the_log(void **state)
     assert_true(log.first_index > last);
 }
 
+/* The library takes no second checkpoint of the same entry, and only a leader can make another one. */
+static void a_quiet_group_does_not_hold_the_log_of_a_follower(void **state)
+{
+    enum { VERSION = 1, BARRIER = 6 };
+    struct bench *b = *state;
+    struct blob *wish = blob_copy((uint8_t[]){VERSION, BARRIER, 0}, 3);
+    open_and_lead(b);
+    uint64_t last = status(b).last_index;
+    group_receive(b->group, 2, GROUP_MESSAGE_TRANSFER, wish, 0, wish->size, b->now_ms);
+    blob_unref(wish);
+    assert_int_equal(status(b).last_index, last + 1);
+    propose_and_checkpoint(b);
+    say(b, 2, (struct core_message){.type = CORE_APPEND_ENTRIES, .version = 1, .term = status(b).term + 1});
+    turn(b);
+    group_relieve(b->group, false);
+    assert_int_equal(b->transfer_type, BARRIER);
+}
+
+static void a_former_leader_soon_forgets_a_silent_transfer(void **state)
+{
+    struct bench *b = *state;
+    b->params.trailing_entries = b->params.trailing_bytes = 1;
+    open_and_lead(b);
+    offer_to_the_third(b);
+    say(b, 2, (struct core_message){.type = CORE_APPEND_ENTRIES, .version = 1, .term = status(b).term + 1});
+    turn(b);
+    assert_true(group_brings_up_replica(b->group));
+    b->now_ms += 10000;
+    turn(b);
+    assert_false(group_brings_up_replica(b->group));
+}
+
 static void a_group_wants_its_turn_when_a_slow_transfer_may_go_on(void **state)
 {
     struct bench *b = *state;
@@ -403,6 +435,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_log_that_a_transfer_will_need_is_kept, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_takes_long_to_repeat_is_in_a_checkpoint, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_last_entry_of_a_quiet_group_does_not_hold_the_log, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_quiet_group_does_not_hold_the_log_of_a_follower, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_former_leader_soon_forgets_a_silent_transfer, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_group_wants_its_turn_when_a_slow_transfer_may_go_on, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_slow_transfer_hurries_when_the_log_fills, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_slow_transfer_hurries_when_the_log_must_be_short, set_up, tear_down),
