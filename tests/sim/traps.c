@@ -15,7 +15,7 @@ enum {
     PAUSE_MS = 1500,   /* between two tries */
     PATIENCE_MS = 500, /* for a step to come about */
     DEAF_MS = 800,     /* the leader has given its peer up, the link has not broken */
-    DOWN_MS = 2500,    /* the others have leaders by then, and all have the same */
+    DOWN_MS = 2500,    /* of a node that gets an old disk, at least */
     CATCH_UP_MS = 8000,
     RISE_MS = 6000,
     TERMS_AHEAD = 3,
@@ -108,6 +108,19 @@ static bool caught_up(const struct world *w, uint8_t node)
     return true;
 }
 
+/* The others have leaders, and all that the node has helped to commit. Before that its vote could undo a commit, and no
+ * protocol can help it: a copy from its last life looks like the disk itself. */
+static bool others_have_all(const struct world *w)
+{
+    for (uint32_t g = 0; g <= SIM_QUEUE_GROUPS; g++) {
+        struct group_status leads;
+        if (!world_leader_of(w, g, &leads)) return false;
+        for (uint8_t node = 1; node <= w->node_count; node++)
+            if (node != w->trap.node && status_of(w, node, g).durable_index < leads.commit_index) return false;
+    }
+    return true;
+}
+
 static void old_disk(struct world *w)
 {
     struct trap *t = &w->trap;
@@ -130,6 +143,7 @@ static void old_disk(struct world *w)
         next_step(w, 2, DOWN_MS + CATCH_UP_MS);
         return;
     default:
+        if (!n->running && n->start_at_ms <= w->now_ms + 1 && !others_have_all(w)) n->start_at_ms++;
         if (n->running && caught_up(w, t->node)) {
             t->sprung++;
             start_again(w);
