@@ -48,7 +48,7 @@ static void ask(struct group *g)
 static bool have_it(struct group *g, uint64_t index, uint64_t term)
 {
     if (core_last_stored(g->core) < index) return false;
-    return g->applied >= index || log_entry_term(g->params.log, g->params.id, index) >= term;
+    return g->applied >= index || log_entry_term(g->params.log, g->params.id, index) == term;
 }
 
 static void tell_core(struct group *g, uint8_t from, const struct store_manifest *m)
@@ -166,7 +166,7 @@ static bool is_pointless(struct group *g)
     struct store_manifest now;
     store_manifest(g->params.store, &now);
     return now.index >= in->index || core_state(g->core) != CORE_FOLLOWER || g->applied >= in->index ||
-           log_entry_term(g->params.log, g->params.id, in->index) >= in->term;
+           log_entry_term(g->params.log, g->params.id, in->index) == in->term;
 }
 
 static void on_durable_manifest(void *arg, const struct err *err)

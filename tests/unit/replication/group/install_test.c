@@ -119,6 +119,32 @@ static void a_start_takes_the_term_of_a_checkpoint_that_the_log_has_missed(void 
     assert_int_equal(status(b).term, TERM);
 }
 
+/* Figure 8 of the Raft paper: an entry of a later term may lose against an older one. */
+static void a_checkpoint_replaces_entries_of_a_later_term(void **state)
+{
+    struct bench *b = *state;
+    struct transfer_source *source;
+    struct store *store;
+    struct blob *chunk = blob_copy("chunk", 5);
+    assert_int_equal(group_open(&b->group, &b->params, b->now_ms, NULL), 0); /* which writes entry 1 */
+    group_close(b->group);
+    log_append_vote(b->log, GROUP, TERM + 1, 0);
+    for (uint64_t index = 2; index <= INDEX; index++) {
+        struct entry *e = entry_from_blob(ENTRY_COMMAND, index, TERM + 1, chunk, 0, chunk->size);
+        log_append_entry(b->log, GROUP, e);
+        entry_unref(e);
+    }
+    blob_unref(chunk);
+    log_flush(b->log);
+    begin(b, &store, &source);
+    say(b, LEADER, (struct core_message){.type = CORE_APPEND_ENTRIES, .version = 1, .term = TERM + 2});
+    send_checkpoint(b, transfer_source_manifest(source));
+    for (int i = 0; i < 10; i++) turn(b);
+    assert_int_equal(status(b).snapshot_index, INDEX);
+    transfer_source_close(source);
+    store_close(store);
+}
+
 /* The files of the old checkpoint may hold the room that the log waits for: they go only when the new one is in its
  * place. */
 static void a_checkpoint_is_installed_while_the_log_waits_for_room(void **state)
@@ -166,6 +192,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(without_room_for_the_new_term_it_refuses_and_promises_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_start_takes_the_term_of_a_checkpoint_that_the_log_has_missed, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_checkpoint_replaces_entries_of_a_later_term, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_checkpoint_is_installed_while_the_log_waits_for_room, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_checkpoint_that_finds_no_room_at_its_end_is_asked_for_again, set_up,
                                         tear_down),
