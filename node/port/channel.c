@@ -128,6 +128,7 @@ static struct backend_channel *backend_channel_open(void *self, uint16_t number)
     c->connection = connection;
     c->number = number;
     list_init(&c->outside_link);
+    list_init(&c->ahead);
     list_append(&connection->channels, &c->link);
     if (number && connection->user.size) {
         census_add(connection->broker, BACKEND_CHANNELS_OF_USER, buf_slice(&connection->user), 1);
@@ -141,6 +142,7 @@ static bool backend_channel_close(void *self, struct backend_channel *c)
     struct broker *b = broker_of(self);
     struct parting *parting = parting_begin(self, c->number);
     if (c->question) question_forget(c->question);
+    LIST_FOR_SAFE(&c->ahead, link) question_forget(LIST_ITEM(link, struct question, ahead_link));
     readers_close_channel(c);
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         struct port *p = channel_port_or_null(c, group);
@@ -322,6 +324,11 @@ static void backend_change(void *self, struct backend_channel *c, const struct t
     question_change(broker_of(self), c, command, delete_flags);
 }
 
+static void backend_declare_ahead(void *self, struct backend_channel *c, const struct topology_command *command)
+{
+    question_declare_ahead(broker_of(self), c, command);
+}
+
 static void backend_refresh(void *self, struct backend_channel *c)
 {
     struct port *p = broker_meta_port(broker_of(self));
@@ -392,6 +399,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .purge = backend_purge,
         .stat = backend_stat,
         .change = backend_change,
+        .declare_ahead = backend_declare_ahead,
         .refresh = backend_refresh,
         .topology_is_fresh = backend_topology_is_fresh,
         .leads = backend_leads,

@@ -159,6 +159,7 @@ struct backend_channel {
     uint32_t limit;      /* basic.qos global */
     struct port **ports; /* NULL, and per group NULL, until used */
     struct question *question;
+    struct list ahead;   /* struct question: declares that the client does not wait for */
     uint64_t outside_id; /* of what was asked of an HTTP server last (outside.c) */
     struct list outside_link;
     struct map_u64 readers; /* of logs, by the session's number: struct log_reader */
@@ -203,6 +204,7 @@ struct question {
     struct list port_link;   /* port.questions, or ports.behind */
     uint64_t topology_index; /* REFRESH: answered when this shard's copy has come so far */
     struct list broker_link; /* ports.questions, by deadline */
+    struct list ahead_link;  /* backend_channel.ahead; empty: it is the channel's one question */
     struct buf command;      /* topology command, to ask again */
     /* what is known so far of a change in two halves */
     uint8_t change_type;
@@ -233,6 +235,7 @@ void question_forget(struct question *q); /* the channel is gone */
 void question_free(struct question *q);
 void question_change(struct broker *b, struct backend_channel *c, const struct topology_command *command,
                      uint8_t delete_flags);
+void question_declare_ahead(struct broker *b, struct backend_channel *c, const struct topology_command *command);
 void question_ask_again(struct question *q);
 void question_claim(struct port *p, uint64_t queue); /* a client declares it: before the command that is answered */
 void question_change_again(struct question *q); /* the same change, and its answer counts */

@@ -18,6 +18,7 @@ struct question *question_new(struct broker *b, struct backend_channel *c, uint8
     list_init(&q->port_link);
     list_init(&q->broker_link);
     list_init(&q->owner_link);
+    list_init(&q->ahead_link);
     list_append(&b->ports->questions, &q->broker_link);
     if (c) c->question = q;
     return q;
@@ -38,9 +39,16 @@ void question_ask(struct backend_channel *c, struct port *p, uint8_t kind)
     question_on(question_new(p->broker, c, kind), p);
 }
 
+static void leave_channel(struct question *q)
+{
+    if (q->channel && q->channel->question == q) q->channel->question = NULL;
+    list_remove(&q->ahead_link);
+    q->channel = NULL;
+}
+
 void question_free(struct question *q)
 {
-    if (q->channel) q->channel->question = NULL;
+    leave_channel(q);
     list_remove(&q->port_link);
     list_remove(&q->broker_link);
     list_remove(&q->owner_link);
@@ -53,8 +61,7 @@ void question_free(struct question *q)
 
 void question_forget(struct question *q)
 {
-    if (q->channel) q->channel->question = NULL;
-    q->channel = NULL;
+    leave_channel(q);
     /* A declare or delete that is half done goes on to its end. */
     bool halves = q->kind == QUESTION_CHANGE || q->kind == QUESTION_DELETE || q->kind == QUESTION_HOUSEKEEPING;
     if (!halves || (q->port && q->port->closing)) question_free(q);
@@ -63,7 +70,9 @@ void question_forget(struct question *q)
 static void answer(struct question *q, const struct backend_reply *reply)
 {
     struct backend_channel *c = q->channel;
-    q->channel = NULL;
+    struct backend_reply told = *reply;
+    told.ahead = !list_empty(&q->ahead_link);
+    leave_channel(q);
     list_remove(&q->port_link); /* the session may close the channel, and with it its ports and what is asked there */
     list_remove(&q->broker_link);
     if (q->done) {
@@ -72,11 +81,7 @@ static void answer(struct question *q, const struct backend_reply *reply)
         q->done(q->done_arg, &(struct broker_changed){reply->reply_code, reply->created, text});
         q->done = NULL;
     }
-    if (c) {
-        c->question = NULL;
-        session_reply(c->connection->session, c->number, reply);
-        /* its connection stays until the turn's end */
-    }
+    if (c) session_reply(c->connection->session, c->number, &told); /* its connection stays until the turn's end */
     question_free(q);
 }
 
@@ -159,6 +164,17 @@ void broker_change(struct broker *b, const struct topology_command *command,
     q->change_type = command->type;
     q->done = done;
     q->done_arg = arg;
+    topology_command_encode(&q->command, command);
+    send_change(q, b);
+}
+
+void question_declare_ahead(struct broker *b, struct backend_channel *c, const struct topology_command *command)
+{
+    CHECK(command->type == TOPOLOGY_QUEUE_DECLARE && !command->exclusive);
+    struct question *q = question_new(b, NULL, QUESTION_CHANGE);
+    q->channel = c;
+    list_append(&c->ahead, &q->ahead_link);
+    q->change_type = command->type;
     topology_command_encode(&q->command, command);
     send_change(q, b);
 }

@@ -1,7 +1,8 @@
 /* What a session asks of the broker behind it, and nothing more: the channel never learns where a queue is.
  *
  * Thread: the session's shard. The functions marked "answered" return at once; the answer comes later, once, through
- * session_reply() with the same channel (possibly from inside the call). At most one question is open per channel.
+ * session_reply() with the same channel (possibly from inside the call). At most one question is open per channel,
+ * besides those of declare_ahead().
  * All other functions are carried out in order and have no answer but the events named. Slices are borrowed for
  * the call. */
 #ifndef WARREN_NODE_PROTOCOL_BACKEND_H
@@ -121,6 +122,9 @@ struct backend {
      * its group (reply: a = ready, b = consumers); QUEUE_DELETE empties it there first (flags DELETE_IF_*; reply:
      * a = messages lost). */
     void (*change)(void *self, struct backend_channel *c, const struct topology_command *command, uint8_t delete_flags);
+    /* The same for a QUEUE_DECLARE that is not exclusive, but the channel may ask more before the answer, which says `ahead`.
+     * NULL: they go one by one. */
+    void (*declare_ahead)(void *self, struct backend_channel *c, const struct topology_command *command);
     /* Answered when this shard's topology is as new as the meta leader's was when asked. Before a client is told
      * "not found". */
     void (*refresh)(void *self, struct backend_channel *c);
@@ -168,6 +172,7 @@ struct backend_reply {
     uint64_t queue_id;
     uint32_t group;
     bool created;
+    bool ahead; /* to declare_ahead() */
     struct slice text;
 };
 

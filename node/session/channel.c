@@ -37,7 +37,9 @@ void channel_release(struct channel *ch)
     s->partings += ch->parting;
     ch->backend = NULL;
     if (s->borrower == ch) s->borrower = NULL;
-    if (s->stalled_channel == ch->number) s->stalled = false;
+    if (s->stalled_channel == ch->number || (ch->declares_ahead && !s->stalled_channel)) s->stalled = false;
+    s->declares_ahead -= ch->declares_ahead;
+    ch->declares_ahead = 0;
     list_remove(&ch->dirty_link);
     ch->dirty = false;
     channel_consumers_close(ch);
@@ -153,6 +155,7 @@ bool channel_frame(struct amqp_session *s, const struct amqp_frame *f)
         closing_frame(ch, f);
         return true;
     }
+    if (ch->declares_ahead && !channel_queue_may_follow(ch, f)) return false;
     if (f->type != AMQP_FRAME_METHOD || ch->publishing.state != CONTENT_NONE) {
         bool more = f->type == AMQP_FRAME_BODY && ch->publishing.state == CONTENT_BODY;
         if (more && session_blocked(s)) return false; /* else many channels could go on filling the memory */

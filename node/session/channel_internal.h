@@ -81,6 +81,7 @@ void channel_exchange_bind(struct channel *ch, const struct amqp_method *m, bool
 void channel_queue_declare(struct channel *ch, const struct amqp_method *m);
 void channel_queue_bind(struct channel *ch, const struct amqp_method *m);
 void channel_queue_unbind(struct channel *ch, const struct amqp_method *m);
+bool channel_queue_may_follow(const struct channel *ch, const struct amqp_frame *f); /* while declares are ahead */
 void channel_queue_purge(struct channel *ch, const struct amqp_method *m);
 void channel_queue_delete(struct channel *ch, const struct amqp_method *m);
 void channel_queue_declared(struct channel *ch, const struct question *q, const struct backend_reply *reply);

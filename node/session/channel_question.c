@@ -38,11 +38,27 @@ bool channel_question_refresh_first(struct channel *ch, const struct amqp_method
     return true;
 }
 
+static void answered_ahead(struct channel *ch, const struct backend_reply *reply)
+{
+    struct amqp_session *s = ch->session;
+    struct question q = {.kind = QUESTION_QUEUE_DECLARE};
+    ch->declares_ahead--;
+    s->declares_ahead--;
+    if (s->stalled_channel == ch->number || !s->stalled_channel) s->stalled = false;
+    s->class_id = AMQP_CLASS_QUEUE;
+    s->method_id = (uint16_t)AMQP_QUEUE_DECLARE;
+    if (refused(ch, &q, reply)) return;
+    ch->stats.queues_declared++;
+    ch->stats.queues_created += reply->created;
+}
+
 void amqp_session_reply(struct amqp_session *s, uint16_t number, const struct backend_reply *reply)
 {
     struct channel *ch = session_channel(s, number);
     if (!number && s->asker) session_news(s);
-    if (!ch || ch->state != CHANNEL_OPEN || !ch->question.kind) return;
+    if (!ch || ch->state != CHANNEL_OPEN) return;
+    if (reply->ahead) answered_ahead(ch, reply);
+    if (reply->ahead || !ch->question.kind) return;
     if (ch->question.kind == QUESTION_TX_COMMIT) return; /* the broker was not asked */
     struct question q = ch->question; /* answering may open the next one; the buffers stay the channel's */
     channel_question_close(&ch->question);

@@ -67,6 +67,28 @@ void channel_queue_declared(struct channel *ch, const struct question *q, const 
     if (!q->no_wait) send_declare_ok(ch, name, reply->a, reply->b);
 }
 
+/* Declares that the client does not wait for follow each other without waiting, so that many share a commit. Whatever else
+ * the channel says may need these queues, and waits until they are there. */
+bool channel_queue_may_follow(const struct channel *ch, const struct amqp_frame *f)
+{
+    struct amqp_method m;
+    if (ch->declares_ahead >= SESSION_DECLARES_AHEAD_MAX || f->type != AMQP_FRAME_METHOD) return false;
+    if (amqp_method_decode(f->payload, &m) || amqp_method_number(&m) != AMQP_QUEUE_DECLARE) return false;
+    return m.queue_declare.no_wait && !m.queue_declare.passive && !m.queue_declare.exclusive;
+}
+
+/* A limit of the cluster's queues is held against those that are there: it would miss those on their way. */
+static bool declare_ahead(struct channel *ch, const struct topology_command *c)
+{
+    const struct backend *backend = ch->session->backend;
+    if (!backend->declare_ahead || c->exclusive || ch->session->settings->cluster_queue_max) return false;
+    remember_queue(ch, c->name);
+    ch->declares_ahead++;
+    ch->session->declares_ahead++;
+    backend->declare_ahead(backend->self, ch->backend, c);
+    return true;
+}
+
 /* The queue is there and fits: only its counts are asked for, and not even those for a client that
  * waits for no answer, unless the queue may be about to go. */
 static void stat(struct channel *ch, const struct queue_record *q, struct slice name, bool no_wait,
@@ -192,6 +214,7 @@ static void declare(struct channel *ch, const struct amqp_method *m, struct slic
         .group = q ? 0 : group_for(ch, name, arguments),
         .arguments = arguments,
     };
+    if (!q && d->no_wait && declare_ahead(ch, &c)) return;
     if (q && may_be_back(ch, q, d->exclusive, arguments)) {
         channel_question_open(ch, QUESTION_QUEUE_DECLARE, name, d->no_wait);
         s->backend->change(s->backend->self, ch->backend, &c, 0);

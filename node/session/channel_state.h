@@ -19,6 +19,7 @@ enum {
     SESSION_TX_BYTES_MAX = 64 << 20,      /* what a channel holds until tx.commit, with its bookkeeping */
     SESSION_CONTENT_KEPT_MAX = 1 << 20,   /* bytes of a content buffer that a channel keeps for its next message */
     SESSION_OUTSIDE_KEPT_MS = 1000,       /* how long a channel goes on publishing by an HTTP server's word */
+    SESSION_DECLARES_AHEAD_MAX = 256,     /* queue.declare with no-wait of one channel, without an answer; above, the input waits */
     SETTLE_RUNS = 16,                     /* groups whose settlements are gathered side by side */
 };
 
@@ -232,6 +233,7 @@ struct channel {
     struct owed *owed; /* deliveries without acks that the client has no room for; oldest first */
     size_t owed_count, owed_capacity;
     struct question question;
+    uint16_t declares_ahead; /* channel_queue.c */
     struct buf last_queue; /* the last one declared, for empty names */
     uint32_t log_consumers;
     struct list log_places; /* of those with a name */

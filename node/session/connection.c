@@ -166,6 +166,7 @@ static bool take_frame(struct amqp_session *s, const struct amqp_frame *f)
 static bool take_frame_zero(struct amqp_session *s, const struct amqp_frame *f)
 {
     struct amqp_method m;
+    if (f->type == AMQP_FRAME_METHOD && s->declares_ahead) return false; /* who has close-ok finds the queues */
     s->counters.received_frames++;
     switch (f->type) {
     case AMQP_FRAME_HEARTBEAT:

@@ -85,6 +85,7 @@ struct amqp_session {
     bool outside_login, outside_rights; /* struct session_login_way of the way that let the user in */
     struct buf outside_tags;            /* the user's, with spaces between */
     struct buf ask;                     /* the question that was looked up last */
+    uint32_t declares_ahead;            /* of all its open channels */
     uint32_t partings;                  /* ends of channels, or of the connection, that amqp_session_parted() has not told */
     uint64_t parting_until_ms;          /* when channels are told of their end in any case; 0: none waits */
     struct buf last_word;               /* close or close-ok of the connection, while `leaving` */

@@ -35,6 +35,7 @@ ROWS = [
     ("drain", "drain of 200,000", "msg/s", None),
     ("queues-declare", "20,000 declares, 1 channel", "s", None),
     ("queues-declare-channels", "20,000 declares, 20 channels", "s", None),
+    ("queues-declare-no-wait", "20,000 declares, 1 channel, no-wait", "s", None),
     ("queues-idle", "a node idle, 20,000 queues", "% of a core", None),
     ("stream-amqp", "1 stream, 128 B, AMQP 0-9-1", "msg/s", ("min", 10)),
     ("throughput-stream", "1 stream, 128 B, frames of 500", "msg/s", None),
@@ -67,7 +68,8 @@ ROWS = [
 # What is wanted of Warren itself.
 OWN = {"stream-ratio": ("min", 3), "stream-readers-ratio": ("max", 10), "latency-cpu": ("max", 150), "alone-latency-cpu": ("max", 70),
        "alone-latency-p50": ("max", 0.5), "alone-latency-p99": ("max", 2), "shards-cpu": ("max", 1.25), "shards-one-client": ("min", 1),
-       "queues-declare": ("max", 5), "queues-declare-channels": ("max", 5), "queues-idle": ("max", 0.1), "alone-queues-idle": ("max", 0.1),
+       "queues-declare": ("max", 5), "queues-declare-channels": ("max", 5), "queues-declare-no-wait": ("max", 5),
+       "queues-idle": ("max", 0.1), "alone-queues-idle": ("max", 0.1),
        "scale-clients-memory": ("max", 6), "scale-clients-storm": ("max", 5), "scale-depth-memory": ("max", 150),
        "scale-depth-in": ("min", 70), "scale-depth-out": ("min", 70), "scale-depth-start": ("max", 2),
        "latency-p50": ("max", 0.5), "latency-p99": ("max", 2),

@@ -27,6 +27,17 @@ def declare(system: typing.Any, prefix: str, channels: int) -> float:
         return time.monotonic() - began
 
 
+def declare_without_waiting(system: typing.Any, prefix: str) -> float:
+    """Seconds for all on one channel: with no-wait, but for the last."""
+    node = system.cluster.nodes[0]
+    with amqp.connected(node.host, node.amqp_port) as connection:
+        began = time.monotonic()
+        for at in range(QUEUES):
+            connection.send(1, "queue.declare", queue=f"{measures.PREFIX}{prefix}-{at}", durable=True, nowait=at < QUEUES - 1)
+        answered(connection)
+        return time.monotonic() - began
+
+
 def answered(connection: amqp.Connection) -> int:
     """The channel of the next declare-ok."""
     event = connection.poll(amqp.CALL_TIMEOUT)
@@ -50,4 +61,5 @@ def measure(cluster: typing.Any, single: typing.Any) -> dict[str, float]:
     time.sleep(IDLE_S)
     for name, system, used in zip(("queues-idle", "alone-queues-idle"), (cluster, single), before):
         found[name] = 100 * (node_cpu_seconds(system) - used) / IDLE_S
-    return {**found, "queues-declare-channels": declare(cluster, "several", CHANNELS)}
+    return {**found, "queues-declare-channels": declare(cluster, "several", CHANNELS),
+            "queues-declare-no-wait": declare_without_waiting(cluster, "no-wait")}

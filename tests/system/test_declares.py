@@ -1,0 +1,51 @@
+"""Queues that are declared with no-wait: many share a commit, and whatever follows finds them."""
+
+import amqp
+import kit
+from cluster_node import Node
+
+QUEUES = 3000
+
+
+def declare_all(connection: amqp.Connection, prefix: str, numbers: range) -> None:
+    for at in numbers:
+        connection.send(1, "queue.declare", queue=f"{prefix}.{at}", durable=True, nowait=True)
+
+
+def names(node: Node) -> set[str]:
+    return {queue["name"] for queue in node.get_json("/api/queues?columns=name&disable_stats=true")}
+
+
+def test_many_share_a_commit() -> None:
+    """Declares with no-wait take far fewer syncs than there are queues; after close-ok all nodes have them"""
+    with kit.cluster(settings={"shards": 1}) as cluster:
+        home, away = cluster.nodes[:2]
+        before = kit.metric(home, "rabbitmq_io_sync_ops_total")
+        with kit.connected(home) as connection:
+            declare_all(connection, "many", range(QUEUES))
+        with kit.connected(away) as connection:
+            kit.publish(connection, f"many.{QUEUES - 1}", [b"last"])
+            kit.check_equal(kit.get(connection, f"many.{QUEUES - 1}").body, b"last", "what the last queue has")
+        syncs = kit.metric(home, "rabbitmq_io_sync_ops_total") - before
+        kit.check_equal(len(names(away)), QUEUES, "queues")
+        kit.check(syncs < QUEUES / 3, f"{QUEUES} declares took {syncs:.0f} syncs")
+
+
+def test_a_node_dies_meanwhile() -> None:
+    """The other nodes are killed in turn while declares with no-wait are on their way: every queue is there and takes a message"""
+    with kit.cluster() as cluster:
+        home = cluster.nodes[0]
+        for victim in kit.others(cluster, home):
+            prefix = f"beside-{victim.number}"
+            with kit.connected(home) as connection:
+                declare_all(connection, prefix, range(QUEUES))
+                connection.flush()
+                kit.kill(victim)
+                books = kit.Publisher(connection)
+                for at in range(QUEUES):
+                    books.send(f"{prefix}.{at}", b"%d" % at)
+                books.settle()
+                for at in range(0, QUEUES, 37):
+                    kit.check_equal(kit.get(connection, f"{prefix}.{at}").body, b"%d" % at, f"what {prefix}.{at} has")
+            kit.start(cluster, victim)
+        kit.wait_for("all queues are listed", lambda: len(names(home)) == 2 * QUEUES)
