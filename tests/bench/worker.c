@@ -2,12 +2,17 @@
 
 #include <stdio.h>
 #include <sys/epoll.h>
+#include <sys/prctl.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 
-enum { EVENTS_MAX = 256, LOOK_MS = 20 /* at the run's flags */ };
+enum {
+    EVENTS_MAX = 256,
+    LOOK_MS = 20,       /* at the run's flags */
+    GO_LOOK_NS = 200000 /* ... before it begins: latency counts from then, however late a worker learns of it */
+};
 
 uint64_t bench_now_ns(void)
 {
@@ -165,6 +170,7 @@ static void turns(struct worker *w, uint64_t now)
 static struct timespec timeout(struct worker *w)
 {
     uint64_t now = bench_now_ns(), at = now + (uint64_t)LOOK_MS * 1000000;
+    if (!atomic_load(&w->run->go)) at = now + GO_LOOK_NS;
     if (!list_empty(&w->dirty)) at = now;
     LIST_FOR(&w->timed, link)
     {
@@ -179,6 +185,7 @@ static void *run_worker(void *arg)
     struct worker *w = arg;
     struct epoll_event events[EVENTS_MAX];
     bool gone = false, stopped = false;
+    prctl(PR_SET_TIMERSLACK, 1); /* ns; what a publish is late here would count as the broker's latency */
     while (!atomic_load_explicit(&w->run->stop, memory_order_relaxed)) {
         struct timespec wait = timeout(w);
         int count = epoll_pwait2(w->epoll, events, EVENTS_MAX, &wait, NULL);
