@@ -353,6 +353,7 @@ int trap_of_word(const char *word); /* as in --trap WORD; 0: there is none */
 const char *trap_word(enum sim_trap trap);
 void trap_tick(struct world *w);
 void trap_note(struct world *w, uint8_t node, const char *line);
+bool trap_may_end(const struct world *w); /* not while a node with an old disk waits until the others have what it forgot */
 void trap_end(struct world *w); /* who is down starts */
 
 /* --- filling.c --- */

@@ -256,6 +256,11 @@ void trap_note(struct world *w, uint8_t node, const char *line)
         world_fail(w, "node %u accuses a member wrongly: %s", node, line);
 }
 
+bool trap_may_end(const struct world *w)
+{
+    return w->options.trap != TRAP_OLD_DISK || w->trap.step < 2 || w->nodes[w->trap.node]->running;
+}
+
 void trap_end(struct world *w)
 {
     if (!w->options.trap) return;

@@ -473,7 +473,7 @@ bool world_run(const struct sim_options *options, char *why, size_t why_size)
     wait_for_level(w);
     uint64_t end = w->now_ms + options->run_ms;
     w->others_stay_from_ms = options->full_disks && options->calm ? end - options->run_ms / 4 : UINT64_MAX;
-    while (!w->failed && w->now_ms < end) {
+    while (!w->failed && (w->now_ms < end || !trap_may_end(w))) {
         fates(w);
         change_members(w);
         controlled_orders(w);
