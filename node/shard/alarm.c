@@ -151,13 +151,21 @@ uint8_t shard_alarms(const struct shard *s, uint8_t node)
     return s->alarms[node & 63];
 }
 
+/* Else publishers would go on for up to a second, and take the room that was put by for consumers. */
+void alarm_hurry_any(struct shard *first)
+{
+    atomic_store(&first->alarm_hurried, true);
+    wake_any(&first->wake);
+}
+
 void alarm_look(struct shard *s)
 {
     atomic_store_explicit(&s->unsaved_bytes, log_unsaved_bytes(engine_log(s->engine)), memory_order_relaxed);
     /* Also where there is plenty: a node whose disk is low may need our checkpoint, without what consumers have taken. */
     engine_save_room(s->engine, node_limit_any(s->node, NODE_LIMIT_DISK_NEAR) || s->alarm_bits & ALARM_DISK);
     broker_bound_unanswered(engine_broker(s->engine), node_limit_any(s->node, NODE_LIMIT_UNANSWERED));
-    if (s->id != 0 || shard_now_ms(s) < s->alarm_at_ms) return;
+    if (s->id != 0 || (shard_now_ms(s) < s->alarm_at_ms && !atomic_load_explicit(&s->alarm_hurried, memory_order_relaxed))) return;
+    atomic_store(&s->alarm_hurried, false);
     uint8_t own = s->settings->node & 63, before = s->alarms[own];
     uint8_t now = (uint8_t)((disk_is_low(s, before & ALARM_DISK) ? ALARM_DISK : 0) |
                             (memory_is_low(s, before & ALARM_MEMORY) ? ALARM_MEMORY : 0));

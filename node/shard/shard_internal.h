@@ -118,6 +118,7 @@ struct shard {
     bool links_closed;
     atomic_ullong unsaved_bytes; /* of the log, that checkpoints may have to write to segments */
     uint64_t alarm_at_ms;        /* the next look at disk and memory; shard 0 */
+    atomic_bool alarm_hurried;   /* ... unless a log has found no room */
     struct reserve reserve;
     struct freeing freeing;
     struct thrift thrift;
@@ -203,6 +204,7 @@ void room_look(struct shard *s, const struct disk_room *room);
 
 /* alarm.c */
 uint64_t resident_bytes(void); /* of this process; 0: unknown */
+void alarm_hurry_any(struct shard *first); /* a log has found no room: shard 0 looks at once */
 void alarm_look(struct shard *s); /* in each turn; looks when it is time */
 void alarm_set(struct shard *s, uint8_t node, uint8_t bits); /* told by a sibling */
 void alarm_heard(struct shard *s, uint8_t node, struct slice told); /* by another node; not empty */

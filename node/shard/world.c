@@ -33,7 +33,9 @@ uint64_t shard_clock_ms(void)
 
 static void io_no_room(void *self)
 {
-    room_release(((struct shard *)self)->settings);
+    struct shard *s = self;
+    room_release(s->settings);
+    alarm_hurry_any(node_shard(s->node, 0));
 }
 
 static void io_step_ended(void *self)

@@ -13,7 +13,8 @@ enum {
     LIMIT_SHARE = 8,        /* of a disk: below it publishers wait */
     TOLD_AFTER_MS = 5,      /* other nodes hear of an alarm */
     OTHERS_ONE_IN = 3000,   /* milliseconds, about, that another program takes a disk's room */
-    OTHERS_MS = 2500
+    OTHERS_MS = 2500,
+    STUCK_MS = 5000 /* a log that has waited for so long will not get room from the product */
 };
 static const char reserve[] = "/reserve";
 
@@ -32,6 +33,12 @@ void filling_release(struct sim_node *n)
     struct fs *fs = disk_fs(n->disk);
     if (n->reserve_bytes && !n->ghost) fs->unlink(fs, reserve, NULL);
     n->reserve_bytes = 0;
+}
+
+void filling_no_room(struct sim_node *n)
+{
+    filling_release(n);
+    n->look_at_ms = 0;
 }
 
 static void make_reserve(struct sim_node *n, uint64_t bytes)
@@ -105,6 +112,22 @@ bool filling_is_drained(const struct world *w)
             if (stat.ready || stat.unacked) return false;
     }
     return true;
+}
+
+/* What was on its way when another program took the disk goes to the log before any ack. For that the product has one file made
+ * ahead; where it was more, it promises only to go on when there is room (docs/recovery.md), and the program gives up. */
+void filling_tick(struct world *w)
+{
+    for (uint8_t node = 1; node <= w->node_count && w->others_stay_from_ms != UINT64_MAX; node++) {
+        struct sim_node *n = w->nodes[node];
+        bool waits = false;
+        for (uint16_t s = 0; n->running && s < n->shard_count; s++) waits |= log_waits_for_room(engine_log(n->shards[s].engine));
+        if (!waits || !n->full_until_ms) n->log_had_room_ms = w->now_ms;
+        uint64_t came = w->published_bytes - n->answered_when_full;
+        if (w->now_ms < n->log_had_room_ms + STUCK_MS || came <= SIM_LOG_FILE_SIZE) continue;
+        world_say(w, "%llu bytes came to the full disk of node %u: other programs give up", (unsigned long long)came, node);
+        w->others_stay_from_ms = UINT64_MAX;
+    }
 }
 
 /* Another program. */

@@ -173,7 +173,7 @@ static void io_nothing(void *self)
 
 static void io_no_room(void *self)
 {
-    filling_release(((struct sim_shard *)self)->node);
+    filling_no_room(((struct sim_shard *)self)->node);
 }
 
 static void io_begin(void *self)

@@ -156,6 +156,8 @@ struct sim_node {
     struct disk *disk;
     uint64_t disk_bytes; /* 0: without end */
     uint64_t reserve_bytes, look_at_ms, low_told_ms;
+    uint64_t answered_when_full; /* world.answered_bytes, when another program took the disk */
+    uint64_t log_had_room_ms;    /* when no log of it was last seen waiting */
     struct disk_room_answer room; /* at the last look */
     uint8_t life[LINK_LIFE_SIZE]; /* of this process */
     struct disk *copy;            /* of some starts ago; or NULL */
@@ -359,8 +361,10 @@ void trap_end(struct world *w); /* who is down starts */
 /* --- filling.c --- */
 void filling_setup(struct world *w);
 void filling_turn(struct sim_shard *s);
-void filling_release(struct sim_node *n); /* the log finds no room */
+void filling_release(struct sim_node *n); /* the reserve goes */
+void filling_no_room(struct sim_node *n); /* a log finds none */
 bool filling_blocks(const struct world *w); /* publishers wait */
+void filling_tick(struct world *w);
 void filling_fates(struct world *w);
 bool filling_is_drained(const struct world *w); /* or disks do not fill */
 
@@ -412,6 +416,7 @@ struct world {
     uint64_t lives;
     uint64_t groups_from_ms; /* what is published from here on belongs to its message group */
     uint64_t others_stay_from_ms; /* what other programs take of disks they keep from here on until queues are drained */
+    uint64_t published_bytes, answered_bytes; /* of all publishers */
     bool failed;
     char why[512];
     unsigned alarms, crashes, transfers, elections, changes, dropped;

@@ -10,7 +10,7 @@
 
 #include "node/shard/shard_internal.h"
 
-enum { WAIT_MS = 300000, LOOK_MS = 5, QUIET_MS = 600, HELD_UP_MS = 400 /* longer than a shard ever sleeps */ };
+enum { WAIT_MS = 300000, LOOK_MS = 5, QUIET_MS = 600, HELD_UP_MS = 400 /* longer than a shard sleeps that is not idle */ };
 
 struct bench {
     char directory[32];
@@ -159,11 +159,39 @@ static void a_deadline_that_passes_while_the_thread_is_held_up_is_not_lost(void 
     teardown(&b);
 }
 
+/* No disk has so much, and the next look would never come by itself. */
+static void find_no_room(struct shard *s, void *arg)
+{
+    (void)arg;
+    node_set_limit(s->node, NODE_LIMIT_DISK_WATCHED, 1);
+    node_set_limit(s->node, NODE_LIMIT_DISK, UINT64_MAX);
+    s->alarm_at_ms = UINT64_MAX;
+    s->engine_io.no_room(s);
+}
+
+static void read_alarms(struct shard *s, void *arg)
+{
+    *(uint8_t *)arg = shard_alarms(s, 1);
+}
+
+static void a_log_that_finds_no_room_raises_the_alarm_with_the_next_turn(void **state)
+{
+    struct bench b;
+    uint8_t alarms = 0;
+    (void)state;
+    setup(&b);
+    shard_call_any(b.shard, find_no_room, NULL);
+    for (int turn = 0; turn < 3; turn++) shard_call_any(b.shard, read_alarms, &alarms);
+    teardown(&b);
+    assert_int_equal(alarms, ALARM_DISK);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_turn_that_is_asked_for_comes_at_once),
         cmocka_unit_test(a_deadline_that_passes_while_the_thread_is_held_up_is_not_lost),
+        cmocka_unit_test(a_log_that_finds_no_room_raises_the_alarm_with_the_next_turn),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
