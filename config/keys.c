@@ -398,9 +398,10 @@ const struct key keys[] = {
      "Bytes a second for each replica that is being filled from a checkpoint; 0: no limit. "
      "More when clients publish so much meanwhile that the log could not keep it."},
     {"raft.election_timeout_ms", KEY_INTEGER, AT(election_timeout_ms), "500", 100, 60000,
-     "Silence after which a leader is replaced. One whose process is known to be dead is replaced at once."},
+     "Silence after which a leader is replaced; a second more while the cluster is idle. One whose process is known to be "
+     "dead is replaced at once."},
     {"raft.heartbeat_ms", KEY_INTEGER, AT(heartbeat_ms), "100", 10, 10000,
-     "How often an idle leader shows that it is alive."},
+     "How often a leader without news shows that it is alive; once a second while the cluster is idle."},
     {"cluster_tags.", KEY_PAIRS, AT(cluster_tags), "", 0, 0,
      "Labels of the cluster, as in cluster_tags.region = eu. /api/overview shows them.",
      .example = "cluster_tags.NAME = eu-west"},

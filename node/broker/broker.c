@@ -2,6 +2,7 @@
 #include "node/broker/broker_internal.h"
 
 #include "base/check.h"
+#include "base/moments.h"
 #include "router/members.h"
 
 enum {
@@ -103,10 +104,21 @@ void broker_node_down(struct broker *b, uint8_t node, bool dead)
 
 /* --- the turn --- */
 
+static uint64_t next_tick_ms(const struct broker *b)
+{
+    if (!broker_level_is_known(b)) return moment_after(b->now_ms, BROKER_FIRST_TICKS_MS);
+    return moment_after(b->now_ms, b->idle ? GROUP_IDLE_MS : BROKER_TICK_MS);
+}
+
+void broker_set_idle(struct broker *b, bool idle)
+{
+    b->idle = idle;
+    if (next_tick_ms(b) < b->tick_at_ms) b->tick_at_ms = next_tick_ms(b);
+}
+
 static void tick(struct broker *b)
 {
-    uint64_t every = broker_level_is_known(b) ? BROKER_TICK_MS : BROKER_FIRST_TICKS_MS;
-    b->tick_at_ms = (b->now_ms / every + 1) * every;
+    b->tick_at_ms = next_tick_ms(b);
     for (uint32_t g = 0; g < b->params.group_count; g++)
         if (b->hosts[g]) host_tick(b->hosts[g]);
     lives_tick(b);

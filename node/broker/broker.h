@@ -38,6 +38,7 @@ void broker_node_down(struct broker *b, uint8_t node, bool dead);
 void broker_turn(struct broker *b, uint64_t now_ms); /* posts chunks, offers waiting ones, deadlines */
 bool broker_has_work(const struct broker *b);        /* chunks or mail that another broker_turn() would move */
 uint64_t broker_deadline_ms(const struct broker *b);
+void broker_set_idle(struct broker *b, bool idle); /* nothing has happened for a while: deadlines are looked at once a second */
 
 /* --- what others ask; more of it is in the headers of the rooms --- */
 

@@ -92,6 +92,7 @@ void engine_node_up(struct engine *e, uint8_t node, uint32_t epoch)
     e->peer_up_since_ms[node & (BROKER_NODES_MAX - 1)] = e->io->now_ms(e->io->self);
     for (uint32_t g = 0; g < e->params.placement->group_count; g++)
         if (e->groups[g].group) group_wake(e->groups[g].group);
+    idle_end(e);
     broker_node_up(e->broker, node, epoch);
 }
 
@@ -99,6 +100,7 @@ void engine_node_down(struct engine *e, uint8_t node, bool dead)
 {
     uint64_t now = e->io->now_ms(e->io->self);
     e->peer_up_since_ms[node & (BROKER_NODES_MAX - 1)] = 0;
+    idle_end(e);
     broker_node_down(e->broker, node, dead);
     for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
         if (!e->groups[g].group || e->io->reaches(e->io->self, node, g)) continue;

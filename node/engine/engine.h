@@ -89,6 +89,7 @@ struct engine_params {
     uint32_t election_timeout_ms, heartbeat_ms, node_timeout_ms;
     uint64_t disconnected_timeout_ms;
     uint64_t log_file_size, log_bytes_max, log_cache_size, checkpoint_log_bytes, transfer_rate;
+    uint32_t idle_after_ms; /* without a write to the log (idle.c); 0: as usual */
     uint64_t work_per_turn; /* ns by estimate, that all groups together spend on checkpoints; 0: as usual */
 };
 

@@ -49,6 +49,9 @@ struct engine {
     uint64_t second_at_ms, log_shrink_at_ms, log_retry_at_ms, lead_check_at_ms;
     uint64_t work_left; /* struct group_params */
     bool saves_room;
+    bool idle;             /* idle.c */
+    uint64_t stirred_ms;   /* when something happened last ... */
+    uint64_t log_position; /* ... and where the log was then */
     uint64_t peer_up_since_ms[BROKER_NODES_MAX]; /* 0: down */
 };
 
@@ -59,6 +62,10 @@ void carrier_open(struct engine *e);
 void carrier_close(struct engine *e);
 void carrier_take(struct engine *e); /* mail from siblings */
 void carrier_wake(struct engine *e); /* siblings that got some */
+
+/* idle.c */
+void idle_turn(struct engine *e);
+void idle_end(struct engine *e); /* something has happened */
 
 /* replica.c */
 int replicas_open(struct engine *e, struct err *err);

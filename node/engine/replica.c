@@ -107,6 +107,7 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
         .work_left = &e->work_left,
         .foreground = e->params.foreground,
         .saves_room = &e->saves_room,
+        .idle = &e->idle,
         .checkpoint_log_bytes = e->params.checkpoint_log_bytes,
         .transfer_rate = e->params.transfer_rate,
     };

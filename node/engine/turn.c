@@ -5,6 +5,7 @@
  *
  * That is where batches come from: per turn at most one entry per group, one sync per shard, one
  * write per connection. */
+#include "base/moments.h"
 #include "node/engine/engine_internal.h"
 #include "router/members.h"
 
@@ -76,7 +77,7 @@ bool engine_drains(const struct engine *e)
 static void each_second(struct engine *e)
 {
     if (e->now_ms < e->second_at_ms) return;
-    e->second_at_ms = e->now_ms + 1000;
+    e->second_at_ms = moment_after(e->now_ms, 1000);
     if (e->now_ms >= e->log_shrink_at_ms) {
         e->log_shrink_at_ms = e->now_ms + LOG_SHRINK_MS;
         log_shrink(e->log);
@@ -143,6 +144,7 @@ void engine_turn(struct engine *e)
     step_ended(e);
     e->io->begin(self);
     step_ended(e);
+    idle_turn(e);
     each_second(e);
     step_ended(e);
     rounds(e, clock);

@@ -170,7 +170,7 @@ static void write_line(void *arg, const struct log_line *line)
 static void flush_syslog(void *arg)
 {
     struct logger *l = arg;
-    if (l->syslog) syslog_flush(l->syslog);
+    syslog_flush(l->syslog);
 }
 
 /* --- life --- */
@@ -196,7 +196,7 @@ int logger_open(struct logger **out, const struct logger_settings *s, struct err
         logger_close(l);
         return code;
     }
-    l->writer = log_writer_open(&(struct log_writer_events){write_line, flush_syslog, l});
+    l->writer = log_writer_open(&(struct log_writer_events){write_line, l->syslog ? flush_syslog : NULL, l});
     *out = l;
     return 0;
 }

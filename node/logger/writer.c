@@ -58,6 +58,7 @@ static void *work(void *arg)
     while (!w->ending || w->first < w->next) {
         struct timespec look = after_ms(LOG_WRITER_LOOK_MS);
         if (w->first < w->next) write_first(w);
+        else if (!w->events.rest) pthread_cond_wait(&w->news, &w->lock);
         else if (pthread_cond_clockwait(&w->news, &w->lock, CLOCK_MONOTONIC, &look)) rest(w);
     }
     pthread_mutex_unlock(&w->lock);

@@ -15,7 +15,8 @@ enum {
     LOG_WRITER_CLOSE_MS = 2000,     /* an output that stands still keeps the end of the process waiting so long */
 };
 
-/* Both are called by the thread. `write` has one line; `rest` is for what an output does from time to time. */
+/* Both are called by the thread. `write` has one line; `rest` is for what an output does from time to time, and may
+ * be NULL. */
 struct log_writer_events {
     void (*write)(void *arg, const struct log_line *line);
     void (*rest)(void *arg);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/moments.h"
 #include "node/engine/disk_room.h"
 #include "node/shard/shard_internal.h"
 #include "replication/sys/fs.h"
@@ -51,7 +52,7 @@ static bool disk_is_low(struct shard *s, bool was_low)
     struct disk_room_answer answer = disk_room_judge(&room);
     bound_unanswered(s, answer.unanswered_bytes);
     node_set_limit(s->node, NODE_LIMIT_DISK_NEAR, answer.near);
-    s->alarm_at_ms = shard_now_ms(s) + answer.look_ms;
+    s->alarm_at_ms = moment_after(shard_now_ms(s), answer.look_ms);
     return answer.low;
 }
 

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/moments.h"
 #include "node/session/session.h"
 
 struct connection {
@@ -29,11 +30,24 @@ struct connection {
     bool closing;   /* net_socket_close() was called */
 };
 
-enum { CONNECTION_LINGER_MS = 2000, REASON_MAX = 1024 /* bytes of a log line's */ };
+enum {
+    CONNECTION_LINGER_MS = 2000,
+    CONNECTIONS_LOOK_MS = 300,       /* how late a deadline of a session may be noticed; with the broker's tick */
+    CONNECTIONS_IDLE_LOOK_MS = 3000, /* between two looks while none is due and nothing happens */
+    REASON_MAX = 1024                /* bytes of a log line's */
+};
+
+/* Whatever happens to a connection may bring its deadline nearer. */
+static void look_soon(struct shard *s)
+{
+    if (s->connections_at_ms > shard_now_ms(s) + CONNECTIONS_LOOK_MS)
+        s->connections_at_ms = moment_after(shard_now_ms(s), CONNECTIONS_LOOK_MS);
+}
 
 static void touch(void *arg)
 {
     struct connection *c = arg;
+    look_soon(c->shard);
     list_remove(&c->dirty_link);
     list_append(&c->shard->dirty, &c->dirty_link);
     if (!c->shard->in_turn) turn_soon(c->shard);
@@ -231,6 +245,7 @@ static struct connection *open_connection(struct shard *s, int fd, const struct 
     c->serial = ++s->connection_serial;
     list_append(&s->connections, &c->link);
     s->sockets_open++;
+    look_soon(s);
     return c;
 }
 
@@ -349,15 +364,18 @@ static void look_at_stranger(struct connection *c)
 
 void connections_look(struct shard *s)
 {
+    s->connections_at_ms = moment_after(shard_now_ms(s), CONNECTIONS_IDLE_LOOK_MS);
     LIST_FOR(&s->connections, link) {
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->closing) continue;
         if (!c->session) {
+            look_soon(s);
             look_at_stranger(c);
             continue;
         }
-        bool due = session_deadline_ms(c->session) <= shard_now_ms(s) || c->linger_until_ms;
-        if (!due) continue;
+        uint64_t due_ms = c->linger_until_ms ? 0 : session_deadline_ms(c->session);
+        if (due_ms < s->connections_at_ms) look_soon(s);
+        if (due_ms > shard_now_ms(s)) continue;
         session_tick(c->session, shard_now_ms(s));
         touch(c);
     }

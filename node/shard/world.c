@@ -8,8 +8,6 @@
 
 #include "base/check.h"
 
-enum { CONNECTIONS_LOOK_MS = 300 /* how late a deadline of a session may be noticed */ };
-
 /* --- the world --- */
 
 static uint64_t io_now_ms(void *self)
@@ -177,9 +175,7 @@ static void io_begin(void *self)
     struct shard *s = self;
     outside_take(s);
     alarm_look(s);
-    if (shard_now_ms(s) < s->connections_at_ms) return;
-    s->connections_at_ms = (shard_now_ms(s) / CONNECTIONS_LOOK_MS + 1) * CONNECTIONS_LOOK_MS; /* with the broker's tick */
-    connections_look(s);
+    if (shard_now_ms(s) >= s->connections_at_ms) connections_look(s);
 }
 
 static void io_second(void *self)

@@ -136,7 +136,7 @@ static void leadership_turn(struct group *g)
         memset(g->commit_told, 0, sizeof g->commit_told);
         g->commit_rides = 0;
         g->lost_data = 0;
-        g->answered = 0;
+        g->answered = g->idle_members = 0;
         g->barrier_index = 0;
         g->in_flight_bytes = 0;
         if (core_submit(g->core, ENTRY_BARRIER, g->now_ms) == 0) g->barrier_index = core_last_index(g->core);
@@ -150,34 +150,6 @@ static void leadership_turn(struct group *g)
 
 /* --- the turn --- */
 
-static uint64_t round_up(uint64_t ms, uint64_t grid)
-{
-    return (ms + grid - 1) / grid * grid;
-}
-
-/* Leaders' heartbeats are rounded up to common moments: a quiet node wakes up once for all its groups, and tells each peer
- * of all of them in one write. Moments are so far apart that the next one is the same for all, though some were a little
- * late. After one that was very late the next comes halfway between two, so that followers do not wait for too long, and
- * from there a node that is in time again goes back to the common ones. */
-static uint64_t core_wants_turn_at(const struct group *g)
-{
-    uint64_t at = core_deadline_ms(g->core), half = g->params.heartbeat_ms * 3 / 4;
-    if (!g->leading || !half) return at;
-    if (g->member_count == 1 && !core_changing(g->core)) return round_up(at, GROUP_ALONE_MS); /* nobody hears it */
-    uint64_t common = round_up(at, 2 * half);
-    return common - at <= half || g->in_time ? common : round_up(at, half);
-}
-
-/* A turn that comes sooner for something else leaves the heartbeat for its moment, or the group would be on its own from
- * then on. */
-static void core_turn(struct group *g)
-{
-    uint64_t at = core_wants_turn_at(g);
-    if (change_below_floor(g) || g->now_ms < at) return;
-    g->in_time = g->now_ms < at + GROUP_IN_TIME_MS;
-    core_timeout(g->core, g->now_ms);
-}
-
 void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms)
 {
     if (now_ms > g->now_ms) g->now_ms = now_ms;
@@ -187,7 +159,7 @@ void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms)
     g->applied_bytes = 0;
     if (g->dropped) return;
     if (g->apply_waits) checkpoint_policy(g); /* the next entry may wait for just that */
-    core_turn(g);
+    timer_turn(g);
     election_turn(g);
     leadership_turn(g);
     batch_seal(g);
@@ -241,6 +213,7 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
         g->answered |= UINT64_C(1) << (from & 63);
     }
     if (m.type == CORE_APPEND_ENTRIES_RESULT && m.rejected) flow_refused(g, from, m.rejected);
+    timer_hears(g, &m);
     if (!(m.type == CORE_APPEND_ENTRIES && (core_installing(g->core) || snapshot_installing(g))))
         core_receive(g->core, &m, g->now_ms);
     if (m.type == CORE_APPEND_ENTRIES && m.term >= core_term(g->core)) {
@@ -287,7 +260,7 @@ uint64_t group_deadline_ms(const struct group *g)
 {
     if (g->fiber || (g->apply_waits && !g->dropped)) return g->now_ms + 1;
     if (g->dropped) return UINT64_MAX;
-    uint64_t at = change_below_floor(g) ? g->now_ms + g->params.heartbeat_ms : core_wants_turn_at(g);
+    uint64_t at = change_below_floor(g) ? g->now_ms + g->params.heartbeat_ms : timer_deadline_ms(g);
     uint64_t machine_at = batch_deadline_ms(g), snapshot_at = snapshot_deadline_ms(g), flow_at = flow_deadline_ms(g);
     if (g->takeover.wanted && g->takeover.at_ms < at) at = g->takeover.at_ms;
     if (machine_at < at) at = machine_at;

@@ -22,6 +22,7 @@ enum {
     GROUP_BYTES_IN_FLIGHT_MAX = 64 << 20, /* and their bytes; one entry may always go */
     GROUP_BATCH_BYTES_MAX = 4 << 20,      /* bytes of one entry; a chunk that is larger goes alone */
     GROUP_COMMIT_RIDES_MS = 5,            /* a commit waits so long for an entry that takes it along (commits_ride) */
+    GROUP_IDLE_MS = 1000,                 /* between two heartbeats, when the shards of all members are idle */
     GROUP_MESSAGE_BYTES_MAX = 1 << 20,    /* bytes of entries in one AppendEntries, one entry may always go */
 };
 
@@ -99,6 +100,7 @@ struct group_params {
     uint64_t *
         work_left; /* ns by estimate: what the groups of a shard may do in this turn for checkpoints; NULL: 4 ms each */
     const bool *saves_room; /* the disk is short: a checkpoint is worth it as soon as files can go with it; NULL: never */
+    const bool *idle;       /* nothing has happened on this shard for a while; group_wake() when it changes. NULL: never */
     uint64_t trailing_bytes;       /* log kept behind a checkpoint, so that a brief absence needs no transfer; 0:
                                       GROUP_TRAILING_BYTES */
     uint32_t trailing_entries; /* 0: GROUP_TRAILING_ENTRIES */

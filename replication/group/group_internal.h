@@ -113,6 +113,8 @@ struct group {
     uint64_t applied_bytes; /* of entries, in this turn */
     bool apply_waits;       /* there is more: the next turn goes on */
     bool in_time;                 /* the last heartbeat was */
+    uint64_t idle_term;           /* timer.c: the leader of this term may take longer for its next heartbeat; 0: none may */
+    uint64_t idle_members;        /* timer.c, bit per node: has answered the last one, and waits longer for the next */
     uint64_t commit_told[64];     /* per node: the commit index that it has been told of */
     uint64_t commit_rides;        /* the commit index that waits for an entry to take it along; 0: none in this term yet */
     uint64_t commit_rides_to_ms;  /* so long */
@@ -183,6 +185,12 @@ uint64_t later_deadline_ms(const struct group *g, const struct flow *f); /* so l
 
 /* apply.c */
 void apply_committed(struct group *g);
+
+/* timer.c */
+uint64_t timer_deadline_ms(const struct group *g);
+void timer_turn(struct group *g);
+bool timer_says_idle(const struct group *g, const struct core_message *m); /* the mark of a message without entries */
+void timer_hears(struct group *g, const struct core_message *m);           /* before the core does */
 
 /* rest.c */
 void rest_begin(struct group *g); /* at the end of a turn, if there is nothing left to do */

@@ -37,6 +37,7 @@ struct core_message {
     uint64_t conf_index; /* install snapshot */
     bool again; /* append entries to be sent: the peer has refused, it lacks what was sent before */
     bool disrupt_leader, pre_vote, granted;
+    bool idle; /* a heartbeat, or the answer to one: the next may take longer (timer.c); nothing that the core sees */
     uint16_t features, capacity;
     struct slice conf; /* install snapshot: encoded configuration */
 };

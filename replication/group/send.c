@@ -38,14 +38,17 @@ static void count_append(struct group *g, const struct core_message *m)
 {
     unsigned at = m->peer & 63;
     g->sent_at_ms[at] = g->now_ms;
+    g->idle_members &= ~(UINT64_C(1) << at);
     if (m->commit > g->commit_told[at]) g->commit_told[at] = m->commit;
 }
 
 void send_plain(struct group *g, const struct core_message *m)
 {
     struct buf head = {0};
+    struct core_message marked = *m;
+    marked.idle = timer_says_idle(g, m);
     if (m->type == CORE_APPEND_ENTRIES) count_append(g, m);
-    message_encode(m, &head);
+    message_encode(&marked, &head);
     send_head(g, m->peer, buf_slice(&head));
     buf_close(&head);
 }

@@ -1,10 +1,18 @@
 /* The room's front door: the links of a shard. */
 #include <sys/random.h>
 
+#include "base/moments.h"
 #include "replication/link/link_internal.h"
 
 static void on_tick(void *self);
 static void on_resume(void *self);
+
+/* At full seconds, when an idle shard wakes up for everything else, too. */
+static void tick_later(struct links *l)
+{
+    uint64_t now_ms = loop_now_ms(l->params.loop);
+    loop_timer_start(l->tick, moment_after(now_ms + LINK_TICK_MS / 2, LINK_TICK_MS) - now_ms, 0);
+}
 
 int link_open(struct links **out, const struct link_params *params, struct err *err)
 {
@@ -29,7 +37,7 @@ int link_open(struct links **out, const struct link_params *params, struct err *
     list_init(&l->dirty);
     l->resume = loop_timer_open(params->loop, on_resume, l);
     l->tick = loop_timer_open(params->loop, on_tick, l);
-    loop_timer_start(l->tick, LINK_TICK_MS, LINK_TICK_MS);
+    tick_later(l);
     *out = l;
     return 0;
 }
@@ -195,6 +203,7 @@ void link_set_epoch(struct links *l, uint32_t epoch)
 static void on_tick(void *self)
 {
     struct links *l = self;
+    tick_later(l);
     free_gone(l);
     LIST_FOR_SAFE(&l->conns, link) link_conn_tick(LIST_ITEM(link, struct link_conn, link));
     for (unsigned node = 0; node < LINK_NODES_MAX; node++) {

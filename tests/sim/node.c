@@ -9,6 +9,7 @@
 enum {
     SYNC_MS = 6,
     SLOW_SYNC_MS = 900,
+    IDLE_AFTER_MS = 100,   /* so short that every pause of the clients has idle heartbeats */
     WORK_PER_TURN = 10000, /* ns: so little that states of a few messages take several turns to be taken down */
     CLOCK_BASE_MS = 1700000000,
     CLOCK_JUMP_MS = 3600000,
@@ -374,6 +375,7 @@ static void create_engine(struct sim_shard *s)
         .checkpoint_log_bytes = w->options.trap == TRAP_LOST_ANSWERS ? 2 << 10 : SIM_CHECKPOINT_LOG_BYTES,
         .bulk_bytes = SIM_WHOLE_MAX,
         .work_per_turn = WORK_PER_TURN,
+        .idle_after_ms = w->options.seed % 3 ? IDLE_AFTER_MS : 0,
     };
     controlled_params(n, &params);
     s->engine = engine_create(&params);

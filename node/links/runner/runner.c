@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/moments.h"
 #include "node/links/runner/runner_internal.h"
 #include "node/links/shovel/definition.h"
 #include "node/logger/logger.h"
@@ -247,7 +248,7 @@ static void on_look(void *self)
     delete_done(r);
     publish_status(r);
     bool idle = !r->worker_count && !r->candidate_count;
-    loop_timer_start(r->timer, idle ? RUNNER_IDLE_MS : RUNNER_LOOK_MS, 0);
+    loop_timer_start(r->timer, idle ? moment_after(now_ms, RUNNER_IDLE_MS) - now_ms : RUNNER_LOOK_MS, 0);
 }
 
 int runner_check_config(const struct config *config, struct err *err)

@@ -34,6 +34,8 @@ struct bench {
     bool asked, asked_pre_vote; /* not answered yet */
     uint8_t asked_version;
     unsigned refusals, successes; /* of its answers to a leader */
+    bool said_idle;               /* its last message had that mark */
+    bool idle;                    /* its shard is */
     uint64_t waiting, congestion; /* bytes on the link to any peer */
     struct heard {                /* what a peer got to hear of us as its leader */
         uint64_t entries, messages, last_prev, last_commit;
@@ -86,6 +88,7 @@ static inline void on_send(void *self, uint32_t group, uint8_t to, uint8_t kind,
     for (uint32_t i = 0; i < part_count; i++) buf_put_slice(&bytes, part_slice(parts[i]));
     struct blob *blob = blob_copy(bytes.data, bytes.size);
     assert_true(message_decode(blob, 0, blob->size, &m));
+    b->said_idle = m.idle;
     if (m.type == CORE_REQUEST_VOTE) {
         b->asked = true;
         b->asked_term = m.term;
@@ -270,6 +273,7 @@ static inline int set_up(void **state)
         .io = &b->io,
         .election_timeout_ms = 500,
         .heartbeat_ms = 100,
+        .idle = &b->idle,
         .checkpoint_log_bytes = 1 << 30,
         .seed = 7,
     };
