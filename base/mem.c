@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include "base/check.h"
 
@@ -23,13 +24,29 @@ void mem_give_back(void)
     malloc_trim(0);
 }
 
+static void advise(void *pointer, size_t size, int advice)
+{
+    uintptr_t from = (uintptr_t)pointer & ~(uintptr_t)(PAGE - 1);
+    madvise((void *)from, (uintptr_t)pointer + size - from, advice);
+}
+
 /* The system gives memory when it is first written to, 4 KiB at a time, and that takes longer than copying a large message
  * there. By 2 MiB at a time it is a quarter of it. A system that has no such pages says no, and nothing is lost. */
 static void *in_large_pages(void *pointer, size_t size)
 {
-    uintptr_t from = (uintptr_t)pointer & ~(uintptr_t)(PAGE - 1);
-    if (size >= MEM_MAPPED_FROM) madvise((void *)from, (uintptr_t)pointer + size - from, MADV_HUGEPAGE);
+    if (size >= MEM_MAPPED_FROM) advise(pointer, size, MADV_HUGEPAGE);
     return pointer;
+}
+
+void mem_in_small_pages(void *pointer, size_t size)
+{
+    advise(pointer, size, MADV_NOHUGEPAGE);
+}
+
+void mem_discard(void *pointer, size_t size)
+{
+    size_t page = (size_t)sysconf(_SC_PAGESIZE), before = -(uintptr_t)pointer & (page - 1);
+    if (size >= before + page) madvise((char *)pointer + before, (size - before) & ~(page - 1), MADV_DONTNEED);
 }
 
 void *mem_alloc(size_t size)

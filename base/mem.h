@@ -20,6 +20,12 @@ void mem_free(void *pointer);                  /* NULL is fine */
 char *mem_strdup(const char *text);
 char *mem_strndup(const char *text, size_t length);
 
+/* For a block of MEM_MAPPED_FROM bytes or more that was not written to yet. Each first write to a page then takes less time, all of
+ * them together more, and so does mem_free(). */
+void mem_in_small_pages(void *pointer, size_t size);
+/* The system gets back the pages that lie wholly within these bytes of a block; what they held is lost. */
+void mem_discard(void *pointer, size_t size);
+
 /* Makes room for `count` items in a growing array: doubles `*capacity` until it holds them. Returns the (moved)
  * array. */
 void *mem_grow(void *items, size_t *capacity, size_t count, size_t item_size);

@@ -10,6 +10,7 @@ struct engine *engine_create(const struct engine_params *params)
     e->params = *params;
     e->io = params->io;
     e->now_ms = e->io->now_ms(e->io->self);
+    e->bulk_memory.foreground = params->foreground;
     carrier_open(e);
     return e;
 }
@@ -96,6 +97,7 @@ int engine_open(struct engine *e, struct err *err)
         .open_to_all = e->params.open_to_all,
         .pace_bytes = e->params.pace_bytes,
         .bulk_bytes = e->params.bulk_bytes,
+        .bulk_memory = &e->bulk_memory,
         .question_timeout_ms = e->params.session->publish_timeout_ms,
         .membership = e->params.membership,
     };
@@ -125,6 +127,7 @@ void engine_close(struct engine *e)
     for (uint32_t id = 0; id < e->params.placement->group_count; id++) replica_close(e, id);
     reached_close(&e->reached);
     log_close(e->log);
+    bulk_memory_close(&e->bulk_memory);
     topology_destroy(e->topology);
     mem_free(e->groups);
     mem_free(e->replicas);
@@ -161,4 +164,9 @@ struct store *engine_store(const struct engine *e, uint32_t group)
 struct log *engine_log(const struct engine *e)
 {
     return e->log;
+}
+
+struct bulk_memory *engine_bulk_memory(struct engine *e)
+{
+    return &e->bulk_memory;
 }

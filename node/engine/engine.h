@@ -133,6 +133,7 @@ struct topology *engine_topology(const struct engine *e);
 struct group *engine_group(const struct engine *e, uint32_t group); /* NULL: it is not here, or about to go */
 struct store *engine_store(const struct engine *e, uint32_t group); /* NULL: it is not here */
 struct log *engine_log(const struct engine *e);
+struct bulk_memory *engine_bulk_memory(struct engine *e);
 bool engine_drains(const struct engine *e); /* this node is draining or leaving: it should lead nothing */
 
 #endif

@@ -9,6 +9,7 @@
 #include "replication/cluster/layout.h"
 #include "replication/cluster/reached.h"
 #include "replication/cluster/replicas.h"
+#include "replication/sys/bulk_memory.h"
 
 /* A group replica of this shard and what belongs to it. */
 struct engine_group {
@@ -34,6 +35,7 @@ struct engine {
     struct broker_io broker_io;
     struct group_io group_io;
     struct log *log;
+    struct bulk_memory bulk_memory;
     struct reached reached;      /* how far the log had come before this start */
     struct replica *replicas;    /* by group id, as on the disk */
     struct engine_group *groups; /* by group id; .group NULL when not here */

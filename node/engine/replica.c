@@ -106,6 +106,7 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
         .commits_ride = id != 0,
         .work_left = &e->work_left,
         .foreground = e->params.foreground,
+        .bulk_memory = &e->bulk_memory,
         .saves_room = &e->saves_room,
         .idle = &e->idle,
         .checkpoint_log_bytes = e->params.checkpoint_log_bytes,

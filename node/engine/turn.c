@@ -150,6 +150,7 @@ void engine_turn(struct engine *e)
     rounds(e, clock);
     replicas_found(e);
     replicas_turn(e);
+    bulk_memory_turn(&e->bulk_memory, e->now_ms);
     if (e->now_ms >= e->log_retry_at_ms) {
         e->log_retry_at_ms = e->now_ms + LOG_RETRY_MS;
         log_retry(e->log);
@@ -171,6 +172,7 @@ uint64_t engine_deadline_ms(const struct engine *e)
     uint64_t at = e->second_at_ms;
     if (log_waits_for_room(e->log) && e->log_retry_at_ms < at) at = e->log_retry_at_ms;
     if (e->overflow_count && e->now_ms + OVERFLOW_LOOK_MS < at) at = e->now_ms + OVERFLOW_LOOK_MS;
+    if (bulk_memory_deadline_ms(&e->bulk_memory) < at) at = bulk_memory_deadline_ms(&e->bulk_memory);
     if (broker_deadline_ms(e->broker) < at) at = broker_deadline_ms(e->broker);
     for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
         const struct group *group = e->groups[g].group;

@@ -11,6 +11,7 @@
 #include "node/queue/port_id.h"
 #include "router/topology.h"
 
+struct bulk_memory;
 struct session_settings;
 struct membership_params;
 
@@ -58,6 +59,7 @@ struct broker_params {
     const struct membership_params *membership;
     uint64_t pace_bytes; /* on their way to a node without an answer (node/port/pace.h); 0: as many as usual */
     uint64_t bulk_bytes; /* a delivery above this is large (node/leader/bulk.c); 0: as usual */
+    struct bulk_memory *bulk_memory; /* in which clients' large bodies are gathered; may be NULL */
 };
 
 /* Bytes that are being read from segments for deliveries to one node. */

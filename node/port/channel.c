@@ -1,5 +1,6 @@
 /* The broker's side of connections and channels: implements node/protocol/backend.h. */
 #include "node/port/port_internal.h"
+#include "replication/sys/bulk_memory.h"
 #include "router/members.h"
 
 #include "base/check.h"
@@ -324,6 +325,11 @@ static void backend_change(void *self, struct backend_channel *c, const struct t
     question_change(broker_of(self), c, command, delete_flags);
 }
 
+static struct blob *backend_large_blob(void *self, size_t size)
+{
+    return bulk_memory_take(broker_of(self)->params.bulk_memory, size);
+}
+
 static void backend_declare_ahead(void *self, struct backend_channel *c, const struct topology_command *command)
 {
     question_declare_ahead(broker_of(self), c, command);
@@ -398,6 +404,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .get = backend_get,
         .purge = backend_purge,
         .stat = backend_stat,
+        .large_blob = backend_large_blob,
         .change = backend_change,
         .declare_ahead = backend_declare_ahead,
         .refresh = backend_refresh,

@@ -102,6 +102,9 @@ struct backend {
     unsigned (*publish)(void *self, struct backend_channel *c, const struct route *route, const struct publish *message,
                         uint64_t tag);
 
+    /* As blob_create(), for a large body that is gathered frame by frame. NULL: that one does. */
+    struct blob *(*large_blob)(void *self, size_t size);
+
     /* --- settling: dseqs of one group, both ends included. So many acks may wait a moment before the client runs out of
      * deliveries: `spare` --- */
     void (*settle)(void *self, struct backend_channel *c, uint32_t group, uint64_t first, uint64_t last,

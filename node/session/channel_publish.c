@@ -95,8 +95,10 @@ static void gather_large(struct channel *ch, struct slice part)
 {
     struct publishing *p = &ch->publishing;
     if (!p->large) {
+        const struct backend *backend = ch->session->backend;
+        size_t size = CHUNK_SPACE + p->body_size;
         channel_publish_own(ch);
-        p->large = blob_create(CHUNK_SPACE + p->body_size);
+        p->large = backend->large_blob ? backend->large_blob(backend->self, size) : blob_create(size);
         p->body = slice_of(p->large->data + CHUNK_SPACE, 0);
     }
     memcpy(p->large->data + CHUNK_SPACE + p->body.size, part.data, part.size);

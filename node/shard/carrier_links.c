@@ -80,6 +80,7 @@ void carrier_link_params(struct shard *s, struct link_params *params)
         .tls_listener = settings->link_listener_tls,
         .tls_dialler = settings->link_dialler_tls,
         .foreground = node_foreground(s->node),
+        .bulk_memory = engine_bulk_memory(s->engine),
         .self = s,
         .up = on_up,
         .down = on_down,

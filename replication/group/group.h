@@ -14,6 +14,7 @@
 #include "replication/machine.h"
 #include "replication/store/store.h"
 
+struct bulk_memory;
 struct group;
 
 enum {
@@ -107,6 +108,7 @@ struct group_params {
     uint64_t transfer_rate;    /* bytes per second to a lagging replica; 0: no limit */
     uint32_t piece_bytes;      /* of a large chunk in one entry; 0: the product's, once group_know_pieces() was called */
     struct foreground *foreground; /* hears of small messages, and large chunks make way for them; may be NULL */
+    struct bulk_memory *bulk_memory; /* in which pieces are joined; may be NULL */
     uint64_t seed;
     struct group_faults faults;
 };

@@ -6,6 +6,7 @@
  * without an end (their leader leads no more) count for nothing: whoever sent the chunk sends it again. */
 #include "base/check.h"
 #include "replication/group/group_internal.h"
+#include "replication/sys/bulk_memory.h"
 
 enum {
     PIECE_BYTES = 512 << 10,              /* of a chunk, in one entry: some milliseconds of a slow disk */
@@ -115,8 +116,9 @@ void pieces_forget(struct group *g)
 }
 
 /* What lies behind the last piece anyway (the leader has the whole chunk in memory) is not copied. */
-static void add(struct joined *j, struct part bytes)
+static void add(struct group *g, struct part bytes)
 {
+    struct joined *j = &g->joined;
     struct part *all = &j->bytes;
     if (!all->blob) {
         *all = bytes;
@@ -125,7 +127,7 @@ static void add(struct joined *j, struct part bytes)
         all->size += bytes.size;
     } else {
         if (!j->copied) {
-            struct blob *whole = blob_create(j->chunk_size);
+            struct blob *whole = bulk_memory_take(g->params.bulk_memory, j->chunk_size);
             memcpy(whole->data, part_slice(*all).data, all->size);
             blob_unref(all->blob);
             *all = (struct part){whole, 0, all->size};
@@ -149,7 +151,7 @@ struct entry *pieces_join(struct group *g, struct entry *e)
     }
     if (piece.bytes.size > j->chunk_size - j->bytes.size) pieces_forget(g); /* no leader writes that */
     if (!pieces_open(g)) return NULL;
-    add(j, piece.bytes);
+    add(g, piece.bytes);
     if (j->bytes.size < j->chunk_size) return NULL;
     struct part parts[] = {entry_header(piece.time_ms), j->bytes};
     g->joined = (struct joined){0};

@@ -30,6 +30,7 @@ struct link_conn *link_conn_open(struct links *l, struct link_peer *peer, int fd
         mem_free(c);
         return NULL;
     }
+    c->join.memory = l->params.bulk_memory;
     c->links = l;
     c->peer = peer;
     c->fd = fd;

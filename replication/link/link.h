@@ -29,7 +29,8 @@ enum {
     LINK_SILENCE_MS = 5000,     /* a link without a byte for so long is cut (pings flow every second) */
 };
 
-struct foreground; /* replication/sys/throttle.h */
+struct bulk_memory; /* replication/sys/bulk_memory.h */
+struct foreground;  /* replication/sys/throttle.h */
 
 struct link_params {
     struct uv_loop_s *loop;
@@ -48,6 +49,7 @@ struct link_params {
     /* Both or none. They must verify peers. On all nodes or none. */
     struct tls_context *tls_listener, *tls_dialler;
     const struct foreground *foreground; /* frames of many megabytes make way for its messages; may be NULL */
+    struct bulk_memory *bulk_memory;     /* in which they are joined; may be NULL */
 
     void *self;
     /* The link to `node` is up (the peer's epoch and name) / gone. `dead`: its process is known dead (closed and

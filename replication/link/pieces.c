@@ -19,13 +19,14 @@ void link_join_close(struct link_join *j)
 }
 
 /* The memory of the whole frame is asked for at once; the system gives it as bytes come. */
-static bool begin(struct link_joined *f, uint8_t slot, struct slice head)
+static bool begin(struct link_join *j, uint8_t slot, struct slice head)
 {
+    struct link_joined *f = &j->slots[slot];
     uint32_t size;
     uint8_t type = head.data[1];
     memcpy(&size, head.data + 2, sizeof size);
     if (f->blob || type >= LINK_OWN_TYPES || size > (slot ? LINK_LARGE_MAX : LINK_HUGE_MAX)) return false;
-    *f = (struct link_joined){.blob = blob_create(size), .type = type};
+    *f = (struct link_joined){.blob = bulk_memory_take(j->memory, size), .type = type};
     return true;
 }
 
@@ -36,7 +37,7 @@ bool link_join_place(struct link_join *j, uint8_t frame_type, struct slice bytes
     if (size <= head || bytes.size < head || bytes.data[0] >= LINK_SLOTS) return false;
     uint8_t slot = bytes.data[0];
     struct link_joined *f = &j->slots[slot];
-    if (frame_type == LINK_FIRST && !begin(f, slot, bytes)) return false;
+    if (frame_type == LINK_FIRST && !begin(j, slot, bytes)) return false;
     if (!f->blob || size - head > f->blob->size - f->filled) return false;
     *place = (struct link_place){slot, head, f->blob->data + f->filled};
     return true;

@@ -4,11 +4,12 @@
  *     NEXT   u8 slot | bytes                               it goes on
  *
  * Each is the payload of a frame of its own, with a checksum. Several frames may be under way, one a slot; only slot 0 takes
- * a huge one, so what a peer can make us hold is bounded. Pure. Thread: any. */
+ * a huge one, so what a peer can make us hold is bounded. Thread: its link's. */
 #ifndef WARREN_REPLICATION_LINK_PIECES_H
 #define WARREN_REPLICATION_LINK_PIECES_H
 
 #include "replication/link/frame.h"
+#include "replication/sys/bulk_memory.h"
 
 enum {
     LINK_PIECE_MAX = 64 << 10, /* bytes of a large frame that travel at a time */
@@ -30,6 +31,7 @@ struct link_joined {
 };
 struct link_join {
     struct link_joined slots[LINK_SLOTS];
+    struct bulk_memory *memory; /* where their blobs come from; may be NULL */
 };
 void link_join_close(struct link_join *j);
 
