@@ -4,6 +4,7 @@
 
 enum {
     PATIENCE_MS = 10,
+    RIDE_MS = 3,             /* for so long before its end they go along with what any other port sends */
     PATIENT_SETTLES_MAX = 64 /* of a port; at full load they go at once */
 };
 
@@ -41,11 +42,20 @@ bool patience_takes(struct port *p)
     return true;
 }
 
+static void end_patience(struct list *patient)
+{
+    while (!list_empty(patient)) flush_soon(LIST_ITEM(patient->next, struct port, dirty_link));
+}
+
 void patience_turn(struct broker *b)
 {
-    struct list *patient = &b->ports->patient;
-    if (b->now_ms < b->ports->patient_until_ms) return;
-    while (!list_empty(patient)) flush_soon(LIST_ITEM(patient->next, struct port, dirty_link));
+    if (b->now_ms >= b->ports->patient_until_ms) end_patience(&b->ports->patient);
+}
+
+/* At their own deadline they would take a sync of their own, and the next publish would wait for it. */
+void patience_rides(struct broker *b)
+{
+    if (b->now_ms + RIDE_MS >= b->ports->patient_until_ms) end_patience(&b->ports->patient);
 }
 
 uint64_t ports_deadline_ms(const struct broker *b)

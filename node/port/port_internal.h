@@ -106,6 +106,7 @@ void port_hello_soon(struct port *p);                    /* its leader is anothe
 void port_settle(struct port *p, uint8_t outcome, uint64_t first, uint64_t last, uint32_t spare); /* backend.settle */
 void port_hurry(struct port *p);
 bool patience_takes(struct port *p); /* a dirty port whose chunk can wait: it is not flushed yet */
+void patience_rides(struct broker *b); /* another port has sent a chunk */
 void patience_turn(struct broker *b);
 
 /* log_batch.c */

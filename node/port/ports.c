@@ -59,7 +59,9 @@ void ports_flush(struct broker *b)
     patience_turn(b);
     while (!list_empty(dirty)) {
         struct port *p = LIST_ITEM(dirty->next, struct port, dirty_link);
-        if (!patience_takes(p)) port_flush(p);
+        if (patience_takes(p)) continue;
+        port_flush(p);
+        patience_rides(b);
     }
     readers_flush(b);
     pace_turn(b);

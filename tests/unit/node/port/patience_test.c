@@ -70,6 +70,23 @@ static void it_goes_with_the_next_command(void **state)
     end(p);
 }
 
+static void near_its_deadline_it_goes_with_what_another_port_sends(void **state)
+{
+    (void)state;
+    struct bench b;
+    struct port *p = begin(&b);
+    port_settle(p, SETTLE_ACK, 1, 1, 9);
+    assert_true(patience_takes(p));
+    b.broker.now_ms = 1;
+    patience_rides(&b.broker);
+    assert_true(list_empty(&b.ports.dirty));
+    b.broker.now_ms = PATIENCE_MS - 1;
+    patience_rides(&b.broker);
+    assert_false(list_empty(&b.ports.dirty));
+    assert_false(patience_takes(p));
+    end(p);
+}
+
 static void some_do_not_wait(void **state)
 {
     (void)state;
@@ -100,6 +117,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_ack_waits_a_moment),
         cmocka_unit_test(it_goes_with_the_next_command),
+        cmocka_unit_test(near_its_deadline_it_goes_with_what_another_port_sends),
         cmocka_unit_test(some_do_not_wait),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
