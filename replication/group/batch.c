@@ -98,7 +98,7 @@ void batch_seal(struct group *g)
 void writes_push(struct group *g, uint64_t first, uint64_t last, uint64_t lsn)
 {
     /* What is replaced must not be counted when its write completes: that would silently lose what took its place. */
-    for (size_t i = 0; i < g->write_count && first <= last && !g->params.faults.stale_completion_counts; i++) {
+    for (size_t i = 0; i < g->write_count && first <= last; i++) {
         struct write *w = &g->writes[(g->write_head + i) & (g->write_capacity - 1)];
         if (w->last >= first) w->last = first - 1;
     }
@@ -106,7 +106,6 @@ void writes_push(struct group *g, uint64_t first, uint64_t last, uint64_t lsn)
         g->writes = circular_grow(g->writes, sizeof *g->writes, &g->write_capacity, WRITES_MIN, g->write_head,
                                   g->write_head + g->write_count);
     g->writes[(g->write_head + g->write_count++) & (g->write_capacity - 1)] = (struct write){first, last, lsn};
-    if (g->params.faults.persist_before_durable) writes_durable(g);
 }
 
 void writes_clear(struct group *g)
@@ -116,7 +115,7 @@ void writes_clear(struct group *g)
 
 void writes_durable(struct group *g)
 {
-    uint64_t durable = g->params.faults.persist_before_durable ? UINT64_MAX : log_durable(g->params.log), highest = 0;
+    uint64_t durable = log_durable(g->params.log), highest = 0;
     while (g->write_count) {
         struct write *w = &g->writes[g->write_head];
         if (w->lsn > durable) break;

@@ -22,8 +22,7 @@ void note(const struct group *g, int level, const char *format, ...)
 static void on_vote(void *arg, uint64_t term, uint64_t voted_for)
 {
     struct group *g = arg;
-    uint64_t lsn = log_append_vote(g->params.log, g->params.id, term, voted_for);
-    if (!g->params.faults.send_before_vote_durable) g->hold_lsn = lsn;
+    g->hold_lsn = log_append_vote(g->params.log, g->params.id, term, voted_for);
 }
 
 static struct entry *own_entry(struct group *g, const struct core_append *a)

@@ -73,12 +73,9 @@ struct group_io {
     void (*note)(void *self, int level, const char *line);
 };
 
-/* Planted bugs, for the simulator only; each must be found by a test. All false in the product. */
+/* For tests, which show what the Raft library does without each of our repairs. All false in the product. */
 struct group_faults {
-    bool persist_before_durable; /* report entries as persisted when submitted ("confirm before sync") */
-    bool send_before_vote_durable;
-    bool stale_completion_counts; /* a completion of replaced entries counts for their successors */
-    bool repair_off[14];          /* [n]: repair Rn of raft-notes is off */
+    bool repair_off[14]; /* [n]: repair Rn of README.md is off */
 };
 
 struct group_params {

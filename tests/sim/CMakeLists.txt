@@ -2,7 +2,7 @@
 add_library(sim_disk STATIC disk.c)
 target_link_libraries(sim_disk base replication_sys)
 
-add_executable(warren-sim main.c world.c node.c shards.c data.c watch.c net.c client.c log_client.c log_book.c kinds.c ledger.c agreement.c leaders.c traps.c filling.c fleeting.c controlled.c upgrade.c)
+add_executable(warren-sim main.c world.c node.c shards.c data.c watch.c net.c client.c log_client.c log_book.c kinds.c ledger.c agreement.c leaders.c traps.c planted.c filling.c fleeting.c controlled.c upgrade.c)
 target_link_libraries(warren-sim sim_disk node_stream node_engine replication_link node_session node_amqp node_meta node_queue replication_group replication_cluster router base)
 
 add_test(NAME sim/seeds COMMAND warren-sim --seeds 1-250)
@@ -56,16 +56,13 @@ add_test(NAME sim/slow-disks COMMAND warren-sim --seeds 1-100 --slow-disks)
 add_test(NAME sim/bad-syncs COMMAND warren-sim --seeds 1-40 --bad-syncs --logs)
 set_tests_properties(sim/slow-disks sim/bad-syncs PROPERTIES LABELS sim TIMEOUT 900)
 # What is broken on purpose must be found.
-foreach(bug forget-log confirm-before-sync skip-sync drop-acks send-before-vote trust-cache)
+foreach(bug forget-log confirm-before-sync skip-sync skip-resend drop-acks send-before-vote trust-cache)
     add_test(NAME sim/finds-${bug} COMMAND warren-sim --seeds 1-1500 --bug ${bug})
     set_tests_properties(sim/finds-${bug} PROPERTIES LABELS sim TIMEOUT 900)
 endforeach()
 # Few seeds have a copy that was put back and a message that only its node had: from here on one comes soon.
 add_test(NAME sim/finds-accept-copies COMMAND warren-sim --seeds 250-1500 --bug accept-copies)
 set_tests_properties(sim/finds-accept-copies PROPERTIES LABELS sim TIMEOUT 900)
-# Entries are replaced while they are being written only where writes are slow, and seldom there: seed 42 has it.
-add_test(NAME sim/finds-stale-completion COMMAND warren-sim --seeds 1-1500 --slow-disks --bug stale-completion)
-set_tests_properties(sim/finds-stale-completion PROPERTIES LABELS sim TIMEOUT 900)
 foreach(kind dedup delayed single rejected retry half group)
     add_test(NAME sim/finds-ignore-${kind} COMMAND warren-sim --seeds 1-200 --features --bug ignore-${kind})
     set_tests_properties(sim/finds-ignore-${kind} PROPERTIES LABELS sim TIMEOUT 900)
@@ -93,4 +90,4 @@ foreach(repair 4 9 11)
     add_test(NAME sim/finds-repair-${repair} COMMAND warren-sim --seeds 1-400 --run 20000 --membership --bug repair-${repair})
     set_tests_properties(sim/finds-repair-${repair} PROPERTIES LABELS sim TIMEOUT 900)
 endforeach()
-set_tests_properties(sim/finds-repair-12 sim/finds-stale-completion PROPERTIES COST 100) # the longest begin first
+set_tests_properties(sim/finds-repair-12 PROPERTIES COST 100) # the longest begins first

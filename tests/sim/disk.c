@@ -52,6 +52,8 @@ struct disk {
     size_t change_count, change_capacity;
     const char *fail_sync; /* part of a path; NULL: none fails */
     bool full, crash_wanted, kill_only, ignore_repeats, skip_syncs;
+    bool (*is_late)(struct slice written);
+    struct inode *late; /* its next sync does nothing; holds a reference. NULL: none */
     uint64_t crash_change, crash_seed;
     uint64_t size; /* bytes of all its files, at most; 0: no end */
     struct disk *crashed;
@@ -256,6 +258,14 @@ static bool fits(const struct disk *d, const struct inode *i, uint64_t size)
     return !d->size || size <= i->bytes.size || used_bytes(d) + (size - i->bytes.size) <= d->size;
 }
 
+static void choose_late(struct disk *d, struct inode *i, struct slice written)
+{
+    if (!d->is_late) return;
+    if (d->late) sync_inode(d->late);
+    inode_unref(d->late);
+    d->late = d->is_late(written) ? inode_ref(i) : NULL;
+}
+
 static int do_pwritev(struct file *f, const struct iovec *iov, int count, uint64_t offset, struct err *err)
 {
     before_change(f->disk);
@@ -263,6 +273,7 @@ static int do_pwritev(struct file *f, const struct iovec *iov, int count, uint64
     for (int i = 0; i < count; i++) end += iov[i].iov_len;
     if (!fits(f->disk, f->inode, end)) return (int)err_set_errno(err, ENOSPC, "write %s", f->path);
     if (f->disk->ignore_repeats && is_repeated(f->inode, iov, count, (size_t)offset)) return 0;
+    if (count) choose_late(f->disk, f->inode, slice_of(iov[0].iov_base, iov[0].iov_len));
     size_t at = (size_t)offset;
     for (int i = 0; i < count; i++) {
         if (at + iov[i].iov_len > f->inode->bytes.size) resize(f->inode, at + iov[i].iov_len);
@@ -293,7 +304,7 @@ static int do_sync(struct file *f, struct err *err)
 {
     before_change(f->disk);
     struct inode *i = f->inode;
-    if (f->disk->skip_syncs) return 0;
+    if (f->disk->skip_syncs || f->disk->late == i) return 0;
     if (!f->disk->fail_sync || !strstr(f->path, f->disk->fail_sync)) {
         sync_inode(i);
         return 0;
@@ -414,6 +425,7 @@ struct disk *disk_create(void)
 void disk_destroy(struct disk *d)
 {
     if (d->crashed) disk_destroy(d->crashed);
+    inode_unref(d->late);
     close_names(&d->now);
     close_names(&d->durable);
     for (size_t i = 0; i < d->change_count; i++) inode_unref(d->changes[i].inode);
@@ -536,6 +548,11 @@ struct disk *disk_take_crashed(struct disk *d)
     d->crashed = NULL;
     d->crash_wanted = false;
     return crashed;
+}
+
+void disk_sync_late(struct disk *d, bool (*is_late)(struct slice written))
+{
+    d->is_late = is_late;
 }
 
 void disk_skip_syncs(struct disk *d, bool skip)

@@ -29,6 +29,9 @@ void disk_fail_next_sync(struct disk *d);
 void disk_fail_next_sync_of(struct disk *d, const char *part); /* of a file with this in its path; borrowed until then */
 /* Planted bug: a sync of bytes says that it is done, and does nothing. */
 void disk_skip_syncs(struct disk *d, bool skip);
+/* Planted bug: the sync behind a write that `is_late` chooses says that it is done, and is only when the next write
+ * comes. NULL: none is. */
+void disk_sync_late(struct disk *d, bool (*is_late)(struct slice written));
 /* Planted bug: who writes again what a failed sync left readable writes in vain, as if it had trusted the cache. */
 void disk_ignore_repeats(struct disk *d);
 void disk_fill(struct disk *d, bool full); /* writes fail for want of space */

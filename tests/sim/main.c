@@ -30,7 +30,7 @@ static const char help[] = "usage: warren-sim [OPTIONS]\n\n"
                            "                   faults: lost-answers, old-disk, old-term\n"
                            "  --bug NAME       breaks the product on purpose; then it is a failure when no seed finds "
                            "it: confirm-before-sync, skip-sync, drop-acks,\n"
-                           "                   stale-completion, send-before-vote, trust-cache, forget-log, accept-copies,\n"
+                           "                   skip-resend, send-before-vote, trust-cache, forget-log, accept-copies,\n"
                            "                   wall-clock (with --features),\n"
                            "                   repair-1 .. repair-13;\n"
                            "                   with --pressure: flood; with --slow-lines --calm: slow-heartbeats;\n"
@@ -51,7 +51,7 @@ static bool plant(struct sim_bugs *bugs, const char *name)
     if (!strcmp(name, "confirm-before-sync")) return bugs->confirm_before_sync = true;
     if (!strcmp(name, "skip-sync")) return bugs->skip_sync = true;
     if (!strcmp(name, "drop-acks")) return bugs->drop_acks = true;
-    if (!strcmp(name, "stale-completion")) return bugs->stale_completion = true;
+    if (!strcmp(name, "skip-resend")) return bugs->skip_resend = true;
     if (!strcmp(name, "flood")) return bugs->flood = true;
     if (!strcmp(name, "send-before-vote")) return bugs->send_before_vote = true;
     if (!strcmp(name, "forget-log")) return bugs->forget_log = true;

@@ -75,7 +75,7 @@ static void io_send(void *self, uint8_t to, uint64_t way, uint8_t type, struct s
 {
     struct sim_shard *s = self;
     if (s->node->w->options.bugs.slow_heartbeats) way = 0; /* nothing passes anything */
-    if (!s->node->ghost)
+    if (!s->node->ghost && !planted_skips(s, type, head, parts, part_count))
         net_send(s->node->w, shard_line_of_frame(s, to, type, head), s->node->id, to, way, type, head, parts, part_count);
 }
 
@@ -223,9 +223,6 @@ static void io_opens(void *self, struct group_params *params)
     params->trailing_bytes = 4 << 10;
     params->trailing_entries = 8;
     params->piece_bytes = piece_bytes(&n->w->options);
-    params->faults = (struct group_faults){.persist_before_durable = bugs->confirm_before_sync,
-                                           .stale_completion_counts = bugs->stale_completion,
-                                           .send_before_vote_durable = bugs->send_before_vote};
     if (bugs->repair_off) params->faults.repair_off[bugs->repair_off] = true;
     store_name_identities(params->store); /* also without a controller that raises the level */
     watch_machine(&n->groups[params->id], &params->machine);
@@ -420,8 +417,7 @@ void node_start(struct sim_node *n)
     n->stop_wanted = false;
     set_clocks(n->w);
     n->started_ms = n->w->now_ms;
-    if (n->w->options.bugs.trust_cache) disk_ignore_repeats(n->disk);
-    disk_skip_syncs(n->disk, n->w->options.bugs.skip_sync);
+    planted_in_disk(n);
     filling_release(n);
     if (!n->full_until_ms) disk_set_size(n->disk, n->disk_bytes); /* it may be a copy from a day when it was full */
     shards_choose(n);

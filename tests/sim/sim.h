@@ -38,6 +38,7 @@ enum {
     SIM_LOG_CLIENTS = SIM_LOG_PUBLISHERS + 6, /* the rest read */
     SIM_PRIORITIES = 3, /* and values of a message group */
     SIM_POLICIES_MAX = 200,
+    SIM_SENT_CHUNKS = 1024, /* that a shard remembers, for a planted bug */
     SIM_LOG_FILE_SIZE = 96 << 10,
     SIM_CHECKPOINT_LOG_BYTES = 24 << 10,
     SIM_LINK_SILENCE_MS = 1000, /* a link that carries nothing for so long is given up */
@@ -54,7 +55,7 @@ struct world;
 
 /* What may be broken on purpose. */
 struct sim_bugs {
-    bool confirm_before_sync, skip_sync, drop_acks, stale_completion, send_before_vote, trust_cache;
+    bool confirm_before_sync, skip_sync, drop_acks, skip_resend, send_before_vote, trust_cache;
     bool forget_log, accept_copies, wall_clock, slow_heartbeats;
     bool flood;            /* ports and deliveries do not look at what links can take */
     bool forget_references, skip_on_return; /* publishers' and readers' of logs */
@@ -142,6 +143,7 @@ struct sim_shard {
     struct engine_io io;
     struct executor *executors[3];
     uint64_t job_due_ms[3];
+    uint64_t sent_chunks[SIM_SENT_CHUNKS]; /* planted.c */
 };
 struct sim_node {
     struct world *w;
@@ -357,6 +359,11 @@ void trap_tick(struct world *w);
 void trap_note(struct world *w, uint8_t node, const char *line);
 bool trap_may_end(const struct world *w); /* not while a node with an old disk waits until the others have what it forgot */
 void trap_end(struct world *w); /* who is down starts */
+
+/* --- planted.c --- */
+void planted_in_disk(struct sim_node *n); /* at each start */
+/* True: this frame is not sent. */
+bool planted_skips(struct sim_shard *s, uint8_t type, struct slice head, const struct part *parts, uint32_t part_count);
 
 /* --- filling.c --- */
 void filling_setup(struct world *w);

@@ -154,5 +154,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_heartbeat_without_the_mark_ends_the_longer_wait, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_leader_that_is_known_dead_is_not_waited_for, set_up, tear_down),
     };
+    group_library_init();
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
