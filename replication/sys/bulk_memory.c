@@ -24,14 +24,13 @@ static struct blob *take_unused(struct bulk_memory *m)
     return NULL;
 }
 
-/* Without small messages nobody is waiting for the thread, and all goes at once. */
 void bulk_memory_turn(struct bulk_memory *m, uint64_t now_ms)
 {
     if (!m->going) m->going = take_unused(m);
     if (!m->going || now_ms <= m->step_ms) return;
     m->step_ms = now_ms;
     struct blob *b = m->going;
-    if (b->size > BULK_MEMORY_STEP && foreground_is_active(m->foreground)) {
+    if (b->size > BULK_MEMORY_STEP) {
         b->size -= BULK_MEMORY_STEP;
         mem_discard(b->data + b->size, BULK_MEMORY_STEP);
         return;
