@@ -11,6 +11,7 @@ struct place {
     uint64_t requeued_ms; /* by a channel that still lives; 0: not */
     enum release how;
     bool settled;
+    bool first_came; /* the delivery without the redelivered flag */
 };
 
 struct message {
@@ -202,7 +203,10 @@ void ledger_delivered(struct ledger *l, uint64_t id, unsigned queue, uint64_t ch
         world_fail(l->w, "message %llu came from queue %u, was published to %u", name, queue, m->queue);
         return;
     }
-    if (is_one(l, m)) {
+    /* What a silent node's consumer had not got yet goes to another one, and the first delivery may come all the same. */
+    bool overtaken = l->w->options.soon_disconnected && p->delivered && !redelivered && !p->first_came;
+    p->first_came |= !redelivered;
+    if (is_one(l, m) && !overtaken) {
         if (p->settled) world_fail(l->w, "message %llu came back after its ack was known to the broker", name);
         if (p->held_by == channel) world_fail(l->w, "message %llu came again to a channel that holds it", name);
         if (p->delivered && !redelivered)
