@@ -16,6 +16,7 @@ enum {
     LOG_REOPEN_GAP_SHIFT = 32, /* a restart leaps so far ahead in LSNs that no stale record can match */
     FILE_HEADER_GROUP_SIZE = 40,
     LOG_PATH_SIZE = 600,
+    LOG_WRITE_BYTES = 1 << 20,  /* gathered for one write: behind a slow disk a flush has a hundred times as much */
     LOG_LITTLE_BYTES = 8 << 10, /* a flush of this thread's own */
 };
 

@@ -1,4 +1,4 @@
-/* The writer: gathers a flush into one buffer, writes it, syncs once, reports. */
+/* The writer: gathers a flush and writes it, a large one in parts, syncs once, reports. */
 #include <sys/uio.h>
 
 #include "base/check.h"
@@ -67,6 +67,10 @@ int flush_write(struct flush *f)
         }
         if (!offset) offset = file->data_start + (r->lsn - file->first_lsn);
         put_record(&f->bytes, r, r->kind == RECORD_FRAME ? f->claim : r->index);
+        if (f->bytes.size < LOG_WRITE_BYTES) continue;
+        uint64_t size = f->bytes.size;
+        code = write_bytes(f, file, offset);
+        offset += size;
     }
     if (!code) code = write_bytes(f, file, offset);
     if (!code) code = sync_file(f, file);

@@ -126,6 +126,24 @@ static void an_entry_larger_than_a_file_gets_a_file_of_its_size(void **state)
     bench_end(&b);
 }
 
+static void a_large_flush_is_not_in_memory_twice(void **state)
+{
+    enum { SIZE = LOG_WRITE_BYTES / 4, COUNT = 30 };
+    (void)state;
+    struct bench b;
+    bench_start(&b);
+    b.params.file_size = SIZE * COUNT * 2 / 3;
+    bench_open(&b);
+    for (uint64_t index = 1; index <= COUNT; index++) bench_append(&b, 0, index, 1, SIZE);
+    bench_flush(&b);
+    assert_int_equal(log_sync_count(b.log), 2); /* one of each file */
+    assert_true(b.log->flushes[0].bytes.capacity + b.log->flushes[1].bytes.capacity <= 2 * LOG_WRITE_BYTES);
+    bench_crash(&b, 1);
+    bench_open(&b);
+    for (uint64_t index = 1; index <= COUNT; index++) assert_true(bench_holds(&b, 0, index, 1, SIZE));
+    bench_end(&b);
+}
+
 static void a_replaced_suffix_stays_replaced(void **state)
 {
     (void)state;
@@ -513,6 +531,7 @@ int main(void)
         cmocka_unit_test(a_little_is_written_without_the_executor),
         cmocka_unit_test(entries_are_read_from_memory_and_from_the_file),
         cmocka_unit_test(an_entry_larger_than_a_file_gets_a_file_of_its_size),
+        cmocka_unit_test(a_large_flush_is_not_in_memory_twice),
         cmocka_unit_test(a_replaced_suffix_stays_replaced),
         cmocka_unit_test(votes_and_terms_survive),
         cmocka_unit_test(a_vote_outlives_the_file_it_was_written_to),
