@@ -1,11 +1,14 @@
 """What tests/run leaves behind when somebody ends it."""
 
+import contextlib
+import os
 import pathlib
+import signal
 import subprocess
 import sys
 
-from kit import check, wait_for
-from processes import start_time
+from kit import binary, check, wait_for
+from processes import descendants, start_time
 
 LIB = pathlib.Path(__file__).resolve().parent.parent / "lib"
 
@@ -50,3 +53,26 @@ def test_ends_a_command_that_just_began() -> None:
 def test_ends_what_runs_beside() -> None:
     """whoever ends tests/run ends the system tests, too, which run beside the others"""
     check_ends("run.rungs(['unit', 'system'])", range(1, 3))
+
+
+def nodes_of(pid: int) -> list[int]:
+    """Those that have started their shards: before that a node ends by itself when its folder goes."""
+    nodes = []
+    for child in descendants(pid):
+        with contextlib.suppress(OSError):  # it has ended meanwhile
+            if any(name.read_text() == "shard-0\n" for name in pathlib.Path(f"/proc/{child}/task").glob("*/comm")):
+                nodes.append(child)
+    return nodes
+
+
+def test_ends_a_test_that_runs_alone() -> None:
+    """whoever ends the system tests while one runs alone ends that test's nodes"""
+    command = [str(LIB.parent / "system" / "run"), "--binary", str(binary()), "many_queues.two_thousand_queues"]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as runner:
+        wait_for("its three nodes", lambda: len(nodes_of(runner.pid)) == 3, PATIENCE)
+        started = descendants(runner.pid)
+        runner.terminate()
+    left = [pid for pid in started if start_time(pid)]
+    for pid in left:
+        os.kill(pid, signal.SIGKILL)
+    check(not left, f"{len(left)} of its processes are still there")
