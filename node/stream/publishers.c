@@ -3,7 +3,7 @@
 #include "node/stream/message.h"
 #include "node/stream/session_internal.h"
 
-enum { BATCHES_SMALLEST = 16, FILTER_RUN_MIN = 32 /* neighbours with one filter value that are worth a batch */ };
+enum { BATCHES_SMALLEST = 16 };
 
 static struct stream_batch *batch_at(const struct stream_session *s, uint64_t tag)
 {
@@ -132,13 +132,6 @@ static void add(struct stream_session *s, struct stream_batch *b, struct command
     append->flags |= m->filter.data ? APPEND_VALUED : APPEND_UNVALUED;
 }
 
-static bool same_filter(struct slice a, struct slice b)
-{
-    return !a.data == !b.data && slice_equal(a, b);
-}
-
-/* Readers get a batch whole or not at all, and a busy client puts thousands of messages into a frame. So a batch ends where a long
- * run of one filter value does, and when one has begun behind other values. */
 static void publish(struct stream_session *s, struct stream_publisher *p, const struct stream_frame *f)
 {
     struct reader r = reader_of(f->bytes);
@@ -147,17 +140,10 @@ static void publish(struct stream_session *s, struct stream_publisher *p, const 
     while (more && m.messages) {
         struct stream_batch *b = open_batch(s, p, f->id);
         struct command_append append = {0};
-        size_t count = 0, run = 0;
-        bool ends;
         do {
-            struct slice filter = m.filter;
             add(s, b, &append, &m);
-            count++, run++;
             more = stream_message_next(&r, f->version, &m);
-            bool goes_on = same_filter(filter, m.filter);
-            ends = run >= FILTER_RUN_MIN && (!goes_on || run < count);
-            if (!goes_on) run = 0;
-        } while (more && !ends && m.messages && s->entries.size + m.entry.size <= STREAM_BATCH_BYTES);
+        } while (more && m.messages && s->entries.size + m.entry.size <= STREAM_BATCH_BYTES);
         send_batch(s, p, &append);
     }
     if (more) refuse_rest(s, f, &r, &m, STREAM_PRECONDITION_FAILED);

@@ -282,47 +282,6 @@ static void filters_leave_out_what_has_other_values(void **state)
     harness_close(&h);
 }
 
-/* How many messages a reader of "eu" gets when one frame has so many of it, then of no value, then of it again. */
-static uint64_t filtered_of_one_frame(unsigned first, unsigned without, unsigned last)
-{
-    struct harness h = {0};
-    struct buf messages = {0};
-    uint32_t count = first + without + last;
-    uint64_t got = 0;
-    open_with_stream(&h);
-    declare(&h, 1, "", STREAM_OK);
-    for (uint32_t i = 0; i < count; i++) {
-        buf_put_be64(&messages, i + 1);
-        buf_put_slice(&messages, i < first || i >= first + without ? BYTES("\0\2eu\0\0\0\1a") : BYTES("\xff\xff\0\0\0\1c"));
-    }
-    say(&h, (struct stream_frame){.key = STREAM_PUBLISH, .version = 2, .id = 1, .count = count, .bytes = buf_slice(&messages)});
-    expect_confirm(&h, 1, 1, count);
-    ask(&h, (struct stream_frame){.key = STREAM_SUBSCRIBE,
-                                  .stream = slice_str("s"),
-                                  .offset = {STREAM_OFFSET_FIRST, 0},
-                                  .credit = 9,
-                                  .properties = {1, BYTES("\0\x08"
-                                                          "filter.0\0\2eu")}});
-    expect(&h, STREAM_SUBSCRIBE, STREAM_OK);
-    for (struct stream_frame f; (f = hears(&h)).key == STREAM_DELIVER;) {
-        struct stream_chunk chunk;
-        struct slice entries;
-        assert_true(stream_chunk_read(f.bytes, &chunk, &entries));
-        got += chunk.messages;
-    }
-    buf_close(&messages);
-    harness_close(&h);
-    return got;
-}
-
-static void a_long_run_of_another_value_is_left_out_of_a_large_frame(void **state)
-{
-    (void)state;
-    assert_int_equal(filtered_of_one_frame(100, 1000, 100), 200);
-    assert_int_equal(filtered_of_one_frame(3, 1000, 3), 3 + 32 + 3);
-    assert_int_equal(filtered_of_one_frame(3, 5, 3), 11);
-}
-
 static void offsets_are_stored_and_found(void **state)
 {
     (void)state;
@@ -599,7 +558,6 @@ int main(void)
         cmocka_unit_test(a_reader_begins_at_its_very_message),
         cmocka_unit_test(batches_are_chunks_of_their_own),
         cmocka_unit_test(filters_leave_out_what_has_other_values),
-        cmocka_unit_test(a_long_run_of_another_value_is_left_out_of_a_large_frame),
         cmocka_unit_test(offsets_are_stored_and_found),
         cmocka_unit_test(streams_are_made_once_and_described),
         cmocka_unit_test(who_used_a_deleted_stream_hears_of_it_once),
