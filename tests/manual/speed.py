@@ -29,7 +29,8 @@ def between_marks(page: str, text: str) -> str:
 def table(bench: dict[str, Any]) -> str:
     """The command, the machine, and every figure."""
     settings = "".join(f" --set {setting}" for setting in bench["settings"])
-    return (f"```console\n$ tests/bench/run --rounds {bench['rounds']}{settings} --json bench.json\n```\n\n"
+    kills = sum(len(found.get("pauses", [])) for found in bench["results"]["warren"])
+    return (f"```console\n$ tests/bench/run --rounds {bench['rounds']} --kills {kills}{settings} --json bench.json\n```\n\n"
             f"Machine: {bench['machine']}. Programs: {figures.programs(bench['results'])}.\n\n{figures.table(bench['results'])}\n")
 
 
