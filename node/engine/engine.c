@@ -48,7 +48,7 @@ static void on_durable(void *arg)
     uint64_t now = e->io->now_ms(e->io->self);
     reached_durable(&e->reached);
     for (uint32_t g = 0; g < e->params.placement->group_count; g++)
-        if (e->groups[g].group && !group_rests_until_ms(e->groups[g].group)) group_durable(e->groups[g].group, now);
+        if (!e->rests_until_ms[g]) group_durable(e->groups[g].group, now);
 }
 
 static int open_log(struct engine *e, struct err *err)
@@ -80,6 +80,8 @@ int engine_open(struct engine *e, struct err *err)
 {
     const struct placement *placement = e->params.placement;
     e->groups = mem_zalloc(placement->group_count * sizeof *e->groups);
+    e->rests_until_ms = mem_alloc(placement->group_count * sizeof *e->rests_until_ms);
+    for (uint32_t id = 0; id < placement->group_count; id++) e->rests_until_ms[id] = UINT64_MAX;
     e->topology =
         topology_create_with_spare(placement->group_count - 1 - placement->spare_count, placement->spare_count);
     struct broker_params params = {
@@ -129,6 +131,7 @@ void engine_close(struct engine *e)
     log_close(e->log);
     bulk_memory_close(&e->bulk_memory);
     topology_destroy(e->topology);
+    mem_free(e->rests_until_ms);
     mem_free(e->groups);
     mem_free(e->replicas);
 }

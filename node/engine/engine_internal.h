@@ -39,6 +39,8 @@ struct engine {
     struct reached reached;      /* how far the log had come before this start */
     struct replica *replicas;    /* by group id, as on the disk */
     struct engine_group *groups; /* by group id; .group NULL when not here */
+    uint64_t *rests_until_ms;    /* by group id: struct group_params; UINT64_MAX when not here */
+    unsigned leaving;            /* of the groups */
     uint64_t founded_index;      /* topology_index() when spare groups were last looked at */
     unsigned removals;           /* under way */
 

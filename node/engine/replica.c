@@ -109,6 +109,7 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
         .bulk_memory = &e->bulk_memory,
         .saves_room = &e->saves_room,
         .idle = &e->idle,
+        .rests_until_ms = &e->rests_until_ms[id],
         .checkpoint_log_bytes = e->params.checkpoint_log_bytes,
         .transfer_rate = e->params.transfer_rate,
     };
@@ -120,7 +121,8 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
     e->io->random_bytes(e->io->self, &params.seed, sizeof params.seed);
     if (e->io->opens) e->io->opens(e->io->self, &params);
     int code = group_open(&g->group, &params, e->io->now_ms(e->io->self), err);
-    if (!code) broker_add_group(e->broker, g->group, g->store, g->queues, g->meta, &g->effects);
+    if (code) e->rests_until_ms[id] = UINT64_MAX;
+    else broker_add_group(e->broker, g->group, g->store, g->queues, g->meta, &g->effects);
     return code;
 }
 
@@ -234,6 +236,8 @@ void replica_close(struct engine *e, uint32_t id)
     if (g->meta) meta_machine_destroy(g->meta);
     effects_close(&g->effects);
     store_close(g->store);
+    e->rests_until_ms[id] = UINT64_MAX;
+    e->leaving -= g->leaving;
     *g = (struct engine_group){.forget_lsn = g->forget_lsn};
 }
 
@@ -249,6 +253,7 @@ void replica_unknown(struct engine *e, uint32_t id, uint64_t index, const char *
 
 void replica_dropped(struct engine *e, uint32_t id, struct group_floor floor)
 {
+    e->leaving += !e->groups[id].leaving;
     e->groups[id].leaving = true;
     e->groups[id].floor = floor;
     e->io->turn_soon(e->io->self);
@@ -258,7 +263,7 @@ void replica_dropped(struct engine *e, uint32_t id, struct group_floor floor)
 void replicas_turn(struct engine *e)
 {
     struct err err;
-    for (uint32_t id = 0; id < e->params.placement->group_count; id++) {
+    for (uint32_t id = 0; e->leaving && id < e->params.placement->group_count; id++) {
         struct engine_group *g = &e->groups[id];
         if (!g->leaving || !group_idle(g->group) || !store_idle(g->store)) continue;
         e->replicas[id] = (struct replica){REPLICA_DROPPED, g->floor, 0};

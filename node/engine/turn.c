@@ -23,9 +23,9 @@ enum {
     STUCK_MS = 1000,                 /* ... and one whose log waits for room on the disk for so long */
 };
 
-static bool rests(const struct engine *e, const struct group *group)
+static bool rests(const struct engine *e, uint32_t group)
 {
-    return e->now_ms < group_rests_until_ms(group);
+    return e->now_ms < e->rests_until_ms[group];
 }
 
 /* Groups with little traffic would keep files of the log for ever. */
@@ -41,8 +41,8 @@ static void relieve_log(struct engine *e)
 
 static void groups_turn(struct engine *e, uint64_t clock)
 {
-    for (uint32_t g = 0; g < e->params.placement->group_count; g++)
-        if (e->groups[g].group && !rests(e, e->groups[g].group)) group_turn(e->groups[g].group, e->now_ms, clock);
+    for (uint32_t g = 0, count = e->params.placement->group_count; g < count; g++)
+        if (!rests(e, g)) group_turn(e->groups[g].group, e->now_ms, clock);
 }
 
 /* Groups go back to the node that placement prefers, one at a time, when that node is here for good and has everything:
@@ -174,10 +174,8 @@ uint64_t engine_deadline_ms(const struct engine *e)
     if (e->overflow_count && e->now_ms + OVERFLOW_LOOK_MS < at) at = e->now_ms + OVERFLOW_LOOK_MS;
     if (bulk_memory_deadline_ms(&e->bulk_memory) < at) at = bulk_memory_deadline_ms(&e->bulk_memory);
     if (broker_deadline_ms(e->broker) < at) at = broker_deadline_ms(e->broker);
-    for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
-        const struct group *group = e->groups[g].group;
-        if (!group) continue;
-        uint64_t group_at = rests(e, group) ? group_rests_until_ms(group) : group_deadline_ms(group);
+    for (uint32_t g = 0, count = e->params.placement->group_count; g < count; g++) {
+        uint64_t group_at = rests(e, g) ? e->rests_until_ms[g] : group_deadline_ms(e->groups[g].group);
         if (group_at < at) at = group_at;
     }
     return at;

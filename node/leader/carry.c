@@ -54,8 +54,12 @@ static void send_outbox(struct host *h, struct mail **box, uint8_t node, uint16_
 void carry_flush(struct host *h)
 {
     struct broker *b = h->broker;
-    for (unsigned node = 0; node < BROKER_NODES_MAX; node++) send_outbox(h, &h->outbox_nodes[node], (uint8_t)node, 0);
-    for (unsigned node = 0; h->bulks && node < BROKER_NODES_MAX; node++) send_outbox(h, &h->bulks[node].outbox, (uint8_t)node, 0);
+    while (h->addressed) {
+        uint8_t node = (uint8_t)__builtin_ctzll(h->addressed);
+        h->addressed &= h->addressed - 1;
+        send_outbox(h, &h->outbox_nodes[node], node, 0);
+        if (h->bulks) send_outbox(h, &h->bulks[node].outbox, node, 0);
+    }
     for (uint16_t shard = 0; shard < b->params.shard_count; shard++) send_outbox(h, &h->outbox_shards[shard], b->params.node, shard);
 }
 
@@ -86,6 +90,7 @@ void carry_effect(struct host *h, const struct effect *e)
     bool bulk = !own && goes_in_bulk(h, node, e->port, e->content.size);
     struct mail **box = own ? &h->outbox_shards[shard] : bulk ? &h->bulks[node].outbox : &h->outbox_nodes[node];
     if (!*box) *box = effects_mail(h, MAIL_EFFECTS);
+    if (!own) h->addressed |= UINT64_C(1) << node;
     mail_add_effect(*box, e);
     (*box)->a += e->content.size;
     (*box)->b = bulk;

@@ -66,6 +66,7 @@ struct host {
     struct map_u64 backlogs;     /* port -> struct backlog: deliveries that cannot go yet (load.c) ... */
     struct list held_backlogs;   /* ... because the link to their node has enough to do */
     struct mail **outbox_nodes;  /* per node: effects of this carry, NULL if none */
+    uint64_t addressed;          /* bit per node: there may be such effects, here or in its bulk */
     struct mail **outbox_shards; /* per sibling shard */
     struct bulk *bulks;          /* per node; NULL until the first large delivery */
     struct list held;            /* meta group: struct held, replies that wait for the nodes to apply (meta_wait.c) */

@@ -4,16 +4,18 @@
 
 enum { TAKEOVER_RANK_MS = 30, TAKEOVER_AGAIN_MS = 60, TAKEOVER_TRIES_MAX = 3 };
 
-uint32_t election_rank(const struct group *g, uint8_t dead, uint8_t node)
+const struct group_member *election_line(const struct group *g, uint32_t place)
 {
-    uint32_t rank = 0, n = g->member_count, own = 0;
-    for (uint32_t i = 0; i < n; i++)
-        if (g->members[i].node == node) own = (i + g->params.id) % n;
-    for (uint32_t i = 0; i < n; i++) {
-        uint32_t order = (i + g->params.id) % n;
-        if (g->members[i].node != dead && order < own) rank++;
-    }
-    return rank;
+    return &g->members[(place + g->member_count - g->params.id % g->member_count) % g->member_count];
+}
+
+/* How many stand before this node, which is a member. */
+static uint32_t rank(const struct group *g, uint8_t dead)
+{
+    uint32_t before = 0;
+    for (uint32_t place = 0; election_line(g, place)->node != g->params.node; place++)
+        before += election_line(g, place)->node != dead;
+    return before;
 }
 
 static bool votes(const struct group *g)
@@ -33,7 +35,7 @@ void group_node_dead(struct group *g, uint8_t node, uint64_t now_ms)
     g->takeover = (struct takeover){.wanted = true,
                                     .leader = node,
                                     .term = core_term(g->core),
-                                    .at_ms = g->now_ms + election_rank(g, node, g->params.node) * TAKEOVER_RANK_MS};
+                                    .at_ms = g->now_ms + rank(g, node) * TAKEOVER_RANK_MS};
 }
 
 void election_turn(struct group *g)

@@ -111,15 +111,12 @@ static bool has_room(const struct group *g, const struct flow *f)
            io(g)->congestion(io(g)->self, f->node) < FLOW_LINK_BYTES_MAX;
 }
 
-static bool waits(const struct group *g, const struct flow *f)
-{
-    return is_behind(f) && later_is_enough(g, f);
-}
-
+/* False: nothing has gone. */
 static bool pump(struct group *g, struct flow *f)
 {
     bool sent = false;
-    while (is_behind(f) && has_room(g, f)) {
+    f->waits = is_behind(f) && later_is_enough(g, f);
+    while (!f->waits && is_behind(f) && has_room(g, f)) {
         if (!send_some(g, f)) {
             flow_forget(g, f->node); /* the core finds out what is missing, and may send a checkpoint */
             break;
@@ -164,8 +161,7 @@ void flow_send(struct group *g, const struct core_message *m)
     if (!is_behind(f)) f->behind_ms = g->now_ms;
     if (last > f->wanted) f->wanted = last;
     f->commit = m->commit;
-    if (waits(g, f)) return;
-    if (!pump(g, f) && g->now_ms >= f->beat_ms + g->params.heartbeat_ms) beat(g, *m, flow_of(g, m->peer));
+    if (!pump(g, f) && !f->waits && g->now_ms >= f->beat_ms + g->params.heartbeat_ms) beat(g, *m, flow_of(g, m->peer));
 }
 
 void flow_refused(struct group *g, uint8_t node, uint64_t index)
@@ -190,9 +186,8 @@ void flow_turn(struct group *g)
             *f = (struct flow){0};
             continue;
         }
-        if (waits(g, f)) continue;
         pump(g, f);
-        if (!f->term || g->now_ms < f->beat_ms + g->params.heartbeat_ms || !is_busy(g, f)) continue;
+        if (!f->term || f->waits || g->now_ms < f->beat_ms + g->params.heartbeat_ms || !is_busy(g, f)) continue;
         struct core_message m = {
             .type = CORE_APPEND_ENTRIES, .version = f->version, .peer = f->node, .term = f->term, .commit = g->commit};
         beat(g, m, f);
@@ -205,7 +200,7 @@ uint64_t flow_deadline_ms(const struct group *g)
     for (unsigned i = 0; i < GROUP_MEMBERS_MAX; i++) {
         const struct flow *f = &g->flows[i];
         if (!f->term || !is_busy(g, f)) continue;
-        uint64_t own_at = waits(g, f) ? later_deadline_ms(g, f) : f->beat_ms + g->params.heartbeat_ms;
+        uint64_t own_at = f->waits ? later_deadline_ms(g, f) : f->beat_ms + g->params.heartbeat_ms;
         if (own_at < at) at = own_at;
     }
     return at;

@@ -99,6 +99,9 @@ struct group_params {
         work_left; /* ns by estimate: what the groups of a shard may do in this turn for checkpoints; NULL: 4 ms each */
     const bool *saves_room; /* the disk is short: a checkpoint is worth it as soon as files can go with it; NULL: never */
     const bool *idle;       /* nothing has happened on this shard for a while; group_wake() when it changes. NULL: never */
+    /* Here the group says until when a turn would do nothing that cannot wait, unless one of its functions is called meanwhile;
+     * 0: it does not rest. The owner has these of all its groups side by side, and so passes them by without touching them. */
+    uint64_t *rests_until_ms;
     uint64_t trailing_bytes;       /* log kept behind a checkpoint, so that a brief absence needs no transfer; 0:
                                       GROUP_TRAILING_BYTES */
     uint32_t trailing_entries; /* 0: GROUP_TRAILING_ENTRIES */
@@ -146,9 +149,6 @@ void group_coming(struct group *g, uint8_t from, uint64_t now_ms);
  * long all were down), send, apply what is committed, checkpoints. Call when anything may have changed; it is cheap when nothing
  * has. */
 void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms);
-/* Until then a turn would do nothing that cannot wait, unless one of the other functions is called meanwhile. 0: it does not
- * rest. */
-uint64_t group_rests_until_ms(const struct group *g);
 void group_wake(struct group *g); /* what it asks its io about has changed: a link is there */
 /* The log's durable position grew (call for each group of the shard; cheap if nothing of this group was waiting). */
 void group_durable(struct group *g, uint64_t now_ms);

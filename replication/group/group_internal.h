@@ -46,6 +46,7 @@ struct flow {
     uint64_t sent, sent_term; /* the last entry that was handed to the link */
     uint64_t wanted;          /* the last that the core wants there */
     uint64_t behind_ms;       /* since when it wants more than was sent */
+    bool waits;               /* for no room, but because later is enough */
     uint64_t probed;          /* the member was asked whether it has this one; 0: no */
     uint64_t commit;
     uint64_t position; /* on the link, behind `sent` */
@@ -89,7 +90,6 @@ struct group {
     uint64_t now_ms;
     struct group_clock clock;
     uint64_t turn_ms, machine_ms; /* at the last turn: our time, and the one that the machine counts by */
-    uint64_t rests_until_ms;      /* rest.c; 0: it does not */
 
     /* submit: what the core's append of our own entry is made of */
     struct part batch[ENTRY_PART_COUNT_MAX];
@@ -236,7 +236,7 @@ void pieces_forget(struct group *g);
 
 /* election.c */
 void election_turn(struct group *g);
-uint32_t election_rank(const struct group *g, uint8_t dead, uint8_t node); /* when a leader is dead: 0 stands first */
+const struct group_member *election_line(const struct group *g, uint32_t place); /* when a leader is dead, 0 stands first */
 
 /* checkpoint.c */
 /* Asked before each entry is applied. True, once: it begins another large chunk, and a checkpoint is due before that. */

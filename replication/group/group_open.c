@@ -149,6 +149,7 @@ int group_open(struct group **out, const struct group_params *params, uint64_t n
         mem_free(g);
         return code;
     }
+    group_wake(g);
     if (empty && params->member_count) bootstrap(g);
     log_group_state(params->log, params->id, &state);
     if (!start.snapshot_index) first_configuration(g, &state);

@@ -25,13 +25,14 @@ static bool keeps_up(const struct group *g, const struct group_member *m)
 /* With the followers that come before this one there is a majority. */
 static bool others_suffice(const struct group *g, uint8_t node)
 {
-    uint32_t voters = 0, others = 0, rank = election_rank(g, g->params.node, node);
-    for (uint32_t i = 0; i < g->member_count; i++) {
-        const struct group_member *m = &g->members[i];
-        voters += m->role == GROUP_VOTER;
-        others += m->node != node && election_rank(g, g->params.node, m->node) < rank && keeps_up(g, m);
+    uint32_t voters = 0, others = 0;
+    for (uint32_t i = 0; i < g->member_count; i++) voters += g->members[i].role == GROUP_VOTER;
+    for (uint32_t place = 0; place < g->member_count; place++) {
+        const struct group_member *m = election_line(g, place);
+        if (m->node == node) return others >= voters / 2;
+        others += keeps_up(g, m);
     }
-    return others >= voters / 2;
+    return false;
 }
 
 void later_commit_moved(struct group *g)

@@ -12,11 +12,11 @@ enum { CORE_INSTALL_TIMEOUT_MS = 600000 };
 struct raft_core *core_open(const struct core_start *s, uint64_t now_ms)
 {
     struct raft_core *c = mem_zalloc(sizeof *c);
-    char address[8];
+    char address[CORE_ADDRESS_SIZE];
     c->out = s->out;
     c->arg = s->arg;
     c->faults = s->faults;
-    core_address_of(s->node, address, sizeof address);
+    core_address_of(s->node, address);
     CHECK(raft_init(&c->raft, NULL, NULL, s->node, address) == 0);
     c->raft.tracer = NULL; /* it formats text into static buffers on every step */
     raft_seed(&c->raft, (unsigned)s->seed);

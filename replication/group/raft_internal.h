@@ -37,7 +37,7 @@ void core_add_entry(struct raft_core *c, uint64_t term, uint8_t type, struct sli
 
 /* raft_members.c */
 enum { CORE_ADDRESS_SIZE = 8 };
-void core_address_of(uint8_t node, char *text, size_t size); /* the library wants names that differ; we route by id */
+void core_address_of(uint8_t node, char text[static CORE_ADDRESS_SIZE]); /* the library wants names that differ; we route by id */
 bool core_decode_configuration(struct slice bytes, struct raft_configuration *conf);
 void core_take_configuration(struct raft_core *c); /* R11: entries were replaced */
 

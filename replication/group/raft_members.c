@@ -1,22 +1,25 @@
 /* Configurations and their bytes. */
-#include <stdio.h>
 
 #include "base/check.h"
 #include "replication/group/raft_internal.h"
 
-void core_address_of(uint8_t node, char *text, size_t size)
+/* By hand, as it is done for each message that comes. */
+void core_address_of(uint8_t node, char text[static CORE_ADDRESS_SIZE])
 {
-    snprintf(text, size, "%u", node); /* the library wants names that differ; we route by id */
+    if (node >= 100) *text++ = (char)('0' + node / 100);
+    if (node >= 10) *text++ = (char)('0' + node / 10 % 10);
+    *text++ = (char)('0' + node % 10);
+    *text = 0;
 }
 
 void core_configuration_encode(const struct group_member *members, uint32_t count, struct buf *b)
 {
     struct raft_configuration conf;
     struct raft_buffer encoded;
-    char address[8];
+    char address[CORE_ADDRESS_SIZE];
     raft_configuration_init(&conf);
     for (uint32_t i = 0; i < count; i++) {
-        core_address_of(members[i].node, address, sizeof address);
+        core_address_of(members[i].node, address);
         CHECK(raft_configuration_add(&conf, members[i].node, address,
                                      members[i].role == GROUP_VOTER ? RAFT_VOTER : RAFT_STANDBY) == 0);
     }

@@ -11,8 +11,8 @@ static bool votes_by_its_own_word(const struct raft_core *c)
 
 static void receive(struct raft_core *c, struct raft_message *m, uint64_t now_ms)
 {
-    char address[8];
-    core_address_of((uint8_t)m->server_id, address, sizeof address);
+    char address[CORE_ADDRESS_SIZE];
+    core_address_of((uint8_t)m->server_id, address);
     m->server_address = address;
     struct raft_event event = {.type = RAFT_RECEIVE};
     event.receive.message = m;

@@ -22,15 +22,10 @@ static bool is_settled(const struct group *g)
 void rest_begin(struct group *g)
 {
     bool quiet = !g->write_count && !g->held_count && !g->fiber && group_idle(g) && runs_idle(g->params.store);
-    g->rests_until_ms = quiet && is_settled(g) && !is_sending(g) ? group_deadline_ms(g) : 0;
+    *g->params.rests_until_ms = quiet && is_settled(g) && !is_sending(g) ? group_deadline_ms(g) : 0;
 }
 
 void group_wake(struct group *g)
 {
-    g->rests_until_ms = 0;
-}
-
-uint64_t group_rests_until_ms(const struct group *g)
-{
-    return g->rests_until_ms;
+    *g->params.rests_until_ms = 0;
 }

@@ -97,7 +97,7 @@ static void replace_by_snapshot(struct log *l, uint32_t group, uint64_t index, u
     t->state.snapshot_term = term;
     t->state.first_index = index + 1;
     t->state.last_index = index;
-    t->bytes = 0;
+    trail_count_bytes(l, t);
 }
 
 uint64_t log_append_snapshot(struct log *l, uint32_t group, uint64_t index, uint64_t term)
@@ -122,7 +122,7 @@ void log_trim(struct log *l, uint32_t group, uint64_t snapshot_index, uint64_t s
     trail_cut_before(l, group, keep_from);
     t->state.snapshot_index = snapshot_index;
     t->state.snapshot_term = snapshot_term;
-    trail_count_bytes(t);
+    trail_count_bytes(l, t);
     l->flush_wanted = true; /* goes with the next flush; the files go when that is durable */
 }
 

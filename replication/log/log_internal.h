@@ -104,6 +104,7 @@ struct log {
     struct log_params params;
     char *directory;
     struct trail *trails;
+    uint64_t unsaved_bytes; /* of all trails together */
     struct log_file **files; /* oldest first; the last is being appended to */
     size_t file_count, file_capacity;
     uint64_t next_sequence, next_lsn, durable;
@@ -145,7 +146,7 @@ void trail_append(struct log *l, uint32_t group, uint64_t index, uint64_t term, 
                   uint32_t size, struct entry *entry);
 void trail_cut_from(struct log *l, uint32_t group, uint64_t index); /* index and everything after go */
 void trail_cut_before(struct log *l, uint32_t group, uint64_t index);
-void trail_count_bytes(struct trail *t);
+void trail_count_bytes(struct log *l, struct trail *t);
 void cache_evict(struct log *l);
 void cache_forget_before(struct log *l, uint64_t lsn); /* what is durable */
 struct log_file *file_of_lsn(const struct log *l, uint64_t lsn);

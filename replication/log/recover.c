@@ -278,7 +278,7 @@ int log_recover(struct log *l, struct err *err)
     mem_free(scan.dropped);
     replay_destroy(scan.replays);
     if (code) return code;
-    for (uint32_t g = 0; g < l->params.group_count; g++) trail_count_bytes(&l->trails[g]);
+    for (uint32_t g = 0; g < l->params.group_count; g++) trail_count_bytes(l, &l->trails[g]);
     /* New records go to a new file, so far ahead that nothing stale behind the old end can be taken for them. */
     l->claim = scan.want;
     l->next_lsn = l->file_count ? ((scan.want >> LOG_REOPEN_GAP_SHIFT) + 2) << LOG_REOPEN_GAP_SHIFT : scan.want;

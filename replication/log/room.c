@@ -85,7 +85,5 @@ void log_tighten(struct log *l, bool tight)
 
 uint64_t log_unsaved_bytes(const struct log *l)
 {
-    uint64_t sum = 0;
-    for (uint32_t g = 0; g < l->params.group_count; g++) sum += l->trails[g].bytes;
-    return sum;
+    return l->unsaved_bytes;
 }

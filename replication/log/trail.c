@@ -94,6 +94,12 @@ void log_age_cache(struct log *l)
     l->aged_lsn = l->next_lsn;
 }
 
+static void set_bytes(struct log *l, struct trail *t, uint64_t bytes)
+{
+    l->unsaved_bytes += bytes - t->bytes;
+    t->bytes = bytes;
+}
+
 void trail_append(struct log *l, uint32_t group, uint64_t index, uint64_t term, uint8_t type, uint64_t lsn,
                   uint32_t size, struct entry *entry)
 {
@@ -103,7 +109,7 @@ void trail_append(struct log *l, uint32_t group, uint64_t index, uint64_t term, 
     t->state.last_index = index;
     t->entries[index & (t->capacity - 1)] =
         (struct trail_entry){.term = term, .lsn = lsn, .entry = entry, .size = size, .type = type};
-    if (index > t->state.snapshot_index) t->bytes += size;
+    if (index > t->state.snapshot_index) set_bytes(l, t, t->bytes + size);
     struct log_file *f = file_of_lsn(l, lsn);
     CHECK(f != NULL);
     f->live++;
@@ -116,7 +122,7 @@ static void drop_at(struct log *l, struct trail *t, uint64_t index)
     struct log_file *f = file_of_lsn(l, e->lsn);
     CHECK(f && f->live > 0);
     if (!--f->live) f->released = l->next_lsn;
-    if (index > t->state.snapshot_index) t->bytes -= e->size;
+    if (index > t->state.snapshot_index) set_bytes(l, t, t->bytes - e->size);
     forget_entry(l, e);
 }
 
@@ -138,10 +144,11 @@ void trail_cut_before(struct log *l, uint32_t group, uint64_t index)
     }
 }
 
-void trail_count_bytes(struct trail *t)
+void trail_count_bytes(struct log *l, struct trail *t)
 {
-    t->bytes = 0;
+    uint64_t bytes = 0;
     uint64_t first =
         t->state.first_index > t->state.snapshot_index ? t->state.first_index : t->state.snapshot_index + 1;
-    for (uint64_t i = first; i <= t->state.last_index; i++) t->bytes += trail_at(t, i)->size;
+    for (uint64_t i = first; i <= t->state.last_index; i++) bytes += trail_at(t, i)->size;
+    set_bytes(l, t, bytes);
 }

@@ -24,7 +24,7 @@ struct bench {
     struct group *group;
     struct group_io io;
     struct group_params params;
-    uint64_t now_ms, applied;
+    uint64_t now_ms, rests_until_ms, applied;
     uint64_t machine_at_ms;     /* when the machine wants an entry, by the wall clock */
     uint64_t transfer;          /* the last one that was offered */
     uint8_t transfer_type;      /* of the last message about checkpoints */
@@ -274,6 +274,7 @@ static inline int set_up(void **state)
         .election_timeout_ms = 500,
         .heartbeat_ms = 100,
         .idle = &b->idle,
+        .rests_until_ms = &b->rests_until_ms,
         .checkpoint_log_bytes = 1 << 30,
         .seed = 7,
     };

@@ -103,6 +103,14 @@ static void reopen(struct model *m)
     memcpy(m->groups, m->sure, sizeof m->groups);
 }
 
+static uint64_t unsaved_bytes(const struct model *m)
+{
+    uint64_t bytes = 0;
+    for (const struct model_group *g = m->groups; g < m->groups + GROUPS; g++)
+        for (uint64_t i = g->state.snapshot_index + 1; i <= g->state.last_index; i++) bytes += g->entries[i].size;
+    return bytes;
+}
+
 static void append(struct model *m, struct step s)
 {
     struct bench *b = &m->b;
@@ -124,6 +132,7 @@ static void append(struct model *m, struct step s)
     m->steps = mem_grow(m->steps, &m->capacity, m->count + 1, sizeof *m->steps);
     m->steps[m->count++] = s;
     take(m->groups, &s);
+    assert_int_equal(log_unsaved_bytes(b->log), unsaved_bytes(m));
 }
 
 static uint32_t any_size(struct model *m)
