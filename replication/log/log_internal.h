@@ -17,6 +17,7 @@ enum {
     FILE_HEADER_GROUP_SIZE = 40,
     LOG_PATH_SIZE = 600,
     LOG_WRITE_BYTES = 1 << 20,  /* gathered for one write: behind a slow disk a flush has a hundred times as much */
+    LOG_BLOCK_SIZE = 4096,      /* of the usual file systems */
     LOG_LITTLE_BYTES = 8 << 10, /* a flush of this thread's own */
 };
 

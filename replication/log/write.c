@@ -23,9 +23,21 @@ static uint8_t *put_record(struct buf *b, const struct record *r, uint64_t index
     return at;
 }
 
+/* Before a part of a block is written the system reads the rest of it, unless it has the block in memory. Those of a recycled
+ * file are often long gone from there, and the confirm would wait for the read. So who begins a block writes all of it. */
+static void fill_last_block(struct buf *bytes, const struct log_file *file, uint64_t offset)
+{
+    uint64_t end = offset + bytes->size, begins = end - end % LOG_BLOCK_SIZE;
+    if (begins < offset || begins == end) return;
+    size_t rest = (begins + LOG_BLOCK_SIZE < file->size ? begins + LOG_BLOCK_SIZE : file->size) - end;
+    memset(buf_reserve(bytes, rest), 0, rest);
+    bytes->size += rest;
+}
+
 static int write_bytes(struct flush *f, struct log_file *file, uint64_t offset)
 {
     if (!f->bytes.size) return 0;
+    fill_last_block(&f->bytes, file, offset);
     struct iovec part = {f->bytes.data, f->bytes.size};
     int code = f->log->params.fs->pwritev(file->file, &part, 1, offset, &f->err);
     buf_clear(&f->bytes);

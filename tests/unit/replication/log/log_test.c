@@ -144,6 +144,37 @@ static void a_large_flush_is_not_in_memory_twice(void **state)
     bench_end(&b);
 }
 
+/* Something stale lies at the end of the file's third block. Returns whether it still does after an entry of that size. */
+static bool stale_byte_outlives(struct bench *b, uint64_t index, uint32_t size)
+{
+    enum { AT = 3 * LOG_BLOCK_SIZE - 1 };
+    const char *path = disk_name(b->disk, BENCH_FOLDER "/", 0);
+    uint8_t *bytes;
+    size_t count;
+    assert_true(disk_flip(b->disk, path, AT));
+    bench_append(b, 0, index, 1, size);
+    bench_flush(b);
+    assert_int_equal(fs_read_file(disk_fs(b->disk), path, &bytes, &count, &b->err), 0);
+    bool stale = bytes[AT];
+    mem_free(bytes);
+    if (stale) assert_true(disk_flip(b->disk, path, AT));
+    return stale;
+}
+
+static void a_block_is_written_whole_when_it_is_begun_and_only_then(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_start(&b);
+    bench_open(&b);
+    bench_append(&b, 0, 1, 1, 100);
+    bench_flush(&b);
+    assert_true(stale_byte_outlives(&b, 2, 100));
+    assert_false(stale_byte_outlives(&b, 3, LOG_BLOCK_SIZE));
+    assert_true(stale_byte_outlives(&b, 4, 100));
+    bench_end(&b);
+}
+
 static void a_replaced_suffix_stays_replaced(void **state)
 {
     (void)state;
@@ -532,6 +563,7 @@ int main(void)
         cmocka_unit_test(entries_are_read_from_memory_and_from_the_file),
         cmocka_unit_test(an_entry_larger_than_a_file_gets_a_file_of_its_size),
         cmocka_unit_test(a_large_flush_is_not_in_memory_twice),
+        cmocka_unit_test(a_block_is_written_whole_when_it_is_begun_and_only_then),
         cmocka_unit_test(a_replaced_suffix_stays_replaced),
         cmocka_unit_test(votes_and_terms_survive),
         cmocka_unit_test(a_vote_outlives_the_file_it_was_written_to),
