@@ -1,12 +1,16 @@
 /* New queues. The topology has them first; then the leader of their group makes them, by itself, and in front of all that
  * ports say to them. So who declares one is answered as soon as the topology has it on every reachable node.
  *
- * Many are declared one after the other, so they are proposed together, a moment later or with the next chunk that comes.
+ * Many are declared one after the other, so they are proposed together: when no more come, or with the next chunk that does.
  * Every replica knows which its machine lacks: a new leader proposes these before it takes a chunk. */
 #include "base/circular.h"
 #include "node/leader/leader_internal.h"
 
-enum { PATIENCE_MS = 10, BIRTHS_CAPACITY_MIN = 16 };
+enum {
+    PATIENCE_MS = 10,      /* for another declare */
+    PATIENCE_MAX_MS = 100, /* while they keep coming */
+    BIRTHS_CAPACITY_MIN = 16,
+};
 
 static uint64_t at(const struct births *b, size_t n)
 {
@@ -30,8 +34,16 @@ void births_close(struct host *h)
     mem_free(h->births.queues);
 }
 
+/* A sync for these would hold up the next declare, whichever group that is for. */
+static void wait_for_more(struct broker *b)
+{
+    if (!b->births_at_ms) b->births_latest_ms = b->now_ms + PATIENCE_MAX_MS;
+    b->births_at_ms = b->now_ms + PATIENCE_MS < b->births_latest_ms ? b->now_ms + PATIENCE_MS : b->births_latest_ms;
+}
+
 void leaders_note_birth(struct broker *b, const struct queue_record *record)
 {
+    if (b->births_at_ms) wait_for_more(b);
     struct host *h = record->group < b->params.group_count ? b->hosts[record->group] : NULL;
     if (!h || !h->queues || queue_machine_settings(h->queues, record->id)) return;
     struct births *births = &h->births;
@@ -43,7 +55,7 @@ void leaders_note_birth(struct broker *b, const struct queue_record *record)
                                        births->head, births->end);
     births->queues[births->end++ & (births->capacity - 1)] = record->id;
     if (!h->leads) return;
-    if (!b->births_at_ms) b->births_at_ms = b->now_ms + PATIENCE_MS;
+    wait_for_more(b);
     host_wake(h);
 }
 

@@ -91,6 +91,7 @@ struct broker {
     struct list awake;                         /* node/leader: hosts that have something to do, or soon may */
     uint64_t settings_version;                 /* node/leader: policy_version() that all hosts know of */
     uint64_t births_at_ms;                     /* node/leader: new queues are proposed then; 0: there are none */
+    uint64_t births_latest_ms;                 /* ... and no later, however many follow */
     struct membership *membership;             /* node/control; NULL: no controller runs */
     struct reading reading[BROKER_NODES_MAX];  /* node/leader */
     bool seeding;                              /* node/control: what a new cluster starts with is on its way */

@@ -3,6 +3,7 @@ way, so that one node stands beside one node."""
 
 import typing
 
+import host
 import measures
 
 CLIENTS = 64            # connections, half of them publishers
@@ -35,10 +36,13 @@ def many_clients(bench: typing.Any, seconds: float) -> tuple[float, float]:
 
 
 def shards(run_node: typing.Callable[[int], typing.ContextManager[typing.Any]], seconds: float) -> Found:
-    """One shard beside two. `run_node` gives the load tool for a node with so many."""
+    """One shard on one core beside two on two; the load tool has no other cores either. The one client has the whole machine both
+    times. `run_node` gives the load tool for a node with so many shards."""
     found: dict[int, tuple[float, float, float]] = {}
     for count in (1, 2):
         with run_node(count) as bench:
-            found[count] = (*many_clients(bench, seconds), measures.throughput(bench, 1, 128, seconds)["throughput-1q-128"])
-    return {"shards-1": found[1][0], "shards-2": found[2][0], "shards-cpu": found[2][1] / found[1][1],
-            "shards-one-client": found[2][2] / found[1][2]}
+            with host.on_cores(count, bench.system.pids()):
+                many = many_clients(bench, seconds)
+            found[count] = (*many, measures.throughput(bench, 1, 128, seconds)["throughput-1q-128"])
+    return {"shards-1": found[1][0], "shards-2": found[2][0], "shards-growth": found[2][0] / found[1][0],
+            "shards-cpu": found[2][1] / found[1][1], "shards-one-client": found[2][2] / found[1][2]}

@@ -18,7 +18,9 @@ ROWS = [
     ("latency-p50", "confirm p50 at 2,000/s", "ms", ("max", 1 / 3)),
     ("latency-p99", "confirm p99 at 2,000/s", "ms", ("max", 1 / 2)),
     ("latency-cpu", "CPU at 2,000/s", "s/million", None),
-    ("floor", "CPU of the bare system calls", "s/million", None),
+    ("floor-p50", "bare system calls: confirm p50", "ms", None),
+    ("floor-p99", "bare system calls: confirm p99", "ms", None),
+    ("floor", "bare system calls: CPU", "s/million", None),
     ("latency-end-to-end-p50", "end to end p50 at 2,000/s", "ms", None),
     ("latency-end-to-end-p99", "end to end p99 at 2,000/s", "ms", None),
     ("cpu-1q-128", "CPU, 1 queue, 128 B", "s/million", ("max", 1 / 10)),
@@ -45,14 +47,16 @@ ROWS = [
     ("stream-readers-ratio", "the same to 1 reader", "times", None),
     *((f"alone-{key}", f"one node: {words}", unit, None) for key, words, unit in (
         ("latency-p50", "confirm p50 at 2,000/s", "ms"), ("latency-p99", "confirm p99 at 2,000/s", "ms"),
-        ("latency-cpu", "CPU at 2,000/s", "s/million"), ("floor", "CPU of the bare system calls", "s/million"),
+        ("latency-cpu", "CPU at 2,000/s", "s/million"), ("floor-p50", "bare system calls: p50", "ms"),
+        ("floor-p99", "bare system calls: p99", "ms"), ("floor", "bare system calls: CPU", "s/million"),
         ("queues-idle", "idle, 20,000 queues", "% of a core"),
         ("throughput-1q-128", "1 queue, 128 B", "msg/s"), ("throughput-1q-1024", "1 queue, 1 KiB", "msg/s"),
         ("throughput-1q-16384", "1 queue, 16 KiB", "msg/s"),
         ("consumed-1q-128", "consumed of confirmed, 128 B", "%"), ("consumed-1q-1024", "consumed of confirmed, 1 KiB", "%"),
         ("consumed-1q-16384", "consumed of confirmed, 16 KiB", "%"))),
-    ("shards-1", "one node: 64 queues, 1 shard", "msg/s", None),
-    ("shards-2", "one node: 64 queues, 2 shards", "msg/s", None),
+    ("shards-1", "one node: 64 queues, 1 shard on 1 core", "msg/s", None),
+    ("shards-2", "one node: 64 queues, 2 shards on 2 cores", "msg/s", None),
+    ("shards-growth", "the same to 1 shard", "times", None),
     ("shards-cpu", "CPU a message, 2 shards to 1", "times", None),
     ("shards-one-client", "1 client, 2 shards to 1", "times", None),
     ("scale-clients-memory", "50,000 connections, each", "KiB", None),
@@ -68,7 +72,7 @@ ROWS = [
 # What is wanted of Warren itself.
 OWN = {"stream-ratio": ("min", 3), "stream-readers-ratio": ("max", 10), "latency-cpu": ("max", 150), "alone-latency-cpu": ("max", 70),
        "alone-latency-p50": ("max", 0.5), "alone-latency-p99": ("max", 2), "shards-cpu": ("max", 1.25), "shards-one-client": ("min", 1),
-       "queues-declare": ("max", 5), "queues-declare-channels": ("max", 5), "queues-declare-no-wait": ("max", 5),
+       "shards-growth": ("min", 1.6), "queues-declare": ("max", 5), "queues-declare-channels": ("max", 5), "queues-declare-no-wait": ("max", 5),
        "queues-idle": ("max", 0.1), "alone-queues-idle": ("max", 0.1),
        "scale-clients-memory": ("max", 6), "scale-clients-storm": ("max", 5), "scale-depth-memory": ("max", 150),
        "scale-depth-in": ("min", 70), "scale-depth-out": ("min", 70), "scale-depth-start": ("max", 2),
@@ -155,6 +159,14 @@ def table(results):
     text = ["| " + " | ".join(cell.ljust(width) for cell, width in zip(line, widths)) + " |" for line in lines]
     text.insert(1, "| " + " | ".join("-" * width for width in widths) + " |")
     return "\n".join(text)
+
+
+def theft(percents):
+    """What a virtual machine's host took while speeds were measured."""
+    if not any(percents):
+        return "The host took nothing of the processors' time."
+    return (f"The host took {statistics.median(percents):.1f} % of the processors' time in the median measure of speed, "
+            f"and {max(percents):.1f} % in the worst.")
 
 
 def sync_ms(directory):

@@ -4,7 +4,7 @@ import pathlib
 import time
 import typing
 
-import brokers  # noqa: F401  (the way to ha/lib)
+import brokers  # also the way to ha/lib
 import amqp
 import measures
 
@@ -52,14 +52,21 @@ def node_cpu_seconds(system: typing.Any) -> float:
     return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks) / 1e9 / len(system.pids())
 
 
-def measure(cluster: typing.Any, single: typing.Any) -> dict[str, float]:
-    """Three nodes and one idle side by side, once they have given back the memory that declaring took."""
-    found = {"queues-declare": declare(cluster, "one", 1)}
-    declare(single, "one", CHANNELS)
+def declares(run_nodes: typing.Callable[[int], typing.ContextManager[typing.Any]]) -> dict[str, float]:
+    """In three new nodes."""
+    with run_nodes(brokers.NODES) as bench:
+        return {"queues-declare": declare(bench.system, "one", 1), "queues-declare-channels": declare(bench.system, "several", CHANNELS),
+                "queues-declare-no-wait": declare_without_waiting(bench.system, "no-wait")}
+
+
+def idle(cluster: typing.Any, single: typing.Any) -> dict[str, float]:
+    """Three nodes and one side by side, once they have given back the memory that declaring took."""
+    found = {}
+    for system in (cluster, single):
+        declare(system, "idle", CHANNELS)
     time.sleep(measures.REST_S)
     before = [node_cpu_seconds(system) for system in (cluster, single)]
     time.sleep(IDLE_S)
     for name, system, used in zip(("queues-idle", "alone-queues-idle"), (cluster, single), before):
         found[name] = 100 * (node_cpu_seconds(system) - used) / IDLE_S
-    return {**found, "queues-declare-channels": declare(cluster, "several", CHANNELS),
-            "queues-declare-no-wait": declare_without_waiting(cluster, "no-wait")}
+    return found

@@ -153,15 +153,14 @@ def latency(bench, seconds):
             "latency-end-to-end-p99": result["end_to_end_ms"]["p99"], **usage.figures(result["confirmed"], "latency-cpu")}
 
 
-def floor(bench, seconds):
-    """What the bare system calls of ordinary load take on this machine: with the copies of a majority of three, and with one."""
-    def cpu(copies):
-        done = subprocess.run([bench.binary.with_name("warren-floor"), bench.dir, str(copies), str(seconds)], capture_output=True,
-                              text=True, check=False)
-        if done.returncode:
-            raise Failed(f"warren-floor: {done.stderr.strip()}")
-        return float(done.stdout)
-    return {"floor": cpu(2), "alone-floor": cpu(1)}
+def floor(bench, seconds, copies):
+    """What the bare system calls of ordinary load take on this machine: with the two copies of a majority of three, or with one."""
+    done = subprocess.run([bench.binary.with_name("warren-floor"), bench.dir, str(copies), str(seconds)], capture_output=True,
+                          text=True, check=False)
+    if done.returncode:
+        raise Failed(f"warren-floor: {done.stderr.strip()}")
+    name = "floor" if copies > 1 else "alone-floor"
+    return dict(zip((name, f"{name}-p50", f"{name}-p99"), map(float, done.stdout.split())))
 
 
 def idle_memory(bench):

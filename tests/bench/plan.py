@@ -4,12 +4,14 @@ import time
 import typing
 
 import alone
+import host
 import many_queues
 import measures
 import scale
 
 Figures = typing.Iterator[dict[str, typing.Any]]
 RunNode = typing.Callable[[int], typing.ContextManager[typing.Any]]   # a node of Warren with so many shards; gives its load tool
+STOLEN_MAX = 3.0    # percent of the processors' time
 
 
 def attempt(bench: typing.Any, measure: typing.Callable[..., dict[str, typing.Any]], *arguments: typing.Any) -> Figures:
@@ -27,8 +29,22 @@ def attempt(bench: typing.Any, measure: typing.Callable[..., dict[str, typing.An
 class Plan:
     """What was asked for."""
 
-    def __init__(self, only: list[str], seconds: float, kills: int) -> None:
-        self.only, self.seconds, self.kills = only, seconds, kills
+    def __init__(self, only: list[str], seconds: float, kills: int, tries: int) -> None:
+        self.only, self.seconds, self.kills, self.tries = only, seconds, kills, tries
+        self.stolen: list[float] = []   # percent, for each measure of speed that counts
+
+    def speed(self, bench: typing.Any, measure: typing.Callable[..., dict[str, typing.Any]], *arguments: typing.Any) -> Figures:
+        """A measure is repeated while the machine's host disturbs it. The one that it disturbed least counts, whatever it says."""
+        tried: list[tuple[float, list[dict[str, typing.Any]]]] = []
+        while len(tried) < self.tries and all(stolen > STOLEN_MAX for stolen, _ in tried):
+            theft = host.Theft()
+            found = list(attempt(bench, measure, *arguments))
+            if not found:
+                return
+            tried.append((theft.percent(), found))
+        stolen, found = min(tried, key=lambda one: one[0])
+        self.stolen.append(stolen)
+        yield from found
 
     def wants(self, *names: str) -> bool:
         """One of these figures."""
@@ -42,13 +58,16 @@ class Plan:
     def of_machine(self, bench: typing.Any) -> Figures:
         """What no broker can do without."""
         if self.wants("floor"):
-            yield from attempt(bench, measures.floor, bench, self.seconds / 2)
+            for copies in (1, 2):
+                yield from self.speed(bench, measures.floor, bench, self.seconds / 2, copies)
 
-    def of_many_queues(self, bench: typing.Any, run_node: RunNode) -> Figures:
+    def of_many_queues(self, bench: typing.Any, run_nodes: scale.RunNodes) -> Figures:
         """Of Warren, and last, since the queues stay."""
-        if self.wants("queues"):
-            with run_node(1) as one:
-                yield many_queues.measure(bench.system, one.system)
+        if self.wants("queues-declare"):
+            yield from self.speed(bench, many_queues.declares, run_nodes)
+        if self.wants("queues-idle"):
+            with run_nodes(1, shards="1") as one:
+                yield many_queues.idle(bench.system, one.system)
 
     def of_scale(self, bench: typing.Any, run_nodes: scale.RunNodes) -> Figures:
         """Of Warren; ten minutes together."""
@@ -62,13 +81,13 @@ class Plan:
         if ours and self.wants("memory-idle"):
             yield from attempt(bench, measures.idle_memory, bench)
         if self.wants("latency"):
-            yield from attempt(bench, measures.latency, bench, self.seconds)
+            yield from self.speed(bench, measures.latency, bench, self.seconds)
         for queues, size in measures.THROUGHPUTS:
             name = f"{queues}q-{size}"
             if self.wants(f"throughput-{name}", f"cpu-{name}", f"consumed-{name}"):
-                yield from attempt(bench, measures.throughput, bench, queues, size, self.seconds)
+                yield from self.speed(bench, measures.throughput, bench, queues, size, self.seconds)
         if self.wants("stream"):
-            yield from attempt(bench, measures.stream_over_amqp, bench, self.seconds)
+            yield from self.speed(bench, measures.stream_over_amqp, bench, self.seconds)
         if self.wants("memory-backlog", "drain"):
             yield from attempt(bench, measures.backlog_memory, bench)
 
@@ -88,10 +107,10 @@ class Plan:
     def of_one(self, bench: typing.Any) -> Figures:
         """What one node shows; a shorter time does, as there is nobody else."""
         if self.wants("alone-latency"):
-            yield from attempt(bench, alone.ordinary, bench, self.seconds / 2)
+            yield from self.speed(bench, alone.ordinary, bench, self.seconds / 2)
         for size in measures.SIZES:
             if self.wants(f"alone-throughput-1q-{size}", f"alone-consumed-1q-{size}"):
-                yield from attempt(bench, alone.full, bench, size, self.seconds / 2)
+                yield from self.speed(bench, alone.full, bench, size, self.seconds / 2)
 
     def of_nodes(self, bench: typing.Any, run_node: RunNode) -> Figures:
         """Single nodes of Warren."""
@@ -99,10 +118,10 @@ class Plan:
             with run_node(1) as one:
                 yield from self.of_one(one)
         if self.wants("shards"):
-            yield from attempt(bench, alone.shards, run_node, self.seconds / 2)
+            yield from self.speed(bench, alone.shards, run_node, self.seconds / 2)
 
     def of_streams(self, bench: typing.Any) -> Figures:
         """The protocol that RabbitMQ has in a plugin, which Debian's package does not start."""
         if self.wants("stream"):
-            yield from attempt(bench, measures.stream_publishing, bench, self.seconds)
+            yield from self.speed(bench, measures.stream_publishing, bench, self.seconds)
             yield from attempt(bench, measures.stream_readers, bench, self.seconds)

@@ -77,6 +77,7 @@ def publish(addresses: list[tuple[str, int]], stream: str, seconds: float) -> fl
     assert first
     took, confirmed, read = now - first[0], total - first[1], (reader.bytes - first[2]) / (SIZE + 4)
     reader.stop()
+    client.delete(stream)
     client.close()
     return min(confirmed, read) / took
 

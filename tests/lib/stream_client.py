@@ -6,7 +6,7 @@ import zlib
 from typing import NamedTuple, Optional
 
 PUBLISH, CONFIRM, ERROR, DELIVER, CREDIT, TUNE, HEARTBEAT = 2, 3, 4, 8, 9, 20, 23
-CREATE, DECLARE_PUBLISHER, SEQUENCE, SUBSCRIBE, STORE_OFFSET, QUERY_OFFSET, METADATA = 13, 1, 5, 7, 10, 11, 15
+CREATE, DELETE, DECLARE_PUBLISHER, SEQUENCE, SUBSCRIBE, STORE_OFFSET, QUERY_OFFSET, METADATA = 13, 14, 1, 5, 7, 10, 11, 15
 UNSUBSCRIBE = 12
 PEER_PROPERTIES, SASL_AUTHENTICATE, OPEN, CONSUMER_UPDATE, CREATE_SUPER_STREAM = 17, 19, 21, 26, 29
 CLOSE = 22
@@ -92,6 +92,9 @@ class Client:
     def create(self, stream: str) -> int:
         """The code of the answer."""
         return self.ask(CREATE, text(stream) + struct.pack(">i", 0), None)[0]
+
+    def delete(self, stream: str) -> None:
+        self.ask(DELETE, text(stream))
 
     def declare(self, publisher: int, stream: str, reference: str = "") -> None:
         self.ask(DECLARE_PUBLISHER, bytes([publisher]) + text(reference) + text(stream))

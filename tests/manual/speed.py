@@ -30,8 +30,10 @@ def table(bench: dict[str, Any]) -> str:
     """The command, the machine, and every figure."""
     settings = "".join(f" --set {setting}" for setting in bench["settings"])
     kills = sum(len(found.get("pauses", [])) for found in bench["results"]["warren"])
-    return (f"```console\n$ tests/bench/run --rounds {bench['rounds']} --kills {kills}{settings} --json bench.json\n```\n\n"
-            f"Machine: {bench['machine']}. Programs: {figures.programs(bench['results'])}.\n\n{figures.table(bench['results'])}\n")
+    return ("```console\n"
+            f"$ tests/bench/run --rounds {bench['rounds']} --kills {kills} --tries {bench['tries']}{settings} --json bench.json\n```\n\n"
+            f"Machine: {bench['machine']}. Programs: {figures.programs(bench['results'])}. {figures.theft(bench['stolen'])}\n\n"
+            f"{figures.table(bench['results'])}\n")
 
 
 def median_of(bench: dict[str, Any], system: str, key: str) -> float:

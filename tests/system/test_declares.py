@@ -1,10 +1,13 @@
-"""Queues that are declared with no-wait: many share a commit, and whatever follows finds them."""
+"""Many queues are declared: with no-wait they share a commit, else each takes one, and whatever follows finds them."""
+
+import time
 
 import amqp
 import kit
 from cluster_node import Node
 
 QUEUES = 3000
+SYNCS_BESIDE = 120      # a second: some 30 on a quiet machine, and 200 if each leader proposed its new queues every 10 ms
 
 
 def declare_all(connection: amqp.Connection, prefix: str, numbers: range) -> None:
@@ -29,6 +32,17 @@ def test_many_share_a_commit() -> None:
         syncs = kit.metric(home, "rabbitmq_io_sync_ops_total") - before
         kit.check_equal(len(names(away)), QUEUES, "queues")
         kit.check(syncs < QUEUES / 3, f"{QUEUES} declares took {syncs:.0f} syncs")
+
+
+def test_one_after_the_other() -> None:
+    """Declares that wait for their answers take one sync each, and their groups' entries a few more in a second"""
+    with kit.cluster(settings={"shards": 1}) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        before, began = kit.metric(cluster.nodes[0], "rabbitmq_io_sync_ops_total"), time.monotonic()
+        for at in range(QUEUES):
+            connection.call(1, "queue.declare", queue=f"each.{at}", durable=True)
+        seconds = time.monotonic() - began
+        beyond = kit.metric(cluster.nodes[0], "rabbitmq_io_sync_ops_total") - before - QUEUES
+        kit.check(beyond < SYNCS_BESIDE * seconds, f"{beyond:.0f} syncs more than declares in {seconds:.1f} s")
 
 
 def test_a_node_dies_meanwhile() -> None:

@@ -4,7 +4,8 @@
  *
  * 2,000 times a second a leader reads a message from a socket, writes and syncs it, and sends a confirm and a delivery. With
  * COPIES 2 a follower syncs it too, as the majority of three nodes must. Nothing is parsed, routed or acked. It prints the
- * processor time of both in seconds for a million messages; tests/bench/run has that beside Warren's. */
+ * processor time of both in seconds for a million messages, and the median and the 99th percentile of the confirms' times in
+ * milliseconds; tests/bench/run has them beside Warren's. */
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -12,6 +13,7 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -52,10 +54,13 @@ static void *serve(void *arg)
 {
     struct replica *r = arg;
     char bytes[READ_SIZE] = {0};
-    while (read(r->publisher, bytes, sizeof bytes) > 0) {
+    for (ssize_t got, total = 0; (got = read(r->publisher, bytes, sizeof bytes)) > 0;) {
+        total += got;
+        ssize_t confirmed = total / MESSAGE;
         if (r->follower) CHECK(write(r->follower, bytes, RECORD) == RECORD);
         CHECK(write(r->file, bytes, RECORD) == RECORD && !fdatasync(r->file));
         if (r->follower) CHECK(read(r->follower, bytes, sizeof bytes) > 0);
+        memcpy(bytes, &confirmed, sizeof confirmed);
         CHECK(write(r->publisher, bytes, ANSWER) == ANSWER);
         if (r->consumer) CHECK(write(r->consumer, bytes, MESSAGE) == MESSAGE);
     }
@@ -75,20 +80,39 @@ static void start(struct replica *r, const char *folder, long count)
     CHECK(!pthread_create(&r->thread, NULL, serve, r));
 }
 
+/* An answer says how many messages are confirmed: their moments become the times that they took. */
+static long take_answer(int publisher, double *times, long confirmed)
+{
+    char answer[ANSWER];
+    ssize_t up_to;
+    CHECK(recv(publisher, answer, ANSWER, MSG_WAITALL) == ANSWER);
+    memcpy(&up_to, answer, sizeof up_to);
+    for (double now = seconds_of(CLOCK_MONOTONIC); confirmed < up_to; confirmed++) times[confirmed] = now - times[confirmed];
+    return confirmed;
+}
+
 /* The first of the two clients publishes; both read what comes. */
-static void publish(struct pollfd clients[static 2], long count)
+static void publish(struct pollfd clients[static 2], double *times, long count)
 {
     char bytes[READ_SIZE] = {0};
     double began = seconds_of(CLOCK_MONOTONIC), left;
+    long confirmed = 0;
     for (long sent = 1; sent <= count; sent++) {
+        times[sent - 1] = seconds_of(CLOCK_MONOTONIC);
         CHECK(write(clients[0].fd, bytes, MESSAGE) == MESSAGE);
         while ((left = began + (double)sent / RATE - seconds_of(CLOCK_MONOTONIC)) > 0) {
             if (ppoll(clients, 2, &(struct timespec){0, (long)(left * 1e9)}, NULL) <= 0) continue;
-            for (int i = 0; i < 2; i++)
-                if (clients[i].revents) CHECK(read(clients[i].fd, bytes, sizeof bytes) > 0);
+            if (clients[0].revents) confirmed = take_answer(clients[0].fd, times, confirmed);
+            if (clients[1].revents) CHECK(read(clients[1].fd, bytes, sizeof bytes) > 0);
         }
     }
+    while (confirmed < count) confirmed = take_answer(clients[0].fd, times, confirmed);
     shutdown(clients[0].fd, SHUT_WR);
+}
+
+static int ascending(const void *a, const void *b)
+{
+    return (*(const double *)a > *(const double *)b) - (*(const double *)a < *(const double *)b);
 }
 
 int main(int argc, char **argv)
@@ -106,8 +130,13 @@ int main(int argc, char **argv)
     connect_pair(&clients[1].fd, &replicas[0].consumer);
     if (copies == 2) connect_pair(&replicas[0].follower, &replicas[1].publisher);
     for (long i = 0; i < copies; i++) start(&replicas[i], argv[1], count);
-    publish(clients, count);
+    double *times = calloc((size_t)count, sizeof *times);
+    CHECK(times != NULL);
+    publish(clients, times, count);
     for (long i = 0; i < copies; i++) pthread_join(replicas[i].thread, NULL);
-    printf("%.1f\n", (replicas[0].cpu_s + replicas[1].cpu_s) * 1e6 / (double)count);
+    qsort(times, (size_t)count, sizeof *times, ascending);
+    printf("%.1f %.3f %.3f\n", (replicas[0].cpu_s + replicas[1].cpu_s) * 1e6 / (double)count, times[count / 2] * 1e3,
+           times[count * 99 / 100] * 1e3);
+    free(times);
     return 0;
 }
