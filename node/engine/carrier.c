@@ -226,6 +226,7 @@ static void group_io_send(void *self, uint32_t group, uint8_t node, uint8_t kind
 {
     struct engine *e = self;
     if (!io_connected(e, node)) return;
+    if (kind == GROUP_MESSAGE_RAFT && part_count) e->entries_to |= UINT64_C(1) << (node & (BROKER_NODES_MAX - 1));
     uint8_t *whole = mem_alloc(5 + head.size);
     memcpy(whole, &group, 4);
     whole[4] = kind;

@@ -48,6 +48,7 @@ struct engine {
     struct list *overflow;  /* towards each sibling: mail that did not fit */
     bool *posted;           /* siblings to wake at the end of this turn */
     size_t overflow_count;
+    uint64_t entries_to;   /* bit per node: the next write to its link has entries */
     uint32_t epoch_wanted; /* 0: none */
 
     uint64_t second_at_ms, log_shrink_at_ms, log_retry_at_ms, lead_check_at_ms;

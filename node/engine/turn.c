@@ -118,6 +118,9 @@ static void rounds(struct engine *e, uint64_t clock)
 
 static void send_all(struct engine *e)
 {
+    for (uint32_t g = 0; e->entries_to && g < e->params.placement->group_count; g++)
+        if (!rests(e, g)) group_send_along(e->groups[g].group, e->entries_to);
+    e->entries_to = 0;
     e->io->write(e->io->self);
     step_ended(e);
     carrier_wake(e);

@@ -3,8 +3,8 @@
 #include "node/port/port_internal.h"
 
 enum {
-    PATIENCE_MS = 10,
-    RIDE_MS = 3,             /* for so long before its end they go along with what any other port sends */
+    PATIENCE_MS = 25,
+    RIDE_MS = 8,             /* for so long before its end they go along with what any other port sends */
     PATIENT_SETTLES_MAX = 64 /* of a port; at full load they go at once */
 };
 

@@ -124,7 +124,7 @@ static void configure(struct queue_machine *m, struct machine_port *port, const 
         q->dead_pending = dead_letters_from(m, c.queue);
     }
     bool regroup = !slice_equal(q->settings.message_group, c.settings.message_group);
-    queue_set(q, &c.settings);
+    queue_set(m, q, &c.settings);
     if (regroup) groups_look_anew(m, q);
     queue_used(m, q);
     log_retain(m, q);

@@ -6,17 +6,19 @@
 #include "node/queue/replay.h"
 #include "node/queue/team.h"
 
-struct queue_log *log_create(void)
+struct queue_log *log_create(struct queue_machine *m)
 {
+    m->log_count++;
     struct queue_log *l = mem_zalloc(sizeof *l);
     recall_init(&l->offsets);
     list_init(&l->teams);
     return l;
 }
 
-void log_destroy(struct queue_log *l)
+void log_destroy(struct queue_machine *m, struct queue_log *l)
 {
     if (!l) return;
+    m->log_count--;
     for (size_t i = 0; i < l->count; i++) run_drop(l->runs[i].run);
     recall_close(&l->offsets);
     teams_drop(&l->teams);

@@ -42,8 +42,8 @@ struct queue_log {
     struct list teams;     /* struct team (team.h) */
 };
 
-struct queue_log *log_create(void);
-void log_destroy(struct queue_log *l);         /* drops its runs; NULL is fine */
+struct queue_log *log_create(struct queue_machine *m);
+void log_destroy(struct queue_machine *m, struct queue_log *l); /* drops its runs; NULL is fine */
 uint64_t log_first(const struct queue_log *l); /* of the oldest message; the next one if there is none */
 
 void log_append(struct queue_machine *m, struct machine_port *port, const struct command *command, struct part chunk,

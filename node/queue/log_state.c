@@ -69,7 +69,7 @@ static void restore(struct queue_machine *m, struct reader *r, uint64_t *last)
         reader_fail(r);
         return;
     }
-    if (!q->log) q->log = log_create(); /* it keeps nothing any more, but the next offset */
+    if (!q->log) q->log = log_create(m); /* it keeps nothing any more, but the next offset */
     *last = id;
     q->log->next = reader_le64(r);
     q->log->newest = reader_le64(r);

@@ -172,6 +172,7 @@ struct queue_machine {
     size_t timer_count, timer_capacity;
     uint64_t *due; /* ids of queues whose time is up, in this run of timers */
     size_t due_count, due_capacity;
+    size_t log_count;    /* of its queues that have one */
     uint64_t run_number; /* given last to a run of a log */
     uint64_t deliveries; /* since it was made, replayed ones too */
     uint64_t saving_weight, unsaved_weight; /* memory of what the running checkpoint stores, and of what came since */
@@ -186,7 +187,7 @@ struct queue_machine {
 /* queue.c */
 struct queue *queue_find(struct queue_machine *m, uint64_t id);
 struct queue *queue_make(struct queue_machine *m, uint64_t id);
-void queue_set(struct queue *q, const struct queue_settings *s);
+void queue_set(struct queue_machine *m, struct queue *q, const struct queue_settings *s);
 void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effects); /* cancels, releases, frees */
 struct level *queue_level(struct queue *q, uint8_t level); /* made when it is used for the first time */
 /* The next ready message: highest level first. */

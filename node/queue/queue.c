@@ -48,7 +48,7 @@ static void free_settings(struct queue *q)
     mem_free((void *)q->settings.message_group.data);
 }
 
-void queue_set(struct queue *q, const struct queue_settings *s)
+void queue_set(struct queue_machine *m, struct queue *q, const struct queue_settings *s)
 {
     struct queue_settings copy = *s;
     copy.dead_letter_exchange = keep(s->dead_letter_exchange);
@@ -56,7 +56,7 @@ void queue_set(struct queue *q, const struct queue_settings *s)
     copy.message_group = keep(s->message_group);
     free_settings(q);
     q->settings = copy;
-    if ((copy.is_log || copy.keeps) && !q->log) q->log = log_create();
+    if ((copy.is_log || copy.keeps) && !q->log) q->log = log_create(m);
 }
 
 /* Ports know the queue of a delivery by its id. One of the same id may be made again, when a declaration crosses the
@@ -94,7 +94,7 @@ void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effect
     groups_close(q);
     mem_free(q->delayed);
     dedup_destroy(q->dedup);
-    log_destroy(q->log);
+    log_destroy(m, q->log);
     size_t at = place_of(m, q->id);
     memmove(&m->order[at], &m->order[at + 1], (m->queue_count - at - 1) * sizeof(struct queue *));
     m->queue_count--;

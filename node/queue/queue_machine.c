@@ -159,6 +159,11 @@ static uint64_t machine_small_bytes(void *self)
     return ((struct queue_machine *)self)->small_bytes;
 }
 
+static bool machine_has_readers(void *self)
+{
+    return ((struct queue_machine *)self)->log_count;
+}
+
 struct machine queue_machine_as_machine(struct queue_machine *m)
 {
     static const struct machine_ops ops = {.apply = machine_apply,
@@ -171,7 +176,8 @@ struct machine queue_machine_as_machine(struct queue_machine *m)
                                            .unknown = machine_unknown,
                                            .time_ms = machine_time,
                                            .replay_work = machine_replay_work,
-                                           .small_bytes = machine_small_bytes};
+                                           .small_bytes = machine_small_bytes,
+                                           .has_readers = machine_has_readers};
     return (struct machine){&ops, m};
 }
 

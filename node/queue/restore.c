@@ -241,7 +241,7 @@ static void restore_queue(struct queue_machine *m, struct reader *r, uint64_t *l
     *last = id;
     struct queue *q = queue_find(m, id);
     if (!q) q = queue_make(m, id);
-    queue_set(q, &settings);
+    queue_set(m, q, &settings);
     q->used_ms = reader_le64(r);
     uint64_t timer_ms = reader_le64(r);
     q->timeout_at_ms = reader_le64(r);

@@ -112,10 +112,10 @@ static bool has_room(const struct group *g, const struct flow *f)
 }
 
 /* False: nothing has gone. */
-static bool pump(struct group *g, struct flow *f)
+static bool pump(struct group *g, struct flow *f, bool may_wait)
 {
     bool sent = false;
-    f->waits = is_behind(f) && later_is_enough(g, f);
+    f->waits = may_wait && is_behind(f) && later_is_enough(g, f);
     while (!f->waits && is_behind(f) && has_room(g, f)) {
         if (!send_some(g, f)) {
             flow_forget(g, f->node); /* the core finds out what is missing, and may send a checkpoint */
@@ -161,7 +161,7 @@ void flow_send(struct group *g, const struct core_message *m)
     if (!is_behind(f)) f->behind_ms = g->now_ms;
     if (last > f->wanted) f->wanted = last;
     f->commit = m->commit;
-    if (!pump(g, f) && !f->waits && g->now_ms >= f->beat_ms + g->params.heartbeat_ms) beat(g, *m, flow_of(g, m->peer));
+    if (!pump(g, f, true) && !f->waits && g->now_ms >= f->beat_ms + g->params.heartbeat_ms) beat(g, *m, flow_of(g, m->peer));
 }
 
 void flow_refused(struct group *g, uint8_t node, uint64_t index)
@@ -186,12 +186,18 @@ void flow_turn(struct group *g)
             *f = (struct flow){0};
             continue;
         }
-        pump(g, f);
+        pump(g, f, true);
         if (!f->term || f->waits || g->now_ms < f->beat_ms + g->params.heartbeat_ms || !is_busy(g, f)) continue;
         struct core_message m = {
             .type = CORE_APPEND_ENTRIES, .version = f->version, .peer = f->node, .term = f->term, .commit = g->commit};
         beat(g, m, f);
     }
+}
+
+void group_send_along(struct group *g, uint64_t nodes)
+{
+    for (struct flow *f = g->flows; f < g->flows + GROUP_MEMBERS_MAX && g->leading && !g->dropped; f++)
+        if (f->waits && f->term == core_term(g->core) && nodes >> (f->node & 63) & 1 && later_may_ride(g, f)) pump(g, f, false);
 }
 
 uint64_t flow_deadline_ms(const struct group *g)

@@ -22,7 +22,8 @@ enum {
     GROUP_ENTRIES_IN_FLIGHT_MAX = 64,     /* uncommitted entries of a leader (R6) */
     GROUP_BYTES_IN_FLIGHT_MAX = 64 << 20, /* and their bytes; one entry may always go */
     GROUP_BATCH_BYTES_MAX = 4 << 20,      /* bytes of one entry; a chunk that is larger goes alone */
-    GROUP_COMMIT_RIDES_MS = 5,            /* a commit waits so long for an entry that takes it along (commits_ride) */
+    GROUP_COMMIT_RIDES_MS = 25,           /* a commit waits so long for an entry that takes it along (commits_ride) ... */
+    GROUP_COMMIT_READ_MS = 5,             /* ... and so long if its machine has readers */
     GROUP_IDLE_MS = 1000,                 /* between two heartbeats, when the shards of all members are idle */
     GROUP_MESSAGE_BYTES_MAX = 1 << 20,    /* bytes of entries in one AppendEntries, one entry may always go */
 };
@@ -149,6 +150,8 @@ void group_coming(struct group *g, uint8_t from, uint64_t now_ms);
  * long all were down), send, apply what is committed, checkpoints. Call when anything may have changed; it is cheap when nothing
  * has. */
 void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms);
+/* Entries of other groups go to these nodes (a bit for each) now, so they will sync in any case: copies that could wait go along. */
+void group_send_along(struct group *g, uint64_t nodes);
 void group_wake(struct group *g); /* what it asks its io about has changed: a link is there */
 /* The log's durable position grew (call for each group of the shard; cheap if nothing of this group was waiting). */
 void group_durable(struct group *g, uint64_t now_ms);

@@ -182,6 +182,7 @@ uint64_t flow_deadline_ms(const struct group *g);
 void later_commit_moved(struct group *g);
 bool later_is_enough(const struct group *g, const struct flow *f); /* what is wanted there may wait for more */
 uint64_t later_deadline_ms(const struct group *g, const struct flow *f); /* so long */
+bool later_may_ride(const struct group *g, const struct flow *f);        /* or until others go there, if it has waited a little */
 
 /* apply.c */
 void apply_committed(struct group *g);

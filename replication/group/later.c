@@ -8,7 +8,8 @@
 #include "replication/group/group_internal.h"
 
 enum {
-    LATER_MS = 10, /* how much later */
+    LATER_MS = 10,      /* how much later */
+    LATER_RIDES_MS = 3, /* from then on they go along with the entries of other groups */
     LATER_ENTRIES_MAX = 32,
     LATER_BYTES_MAX = 4 << 10, /* of an entry; at full load they are larger */
     LATER_COMMIT_MS = 2,       /* when a commit takes so much longer than two usual ones, others may be quicker */
@@ -48,6 +49,11 @@ uint64_t later_deadline_ms(const struct group *g, const struct flow *f)
     uint64_t at = f->behind_ms + LATER_MS;
     uint64_t late_at = g->commit_moved_ms + LATER_COMMIT_MS + 2 * g->commit_usual / LATER_PARTS;
     return g->commit < core_last_index(g->core) && late_at < at ? late_at : at;
+}
+
+bool later_may_ride(const struct group *g, const struct flow *f)
+{
+    return g->now_ms >= f->behind_ms + LATER_RIDES_MS;
 }
 
 bool later_is_enough(const struct group *g, const struct flow *f)

@@ -14,7 +14,7 @@ from cluster_node import Problem  # noqa: E402
 
 PORT = 5672
 PATIENCE_S = 5.0
-QUEUES_MAX = 8      # of a measure
+QUEUES_MAX = 20     # of a measure
 
 
 class Beside:

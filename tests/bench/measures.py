@@ -14,6 +14,7 @@ WARM_UP_S = 1.0       # at the front of each throughput run, not counted
 PREFETCH = 1000
 ACK_EVERY = 10
 LATENCY_RATE = 2000   # messages a second
+SCATTERED = 20        # queues that share them
 BACKLOG = 200_000     # messages of 128 bytes
 SETTLE_S = 5.0        # before memory is read
 REST_S = 60.0         # until what a load has left should be given back
@@ -151,6 +152,15 @@ def latency(bench, seconds):
     return {"latency-p50": result["confirm_ms"]["p50"], "latency-p99": result["confirm_ms"]["p99"],
             "latency-end-to-end-p50": result["end_to_end_ms"]["p50"],
             "latency-end-to-end-p99": result["end_to_end_ms"]["p99"], **usage.figures(result["confirmed"], "latency-cpu")}
+
+
+def scattered(bench, seconds):
+    """The same load from many clients with a queue each: few of them are at their queue's leader, and each message is acked."""
+    usage = Usage(bench.system)
+    result = bench.run(bench.system.uris(), "scattered-%d", 128, "--queues", SCATTERED, "--producers", SCATTERED, "--consumers", SCATTERED,
+                       "--rate", LATENCY_RATE // SCATTERED, "--multi-ack-every", 1, "--confirm", 1000, "--time", seconds, "--delete")
+    return {"scattered-p50": result["confirm_ms"]["p50"], "scattered-p99": result["confirm_ms"]["p99"],
+            **usage.figures(result["confirmed"], "scattered-cpu")}
 
 
 def floor(bench, seconds, copies):

@@ -82,6 +82,8 @@ class Plan:
             yield from attempt(bench, measures.idle_memory, bench)
         if self.wants("latency"):
             yield from self.speed(bench, measures.latency, bench, self.seconds)
+        if self.wants("scattered"):
+            yield from self.speed(bench, measures.scattered, bench, self.seconds)
         for queues, size in measures.THROUGHPUTS:
             name = f"{queues}q-{size}"
             if self.wants(f"throughput-{name}", f"cpu-{name}", f"consumed-{name}"):
@@ -123,5 +125,5 @@ class Plan:
     def of_streams(self, bench: typing.Any) -> Figures:
         """The protocol that RabbitMQ has in a plugin, which Debian's package does not start."""
         if self.wants("stream"):
+            yield from attempt(bench, measures.stream_readers, bench, self.seconds)    # before there are gigabytes to remove
             yield from self.speed(bench, measures.stream_publishing, bench, self.seconds)
-            yield from attempt(bench, measures.stream_readers, bench, self.seconds)

@@ -8,7 +8,7 @@
 
 #include "node/port/port_internal.h"
 
-enum { PATIENCE_MS = 10 };
+enum { PATIENCE_MS = 25 };
 
 struct bench {
     struct broker broker;

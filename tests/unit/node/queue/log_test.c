@@ -305,6 +305,18 @@ static void what_came_after_the_checkpoint_comes_again(void **state)
     assert_int_equal(after[0], after[1]);
 }
 
+/* Its followers hear of commits sooner then. */
+static void a_machine_has_readers_as_long_as_it_has_a_log(void **state)
+{
+    struct bench *b = *state;
+    declare(b, LOG + 1);
+    checkpoint(b);
+    restart(b);
+    assert_true(b->machine.ops->has_readers(b->machine.self));
+    remove_queue(b, LOG, 0);
+    assert_false(b->machine.ops->has_readers(b->machine.self));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -318,6 +330,7 @@ int main(void)
         LOG_TEST(a_reader_begins_where_it_wants),
         LOG_TEST(a_log_outlives_a_restart),
         LOG_TEST(what_came_after_the_checkpoint_comes_again),
+        LOG_TEST(a_machine_has_readers_as_long_as_it_has_a_log),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

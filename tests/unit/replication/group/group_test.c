@@ -104,16 +104,36 @@ static void followers_that_somebody_waits_for_hear_of_a_commit_at_once(void **st
     assert_int_equal(b->heard[3].last_commit, index);
 }
 
-static void others_hear_of_it_soon_when_no_entry_follows(void **state)
+static void others_hear_of_it_after(struct bench *b, unsigned ms)
 {
-    struct bench *b = *state;
     b->params.commits_ride = true;
     uint64_t index = commit_one(b), messages = b->heard[3].messages;
+    assert_true(group_deadline_ms(b->group) <= b->now_ms + ms);
+    for (unsigned i = 0; i < ms / 2; i++) turn(b);
     assert_true(b->heard[3].last_commit < index);
-    assert_true(group_deadline_ms(b->group) <= b->now_ms + GROUP_COMMIT_RIDES_MS);
-    for (unsigned i = 0; i <= GROUP_COMMIT_RIDES_MS; i++) turn(b);
+    for (unsigned i = ms / 2; i <= ms; i++) turn(b);
     assert_int_equal(b->heard[3].messages, messages + 1);
     assert_int_equal(b->heard[3].last_commit, index);
+}
+
+static void others_hear_of_it_soon_when_no_entry_follows(void **state)
+{
+    others_hear_of_it_after(*state, GROUP_COMMIT_RIDES_MS);
+}
+
+static bool has_readers(void *self)
+{
+    (void)self;
+    return true;
+}
+
+static void and_sooner_when_clients_read_there(void **state)
+{
+    struct bench *b = *state;
+    struct machine_ops read = counting;
+    read.has_readers = has_readers;
+    b->params.machine.ops = &read;
+    others_hear_of_it_after(b, GROUP_COMMIT_READ_MS);
 }
 
 static void everybody_hears_of_the_first_commit_of_a_term_at_once(void **state)
@@ -429,6 +449,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_newcomer_is_last_and_no_voter, set_up, tear_down),
         cmocka_unit_test_setup_teardown(followers_that_somebody_waits_for_hear_of_a_commit_at_once, set_up, tear_down),
         cmocka_unit_test_setup_teardown(others_hear_of_it_soon_when_no_entry_follows, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(and_sooner_when_clients_read_there, set_up, tear_down),
         cmocka_unit_test_setup_teardown(everybody_hears_of_the_first_commit_of_a_term_at_once, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_group_wants_its_turn_when_its_machine_is_due, set_up, tear_down),
         cmocka_unit_test_setup_teardown(heartbeats_fall_on_common_moments, set_up, tear_down),

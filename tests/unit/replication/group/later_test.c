@@ -47,6 +47,24 @@ static void commits_need_one_follower_and_the_other_gets_many_entries_at_once(vo
     assert_int_equal(b->heard[OTHER].last_commit, status(b).last_index);
 }
 
+static void after_a_little_they_go_along_with_those_of_other_groups(void **state)
+{
+    struct bench *b = *state;
+    lead_in_step(b);
+    propose(b, 100);
+    turn(b);
+    answer(b, NEXT);
+    group_send_along(b->group, 1 << OTHER); /* or two busy groups would send each entry by itself */
+    assert_int_equal(b->heard[OTHER].entries, 0);
+    for (unsigned ms = 0; ms < 3; ms++) turn(b);
+    group_send_along(b->group, 1 << NEXT);
+    assert_int_equal(b->heard[OTHER].entries, 0);
+    group_send_along(b->group, 1 << OTHER);
+    assert_int_equal(b->heard[OTHER].entries, 1);
+    for (unsigned ms = 0; ms < 10; ms++) turn(b);
+    assert_int_equal(b->heard[OTHER].messages, 1);
+}
+
 static void a_commit_that_takes_long_gets_help(void **state)
 {
     struct bench *b = *state;
@@ -115,6 +133,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(commits_need_one_follower_and_the_other_gets_many_entries_at_once, set_up,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(after_a_little_they_go_along_with_those_of_other_groups, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_commit_that_takes_long_gets_help, set_up, tear_down),
         cmocka_unit_test_setup_teardown(where_disks_are_slow_a_commit_has_more_time, set_up, tear_down),
         cmocka_unit_test_setup_teardown(who_is_behind_is_not_counted_on, set_up, tear_down),
