@@ -109,9 +109,9 @@ static void others_hear_of_it_after(struct bench *b, unsigned ms)
     b->params.commits_ride = true;
     uint64_t index = commit_one(b), messages = b->heard[3].messages;
     assert_true(group_deadline_ms(b->group) <= b->now_ms + ms);
-    for (unsigned i = 0; i < ms / 2; i++) turn(b);
+    for (unsigned i = 0; i + GROUP_COMMIT_READ_MS < ms; i++) turn(b);
     assert_true(b->heard[3].last_commit < index);
-    for (unsigned i = ms / 2; i <= ms; i++) turn(b);
+    for (unsigned i = 0; i <= GROUP_COMMIT_READ_MS; i++) turn(b);
     assert_int_equal(b->heard[3].messages, messages + 1);
     assert_int_equal(b->heard[3].last_commit, index);
 }
