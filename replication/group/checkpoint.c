@@ -161,8 +161,6 @@ int group_checkpoint(struct group *g)
     g->checkpoint_term = log_entry_term(g->params.log, g->params.id, g->applied);
     g->checkpoint =
         store_checkpoint_begin(g->params.store, g->applied, g->checkpoint_term, g->conf_index, buf_slice(&g->conf));
-    /* A follower reads no contents. Those of a deep backlog would push out of the system's cache what this node delivers. */
-    if (!g->leading && store_live_bytes(g->params.store) > GROUP_DEEP_BYTES) checkpoint_set_cold(g->checkpoint);
     begin(g, take_down, false);
     return 0;
 }
