@@ -164,10 +164,10 @@ def table(results):
     return "\n".join(text)
 
 
-def theft(percents):
+def theft(percents: list[float]) -> str:
     """What a virtual machine's host took while speeds were measured."""
-    if not any(percents):
-        return "The host took nothing of the processors' time."
+    if not percents:
+        return "What the host took was not counted."
     return (f"The host took {statistics.median(percents):.1f} % of the processors' time in the median measure of speed, "
             f"and {max(percents):.1f} % in the worst.")
 

@@ -154,7 +154,7 @@ def latency(bench, seconds):
             "latency-end-to-end-p99": result["end_to_end_ms"]["p99"], **usage.figures(result["confirmed"], "latency-cpu")}
 
 
-def scattered(bench, seconds):
+def scattered(bench: Bench, seconds: float) -> dict[str, float]:
     """The same load from many clients with a queue each: few of them are at their queue's leader, and each message is acked."""
     usage = Usage(bench.system)
     result = bench.run(bench.system.uris(), "scattered-%d", 128, "--queues", SCATTERED, "--producers", SCATTERED, "--consumers", SCATTERED,

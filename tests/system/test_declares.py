@@ -7,7 +7,7 @@ import kit
 from cluster_node import Node
 
 QUEUES = 3000
-SYNCS_BESIDE = 120      # a second: some 30 on a quiet machine, and 200 if each leader proposed its new queues every 10 ms
+SYNCS_BESIDE = 120      # a second: some 25 are usual, and 165 to 210 if each leader proposed its new queues every 10 ms
 
 
 def declare_all(connection: amqp.Connection, prefix: str, numbers: range) -> None:
