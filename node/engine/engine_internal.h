@@ -46,7 +46,7 @@ struct engine {
 
     struct ring **rings_in; /* from each sibling */
     struct list *overflow;  /* towards each sibling: mail that did not fit */
-    bool *posted;           /* siblings to wake at the end of this turn */
+    uint64_t *posted_bytes; /* for each sibling since it was woken */
     size_t overflow_count;
     uint64_t entries_to;   /* bit per node: the next write to its link has entries */
     uint32_t epoch_wanted; /* 0: none */

@@ -129,6 +129,7 @@ static void send_all(struct engine *e)
 /* Who waits for this write is answered at once, not in the next turn. What the answers lead to is written by that one. */
 static void write_here(struct engine *e, uint64_t clock)
 {
+    if (e->io->blocks) e->io->blocks(e->io->self);
     log_flush_here(e->log);
     step_ended(e);
     e->now_ms = e->io->now_ms(e->io->self);

@@ -2,9 +2,6 @@
 #include "node/shard/outside.h"
 #include "node/shard/shard_internal.h"
 
-#include <stdio.h>
-
-#include "base/check.h"
 #include "router/members.h"
 
 /* "All addresses" says nothing to others: they keep the one that they learn. */
@@ -72,6 +69,7 @@ int shard_open(struct shard **out, struct node *node, const struct node_settings
     s->settings = settings;
     s->id = id;
     s->epoch = epoch;
+    s->cpu_clock = CLOCK_THREAD_CPUTIME_ID;
     list_init(&s->connections);
     list_init(&s->dirty);
     list_init(&s->congested);
@@ -84,22 +82,6 @@ int shard_open(struct shard **out, struct node *node, const struct node_settings
     int code = open_engine(s, epoch, err);
     if (code) return (int)err_wrap(err, "shard %u", id);
     return carrier_open_links(s, err);
-}
-
-static void *run(void *arg)
-{
-    struct shard *s = arg;
-    turn_soon(s);
-    uv_run(&s->loop, UV_RUN_DEFAULT);
-    return NULL;
-}
-
-void shard_start(struct shard *s)
-{
-    CHECK(pthread_create(&s->thread, NULL, run, s) == 0);
-    char name[16];
-    snprintf(name, sizeof name, "shard-%u", s->id);
-    pthread_setname_np(s->thread, name);
 }
 
 /* --- stopping --- */
@@ -163,15 +145,11 @@ void shard_phase_turn(struct shard *s)
     }
 }
 
-void shard_join(struct shard *s)
-{
-    pthread_join(s->thread, NULL);
-}
-
 void shard_close(struct shard *s)
 {
     while (uv_run(&s->loop, UV_RUN_NOWAIT)) {
     }
+    shared_loop_close(&s->shared);
     wake_close(&s->wake);
     uv_loop_close(&s->loop);
     engine_destroy(s->engine);

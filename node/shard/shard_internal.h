@@ -14,6 +14,7 @@
 #include "node/shard/shard.h"
 #include "replication/link/link.h"
 #include "replication/sys/fs_counted.h"
+#include "replication/sys/shared_loop.h"
 #include "replication/sys/throttle.h"
 #include "replication/sys/wake.h"
 
@@ -69,6 +70,9 @@ struct shard {
     pthread_t thread;
     uv_loop_t loop;
     struct wake wake;
+    struct shared_loop shared;
+    uint64_t unwoken;    /* bit per sibling that has a little mail from this one and does not know */
+    clockid_t cpu_clock; /* of its own thread, whichever takes a turn */
     uv_check_t check;
     uv_timer_t timer;
     uv_idle_t idle;
@@ -138,6 +142,10 @@ struct foreground *node_foreground(struct node *n); /* NULL: nothing is throttle
 /* loop.c */
 void loop_setup(struct shard *s);
 void turn_soon(struct shard *s); /* another turn before the loop sleeps */
+
+/* thread.c */
+void thread_wake_sibling(struct shard *s, uint16_t sibling, bool little); /* little mail: after the turn */
+void thread_wake_unwoken(struct shard *s);                                /* now, for the turn will take a while */
 
 /* shard.c: moves a shard that stops on; called at the end of each turn */
 void shard_phase_turn(struct shard *s);

@@ -112,9 +112,9 @@ static struct engine *io_sibling(void *self, uint16_t shard)
     return sibling ? sibling->engine : NULL;
 }
 
-static void io_wake(void *self, uint16_t shard)
+static void io_wake(void *self, uint16_t shard, bool little)
 {
-    wake_any(&node_shard(((struct shard *)self)->node, shard)->wake);
+    thread_wake_sibling(self, shard, little);
 }
 
 static void io_turn_soon(void *self)
@@ -125,6 +125,11 @@ static void io_turn_soon(void *self)
 static bool io_may_block(void *self)
 {
     return shard_may_block(self);
+}
+
+static void io_blocks(void *self)
+{
+    thread_wake_unwoken(self);
 }
 
 static void io_epoch_gone(void *self, uint32_t epoch)
@@ -219,6 +224,7 @@ void shard_world(struct shard *s, struct engine_io *io)
         .wake = io_wake,
         .turn_soon = io_turn_soon,
         .may_block = io_may_block,
+        .blocks = io_blocks,
         .epoch_gone = io_epoch_gone,
         .epoch_taken = io_epoch_taken,
         .seed = io_seed,

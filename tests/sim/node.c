@@ -129,9 +129,10 @@ static struct engine *io_sibling(void *self, uint16_t shard)
     return s->node->shards[shard].engine;
 }
 
-static void io_wake(void *self, uint16_t shard)
+static void io_wake(void *self, uint16_t shard, bool little)
 {
     (void)self;
+    (void)little;
     (void)shard; /* every engine has a turn each millisecond */
 }
 
