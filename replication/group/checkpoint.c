@@ -161,6 +161,8 @@ int group_checkpoint(struct group *g)
     g->checkpoint_term = log_entry_term(g->params.log, g->params.id, g->applied);
     g->checkpoint =
         store_checkpoint_begin(g->params.store, g->applied, g->checkpoint_term, g->conf_index, buf_slice(&g->conf));
+    /* What joins a deep backlog is not read soon. In the system's cache it would take fresh memory, or push out what is read. */
+    if (store_live_bytes(g->params.store) > GROUP_DEEP_BYTES) checkpoint_set_cold(g->checkpoint);
     begin(g, take_down, false);
     return 0;
 }

@@ -23,6 +23,7 @@ enum {
     GROUP_ALONE_MS = 3000,  /* a leader without followers beats so often */
     GROUP_COMING_MS = 5000, /* parts of messages count as a leader's life so long after its last own word */
     GROUP_CHECKPOINT_AGAIN_MS = 2000, /* pause after a checkpoint that failed */
+    GROUP_DEEP_BYTES = 1 << 30,       /* in its segments: a deep backlog */
     GROUP_SEAL_BYTES = 128 << 10,     /* a batch of so much does not wait for the write before it */
 };
 

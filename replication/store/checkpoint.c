@@ -37,7 +37,7 @@ struct checkpoint {
     struct buf runs, unsynced;                          /* the same of runs; numbers of those to be synced */
     struct fiber *fiber;
     struct manifest head;
-    bool fresh_segment;
+    bool fresh_segment, cold;
     store_checkpoint_cb done;
     void *arg;
     /* the writer's own */
@@ -101,6 +101,11 @@ struct checkpoint *store_checkpoint_begin(struct store *store, uint64_t index, u
     store->running = c;
     choose_evacuated(store);
     return c;
+}
+
+void checkpoint_set_cold(struct checkpoint *c)
+{
+    c->cold = true;
 }
 
 struct buf *checkpoint_manifest(struct checkpoint *c)
@@ -231,7 +236,8 @@ static int begin_segment(struct checkpoint *c, const struct segment *s)
     char path[STORE_PATH_MAX];
     int code = finish_segment(c);
     segment_path(c->store, s, path);
-    if (!code) code = c->store->params.fs->open(c->store->params.fs, path, FS_CREATE | FS_TRUNCATE | FS_BULK, &c->out, &c->err);
+    int how = FS_CREATE | FS_TRUNCATE | FS_BULK | (c->cold ? FS_COLD : 0);
+    if (!code) code = c->store->params.fs->open(c->store->params.fs, path, how, &c->out, &c->err);
     c->written = 0;
     buf_put(&c->pending, segment_magic, sizeof segment_magic);
     buf_put_le32(&c->pending, 1); /* format version */

@@ -110,6 +110,7 @@ struct location checkpoint_move(struct checkpoint *c, struct location from);
 struct location checkpoint_add_raw(struct checkpoint *c, struct slice bytes);
 /* Following contents go to a file of their own from here (a deep queue begins or ends). */
 void checkpoint_new_segment(struct checkpoint *c);
+void checkpoint_set_cold(struct checkpoint *c);        /* nobody will read its contents soon (FS_COLD) */
 struct buf *checkpoint_manifest(struct checkpoint *c); /* the machine appends its part here */
 /* Who fills it does so piece by piece (base/fiber.h); NULL: in one go. */
 void checkpoint_set_fiber(struct checkpoint *c, struct fiber *f);

@@ -19,6 +19,7 @@ enum {
     FS_READ_ONLY = 2,
     FS_TRUNCATE = 4,
     FS_BULK = 8, /* much will be written: it goes to the disk bit by bit, so that syncs of other files find little before them */
+    FS_COLD = 16, /* with FS_BULK: nobody will read it soon, so the system need not keep in memory what the disk has */
 };
 
 typedef void (*fs_list_cb)(void *arg, const char *name);

@@ -23,7 +23,7 @@ enum {
 
 struct file {
     int fd;
-    bool bulk;
+    bool bulk, cold;
     const struct foreground *foreground; /* of a bulk file; may be NULL */
     size_t waiting; /* written since the disk had it all */
     char *path;     /* for words only */
@@ -37,6 +37,7 @@ static int posix_open(struct fs *fs, const char *path, int flags, struct file **
     struct file *f = mem_alloc(sizeof *f);
     f->fd = fd;
     f->bulk = flags & FS_BULK;
+    f->cold = flags & FS_COLD;
     f->foreground = f->bulk ? fs->self : NULL;
     f->waiting = 0;
     f->path = mem_strdup(path);
@@ -75,7 +76,9 @@ static int give_to_disk(struct file *f, struct err *err)
     f->waiting = 0;
     unsigned how = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
     bool failed = sync_file_range(f->fd, 0, 0, how) && errno != ENOSYS && errno != EINVAL;
-    return failed ? (int)err_set(err, ERR_IO, "write %s to the disk: %s", f->path, strerror(errno)) : 0;
+    if (failed) return (int)err_set(err, ERR_IO, "write %s to the disk: %s", f->path, strerror(errno));
+    if (f->cold) posix_fadvise(f->fd, 0, 0, POSIX_FADV_DONTNEED); /* if it does not listen, nothing is lost */
+    return 0;
 }
 
 /* The first `size` bytes of the parts, at most; how many parts that takes. */

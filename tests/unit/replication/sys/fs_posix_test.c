@@ -1,4 +1,5 @@
 /* Files of the operating system. */
+#include <linux/magic.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,6 +9,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -84,16 +86,17 @@ static void a_bulk_file_has_what_was_written(void **state)
     mem_free(bytes);
 }
 
-/* Bytes of the file that the disk does not have yet. */
-static uint64_t waiting_bytes(void)
+enum page_state { CACHED, DIRTY, BEING_WRITTEN, PAGE_STATES = 5 }; /* as cachestat() counts them */
+
+static uint64_t bytes_that_are(enum page_state wanted)
 {
-    uint64_t range[2] = {0, 0}, pages[5] = {0};
+    uint64_t range[2] = {0, 0}, pages[PAGE_STATES] = {0};
     FILE *f = fopen(path, "r");
     assert_non_null(f);
     long code = syscall(CACHESTAT, fileno(f), range, pages, 0);
     fclose(f);
     if (code) skip();
-    return (pages[1] + pages[2]) * (uint64_t)sysconf(_SC_PAGESIZE); /* dirty, and being written */
+    return pages[wanted] * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
 /* On a file system in memory nothing ever waits. */
@@ -106,9 +109,25 @@ static void little_of_a_bulk_file_waits_for_the_sync(void **state)
     fill(bytes);
     assert_int_equal(fs->open(fs, path, FS_CREATE | FS_TRUNCATE | FS_BULK, &f, NULL), 0);
     assert_int_equal(fs->pwritev(f, &(struct iovec){bytes, SIZE}, 1, 0, NULL), 0);
-    assert_in_range(waiting_bytes(), 0, WAITING_MAX);
+    assert_in_range(bytes_that_are(DIRTY) + bytes_that_are(BEING_WRITTEN), 0, WAITING_MAX);
     fs->close(f);
     mem_free(bytes);
+}
+
+static void little_of_a_cold_file_stays_in_memory(void **state)
+{
+    (void)state;
+    struct fs *fs = fs_posix();
+    struct file *f;
+    struct statfs about;
+    assert_int_equal(fs->open(fs, path, FS_CREATE | FS_TRUNCATE | FS_BULK | FS_COLD, &f, NULL), 0);
+    uint8_t *bytes = mem_zalloc(SIZE);
+    assert_int_equal(fs->pwritev(f, &(struct iovec){bytes, SIZE}, 1, 0, NULL), 0);
+    fs->close(f);
+    mem_free(bytes);
+    assert_int_equal(statfs(path, &about), 0);
+    if (about.f_type != EXT4_SUPER_MAGIC && about.f_type != XFS_SUPER_MAGIC) skip(); /* others may have no disk behind them */
+    assert_in_range(bytes_that_are(CACHED), 0, SIZE / 2);
 }
 
 /* A clock that stands still, and sees the sizes that a file has between steps. */
@@ -191,6 +210,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_bulk_file_has_what_was_written),
         cmocka_unit_test(little_of_a_bulk_file_waits_for_the_sync),
+        cmocka_unit_test(little_of_a_cold_file_stays_in_memory),
         cmocka_unit_test(a_large_message_goes_to_the_disk_and_back_in_steps),
         cmocka_unit_test(a_large_file_gives_its_blocks_back_in_steps),
         cmocka_unit_test(a_file_with_another_name_stays_whole),
