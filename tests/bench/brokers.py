@@ -4,6 +4,8 @@ Both offer the same: start, stop, uris, pids, leader, kill, start_node, ready. N
 started here, by pid.
 """
 
+import contextlib
+import ctypes
 import os
 import pathlib
 import secrets
@@ -24,7 +26,6 @@ from processes import Process, descendants, start_time
 NODES = 3
 START_TIMEOUT = 120.0
 QUEUE_ARGUMENTS = "x-queue-type=quorum"  # RabbitMQ's safe kind; to Warren a label
-CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 
 
 class Started:
@@ -252,14 +253,13 @@ def kill_all(pids):
 
 
 def cpu_seconds(pids):
-    total = 0
+    """Exact, where /proc counts in ticks of 10 ms. A process that has ended counts for nothing."""
+    total, clock = 0.0, ctypes.c_int()
     for pid in pids:
-        try:
-            words = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        except OSError:
-            continue
-        total += int(words[11]) + int(words[12])
-    return total / CLOCK_TICKS
+        with contextlib.suppress(OSError):
+            if not ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
+                total += time.clock_gettime(clock.value)
+    return total
 
 
 def memory_mb(pids):

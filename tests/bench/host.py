@@ -40,11 +40,11 @@ def confine(pids: list[int], allowed: list[int]) -> None:
 
 
 @contextlib.contextmanager
-def on_cores(count: int, pids: list[int]) -> typing.Iterator[None]:
-    """For a while the processes and their load have a machine with no more cores than that."""
-    all_of_them = cores()
-    confine(pids, all_of_them[:count])
+def on_cores(allowed: list[int], pids: list[int]) -> typing.Iterator[None]:
+    """For a while the processes and their load have a machine with no other cores than these."""
+    before = cores()
+    confine(pids, allowed)
     try:
         yield
     finally:
-        confine(pids, all_of_them)
+        confine(pids, before)

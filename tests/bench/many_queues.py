@@ -1,6 +1,5 @@
 """20,000 queues: how long one connection takes to declare them, and what they cost a node that has nothing to do."""
 
-import pathlib
 import time
 import typing
 
@@ -47,9 +46,8 @@ def answered(connection: amqp.Connection) -> int:
 
 
 def node_cpu_seconds(system: typing.Any) -> float:
-    """Of one node on average, by the scheduler's nanoseconds: an idle node has a clock tick in seconds."""
-    tasks = [task for pid in system.pids() for task in pathlib.Path(f"/proc/{pid}/task").iterdir()]
-    return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks) / 1e9 / len(system.pids())
+    """Of one node on average."""
+    return float(brokers.cpu_seconds(system.pids()) / len(system.pids()))
 
 
 def declares(run_nodes: typing.Callable[[int], typing.ContextManager[typing.Any]]) -> dict[str, float]:

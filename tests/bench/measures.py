@@ -3,6 +3,7 @@
 import json
 import pathlib
 import re
+import statistics
 import subprocess
 import tempfile
 import time
@@ -18,6 +19,7 @@ SCATTERED = 20        # queues that share them
 BACKLOG = 200_000     # messages of 128 bytes
 SETTLE_S = 5.0        # before memory is read
 REST_S = 60.0         # until what a load has left should be given back
+READER_TURNS = 7      # short ones, with and without readers: the difference is less than a machine changes in a minute
 KILL_RATE = 1000
 KILL_AFTER_S, KILL_WATCH_S = 2.0, 4.0
 CATCH_UP_TIMEOUT = 90.0
@@ -138,10 +140,11 @@ def stream_readers(bench, seconds):
     """What readers of the same tail cost the nodes, beyond what publishing does."""
     def cpu():
         return brokers.cpu_seconds(bench.system.pids())
-    none, one, many = (streams.cost_of_readers(bench.system.stream_addresses(), f"read-by-{count}", count, seconds, cpu)
-                       for count in (0, 1, streams.READERS))
-    return {"stream-reader": 1000 * (one - none), "stream-readers": 1000 * (many - none),
-            "stream-readers-ratio": (many - none) / max(one - none, 0.001)}
+    def cost(turn, count):
+        return streams.cost_of_readers(bench.system.stream_addresses(), f"read-{turn}-by-{count}", count, max(seconds / READER_TURNS, 1), cpu)
+    turns = [[cost(turn, count) for count in (0, 1, streams.READERS)] for turn in range(READER_TURNS)]
+    one, many = (statistics.median(costs[at] - costs[0] for costs in turns) for at in (1, 2))
+    return {"stream-reader": 1000 * one, "stream-readers": 1000 * many, "stream-readers-ratio": many / max(one, 0.001)}
 
 
 def latency(bench, seconds):

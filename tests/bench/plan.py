@@ -8,9 +8,9 @@ import host
 import many_queues
 import measures
 import scale
+import shards
 
 Figures = typing.Iterator[dict[str, typing.Any]]
-RunNode = typing.Callable[[int], typing.ContextManager[typing.Any]]   # a node of Warren with so many shards; gives its load tool
 STOLEN_MAX = 3.0    # percent of the processors' time
 
 
@@ -114,13 +114,16 @@ class Plan:
             if self.wants(f"alone-throughput-1q-{size}", f"alone-consumed-1q-{size}"):
                 yield from self.speed(bench, alone.full, bench, size, self.seconds / 2)
 
-    def of_nodes(self, bench: typing.Any, run_node: RunNode) -> Figures:
-        """Single nodes of Warren."""
+    def of_node(self, run_node: shards.RunNode) -> Figures:
+        """A single node of Warren; before the cluster has files to remove."""
         if self.wants_alone():
             with run_node(1) as one:
                 yield from self.of_one(one)
+
+    def of_shards(self, bench: typing.Any, run_node: shards.RunNode) -> Figures:
+        """Single nodes of Warren with one and with two. They take turns, so the host disturbs both alike."""
         if self.wants("shards"):
-            yield from self.speed(bench, alone.shards, run_node, self.seconds / 2)
+            yield from attempt(bench, shards.compare, run_node, self.seconds)
 
     def of_streams(self, bench: typing.Any) -> Figures:
         """The protocol that RabbitMQ has in a plugin, which Debian's package does not start."""

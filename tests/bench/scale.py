@@ -18,6 +18,7 @@ STORM = 15_000              # clients in each of two crowds
 DEEP = 100_000_000          # messages
 DISK_BYTES = 250            # that each of them needs, with some to spare
 SHORT = 500_000             # messages of the queue that the deep one is compared with
+PARTS = 20                  # of the deep one, with the short one between them: a machine's speed changes within minutes
 QUEUES, EACH = 100_000, 5   # messages in each
 HOUR = 3600
 Found = dict[str, float]
@@ -70,9 +71,13 @@ def consume(bench: typing.Any, queue: str, messages: int) -> float:
     return float(result["seconds"] / result["received"])
 
 
-def short_queue(bench: typing.Any) -> list[tuple[float, float]]:
-    """In and out, several times: each is over within a second."""
-    return [(publish(bench, "short", SHORT), consume(bench, "short", SHORT)) for _ in range(3)]
+def beside_short(bench: typing.Any, move: typing.Callable[[typing.Any, str, int], float], parts: int) -> list[float]:
+    """Parts of the deep queue go in or out: the speed of each, in percent of a short queue's just before it and just after it."""
+    def short() -> float:
+        times = {step: step(bench, "short", SHORT) for step in (publish, consume)}
+        return times[move]
+    times = [(short(), move(bench, "deep", DEEP // PARTS), short()) for _ in range(parts)]
+    return [100 * (before + after) / 2 / deep for before, deep, after in times]
 
 
 def deep_queue(run_nodes: RunNodes) -> Found:
@@ -80,14 +85,12 @@ def deep_queue(run_nodes: RunNodes) -> Found:
     with run_nodes(1) as bench:
         if shutil.disk_usage(bench.dir).free < DEEP * DISK_BYTES:
             raise measures.Failed(f"a deep queue needs {DEEP * DISK_BYTES / 1e9:.0f} GB in {bench.dir}")
-        short = short_queue(bench)
-        filled, first_half = publish(bench, "deep", DEEP), consume(bench, "deep", DEEP // 2)
+        filled, drained = beside_short(bench, publish, PARTS), beside_short(bench, consume, PARTS // 2)
         peak, start = peak_mib(bench.system), restart(bench.system)
-        drained = (first_half + consume(bench, "deep", DEEP // 2)) / 2
+        drained += beside_short(bench, consume, PARTS // 2)
         peak = max(peak, peak_mib(bench.system))
-        short_in, short_out = (statistics.median(times) for times in zip(*short, *short_queue(bench)))
-    return {"scale-depth-in": 100 * short_in / filled, "scale-depth-out": 100 * short_out / drained, "scale-depth-memory": peak,
-            "scale-depth-start": start}
+    return {"scale-depth-in": statistics.harmonic_mean(filled), "scale-depth-out": statistics.harmonic_mean(drained),
+            "scale-depth-memory": peak, "scale-depth-start": start}
 
 
 def queues(run_nodes: RunNodes) -> Found:

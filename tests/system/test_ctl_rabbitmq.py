@@ -261,7 +261,7 @@ def set_up(both):
     connection.call(1, "basic.consume", "basic.consume-ok", queue="q1", consumer_tag="reader",
                     arguments={"x-priority": 3})
     kit.wait_for("RabbitMQ's statistics know all of it", lambda: (
-        "q2" in both.ours(["rabbitmqctl", "list_queues"])[1] and "running\t1" in both.ours(
+        "q2\trunning" in both.ours(["rabbitmqctl", "list_queues", "name", "state"])[1] and "running\t1" in both.ours(
             ["rabbitmqctl", "list_connections", "state", "channels"])[1]
         and "up" in both.ours(["rabbitmqctl", "list_consumers", "activity_status"])[1]
         and "q1\trunning\t1" in both.ours(["rabbitmqctl", "list_queues", "name", "state", "consumers"])[1]
