@@ -75,7 +75,7 @@ struct engine_io {
 struct engine_params {
     const struct engine_io *io;
     struct fs *fs;
-    struct executor *log_executor, *store_executor, *read_executor;
+    struct executor *log_executor, *store_executor, *read_executor, *run_executor;
     struct foreground *foreground; /* of the node, with the clock of `io`; may be NULL */
     const char *data_dir;
     uint8_t node;

@@ -136,6 +136,7 @@ static int open_store(struct engine *e, uint32_t id, struct err *err)
                                  .random = random,
                                  .executor = e->params.store_executor,
                                  .read_executor = e->params.read_executor,
+                                 .run_executor = e->params.run_executor,
                                  .directory = directory,
                                  .failed = on_store_failed,
                                  .arg = e};

@@ -27,6 +27,7 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
     s->log_executor = executor_uv_open(&s->loop, "log");
     s->store_executor = executor_uv_open(&s->loop, "store");
     s->read_executor = executor_uv_open(&s->loop, "read");
+    s->run_executor = executor_uv_open(&s->loop, "runs");
     fs_posix_throttled(&s->throttled_fs, node_foreground(s->node));
     fs_counted_init(&s->fs, &s->throttled_fs);
     shard_world(s, &s->engine_io);
@@ -37,6 +38,7 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
         .log_executor = s->log_executor,
         .store_executor = s->store_executor,
         .read_executor = s->read_executor,
+        .run_executor = s->run_executor,
         .foreground = node_foreground(s->node),
         .data_dir = settings->data_dir,
         .node = settings->node,
@@ -106,6 +108,7 @@ static void close_handles(struct shard *s)
     executor_uv_close(s->log_executor);
     executor_uv_close(s->store_executor);
     executor_uv_close(s->read_executor);
+    executor_uv_close(s->run_executor);
     outside_answers_end(s->outside_answers);
     wake_end(&s->wake, NULL);
     uv_close((uv_handle_t *)&s->check, NULL);

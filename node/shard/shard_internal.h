@@ -83,7 +83,7 @@ struct shard {
     struct membership_params membership;
     struct fs throttled_fs;
     struct fs_counted fs; /* of log and stores, in front of it */
-    struct executor *log_executor, *store_executor, *read_executor;
+    struct executor *log_executor, *store_executor, *read_executor, *run_executor;
     struct links *links; /* the line of this shard's number, with every node */
     struct links *further[LINK_SHARDS_MAX]; /* lines.c: by line / shard_count; [0] is NULL */
     unsigned further_open;

@@ -211,7 +211,7 @@ static void depart(struct run *r, bool retires)
     run_paths(r->store, r->number, d->data, d->index);
     r->store->reads++;
     r->store->runs.departures++;
-    executor_submit(r->store->params.read_executor, &d->job);
+    executor_submit(r->store->params.run_executor, &d->job);
 }
 
 static void run_free(struct run *r)

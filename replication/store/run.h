@@ -5,7 +5,7 @@
  * The machine says when a run begins and ends, so all replicas have the same. What it appends is written soon, by a job;
  * a checkpoint syncs the files before its manifest names their length. Later bytes come again from the log after a crash.
  *
- * Thread:   the group's shard; files on the store's executor for reads.
+ * Thread:   the group's shard; files on the store's executors for runs and for reads.
  * Lifetime: a run lives from run_begin() or run_restore() to run_drop(), within its store's. */
 #ifndef WARREN_REPLICATION_STORE_RUN_H
 #define WARREN_REPLICATION_STORE_RUN_H

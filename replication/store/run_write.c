@@ -142,7 +142,7 @@ static void submit(struct store *store)
     runs->busy = true;
     runs->err.code = ERR_OK;
     store->reads++;
-    executor_submit(store->params.read_executor, &runs->job);
+    executor_submit(store->params.run_executor, &runs->job);
 }
 
 static void begin_writing(struct store *store);

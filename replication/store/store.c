@@ -331,6 +331,7 @@ int store_open(struct store **out, const struct store_params *params, struct err
 {
     struct store *store = mem_zalloc(sizeof *store);
     store->params = *params;
+    if (!params->run_executor) store->params.run_executor = params->read_executor;
     store->lineage = store->next_segment = 1;
     store->manifest_version = MANIFEST_VERSION_OLD;
     list_init(&store->blocks);

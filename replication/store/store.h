@@ -39,6 +39,7 @@ struct store_params {
     struct fs *fs;
     struct executor *executor;      /* checkpoints */
     struct executor *read_executor; /* reads: they must not stand behind a long checkpoint; may be the same in tests */
+    struct executor *run_executor;  /* writes runs and removes them, which reads must not wait for either; NULL: read_executor */
     const char *directory;          /* of this group replica */
     uint64_t random;                /* another one at each opening: segments get their identities from it */
     /* A segment turned out to be damaged or unreadable: this replica cannot go on, the node must stop. May be NULL. */

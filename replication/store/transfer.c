@@ -420,7 +420,7 @@ static void submit(struct transfer_sink *sink, void (*run)(struct job *), transf
     sink->arg = arg;
     sink->job = (struct job){.run = run, .done = on_done};
     sink->barrier = (struct job){.run = run_barrier, .done = on_barrier};
-    if (sink->store->runs.departures) executor_submit(sink->store->params.read_executor, &sink->barrier);
+    if (sink->store->runs.departures) executor_submit(sink->store->params.run_executor, &sink->barrier);
     else executor_submit(sink->store->params.executor, &sink->job);
 }
 

@@ -342,7 +342,7 @@ static void create_engine(struct sim_shard *s)
 {
     struct sim_node *n = s->node;
     struct world *w = n->w;
-    for (int i = 0; i < 3; i++) s->executors[i] = jobs_create();
+    for (int i = 0; i < SIM_EXECUTORS; i++) s->executors[i] = jobs_create();
     s->epoch = n->epoch;
     memset(s->past, 0, sizeof s->past);
     n->foreground = (struct foreground){.now_ns = world_now_ns, .self = w};
@@ -352,6 +352,7 @@ static void create_engine(struct sim_shard *s)
         .log_executor = s->executors[0],
         .store_executor = s->executors[1],
         .read_executor = s->executors[2],
+        .run_executor = s->executors[3],
         .foreground = w->options.seed % 2 ? &n->foreground : NULL,
         .data_dir = "",
         .node = n->id,
@@ -386,7 +387,7 @@ static void drain_executors(struct sim_node *n)
     while (more) {
         more = false;
         for (uint16_t s = 0; s < n->shard_count; s++) {
-            for (int i = 0; i < 3; i++)
+            for (int i = 0; i < SIM_EXECUTORS; i++)
                 while (jobs_pending(n->shards[s].executors[i])) {
                     jobs_step(n->shards[s].executors[i]);
                     more = true;
@@ -404,7 +405,7 @@ static void tear_down(struct sim_node *n)
         struct sim_shard *s = &n->shards[i];
         engine_destroy(s->engine);
         s->engine = NULL;
-        for (int e = 0; e < 3; e++) jobs_destroy(s->executors[e]);
+        for (int e = 0; e < SIM_EXECUTORS; e++) jobs_destroy(s->executors[e]);
     }
 }
 
@@ -505,7 +506,7 @@ void node_coming(struct sim_node *n, uint32_t line, uint8_t from, uint8_t type, 
 static void run_jobs(struct sim_shard *s)
 {
     struct world *w = s->node->w;
-    for (int i = 0; i < 3; i++) {
+    for (int i = 0; i < SIM_EXECUTORS; i++) {
         if (!jobs_pending(s->executors[i])) {
             s->job_due_ms[i] = 0;
             continue;

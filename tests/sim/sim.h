@@ -134,6 +134,8 @@ struct sim_group {
 void watch_machine(struct sim_group *g, struct machine *machine); /* of a group that is about to open */
 
 /* --- node.c --- */
+enum { SIM_EXECUTORS = 4 }; /* of a shard: log, checkpoints, reads, runs */
+
 struct sim_shard {
     struct sim_node *node;
     uint16_t id;
@@ -141,8 +143,8 @@ struct sim_shard {
     struct link_past past[SIM_NODES_MAX + 1]; /* of the others' processes */
     struct engine *engine;
     struct engine_io io;
-    struct executor *executors[3];
-    uint64_t job_due_ms[3];
+    struct executor *executors[SIM_EXECUTORS];
+    uint64_t job_due_ms[SIM_EXECUTORS];
     uint64_t sent_chunks[SIM_SENT_CHUNKS]; /* planted.c */
 };
 struct sim_node {

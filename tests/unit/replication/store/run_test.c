@@ -147,6 +147,20 @@ static void what_is_written_can_be_read(void **state)
     assert_int_equal(lines_of(r, 4, 0, 1000), 0);
 }
 
+/* At full load each write is many megabytes, and a reader would get one piece between two of them. */
+static void a_reader_does_not_wait_for_a_write(void **state)
+{
+    struct run_bench *r = *state;
+    append(r, 3, 100);
+    settle(r->b, 0);
+    append(r, 2, 200);
+    runs_turn(r->b->store, 0);
+    assert_int_equal(lines_of(r, 0, 0, 1 << 20), 1);
+    assert_int_equal(run_written(r->run), 3);
+    settle(r->b, 0);
+    reads_all(r, 5);
+}
+
 static void a_reader_begins_at_an_offset_or_a_time(void **state)
 {
     struct run_bench *r = *state;
@@ -254,7 +268,7 @@ static void a_checkpoint_waits_also_for_what_came_during_a_write(void **state)
     append(r, 1, 110);
     begin(r->b, 10);
     submit(r->b, "machine");
-    jobs_step(r->b->reads); /* the first write */
+    jobs_step(r->b->runs); /* the first write */
     while (jobs_pending(r->b->jobs)) jobs_step(r->b->jobs);
     assert_false(r->b->done);
     settle(r->b, 11);
@@ -703,6 +717,7 @@ int main(void)
 #define T(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         T(what_is_written_can_be_read),
+        T(a_reader_does_not_wait_for_a_write),
         T(a_reader_begins_at_an_offset_or_a_time),
         T(a_time_is_found_with_few_looks),
         T(batches_of_one_log_entry_share_a_line),

@@ -138,7 +138,7 @@ static inline int counting_list(struct fs *fs, const char *path, fs_list_cb each
 
 struct store_bench {
     struct counting_fs files;
-    struct executor *jobs, *reads;
+    struct executor *jobs, *reads, *runs;
     struct store *store;
     struct checkpoint *checkpoint; /* being filled */
     bool done, failed;
@@ -158,6 +158,7 @@ static inline int bench_try_open(struct store_bench *b, struct err *err)
     struct store_params params = {.fs = &b->files.fs,
                                   .executor = b->jobs,
                                   .read_executor = b->reads,
+                                  .run_executor = b->runs,
                                   .directory = BENCH_FOLDER,
                                   .failed = on_told,
                                   .arg = b};
@@ -191,6 +192,7 @@ static inline struct store_bench *bench_create_on(struct disk *disk)
     b->files.fs.self = &b->files;
     b->jobs = jobs_create();
     b->reads = jobs_create();
+    b->runs = jobs_create();
     return b;
 }
 
@@ -209,6 +211,7 @@ static inline void run_reads(struct store_bench *b)
 static inline void run_jobs(struct store_bench *b)
 {
     while (jobs_pending(b->jobs)) jobs_step(b->jobs);
+    while (jobs_pending(b->runs)) jobs_step(b->runs);
     run_reads(b);
 }
 
@@ -225,6 +228,7 @@ static inline void bench_destroy(struct store_bench *b)
     if (b->files.crashed) disk_destroy(b->files.crashed);
     jobs_destroy(b->jobs);
     jobs_destroy(b->reads);
+    jobs_destroy(b->runs);
     disk_destroy(b->files.disk);
     buf_close(&b->text);
     mem_free(b);
