@@ -347,7 +347,7 @@ static void a_drop_hides_no_failed_sync_from_a_checkpoint(void **state)
     submit(r->b, "machine");
     disk_fail_next_sync(r->b->files.disk);
     run_drop(r->run);
-    run_reads(r->b);
+    run_writes(r->b);
     settle(r->b, 2);
     assert_true(r->b->failed);
     opens_after_power_cuts(r->b->files.disk);

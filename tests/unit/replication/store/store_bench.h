@@ -208,10 +208,15 @@ static inline void run_reads(struct store_bench *b)
     while (jobs_pending(b->reads)) jobs_step(b->reads);
 }
 
+static inline void run_writes(struct store_bench *b)
+{
+    while (jobs_pending(b->runs)) jobs_step(b->runs);
+}
+
 static inline void run_jobs(struct store_bench *b)
 {
     while (jobs_pending(b->jobs)) jobs_step(b->jobs);
-    while (jobs_pending(b->runs)) jobs_step(b->runs);
+    run_writes(b);
     run_reads(b);
 }
 
