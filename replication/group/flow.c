@@ -5,6 +5,8 @@
  * would do harm. So what was handed to a link is handed to it once; more follows when the link has room; and a heartbeat,
  * which passes entries on the link, names nothing that may still be on its way.
  *
+ * A member holds in memory what it has not written yet. So one whose disk is slower than its link gets more when it has synced.
+ *
  * A member that did not take what it was sent (it was being opened, or installing a checkpoint) says so when it is asked
  * for the last entry. Then, and when its link broke, the core's next wish is carried out afresh. */
 #include "replication/group/group_internal.h"
@@ -12,6 +14,7 @@
 enum {
     FLOW_BYTES_MAX = 8 << 20,         /* of a group's entries that wait on a link; one message may always go */
     FLOW_LINK_BYTES_MAX = 256 << 20,  /* of everything that waits there, from whomever; large entries wait above it */
+    FLOW_UNSYNCED_MAX = 32 << 20,     /* of a group's entries that a member has not synced, and two messages */
     FLOW_LARGE_MIN = 64 << 10,        /* of such an entry */
     FLOW_ENTRIES_MAX = 256,           /* of one message */
 };
@@ -43,6 +46,17 @@ static uint64_t waiting(const struct group *g, const struct flow *f, uint64_t po
 static bool is_busy(const struct group *g, const struct flow *f)
 {
     return is_behind(f) || waiting(g, f, f->position) > 0;
+}
+
+static bool is_far_beyond_mark(const struct group *g, const struct flow *f)
+{
+    return f->beyond_mark >= (g->params.unsynced_bytes ? g->params.unsynced_bytes : FLOW_UNSYNCED_MAX) / 2;
+}
+
+/* Half of the bound lies before the mark and half behind it, so the member has enough to write while its answer is on its way. */
+static bool waits_for_sync(const struct group *g, const struct flow *f)
+{
+    return is_far_beyond_mark(g, f) && core_match_index(g->core, f->node) < f->mark;
 }
 
 void flow_forget(struct group *g, uint8_t node)
@@ -96,6 +110,8 @@ static bool send_some(struct group *g, struct flow *f)
                              .entry_count = count,
                              .entries = entries};
     send_entries(g, &m);
+    if (is_far_beyond_mark(g, f)) f->mark = f->sent, f->beyond_mark = 0;
+    f->beyond_mark += bytes;
     f->position = io(g)->position(io(g)->self, g->params.id, f->node);
     f->sent += count;
     f->sent_term = entries[count - 1]->term;
@@ -106,7 +122,7 @@ static bool send_some(struct group *g, struct flow *f)
 
 static bool has_room(const struct group *g, const struct flow *f)
 {
-    if (waiting(g, f, UINT64_MAX) >= FLOW_BYTES_MAX) return false;
+    if (waits_for_sync(g, f) || waiting(g, f, UINT64_MAX) >= FLOW_BYTES_MAX) return false;
     return log_entry_size(g->params.log, g->params.id, f->sent + 1) < FLOW_LARGE_MIN ||
            io(g)->congestion(io(g)->self, f->node) < FLOW_LINK_BYTES_MAX;
 }
@@ -129,14 +145,16 @@ static bool pump(struct group *g, struct flow *f, bool may_wait)
 /* An empty message that says "I lead", and what it can say of entries without harm. */
 static void beat(struct group *g, struct core_message m, struct flow *f)
 {
-    if (f && is_busy(g, f)) {
+    bool stalled = f && waits_for_sync(g, f) && !waiting(g, f, f->position); /* for ever, if it did not take them */
+    if (f && is_busy(g, f) && !stalled) {
         uint64_t match = core_match_index(g->core, f->node);
         m.prev_term = match ? log_entry_term(g->params.log, g->params.id, match) : 0;
         m.prev_index = m.prev_term ? match : 0;
         if (m.commit > m.prev_index) m.commit = m.prev_index;
-    } else if (f && f->sent > m.prev_index) { /* all that was sent has left: is it there? */
+    } else if (stalled || (f && f->sent > m.prev_index)) { /* all that was sent has left: is it there? */
         m.prev_index = f->probed = f->sent;
         m.prev_term = f->sent_term;
+        if (m.commit > m.prev_index) m.commit = m.prev_index;
     }
     m.entry_count = 0;
     m.entries = NULL;

@@ -106,6 +106,7 @@ struct group_params {
     uint64_t trailing_bytes;       /* log kept behind a checkpoint, so that a brief absence needs no transfer; 0:
                                       GROUP_TRAILING_BYTES */
     uint32_t trailing_entries; /* 0: GROUP_TRAILING_ENTRIES */
+    uint64_t unsynced_bytes;   /* of entries that a member is sent beyond what it has synced; 0: the product's */
     uint64_t transfer_rate;    /* bytes per second to a lagging replica; 0: no limit */
     uint32_t piece_bytes;      /* of a large chunk in one entry; 0: the product's, once group_know_pieces() was called */
     struct foreground *foreground; /* hears of small messages, and large chunks make way for them; may be NULL */

@@ -49,6 +49,7 @@ struct flow {
     uint64_t behind_ms;       /* since when it wants more than was sent */
     bool waits;               /* for no room, but because later is enough */
     uint64_t probed;          /* the member was asked whether it has this one; 0: no */
+    uint64_t mark, beyond_mark; /* an entry that was sent, and the bytes that followed it */
     uint64_t commit;
     uint64_t position; /* on the link, behind `sent` */
     uint64_t beat_ms;  /* when it last heard that we lead, whatever else is on its way */

@@ -223,6 +223,7 @@ static void io_opens(void *self, struct group_params *params)
     const struct sim_bugs *bugs = &n->w->options.bugs;
     params->trailing_bytes = 4 << 10;
     params->trailing_entries = 8;
+    params->unsynced_bytes = !n->w->options.trap && n->w->options.seed % 4 == 1 ? 8 * (uint64_t)piece_bytes(&n->w->options) : 0;
     params->piece_bytes = piece_bytes(&n->w->options);
     if (bugs->repair_off) params->faults.repair_off[bugs->repair_off] = true;
     store_name_identities(params->store); /* also without a controller that raises the level */

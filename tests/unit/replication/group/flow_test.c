@@ -105,6 +105,52 @@ static void entries_wait_for_room_on_the_link(void **state)
     assert_int_equal(b->heard[PEER].entries, 7);
 }
 
+/* The link takes all, and the third member syncs all; the peer nothing. Returns the last entry that it has. */
+static uint64_t outrun_peer(struct bench *b)
+{
+    b->params.unsynced_bytes = 8 * MIB;
+    uint64_t known = send_one(b);
+    b->waiting = 0;
+    for (int i = 1; i < 20; i++) {
+        propose(b, MIB);
+        acknowledge(b, 3);
+    }
+    assert_int_equal(status(b).commit_index, known + 20);
+    assert_int_equal(b->heard[PEER].entries, 8);
+    return known;
+}
+
+static void answer(struct bench *b, uint64_t last, uint64_t rejected)
+{
+    say(b, PEER,
+        (struct core_message){.type = CORE_APPEND_ENTRIES_RESULT, .term = status(b).term, .rejected = rejected, .last_log_index = last});
+    turn(b);
+}
+
+static void a_peer_with_a_slow_disk_gets_more_when_it_has_synced(void **state)
+{
+    struct bench *b = *state;
+    uint64_t known = outrun_peer(b);
+    answer(b, known + 3, 0);
+    assert_int_equal(b->heard[PEER].entries, 8);
+    answer(b, known + 4, 0);
+    assert_int_equal(b->heard[PEER].entries, 12);
+    answer(b, known + 12, 0);
+    assert_int_equal(b->heard[PEER].entries, 20);
+}
+
+static void one_that_never_syncs_since_it_took_nothing_gets_them_again(void **state)
+{
+    struct bench *b = *state;
+    uint64_t known = outrun_peer(b);
+    pass_with_third(b, 200);
+    assert_int_equal(b->heard[PEER].last_prev, known + 8);
+    assert_true(b->heard[PEER].last_commit <= known + 8);
+    answer(b, known, known + 8);
+    pass_with_third(b, 200);
+    assert_true(b->heard[PEER].entries > 8);
+}
+
 /* --- a follower --- */
 
 /* It hears a leader; then, for `ms`, parts of an entry only. */
@@ -149,6 +195,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_peer_that_has_not_taken_an_entry_gets_it_again, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_link_that_broke_gets_the_entry_again, set_up, tear_down),
         cmocka_unit_test_setup_teardown(entries_wait_for_room_on_the_link, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_peer_with_a_slow_disk_gets_more_when_it_has_synced, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(one_that_never_syncs_since_it_took_nothing_gets_them_again, set_up, tear_down),
         cmocka_unit_test_setup_teardown(parts_of_an_entry_are_a_sign_of_life, set_up, tear_down),
         cmocka_unit_test_setup_teardown(silence_is_none, set_up, tear_down),
         cmocka_unit_test_setup_teardown(parts_of_what_an_old_leader_sent_count_for_a_while_only, set_up, tear_down),
