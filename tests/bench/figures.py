@@ -7,6 +7,7 @@ import statistics
 import tempfile
 import time
 
+DEPTHS = {"mirrored-depth": "each node", "scale-depth": "one node"}
 # figure, words, unit, the ratio Warren to RabbitMQ that is wanted: ("min", 10) at least, ("max", 0.1) at most, None
 ROWS = [
     ("throughput-1q-128", "1 queue, 128 B", "msg/s", ("min", 10)),
@@ -67,10 +68,9 @@ ROWS = [
     ("scale-clients-memory", "50,000 connections, each", "KiB", None),
     ("scale-clients-storm", "10,600 clients back after a kill", "s", None),
     ("scale-clients-health", "slowest health check beside them", "ms", None),
-    ("scale-depth-memory", "one node: 100 million messages, memory", "MiB", None),
-    ("scale-depth-in", "in, of a short queue's speed", "%", None),
-    ("scale-depth-out", "out, of a short queue's speed", "%", None),
-    ("scale-depth-start", "start, killed in the drain", "s", None),
+    *((f"{name}-{key}", words.format(nodes), unit, None) for name, nodes in DEPTHS.items() for key, words, unit in (
+        ("memory", "{}: 100 million messages, memory", "MiB"), ("in", "in, of a short queue's speed", "%"),
+        ("out", "out, of a short queue's speed", "%"), ("start", "start, killed in the drain", "s"))),
     ("scale-queues-memory", "one node: 100,000 queues of 5, memory", "MiB", None),
     ("scale-queues-start", "start after a kill", "s", None),
 ]
@@ -80,8 +80,9 @@ OWN = {"stream-ratio": ("min", 3), "stream-readers-ratio": ("max", 10), "latency
        "shards-one-waiting": ("min", 1), "shards-growth": ("min", 1.6),
        "queues-declare": ("max", 5), "queues-declare-channels": ("max", 5), "queues-declare-no-wait": ("max", 5),
        "queues-idle": ("max", 0.1), "alone-queues-idle": ("max", 0.1),
-       "scale-clients-memory": ("max", 6), "scale-clients-storm": ("max", 5), "scale-depth-memory": ("max", 150),
-       "scale-depth-in": ("min", 70), "scale-depth-out": ("min", 70), "scale-depth-start": ("max", 2),
+       "scale-clients-memory": ("max", 6), "scale-clients-storm": ("max", 5),
+       **{f"{name}-{key}": goal for name in DEPTHS
+          for key, goal in (("memory", ("max", 150)), ("in", ("min", 70)), ("out", ("min", 70)), ("start", ("max", 2)))},
        "latency-p50": ("max", 0.5), "latency-p99": ("max", 2),
        **{key: ("min", 98) for key, *_ in ROWS if "consumed-" in key}}
 TITLES = {"warren": "Warren", "rabbitmq": "RabbitMQ"}

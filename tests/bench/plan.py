@@ -70,8 +70,9 @@ class Plan:
                 yield many_queues.idle(bench.system, one.system)
 
     def of_scale(self, bench: typing.Any, run_nodes: scale.RunNodes) -> Figures:
-        """Of Warren; ten minutes together."""
-        for name, measure in (("scale-clients", scale.clients), ("scale-queues", scale.queues), ("scale-depth", scale.deep_queue)):
+        """Of Warren; twenty minutes together."""
+        for name, measure in (("scale-clients", scale.clients), ("scale-queues", scale.queues), ("scale-depth", scale.deep_queue_alone),
+                              ("mirrored-depth", scale.deep_queue_mirrored)):
             if self.wants(name):
                 yield from attempt(bench, measure, run_nodes)
 

@@ -16,8 +16,9 @@ import crowds
 CLIENTS = 16_667            # of each node
 STORM = 15_000              # clients in each of two crowds
 DEEP = 100_000_000          # messages
-DISK_BYTES = 250            # that each of them needs, with some to spare
+DISK_BYTES = 200            # that each of them needs, with some to spare
 SHORT = 500_000             # messages of the queue that the deep one is compared with
+SHORT_QUEUES = 16           # to choose it from
 PARTS = 20                  # of the deep one, with the short one between them: a machine's speed changes within minutes
 QUEUES, EACH = 100_000, 5   # messages in each
 HOUR = 3600
@@ -42,16 +43,16 @@ def clients(run_nodes: RunNodes) -> Found:
 
 
 def peak_mib(system: brokers.Warren) -> float:
-    """The most that the node's process has had resident."""
-    status = pathlib.Path(f"/proc/{system.pids()[0]}/status").read_text(encoding="ascii")
-    return next(int(line.split()[1]) for line in status.splitlines() if line.startswith("VmHWM")) / 1024
+    """The most that a node's process has had resident."""
+    lines = (line for pid in system.pids() for line in pathlib.Path(f"/proc/{pid}/status").read_text(encoding="ascii").splitlines())
+    return max(int(line.split()[1]) for line in lines if line.startswith("VmHWM")) / 1024
 
 
-def restart(system: brokers.Warren) -> float:
+def restart(system: brokers.Warren, node: int = 0) -> float:
     """Seconds that the node needs after a kill."""
-    system.kill(0)
+    system.kill(node)
     began = time.monotonic()
-    system.start_node(0)
+    system.start_node(node)
     system.ready()
     return time.monotonic() - began
 
@@ -71,26 +72,45 @@ def consume(bench: typing.Any, queue: str, messages: int) -> float:
     return float(result["seconds"] / result["received"])
 
 
-def beside_short(bench: typing.Any, move: typing.Callable[[typing.Any, str, int], float], parts: int) -> list[float]:
-    """Parts of the deep queue go in or out: the speed of each, in percent of a short queue's just before it and just after it."""
+def short_queue(bench: typing.Any, leader: int) -> str:
+    """One that is as far from the client as the deep queue, which has this leader."""
+    for name in (f"short-{number}" for number in range(SHORT_QUEUES)):
+        bench.run(bench.system.uris(), name, 128, "--pmessages", 1, "--confirm", 1)
+        if bench.system.leader(measures.PREFIX + name) == leader:
+            return name
+    raise measures.Failed(f"none of {SHORT_QUEUES} queues has the leader of the deep one")
+
+
+def beside_short(bench: typing.Any, other: typing.Any, move: typing.Callable[[typing.Any, str, int], float], parts: int) -> list[float]:
+    """Parts of the deep queue go in or out: the speed of each, in percent of a short queue's just before it and just after it. That one
+    is on other nodes, whose memory does not count."""
     def short() -> float:
-        times = {step: step(bench, "short", SHORT) for step in (publish, consume)}
-        return times[move]
+        queue = short_queue(other, bench.system.leader(measures.PREFIX + "deep"))
+        return {step: step(other, queue, SHORT) for step in (publish, consume)}[move]
     times = [(short(), move(bench, "deep", DEEP // PARTS), short()) for _ in range(parts)]
     return [100 * (before + after) / 2 / deep for before, deep, after in times]
 
 
-def deep_queue(run_nodes: RunNodes) -> Found:
-    """One node, which is killed in the middle of the drain."""
-    with run_nodes(1) as bench:
-        if shutil.disk_usage(bench.dir).free < DEEP * DISK_BYTES:
-            raise measures.Failed(f"a deep queue needs {DEEP * DISK_BYTES / 1e9:.0f} GB in {bench.dir}")
-        filled, drained = beside_short(bench, publish, PARTS), beside_short(bench, consume, PARTS // 2)
-        peak, start = peak_mib(bench.system), restart(bench.system)
-        drained += beside_short(bench, consume, PARTS // 2)
+def deep_queue(run_nodes: RunNodes, nodes: int, name: str) -> Found:
+    """The queue's leader is killed in the middle of the drain."""
+    with run_nodes(nodes) as bench, run_nodes(nodes) as other:
+        if shutil.disk_usage(bench.dir).free < nodes * DEEP * DISK_BYTES:
+            raise measures.Failed(f"a deep queue needs {nodes * DEEP * DISK_BYTES / 1e9:.0f} GB in {bench.dir}")
+        bench.run(bench.system.uris(), "deep", 128, "--pmessages", 1, "--confirm", 1)
+        filled, drained = beside_short(bench, other, publish, PARTS), beside_short(bench, other, consume, PARTS // 2)
+        peak, start = peak_mib(bench.system), restart(bench.system, bench.system.leader(measures.PREFIX + "deep"))
+        drained += beside_short(bench, other, consume, PARTS // 2)
         peak = max(peak, peak_mib(bench.system))
-    return {"scale-depth-in": statistics.harmonic_mean(filled), "scale-depth-out": statistics.harmonic_mean(drained),
-            "scale-depth-memory": peak, "scale-depth-start": start}
+    return {f"{name}-in": statistics.harmonic_mean(filled), f"{name}-out": statistics.harmonic_mean(drained),
+            f"{name}-memory": peak, f"{name}-start": start}
+
+
+def deep_queue_alone(run_nodes: RunNodes) -> Found:
+    return deep_queue(run_nodes, 1, "scale-depth")
+
+
+def deep_queue_mirrored(run_nodes: RunNodes) -> Found:
+    return deep_queue(run_nodes, brokers.NODES, "mirrored-depth")
 
 
 def queues(run_nodes: RunNodes) -> Found:
