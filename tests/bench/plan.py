@@ -50,10 +50,9 @@ class Plan:
         """One of these figures."""
         return not self.only or any(name.startswith(word) for word in self.only for name in names)
 
-    def wants_alone(self) -> bool:
-        """Something of a single node."""
-        names = [f"alone-{kind}-1q-{size}" for kind in ("throughput", "consumed") for size in measures.SIZES]
-        return self.wants("alone-latency", *names)
+    def alone_sizes(self) -> list[int]:
+        """Of the messages with which a single node is to be loaded."""
+        return [size for size in measures.SIZES if self.wants(f"alone-throughput-1q-{size}", f"alone-consumed-1q-{size}")]
 
     def of_machine(self, bench: typing.Any) -> Figures:
         """What no broker can do without."""
@@ -111,18 +110,24 @@ class Plan:
         """What one node shows; a shorter time does, as there is nobody else."""
         if self.wants("alone-latency"):
             yield from self.speed(bench, alone.ordinary, bench, self.seconds / 2)
-        for size in measures.SIZES:
-            if self.wants(f"alone-throughput-1q-{size}", f"alone-consumed-1q-{size}"):
-                yield from self.speed(bench, alone.full, bench, size, self.seconds / 2)
+        yield from self.of_one_at_full_load(bench)
 
-    def of_node(self, run_node: shards.RunNode) -> Figures:
-        """A single node of Warren; before the cluster has files to remove."""
-        if self.wants_alone():
+    def of_one_at_full_load(self, bench: typing.Any) -> Figures:
+        """It leaves the disk gigabytes to remove."""
+        for size in self.alone_sizes():
+            yield from self.speed(bench, alone.full, bench, size, self.seconds / 2)
+
+    def of_quiet_node(self, run_node: shards.RunNode) -> Figures:
+        """A single node of Warren, before any full load."""
+        if self.wants("alone-latency"):
             with run_node(1) as one:
-                yield from self.of_one(one)
+                yield from self.speed(one, alone.ordinary, one, self.seconds / 2)
 
-    def of_shards(self, bench: typing.Any, run_node: shards.RunNode) -> Figures:
-        """Single nodes of Warren with one and with two. They take turns, so the host disturbs both alike."""
+    def of_busy_nodes(self, bench: typing.Any, run_node: shards.RunNode) -> Figures:
+        """Single nodes of Warren. Those with one shard and with two take turns, so the host disturbs both alike."""
+        if self.alone_sizes():
+            with run_node(1) as one:
+                yield from self.of_one_at_full_load(one)
         if self.wants("shards"):
             yield from attempt(bench, shards.compare, run_node, self.seconds)
 
