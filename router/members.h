@@ -22,12 +22,14 @@ enum {
  * cluster works at the lowest level of its members and never goes back; what is newer is proposed only at
  * topology_level() (decision 0011). */
 #ifndef WARREN_LEVEL /* the test of rolling upgrades builds a program of the next level */
-#define WARREN_LEVEL 4
+#define WARREN_LEVEL 5
 #endif
 enum { LEVEL_NOW = WARREN_LEVEL };
 enum { LEVEL_OF_PAUSES = 3, LEVEL_OF_MESSAGE_GROUPS = 3, LEVEL_OF_LOGS = 3,
        LEVEL_OF_SHARDS = 3 /* nodes may have different numbers of them */,
        LEVEL_OF_PLACES = 4 /* a leader says by mail where a reader of a log begins */ };
+/* Everything that the release after df0d79b adds to commands, frames and stored state waits for this feature level. */
+enum { LEVEL_OF_ACCOUNTING = 5 };
 enum member_state { MEMBER_UNKNOWN, MEMBER_IN, MEMBER_DRAINING, MEMBER_LEAVING, MEMBER_GONE };
 
 struct member {
