@@ -8,17 +8,12 @@
 /* --- rings --- */
 
 /* Never 0. The bodies of deliveries do not count: their number does. */
-static uint64_t mail_bytes(const struct mail *m)
-{
-    return sizeof *m + m->part.size + m->effects.count * sizeof *m->effects.items;
-}
-
 void engine_post(struct engine *e, uint16_t to, struct mail *m)
 {
     CHECK(to != e->params.shard && to < e->params.shard_count);
     m->shard = e->params.shard;
     if (m->node == 0) m->node = e->params.node;
-    e->posted_bytes[to] += mail_bytes(m);
+    e->posted[to] = true;
     struct engine *sibling = e->io->sibling(e->io->self, to); /* NULL: it goes in the first turn, then */
     if (sibling && list_empty(&e->overflow[to]) && ring_push(sibling->rings_in[e->params.shard], m)) return;
     list_append(&e->overflow[to], &m->link);
@@ -30,14 +25,13 @@ static void push_overflow(struct engine *e, uint16_t to)
     struct ring *ring = e->io->sibling(e->io->self, to)->rings_in[e->params.shard];
     while (!list_empty(&e->overflow[to])) {
         struct mail *m = LIST_ITEM(e->overflow[to].next, struct mail, link);
-        uint64_t bytes = mail_bytes(m); /* in the ring it is the sibling's */
         list_remove(&m->link);
         if (!ring_push(ring, m)) {
             list_prepend(&e->overflow[to], &m->link);
             return;
         }
         e->overflow_count--;
-        e->posted_bytes[to] += bytes;
+        e->posted[to] = true;
     }
 }
 
@@ -75,8 +69,8 @@ void carrier_take(struct engine *e)
 void carrier_wake(struct engine *e)
 {
     for (uint16_t to = 0; to < e->params.shard_count; to++) {
-        if (e->posted_bytes[to]) e->io->wake(e->io->self, to, e->posted_bytes[to] <= ENGINE_MAIL_LITTLE);
-        e->posted_bytes[to] = 0;
+        if (e->posted[to]) e->io->wake(e->io->self, to);
+        e->posted[to] = false;
     }
 }
 
@@ -289,7 +283,7 @@ void carrier_open(struct engine *e)
     uint16_t count = e->params.shard_count;
     e->rings_in = mem_zalloc(count * sizeof *e->rings_in);
     e->overflow = mem_zalloc(count * sizeof *e->overflow);
-    e->posted_bytes = mem_zalloc(count * sizeof *e->posted_bytes);
+    e->posted = mem_zalloc(count * sizeof *e->posted);
     for (uint16_t i = 0; i < count; i++) {
         list_init(&e->overflow[i]);
         if (i != e->params.shard) e->rings_in[i] = ring_create(ENGINE_RING_CAPACITY);
@@ -338,5 +332,5 @@ void carrier_close(struct engine *e)
     }
     mem_free(e->rings_in);
     mem_free(e->overflow);
-    mem_free(e->posted_bytes);
+    mem_free(e->posted);
 }

@@ -20,7 +20,6 @@ struct engine;
 
 enum {
     ENGINE_RING_CAPACITY = 4096, /* mails on their way between two shards; beyond, the sender stops reading sockets */
-    ENGINE_MAIL_LITTLE = 32768,  /* bytes for a sibling in one turn: some 100 us of its work */
     ENGINE_MAIL = 64,            /* mail between shards from this type on is not the engine's: engine_io.take */
 };
 
@@ -53,11 +52,8 @@ struct engine_io {
     uint64_t (*position)(void *self, uint8_t node, uint32_t group);
     /* --- the node --- */
     struct engine *(*sibling)(void *self, uint16_t shard); /* NULL while the node opens its shards */
-    void (*wake)(void *self, uint16_t shard, bool little); /* a sibling: it has got mail */
+    void (*wake)(void *self, uint16_t shard);              /* a sibling: it has got mail */
     void (*turn_soon)(void *self);                         /* another turn, even if nothing else happens */
-    /* Nobody waits for this thread, and the disk is quick: it may write a little itself. May be NULL: never. */
-    bool (*may_block)(void *self);
-    void (*blocks)(void *self);                            /* ... and does so now; may be NULL */
     void (*epoch_gone)(void *self, uint32_t epoch);        /* as in broker_io */
     void (*epoch_taken)(void *self, uint32_t epoch);
     void (*seed)(void *self, struct buf *items); /* as in broker_io */

@@ -46,7 +46,7 @@ struct engine {
 
     struct ring **rings_in; /* from each sibling */
     struct list *overflow;  /* towards each sibling: mail that did not fit */
-    uint64_t *posted_bytes; /* for each sibling since it was woken */
+    bool *posted;           /* for each sibling: it got mail since it was last woken */
     size_t overflow_count;
     uint64_t entries_to;   /* bit per node: the next write to its link has entries */
     uint32_t epoch_wanted; /* 0: none */

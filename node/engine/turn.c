@@ -126,18 +126,6 @@ static void send_all(struct engine *e)
     carrier_wake(e);
 }
 
-/* Who waits for this write is answered at once, not in the next turn. What the answers lead to is written by that one. */
-static void write_here(struct engine *e, uint64_t clock)
-{
-    if (e->io->blocks) e->io->blocks(e->io->self);
-    log_flush_here(e->log);
-    step_ended(e);
-    e->now_ms = e->io->now_ms(e->io->self);
-    rounds(e, clock);
-    send_all(e);
-    if (!log_idle(e->log)) e->io->turn_soon(e->io->self);
-}
-
 void engine_turn(struct engine *e)
 {
     void *self = e->io->self;
@@ -159,11 +147,9 @@ void engine_turn(struct engine *e)
         e->log_retry_at_ms = e->now_ms + LOG_RETRY_MS;
         log_retry(e->log);
     }
-    bool here = log_flush_is_little(e->log) && e->io->may_block && e->io->may_block(self);
-    if (!here) log_flush(e->log);
+    log_flush(e->log);
     step_ended(e);
     send_all(e); /* others sync meanwhile */
-    if (here) write_here(e, clock);
 }
 
 bool engine_has_work(const struct engine *e)

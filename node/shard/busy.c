@@ -15,7 +15,7 @@ static uint64_t now_ns(clockid_t clock)
 
 void busy_second(struct shard *s)
 {
-    uint64_t used_ns = now_ns(s->cpu_clock), at_ns = now_ns(CLOCK_MONOTONIC);
+    uint64_t used_ns = now_ns(CLOCK_THREAD_CPUTIME_ID), at_ns = now_ns(CLOCK_MONOTONIC);
     uint64_t passed_ns = at_ns - s->busy_at_ns;
     if (s->busy_at_ns && passed_ns) {
         unsigned now = (unsigned)((used_ns - s->busy_used_ns) * 1000 / passed_ns);

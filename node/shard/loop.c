@@ -86,7 +86,6 @@ void loop_setup(struct shard *s)
 {
     uv_loop_init(&s->loop);
     wake_open(&s->wake, &s->loop, on_wake, s);
-    shared_loop_init(&s->shared, &s->loop, &s->wake);
     uv_check_init(&s->loop, &s->check);
     uv_timer_init(&s->loop, &s->timer);
     uv_idle_init(&s->loop, &s->idle);

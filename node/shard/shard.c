@@ -71,7 +71,6 @@ int shard_open(struct shard **out, struct node *node, const struct node_settings
     s->settings = settings;
     s->id = id;
     s->epoch = epoch;
-    s->cpu_clock = CLOCK_THREAD_CPUTIME_ID;
     list_init(&s->connections);
     list_init(&s->dirty);
     list_init(&s->congested);
@@ -152,7 +151,6 @@ void shard_close(struct shard *s)
 {
     while (uv_run(&s->loop, UV_RUN_NOWAIT)) {
     }
-    shared_loop_close(&s->shared);
     wake_close(&s->wake);
     uv_loop_close(&s->loop);
     engine_destroy(s->engine);

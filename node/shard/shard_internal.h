@@ -14,7 +14,6 @@
 #include "node/shard/shard.h"
 #include "replication/link/link.h"
 #include "replication/sys/fs_counted.h"
-#include "replication/sys/shared_loop.h"
 #include "replication/sys/throttle.h"
 #include "replication/sys/wake.h"
 
@@ -70,9 +69,6 @@ struct shard {
     pthread_t thread;
     uv_loop_t loop;
     struct wake wake;
-    struct shared_loop shared;
-    uint64_t unwoken;    /* bit per sibling that has a little mail from this one and does not know */
-    clockid_t cpu_clock; /* of its own thread, whichever takes a turn */
     uv_check_t check;
     uv_timer_t timer;
     uv_idle_t idle;
@@ -118,7 +114,6 @@ struct shard {
     uint64_t step_max_ns, steps_until_ms; /* of the minute under way */
     atomic_ullong step_longest_ns;        /* of it and the one before */
     uint64_t busy_at_ns, busy_used_ns;
-    uint64_t syncs_seen, sync_ns_seen, sync_ns; /* may_block.c; the last is the average */
     bool links_closed;
     atomic_ullong unsaved_bytes; /* of the log, that checkpoints may have to write to segments */
     uint64_t alarm_at_ms;        /* the next look at disk and memory; shard 0 */
@@ -142,10 +137,6 @@ struct foreground *node_foreground(struct node *n); /* NULL: nothing is throttle
 /* loop.c */
 void loop_setup(struct shard *s);
 void turn_soon(struct shard *s); /* another turn before the loop sleeps */
-
-/* thread.c */
-void thread_wake_sibling(struct shard *s, uint16_t sibling, bool little); /* little mail: after the turn */
-void thread_wake_unwoken(struct shard *s);                                /* now, for the turn will take a while */
 
 /* shard.c: moves a shard that stops on; called at the end of each turn */
 void shard_phase_turn(struct shard *s);
@@ -198,9 +189,6 @@ void busy_second(struct shard *s);
 
 /* thrift.c: memory goes back to the system */
 void thrift_second(struct shard *s);
-
-/* may_block.c: nothing else has happened yet, and the disk is quick */
-bool shard_may_block(struct shard *s);
 
 /* standing.c */
 void standing_second(struct shard *s);

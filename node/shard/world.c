@@ -112,24 +112,14 @@ static struct engine *io_sibling(void *self, uint16_t shard)
     return sibling ? sibling->engine : NULL;
 }
 
-static void io_wake(void *self, uint16_t shard, bool little)
+static void io_wake(void *self, uint16_t shard)
 {
-    thread_wake_sibling(self, shard, little);
+    wake_any(&node_shard(((struct shard *)self)->node, shard)->wake);
 }
 
 static void io_turn_soon(void *self)
 {
     turn_soon(self);
-}
-
-static bool io_may_block(void *self)
-{
-    return shard_may_block(self);
-}
-
-static void io_blocks(void *self)
-{
-    thread_wake_unwoken(self);
 }
 
 static void io_epoch_gone(void *self, uint32_t epoch)
@@ -223,8 +213,6 @@ void shard_world(struct shard *s, struct engine_io *io)
         .sibling = io_sibling,
         .wake = io_wake,
         .turn_soon = io_turn_soon,
-        .may_block = io_may_block,
-        .blocks = io_blocks,
         .epoch_gone = io_epoch_gone,
         .epoch_taken = io_epoch_taken,
         .seed = io_seed,

@@ -132,22 +132,6 @@ void log_flush(struct log *l)
     else flush_start(l);
 }
 
-/* A new file takes long: it is made, or renamed, and its folder synced. */
-bool log_flush_is_little(const struct log *l)
-{
-    const struct flush *f = &l->flushes[l->filling];
-    if (l->writing || l->broken || l->waiting) return false;
-    if (!f->count || f->opened_count || !f->file || !f->file->file) return false;
-    return l->next_lsn - f->records[0].lsn <= LOG_LITTLE_BYTES;
-}
-
-bool log_flush_here(struct log *l)
-{
-    if (!log_flush_is_little(l)) return false;
-    flush_here(l);
-    return true;
-}
-
 uint64_t log_durable(const struct log *l)
 {
     return l->durable;

@@ -72,10 +72,6 @@ uint64_t log_copy_bytes(const struct log *log, uint32_t group); /* that its entr
 
 /* Starts writing what was appended, if the writer is free (else it starts by itself when it is). */
 void log_flush(struct log *log);
-/* The same at once and on this thread, when what was appended is so little that handing it over would take longer than writing
- * it. Sync included: log_on_durable() is told before it returns. False: it was not little, or the writer is busy. */
-bool log_flush_here(struct log *log);
-bool log_flush_is_little(const struct log *log); /* log_flush_here() would do it */
 uint64_t log_durable(const struct log *log); /* every position <= this is on stable storage */
 uint64_t log_end(const struct log *log);     /* behind the last durable record: less, from a start until the next flush */
 /* Called on the shard's thread whenever log_durable() grew. */

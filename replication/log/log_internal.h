@@ -18,7 +18,6 @@ enum {
     LOG_PATH_SIZE = 600,
     LOG_WRITE_BYTES = 1 << 20,  /* gathered for one write: behind a slow disk a flush has a hundred times as much */
     LOG_BLOCK_SIZE = 4096,      /* of the usual file systems */
-    LOG_LITTLE_BYTES = 8 << 10, /* a flush of this thread's own */
 };
 
 #define LOG_INDEX_MAX ((uint64_t)1 << 62) /* nothing gets so far: a higher one is damage */
@@ -182,7 +181,6 @@ void room_wait(struct log *l, struct flush *f);   /* it found no room */
 
 /* write.c */
 void flush_start(struct log *l);
-void flush_here(struct log *l); /* as flush_start(), without the executor */
 void flush_submit(struct flush *f); /* also once more, from its beginning */
 int flush_write(struct flush *f);
 

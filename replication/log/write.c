@@ -95,16 +95,6 @@ static void run(struct job *job)
     f->err.code = (enum err_code)flush_write(f);
 }
 
-static void done(struct job *job);
-
-static void prepare(struct flush *f)
-{
-    f->job = (struct job){.run = run, .done = done};
-    f->syncs = 0;
-    f->err.code = ERR_OK;
-    f->log->writing = true;
-}
-
 static void empty(struct flush *f)
 {
     for (size_t i = 0; i < f->count; i++) {
@@ -140,36 +130,25 @@ static void done(struct job *job)
     if (l->durable_cb) l->durable_cb(l->durable_arg);
 }
 
-/* What was appended, ready to be written; the next records go to the other flush. */
-static struct flush *begin(struct log *l)
+/* Hands what was appended to the writer; the next records go to the other flush. */
+void flush_start(struct log *l)
 {
     struct flush *f = &l->flushes[l->filling];
+    l->flush_wanted = false;
+    if (!f->count || l->broken || l->waiting) return;
     f->log = l;
     f->end_lsn = l->next_lsn;
     f->claim = l->claim;
     l->filling ^= 1;
-    return f;
-}
-
-void flush_start(struct log *l)
-{
-    l->flush_wanted = false;
-    if (!l->flushes[l->filling].count || l->broken || l->waiting) return;
-    flush_submit(begin(l));
-}
-
-void flush_here(struct log *l)
-{
-    l->flush_wanted = false;
-    struct flush *f = begin(l);
-    prepare(f);
-    run(&f->job);
-    done(&f->job);
+    flush_submit(f);
 }
 
 /* All of it is written anew, also what was before the file that found no room: so it does not matter how far it came. */
 void flush_submit(struct flush *f)
 {
-    prepare(f);
+    f->job = (struct job){.run = run, .done = done};
+    f->syncs = 0;
+    f->err.code = ERR_OK;
+    f->log->writing = true;
     executor_submit(f->log->params.executor, &f->job);
 }

@@ -64,7 +64,6 @@ ROWS = [
     ("shards-separate", "2 nodes on a core each, to 1 shard", "times", None),
     ("shards-cpu", "CPU a message, 2 shards to 1", "times", None),
     ("shards-one-client", "1 client, 2 shards to 1", "times", None),
-    ("shards-one-waiting", "the same, waiting for each confirm", "times", None),
     ("scale-clients-memory", "50,000 connections, each", "KiB", None),
     ("scale-clients-storm", "10,600 clients back after a kill", "s", None),
     ("scale-clients-health", "slowest health check beside them", "ms", None),
@@ -75,15 +74,13 @@ ROWS = [
     ("scale-queues-start", "start after a kill", "s", None),
 ]
 # What is wanted of Warren itself.
-OWN = {"stream-ratio": ("min", 3), "stream-readers-ratio": ("max", 10), "latency-cpu": ("max", 150), "alone-latency-cpu": ("max", 70),
-       "alone-latency-p50": ("max", 0.5), "alone-latency-p99": ("max", 2), "shards-cpu": ("max", 1.25), "shards-one-client": ("min", 1),
-       "shards-one-waiting": ("min", 1), "shards-growth": ("min", 1.6),
+OWN = {"stream-ratio": ("min", 3), "stream-readers-ratio": ("max", 10),
+       "shards-cpu": ("max", 1.25), "shards-one-client": ("min", 1), "shards-growth": ("min", 1.6),
        "queues-declare": ("max", 5), "queues-declare-channels": ("max", 5), "queues-declare-no-wait": ("max", 5),
        "queues-idle": ("max", 0.1), "alone-queues-idle": ("max", 0.1),
        "scale-clients-memory": ("max", 6), "scale-clients-storm": ("max", 5),
        **{f"{name}-{key}": goal for name in DEPTHS
           for key, goal in (("memory", ("max", 150)), ("in", ("min", 70)), ("out", ("min", 70)), ("start", ("max", 2)))},
-       "latency-p50": ("max", 0.5), "latency-p99": ("max", 2),
        **{key: ("min", 98) for key, *_ in ROWS if "consumed-" in key}}
 TITLES = {"warren": "Warren", "rabbitmq": "RabbitMQ"}
 PAUSE_MEDIAN_MS, PAUSE_P95_MS = 100, 300

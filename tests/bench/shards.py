@@ -15,11 +15,11 @@ Found = dict[str, float]
 RunNode = typing.Callable[[int], typing.ContextManager[typing.Any]]   # a node of Warren with so many shards; gives its load tool
 
 
-def start_load(bench: typing.Any, clients: int, seconds: float, window: int = WINDOW) -> typing.Any:
+def start_load(bench: typing.Any, clients: int, seconds: float) -> typing.Any:
     """One client publishes and consumes; of more, half do the one and half the other."""
     half = max(clients // 2, 1)
     return bench.start(bench.system.uris(), f"shards-{clients}-%d", 128, "--queues", clients, "--producers", half, "--consumers", half,
-                       "--confirm", window, "--time", seconds + measures.WARM_UP_S, "--interval", 0.25, "--delete")
+                       "--confirm", WINDOW, "--time", seconds + measures.WARM_UP_S, "--interval", 0.25, "--delete")
 
 
 def finish_load(bench: typing.Any, started: typing.Any) -> tuple[float, int]:
@@ -46,9 +46,9 @@ def separate_nodes(benches: list[typing.Any], seconds: float) -> float:
         return sum(finish_load(bench, load)[0] for bench, load in zip(benches, started))
 
 
-def one_client(bench: typing.Any, window: int, seconds: float) -> float:
+def one_client(bench: typing.Any, seconds: float) -> float:
     """Messages a second, with the whole machine."""
-    return finish_load(bench, start_load(bench, 1, seconds, window))[0]
+    return finish_load(bench, start_load(bench, 1, seconds))[0]
 
 
 def turn(one: typing.Any, twin: typing.Any, two: typing.Any, seconds: float) -> Found:
@@ -56,8 +56,7 @@ def turn(one: typing.Any, twin: typing.Any, two: typing.Any, seconds: float) -> 
     (rate_1, cpu_1), (rate_2, cpu_2) = many_clients(one, 1, seconds), many_clients(two, 2, seconds)
     found = {"shards-1": rate_1, "shards-2": rate_2, "shards-growth": rate_2 / rate_1, "shards-cpu": cpu_2 / cpu_1,
              "shards-separate": separate_nodes([one, twin], seconds) / rate_1}
-    for name, window in (("shards-one-client", WINDOW), ("shards-one-waiting", 1)):
-        found[name] = one_client(two, window, seconds) / one_client(one, window, seconds)
+    found["shards-one-client"] = one_client(two, seconds) / one_client(one, seconds)
     return found
 
 

@@ -129,10 +129,9 @@ static struct engine *io_sibling(void *self, uint16_t shard)
     return s->node->shards[shard].engine;
 }
 
-static void io_wake(void *self, uint16_t shard, bool little)
+static void io_wake(void *self, uint16_t shard)
 {
     (void)self;
-    (void)little;
     (void)shard; /* every engine has a turn each millisecond */
 }
 
@@ -181,13 +180,6 @@ static void io_no_room(void *self)
 static void io_begin(void *self)
 {
     filling_turn(self);
-}
-
-/* In one of four runs a shard writes little entries itself, half of the time. */
-static bool io_may_block(void *self)
-{
-    const struct world *w = ((struct sim_shard *)self)->node->w;
-    return w->options.seed % 4 == 1 && !w->options.trap && !w->options.slow_disks && w->now_ms / 8 % 2;
 }
 
 static void lived(void *arg, uint8_t node, uint32_t epoch)
@@ -239,7 +231,6 @@ static void fill_io(struct sim_shard *s)
                                .note = io_note,
                                .fail = io_fail,
                                .no_room = io_no_room,
-                               .may_block = io_may_block,
                                .send = io_send,
                                .connected = io_connected,
                                .reaches = io_reaches,

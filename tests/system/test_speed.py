@@ -11,9 +11,6 @@ from places import ROOT
 
 QUIET_SPANS, QUIET_SECONDS = 10, 3.0    # the quietest counts: after its start a node tidies up for a while
 QUIET_WAKES = 18                        # a second, of all threads; 10 are usual, 20 soon after the start
-LONE_QUEUES, LONE_MESSAGES = 4, 200     # new queues go to the groups in turn, and so to both shards
-LONE_PAUSE_S = 0.003                    # in which all threads fall asleep
-LONE_WRITES = 1.6                       # for a message: one to the log at most; to wake a thread and be woken by it takes two more
 
 
 @kit.limit(600)
@@ -45,26 +42,3 @@ def test_a_quiet_node_sleeps() -> None:
                 break
         print(f"{quietest:.1f} a second")
         kit.check(quietest <= QUIET_WAKES, f"{quietest:.1f} wake-ups a second, not {QUIET_WAKES} at most")
-
-
-def writes_of_shards(pid: int) -> int:
-    """System calls of the shards' threads that wrote to a file or woke a thread. Those for sockets are others."""
-    tasks = [task for task in pathlib.Path(f"/proc/{pid}/task").iterdir() if (task / "comm").read_text().startswith("shard-")]
-    return sum(int(re.findall(r"^syscw:\s*(\d+)", (task / "io").read_text(), re.MULTILINE)[0]) for task in tasks)
-
-
-def test_a_lone_message_wakes_no_other_shard() -> None:
-    """A client that waits for each confirm wakes one shard's thread, on whichever shard its queue is"""
-    if not pathlib.Path("/proc/self/io").exists():
-        raise kit.Skip("this kernel does not count a thread's writes")
-    with kit.cluster(nodes=1, settings={"shards": 2}) as cluster, kit.connected(cluster.nodes[0]) as connection:
-        pid = cluster.nodes[0].process.pid()
-        for queue in kit.numbered(LONE_QUEUES):
-            kit.declare(connection, queue.decode())
-            before = writes_of_shards(pid)
-            for body in kit.numbered(LONE_MESSAGES):
-                kit.publish(connection, queue.decode(), [body])
-                time.sleep(LONE_PAUSE_S)
-            each = (writes_of_shards(pid) - before) / LONE_MESSAGES
-            print(f"{each:.2f} writes for a message")
-            kit.check(each <= LONE_WRITES, f"{each:.2f} writes for a message, not {LONE_WRITES} at most")

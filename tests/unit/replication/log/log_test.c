@@ -54,37 +54,6 @@ static void an_empty_flush_does_nothing(void **state)
     bench_end(&b);
 }
 
-static void a_little_is_written_without_the_executor(void **state)
-{
-    (void)state;
-    struct bench b;
-    bench_start(&b);
-    bench_open(&b);
-    bench_append(&b, 1, 1, 1, 100);
-    assert_false(log_flush_here(b.log)); /* the first file is made */
-    bench_flush(&b);
-    uint64_t little = bench_append(&b, 1, 2, 1, 100);
-    assert_true(log_flush_here(b.log));
-    assert_int_equal(log_durable(b.log), little);
-    assert_int_equal(b.durable_calls, 2);
-    assert_int_equal(log_sync_count(b.log), 2);
-    assert_false(log_flush_here(b.log)); /* there is nothing */
-    bench_append(&b, 1, 3, 1, 100);
-    log_flush(b.log);
-    uint64_t last = bench_append(&b, 1, 4, 1, 100);
-    assert_false(log_flush_here(b.log)); /* the writer is busy */
-    bench_run(&b);
-    assert_int_equal(log_durable(b.log), last);
-    bench_append(&b, 1, 5, 1, LOG_LITTLE_BYTES);
-    assert_false(log_flush_here(b.log));
-    bench_crash(&b, 7);
-    bench_open(&b);
-    struct log_group_state s;
-    log_group_state(b.log, 1, &s);
-    assert_int_equal(s.last_index, 4);
-    bench_end(&b);
-}
-
 static void entries_are_read_from_memory_and_from_the_file(void **state)
 {
     (void)state;
@@ -559,7 +528,6 @@ int main(void)
         cmocka_unit_test(nothing_is_durable_before_its_flush_is_synced),
         cmocka_unit_test(what_is_appended_during_a_flush_goes_with_the_next),
         cmocka_unit_test(an_empty_flush_does_nothing),
-        cmocka_unit_test(a_little_is_written_without_the_executor),
         cmocka_unit_test(entries_are_read_from_memory_and_from_the_file),
         cmocka_unit_test(an_entry_larger_than_a_file_gets_a_file_of_its_size),
         cmocka_unit_test(a_large_flush_is_not_in_memory_twice),
