@@ -1,12 +1,15 @@
-/* The machine's part of a checkpoint: contents that have no segment get one, then the state without contents is written
- * (docs/formats/manifest.md has the layout). What has a segment needs no memory afterwards. */
+/* The machine's part of a checkpoint: the state is encoded, and each content that has no segment is given a place as the
+ * walk reaches it (docs/formats/manifest.md has the layout).
+ *
+ * A new place goes into the manifest and into queue_machine.pending, and nowhere else. Messages learn it only when the
+ * checkpoint is durable (checkpoint_done.c), so a checkpoint that fails leaves nothing to undo. */
 #include "base/fiber.h"
 #include "node/queue/checkpoint_codec.h"
 #include "node/queue/machine_internal.h"
 #include "node/queue/team.h"
 
 /* Nanoseconds, by estimate, that one of them takes: what the fiber is told (base/fiber.h). */
-enum { COST_SLOT = 30, COST_CONTENT = 250, COST_PAGE = 100, COST_QUEUE = 1000, COST_PORT = 1000, COST_ITEM = 100 };
+enum { COST_SLOT = 30, COST_CONTENT = 250, COST_PAGE = 100, COST_QUEUE = 1500, COST_PORT = 1000, COST_ITEM = 100 };
 
 enum {
     PAGE_HEAD_WINDOW = 4,      /* pages at the head of a level that stay in memory */
@@ -15,23 +18,30 @@ enum {
 
 /* --- contents --- */
 
-static void keep_pending(struct queue_machine *m, struct pending_content p)
+/* Returns where the manifest says that the content is. If that is a new place, `owner` is noted as pending. */
+static struct location place_content(struct queue_machine *m, struct checkpoint *c, const struct stored *s,
+                                     struct pending_content owner)
 {
-    *(struct pending_content *)pile_add(&m->pending, sizeof p) = p;
+    if (!s->where.segment) {
+        CHECK(s->blob);
+        m->saving_weight += s->size + MESSAGE_OVERHEAD;
+        owner.after = checkpoint_add(c, stored_part(s));
+    } else if (store_evacuating(m->store, s->where.segment)) {
+        owner.after = checkpoint_move(c, s->where);
+    } else {
+        CHECK(store_has(m->store, s->where));
+        return s->where;
+    }
+    *(struct pending_content *)pile_add(&m->pending, sizeof owner) = owner;
+    if (owner.page) owner.page->pending++;
+    else owner.dead->pending++;
+    return owner.after;
 }
 
-/* True if the content got another place. */
-static bool store_content(struct queue_machine *m, struct checkpoint *c, struct stored *s, struct location *before)
+void checkpoint_encode_content(struct queue_machine *m, struct checkpoint *c, struct dead_letter_record *d)
 {
-    *before = s->where;
-    if (!s->where.segment) {
-        m->saving_weight += s->size + MESSAGE_OVERHEAD;
-        s->where = checkpoint_add(c, stored_part(s));
-        return true;
-    }
-    if (!store_evacuating(m->store, s->where.segment)) return false;
-    s->where = checkpoint_move(c, s->where);
-    return true;
+    fiber_worked(checkpoint_fiber(c), COST_ITEM);
+    location_encode(checkpoint_manifest(c), place_content(m, c, &d->content, (struct pending_content){.dead = d}));
 }
 
 static bool page_evacuating(const struct queue_machine *m, const struct page *p)
@@ -42,70 +52,29 @@ static bool page_evacuating(const struct queue_machine *m, const struct page *p)
     return evacuating;
 }
 
-static void store_page(struct queue_machine *m, struct checkpoint *c, struct queue *q, struct page *p, bool may_go_out)
+/* Fills `places`, by slot, unless the page is paged out and stays so. */
+static void place_page(struct queue_machine *m, struct checkpoint *c, struct queue *q, struct page *p, bool may_go_out,
+                       struct location places[static PAGE_SLOTS])
 {
     if (p->paged_out && (!page_evacuating(m, p) || !page_in(p, m->store))) return;
-    unsigned stored = 0;
+    CHECK(!p->pending);
     for (uint16_t i = 0; p->slots && i < p->count; i++) {
-        struct location before;
-        if (p->slots[i].state == SLOT_GONE || !store_content(m, c, &p->slots[i].content, &before)) continue;
-        stored++;
-        p->pending++;
-        q->counts.written++;
-        keep_pending(
-            m, (struct pending_content){
-                   .page = p, .offset = (uint16_t)(p->base + i), .before = before, .after = p->slots[i].content.where});
+        struct pending_content owner = {.page = p, .offset = (uint16_t)(p->base + i)};
+        if (p->slots[i].state != SLOT_GONE) places[i] = place_content(m, c, &p->slots[i].content, owner);
     }
-    fiber_worked(checkpoint_fiber(c), COST_PAGE + p->count * COST_SLOT + stored * COST_CONTENT);
+    q->counts.written += p->pending;
+    fiber_worked(checkpoint_fiber(c), COST_PAGE + p->count * COST_SLOT + p->pending * COST_CONTENT);
     if (!may_go_out || !page_may_go_out(p)) return;
-    page_write_index(p, c, m->store);
+    page_write_index(p, places, c, m->store);
     if (!p->index.segment) return;
     p->pending++;
     m->indexed = mem_grow(m->indexed, &m->indexed_capacity, m->indexed_count + 1, sizeof(struct page *));
     m->indexed[m->indexed_count++] = p;
 }
 
-static void store_level(struct queue_machine *m, struct checkpoint *c, struct queue *q, struct level *l)
-{
-    uint64_t window = l->front / PAGE_SLOTS + PAGE_HEAD_WINDOW;
-    for (uint64_t i = l->first_page; i < l->first_page + l->page_count; i++) {
-        struct page *p = level_page(l, i * PAGE_SLOTS);
-        if (p) store_page(m, c, q, p, i > window);
-    }
-}
-
-static void store_queue(struct queue_machine *m, struct checkpoint *c, struct queue *q)
-{
-    fiber_worked(checkpoint_fiber(c), COST_QUEUE / 2);
-    bool deep = q->ready_bytes > DEEP_QUEUE_BYTES;
-    if (deep) checkpoint_new_segment(c);
-    for (unsigned i = 0; i < q->level_count; i++)
-        if (q->levels[i]) store_level(m, c, q, q->levels[i]);
-    if (deep) checkpoint_new_segment(c);
-}
-
-static void store_dead_letter(struct queue_machine *m, struct checkpoint *c, struct dead_letter_record *d)
-{
-    struct location before;
-    fiber_worked(checkpoint_fiber(c), COST_ITEM);
-    if (!store_content(m, c, &d->content, &before)) return;
-    d->pending++;
-    keep_pending(m, (struct pending_content){.dead = d, .before = before, .after = d->content.where});
-}
-
-static void store_dead_letters(struct queue_machine *m, struct checkpoint *c)
-{
-    LIST_FOR(&m->dead, link) store_dead_letter(m, c, LIST_ITEM(link, struct dead_letter_record, link));
-    for (size_t i = 0; i < m->postponed_count; i++) store_dead_letter(m, c, m->postponed[i]);
-    LIST_FOR(&m->histories, at)
-    LIST_FOR(&LIST_ITEM(at, struct history, link)->messages, link)
-    store_dead_letter(m, c, LIST_ITEM(link, struct dead_letter_record, link));
-    for (size_t i = 0; i < m->halves.count; i++) store_dead_letter(m, c, m->halves.heap[i]->letter);
-}
-
 /* --- state --- */
 
-static void encode_page(struct buf *b, const struct page *p, uint64_t number)
+static void encode_page(struct buf *b, const struct page *p, uint64_t number, const struct location *places)
 {
     buf_put_varint(b, number);
     bool indexed = p->index.segment != 0;
@@ -135,7 +104,7 @@ static void encode_page(struct buf *b, const struct page *p, uint64_t number)
         if (s->expires_ms) buf_put_varint(b, s->expires_ms);
         if (key) buf_put_le64(b, key);
         buf_put_varint(b, s->content.body);
-        location_encode(b, s->content.where);
+        location_encode(b, places[i]);
     }
 }
 
@@ -144,23 +113,41 @@ static bool has_live(const struct page *p)
     return p && p->live;
 }
 
-static void encode_level(struct buf *b, const struct level *l, struct fiber *f)
+static void encode_level(struct queue_machine *m, struct checkpoint *c, struct queue *q, const struct level *l)
 {
-    uint64_t pages = 0;
+    struct buf *b = checkpoint_manifest(c);
+    struct location places[PAGE_SLOTS];
+    uint64_t pages = 0, window = l->front / PAGE_SLOTS + PAGE_HEAD_WINDOW;
     buf_put_varint(b, l->next);
     for (uint64_t i = l->first_page; i < l->first_page + l->page_count; i++)
         pages += has_live(level_page(l, i * PAGE_SLOTS));
     buf_put_varint(b, pages);
     for (uint64_t i = l->first_page; i < l->first_page + l->page_count; i++) {
-        const struct page *p = level_page(l, i * PAGE_SLOTS);
+        struct page *p = level_page(l, i * PAGE_SLOTS);
         if (!has_live(p)) continue;
-        encode_page(b, p, i);
-        fiber_worked(f, COST_PAGE + p->count * COST_SLOT);
+        place_page(m, c, q, p, i > window, places);
+        encode_page(b, p, i, places);
+        fiber_worked(checkpoint_fiber(c), COST_PAGE + p->count * COST_SLOT);
     }
 }
 
-static void encode_queue(struct buf *b, const struct queue *q, struct fiber *f)
+static void encode_levels(struct queue_machine *m, struct checkpoint *c, struct queue *q)
 {
+    struct buf *b = checkpoint_manifest(c);
+    bool deep = q->ready_bytes > DEEP_QUEUE_BYTES;
+    if (deep) checkpoint_new_segment(c);
+    buf_put_varint(b, q->level_count);
+    for (unsigned i = 0; i < q->level_count; i++) {
+        buf_put_u8(b, q->levels[i] != NULL);
+        if (q->levels[i]) encode_level(m, c, q, q->levels[i]);
+    }
+    if (deep) checkpoint_new_segment(c);
+}
+
+static void encode_queue(struct queue_machine *m, struct checkpoint *checkpoint, struct queue *q)
+{
+    struct buf *b = checkpoint_manifest(checkpoint);
+    struct fiber *f = checkpoint_fiber(checkpoint);
     fiber_worked(f, COST_QUEUE + q->consumer_count * COST_ITEM);
     buf_put_le64(b, q->id);
     queue_settings_encode(b, &q->settings);
@@ -169,11 +156,7 @@ static void encode_queue(struct buf *b, const struct queue *q, struct fiber *f)
     buf_put_le64(b, q->timeout_at_ms);
     buf_put_u8(b, (uint8_t)((q->had_consumers ? QUEUE_FLAG_HAD_CONSUMERS : 0) |
                             (q->unused_told ? QUEUE_FLAG_UNUSED_TOLD : 0) | (q->claimed ? QUEUE_FLAG_CLAIMED : 0)));
-    buf_put_varint(b, q->level_count);
-    for (unsigned i = 0; i < q->level_count; i++) {
-        buf_put_u8(b, q->levels[i] != NULL);
-        if (q->levels[i]) encode_level(b, q->levels[i], f);
-    }
+    encode_levels(m, checkpoint, q);
     buf_put_u8(b, q->dedup != NULL);
     if (q->dedup) dedup_encode(q->dedup, b, f);
     buf_put_varint(b, q->delayed_count);
@@ -257,19 +240,21 @@ static void encode_names(struct buf *b, const struct dead_letter_record *d)
     buf_put_counted(b, d->exchange);
 }
 
-static void encode_dead_letters(struct buf *b, const struct queue_machine *m, struct fiber *f)
+static void encode_dead_letters(struct queue_machine *m, struct checkpoint *c)
 {
+    struct buf *b = checkpoint_manifest(c);
+    struct fiber *f = checkpoint_fiber(c);
     uint64_t count = 0;
     LIST_FOR(&m->dead, link) count++;
     buf_put_varint(b, count);
     LIST_FOR(&m->dead, link)
     {
-        const struct dead_letter_record *d = LIST_ITEM(link, struct dead_letter_record, link);
+        struct dead_letter_record *d = LIST_ITEM(link, struct dead_letter_record, link);
         fiber_worked(f, 2 * COST_ITEM); /* it was counted, too */
         buf_put_le64(b, d->number);
         buf_put_le64(b, d->queue);
         buf_put_u8(b, d->targets.size ? d->reason | DEAD_AIMED : d->reason);
-        location_encode(b, d->content.where);
+        checkpoint_encode_content(m, c, d);
         if (d->targets.size) buf_put_counted(b, d->targets);
         if (d->reason < DEAD_DUE) continue;
         encode_names(b, d);
@@ -277,17 +262,19 @@ static void encode_dead_letters(struct buf *b, const struct queue_machine *m, st
     }
 }
 
-static void encode_postponed(struct buf *b, const struct queue_machine *m, struct fiber *f)
+static void encode_postponed(struct queue_machine *m, struct checkpoint *c)
 {
+    struct buf *b = checkpoint_manifest(c);
+    struct fiber *f = checkpoint_fiber(c);
     buf_put_le64(b, m->postponed_serial);
     buf_put_varint(b, m->postponed_count);
     for (size_t i = 0; i < m->postponed_count; i++) {
-        const struct dead_letter_record *d = m->postponed[i];
+        struct dead_letter_record *d = m->postponed[i];
         bool again = dead_letter_returns(d->reason);
         fiber_worked(f, COST_ITEM);
         buf_put_le64(b, d->due_ms);
         buf_put_le64(b, again ? d->serial | POSTPONED_AGAIN : d->serial);
-        location_encode(b, d->content.where);
+        checkpoint_encode_content(m, c, d);
         if (!again) {
             encode_names(b, d);
             continue;
@@ -299,8 +286,10 @@ static void encode_postponed(struct buf *b, const struct queue_machine *m, struc
     }
 }
 
-static void encode_histories(struct buf *b, const struct queue_machine *m, struct fiber *f)
+static void encode_histories(struct queue_machine *m, struct checkpoint *c)
 {
+    struct buf *b = checkpoint_manifest(c);
+    struct fiber *f = checkpoint_fiber(c);
     uint64_t count = 0;
     LIST_FOR(&m->histories, link) count++;
     buf_put_varint(b, count);
@@ -312,7 +301,7 @@ static void encode_histories(struct buf *b, const struct queue_machine *m, struc
         buf_put_varint(b, h->count);
         fiber_worked(f, COST_ITEM + h->count * COST_ITEM);
         LIST_FOR(&h->messages, link)
-        location_encode(b, LIST_ITEM(link, struct dead_letter_record, link)->content.where);
+        checkpoint_encode_content(m, c, LIST_ITEM(link, struct dead_letter_record, link));
     }
 }
 
@@ -327,8 +316,6 @@ void machine_checkpoint(void *self, struct checkpoint *c)
     struct fiber *f = checkpoint_fiber(c);
     CHECK(!m->pending.count && !m->indexed_count);
     m->unsaved_weight = 0;
-    for (size_t i = 0; i < m->queue_count; i++) store_queue(m, c, m->order[i]);
-    store_dead_letters(m, c);
     struct buf *b = checkpoint_manifest(c);
     buf_put_u8(b, MACHINE_VERSION);
     buf_put_le64(b, m->now_ms);
@@ -337,13 +324,13 @@ void machine_checkpoint(void *self, struct checkpoint *c)
     buf_put_varint(b, m->ports.ports.count);
     LIST_FOR(&m->ports.order, link) encode_port(b, (struct machine_port *)LIST_ITEM(link, struct port_base, link), f);
     buf_put_varint(b, m->queue_count);
-    for (size_t i = 0; i < m->queue_count; i++) encode_queue(b, m->order[i], f);
-    encode_dead_letters(b, m, f);
-    encode_postponed(b, m, f);
-    encode_histories(b, m, f);
+    for (size_t i = 0; i < m->queue_count; i++) encode_queue(m, c, m->order[i]);
+    encode_dead_letters(m, c);
+    encode_postponed(m, c);
+    encode_histories(m, c);
     if (!halves_empty(&m->halves)) {
         buf_put_u8(b, SECTION_HALVES);
-        halves_encode(&m->halves, b, f);
+        halves_encode(m, c);
     }
     if (logs_exist(m)) {
         buf_put_u8(b, SECTION_LOGS);

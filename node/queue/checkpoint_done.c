@@ -1,73 +1,55 @@
-/* After a checkpoint: what it stored is read from the segment from now on, or, if it failed, is where it was. */
+/* The end of a checkpoint. If it is durable, each content that it stored is read from its new place from now on.
+ *
+ * Until then no message knows its new place, so a failure only unpins what the checkpoint held. A message that has left
+ * its slot in the meantime keeps its memory or its old place, and the next checkpoint stores it again. */
 #include "base/fiber.h"
 #include "node/queue/machine_internal.h"
 
 enum { COST_CONTENT = 250, COST_PAGE = 3000, COST_QUEUE = 300 }; /* ns, for the fiber */
 
-static void settle_content(struct queue_machine *m, struct stored *s, struct location before, bool durable)
+/* `s` is NULL if the owner has let go of the content. */
+static void settle_content(struct queue_machine *m, struct stored *s, struct location after, bool durable)
 {
-    if (durable) { /* from now on it is read from the segment */
-        blob_unref(s->blob);
-        s->blob = NULL;
+    if (!durable) return; /* The store has dropped the new segments. */
+    CHECK(store_has(m->store, after));
+    if (!s) {
+        store_release(m->store, after);
         return;
     }
-    store_release(m->store, s->where);
-    s->where = before;
-    if (before.segment) store_retain(m->store, before);
+    CHECK(s->size == after.size);
+    stored_drop(s, m->store);
+    s->where = after;
 }
 
-/* False: the message left its slot meanwhile. */
-static bool settle_slot(struct queue_machine *m, const struct pending_content *p, bool durable)
+static void settle_slot(struct queue_machine *m, const struct pending_content *p, bool durable)
 {
     struct page *page = p->page;
+    CHECK(page->pending);
     bool there = page->slots && p->offset >= page->base && p->offset < page->base + page->count;
     struct slot *slot = there ? &page->slots[p->offset - page->base] : NULL;
     bool live = slot && slot->state != SLOT_GONE;
     if (live && durable) level_memory_drop(page->level, slot);
-    if (live) settle_content(m, &slot->content, p->before, durable);
+    settle_content(m, live ? &slot->content : NULL, p->after, durable);
     page_unpin(page);
-    return live;
 }
 
-static void settle_dead_letter(struct queue_machine *m, const struct pending_content *p, bool durable)
+static void settle_record(struct queue_machine *m, const struct pending_content *p, bool durable)
 {
     struct dead_letter_record *d = p->dead;
-    d->pending--;
-    if (!d->gone) settle_content(m, &d->content, p->before, durable);
-    else if (!d->pending) mem_free(d); /* it went meanwhile */
-}
-
-static uint64_t place_key(struct location where)
-{
-    return (uint64_t)where.segment << 32 | where.offset;
-}
-
-/* Messages that became dead letters while the checkpoint was written took their places along. */
-static void settle_buried(struct queue_machine *m, const struct map_u64 *left, bool durable)
-{
-    LIST_FOR(&m->dead, link)
-    {
-        struct stored *content = &LIST_ITEM(link, struct dead_letter_record, link)->content;
-        const struct pending_content *p = content->where.segment ? map_u64_get(left, place_key(content->where)) : NULL;
-        if (p) settle_content(m, content, p->before, durable);
-    }
+    CHECK(d->pending);
+    settle_content(m, d->gone ? NULL : &d->content, p->after, durable);
+    if (!--d->pending && d->gone) mem_free(d);
 }
 
 void machine_checkpoint_done(void *self, bool durable, struct fiber *f)
 {
     struct queue_machine *m = self;
-    struct map_u64 left = {0};
     for (size_t i = 0; i < m->pending.count; i++) {
-        struct pending_content *p = pile_at(&m->pending, i);
+        const struct pending_content *p = pile_at(&m->pending, i);
         fiber_worked(f, COST_CONTENT);
-        if (!p->page) settle_dead_letter(m, p, durable);
-        if (!p->page && p->before.segment)
-            map_u64_set(&left, place_key(p->after), p); /* a history's may have been copied */
-        else if (!p->page) continue;
-        else if (!settle_slot(m, p, durable)) map_u64_set(&left, place_key(p->after), p);
+        if (p->page) settle_slot(m, p, durable);
+        else settle_record(m, p, durable);
     }
-    if (left.count) settle_buried(m, &left, durable);
-    map_u64_close(&left);
     for (size_t i = 0; i < m->indexed_count; i++) {
         struct page *p = m->indexed[i];
         fiber_worked(f, COST_PAGE);

@@ -47,7 +47,8 @@ uint64_t halves_time(const struct halves *all); /* UINT64_MAX: nothing waits */
 
 /* half_checkpoint.c */
 bool halves_empty(const struct halves *all); /* nothing open, nothing remembered: a manifest says nothing of them */
-void halves_encode(const struct halves *all, struct buf *b, struct fiber *f);
+struct checkpoint;
+void halves_encode(struct queue_machine *m, struct checkpoint *c);
 void halves_restore(struct queue_machine *m, struct reader *r);
 uint64_t halves_digest(const struct halves *all); /* whatever the heap's order */
 bool halves_check(const struct queue_machine *m, struct err *err);

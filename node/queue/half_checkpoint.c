@@ -30,15 +30,18 @@ static void encode(const struct half *h, struct buf *b)
     buf_put_varint(b, h->asked);
     buf_put_varint(b, h->checks);
     buf_put_varint(b, h->letter->content.body);
-    location_encode(b, h->letter->content.where);
 }
 
-void halves_encode(const struct halves *all, struct buf *b, struct fiber *f)
+void halves_encode(struct queue_machine *m, struct checkpoint *c)
 {
+    const struct halves *all = &m->halves;
+    struct buf *b = checkpoint_manifest(c);
+    struct fiber *f = checkpoint_fiber(c);
     buf_put_le64(b, all->serial);
     buf_put_varint(b, all->count);
     for (size_t i = 0; i < all->count; i++) {
         encode(all->heap[i], b);
+        checkpoint_encode_content(m, c, all->heap[i]->letter);
         fiber_worked(f, COST_HALF);
     }
     recall_encode(&all->settled, b, f);

@@ -53,17 +53,11 @@ void history_keep(struct queue_machine *m, struct slice vhost, const struct enqu
     while (h->count > store->value) drop_oldest(m, h);
 }
 
-/* While a checkpoint stores the first, the blob is what both have. */
 struct stored dead_letter_copy(struct queue_machine *m, const struct stored *s)
 {
-    struct stored c = *s;
-    if (c.blob) {
-        blob_ref(c.blob);
-        c.where = (struct location){0};
-    } else {
-        store_retain(m->store, c.where);
-    }
-    return c;
+    if (s->blob) blob_ref(s->blob);
+    if (s->where.segment) store_retain(m->store, s->where);
+    return *s;
 }
 
 bool history_bind(struct queue_machine *m, const struct command_history *c, struct effects *effects)

@@ -141,12 +141,12 @@ struct timer {
 
 enum { MESSAGE_OVERHEAD = 128 /* bytes of memory beside a content: its slot, and what a checkpoint notes of it */ };
 
-/* A content that the running checkpoint stores; `before` is where it was, `after` where it will be. */
+/* A content that the running checkpoint stores. Its owner gets the place `after` once the checkpoint is durable. */
 struct pending_content {
     struct page *page; /* NULL: a dead letter */
     uint16_t offset;   /* of the slot within the page's numbers */
     struct dead_letter_record *dead;
-    struct location before, after;
+    struct location after;
 };
 
 struct queue_machine {
@@ -332,6 +332,9 @@ uint64_t postponed_time(const struct queue_machine *m); /* UINT64_MAX: nothing w
 
 /* checkpoint.c, restore.c */
 struct location restore_location(struct queue_machine *m, struct reader *r);
+/* Appends the location of a record's content to the manifest; the checkpoint stores the content first if it has to. The
+ * record must keep that content until dead_letter_free(). */
+void checkpoint_encode_content(struct queue_machine *m, struct checkpoint *c, struct dead_letter_record *d);
 void machine_checkpoint(void *self, struct checkpoint *c);
 void machine_checkpoint_done(void *self, bool durable, struct fiber *f);
 int machine_restore(void *self, struct slice manifest, struct err *err);

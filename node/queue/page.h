@@ -136,8 +136,9 @@ bool page_in(struct page *p, struct store *store); /* false: the segment is dama
 void page_read_ahead(const struct page *p, struct store *store);
 void page_out(struct page *p);
 bool page_may_go_out(const struct page *p);
-/* Writes the index of a page that may go out into the checkpoint, if it has none. */
-void page_write_index(struct page *p, struct checkpoint *c, struct store *store);
+/* Writes the index of a page that may go out into the checkpoint, if it has none. `places` has the location of
+ * each slot's content in that checkpoint. */
+void page_write_index(struct page *p, const struct location *places, struct checkpoint *c, struct store *store);
 uint32_t page_index_size(const struct page *p);
 void page_drop_index(struct page *p, struct store *store);
 void page_release_out(struct page *p, struct store *store); /* the contents of a page that is out */

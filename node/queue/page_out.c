@@ -11,12 +11,12 @@ bool page_may_go_out(const struct page *p)
            p->ready == PAGE_SLOTS && p->live == PAGE_SLOTS;
 }
 
-static bool note_segments(struct page *p)
+static bool note_segments(struct page *p, const struct location *places)
 {
     memset(p->segments, 0, sizeof p->segments);
     p->bytes = 0;
     for (uint16_t i = 0; i < p->count; i++) {
-        struct location w = p->slots[i].content.where;
+        struct location w = places[i];
         unsigned at_segment = 0;
         while (at_segment < PAGE_SEGMENTS_MAX && p->segments[at_segment].segment &&
                p->segments[at_segment].segment != w.segment)
@@ -29,12 +29,12 @@ static bool note_segments(struct page *p)
     return true;
 }
 
-void page_write_index(struct page *p, struct checkpoint *c, struct store *store)
+void page_write_index(struct page *p, const struct location *places, struct checkpoint *c, struct store *store)
 {
-    if (p->index.segment || !page_may_go_out(p) || !note_segments(p)) return;
+    if (p->index.segment || !page_may_go_out(p) || !note_segments(p, places)) return;
     struct buf b = {0};
     for (uint16_t i = 0; i < p->count; i++) {
-        struct location w = p->slots[i].content.where;
+        struct location w = places[i];
         buf_put_le32(&b, w.segment);
         buf_put_le32(&b, w.offset);
         buf_put_le32(&b, w.size);
@@ -81,6 +81,7 @@ bool page_in(struct page *p, struct store *store)
     struct reader r = reader_of(slice_of(bytes, p->index.size));
     uint64_t bytes_left = p->bytes;
     uint16_t expiring_left = p->expiring;
+    bool stored = true;
     for (uint16_t i = 0; i < PAGE_SLOTS; i++) {
         struct slot *s = &p->slots[i];
         s->state = SLOT_READY;
@@ -88,12 +89,13 @@ bool page_in(struct page *p, struct store *store)
         s->content.where.offset = reader_le32(&r);
         s->content.where.size = s->content.size = reader_le32(&r);
         s->content.body = reader_le32(&r);
+        stored &= store_has(store, s->content.where);
         bytes_left -= s->content.body;
         if (p->expiring) s->expires_ms = reader_le64(&r);
         if (p->keyed) p->keys[i] = reader_le64(&r);
         expiring_left -= s->expires_ms != 0;
     }
-    if (bytes_left || expiring_left) {
+    if (bytes_left || expiring_left || !stored) {
         err_set(&err, ERR_CORRUPT, "segment %u: the index at offset %u is of another page", p->index.segment,
                 p->index.offset);
         store_fail(store, &err);

@@ -31,6 +31,7 @@ struct checkpoint {
     struct pile items; /* struct item */
     struct pile held;  /* struct blob *: that the items lie in; neighbours that are the same are held once */
     struct blob *held_last;
+    struct pile sources; /* struct segment *: that contents are copied from */
     struct segment **segments; /* made by this checkpoint */
     size_t segment_count, segment_capacity;
     struct buf machine, configuration, manifest, named; /* `named`: the segments, as the manifest lists them */
@@ -180,18 +181,16 @@ struct location checkpoint_add(struct checkpoint *c, struct part content)
 
 struct location checkpoint_move(struct checkpoint *c, struct location from)
 {
+    struct segment *old = segment_find(c->store, from.segment);
+    CHECK(old);
     struct item *item = place(c, from.size, ITEM_MOVE);
     item->from = from;
-    struct location *still = mem_alloc(sizeof *still);
-    *still = from;
-    map_u64_set(&c->store->moved, (uint64_t)item->where.segment << 32 | item->where.offset, still);
     store_retain(c->store, item->where);
-    struct segment *old = segment_find(c->store, from.segment);
-    if (old) { /* it stays while the durable manifest names it */
-        uint64_t gone = from.size < old->live ? from.size : old->live;
-        old->live -= gone;
-        c->store->live -= gone;
+    if (!old->moved) { /* The writer reads the file even if the machine releases everything in it. */
+        old->users++;
+        *(struct segment **)pile_add(&c->sources, sizeof(struct segment *)) = old;
     }
+    old->moved += from.size;
     return item->where;
 }
 
@@ -330,12 +329,43 @@ static void run_checkpoint(struct job *job)
 
 /* --- the end, on the loop --- */
 
-static void forget_moved(struct store *store)
+static void release_sources(struct checkpoint *c)
 {
-    size_t at = 0;
-    struct location *from;
-    while ((from = map_u64_next(&store->moved, &at, NULL))) mem_free(from);
-    map_u64_close(&store->moved);
+    for (size_t i = 0; i < c->sources.count; i++) {
+        struct segment *s = *(struct segment **)pile_at(&c->sources, i);
+        s->moved = 0;
+        s->users--;
+    }
+}
+
+/* A restart may find either manifest, so the files of both stay until another one is durable. */
+static void keep_named_segments(struct checkpoint *c)
+{
+    for (uint32_t i = 0; i < c->head.segment_count; i++) {
+        struct segment *s = segment_find(c->store, manifest_segment(&c->head, i).id);
+        CHECK(s);
+        s->current = true;
+    }
+}
+
+/* No later manifest can name a segment of a failed checkpoint, whatever the machine does. */
+static void discard_new_segments(struct checkpoint *c)
+{
+    for (size_t i = 0; i < c->segment_count; i++) {
+        c->store->live -= c->segments[i]->live;
+        c->segments[i]->live = 0;
+    }
+}
+
+/* What a manifest names stays while the manifest is being written. */
+static void pin_named_segments(struct checkpoint *c, bool pin)
+{
+    for (uint32_t i = 0; i < c->head.segment_count; i++) {
+        struct segment *s = segment_find(c->store, manifest_segment(&c->head, i).id);
+        CHECK(s);
+        if (pin) s->users++;
+        else s->users--;
+    }
 }
 
 static void checkpoint_free(struct checkpoint *c)
@@ -343,6 +373,7 @@ static void checkpoint_free(struct checkpoint *c)
     for (size_t i = 0; i < c->held.count; i++) blob_unref(*(struct blob **)pile_at(&c->held, i));
     pile_close(&c->held);
     pile_close(&c->items);
+    pile_close(&c->sources);
     mem_free(c->segments);
     buf_close(&c->machine);
     buf_close(&c->configuration);
@@ -362,16 +393,16 @@ static void on_written(struct job *job)
     c->store->figures.checkpoints += durable;
     store->cramped = c->err.code == ERR_NO_SPACE; /* the next one writes no more than it must */
     store->running = NULL;
-    forget_moved(store);
+    release_sources(c);
+    pin_named_segments(c, false);
+    if (c->in_doubt) keep_named_segments(c);
+    if (!durable) discard_new_segments(c);
     if (durable) CHECK(manifest_adopt(store, &c->manifest, NULL));
     if (c->run_lost) store_fail(store, &c->err); /* the log brings it again at the next start */
-    if (!c->in_doubt) runs_unname(store);
+    store->in_doubt = !durable && (store->in_doubt || c->in_doubt);
+    if (!store->in_doubt) runs_unname(store);
     c->done(c->arg, durable ? NULL : &c->err);
-    for (size_t i = 0; i < c->segment_count; i++) {
-        struct segment *s = c->segments[i];
-        s->writing = false;
-        if (c->in_doubt && !s->live && !s->users) segment_forget(store, s);
-    }
+    for (size_t i = 0; i < c->segment_count; i++) c->segments[i]->writing = false;
     segments_drop_unused(store);
     runs_unpin(store);
     runs_drop_unused(store);
@@ -391,7 +422,7 @@ static void fill_head(struct checkpoint *c)
     struct store *store = c->store;
     struct segment **named = mem_alloc((store->segments.count + 1) * sizeof(struct segment *));
     while ((s = map_u64_next(&store->segments, &at, NULL)))
-        if (s->live && (uint32_t)(s->key >> 32) == store->lineage) named[c->head.segment_count++] = s;
+        if (s->live > s->moved && (uint32_t)(s->key >> 32) == store->lineage) named[c->head.segment_count++] = s;
     qsort(named, c->head.segment_count, sizeof(struct segment *), by_id);
     c->head.run_count = runs_name(store, &c->runs, &c->unsynced);
     c->head.runs = buf_slice(&c->runs);
@@ -413,6 +444,7 @@ void store_checkpoint_run(struct store *store, struct checkpoint *c, store_check
     c->done = done;
     c->arg = arg;
     fill_head(c);
+    pin_named_segments(c, true);
     c->job = (struct job){.run = run_checkpoint, .done = on_written};
     if (!runs_hold(store, c)) store_checkpoint_go(c);
 }

@@ -138,14 +138,6 @@ static struct block *start_read(struct store *store, struct segment *s, uint32_t
     return b;
 }
 
-/* The running checkpoint copies this content: it is read where it was. */
-static struct location readable(const struct store *store, struct location where)
-{
-    const struct location *before =
-        store->moved.count ? map_u64_get(&store->moved, (uint64_t)where.segment << 32 | where.offset) : NULL;
-    return before ? *before : where;
-}
-
 static struct block *block_at(struct store *store, const struct segment *s, uint32_t offset)
 {
     LIST_FOR(&store->blocks, link)
@@ -173,7 +165,6 @@ static void read_ahead(struct store *store, struct block *b, unsigned count)
 
 struct part store_cached(struct store *store, struct location where)
 {
-    where = readable(store, where);
     const struct segment *s = segment_find(store, where.segment);
     LIST_FOR(&store->blocks, link)
     {
@@ -228,7 +219,6 @@ static void refuse(struct store *store, store_fetch_cb ready, void *arg, const s
 
 void store_fetch(struct store *store, struct location where, store_fetch_cb ready, void *arg)
 {
-    where = readable(store, where);
     struct segment *s = segment_find(store, where.segment);
     struct block *block = NULL;
     store->figures.reads++;

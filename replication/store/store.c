@@ -72,7 +72,7 @@ static void on_removed(struct job *job)
     mem_free(r);
 }
 
-void segment_forget(struct store *store, struct segment *s)
+static void segment_forget(struct store *store, struct segment *s)
 {
     blocks_forget(store, s);
     segment_free(store, s);
@@ -220,7 +220,12 @@ int manifest_write(const struct store *store, struct slice manifest, bool *in_do
     snprintf(path, sizeof path, "%s/manifest", store->directory);
     int code = fs_write_file(store->params.fs, path, manifest, err);
     *in_doubt = false;
-    if (!code || fs_read_file(store->params.fs, path, &data, &size, NULL)) return code;
+    if (!code) return 0;
+    int unread = fs_read_file(store->params.fs, path, &data, &size, NULL);
+    if (unread) {
+        *in_doubt = unread != ERR_NOT_FOUND; /* A manifest that cannot be read may be the new one. */
+        return code;
+    }
     *in_doubt = slice_equal(slice_of(data, size), manifest);
     mem_free(data);
     return code;
@@ -321,7 +326,6 @@ static void free_store(struct store *store)
         mem_free(s);
     }
     map_u64_close(&store->segments);
-    map_u64_close(&store->moved);
     buf_close(&store->manifest_bytes);
     buf_close(&store->installing);
     mem_free(store);

@@ -101,9 +101,11 @@ void store_shrink(struct store *store);
 bool store_checkpoint_running(const struct store *store);
 struct checkpoint *store_checkpoint_begin(struct store *store, uint64_t index, uint64_t term,
                                           uint64_t configuration_index, struct slice configuration);
-/* Adds a content and says at once where it will lie. checkpoint_add: takes a reference to the part's blob.
- * checkpoint_move: the content is copied from an older segment by the writer. Both count the message as live there
- * (move: no longer live in the old). */
+/* Adds a content and returns where it will lie. Nothing may be read from there, or refer to it outside the manifest,
+ * before the checkpoint is durable. The new place counts as live; if the checkpoint fails, the store drops it.
+ *
+ * checkpoint_add takes a reference to the part's blob. checkpoint_move has the writer copy the content from an older
+ * segment, which the new manifest does not need for it; the caller releases `from` once the checkpoint is durable. */
 struct location checkpoint_add(struct checkpoint *c, struct part content);
 struct location checkpoint_move(struct checkpoint *c, struct location from);
 /* Adds raw bytes (a page index) to the same files; they are read by store_read_now. Not counted. The bytes are copied.

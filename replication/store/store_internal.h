@@ -26,8 +26,9 @@ struct segment {
     uint32_t size;  /* bytes of the file */
     uint64_t identity;
     uint64_t live;  /* bytes that the machine still wants, record headers not counted */
+    uint64_t moved; /* of those, the bytes that the running checkpoint copies to another segment */
     uint32_t users; /* reads under way and transfers: it may not be unlinked */
-    bool current;   /* the durable manifest names it */
+    bool current;   /* the durable manifest names it, or one that may be durable */
     bool writing;   /* by the running checkpoint */
     bool evacuating;
     struct file *file; /* open for reading, or NULL */
@@ -71,12 +72,11 @@ struct store {
     uint64_t identities;       /* given out since the store was opened */
     uint64_t live, disk;
     bool cramped;       /* the last checkpoint found no room on the disk */
+    bool in_doubt;      /* a failed checkpoint has left a manifest that a restart may find */
     bool counts_closed; /* the machine goes, its messages stay */
     struct buf manifest_bytes; /* the durable manifest, whole */
     struct manifest manifest;  /* what it says; borrows from manifest_bytes */
     struct checkpoint *running;
-    struct map_u64
-        moved; /* (segment, offset) of a content that the running checkpoint copies -> where it is still read */
     struct list blocks;
     size_t block_count;
     size_t reads;          /* jobs under way */
@@ -99,7 +99,6 @@ bool manifest_adopt(struct store *store, struct buf *bytes, struct err *err);
  * after a crash, and the files of both must stay. */
 int manifest_write(const struct store *store, struct slice manifest, bool *in_doubt, struct err *err);
 void segment_remove_file(struct store *store, const struct segment *s); /* on the executor; it must not be open */
-void segment_forget(struct store *store, struct segment *s); /* its file stays, for the next start to judge */
 
 /* checkpoint.c: what the checkpoint names of runs is written, or will not be. */
 void store_checkpoint_go(struct checkpoint *c);

@@ -206,7 +206,12 @@ static void put_out(struct shelf *s)
         struct slot *slot = level_slot(&s->level, n, s->store);
         if (slot && !slot->content.where.segment) slot->content.where = checkpoint_add(c, stored_part(&slot->content));
     }
-    for (uint64_t n = 0; n < s->level.next; n += PAGE_SLOTS) page_write_index(level_page(&s->level, n), c, s->store);
+    for (uint64_t n = 0; n < s->level.next; n += PAGE_SLOTS) {
+        struct page *p = level_page(&s->level, n);
+        struct location places[PAGE_SLOTS];
+        for (uint16_t i = 0; i < p->count; i++) places[i] = p->slots[i].content.where;
+        page_write_index(p, places, c, s->store);
+    }
     store_checkpoint_run(s->store, c, on_done, NULL);
     while (jobs_pending(s->jobs)) jobs_step(s->jobs);
     for (uint64_t n = 0; n < s->level.next; n += PAGE_SLOTS)

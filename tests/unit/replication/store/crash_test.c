@@ -32,10 +32,7 @@ static void on_new_done(void *arg, const struct err *err)
 {
     struct story *s = arg;
     on_checkpoint(s->bench, err);
-    if (!err) return;
-    for (int i = 0; i < NEW_COUNT; i++) store_release(s->bench->store, s->new[i]); /* as the machine does */
-    store_release(s->bench->store, s->moved);
-    store_retain(s->bench->store, s->old[OLD_COUNT - 1]);
+    if (!err) store_release(s->bench->store, s->old[OLD_COUNT - 1]); /* as the machine does */
 }
 
 static void tell_new(struct story *s)

@@ -264,9 +264,12 @@ static void a_segment_with_little_left_is_evacuated(void **state)
     assert_true(store_evacuating(b->store, last.segment));
     struct location moved = checkpoint_move(b->checkpoint, last);
     submit(b, "second");
-    reads_as(b, moved, text); /* from where it was */
+    reads_as(b, last, text);
     run_jobs(b);
     assert_false(b->failed);
+    reads_as(b, last, text); /* until the machine has taken the new place */
+    store_release(b->store, last);
+    run_jobs(b);
     assert_int_equal(count_segments(b), 1);
     assert_false(store_has(b->store, last));
     bench_reopen(b);
@@ -285,8 +288,7 @@ static void an_evacuation_that_fails_leaves_the_old_segment(void **state)
     disk_fill(b->files.disk, true);
     while (jobs_pending(b->jobs)) jobs_step(b->jobs);
     assert_true(b->failed);
-    store_release(b->store, moved); /* as the machine does */
-    store_retain(b->store, last);
+    assert_false(store_has(b->store, moved));
     run_jobs(b); /* files are removed there */
     reads_as(b, last, text);
     assert_int_equal(count_segments(b), 1);
@@ -304,7 +306,7 @@ static void a_damaged_record_is_not_moved(void **state)
     assert_true(b->failed);
     assert_int_equal(b->err.code, ERR_CORRUPT);
     assert_non_null(strstr(b->err.text, "/g/seg-00000001-00000001.seg: the record at offset "));
-    store_release(b->store, moved);
+    assert_false(store_has(b->store, moved));
     assert_true(machine_is(b, "first"));
 }
 
