@@ -45,20 +45,20 @@ static bool is_policy(enum registry_kind kind)
     return kind == REGISTRY_POLICY || kind == REGISTRY_OPERATOR_POLICY;
 }
 
-/* Programs of the level before do not know these keys, and refuse the policy: all replicas must judge alike. */
-static bool is_too_new(const struct topology *t, const struct registry_item *item, struct topology_result *r)
+bool registry_check_level(const struct topology *t, const struct registry_item *item, struct topology_result *r)
 {
     static const char *const keys[] = {"message-group", "half-check-queue", "half-check-after", "half-checks",
                                        "half-dead-letter-exchange", "replay-age", "replay-bytes"};
-    uint16_t level = topology_level(t);
     const char *newer = NULL;
-    if (!is_policy(item->kind) || !level || level >= LEVEL_OF_MESSAGE_GROUPS) return false;
+    if (!is_policy(item->kind) || topology_level(t) >= LEVEL_OF_MESSAGE_GROUPS) return true;
     json_t *policy = json_of(item->value, NULL);
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
         if (json_object_get(json_object_get(policy, "definition"), keys[i])) newer = keys[i];
     json_decref(policy);
-    if (newer) refuse(r, 400, "%s can be used once all nodes have this release", newer);
-    return newer != NULL;
+    if (newer)
+        refuse(r, 400, "%s requires feature level %d; start and upgrade all nodes first", newer,
+               LEVEL_OF_MESSAGE_GROUPS);
+    return !newer;
 }
 
 void registry_set(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
@@ -67,7 +67,8 @@ void registry_set(struct topology *t, const struct topology_command *c, bool cha
     if (!item_of(c, &item, r)) return;
     if (item.kind != REGISTRY_VHOST && !registry_check_names(t, &item, r)) return;
     if (!registry_check_name_sizes(&item, r) || !registry_check_value(&item, r)) return;
-    if (is_too_new(t, &item, r)) return;
+    /* Older versions accept such a policy at level 0, and all replicas must decide alike. */
+    if (topology_level(t) && !registry_check_level(t, &item, r)) return;
     r->created = !registry_find(t, item.kind, item.vhost, item.name, item.detail);
     if (!change) return;
     if (item.kind == REGISTRY_VHOST && r->created) vhost_create_predeclared(t, item.name);

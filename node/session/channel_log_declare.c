@@ -45,7 +45,8 @@ bool channel_log_knows(struct slice key)
                                          "x-delayed-retry-type",
                                          "x-delayed-retry-min",
                                          "x-delayed-retry-max",
-                                         "x-message-deduplication"};
+                                         "x-message-deduplication",
+                                         "x-message-group"};
     for (size_t i = 0; i < sizeof others / sizeof *others; i++)
         if (slice_is(key, others[i])) return false;
     return true;

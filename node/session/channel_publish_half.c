@@ -22,7 +22,8 @@ bool channel_half_read(struct channel *ch, struct slice headers, struct amqp_hal
         return false;
     }
     if (topology_level(backend->topology(backend->self)) >= HALF_LEVEL) return true;
-    channel_fail(ch, AMQP_PRECONDITION_FAILED, "half messages have to wait until all nodes of the cluster know them");
+    channel_fail(ch, AMQP_PRECONDITION_FAILED, "half messages require feature level %d; upgrade all nodes first",
+                 HALF_LEVEL);
     return false;
 }
 

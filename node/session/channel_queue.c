@@ -1,5 +1,6 @@
 /* queue.declare, purge and delete. */
 #include "node/session/channel_internal.h"
+#include "router/members.h"
 #include "router/policy.h"
 #include "router/queue_arguments.h"
 #include "router/registry.h"
@@ -192,11 +193,27 @@ static bool may_be_back(const struct channel *ch, const struct queue_record *q, 
     return exclusive && is_locked(ch, q) && amqp_table_equal(arguments, q->arguments);
 }
 
+/* Below its feature level the queue would ignore the argument. False: the channel failed, or the method waits. */
+static bool check_level(struct channel *ch, const struct amqp_method *m, struct slice name, struct slice arguments)
+{
+    const struct amqp_session *s = ch->session;
+    struct amqp_value v;
+    if (!amqp_table_find(arguments, "x-message-group", &v)) return true;
+    if (topology_level(s->backend->topology(s->backend->self)) >= LEVEL_OF_MESSAGE_GROUPS) return true;
+    if (!channel_question_refresh_first(ch, m))
+        channel_fail(ch, AMQP_PRECONDITION_FAILED,
+                     "invalid arg 'x-message-group' for queue '%.*s' in vhost '%.*s': message groups require feature "
+                     "level %d; start and upgrade all nodes first",
+                     SLICE_ARG(name), SLICE_ARG(s->vhost), LEVEL_OF_MESSAGE_GROUPS);
+    return false;
+}
+
 static void declare(struct channel *ch, const struct amqp_method *m, struct slice name, struct slice arguments)
 {
     const struct amqp_queue_declare *d = &m->queue_declare;
     struct amqp_session *s = ch->session;
     const struct queue_record *q = look_up(ch, name);
+    if (!check_level(ch, m, name, arguments)) return;
     if (!q &&
         (!has_room(ch, name) || !channel_may_dead_letter(ch, m, "queue", name, arguments, "x-dead-letter-exchange") ||
          !channel_queue_arguments_check(ch, name, arguments) ||

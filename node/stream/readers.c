@@ -46,8 +46,12 @@ static void add_filters(struct stream_subscription *u, const struct stream_list 
     struct reader r = reader_of(properties->items);
     struct stream_item item;
     struct slice word;
-    while (stream_item_next(&r, STREAM_PAIRS, &item) && u->filter_count < STREAM_FILTERS_MAX) {
+    while (stream_item_next(&r, STREAM_PAIRS, &item)) {
         if (item.text.size < 7 || memcmp(item.text.data, "filter.", 7) != 0) continue;
+        if (u->filter_count == STREAM_FILTERS_MAX) { /* Ignoring a value would hide its messages from the client. */
+            u->filter_count = 0;
+            return;
+        }
         uint64_t *filter = u->filters[u->filter_count++];
         log_filter_add(filter, item.value);
     }

@@ -47,6 +47,8 @@ static void look(struct shard *s, void *arg)
 {
     struct readiness *r = arg;
     r->ready &= broker_ready(shard_broker(s)) && registry_is_seeded(broker_topology(shard_broker(s)));
+    /* Streams and some policy keys are refused until the feature level has been negotiated. */
+    if (shard_id(s) == 0) r->ready &= broker_level_is_known(shard_broker(s));
 }
 
 static bool is_ready(struct http *h)
