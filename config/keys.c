@@ -217,7 +217,7 @@ const struct key keys[] = {
     {"handshake_timeout", KEY_INTEGER, AT(handshake_timeout_ms), "10000", 100, 600000,
      "Milliseconds that a client may take to open its connection."},
     {"publish_timeout_ms", KEY_INTEGER, AT(publish_timeout_ms), "10000", 100, 600000,
-     "How long a publish or a declare may wait for a majority before it is refused."},
+     "How long a publish or a declare waits for a majority. After this timeout it may still take effect."},
     {"consumer_timeout", KEY_INTEGER, AT(consumer_timeout_ms), "0", 0, INT64_C(315360000000),
      "Milliseconds that a consumer may hold a message without an ack before it is cancelled; 0: for ever."},
     {"consumer_disconnected_timeout", KEY_INTEGER, AT(consumer_disconnected_timeout_ms), "0", 0, INT64_C(315360000000),

@@ -41,13 +41,14 @@ static void grow(struct confirms *c)
     c->ring = circular_grow(c->ring, sizeof *c->ring, &c->capacity, CONFIRMS_CAPACITY_MIN, c->first, c->next);
 }
 
-uint64_t channel_confirms_push(struct channel *ch, uint32_t bytes, uint16_t exchange)
+uint64_t channel_confirms_push(struct channel *ch, uint32_t bytes, uint16_t exchange, bool definite)
 {
     struct confirms *c = &ch->confirms;
     struct amqp_session *s = ch->session;
     if (c->next - c->first == c->capacity) grow(c);
     uint64_t tag = c->next++;
     *slot(c, tag) = (struct pending_publish){.published_ms = (uint32_t)s->now_ms, .bytes = bytes, .exchange = exchange};
+    slot(c, tag)->definite = definite;
     c->bytes += bytes;
     if (!s->publish_check_ms) s->publish_check_ms = s->now_ms + s->settings->publish_timeout_ms;
     return tag;
@@ -148,7 +149,7 @@ bool channel_confirms_expire(struct channel *ch, uint64_t now_ms, uint64_t timeo
         if (p->state != PUBLISH_WAITING) continue;
         if ((uint32_t)((uint32_t)now_ms - p->published_ms) < timeout_ms) break; /* the younger ones too */
         if (s->backend->moves(s->backend->self, ch->backend)) return true; /* slowness is no failure */
-        if (!c->enabled || tag <= c->base) return false;
+        if (!c->enabled || tag <= c->base || p->definite) return false;
         p->refused = true;
         complete(ch, tag);
     }

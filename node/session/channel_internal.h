@@ -170,7 +170,7 @@ bool channel_confirms_full(const struct confirms *c);
 void channel_confirms_select(struct confirms *c);
 uint64_t
 channel_confirms_push(struct channel *ch, uint32_t bytes,
-                      uint16_t exchange /* counts_exchange() */); /* the new tag; waits for channel_confirms_expect() */
+                      uint16_t exchange /* counts_exchange() */, bool definite); /* the new tag; waits for channel_confirms_expect() */
 void channel_confirms_expect(struct channel *ch, uint64_t tag, unsigned groups);
 void channel_confirms_answer(struct channel *ch, uint64_t tag, bool ok);
 void channel_confirms_flush(struct channel *ch); /* writes acks and nacks */

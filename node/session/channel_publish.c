@@ -375,7 +375,7 @@ void channel_publish_send(struct channel *ch, const struct outgoing *m)
 {
     struct amqp_session *s = ch->session;
     uint16_t exchange = count(ch, m);
-    uint64_t tag = channel_confirms_push(ch, (uint32_t)m->publish.content.body.size, exchange);
+    uint64_t tag = channel_confirms_push(ch, (uint32_t)m->publish.content.body.size, exchange, m->publish.half != NULL);
     unsigned groups = 0;
     if (m->route->count || m->route->store_count)
         groups = s->backend->publish(s->backend->self, ch->backend, m->route, &m->publish, tag);

@@ -61,6 +61,7 @@ struct pending_publish {
     uint8_t state;     /* enum publish_state */
     bool refused;      /* one group said no, or none answered in time */
     uint16_t exchange; /* counts_exchange() */
+    bool definite;     /* A nack states an outcome, as for half messages, so a timeout must not cause one. */
 };
 
 /* A ring by tag: `first` is the oldest that the client (or, without confirms, the bookkeeping) waits for. Tags count

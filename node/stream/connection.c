@@ -95,6 +95,11 @@ bool stream_refuse(struct stream_session *s, const struct stream_frame *to, uint
     return true;
 }
 
+bool stream_reply_is_unknown(const struct backend_reply *reply)
+{
+    return reply->reply_code == 541;
+}
+
 void stream_ask(struct stream_session *s, const struct stream_frame *f, struct slice name)
 {
     struct stream_question *q = &s->question;

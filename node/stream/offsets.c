@@ -115,7 +115,7 @@ void stream_looked(struct stream_session *s, const struct stream_question *q, co
     struct stream_frame f = {.key = q->key, .answer = true, .correlation = q->correlation, .code = STREAM_OK};
     s->backend->read_end(s->backend->self, s->channel, LOOKING_READER);
     if (reply->code || reply->reply_code) {
-        stream_answer(s, &f, STREAM_DOES_NOT_EXIST);
+        stream_answer(s, &f, stream_reply_is_unknown(reply) ? STREAM_NOT_AVAILABLE : STREAM_DOES_NOT_EXIST);
         return;
     }
     if (q->key == STREAM_RESOLVE_OFFSET_SPEC) {

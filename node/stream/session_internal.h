@@ -20,7 +20,7 @@ enum {
     STREAM_UNCONFIRMED_AGAIN = 37500, /* ... until so few are left */
     STREAM_BATCH_BYTES = 64 << 10,    /* a command to a log takes no further message beyond */
     STREAM_PIECE_BYTES = STREAM_CHUNK_BYTES,
-    STREAM_FILTERS_MAX = 16,           /* values of a subscription; further ones are as good as not said */
+    STREAM_FILTERS_MAX = 16,           /* values of a subscription; with more, the client gets every chunk */
     STREAM_PROPERTIES_MAX = 4096,      /* bytes of a subscription's that listings can show; the rest they do not */
     STREAM_PARTITIONS_MAX = 1000,      /* of a super stream */
     STREAM_OUTPUT_MAX = 4 << 20,       /* of output that waits; above, the client's input waits, too */
@@ -174,6 +174,9 @@ bool stream_wait_for_news(struct stream_session *s);                        /* t
 void stream_fail(struct stream_session *s, uint16_t code, const char *why); /* Close, by us */
 void stream_keep_waiting(struct stream_session *s, const char *why);        /* a refused client: deaf, then gone */
 void stream_end(struct stream_session *s);
+/* Returns true if the broker gave up waiting for a majority. A change may then still take effect, and a query has
+ * learned nothing. */
+bool stream_reply_is_unknown(const struct backend_reply *reply);
 /* Opens the question of the command in hand; answered by stream_question_answered(). */
 void stream_ask(struct stream_session *s, const struct stream_frame *f, struct slice name);
 

@@ -163,6 +163,7 @@ void stream_changed(struct stream_session *s, const struct stream_question *q, c
     uint16_t code = STREAM_OK;
     bool refused = reply->reply_code || (reply->code != REPLY_OK && reply->code != REPLY_EMPTY);
     if (q->key == STREAM_CREATE && !refused && !reply->created) code = STREAM_EXISTS;
+    else if (stream_reply_is_unknown(reply)) code = STREAM_INTERNAL_ERROR;
     else if (refused && reply->code == REPLY_NOT_FOUND) code = STREAM_DOES_NOT_EXIST;
     else if (refused) code = STREAM_PRECONDITION_FAILED;
     s->stats.queues_created += q->key == STREAM_CREATE && code == STREAM_OK;

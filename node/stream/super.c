@@ -254,7 +254,7 @@ void stream_super_changed(struct stream_session *s, const struct stream_question
     bool refused = reply->reply_code || (reply->code != REPLY_OK && reply->code != REPLY_EMPTY);
     bool creates = q->key == STREAM_CREATE_SUPER_STREAM;
     if (refused && !(reply->code == REPLY_NOT_FOUND && !creates)) {
-        stream_answer(s, &f, STREAM_PRECONDITION_FAILED);
+        stream_answer(s, &f, stream_reply_is_unknown(reply) ? STREAM_INTERNAL_ERROR : STREAM_PRECONDITION_FAILED);
         return;
     }
     if (creates ? q->step == 2 * f.list.count : q->step) {

@@ -542,9 +542,33 @@ static void the_javascript_client_hears_no_close(void **state)
     harness_close(&h);
 }
 
+static void a_timeout_is_not_reported_as_an_outcome(void **state)
+{
+    (void)state;
+    static const struct {
+        uint16_t key, code;
+        const char *stream;
+    } cases[] = {{STREAM_CREATE, STREAM_INTERNAL_ERROR, "new"},
+                 {STREAM_QUERY_OFFSET, STREAM_NOT_AVAILABLE, "s"},
+                 {STREAM_QUERY_PUBLISHER_SEQUENCE, STREAM_NOT_AVAILABLE, "s"},
+                 {STREAM_STATS, STREAM_NOT_AVAILABLE, "s"},
+                 {STREAM_DELETE, STREAM_INTERNAL_ERROR, "s"}};
+    struct harness h;
+    open_with_stream(&h);
+    h.slow = true;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        ask(&h,
+            (struct stream_frame){.key = cases[i].key, .stream = slice_str(cases[i].stream), .text = slice_str("r")});
+        harness_reply(&h, &(struct backend_reply){.reply_code = 541, .code = REPLY_INVALID});
+        expect(&h, cases[i].key, cases[i].code);
+    }
+    harness_close(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_timeout_is_not_reported_as_an_outcome),
         cmocka_unit_test(a_connection_goes_through_its_steps),
         cmocka_unit_test(who_may_not_come_in_is_told_and_sent_away),
         cmocka_unit_test(what_clients_are_refused_is_counted),
