@@ -1,0 +1,90 @@
+"""Clusters whose nodes have faults.c preloaded: a disk that hangs, is slow or is full, and a wall clock that is wrong.
+
+    with faults.cluster(nodes=3) as cluster:
+        faults.of(cluster.nodes[0]).hang(faults.SYNCS)
+
+A fault lasts until it is switched off, also across restarts of the node. It may be switched on while the node is stopped.
+"""
+
+import contextlib
+import os
+import shlex
+import struct
+import subprocess
+
+import kit
+import places
+
+SYNCS, WRITES, READS, METADATA = 1, 2, 4, 8     # the kinds of calls that can hang, as in faults.c
+EVERYTHING = SYNCS | WRITES | READS | METADATA
+CLOCK_SHIFT, HANGING, SYNC_DELAY, NO_SPACE, PATTERN = range(0, 40, 8)   # offsets in struct switches
+PATTERN_SIZE = 64
+
+
+class Switches:
+    """The faults of one node."""
+
+    def __init__(self, node):
+        self.path = node.dir / "faults"
+
+    def write(self, offset, data):
+        with open(self.path, "r+b", buffering=0) as file:
+            os.pwrite(file.fileno(), data, offset)
+
+    def shift_clock(self, seconds):
+        """Adds `seconds` to the node's wall clock; 0 corrects the clock."""
+        self.write(CLOCK_SHIFT, struct.pack("q", seconds))
+
+    def hang(self, kinds):
+        """Calls of these kinds on the data directory do not return; 0 lets them continue."""
+        self.write(HANGING, struct.pack("q", kinds))
+
+    def delay_syncs(self, milliseconds):
+        self.write(SYNC_DELAY, struct.pack("q", milliseconds))
+
+    def fill_disk(self, pattern=""):
+        """Writes to the files whose path contains `pattern`, such as ".seg", fail with ENOSPC."""
+        kit.check(len(pattern) < PATTERN_SIZE, f"the pattern {pattern} is too long")
+        self.write(PATTERN, pattern.encode().ljust(PATTERN_SIZE, b"\0"))
+        self.write(NO_SPACE, struct.pack("q", 1))
+
+    def free_disk(self):
+        self.write(NO_SPACE, struct.pack("q", 0))
+
+    def clear(self):
+        self.write(0, bytes(PATTERN))
+
+
+def of(node):
+    return Switches(node)
+
+
+def write_launcher(directory):
+    """Builds the library, and returns a script that runs the binary under test with it. The script's second argument is the
+    node's configuration file, which lies beside the node's switches and its data directory."""
+    library, launcher = directory / "faults.so", directory / "warrend-with-faults"
+    subprocess.run([os.environ.get("CC", "cc"), "-O1", "-shared", "-fPIC", "-o", library, kit.HERE / "faults.c", "-ldl"], check=True)
+    launcher.write_text(f"""#!/bin/sh
+node=$(dirname "$2")
+export WARREN_FAULTS_FILE="$node/faults" WARREN_FAULTS_DIR="$node/data"
+export ASAN_OPTIONS="${{ASAN_OPTIONS:+$ASAN_OPTIONS:}}verify_asan_link_order=0"
+LD_PRELOAD={shlex.quote(str(library))} exec {shlex.quote(os.path.abspath(kit.binary()))} "$@"
+""")
+    launcher.chmod(0o755)
+    return launcher
+
+
+@contextlib.contextmanager
+def cluster(nodes=3, settings=None):
+    """As kit.cluster(), with every fault switched off at first."""
+    with places.prepared_cluster(nodes, False, "balance", kit.binary(), settings) as made, kit.explained(made):
+        made.binary = str(write_launcher(made.nodes[0].dir.parent))
+        for node in made.nodes:
+            node.dir.mkdir(parents=True, exist_ok=True)
+            of(node).path.write_bytes(bytes(PATTERN + PATTERN_SIZE))
+        try:
+            kit.start(made, *made.nodes, timeout=kit.READY_TIMEOUT * kit.busyness())
+            yield made
+        finally:
+            for node in made.nodes:
+                of(node).clear()
