@@ -3,7 +3,7 @@
 #include "base/reader.h"
 #include "base/utf8.h"
 #include "node/amqp/method_internal.h"
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 
 enum { METHOD_HEAD_SIZE = 4, ACK_SIZE = METHOD_HEAD_SIZE + 8 + 1, PUBLISH_SIZE_MIN = METHOD_HEAD_SIZE + 2 + 1 + 1 + 1 };
 

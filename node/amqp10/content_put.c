@@ -1,10 +1,10 @@
 #include "node/amqp10/content.h"
 
 #include "base/utf8.h"
-#include "node/amqp/properties.h"
-#include "node/amqp/table.h"
 #include "node/amqp10/content_internal.h"
 #include "node/amqp10/message.h"
+#include "node/message/properties.h"
+#include "node/message/table.h"
 
 enum { SECOND_MS = 1000 };
 

@@ -3,11 +3,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "node/amqp/properties.h"
 #include "node/amqp/spec.h"
-#include "node/amqp/table.h"
 #include "node/amqp10/content_internal.h"
 #include "node/amqp10/message.h"
+#include "node/message/properties.h"
+#include "node/message/table.h"
 
 enum {
     SECOND_MS = 1000,

@@ -1,8 +1,8 @@
 #include "node/leader/death.h"
 
-#include "node/amqp/properties.h"
-#include "node/amqp/table.h"
 #include "node/leader/deaths.h"
+#include "node/message/properties.h"
+#include "node/message/table.h"
 #include "router/policy.h"
 
 static const char *reason_name(uint8_t reason)

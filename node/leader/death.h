@@ -4,7 +4,7 @@
 #ifndef WARREN_NODE_LEADER_DEATH_H
 #define WARREN_NODE_LEADER_DEATH_H
 
-#include "node/amqp/marks.h"
+#include "node/message/marks.h"
 #include "node/queue/command.h"
 #include "node/queue/effect.h"
 #include "router/route.h"

@@ -1,6 +1,6 @@
 #include "node/leader/deaths.h"
 
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 
 enum { DEATHS_GROUPED_MAX = 256 /* entries that are compared with each other; RabbitMQ never writes so many */ };
 

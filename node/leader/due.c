@@ -1,7 +1,7 @@
 /* A message that an exchange kept: its delay is over, or somebody wants to see it once more. */
-#include "node/amqp/marks.h"
-#include "node/amqp/properties.h"
 #include "node/leader/death.h"
+#include "node/message/marks.h"
+#include "node/message/properties.h"
 
 /* In the type that RabbitMQ's plugin gives it; some clients take a longer one for unsigned. */
 static void put_delay_over(struct buf *b, int64_t delay_ms)

@@ -1,8 +1,8 @@
 /* What comes of a half message: itself, once its transaction is committed or given up; a question how it ended; the
  * outcome, for whoever ended it. None of them has headers that would make it a half message again. */
-#include "node/amqp/half.h"
-#include "node/amqp/properties.h"
 #include "node/leader/death.h"
+#include "node/message/half.h"
+#include "node/message/properties.h"
 
 static const char *const outcomes[] = {[HALF_OPEN] = "open",
                                        [HALF_COMMITTED] = "committed",

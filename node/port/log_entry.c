@@ -1,8 +1,8 @@
 #include "node/port/log_entry.h"
 
-#include "node/amqp/properties.h"
-#include "node/amqp/table.h"
 #include "node/amqp10/content.h"
+#include "node/message/properties.h"
+#include "node/message/table.h"
 
 void log_entry_put(struct buf *entries, struct buf *originals, uint32_t place, const struct content *c)
 {

@@ -8,8 +8,8 @@
 #ifndef WARREN_NODE_PROTOCOL_BACKEND_H
 #define WARREN_NODE_PROTOCOL_BACKEND_H
 
-#include "node/amqp/marks.h"
 #include "node/auth/outside.h"
+#include "node/message/marks.h"
 #include "node/queue/log_command.h"
 #include "node/queue/team.h"
 #include "router/route.h"

@@ -5,7 +5,7 @@
 #ifndef WARREN_NODE_SESSION_CHANNEL_INTERNAL_H
 #define WARREN_NODE_SESSION_CHANNEL_INTERNAL_H
 
-#include "node/amqp/half.h"
+#include "node/message/half.h"
 #include "node/session/channel_state.h"
 #include "node/session/log_offset.h"
 #include "node/session/session_internal.h"

@@ -8,7 +8,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "node/amqp/frame.h"
-#include "node/amqp/properties.h"
+#include "node/message/properties.h"
 #include "node/session/counts.h"
 #include "node/session/session.h"
 

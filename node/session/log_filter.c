@@ -3,8 +3,8 @@
 #include <stddef.h>
 #include <stdio.h>
 
-#include "node/amqp/properties.h"
-#include "node/amqp/table.h"
+#include "node/message/properties.h"
+#include "node/message/table.h"
 #include "node/queue/log_filter.h"
 #include "router/route.h"
 

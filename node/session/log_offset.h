@@ -2,7 +2,7 @@
 #ifndef WARREN_NODE_SESSION_LOG_OFFSET_H
 #define WARREN_NODE_SESSION_LOG_OFFSET_H
 
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 
 /* What x-stream-offset means: first, last, next, an offset, a timestamp, "7D", or ISO 8601; false: nothing. `from` is an enum
  * log_from (node/queue/log_command.h). */

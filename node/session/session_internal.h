@@ -9,9 +9,9 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "node/amqp/frame.h"
-#include "node/amqp/table.h"
-#include "node/session/counts.h"
+#include "node/message/table.h"
 #include "node/protocol/protocol.h"
+#include "node/session/counts.h"
 #include "node/session/session.h"
 
 struct channel;

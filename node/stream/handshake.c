@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 #include "node/stream/session_internal.h"
 
 static void put_pair(struct buf *b, struct stream_list *pairs, const char *key, const char *value)

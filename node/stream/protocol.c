@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "node/amqp/spec.h"
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 #include "node/stream/session_internal.h"
 
 enum { TOPOLOGY_LOOK_MS = 1000 /* between looks whether the streams of publishers are still there */ };

@@ -1,7 +1,7 @@
 /* Readers: pieces of a log become chunks, as many as the client has credit for. */
 #include <zlib.h>
 
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 #include "node/stream/message.h"
 #include "node/stream/session_internal.h"
 #include "replication/store/run.h"

@@ -1,7 +1,7 @@
 /* Streams as such: made, deleted, found. */
 #include <stdlib.h>
 
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 #include "node/stream/session_internal.h"
 #include "router/replicas.h"
 

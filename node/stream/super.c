@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 #include "node/stream/session_internal.h"
 #include "router/route.h"
 

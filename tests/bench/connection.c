@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 
 static void closed(struct connection *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static size_t take_frames(struct connection *c, const uint8_t *data, size_t size);

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 #include "tests/bench/ledger.h"
 
 static const char help[] =

@@ -1,6 +1,6 @@
 /* A producer: publishes within its window, at its rate, with a stamp in each body; remembers what is not confirmed. */
 #include "base/mem.h"
-#include "node/amqp/properties.h"
+#include "node/message/properties.h"
 #include "tests/bench/worker.h"
 
 struct outstanding {

@@ -1,9 +1,9 @@
 // room: node_amqp10
 /* Messages of AMQP 1.0: any bytes become a message for 0-9-1 readers; what that becomes in turn loses nothing unsaid. */
-#include "node/amqp/properties.h"
-#include "node/amqp/table.h"
 #include "node/amqp10/content.h"
 #include "node/amqp10/message.h"
+#include "node/message/properties.h"
+#include "node/message/table.h"
 
 static void check_same(struct slice before, struct slice after)
 {

@@ -1,7 +1,7 @@
 // room: node_amqp
 /* A run of frames: cut, methods decoded, encoded again (the same bytes but for reserved bits) and printed. */
 #include "node/amqp/frame.h"
-#include "node/amqp/properties.h"
+#include "node/message/properties.h"
 
 static void check_method(struct slice payload)
 {

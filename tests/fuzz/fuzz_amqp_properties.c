@@ -1,6 +1,6 @@
 // room: node_amqp
 /* Properties: both readers agree, what decodes encodes to the same bytes, headers can be replaced. */
-#include "node/amqp/properties.h"
+#include "node/message/properties.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

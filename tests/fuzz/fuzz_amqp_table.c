@@ -1,6 +1,6 @@
 // room: node_amqp
 /* Field tables: what is valid can be walked, equals itself, survives a copy value by value, and prints. */
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -5,12 +5,12 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "node/amqp/table.h"
 #include "node/http/api/families.h"
 #include "node/http/request/base64.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
+#include "node/message/table.h"
 #include "router/json.h"
 
 static void table(const json_t *value)

@@ -3,11 +3,11 @@
  * a static shovel, an item of the registry). It is refused in a sentence, or what was read is sound and can be used. */
 #include "base/check.h"
 #include "base/mem.h"
-#include "node/amqp/properties.h"
-#include "node/amqp/table.h"
 #include "node/links/federation/federated.h"
 #include "node/links/shovel/declarations.h"
 #include "node/links/shovel/properties.h"
+#include "node/message/properties.h"
+#include "node/message/table.h"
 #include "router/json.h"
 #include "router/policy.h"
 

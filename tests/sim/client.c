@@ -5,7 +5,7 @@
 
 #include "node/amqp/frame.h"
 #include "node/amqp/method.h"
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 #include "node/session/session.h"
 #include "tests/sim/sim.h"
 

@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "node/amqp/method.h"
-#include "node/amqp/properties.h"
-#include "node/amqp/table.h"
+#include "node/message/properties.h"
+#include "node/message/table.h"
 #include "router/members.h"
 #include "router/policy.h"
 #include "tests/sim/sim.h"

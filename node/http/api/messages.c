@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "node/amqp/properties.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/base64.h"
@@ -11,6 +10,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/conversation.h"
+#include "node/message/properties.h"
 
 enum {
     GET_MESSAGES_MAX = 10000,

@@ -2,13 +2,13 @@
 
 #include <stdio.h>
 
-#include "node/amqp/table.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/view.h"
 #include "node/http/state/queue_facts.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
+#include "node/message/table.h"
 #include "router/queue_arguments.h"
 
 static json_t *node_name(const struct members *m, uint8_t node)

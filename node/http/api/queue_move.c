@@ -3,12 +3,12 @@
 #include <stdlib.h>
 
 #include "base/field_table.h"
-#include "node/amqp/properties.h"
 #include "node/http/api/families.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/shards.h"
 #include "node/leader/move.h"
+#include "node/message/properties.h"
 
 struct work {
     struct mover mover;

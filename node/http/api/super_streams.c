@@ -4,12 +4,12 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "node/amqp/table.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/conversation.h"
 #include "node/http/state/shards.h"
+#include "node/message/table.h"
 
 #define SUPER_STREAM "x-super-stream"
 

@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "node/amqp/table.h"
 #include "node/http/request/json_amqp.h"
+#include "node/message/table.h"
 
 enum { KEY_MAX = 255 /* bytes of a table's key */ };
 

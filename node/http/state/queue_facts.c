@@ -3,9 +3,9 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "node/amqp/properties.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/shards.h"
+#include "node/message/properties.h"
 #include "router/policy.h"
 
 struct walk {

@@ -4,8 +4,8 @@
 #ifndef WARREN_NODE_LINKS_BRIDGE_HEADERS_H
 #define WARREN_NODE_LINKS_BRIDGE_HEADERS_H
 
-#include "node/amqp/properties.h"
-#include "node/amqp/table.h"
+#include "node/message/properties.h"
+#include "node/message/table.h"
 
 /* Appends `headers` to `b` with `info` (a table's entries) put in front of the array that stands under `key`, as
  * RabbitMQ's links mark where a message has been. What stood there and is no array is kept under

@@ -1,7 +1,7 @@
 #include "node/links/bridge/json.h"
 
 #include "base/mem.h"
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 #include "router/json.h"
 
 static int refuse(struct err *err, const char *name, const char *should, const json_t *value)

@@ -5,8 +5,8 @@
 #include "base/mem.h"
 #include "base/ring.h"
 #include "node/amqp/frame.h"
-#include "node/amqp/table.h"
 #include "node/links/client/client.h"
+#include "node/message/table.h"
 
 /*   START -> TUNE -> OPEN_OK -> RUNNING -> CLOSE_OK -> OVER
  *

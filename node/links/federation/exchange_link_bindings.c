@@ -1,8 +1,8 @@
 /* Keeps an exchange link's bindings at the upstream like those here, over channels of their own. */
 #include "base/mem.h"
-#include "node/amqp/table.h"
 #include "node/links/federation/exchange_link_internal.h"
 #include "node/links/federation/marks.h"
+#include "node/message/table.h"
 
 /* They are opened when there is a binding for them. */
 void exchange_link_count_bind_channels(struct exchange_link *l)

@@ -1,8 +1,8 @@
 /* Setting up an exchange link's upstream end, step by step. */
 #include "base/mem.h"
-#include "node/amqp/table.h"
 #include "node/links/federation/exchange_link_internal.h"
 #include "node/links/federation/marks.h"
+#include "node/message/table.h"
 
 struct slice exchange_link_upstream_cluster(const struct exchange_link *l)
 {

@@ -2,9 +2,9 @@
 
 #include "base/mem.h"
 #include "node/amqp/frame.h"
-#include "node/amqp/table.h"
 #include "node/links/federation/exchange_link_internal.h"
 #include "node/links/federation/marks.h"
+#include "node/message/table.h"
 
 enum { UPSTREAM_PRIORITY = -1 };
 

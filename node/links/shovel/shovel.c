@@ -4,9 +4,9 @@
 
 #include "base/mem.h"
 #include "node/amqp/frame.h"
-#include "node/amqp/table.h"
 #include "node/links/shovel/declarations.h"
 #include "node/links/shovel/properties.h"
+#include "node/message/table.h"
 
 /* Channel 1 carries messages. A queue that may be missing is looked for on channel 2, which its absence closes, and
  * declared on channel 3. */

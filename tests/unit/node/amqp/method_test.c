@@ -5,7 +5,7 @@
 #include <cmocka.h>
 
 #include "node/amqp/method.h"
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)
 

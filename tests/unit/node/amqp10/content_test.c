@@ -4,10 +4,10 @@
 
 #include <cmocka.h>
 
-#include "node/amqp/properties.h"
-#include "node/amqp/table.h"
 #include "node/amqp10/content.h"
 #include "node/amqp10/message.h"
+#include "node/message/properties.h"
+#include "node/message/table.h"
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)
 

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "node/amqp/table.h"
 #include "node/leader/deaths.h"
+#include "node/message/table.h"
 
 /* Headers on their way, and what travels beside them. */
 struct letter {

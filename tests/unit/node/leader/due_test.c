@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
-#include "node/amqp/properties.h"
-#include "node/amqp/table.h"
 #include "node/leader/death.h"
+#include "node/message/properties.h"
+#include "node/message/table.h"
 
 struct kept {
     struct buf names, content;

@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "node/amqp/frame.h"
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 #include "node/queue/effect.h"
 #include "node/session/session.h"
 

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "node/amqp/properties.h"
+#include "node/message/properties.h"
 #include "router/members.h"
 #include "tests/unit/node/session/harness.h"
 

@@ -5,8 +5,8 @@
 
 #include <cmocka.h>
 
-#include "node/amqp/properties.h"
 #include "node/amqp10/content.h"
+#include "node/message/properties.h"
 #include "node/queue/log_filter.h"
 #include "node/session/log_filter.h"
 #include "replication/store/run.h"

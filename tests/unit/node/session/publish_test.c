@@ -6,7 +6,7 @@
 
 #include "tests/unit/node/session/harness.h"
 
-#include "node/amqp/properties.h"
+#include "node/message/properties.h"
 
 static void bind_fanout(struct harness *h, const char *queue)
 {

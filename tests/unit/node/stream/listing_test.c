@@ -4,7 +4,7 @@
 
 #include <cmocka.h>
 
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 #include "node/stream/listing.h"
 #include "tests/unit/node/stream/harness.h"
 

@@ -5,9 +5,9 @@
 
 #include <cmocka.h>
 
-#include "node/amqp/table.h"
 #include "node/http/request/base64.h"
 #include "node/http/request/json_amqp.h"
+#include "node/message/table.h"
 #include "router/json.h"
 
 static json_t *parse(const char *text)

@@ -5,8 +5,8 @@
 #ifndef WARREN_TESTS_UNIT_HA_CLIENT_PAIR_H
 #define WARREN_TESTS_UNIT_HA_CLIENT_PAIR_H
 
-#include "node/amqp/properties.h"
 #include "node/links/client/client.h"
+#include "node/message/properties.h"
 #include "tests/unit/node/session/harness.h"
 
 struct pair {

@@ -4,10 +4,10 @@
 
 #include <cmocka.h>
 
-#include "node/amqp/properties.h"
-#include "node/amqp/table.h"
 #include "node/links/shovel/definition.h"
 #include "node/links/shovel/properties.h"
+#include "node/message/properties.h"
+#include "node/message/table.h"
 
 #define ENDS "\"src-uri\":\"amqp://\",\"dest-uri\":[\"amqp://a\",\"amqp://b\"]"
 

@@ -2,8 +2,8 @@
  *
  * Pure; any thread; no allocation. Decoded slices borrow. The broker stores and delivers the raw bytes bit exact;
  * decoding is only for what it must know. Source: AMQP 0-9-1 section 4.2.6 and class basic. */
-#ifndef WARREN_NODE_AMQP_PROPERTIES_H
-#define WARREN_NODE_AMQP_PROPERTIES_H
+#ifndef WARREN_NODE_MESSAGE_PROPERTIES_H
+#define WARREN_NODE_MESSAGE_PROPERTIES_H
 
 #include "base/buf.h"
 #include "base/slice.h"
@@ -26,6 +26,7 @@ enum {
     AMQP_HAS_CLUSTER_ID = 1 << 2,
 };
 enum { AMQP_DELIVERY_PERSISTENT = 2 };
+enum { AMQP_PROPERTIES_INVALID = 501 /* AMQP's reply code for a frame error */ };
 
 struct amqp_properties {
     uint16_t flags; /* which of the following are there */

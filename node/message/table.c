@@ -1,9 +1,8 @@
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 
 #include <inttypes.h>
 
 #include "base/field_table.h"
-#include "node/amqp/spec.h"
 
 static bool read_value(struct reader *r, struct amqp_value *v);
 static bool validate_run(struct slice run, bool keyed, unsigned depth);
@@ -11,12 +10,12 @@ static bool find(struct slice table, struct slice key, struct amqp_value *value)
 
 unsigned amqp_table_validate(struct slice table)
 {
-    return validate_run(table, true, 0) ? 0 : AMQP_SYNTAX_ERROR;
+    return validate_run(table, true, 0) ? 0 : AMQP_TABLE_INVALID;
 }
 
 unsigned amqp_array_validate(struct slice items)
 {
-    return validate_run(items, false, 0) ? 0 : AMQP_SYNTAX_ERROR;
+    return validate_run(items, false, 0) ? 0 : AMQP_TABLE_INVALID;
 }
 
 static bool validate_run(struct slice run, bool keyed, unsigned depth)
@@ -168,7 +167,7 @@ bool amqp_table_equal(struct slice a, struct slice b)
 
 static void put_key(struct buf *b, struct slice key)
 {
-    CHECK(key.size <= AMQP_SHORTSTR_MAX);
+    CHECK(key.size <= UINT8_MAX);
     buf_put_u8(b, (uint8_t)key.size);
     buf_put_slice(b, key);
 }

@@ -1,9 +1,9 @@
 /* Headers of half messages: those that wait until their transaction is over (docs/decisions/0017-half-messages.md).
  * Pure; any thread; no allocation. */
-#ifndef WARREN_NODE_AMQP_HALF_H
-#define WARREN_NODE_AMQP_HALF_H
+#ifndef WARREN_NODE_MESSAGE_HALF_H
+#define WARREN_NODE_MESSAGE_HALF_H
 
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 
 enum {
     AMQP_HALF_ID_MAX = 255, /* bytes; an integer is its digits */

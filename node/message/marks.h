@@ -10,10 +10,10 @@
  *
  * Numbers may be of any type, and text: some clients know nothing else. Pure; any thread; no allocation. Values of other
  * types are as good as absent, as with RabbitMQ's plugins. */
-#ifndef WARREN_NODE_AMQP_MARKS_H
-#define WARREN_NODE_AMQP_MARKS_H
+#ifndef WARREN_NODE_MESSAGE_MARKS_H
+#define WARREN_NODE_MESSAGE_MARKS_H
 
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 
 enum { AMQP_MARK_SIZE_MAX = 128 /* bytes of a key or producer; of a longer one its type and hashes stand for it */ };
 #define AMQP_DELAY_MS_MAX INT64_C(315360000000) /* ten years */
@@ -30,7 +30,7 @@ struct amqp_marks {
     uint64_t sequence; /* when there is a producer */
     uint64_t delay_ms; /* 0: none; above AMQP_DELAY_MS_MAX: it is refused, as is text that says no number */
     bool no_store;
-    bool half; /* headers that begin with x-half-: node/amqp/half.h reads them */
+    bool half; /* headers that begin with x-half-: node/message/half.h reads them */
 };
 
 /* `headers`: a table without its length, validated. False: nothing of all this is in it. */

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "node/amqp/half.h"
+#include "node/message/half.h"
 
 static void an_id_may_be_text_or_a_number(void **state)
 {

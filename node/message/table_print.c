@@ -1,6 +1,6 @@
 #include <inttypes.h>
 
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 
 static void print_run(struct buf *b, struct slice run, bool keyed, unsigned depth);
 

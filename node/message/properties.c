@@ -1,10 +1,9 @@
-#include "node/amqp/properties.h"
+#include "node/message/properties.h"
 
 #include <stddef.h>
 
 #include "base/reader.h"
-#include "node/amqp/spec.h"
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 
 enum { UNKNOWN_FLAGS = 3 /* bit 0 continues the flags, bit 1 belongs to no property */ };
 
@@ -51,7 +50,7 @@ unsigned amqp_properties_decode(struct slice raw, struct amqp_properties *p)
 {
     struct reader r = reader_of(raw);
     *p = (struct amqp_properties){.flags = reader_be16(&r)};
-    if (p->flags & UNKNOWN_FLAGS) return AMQP_FRAME_ERROR;
+    if (p->flags & UNKNOWN_FLAGS) return AMQP_PROPERTIES_INVALID;
     decode_strings(&r, strings_first, COUNT(strings_first), p);
     if (p->flags & AMQP_HAS_HEADERS) p->headers = reader_bytes(&r, reader_be32(&r));
     if (p->flags & AMQP_HAS_DELIVERY_MODE) p->delivery_mode = reader_u8(&r);
@@ -59,7 +58,7 @@ unsigned amqp_properties_decode(struct slice raw, struct amqp_properties *p)
     decode_strings(&r, strings_middle, COUNT(strings_middle), p);
     if (p->flags & AMQP_HAS_TIMESTAMP) p->timestamp = reader_be64(&r);
     decode_strings(&r, strings_last, COUNT(strings_last), p);
-    if (r.failed || reader_left(&r)) return AMQP_FRAME_ERROR;
+    if (r.failed || reader_left(&r)) return AMQP_PROPERTIES_INVALID;
     return amqp_table_validate(p->headers);
 }
 
@@ -68,7 +67,7 @@ unsigned amqp_properties_brief(struct slice raw, struct amqp_properties_brief *p
     struct reader r = reader_of(raw);
     *p = (struct amqp_properties_brief){.flags = reader_be16(&r)};
     uint16_t flags = p->flags;
-    if (flags & UNKNOWN_FLAGS) return AMQP_FRAME_ERROR;
+    if (flags & UNKNOWN_FLAGS) return AMQP_PROPERTIES_INVALID;
     if (flags & AMQP_HAS_CONTENT_TYPE) read_shortstr(&r);
     if (flags & AMQP_HAS_CONTENT_ENCODING) read_shortstr(&r);
     if (flags & AMQP_HAS_HEADERS) p->headers = reader_bytes(&r, reader_be32(&r));
@@ -83,7 +82,7 @@ unsigned amqp_properties_brief(struct slice raw, struct amqp_properties_brief *p
     if (flags & AMQP_HAS_USER_ID) p->user_id = read_shortstr(&r);
     if (flags & AMQP_HAS_APP_ID) read_shortstr(&r);
     if (flags & AMQP_HAS_CLUSTER_ID) read_shortstr(&r);
-    if (r.failed || reader_left(&r)) return AMQP_FRAME_ERROR;
+    if (r.failed || reader_left(&r)) return AMQP_PROPERTIES_INVALID;
     return p->headers.size ? amqp_table_validate(p->headers) : 0;
 }
 
@@ -93,7 +92,7 @@ static void encode_strings(struct buf *b, const struct string_property *s, size_
     for (size_t i = 0; i < count; i++) {
         if (!(p->flags & s[i].flag)) continue;
         const struct slice *text = (const void *)((const char *)p + s[i].offset);
-        CHECK(text->size <= AMQP_SHORTSTR_MAX);
+        CHECK(text->size <= UINT8_MAX);
         buf_put_u8(b, (uint8_t)text->size);
         buf_put_slice(b, *text);
     }

@@ -1,4 +1,4 @@
-#include "node/amqp/marks.h"
+#include "node/message/marks.h"
 
 #include <math.h>
 #include <stdio.h>

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "node/amqp/marks.h"
-#include "node/amqp/table.h"
+#include "node/message/marks.h"
+#include "node/message/table.h"
 
 static struct amqp_value integer(uint8_t type, int64_t n)
 {

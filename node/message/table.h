@@ -7,14 +7,15 @@
  *
  * Source: RabbitMQ's field types (its errata to section 4.2.1), which differ from the letters of the specification:
  * t b B s u I i l L f d D S A T F V x. `s` is a 16 bit integer; `l` and `L` are both read as signed 64 bit. */
-#ifndef WARREN_NODE_AMQP_TABLE_H
-#define WARREN_NODE_AMQP_TABLE_H
+#ifndef WARREN_NODE_MESSAGE_TABLE_H
+#define WARREN_NODE_MESSAGE_TABLE_H
 
 #include "base/buf.h"
 #include "base/reader.h"
 #include "base/slice.h"
 
 enum { AMQP_TABLE_DEPTH_MAX = 32 /* tables and arrays within each other; deeper is refused */ };
+enum { AMQP_TABLE_INVALID = 502 /* AMQP's reply code for a syntax error */ };
 
 struct amqp_value {
     uint8_t type; /* the letter */

@@ -4,9 +4,9 @@
 
 #include <cmocka.h>
 
-#include "node/amqp/properties.h"
 #include "node/amqp/spec.h"
-#include "node/amqp/table.h"
+#include "node/message/properties.h"
+#include "node/message/table.h"
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)
 

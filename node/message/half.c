@@ -1,8 +1,8 @@
-#include "node/amqp/half.h"
+#include "node/message/half.h"
 
 #include <stdio.h>
 
-#include "node/amqp/marks.h"
+#include "node/message/marks.h"
 
 static const char *const verbs[] = {
     [AMQP_HALF_KEEP] = "x-half-message",

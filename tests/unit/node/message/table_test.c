@@ -5,7 +5,7 @@
 #include <cmocka.h>
 
 #include "node/amqp/spec.h"
-#include "node/amqp/table.h"
+#include "node/message/table.h"
 
 static struct slice bytes_of(const char *text, size_t size)
 {
