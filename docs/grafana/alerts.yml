@@ -40,6 +40,13 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} is nearly full, or will be within a day'
           description: 'See whose messages wait: warrenctl list_queues name message_bytes consumers. What happens when it is full: docs/recovery.md#a-full-disk'
+      - alert: WarrenDiskStalled
+        expr: warren_disk_stalled == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} does not respond'
+          description: 'Queues with a majority of replicas on other nodes continue. Check the disk: docs/recovery.md#a-hanging-disk'
       - alert: WarrenCertificateEnds
         expr: warren_certificate_not_after_seconds - time() < 14 * 86400
         labels: {severity: warning}

@@ -116,6 +116,12 @@ void broker_set_idle(struct broker *b, bool idle)
     if (next_tick_ms(b) < b->tick_at_ms) b->tick_at_ms = next_tick_ms(b);
 }
 
+void broker_set_disk_stalled(struct broker *b, bool stalled)
+{
+    b->disk_stalled = stalled;
+    if (stalled) ports_read_again(b);
+}
+
 static void tick(struct broker *b)
 {
     b->tick_at_ms = next_tick_ms(b);

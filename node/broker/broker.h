@@ -39,6 +39,8 @@ void broker_turn(struct broker *b, uint64_t now_ms); /* posts chunks, offers wai
 bool broker_has_work(const struct broker *b);        /* chunks or mail that another broker_turn() would move */
 uint64_t broker_deadline_ms(const struct broker *b);
 void broker_set_idle(struct broker *b, bool idle); /* nothing has happened for a while: deadlines are looked at once a second */
+/* While this node's disk is stalled, its stream readers are served by the leaders and not by its own replicas. */
+void broker_set_disk_stalled(struct broker *b, bool stalled);
 
 /* --- what others ask; more of it is in the headers of the rooms --- */
 

@@ -128,7 +128,8 @@ void engine_frame(struct engine *e, uint8_t node, uint8_t type, struct blob *blo
     if (type == ENGINE_FRAME_GROUP && size >= 5) memcpy(&group, blob->data + offset, 4);
     if (group >= e->params.placement->group_count || group % e->params.shard_count != e->params.shard) return;
     struct slice bytes = slice_of(blob->data + offset + 5, size - 5);
-    if (!e->groups[group].group && group_message_opens(blob->data[offset + 4], bytes)) replica_open(e, group);
+    bool opens = !e->groups[group].group && group_message_opens(blob->data[offset + 4], bytes);
+    if (opens && stall_disk_responds(e)) replica_open(e, group); /* else the leader asks again */
     if (!e->groups[group].group) return;
     group_receive(e->groups[group].group, node, blob->data[offset + 4], blob, offset + 5, size - 5,
                   e->io->now_ms(e->io->self));

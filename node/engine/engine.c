@@ -11,6 +11,7 @@ struct engine *engine_create(const struct engine_params *params)
     e->io = params->io;
     e->now_ms = e->io->now_ms(e->io->self);
     e->bulk_memory.foreground = params->foreground;
+    stall_open(e);
     carrier_open(e);
     return e;
 }
@@ -112,7 +113,7 @@ bool engine_idle(const struct engine *e)
 {
     for (uint32_t id = 0; id < e->params.placement->group_count; id++)
         if (e->groups[id].group && (!group_idle(e->groups[id].group) || !store_idle(e->groups[id].store))) return false;
-    return !e->removals && log_idle(e->log) && reached_idle(&e->reached);
+    return !e->removals && !e->stall.probing && log_idle(e->log) && reached_idle(&e->reached);
 }
 
 bool engine_hurry(struct engine *e)

@@ -107,6 +107,11 @@ uint64_t engine_look_at_clock(struct engine *e); /* between turns */
  * files can go with them. */
 void engine_save_room(struct engine *e, bool save);
 
+/* Whether this shard has waited for the disk for so long that health checks should fail. From any thread. */
+bool engine_disk_hangs_any(const struct engine *e);
+/* How often the node's disk has stalled since the start. From any thread. */
+uint64_t engine_disk_stalls_any(const struct engine *e);
+
 /* --- stopping --- */
 void engine_stop(struct engine *e);       /* leaderships go to others; no replica is opened any more */
 bool engine_hands_over(struct engine *e); /* still leads something; asks others to take it, now and then; also while the

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/ring.h"
+#include "node/engine/disk_watch.h"
 #include "node/engine/engine.h"
 #include "node/logger/logger.h"
 #include "replication/cluster/layout.h"
@@ -24,6 +25,19 @@ struct engine_group {
     bool removing;       /* ... or while its files go */
 };
 
+/* stall.c */
+struct engine_stall {
+    struct disk_watch watch;
+    _Atomic uint64_t stalled_ms; /* how long this shard has waited for the disk; 0 below the stall timeout */
+    _Atomic uint64_t count;      /* of the node's stalls */
+    struct group_disk disk;
+    bool suspect; /* the disk is stalled, or was a moment ago */
+    uint64_t suspect_until_ms;
+    struct job probe;
+    bool probing;
+    uint64_t responds_until_ms; /* the last probe's result is valid until then */
+};
+
 struct engine {
     struct engine_params params;
     const struct engine_io *io;
@@ -35,6 +49,7 @@ struct engine {
     struct broker_io broker_io;
     struct group_io group_io;
     struct log *log;
+    struct engine_stall stall;
     struct bulk_memory bulk_memory;
     struct reached reached;      /* how far the log had come before this start */
     struct replica *replicas;    /* by group id, as on the disk */
@@ -67,6 +82,13 @@ void carrier_open(struct engine *e);
 void carrier_close(struct engine *e);
 void carrier_take(struct engine *e); /* mail from siblings */
 void carrier_wake(struct engine *e); /* siblings that got some */
+
+/* stall.c */
+void stall_open(struct engine *e); /* Puts the watch in front of the executors in e->params. */
+void stall_turn(struct engine *e);
+/* Returns whether the disk has completed a sync just now. Ask before work that blocks the shard's thread on the disk. If
+ * not, a probe is under way; ask again in a later turn. */
+bool stall_disk_responds(struct engine *e);
 
 /* idle.c */
 void idle_turn(struct engine *e);

@@ -23,6 +23,7 @@ void idle_end(struct engine *e)
 void idle_turn(struct engine *e)
 {
     uint64_t after_ms = e->params.idle_after_ms ? e->params.idle_after_ms : IDLE_AFTER_MS;
-    if (!e->stirred_ms || e->log_position != log_durable(e->log) || !log_idle(e->log) || e->stopping) idle_end(e);
+    if (!e->stirred_ms || e->log_position != log_durable(e->log) || !log_idle(e->log) || e->stopping || e->stall.disk.stalled)
+        idle_end(e);
     else if (e->now_ms >= e->stirred_ms + after_ms) set_idle(e, true);
 }

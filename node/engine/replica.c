@@ -108,6 +108,7 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
         .foreground = e->params.foreground,
         .bulk_memory = &e->bulk_memory,
         .saves_room = &e->saves_room,
+        .disk = &e->stall.disk,
         .idle = &e->idle,
         .rests_until_ms = &e->rests_until_ms[id],
         .checkpoint_log_bytes = e->params.checkpoint_log_bytes,
@@ -218,14 +219,15 @@ void replicas_found(struct engine *e)
 {
     const struct placement *p = e->params.placement;
     if (e->stopping || e->founded_index == topology_index(e->topology)) return;
-    e->founded_index = topology_index(e->topology);
     for (uint32_t id = p->group_count - p->spare_count; id < p->group_count; id++) {
         uint64_t founders = topology_founders(e->topology, id);
         if (id % e->params.shard_count != e->params.shard || e->replicas[id].kind != REPLICA_NONE) continue;
         if (!(founders >> e->params.node & 1)) continue;
+        if (!stall_disk_responds(e)) return;
         e->replicas[id].founders = founders;
         open_new(e, id, REPLICA_FOUNDER);
     }
+    e->founded_index = topology_index(e->topology);
 }
 
 void replica_close(struct engine *e, uint32_t id)

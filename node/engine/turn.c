@@ -130,18 +130,19 @@ void engine_turn(struct engine *e)
 {
     void *self = e->io->self;
     e->now_ms = e->io->now_ms(self);
-    uint64_t clock = e->io->clock_ms(self);
     e->work_left = e->params.work_per_turn ? e->params.work_per_turn : WORK_PER_TURN;
     carrier_take(e);
+    uint64_t clock = e->io->clock_ms(self); /* after the mail, so that no timestamp is older than its message */
     step_ended(e);
     e->io->begin(self);
     step_ended(e);
+    stall_turn(e);
     idle_turn(e);
     each_second(e);
     step_ended(e);
     rounds(e, clock);
     replicas_found(e);
-    replicas_turn(e);
+    if (e->leaving && stall_disk_responds(e)) replicas_turn(e);
     bulk_memory_turn(&e->bulk_memory, e->now_ms);
     if (e->now_ms >= e->log_retry_at_ms) {
         e->log_retry_at_ms = e->now_ms + LOG_RETRY_MS;
@@ -163,6 +164,7 @@ uint64_t engine_deadline_ms(const struct engine *e)
     if (log_waits_for_room(e->log) && e->log_retry_at_ms < at) at = e->log_retry_at_ms;
     if (e->overflow_count && e->now_ms + OVERFLOW_LOOK_MS < at) at = e->now_ms + OVERFLOW_LOOK_MS;
     if (bulk_memory_deadline_ms(&e->bulk_memory) < at) at = bulk_memory_deadline_ms(&e->bulk_memory);
+    if (disk_watch_deadline_ms(&e->stall.watch) < at) at = disk_watch_deadline_ms(&e->stall.watch);
     if (broker_deadline_ms(e->broker) < at) at = broker_deadline_ms(e->broker);
     for (uint32_t g = 0, count = e->params.placement->group_count; g < count; g++) {
         uint64_t group_at = rests(e, g) ? e->rests_until_ms[g] : group_deadline_ms(e->groups[g].group);

@@ -79,6 +79,7 @@ struct broker {
     uint64_t now_ms;
     uint64_t tick_at_ms;
     bool idle; /* broker_set_idle() */
+    bool disk_stalled; /* broker_set_disk_stalled() */
     uint32_t epoch;
     struct leader *leaders;                   /* per group */
     uint64_t down_since_ms[BROKER_NODES_MAX]; /* 0: up or never seen */

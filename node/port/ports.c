@@ -87,6 +87,11 @@ struct port *broker_meta_port(struct broker *b)
 
 /* --- what all ports and connections hear --- */
 
+void ports_read_again(struct broker *b)
+{
+    for (uint32_t group = 1; group < b->params.group_count; group++) readers_leader_changed(b, group);
+}
+
 void ports_leader_changed(struct broker *b, uint32_t group, bool known)
 {
     b->ports->orphans_wanted |= !known;

@@ -56,6 +56,10 @@ static void describe(struct node *n, char line[AGENT_LINE_MAX])
         snprintf(line, AGENT_LINE_MAX, "down#node %u leads queues and does not answer\n", silent);
         return;
     }
+    if (node_disk_hangs_any(n)) { /* Its clients are served through the other nodes and may stay. */
+        snprintf(line, AGENT_LINE_MAX, "up 0%%\n");
+        return;
+    }
     unsigned busy = 0;
     for (uint16_t i = 0; i < settings->shard_count; i++)
         if (shard_busy_any(node_shard(n, i)) > busy) busy = shard_busy_any(node_shard(n, i));

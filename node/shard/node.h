@@ -38,6 +38,9 @@ uint64_t node_uptime_ms(const struct node *n);
 bool node_serving_any(const struct node *n);
 /* A node that leads queues of this one's clients and leaves them without answers (node/port/reach.h); 0: none. */
 uint8_t node_cut_off_from_any(struct node *n);
+/* The disk has not answered for several seconds (node/engine/stall.c). */
+bool node_disk_hangs_any(struct node *n);
+uint64_t node_disk_stalls_any(struct node *n); /* how often it has stalled since the start */
 void node_serve(struct shard *s);   /* from shard 0's thread */
 void node_removed(struct shard *s); /* from shard 0's thread: the cluster let this node go */
 bool node_removed_any(const struct node *n);

@@ -19,3 +19,15 @@ uint8_t node_cut_off_from_any(struct node *n)
     }
     return 0;
 }
+
+bool node_disk_hangs_any(struct node *n)
+{
+    for (uint16_t id = 0; id < node_settings(n)->shard_count; id++)
+        if (engine_disk_hangs_any(node_shard(n, id)->engine)) return true;
+    return false;
+}
+
+uint64_t node_disk_stalls_any(struct node *n)
+{
+    return engine_disk_stalls_any(node_shard(n, 0)->engine);
+}

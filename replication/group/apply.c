@@ -66,11 +66,19 @@ static bool waits_for_checkpoint(const struct group *g)
            !log_waits_for_room(g->params.log);
 }
 
+/* To apply an entry may need a read from the disk, which would block the whole shard. Nobody waits for what a follower of
+ * a queue group applies, so it catches up after the stall. */
+static bool waits_for_disk(const struct group *g)
+{
+    return stall_is_stalled(g) && g->params.commits_ride && core_state(g->core) != CORE_LEADER;
+}
+
 void apply_committed(struct group *g)
 {
     struct err err;
     g->apply_waits = false;
     if (g->fiber) return; /* the machine stands still */
+    if (waits_for_disk(g)) return;
     while (g->applied < g->commit && g->applied < core_last_index(g->core) && !core_installing(g->core)) {
         if (g->dropped) return;
         if (g->applied_bytes >= GROUP_APPLY_BYTES_PER_TURN || runs_behind(g->params.store) || waits_for_checkpoint(g)) {

@@ -194,8 +194,33 @@ bool flow_is_long(struct group *g, uint8_t node)
     return f && (is_behind(f) || waiting(g, f, f->position) > GROUP_MESSAGE_BYTES_MAX);
 }
 
+bool flow_has_delivered(struct group *g, uint8_t node, uint64_t index)
+{
+    const struct flow *f = flow_of(g, node);
+    return f && f->sent >= index && !waiting(g, f, f->position);
+}
+
+/* The core stops sending to a follower that acknowledges nothing. But clients wait for every node to apply the meta
+ * group's entries, which a follower with a stalled disk can still do from memory. FLOW_UNSYNCED_MAX bounds that memory. */
+static void feed_stalled_followers(struct group *g)
+{
+    for (uint32_t i = 0; i < g->member_count; i++) {
+        uint8_t node = g->members[i].node;
+        if (!stall_peer_is_suspect(g, node)) continue;
+        struct flow *f = flow_of(g, node);
+        if (!f) { /* Its link was lost. Continue after what it is known to have. */
+            struct core_message m = {.peer = node, .term = core_term(g->core), .prev_index = core_match_index(g->core, node)};
+            m.prev_term = log_entry_term(g->params.log, g->params.id, m.prev_index);
+            if (!m.prev_term) continue;
+            f = flow_begin(g, &m);
+        }
+        f->wanted = core_last_index(g->core);
+    }
+}
+
 void flow_turn(struct group *g)
 {
+    if (g->leading && !g->params.commits_ride) feed_stalled_followers(g);
     for (unsigned i = 0; i < GROUP_MEMBERS_MAX; i++) {
         struct flow *f = &g->flows[i];
         if (!f->term) continue;

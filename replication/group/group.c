@@ -166,6 +166,7 @@ void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms)
     runs_turn(g->params.store, g->now_ms);
     if (g->dropped) return;
     leadership_turn(g);
+    stall_hand_over(g);
     flow_turn(g);
     push_commit(g);
     checkpoint_policy(g);
@@ -197,13 +198,18 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
         change_receive(g, from, slice_of(blob->data + offset, size));
         return;
     }
+    if (kind == GROUP_MESSAGE_STALLED) {
+        stall_receive(g, from, slice_of(blob->data + offset, size));
+        return;
+    }
     struct core_message m;
     if (!message_decode(blob, offset, size, &m)) {
         note(g, 1, "message_unreadable node=%u size=%u", from, size);
         return;
     }
     m.peer = from;
-    if (m.type == CORE_REQUEST_VOTE && change_is_below(m.last_log_term, m.last_log_index, g->params.floor)) {
+    bool below_floor = m.type == CORE_REQUEST_VOTE && change_is_below(m.last_log_term, m.last_log_index, g->params.floor);
+    if (below_floor || (m.type == CORE_TIMEOUT_NOW && stall_is_stalled(g))) {
         message_close(&m);
         return;
     }
@@ -218,6 +224,7 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
     if (m.type == CORE_APPEND_ENTRIES && m.term >= core_term(g->core)) {
         g->heard_ms = g->now_ms;
         g->heard_term = m.term;
+        stall_report(g, from);
     }
     message_close(&m);
     uint8_t lost = core_take_lost_data(g->core);
@@ -230,7 +237,7 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
 
 bool group_message_is_urgent(uint8_t kind, struct slice head, uint32_t part_count)
 {
-    if (kind == GROUP_MESSAGE_MEMBERSHIP) return true;
+    if (kind == GROUP_MESSAGE_MEMBERSHIP || kind == GROUP_MESSAGE_STALLED) return true;
     return kind == GROUP_MESSAGE_RAFT && !part_count && message_type(head) != CORE_TIMEOUT_NOW; /* it follows entries */
 }
 
@@ -259,7 +266,7 @@ uint64_t group_deadline_ms(const struct group *g)
 {
     if (g->fiber || (g->apply_waits && !g->dropped)) return g->now_ms + 1;
     if (g->dropped) return UINT64_MAX;
-    uint64_t at = change_below_floor(g) ? g->now_ms + g->params.heartbeat_ms : timer_deadline_ms(g);
+    uint64_t at = timer_is_held(g) ? g->now_ms + g->params.heartbeat_ms : timer_deadline_ms(g);
     uint64_t machine_at = batch_deadline_ms(g), snapshot_at = snapshot_deadline_ms(g), flow_at = flow_deadline_ms(g);
     if (g->takeover.wanted && g->takeover.at_ms < at) at = g->takeover.at_ms;
     if (machine_at < at) at = machine_at;
@@ -282,11 +289,12 @@ int group_transfer(struct group *g, uint8_t node, uint64_t now_ms)
     for (uint32_t i = 0; node == 0 && i < g->member_count; i++) {
         uint8_t peer = g->members[i].node;
         bool fit = peer != g->params.node && peer != g->lost_data && g->members[i].role == GROUP_VOTER &&
-                   g->params.io->connected(g->params.io->self, peer) && g->answered >> (peer & 63) & 1;
+                   g->params.io->connected(g->params.io->self, peer) && g->answered >> (peer & 63) & 1 &&
+                   !stall_peer_is_suspect(g, peer);
         uint64_t match = fit ? core_match_index(g->core, peer) : 0;
         if (match > best) best = match, node = peer;
     }
-    if (!node) return ERR_BUSY;
+    if (!node || stall_peer_is_suspect(g, node)) return ERR_BUSY;
     if (core_match_index(g->core, node) + GROUP_ENTRIES_IN_FLIGHT_MAX < core_last_index(g->core)) return ERR_BUSY;
     if (flow_is_long(g, node)) return ERR_BUSY; /* nothing is accepted until the other one has it all */
     return core_transfer(g->core, node, g->now_ms);

@@ -35,7 +35,18 @@ struct group_member {
 };
 
 /* What kind of bytes group_io.send carries; the receiving side hands them to group_receive() unchanged. */
-enum group_message_kind { GROUP_MESSAGE_RAFT = 1, GROUP_MESSAGE_TRANSFER = 2, GROUP_MESSAGE_MEMBERSHIP = 3 };
+enum group_message_kind {
+    GROUP_MESSAGE_RAFT = 1,
+    GROUP_MESSAGE_TRANSFER = 2,
+    GROUP_MESSAGE_MEMBERSHIP = 3,
+    GROUP_MESSAGE_STALLED = 4,
+};
+
+/* What the owner knows about the node's disk. It calls group_wake() when `stalled` changes. */
+struct group_disk {
+    bool stalled; /* The disk does not answer. A leader hands over, and a follower does not stand for election. */
+    bool report;  /* The disk is stalled or was a moment ago, and all members understand GROUP_MESSAGE_STALLED. */
+};
 
 /* A replica that was dropped and is opened again has forgotten what it had acknowledged. Until it is past the entry
  * that dropped it (a committed one), it neither votes nor stands for election: with its help, and without its memory, a
@@ -99,6 +110,7 @@ struct group_params {
     uint64_t *
         work_left; /* ns by estimate: what the groups of a shard may do in this turn for checkpoints; NULL: 4 ms each */
     const bool *saves_room; /* the disk is short: a checkpoint is worth it as soon as files can go with it; NULL: never */
+    const struct group_disk *disk; /* NULL: it never stalls */
     const bool *idle;       /* nothing has happened on this shard for a while; group_wake() when it changes. NULL: never */
     /* Here the group says until when a turn would do nothing that cannot wait, unless one of its functions is called meanwhile;
      * 0: it does not rest. The owner has these of all its groups side by side, and so passes them by without touching them. */
@@ -161,8 +173,8 @@ uint64_t group_deadline_ms(const struct group *g); /* when group_turn() is wante
 
 /* A node's process is known dead (link closed and connect refused): if it led this group, elect without waiting. */
 void group_node_dead(struct group *g, uint8_t node, uint64_t now_ms);
-/* Hands leadership over (0: to the best follower). ERR_NOT_LEADER; ERR_BUSY when no follower is connected and caught
- * up. */
+/* Hands leadership over (0: to the best follower). ERR_NOT_LEADER; ERR_BUSY when no follower is connected, caught up
+ * and has a working disk. */
 int group_transfer(struct group *g, uint8_t node, uint64_t now_ms);
 /* Membership, one server and one step at a time; the change is made when group_status() shows it as committed.
  *   ERR_NOT_LEADER

@@ -86,6 +86,15 @@ struct group_clock {
     uint64_t tell_at_ms;     /* when a leader that has written nothing else tells the time; 0: nobody waits for it */
 };
 
+/* stall.c */
+struct group_stall {
+    uint64_t proof_index, proof_term; /* the entry that a stalled leader's successor must have synced */
+    bool proof_is_current;            /* it was appended during the present stall */
+    uint32_t next_place;              /* in election_line(), of the next follower to hand over to */
+    uint64_t report_again_ms;         /* a follower sends no report before this */
+    uint64_t suspect_until_ms[64];    /* per node: its last report is valid until then */
+};
+
 struct group {
     struct group_params params;
     struct raft_core *core;
@@ -141,6 +150,7 @@ struct group {
     bool dropped; /* nobody misses it, or it has met what this program does not know */
 
     struct takeover takeover;
+    struct group_stall stall;
     struct group_figures figures;
     uint64_t proposed_ms[GROUP_ENTRIES_IN_FLIGHT_MAX]; /* by index: when our own entries were */
 
@@ -177,6 +187,7 @@ void flow_heartbeat(struct group *g, const struct core_message *m);
 void flow_refused(struct group *g, uint8_t node, uint64_t index); /* it has not got this entry */
 void flow_forget(struct group *g, uint8_t node);                  /* what was on its way there is lost */
 bool flow_is_long(struct group *g, uint8_t node); /* entries on their way there take a while */
+bool flow_has_delivered(struct group *g, uint8_t node, uint64_t index); /* this entry has left the link to that node */
 void flow_turn(struct group *g);
 uint64_t flow_deadline_ms(const struct group *g);
 
@@ -191,9 +202,17 @@ void apply_committed(struct group *g);
 
 /* timer.c */
 uint64_t timer_deadline_ms(const struct group *g);
+bool timer_is_held(const struct group *g); /* the replica must not start an election now */
 void timer_turn(struct group *g);
 bool timer_says_idle(const struct group *g, const struct core_message *m); /* the mark of a message without entries */
 void timer_hears(struct group *g, const struct core_message *m);           /* before the core does */
+
+/* stall.c */
+bool stall_is_stalled(const struct group *g); /* as in struct group_disk */
+bool stall_peer_is_suspect(const struct group *g, uint8_t node); /* It has reported a stall a moment ago. */
+void stall_report(struct group *g, uint8_t leader);              /* Call it for each message of a leader. */
+void stall_receive(struct group *g, uint8_t from, struct slice bytes);
+void stall_hand_over(struct group *g); /* Call it in each turn. */
 
 /* rest.c */
 void rest_begin(struct group *g); /* at the end of a turn, if there is nothing left to do */

@@ -79,11 +79,13 @@ void send_entries(struct group *g, const struct core_message *m)
 }
 
 /* A refusal promises nothing, and is what makes a leader offer its checkpoint. That may be the only way to the room that the
- * vote waits for: the files of an old checkpoint go with it. */
+ * vote waits for: the files of an old checkpoint go with it. A refusal also tells the leader which entries a
+ * follower with a stalled disk lacks. */
 static bool waits_for_vote(const struct group *g, const struct core_message *m)
 {
     if (!g->held_count && g->hold_lsn <= log_durable(g->params.log)) return false;
-    return !(m->type == CORE_APPEND_ENTRIES_RESULT && m->rejected && log_waits_for_room(g->params.log));
+    bool log_stands = log_waits_for_room(g->params.log) || stall_is_stalled(g);
+    return !(m->type == CORE_APPEND_ENTRIES_RESULT && m->rejected && log_stands);
 }
 
 void send_core_message(struct group *g, const struct core_message *m)
@@ -98,6 +100,8 @@ void send_core_message(struct group *g, const struct core_message *m)
     if (append && !m->entry_count && g->now_ms - g->sent_at_ms[m->peer & 63] < g->params.heartbeat_ms / 2 && g->leading)
         return;
     if (waits_for_vote(g, m)) {
+        /* These replies would pile up for as long as the disk hangs. The next heartbeat asks for another one. */
+        if (m->type == CORE_APPEND_ENTRIES_RESULT && stall_is_stalled(g)) return;
         struct core_message bare = *m; /* a leader has entries to send only when its vote was durable long since */
         bare.entry_count = 0;
         bare.entries = NULL;
@@ -132,6 +136,7 @@ void push_commit(struct group *g)
     for (uint32_t i = 0; i < g->member_count; i++) {
         uint8_t peer = g->members[i].node;
         uint64_t match = peer == g->params.node ? 0 : core_match_index(g->core, peer);
+        if (match < g->commit && stall_peer_is_suspect(g, peer) && flow_has_delivered(g, peer, g->commit)) match = g->commit;
         if (match < g->commit || g->commit_told[peer & 63] >= g->commit || !io(g)->connected(io(g)->self, peer))
             continue;
         uint64_t term = log_entry_term(g->params.log, g->params.id, match);

@@ -50,12 +50,18 @@ uint64_t timer_deadline_ms(const struct group *g)
     return common - at <= half || g->in_time ? common : moment_from(at, half);
 }
 
+/* A replica whose disk is stalled cannot store its vote, so its election would only disturb those of the others. */
+bool timer_is_held(const struct group *g)
+{
+    return change_below_floor(g) || (stall_is_stalled(g) && core_state(g->core) != CORE_LEADER);
+}
+
 /* A turn that comes sooner for something else leaves the heartbeat for its moment, or the group would be on its own from
  * then on. */
 void timer_turn(struct group *g)
 {
     uint64_t at = timer_deadline_ms(g);
-    if (change_below_floor(g) || g->now_ms < at) return;
+    if (timer_is_held(g) || g->now_ms < at) return;
     g->in_time = g->now_ms < at + GROUP_IN_TIME_MS;
     core_timeout(g->core, g->now_ms);
 }

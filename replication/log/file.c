@@ -133,20 +133,49 @@ void log_shrink(struct log *l)
     for (unsigned i = 0; i < 2 && !l->writing && !l->waiting; i++) buf_close(&l->flushes[i].bytes);
 }
 
-static void recycle_or_remove(struct log *l, struct log_file *f)
+/* Gives a file that is no longer needed the name of a free one. */
+struct recycling {
+    struct job job;
+    struct log *log;
+    uint64_t sequence;
+    bool recyclable, renamed;
+};
+
+static void run_recycling(struct job *job)
 {
-    struct fs *fs = l->params.fs;
+    struct recycling *r = (struct recycling *)job;
+    struct fs *fs = r->log->params.fs;
     char path[LOG_PATH_SIZE], kept[LOG_PATH_SIZE];
-    struct err err;
-    file_path(l, f->sequence, false, path, sizeof path);
-    file_path(l, f->sequence, true, kept, sizeof kept);
-    if (fs->rename(fs, path, kept, &err)) {
-        fs->unlink(fs, path, &err); /* left behind, it is dropped by the next recovery */
+    file_path(r->log, r->sequence, false, path, sizeof path);
+    file_path(r->log, r->sequence, true, kept, sizeof kept);
+    r->renamed = !fs->rename(fs, path, kept, NULL);
+    if (!r->renamed) fs->unlink(fs, path, NULL); /* left behind, it is dropped by the next recovery */
+}
+
+static void on_recycled(struct job *job)
+{
+    struct recycling *r = (struct recycling *)job;
+    struct log *l = r->log;
+    bool wanted = r->recyclable && wants_free(l);
+    l->recyclings--;
+    if (r->renamed) file_keep_free(l, r->sequence);
+    if (r->renamed && !wanted) remove_free_soon(l);
+    mem_free(r);
+}
+
+/* A rename waits for the file system's journal, so it runs on the writer's thread. That keeps the files' order too. */
+static void recycle_or_remove(struct log *l, const struct log_file *f)
+{
+    struct recycling *r = mem_alloc(sizeof *r);
+    *r = (struct recycling){
+        .job = {.run = run_recycling, .done = on_recycled}, .log = l, .sequence = f->sequence, .recyclable = f->recyclable};
+    l->recyclings++;
+    if (l->params.remover) {
+        executor_submit(l->params.executor, &r->job);
         return;
     }
-    bool wanted = f->recyclable && wants_free(l);
-    file_keep_free(l, f->sequence);
-    if (!wanted) remove_free_soon(l);
+    run_recycling(&r->job);
+    on_recycled(&r->job);
 }
 
 /* A file may go when nothing in it is needed, when the record that says so is durable, and when the next file's header

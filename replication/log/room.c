@@ -51,7 +51,7 @@ static void done(struct job *job)
 
 void room_ahead(struct log *l)
 {
-    if (!l->params.reserve || l->free_count || l->ahead.running || l->broken || !l->file_count) return;
+    if (!l->params.reserve || l->free_count || l->recyclings || l->ahead.running || l->broken || !l->file_count) return;
     l->ahead = (struct ahead){.job = {.run = run, .done = done}, .log = l, .sequence = l->next_sequence++, .running = true};
     executor_submit(l->params.executor, &l->ahead.job);
 }

@@ -146,7 +146,7 @@ void flush_start(struct log *l)
 /* All of it is written anew, also what was before the file that found no room: so it does not matter how far it came. */
 void flush_submit(struct flush *f)
 {
-    f->job = (struct job){.run = run, .done = done};
+    f->job = (struct job){.run = run, .done = done, .bytes = f->end_lsn - f->records[0].lsn};
     f->syncs = 0;
     f->err.code = ERR_OK;
     f->log->writing = true;

@@ -127,7 +127,7 @@ static struct block *start_read(struct store *store, struct segment *s, uint32_t
     b->wanted = size > STORE_READ_SIZE ? size : STORE_READ_SIZE;
     if (b->wanted > s->size - offset) b->wanted = s->size - offset;
     b->bytes = blob_create(b->wanted);
-    b->job = (struct job){.run = run_read, .done = on_read};
+    b->job = (struct job){.run = run_read, .done = on_read, .bytes = b->wanted};
     list_init(&b->waiters);
     b->used = true;
     list_prepend(&store->blocks, &b->link);

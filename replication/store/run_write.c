@@ -140,6 +140,7 @@ static void submit(struct store *store)
 {
     struct runs *runs = &store->runs;
     runs->busy = true;
+    runs->job.bytes = runs->unwritten;
     runs->err.code = ERR_OK;
     store->reads++;
     executor_submit(store->params.run_executor, &runs->job);

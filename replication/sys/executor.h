@@ -6,9 +6,12 @@
 #ifndef WARREN_REPLICATION_SYS_EXECUTOR_H
 #define WARREN_REPLICATION_SYS_EXECUTOR_H
 
+#include <stdint.h>
+
 struct job {
     void (*run)(struct job *);
     void (*done)(struct job *);
+    uint64_t bytes;   /* that it reads or writes, if that may be many megabytes; else 0 */
     struct job *next; /* the executor's */
 };
 

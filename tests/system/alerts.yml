@@ -39,6 +39,7 @@ tests:
       - {series: 'warren_downstream_messages{instance="a",exchange="x",downstream="south"}', values: '0x9 5x20'}
       - {series: 'warren_certificate_not_after_seconds{instance="a",protocol="https",address="p"}', values: '1209900x30'}
       - {series: 'rabbitmq_disk_space_available_bytes{instance="a"}', values: '1000-10x30'}
+      - {series: 'warren_disk_stalled{instance="a"}', values: '0x9 1x20'}
       - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="a"}', values: '50x30'}
       - {series: 'rabbitmq_alarms_memory_used_watermark{instance="a"}', values: '0x9 1x20'}
       - {series: 'rabbitmq_alarms_free_disk_space_watermark{instance="a"}', values: '0x30'}
@@ -59,6 +60,10 @@ tests:
       - eval_time: 15m
         alertname: WarrenCertificateEnds
         exp_alerts: [{exp_labels: {instance: a, protocol: https, address: p, severity: warning}, exp_annotations: {summary: 'The certificate of https at p on a ends in 13d 23h 50m 0s', description: 'Put the new files in the place of the old ones: the node takes them within seconds, without a restart'}}]
+      - {eval_time: 9m, alertname: WarrenDiskStalled}
+      - eval_time: 15m
+        alertname: WarrenDiskStalled
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'The disk of a does not respond', description: 'Queues with a majority of replicas on other nodes continue. Check the disk: docs/recovery.md#a-hanging-disk'}}]
       - {eval_time: 5m, alertname: WarrenDiskFills}
       - eval_time: 25m
         alertname: WarrenDiskFills

@@ -73,6 +73,7 @@ static const char *not_ready(const struct http *h, const struct health *health, 
     if (health->stopping) return "this node is shutting down";
     if (health->drains) return "this node is draining";
     if (node_suspended_any(h->params.node)) return "its listeners are suspended";
+    if (node_disk_hangs_any(h->params.node)) return "the disk of this node does not respond";
     const char *reason = not_serving(h, health, text);
     if (!reason && health->level_open) reason = "the members are telling each other what they can do";
     return reason || !atomic_load(&h->loading) ? reason : "the definitions of the configuration are still coming in";

@@ -244,6 +244,10 @@ bool scrape_own(struct scrape *s, struct exposition *outer)
     put_groups(e, s, &g);
     put_busy(e, s);
     put_waits(e, t);
+    expose(e, "disk_stalled", "gauge", "1 while the disk has not responded for several seconds",
+           node_disk_hangs_any(s->http->params.node));
+    expose(e, "disk_stalls_total", "counter", "How often a disk operation exceeded the stall timeout",
+           node_disk_stalls_any(s->http->params.node));
     expose(e, "log_bytes", "gauge", "Bytes of write-ahead log files in use", t->log_bytes);
     expose(e, "segment_bytes", "gauge", "Bytes of segment files", t->stores.disk_bytes);
     expose(e, "segment_live_bytes", "gauge", "Of these, contents that are still wanted", t->stores.live_bytes);

@@ -36,6 +36,8 @@ struct bench {
     unsigned refusals, successes; /* of its answers to a leader */
     bool said_idle;               /* its last message had that mark */
     bool idle;                    /* its shard is */
+    uint8_t handed_to;            /* the peer that was last told to take over */
+    unsigned stall_reports;       /* that it has sent */
     uint64_t waiting, congestion; /* bytes on the link to any peer */
     struct heard {                /* what a peer got to hear of us as its leader */
         uint64_t entries, messages, last_prev, last_commit;
@@ -83,12 +85,14 @@ static inline void on_send(void *self, uint32_t group, uint8_t to, uint8_t kind,
     struct core_message m;
     (void)group;
     if (kind == GROUP_MESSAGE_TRANSFER) on_transfer(b, head, parts, part_count);
+    b->stall_reports += kind == GROUP_MESSAGE_STALLED;
     if (kind != GROUP_MESSAGE_RAFT) return;
     buf_put_slice(&bytes, head);
     for (uint32_t i = 0; i < part_count; i++) buf_put_slice(&bytes, part_slice(parts[i]));
     struct blob *blob = blob_copy(bytes.data, bytes.size);
     assert_true(message_decode(blob, 0, blob->size, &m));
     b->said_idle = m.idle;
+    if (m.type == CORE_TIMEOUT_NOW) b->handed_to = to;
     if (m.type == CORE_REQUEST_VOTE) {
         b->asked = true;
         b->asked_term = m.term;

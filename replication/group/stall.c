@@ -1,0 +1,88 @@
+/* What a replica does while its node's disk hangs, and what a leader does for such a follower
+ * (docs/decisions/0023-stalled-disks.md). */
+#include "replication/group/group_internal.h"
+
+enum {
+    STALL_REPORT_VERSION = 1,
+    REPORT_VALID_HEARTBEATS = 3, /* A follower repeats its report after each heartbeat, also after those when idle. */
+};
+
+bool stall_is_stalled(const struct group *g)
+{
+    return g->params.disk && g->params.disk->stalled;
+}
+
+/* --- the follower's report --- */
+
+/* Raft's own replies cannot carry this: they are held back until the follower's term is durable. */
+void stall_report(struct group *g, uint8_t leader)
+{
+    static const uint8_t report[] = {STALL_REPORT_VERSION};
+    if (!g->params.disk || !g->params.disk->report || g->now_ms < g->stall.report_again_ms) return;
+    g->stall.report_again_ms = g->now_ms + g->params.heartbeat_ms / 2;
+    g->params.io->send(g->params.io->self, g->params.id, leader, GROUP_MESSAGE_STALLED, slice_of(report, sizeof report),
+                       NULL, 0);
+}
+
+void stall_receive(struct group *g, uint8_t from, struct slice bytes)
+{
+    if (!bytes.size || bytes.data[0] != STALL_REPORT_VERSION) {
+        note(g, 1, "message_unreadable node=%u size=%zu", from, bytes.size);
+        return;
+    }
+    g->stall.suspect_until_ms[from & 63] =
+        g->now_ms + GROUP_IDLE_MS + (uint64_t)g->params.heartbeat_ms * REPORT_VALID_HEARTBEATS;
+}
+
+bool stall_peer_is_suspect(const struct group *g, uint8_t node)
+{
+    return g->now_ms < g->stall.suspect_until_ms[node & 63];
+}
+
+/* --- the leader's handover --- */
+
+static bool has_working_disk(const struct group *g, const struct group_member *member)
+{
+    return member->node != g->params.node && member->role == GROUP_VOTER && !stall_peer_is_suspect(g, member->node) &&
+           g->params.io->connected(g->params.io->self, member->node) &&
+           core_match_index(g->core, member->node) >= g->stall.proof_index;
+}
+
+/* The others must be able to elect a leader and to commit without this replica. */
+static bool others_have_majority(const struct group *g)
+{
+    uint32_t voters = 0, working = 0;
+    for (uint32_t i = 0; i < g->member_count; i++) {
+        voters += g->members[i].role == GROUP_VOTER;
+        working += has_working_disk(g, &g->members[i]);
+    }
+    return working > voters / 2;
+}
+
+/* The leader appends an empty entry and hands over only to a follower that has synced it while the leader's own disk
+ * is still stalled. If all disks are equally slow, no follower does, and the leader stays. */
+void stall_hand_over(struct group *g)
+{
+    struct group_stall *s = &g->stall;
+    if (!stall_is_stalled(g) || core_state(g->core) != CORE_LEADER) {
+        s->proof_is_current = false;
+        return;
+    }
+    if (s->proof_term != core_term(g->core)) {
+        s->proof_term = core_term(g->core);
+        s->proof_index = 0;
+        s->proof_is_current = false;
+    }
+    /* This also comes before a new proof: on a disk that is always slow, its write would cause the next stall. */
+    if (core_transferring(g->core) || !others_have_majority(g)) return;
+    if (!s->proof_is_current) {
+        s->proof_is_current = core_submit(g->core, ENTRY_BARRIER, g->now_ms) == 0;
+        s->proof_index = core_last_index(g->core);
+        return;
+    }
+    /* The first choice differs from group to group, and after a handover that failed. */
+    for (uint32_t tries = 0; tries < g->member_count; tries++) {
+        const struct group_member *member = election_line(g, s->next_place++ % g->member_count);
+        if (has_working_disk(g, member) && group_transfer(g, member->node, g->now_ms) == 0) return;
+    }
+}

@@ -1,0 +1,95 @@
+"""A disk that hangs on one node of three costs clients two seconds at most."""
+
+import time
+
+import faults
+import kit
+
+PAUSE_MAX_S = 2.0
+DECLARES = 300      # more entries than Raft sends to a follower that acknowledges none
+SETTINGS = {"shards": 2, "cluster.groups": 3}
+STREAM = {"x-queue-type": "stream"}
+
+
+def wait_for_level(cluster):
+    kit.wait_for("feature level 5", lambda: all(node.get_json("/api/cluster/members")["level"] >= 5 for node in cluster.nodes))
+
+
+def leaders(node):
+    return [group["leader"] for group in node.get_json("/api/cluster/groups")]
+
+
+def within_pause(what, action):
+    began = time.monotonic()
+    result = action()
+    took, limit = time.monotonic() - began, kit.seconds(PAUSE_MAX_S) * kit.busyness()
+    kit.check(took <= limit, f"{what} took {took:.1f} s, more than {limit:.1f} s")
+    return result
+
+
+def declare_and_publish(connection, queue, **fields):
+    kit.declare(connection, queue, **fields)
+    kit.publish(connection, queue, [b"new"])
+
+
+def test_clients_continue_on_every_node():
+    """The meta group's leader loses its disk: it hands over, reports it, and its own clients declare, publish and read streams"""
+    with faults.cluster(settings=SETTINGS) as cluster:
+        wait_for_level(cluster)
+        victim = cluster.nodes[leaders(cluster.nodes[0])[0] - 1]
+        other = kit.others(cluster, victim)[0]
+        with kit.connected(victim) as near, kit.connected(other) as far, kit.connected(victim) as reader:
+            kit.declare(far, "stream", arguments=STREAM)
+            reader.call(1, "basic.qos", prefetch_count=10)
+            reader.call(1, "basic.consume", queue="stream")
+            faults.of(victim).hang(faults.SYNCS | faults.WRITES | faults.READS)
+            within_pause("the first declare and publish", lambda: declare_and_publish(near, "first"))
+            within_pause("a publish to the stream", lambda: kit.publish(far, "stream", [b"read me"]))
+            kit.check_equal(within_pause("the stream's delivery", lambda: reader.poll(kit.PATIENCE)).body, b"read me", "body")
+            # This one needs a new Raft group, and so a new replica on the disk that hangs.
+            within_pause("a queue with its own group",
+                         lambda: declare_and_publish(far, "own", arguments={"x-quorum-initial-group-size": 5}))
+            for number in range(DECLARES):
+                within_pause("a declare", lambda: kit.declare(far, f"queue-{number}"))
+            within_pause("a publish to the last queue", lambda: kit.publish(near, f"queue-{DECLARES - 1}", [b"last"]))
+
+            kit.wait_for("the health check fails", lambda: victim.get("/health/ready")[0] == 503)
+            kit.check(b"disk" in victim.get("/health/ready")[1], "the health check names the disk")
+            kit.check_equal(victim.get("/health/serving")[0], 200, "/health/serving")
+            kit.check_equal(kit.metric(victim, "warren_disk_stalled"), 1, "warren_disk_stalled")
+            kit.check_equal(kit.metric(victim, "warren_groups_led"), 0, "groups that the node leads")
+            kit.check("disk stalled" in kit.read_log(victim), "the log reports the stall")
+
+            faults.of(victim).clear()
+            kit.wait_for("the node is ready again", lambda: victim.get("/health/ready")[0] == 200)
+            kit.wait_for("the node has caught up", lambda: kit.has_all(victim, "first"))
+            kit.check_equal(kit.get(near, "first").body, b"new", "the first message")
+
+
+def test_deliveries_from_segments_continue():
+    """A leader that cannot read its segments hands over, and the consumer gets every message"""
+    with faults.cluster(settings={**SETTINGS, "checkpoint.log_bytes": 1 << 20}) as cluster:
+        wait_for_level(cluster)
+        bodies = [body.ljust(64 << 10) for body in kit.numbered(40)]
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "deep")
+            kit.publish(connection, "deep", bodies, window=0)
+            victim = cluster.leader("deep")
+            kit.wait_for("a checkpoint", lambda: kit.metric(victim, "warren_segment_live_bytes") > 0)
+        with kit.connected(victim) as connection:
+            faults.of(victim).hang(faults.READS)
+            events = within_pause("the deliveries", lambda: kit.consume(connection, "deep", len(bodies)))
+            kit.check(kit.bodies_of(events) == bodies, "the messages arrive in order")
+
+
+def test_equally_slow_disks_keep_their_leaders():
+    """When every disk takes longer than the stall timeout, no leadership changes and messages are confirmed"""
+    with faults.cluster(settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        wait_for_level(cluster)
+        declare_and_publish(connection, "slow")
+        before = [kit.metric(node, "warren_leaderships_total") for node in cluster.nodes]
+        for node in cluster.nodes:
+            faults.of(node).delay_syncs(1400)
+        kit.publish(connection, "slow", kit.numbered(2))
+        kit.check(sum(kit.metric(node, "warren_disk_stalls_total") for node in cluster.nodes) >= 2, "the stalls are counted")
+        kit.check_equal([kit.metric(node, "warren_leaderships_total") for node in cluster.nodes], before, "leaderships")
