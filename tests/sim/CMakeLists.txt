@@ -2,7 +2,9 @@
 add_library(sim_disk STATIC disk.c)
 target_link_libraries(sim_disk base replication_sys)
 
-add_executable(warren-sim main.c world.c node.c shards.c data.c watch.c net.c client.c log_client.c log_book.c kinds.c ledger.c agreement.c leaders.c traps.c planted.c filling.c fleeting.c controlled.c upgrade.c)
+add_executable(warren-sim main.c world.c node.c shards.c data.c watch.c net.c client.c log_client.c log_book.c kinds.c ledger.c agreement.c leaders.c traps.c planted.c filling.c fleeting.c controlled.c upgrade.c
+    swarm/command.c swarm/run.c swarm/plan.c swarm/faults.c swarm/health.c swarm/connection.c swarm/wire.c swarm/publisher.c swarm/consumer.c
+    swarm/operator.c swarm/mover.c swarm/history.c swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c)
 target_link_libraries(warren-sim sim_disk node_stream node_engine replication_link node_session node_amqp node_meta node_queue replication_group replication_cluster router base)
 
 add_test(NAME sim/seeds COMMAND warren-sim --seeds 1-250)

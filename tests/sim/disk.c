@@ -51,6 +51,7 @@ struct disk {
     struct change *changes;
     size_t change_count, change_capacity;
     const char *fail_sync; /* part of a path; NULL: none fails */
+    const char *no_growth; /* part of a path; NULL: all files can grow */
     bool full, crash_wanted, kill_only, ignore_repeats, skip_syncs;
     bool (*is_late)(struct slice written);
     struct inode *late; /* its next sync does nothing; holds a reference. NULL: none */
@@ -252,9 +253,11 @@ static uint64_t used_bytes(const struct disk *d)
 }
 
 /* What a file has it keeps: only growing needs room. */
-static bool fits(const struct disk *d, const struct inode *i, uint64_t size)
+static bool fits(const struct file *f, uint64_t size)
 {
-    if (d->full) return false;
+    const struct disk *d = f->disk;
+    const struct inode *i = f->inode;
+    if (d->full || (d->no_growth && size > i->bytes.size && strstr(f->path, d->no_growth))) return false;
     return !d->size || size <= i->bytes.size || used_bytes(d) + (size - i->bytes.size) <= d->size;
 }
 
@@ -271,7 +274,7 @@ static int do_pwritev(struct file *f, const struct iovec *iov, int count, uint64
     before_change(f->disk);
     uint64_t end = offset;
     for (int i = 0; i < count; i++) end += iov[i].iov_len;
-    if (!fits(f->disk, f->inode, end)) return (int)err_set_errno(err, ENOSPC, "write %s", f->path);
+    if (!fits(f, end)) return (int)err_set_errno(err, ENOSPC, "write %s", f->path);
     if (f->disk->ignore_repeats && is_repeated(f->inode, iov, count, (size_t)offset)) return 0;
     if (count) choose_late(f->disk, f->inode, slice_of(iov[0].iov_base, iov[0].iov_len));
     size_t at = (size_t)offset;
@@ -287,7 +290,7 @@ static int do_pwritev(struct file *f, const struct iovec *iov, int count, uint64
 static int do_allocate(struct file *f, uint64_t size, struct err *err)
 {
     before_change(f->disk);
-    if (!fits(f->disk, f->inode, size)) return (int)err_set_errno(err, ENOSPC, "allocate %s", f->path);
+    if (!fits(f, size)) return (int)err_set_errno(err, ENOSPC, "allocate %s", f->path);
     if (size > f->inode->bytes.size) resize(f->inode, (size_t)size);
     return 0;
 }
@@ -578,6 +581,11 @@ void disk_ignore_repeats(struct disk *d)
 void disk_fill(struct disk *d, bool full)
 {
     d->full = full;
+}
+
+void disk_refuse_growth_of(struct disk *d, const char *part)
+{
+    d->no_growth = part;
 }
 
 void disk_set_size(struct disk *d, uint64_t bytes)

@@ -35,6 +35,8 @@ void disk_sync_late(struct disk *d, bool (*is_late)(struct slice written));
 /* Planted bug: who writes again what a failed sync left readable writes in vain, as if it had trusted the cache. */
 void disk_ignore_repeats(struct disk *d);
 void disk_fill(struct disk *d, bool full); /* writes fail for want of space */
+/* Files with this in their path cannot grow, for want of space; borrowed. NULL: all can. */
+void disk_refuse_growth_of(struct disk *d, const char *part);
 void disk_set_size(struct disk *d, uint64_t bytes); /* of all files together; 0: without end */
 /* Files may grow by so many bytes in all, or by what is removed; UINT64_MAX: without end again. */
 void disk_leave_room(struct disk *d, uint64_t bytes);

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "tests/sim/sim.h"
+#include "tests/sim/swarm/hooks.h"
 
 static const char help[] = "usage: warren-sim [OPTIONS]\n\n"
                            "Runs whole clusters in one thread with simulated time, disk and network, breaks things, "
@@ -14,6 +15,9 @@ static const char help[] = "usage: warren-sim [OPTIONS]\n\n"
                            "  --forever        goes on after B until something fails\n"
                            "  --run MS         of faults (default 12000), then everything heals\n"
                            "  --settle MS      patience afterwards (default 40000)\n"
+                           "  --swarm          each seed draws its own features, faults, cluster and bounds; combines\n"
+                           "                   only with --seeds, --forever, --run, --keep-going and -v\n"
+                           "  --keep-going     with --swarm: reports a finding in one line and continues\n"
                            "  --calm           no faults\n"
                            "  --membership     five nodes; replicas come and go, too\n"
                            "  --replicas       five nodes; queues want different numbers of replicas, operators order\n"
@@ -70,7 +74,7 @@ static bool plant(struct sim_bugs *bugs, const char *name)
 struct course {
     struct sim_options options;
     uint64_t first, last;
-    bool forever;
+    bool forever, keep_going;
     const char *bug;
 };
 
@@ -139,7 +143,8 @@ int main(int argc, char **argv)
         {"trap", required_argument, NULL, 'T'},  {"shards", required_argument, NULL, 'S'},
         {"slow-lines", no_argument, NULL, 'L'},  {"help", no_argument, NULL, 'h'},
         {"full-disks", no_argument, NULL, 'U'}, {"logs", no_argument, NULL, 'G'},
-        {"slow-disks", no_argument, NULL, 'D'},  {"bad-syncs", no_argument, NULL, 'B'}, {0}};
+        {"slow-disks", no_argument, NULL, 'D'},  {"bad-syncs", no_argument, NULL, 'B'},
+        {"swarm", no_argument, NULL, 'W'},       {"keep-going", no_argument, NULL, 'K'}, {0}};
     struct course c = {.options = {.run_ms = 12000, .settle_ms = 40000, .shards = 1}, .first = 1, .last = 20};
     unsigned long long first, last;
     int option;
@@ -159,6 +164,12 @@ int main(int argc, char **argv)
             break;
         case 't':
             c.options.settle_ms = strtoull(optarg, NULL, 10);
+            break;
+        case 'W':
+            c.options.swarm = true;
+            break;
+        case 'K':
+            c.keep_going = true;
             break;
         case 'c':
             c.options.calm = true;
@@ -213,5 +224,6 @@ int main(int argc, char **argv)
         }
     }
     group_library_init();
+    if (c.options.swarm) return swarm_command(&c.options, c.first, c.forever ? UINT64_MAX : c.last, c.keep_going);
     return run(&c);
 }

@@ -207,6 +207,12 @@ void net_cut(struct world *w, uint8_t a, uint8_t b, bool one_way, bool cut)
     }
 }
 
+void net_cut_group(struct world *w, uint8_t a, uint8_t b, uint32_t group)
+{
+    const struct sim_node *n = w->nodes[a];
+    cut_pair(w, pair_of(w, shard_line_of_group(&n->shards[group % n->shard_count], b, group), a, b), 0, false, true);
+}
+
 static bool must_wait(const struct held *h, const struct packet *packet)
 {
     for (unsigned i = 0; i < h->way_count; i++)

@@ -5,6 +5,7 @@
 #include "replication/link/link.h"
 #include "router/lives.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/swarm/hooks.h"
 
 enum {
     SYNC_MS = 6,
@@ -199,6 +200,7 @@ static void io_sessions(void *self)
     struct sim_shard *s = self;
     for (unsigned i = 0; i < s->node->w->client_count; i++) client_turn_end(s->node->w->clients[i], s);
     for (unsigned i = 0; i < s->node->w->log_client_count; i++) log_client_turn_end(s->node->w->log_clients[i], s);
+    if (s->node->w->swarm) swarm_turn_end(s->node->w->swarm, s);
 }
 
 /* In two of three runs many messages go in several entries. */
@@ -217,6 +219,7 @@ static void io_opens(void *self, struct group_params *params)
     params->trailing_entries = 8;
     params->unsynced_bytes = !n->w->options.trap && n->w->options.seed % 4 == 1 ? 8 * (uint64_t)piece_bytes(&n->w->options) : 0;
     params->piece_bytes = piece_bytes(&n->w->options);
+    if (n->w->swarm) swarm_group_params(n->w->swarm, params);
     if (bugs->repair_off) params->faults.repair_off[bugs->repair_off] = true;
     store_name_identities(params->store); /* also without a controller that raises the level */
     watch_machine(&n->groups[params->id], &params->machine);
@@ -289,6 +292,7 @@ static bool has_settled(const struct sim_node *n)
 static void set_clocks(struct world *w)
 {
     unsigned settled = 0;
+    if (w->swarm) return; /* its faults set the clocks */
     for (uint8_t i = 1; i <= w->node_count; i++) settled += has_settled(w->nodes[i]);
     for (uint8_t i = 1; i <= w->node_count && settled < SIM_NODES - 1; i++)
         if (!has_settled(w->nodes[i])) w->nodes[i]->clock_off_ms = 0;
@@ -369,6 +373,7 @@ static void create_engine(struct sim_shard *s)
         .idle_after_ms = w->options.seed % 3 ? IDLE_AFTER_MS : 0,
     };
     controlled_params(n, &params);
+    if (w->swarm) swarm_engine_params(w->swarm, &params);
     s->engine = engine_create(&params);
 }
 
@@ -431,18 +436,20 @@ void node_die(struct sim_node *n, enum death how)
     if (!n->running) return;
     uint64_t seed = random_u64(&n->w->random);
     bool power = how == DEATH_OF_MACHINE || (how == DEATH_OF_ANY && seed % 2);
-    world_say(n->w, "node %u %s", n->id, power ? "loses its power" : "is killed");
+    world_say(n->w, "node %u %s", n->id, power ? "loses its power" : how == DEATH_BY_REQUEST ? "exits" : "is killed");
     n->w->crashes++;
     fleeting_unsteady(n->w, n->id);
     n->ghost = true;
-    struct disk *after = power ? disk_after_crash(n->disk, seed) : disk_after_kill(n->disk);
+    struct disk *after = power ? disk_after_crash(n->disk, seed) : how == DEATH_BY_REQUEST ? n->disk : disk_after_kill(n->disk);
     n->running = false;
+    n->stop_at_ms = 0;
     set_clocks(n->w);
     for (unsigned i = 0; i < n->w->client_count; i++)
         if (n->w->clients[i]) client_node_gone(n->w->clients[i], n->id);
     for (unsigned i = 0; i < n->w->log_client_count; i++) log_client_node_gone(n->w->log_clients[i], n->id);
+    if (n->w->swarm) swarm_node_gone(n->w->swarm, n->id);
     tear_down(n);
-    disk_destroy(n->disk);
+    if (after != n->disk) disk_destroy(n->disk);
     n->disk = after;
     n->ghost = false;
     net_node_died(n->w, n->id);
@@ -498,12 +505,13 @@ void node_coming(struct sim_node *n, uint32_t line, uint8_t from, uint8_t type, 
 static void run_jobs(struct sim_shard *s)
 {
     struct world *w = s->node->w;
-    for (int i = 0; i < SIM_EXECUTORS; i++) {
+    unsigned slow_percent = w->swarm ? 0 : w->options.slow_disks ? 5 : 1; /* in the swarm, a slow disk is a fault of its own */
+    for (int i = 0; i < SIM_EXECUTORS && w->now_ms >= s->node->hang_until_ms; i++) {
         if (!jobs_pending(s->executors[i])) {
             s->job_due_ms[i] = 0;
             continue;
         }
-        bool slow = s->node->slow_until_ms > w->now_ms || random_percent(&w->random, w->options.slow_disks ? 5 : 1);
+        bool slow = s->node->slow_until_ms > w->now_ms || random_percent(&w->random, slow_percent);
         if (!s->job_due_ms[i]) s->job_due_ms[i] = w->now_ms + random_below(&w->random, slow ? SLOW_SYNC_MS : SYNC_MS);
         if (s->job_due_ms[i] > w->now_ms) continue;
         s->job_due_ms[i] = 0;

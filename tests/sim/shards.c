@@ -32,7 +32,7 @@ static void read_layout(struct sim_node *n)
 
 static void change(struct sim_node *n, uint16_t shards)
 {
-    struct layout_change change = {disk_fs(n->disk), "", SIM_GROUPS, LOG_FILE_SIZE};
+    struct layout_change change = {disk_fs(n->disk), "", n->w->placement.group_count, LOG_FILE_SIZE};
     struct disk *left = NULL;
     struct err err;
     bool cut_off = random_percent(&n->w->random, CUT_OFF_PERCENT), power = random_percent(&n->w->random, 50);

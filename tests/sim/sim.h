@@ -52,6 +52,7 @@ enum {
 #define SIM_LOG_NAME "log%u"
 
 struct world;
+struct swarm;
 
 /* What may be broken on purpose. */
 struct sim_bugs {
@@ -70,6 +71,7 @@ struct sim_options {
     uint64_t seed;
     uint64_t run_ms;    /* of faults; then everything heals */
     uint64_t settle_ms; /* patience afterwards */
+    bool swarm;         /* the seed draws features and faults (swarm/); the options up to `trap` are not used */
     bool calm;          /* no faults at all */
     bool membership;    /* replicas come and go, too */
     bool replicas;      /* ... as the product's controller wants it: controlled.c */
@@ -122,6 +124,7 @@ uint64_t net_position(struct world *w, uint32_t line, uint8_t from, uint8_t to);
 void net_tick(struct world *w);
 void net_node_died(struct world *w, uint8_t node);
 void net_cut(struct world *w, uint8_t a, uint8_t b, bool one_way, bool cut);
+void net_cut_group(struct world *w, uint8_t a, uint8_t b, uint32_t group); /* only the connection that carries it */
 void net_break(struct world *w, uint8_t a, uint8_t b); /* a connection is lost with what was on its way */
 void net_slow(struct world *w, uint8_t a, uint8_t b, uint32_t speed, uint64_t until_ms); /* bytes in a millisecond */
 
@@ -157,6 +160,8 @@ struct sim_node {
     struct foreground foreground;
     int64_t clock_off_ms; /* its wall clock */
     uint64_t paused_until_ms, slow_until_ms, full_until_ms, start_at_ms, started_ms;
+    uint64_t hang_until_ms; /* its disk finishes no work before this time */
+    uint64_t stop_at_ms;    /* it is stopping gracefully and exits by this time; 0: it is not */
     struct disk *disk;
     uint64_t disk_bytes; /* 0: without end */
     uint64_t reserve_bytes, look_at_ms, low_told_ms;
@@ -181,7 +186,7 @@ struct sim_node *node_create(struct world *w, uint8_t id);
 void node_destroy(struct sim_node *n);
 void node_start(struct sim_node *n);
 /* A killed process leaves what it wrote in the machine's cache; without power all that was not synced is lost. */
-enum death { DEATH_OF_PROCESS, DEATH_OF_MACHINE, DEATH_OF_ANY };
+enum death { DEATH_OF_PROCESS, DEATH_OF_MACHINE, DEATH_OF_ANY, DEATH_BY_REQUEST /* it finishes its writes */ };
 void node_die(struct sim_node *n, enum death how);
 void node_tick(struct sim_node *n);
 void node_clock_jumps(struct sim_node *n); /* an hour, or back */
@@ -392,6 +397,7 @@ void fleeting_compare(struct world *w); /* at rest */
 /* --- world.c --- */
 struct world {
     struct sim_options options;
+    struct swarm *swarm; /* NULL without --swarm */
     struct random random;
     uint64_t now_ms;
     struct sim_node *nodes[SIM_NODES_MAX + 1];
@@ -433,6 +439,7 @@ struct world {
 
 /* The node that leads a group, as it believes itself; 0: none. Of two, the one with the newer term. */
 uint8_t world_leader_of(const struct world *w, uint32_t group, struct group_status *status);
+struct session_settings world_session_settings(void);
 void world_heal(struct world *w);
 void world_fill_disk(struct world *w, uint8_t node, uint64_t left, uint64_t for_ms); /* nothing may grow beyond `left` */
 /* True: all promises were kept; else w->why says which was not. */

@@ -409,6 +409,20 @@ static void check_leaders(struct world *w)
         world_fail(w, "%u times a group got a leader, though nothing broke", w->elections);
 }
 
+struct session_settings world_session_settings(void)
+{
+    return (struct session_settings){.channel_max = 16,
+                                     .frame_max = 4096,
+                                     .handshake_timeout_ms = 10000,
+                                     .message_size_max = 1 << 20,
+                                     .publish_timeout_ms = 15000,
+                                     .product = "RabbitMQ",
+                                     .version = "3.13.0",
+                                     .cluster_name = "sim",
+                                     .node_name = "sim",
+                                     .output_high_water = 64 << 10};
+}
+
 static void setup(struct world *w)
 {
     w->random.state = w->options.seed * 0x9e3779b97f4a7c15u + 1;
@@ -419,16 +433,7 @@ static void setup(struct world *w)
     w->placement = (struct placement){.node_count = SIM_NODES, .group_count = SIM_GROUPS, .replicas = SIM_NODES};
     for (uint8_t i = 0; i < SIM_NODES; i++) w->placement.nodes[i] = (uint8_t)(i + 1);
     controlled_setup(w);
-    w->session = (struct session_settings){.channel_max = 16,
-                                           .frame_max = 4096,
-                                           .handshake_timeout_ms = 10000,
-                                           .message_size_max = 1 << 20,
-                                           .publish_timeout_ms = 15000,
-                                           .product = "RabbitMQ",
-                                           .version = "3.13.0",
-                                           .cluster_name = "sim",
-                                           .node_name = "sim",
-                                           .output_high_water = 64 << 10};
+    w->session = world_session_settings();
     w->ledger = ledger_create(w);
     w->agreement = agreement_create(w);
     net_open(w);

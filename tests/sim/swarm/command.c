@@ -1,0 +1,58 @@
+/* warren-sim --swarm: runs each seed in a process of its own, so that a failed CHECK is reported with its seed. */
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "tests/sim/swarm/hooks.h"
+
+enum { CPU_LIMIT_S = 300 /* a seed that needs more is in an endless loop */, EXIT_FINDING = 3 };
+
+static void run_in_child(const struct sim_options *options, bool brief)
+{
+    char text[600];
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    setrlimit(RLIMIT_CPU, &(struct rlimit){CPU_LIMIT_S, CPU_LIMIT_S + 1});
+    FILE *result = fdopen(dup(STDOUT_FILENO), "w");
+    if (!result || (brief && !freopen("/dev/null", "w", stdout))) abort();
+    bool passed = swarm_run(options, text, sizeof text);
+    fflush(stdout);
+    fprintf(result, "seed %" PRIu64 ": %s%s\n", options->seed, passed ? "" : "FAILED: ", text);
+    fclose(result);
+    exit(passed ? EXIT_SUCCESS : EXIT_FINDING); /* not _exit(): gcov and the leak checker run at exit */
+}
+
+static bool run_seed(const struct sim_options *options, bool brief)
+{
+    int status;
+    pid_t child = fork();
+    if (child == 0) run_in_child(options, brief);
+    if (child < 0 || waitpid(child, &status, 0) != child) abort();
+    if (WIFSIGNALED(status))
+        printf("seed %" PRIu64 ": FAILED: the process died of signal %d\n", options->seed, WTERMSIG(status));
+    else if (WEXITSTATUS(status) != EXIT_SUCCESS && WEXITSTATUS(status) != EXIT_FINDING)
+        printf("seed %" PRIu64 ": FAILED: the process exited with code %d\n", options->seed, WEXITSTATUS(status));
+    return WIFEXITED(status) && WEXITSTATUS(status) == EXIT_SUCCESS;
+}
+
+int swarm_command(const struct sim_options *options, uint64_t first, uint64_t last, bool keep_going)
+{
+    struct sim_options one = *options;
+    int code = 0;
+    setvbuf(stdout, NULL, _IOLBF, 0);
+    for (one.seed = first; one.seed <= last; one.seed++) {
+        if (one.verbose) swarm_print_plan(one.seed);
+        if (run_seed(&one, keep_going)) continue;
+        code = 1;
+        if (keep_going) continue;
+        swarm_print_plan(one.seed);
+        printf("repeat it with: warren-sim --swarm --seeds %" PRIu64 "-%" PRIu64 " --run %" PRIu64 " -v\n", one.seed, one.seed,
+               one.run_ms);
+        break;
+    }
+    return code;
+}

@@ -1,0 +1,284 @@
+/* A consumer of one queue, or a reader of a stream or replay log. It comes and goes, so that backlogs build up. Each
+ * subscription draws how it behaves: consume or poll, its prefetch, how long it holds messages, how it settles them. */
+#include "node/message/table.h"
+#include "tests/sim/swarm/connection.h"
+
+enum {
+    DRAIN_PREFETCH = 500,
+    POLL_GAP_MS = 30,
+    READ_SILENCE_MS = 400, /* a final read is complete after this time without a message */
+    REUSE_KEY_MS = 5,
+};
+
+enum mode { CONSUME, CONSUME_WITHOUT_ACKS, POLL, READ_SOME, READ_ALL };
+
+struct held {
+    uint64_t tag, due_ms;
+    struct delivery *delivery; /* NULL for a status check */
+};
+
+struct consumer {
+    struct swarm *s;
+    unsigned queue, number;
+    struct connection connection;
+    uint64_t join_ms, leave_ms;
+
+    struct event *subscription; /* NULL: none */
+    enum swarm_phase phase;     /* in which the subscription began */
+    enum mode mode;
+    bool subscribed, polling;
+    unsigned hold_ms, reject_percent, requeue_percent;
+    uint64_t poll_ms, heard_ms;
+    struct held *held;
+    size_t held_count, held_capacity;
+
+    uint32_t acked_key; /* it is published again on this connection, just after its ack */
+    uint64_t reuse_key_ms;
+};
+
+static const struct queue_plan *queue_of(const struct consumer *c)
+{
+    return &c->s->plan.queues[c->queue];
+}
+
+static struct vhost_operator *operator_of(const struct consumer *c)
+{
+    return c->s->operators[queue_of(c)->vhost];
+}
+
+/* --- events of the connection --- */
+
+static void on_method(void *owner, const struct amqp_method *m)
+{
+    struct consumer *c = owner;
+    c->heard_ms = swarm_now_ms(c->s);
+    if (amqp_method_number(m) == AMQP_BASIC_CONSUME_OK) c->subscribed = true;
+    if (amqp_method_number(m) == AMQP_BASIC_GET_EMPTY) c->polling = false;
+    if (amqp_method_number(m) != AMQP_BASIC_CANCEL) return;
+    c->subscribed = false;
+    connection_goodbye(&c->connection);
+}
+
+static struct delivery *record_delivery(struct consumer *c, const struct received *r)
+{
+    struct delivery *d = history_add_delivery(&c->s->history, r->message);
+    d->queue = c->queue;
+    d->key = r->seen.key;
+    d->died_in = r->seen.died_in;
+    d->has_died = r->seen.has_died;
+    d->redelivered = r->seen.redelivered;
+    d->returns = r->seen.returns;
+    d->connection = c->connection.number;
+    d->subscription = c->subscription;
+    if (c->mode >= READ_SOME) d->outcome = c->mode == READ_ALL ? READ_AT_END : READ;
+    if (c->mode == CONSUME_WITHOUT_ACKS) d->outcome = ACKED, d->settled_ms = d->at_ms;
+    world_say(c->s->w, "connection %u receives message %u from %s", d->connection, r->message->id, plan_queue_name(c->queue));
+    return d;
+}
+
+static void on_message(void *owner, const struct received *r)
+{
+    struct consumer *c = owner;
+    struct delivery *d = r->is_status_check ? NULL : record_delivery(c, r);
+    c->heard_ms = swarm_now_ms(c->s);
+    c->polling = false;
+    if (c->mode == CONSUME_WITHOUT_ACKS) return;
+    c->held = mem_grow(c->held, &c->held_capacity, c->held_count + 1, sizeof *c->held);
+    c->held[c->held_count++] = (struct held){r->tag, swarm_soon_ms(c->s, c->hold_ms), c->mode >= READ_SOME ? NULL : d};
+}
+
+static void on_closed(void *owner)
+{
+    struct consumer *c = owner;
+    if (!c->subscription) return;
+    history_end(&c->s->history, c->subscription);
+    if (queue_of(c)->auto_delete && c->mode <= CONSUME_WITHOUT_ACKS && c->s->phase != PHASE_READ)
+        operator_queue_may_be_gone(operator_of(c), c->queue, c->subscription->from_ms);
+    c->subscription = NULL;
+    c->subscribed = c->polling = false;
+    c->held_count = 0;
+    c->acked_key = 0;
+    c->join_ms = swarm_soon_ms(c->s, (uint64_t)DRAW(c->s->random, 20, 500, 3000));
+}
+
+struct consumer *consumer_create(struct swarm *s, unsigned queue, unsigned number)
+{
+    static const struct connection_handlers handlers = {.method = on_method, .message = on_message, .closed = on_closed};
+    struct consumer *c = mem_zalloc(sizeof *c);
+    c->s = s;
+    c->queue = queue;
+    c->number = number;
+    c->join_ms = swarm_soon_ms(s, 4000);
+    connection_init(&c->connection, s, queue_of(c)->vhost, &handlers, c);
+    return c;
+}
+
+void consumer_destroy(struct consumer *c)
+{
+    c->subscription = NULL;
+    connection_close(&c->connection);
+    mem_free(c->held);
+    mem_free(c);
+}
+
+/* --- subscribing --- */
+
+static bool has_log(const struct consumer *c)
+{
+    return queue_of(c)->is_stream || operator_keeps_for_replay(operator_of(c), c->queue);
+}
+
+/* The first consumer of a queue drains it; the second one reads its log afterwards. */
+static bool wants_subscription(const struct consumer *c)
+{
+    if (c->s->phase == PHASE_LOAD) return c->number < queue_of(c)->consumers && swarm_now_ms(c->s) >= c->join_ms;
+    if (c->number == 0) return c->s->phase >= PHASE_DRAIN && !queue_of(c)->is_stream;
+    return c->s->phase == PHASE_READ && has_log(c);
+}
+
+static void draw_behaviour(struct consumer *c)
+{
+    struct swarm *s = c->s;
+    c->mode = (enum mode)DRAW(s->random, CONSUME, CONSUME, CONSUME, CONSUME, CONSUME_WITHOUT_ACKS, POLL);
+    if (queue_of(c)->is_stream || (has_log(c) && random_percent(s->random, 20))) c->mode = READ_SOME;
+    c->hold_ms = (unsigned)DRAW(s->random, 0, 5, 50, 700);
+    c->reject_percent = s->plan.uses[USE_REJECTS] ? (unsigned)DRAW(s->random, 0, 20, 80) : 0;
+    c->requeue_percent = (unsigned)DRAW(s->random, 0, 5, 40);
+    c->leave_ms = swarm_soon_ms(s, (uint64_t)DRAW(s->random, 500, 3000, 20000));
+    if (s->phase == PHASE_LOAD) return;
+    c->mode = c->number ? READ_ALL : CONSUME;
+    c->hold_ms = c->reject_percent = c->requeue_percent = 0;
+    c->leave_ms = NEVER;
+}
+
+static void put_read_position(struct consumer *c, struct buf *arguments)
+{
+    static const char *const positions[] = {"first", "last", "next", "2s"};
+    const char *key = queue_of(c)->is_stream ? "x-stream-offset" : "x-replay-from";
+    uint64_t choice = c->mode == READ_ALL ? 0 : random_below(c->s->random, 5);
+    if (choice < 4) amqp_table_put_string(arguments, key, slice_str(positions[choice]));
+    else amqp_table_put_integer(arguments, key, (int64_t)random_below(c->s->random, 100));
+    if (c->mode == READ_SOME && random_percent(c->s->random, 40))
+        amqp_table_put_string(arguments, "x-stream-reference", slice_str("reader"));
+}
+
+static void subscribe(struct consumer *c)
+{
+    struct buf arguments = {0};
+    struct amqp_method qos = amqp_method_of(AMQP_BASIC_QOS), consume = amqp_method_of(AMQP_BASIC_CONSUME);
+    draw_behaviour(c);
+    c->phase = c->s->phase;
+    c->subscription = history_begin(&c->s->history, EVENT_SUBSCRIPTION, c->queue);
+    c->subscription->cancelled = c->mode >= READ_SOME; /* a reader takes nothing from the queue */
+    world_say(c->s->w, "connection %u subscribes to %s, mode %d", c->connection.number, plan_queue_name(c->queue), c->mode);
+    if (c->mode == POLL) return;
+
+    qos.basic_qos.prefetch_count = c->phase == PHASE_LOAD ? (uint16_t)DRAW(c->s->random, 1, 5, 50) : DRAIN_PREFETCH;
+    qos.basic_qos.global = c->phase == PHASE_LOAD && c->mode == CONSUME && random_percent(c->s->random, 10);
+    connection_send(&c->connection, OWNER_CHANNEL, &qos);
+    if (c->mode >= READ_SOME) put_read_position(c, &arguments);
+    else if (c->phase == PHASE_LOAD && random_percent(c->s->random, 15)) amqp_table_put_integer(&arguments, "x-priority", 5);
+    consume.basic_consume = (struct amqp_basic_consume){.queue = slice_str(plan_queue_name(c->queue)),
+                                                        .consumer_tag = slice_str("swarm"),
+                                                        .no_ack = c->mode == CONSUME_WITHOUT_ACKS,
+                                                        .arguments = buf_slice(&arguments)};
+    connection_send(&c->connection, OWNER_CHANNEL, &consume);
+    buf_close(&arguments);
+}
+
+static void leave(struct consumer *c)
+{
+    struct amqp_method cancel = amqp_method_of(AMQP_BASIC_CANCEL);
+    cancel.basic_cancel.consumer_tag = slice_str("swarm");
+    c->subscribed = false;
+    /* Without acks, what is on its way to a broken connection is lost at the client's own request. */
+    if (c->mode != CONSUME_WITHOUT_ACKS && random_percent(c->s->random, 40)) {
+        connection_drop(&c->connection);
+        return;
+    }
+    if (c->mode != POLL && random_percent(c->s->random, 50)) connection_send(&c->connection, OWNER_CHANNEL, &cancel);
+    connection_goodbye(&c->connection);
+}
+
+/* --- settling --- */
+
+static enum outcome draw_outcome(struct consumer *c)
+{
+    if (random_percent(c->s->random, c->reject_percent)) return REJECTED;
+    return random_percent(c->s->random, c->requeue_percent) ? REQUEUED : ACKED;
+}
+
+static void settle(struct consumer *c, struct held held)
+{
+    struct delivery *d = held.delivery;
+    enum outcome outcome = d ? draw_outcome(c) : ACKED;
+    struct amqp_method m = amqp_method_of(outcome == ACKED ? AMQP_BASIC_ACK : AMQP_BASIC_NACK);
+    if (outcome == ACKED) m.basic_ack.delivery_tag = held.tag;
+    else m.basic_nack = (struct amqp_basic_nack){.delivery_tag = held.tag, .requeue = outcome == REQUEUED};
+    connection_send(&c->connection, OWNER_CHANNEL, &m);
+    if (!d) return;
+    d->outcome = outcome;
+    d->settled_ms = swarm_now_ms(c->s);
+    if (outcome == ACKED && queue_of(c)->deduplicates && !c->acked_key && random_percent(c->s->random, 20)) {
+        c->acked_key = d->message->dedup_key;
+        c->reuse_key_ms = swarm_now_ms(c->s) + REUSE_KEY_MS;
+    }
+}
+
+static void settle_due(struct consumer *c)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < c->held_count; i++)
+        if (c->held[i].due_ms <= swarm_now_ms(c->s)) settle(c, c->held[i]);
+        else c->held[kept++] = c->held[i];
+    c->held_count = kept;
+}
+
+static void reuse_key(struct consumer *c)
+{
+    struct message *m = history_add_message(&c->s->history);
+    m->key = c->queue;
+    m->mandatory = true;
+    m->dedup_key = c->acked_key;
+    c->acked_key = 0;
+    connection_publish(&c->connection, m);
+}
+
+static void poll_queue(struct consumer *c)
+{
+    struct amqp_method get = amqp_method_of(AMQP_BASIC_GET);
+    get.basic_get.queue = slice_str(plan_queue_name(c->queue));
+    connection_send(&c->connection, OWNER_CHANNEL, &get);
+    c->polling = true;
+    c->poll_ms = swarm_soon_ms(c->s, POLL_GAP_MS);
+}
+
+static void work(struct consumer *c)
+{
+    uint64_t now_ms = swarm_now_ms(c->s);
+    settle_due(c);
+    if (c->acked_key && now_ms >= c->reuse_key_ms && c->s->phase == PHASE_LOAD) reuse_key(c);
+    if (c->mode == POLL && !c->polling && now_ms >= c->poll_ms) poll_queue(c);
+    if (c->mode == READ_ALL && c->subscribed) c->s->history.read_at_end[c->queue] = true;
+    if (now_ms >= c->leave_ms || (c->phase == PHASE_LOAD && c->s->phase != PHASE_LOAD)) leave(c);
+}
+
+void consumer_tick(struct consumer *c)
+{
+    if (!c->connection.node && !wants_subscription(c)) return;
+    if (c->connection.ready && c->subscription) work(c);
+    else if (c->connection.ready && wants_subscription(c)) subscribe(c);
+    connection_tick(&c->connection);
+}
+
+bool consumer_is_done(const struct consumer *c)
+{
+    if (!wants_subscription(c)) return !c->subscription;
+    if (!c->subscribed || c->phase == PHASE_LOAD || c->held_count) return false;
+    return c->mode != READ_ALL || swarm_now_ms(c->s) >= c->heard_ms + READ_SILENCE_MS;
+}
+
+bool consumer_holds_lease(const struct consumer *c)
+{
+    return c->subscribed && c->mode <= CONSUME_WITHOUT_ACKS;
+}

@@ -1,0 +1,348 @@
+/* Injects the faults of the plan at random times. Faults overlap, and each one ends by itself. */
+#include <inttypes.h>
+
+#include "router/members.h"
+#include "tests/sim/swarm/swarm.h"
+
+enum {
+    STOP_TIMEOUT_MS = 3000, /* for handing leaderships over, as in node/shard */
+    AMBUSH_MS = 3000,       /* how long a fault waits for forwarding to be under way */
+    CLOCK_ERROR_MS = 2 * 3600 * 1000,
+    WRONG_CLOCK_MAX_MS = 4000,
+};
+
+struct node_faults {
+    uint64_t down_ms;                    /* how long it stays down after its orderly stop */
+    uint64_t clock_right_ms;             /* when its wall clock is corrected; 0: it is right */
+    uint64_t writes_work_ms;             /* when its checkpoints can be written again; 0: they can */
+};
+
+struct faults {
+    struct swarm *s;
+    struct world *w;
+    uint64_t next_ms, heal_ms, upgrade_ms;
+    uint64_t ambush_until_ms; /* a leader is cut off as soon as it forwards messages; 0: no ambush */
+    uint64_t outage_ms;       /* passes as soon as all nodes are down */
+    uint8_t rolling_next;     /* the next node of a rolling restart; 0: none is under way */
+    uint64_t rolling_ms;
+    struct node_faults nodes[SIM_NODES_MAX + 1];
+};
+
+#define FOR_NODES(n, f) \
+    for (struct sim_node *n = (f)->w->nodes[1]; n; n = n->id < (f)->w->node_count ? (f)->w->nodes[n->id + 1] : NULL)
+
+struct faults *faults_create(struct swarm *s)
+{
+    struct faults *f = mem_zalloc(sizeof *f);
+    f->s = s;
+    f->w = s->w;
+    f->upgrade_ms = s->plan.levels_behind ? swarm_soon_ms(s, 7000) : NEVER;
+    return f;
+}
+
+void faults_destroy(struct faults *f)
+{
+    mem_free(f);
+}
+
+static struct sim_node *any_node(struct faults *f)
+{
+    return f->w->nodes[1 + random_below(f->s->random, f->w->node_count)];
+}
+
+static uint64_t draw_end_ms(struct faults *f)
+{
+    return swarm_soon_ms(f->s, (uint64_t)DRAW(f->s->random, 100, 700, 700, 2000, random_percent(f->s->random, 30) ? 6000 : 300));
+}
+
+static void record(struct faults *f, enum fault fault)
+{
+    world_say(f->w, "fault: %s", plan_fault_name(fault));
+    history_end(&f->s->history, history_begin(&f->s->history, EVENT_FAULT, fault));
+    if (fault != FAULT_WRONG_CLOCK && fault != FAULT_WRONG_CLOCK_AT_START && fault != FAULT_FAILED_CHECKPOINT)
+        history_note_health(&f->s->history, false);
+}
+
+/* --- processes --- */
+
+static void crash(struct faults *f, struct sim_node *n, enum death how)
+{
+    node_die(n, how);
+    n->start_at_ms = draw_end_ms(f);
+}
+
+static void stop_gracefully(struct faults *f, struct sim_node *n)
+{
+    if (!n->running || n->stop_at_ms) return;
+    world_say(f->w, "node %u is asked to stop", n->id);
+    for (uint16_t i = 0; i < n->shard_count; i++) engine_stop(n->shards[i].engine);
+    n->stop_at_ms = f->w->now_ms + STOP_TIMEOUT_MS;
+    f->nodes[n->id].down_ms = (uint64_t)DRAW(f->s->random, 10, 200, 800);
+}
+
+static void continue_stop(struct faults *f, struct sim_node *n)
+{
+    bool hands_over = false;
+    if (!n->stop_at_ms || !node_alive(n)) return;
+    for (uint16_t i = 0; i < n->shard_count; i++) hands_over |= engine_hands_over(n->shards[i].engine);
+    if (hands_over && f->w->now_ms < n->stop_at_ms) return;
+    node_die(n, n->hang_until_ms > f->w->now_ms ? DEATH_OF_PROCESS : DEATH_BY_REQUEST);
+    n->start_at_ms = f->w->now_ms + f->nodes[n->id].down_ms;
+}
+
+static bool all_running(const struct faults *f)
+{
+    FOR_NODES (n, f)
+        if (!n->running || n->stop_at_ms) return false;
+    return true;
+}
+
+static void continue_rolling_restart(struct faults *f)
+{
+    if (!f->rolling_next) return;
+    if (!all_running(f)) f->rolling_ms = swarm_soon_ms(f->s, 200);
+    if (!all_running(f) || f->w->now_ms < f->rolling_ms) return;
+    record(f, FAULT_ROLLING_RESTART);
+    stop_gracefully(f, f->w->nodes[f->rolling_next]);
+    f->rolling_next = f->rolling_next < f->w->node_count ? f->rolling_next + 1 : 0;
+}
+
+static void continue_outage(struct faults *f)
+{
+    if (!f->outage_ms) return;
+    bool all_down = true;
+    FOR_NODES (n, f) {
+        stop_gracefully(f, n);
+        n->start_at_ms = NEVER;
+        all_down &= !n->running;
+    }
+    if (!all_down) return;
+    world_say(f->w, "all nodes are down for %" PRIu64 " ms", f->outage_ms);
+    f->w->now_ms += f->outage_ms;
+    f->s->history.now_ms = f->w->now_ms;
+    f->outage_ms = 0;
+    f->next_ms = swarm_soon_ms(f->s, f->s->plan.fault_gap_ms);
+    FOR_NODES (n, f) n->start_at_ms = 2 + swarm_soon_ms(f->s, (uint64_t)DRAW(f->s->random, 0, 0, 300));
+}
+
+/* The nodes get the current version in a rolling restart. */
+static void upgrade(struct faults *f)
+{
+    f->upgrade_ms = NEVER;
+    f->rolling_next = 1;
+    FOR_NODES (n, f) n->upgrade_ms = NEVER - 1;
+}
+
+/* --- the network --- */
+
+static void partition(struct faults *f)
+{
+    uint64_t side = random_u64(f->s->random);
+    bool one_way = random_percent(f->s->random, 25), partial = random_percent(f->s->random, 25);
+    FOR_NODES (a, f)
+        FOR_NODES (b, f)
+            if (side >> a->id & 1 && !(side >> b->id & 1) && (!partial || random_percent(f->s->random, 60)))
+                net_cut(f->w, a->id, b->id, one_way, true);
+    f->heal_ms = draw_end_ms(f);
+}
+
+/* Cuts the leader off from its followers, but only on the connections that carry its group, so it reaches other groups. */
+static void isolate_leader(struct faults *f, uint32_t group)
+{
+    struct group_status status;
+    uint8_t leader = world_leader_of(f->w, group, &status);
+    if (!leader) return;
+    record(f, FAULT_STALE_LEADER);
+    world_say(f->w, "node %u loses its followers in group %u", leader, group);
+    for (uint32_t i = 0; i < status.member_count; i++)
+        if (status.members[i].node != leader) net_cut_group(f->w, leader, status.members[i].node, group);
+    f->heal_ms = swarm_soon_ms(f->s, 700) + 1000;
+}
+
+static void continue_ambush(struct faults *f)
+{
+    if (!f->ambush_until_ms) return;
+    uint32_t group = 1 + (uint32_t)random_below(f->s->random, f->w->placement.group_count - 1);
+    if (f->w->now_ms < f->ambush_until_ms && !health_is_forwarding(f->s, group)) return;
+    f->ambush_until_ms = 0;
+    isolate_leader(f, group);
+}
+
+/* --- disks and clocks --- */
+
+static void fail_checkpoints(struct faults *f)
+{
+    static const char *const files[] = {".seg", ".seg", "manifest", "groups/"};
+    const char *file = files[random_below(f->s->random, sizeof files / sizeof *files)];
+    const struct sim_node *one = random_percent(f->s->random, 50) ? any_node(f) : NULL;
+    uint64_t end_ms = draw_end_ms(f) + 1000;
+    FOR_NODES (n, f) {
+        if (one && n != one) continue;
+        disk_refuse_growth_of(n->disk, file);
+        f->nodes[n->id].writes_work_ms = end_ms;
+    }
+}
+
+static void fill_disks(struct faults *f)
+{
+    const struct sim_node *one = random_percent(f->s->random, 50) ? any_node(f) : NULL;
+    uint64_t left = (uint64_t)DRAW(f->s->random, 0, 4 << 10, 48 << 10), for_ms = draw_end_ms(f) - f->w->now_ms;
+    FOR_NODES (n, f)
+        if (!one || n == one) world_fill_disk(f->w, n->id, left, for_ms);
+}
+
+static void fail_sync(struct faults *f)
+{
+    static const char *const files[] = {"", ".seg", ".seg", "manifest", ".index", ".data"};
+    disk_fail_next_sync_of(any_node(f)->disk, files[random_below(f->s->random, sizeof files / sizeof *files)]);
+}
+
+static void set_clock_wrong(struct faults *f, struct sim_node *n)
+{
+    if (f->nodes[n->id].clock_right_ms) return;
+    n->clock_off_ms = DRAW(f->s->random, CLOCK_ERROR_MS, CLOCK_ERROR_MS, -CLOCK_ERROR_MS);
+    f->nodes[n->id].clock_right_ms = f->w->now_ms + 1 + random_below(f->s->random, WRONG_CLOCK_MAX_MS);
+    world_say(f->w, "the clock of node %u is %" PRId64 " ms off until %" PRIu64, n->id, n->clock_off_ms,
+              f->nodes[n->id].clock_right_ms);
+}
+
+/* --- placement --- */
+
+static void transfer_leaderships(struct faults *f, struct sim_node *n)
+{
+    for (uint32_t group = 0; group < f->w->placement.group_count && node_alive(n); group++)
+        if (node_group(n, group)) group_transfer(node_group(n, group), 0, f->w->now_ms);
+}
+
+static void move_replica(struct faults *f, struct sim_node *n)
+{
+    uint32_t group = 1 + (uint32_t)random_below(f->s->random, f->w->placement.group_count - 1);
+    uint8_t node = any_node(f)->id;
+    if (!node_alive(n) || !topology_group_is_there(node_topology(n), group)) return;
+    struct topology_command orders[] = {members_add_replica_command(group, node), members_remove_replica_command(group, node),
+                                        members_lead_command(group, node), members_count_replicas_command(group, node % 4)};
+    broker_change(node_broker(n), &orders[random_below(f->s->random, 4)], NULL, NULL);
+}
+
+/* --- the schedule --- */
+
+static void inject(struct faults *f, enum fault fault)
+{
+    struct sim_node *n = any_node(f), *other = any_node(f);
+    if (fault != FAULT_STALE_LEADER && fault != FAULT_ROLLING_RESTART) record(f, fault);
+    switch (fault) {
+    case FAULT_KILL:
+        crash(f, n, DEATH_OF_ANY);
+        break;
+    case FAULT_POWER_CUT:
+        FOR_NODES (each, f) crash(f, each, DEATH_OF_MACHINE);
+        break;
+    case FAULT_RESTART:
+        stop_gracefully(f, n);
+        break;
+    case FAULT_ROLLING_RESTART:
+        if (!f->rolling_next) f->rolling_next = 1;
+        break;
+    case FAULT_CLUSTER_RESTART:
+        f->outage_ms = 1;
+        break;
+    case FAULT_LONG_OUTAGE:
+        f->outage_ms = (uint64_t)DRAW(f->s->random, 15000, 60000, 6 * PLAN_LONG_MS);
+        break;
+    case FAULT_FREEZE:
+        n->paused_until_ms = draw_end_ms(f);
+        break;
+    case FAULT_PARTITION:
+        partition(f);
+        break;
+    case FAULT_STALE_LEADER:
+        f->ambush_until_ms = f->w->now_ms + AMBUSH_MS;
+        break;
+    case FAULT_BROKEN_CONNECTION:
+        if (n != other) net_break(f->w, n->id, other->id);
+        break;
+    case FAULT_SLOW_NETWORK:
+        if (n != other) net_slow(f->w, n->id, other->id, (uint32_t)DRAW(f->s->random, 30, 100), draw_end_ms(f));
+        break;
+    case FAULT_SLOW_DISK:
+        n->slow_until_ms = draw_end_ms(f);
+        break;
+    case FAULT_HANGING_DISK:
+        n->hang_until_ms = draw_end_ms(f) + 500;
+        break;
+    case FAULT_FULL_DISK:
+        fill_disks(f);
+        break;
+    case FAULT_FAILED_CHECKPOINT:
+        fail_checkpoints(f);
+        break;
+    case FAULT_FAILED_SYNC:
+        fail_sync(f);
+        break;
+    case FAULT_WRONG_CLOCK:
+        set_clock_wrong(f, n);
+        break;
+    case FAULT_LEADER_TRANSFER:
+        transfer_leaderships(f, n);
+        break;
+    case FAULT_REPLICA_MOVE:
+        move_replica(f, n);
+        break;
+    case FAULT_WRONG_CLOCK_AT_START:
+    case FAULT_COUNT:
+        break;
+    }
+}
+
+static void inject_any(struct faults *f)
+{
+    unsigned first = (unsigned)random_below(f->s->random, FAULT_COUNT), count = 0;
+    enum fault drawn[FAULT_COUNT];
+    for (unsigned i = 0; i < FAULT_COUNT; i++) {
+        enum fault fault = (enum fault)((first + i) % FAULT_COUNT);
+        if (f->s->plan.faults[fault] && fault != FAULT_WRONG_CLOCK_AT_START) drawn[count++] = fault;
+    }
+    f->next_ms = swarm_soon_ms(f->s, random_percent(f->s->random, 30) ? 200 : f->s->plan.fault_gap_ms);
+    if (count) inject(f, drawn[random_below(f->s->random, count)]);
+}
+
+static void tick_node(struct faults *f, struct sim_node *n)
+{
+    struct node_faults *state = &f->nodes[n->id];
+    uint64_t now_ms = f->w->now_ms;
+    continue_stop(f, n);
+    if (state->clock_right_ms && now_ms >= state->clock_right_ms) state->clock_right_ms = 0, n->clock_off_ms = 0;
+    if (state->writes_work_ms && now_ms >= state->writes_work_ms) state->writes_work_ms = 0, disk_refuse_growth_of(n->disk, NULL);
+    if (n->full_until_ms && now_ms >= n->full_until_ms) n->full_until_ms = 0, disk_set_size(n->disk, n->disk_bytes);
+    if (f->s->phase != PHASE_LOAD) disk_fail_next_sync_of(n->disk, NULL);
+    if (n->running || f->outage_ms || now_ms < n->start_at_ms) return;
+
+    bool is_restart = n->epoch > 0;
+    if (is_restart && f->s->plan.faults[FAULT_WRONG_CLOCK_AT_START] && random_percent(f->s->random, 60)) {
+        record(f, FAULT_WRONG_CLOCK_AT_START);
+        set_clock_wrong(f, n);
+    }
+    if (n->upgrade_ms != NEVER) n->upgrade_ms = 0;
+    node_start(n);
+}
+
+void faults_tick(struct faults *f)
+{
+    bool injects = f->s->phase == PHASE_LOAD;
+    if (!f->next_ms && injects) f->next_ms = swarm_soon_ms(f->s, f->s->plan.fault_gap_ms);
+    if (injects && f->w->now_ms >= f->next_ms) inject_any(f);
+    if (f->upgrade_ms != NEVER && (injects ? f->w->now_ms >= f->upgrade_ms : f->s->phase != PHASE_SETUP)) upgrade(f);
+    if (f->heal_ms && f->w->now_ms >= f->heal_ms) f->heal_ms = 0, world_heal(f->w);
+    continue_ambush(f);
+    continue_rolling_restart(f);
+    FOR_NODES (n, f) tick_node(f, n);
+    continue_outage(f);
+}
+
+bool faults_are_over(const struct faults *f)
+{
+    FOR_NODES (n, f)
+        if (f->nodes[n->id].clock_right_ms || f->nodes[n->id].writes_work_ms) return false;
+    return f->upgrade_ms == NEVER && !f->rolling_next && !f->outage_ms && !f->ambush_until_ms && !f->heal_ms &&
+           f->s->history.healthy;
+}

@@ -1,0 +1,114 @@
+/* Tells whether the cluster is healthy and whether it still holds messages. These facts decide how long a run waits and
+ * when a request must have taken effect. The model never learns from them where a message is. */
+#include <inttypes.h>
+
+#include "router/members.h"
+#include "tests/sim/swarm/swarm.h"
+
+static bool has_fault(const struct sim_node *n)
+{
+    uint64_t now_ms = n->w->now_ms;
+    return !node_alive(n) || n->stop_at_ms || n->slow_until_ms > now_ms || n->hang_until_ms > now_ms || n->full_until_ms ||
+           n->room.low;
+}
+
+static bool is_connected(const struct world *w)
+{
+    for (unsigned i = 0; i < w->pair_count; i++) {
+        const struct net_pair *p = &w->pairs[i];
+        if (!shards_have_line(w->nodes[p->a], w->nodes[p->b], p->line)) continue;
+        if (!p->up || p->cut[0] || p->cut[1] || p->slow_until_ms > w->now_ms) return false;
+    }
+    return true;
+}
+
+/* The group has kept its leader and applied what it had at the last check. Every node needs the meta group's entries. */
+static bool makes_progress(struct swarm *s, uint32_t group)
+{
+    struct group_status leader, replica;
+    if (!world_leader_of(s->w, group, &leader))
+        return !s->w->nodes[1]->running || (group && !topology_group_is_there(node_topology(s->w->nodes[1]), group));
+    bool progress = leader.term == s->term[group] && leader.applied_index >= s->last_index[group];
+    for (uint8_t node = 1; node <= s->w->node_count && group == 0; node++) {
+        if (!node_group(s->w->nodes[node], 0)) return false;
+        group_status(node_group(s->w->nodes[node], 0), &replica);
+        progress &= replica.applied_index >= s->last_index[0];
+    }
+    s->term[group] = leader.term;
+    s->last_index[group] = leader.last_index;
+    return progress;
+}
+
+void health_check(struct swarm *s)
+{
+    bool healthy = is_connected(s->w);
+    for (uint8_t node = 1; node <= s->w->node_count; node++) healthy &= !has_fault(s->w->nodes[node]);
+    for (uint32_t group = 0; group < s->w->placement.group_count; group++) healthy &= makes_progress(s, group);
+    if (healthy != s->history.healthy) world_say(s->w, "the cluster is %s", healthy ? "healthy" : "not healthy");
+    history_note_health(&s->history, healthy);
+}
+
+static struct queue_machine *leading_machine(const struct swarm *s, uint32_t group)
+{
+    struct group_status status;
+    uint8_t leader = world_leader_of(s->w, group, &status);
+    return leader ? node_queues(s->w->nodes[leader], group) : NULL;
+}
+
+static uint64_t count_forwarded(struct queue_machine *machine)
+{
+    struct effects letters = {0};
+    queue_machine_dead_letters(machine, 0, SIZE_MAX, &letters);
+    uint64_t count = letters.count;
+    effects_close(&letters);
+    return count;
+}
+
+bool health_is_forwarding(const struct swarm *s, uint32_t group)
+{
+    struct queue_machine *machine = leading_machine(s, group);
+    return machine && count_forwarded(machine) > 1;
+}
+
+uint64_t health_backlog(const struct swarm *s)
+{
+    uint64_t backlog = 0;
+    for (uint32_t group = 1; group < s->w->placement.group_count; group++) {
+        struct queue_machine *machine = leading_machine(s, group);
+        struct queue_stat q;
+        if (!machine) continue;
+        backlog += count_forwarded(machine) + queue_machine_postponed(machine) + queue_machine_halves(machine);
+        for (uint64_t cursor = 0; queue_machine_next(machine, &cursor, &q);)
+            if (!queue_machine_settings(machine, q.id)->is_log) backlog += q.ready + q.unacked + q.delayed;
+    }
+    return backlog;
+}
+
+static void print_machine(const struct sim_node *n, struct queue_machine *machine, FILE *out)
+{
+    struct queue_stat q;
+    fprintf(out, "      forwarding=%" PRIu64 " postponed=%" PRIu64 " half-messages=%zu\n", count_forwarded(machine),
+            queue_machine_postponed(machine), queue_machine_halves(machine));
+    for (uint64_t cursor = 0; queue_machine_next(machine, &cursor, &q);) {
+        const struct queue_record *record = topology_queue_by_id(node_topology(n), q.id);
+        struct slice name = record ? record->name : slice_str("(deleted)");
+        fprintf(out, "      %.*s: id=%" PRIu64 " ready=%" PRIu64 " unacked=%" PRIu64 " delayed=%" PRIu64 " dead-letters=%" PRIu64
+                " consumers=%" PRIu64 "\n", (int)name.size, (const char *)name.data, q.id, q.ready, q.unacked, q.delayed,
+                q.dead_letters_pending, q.consumers);
+    }
+}
+
+void health_print(const struct swarm *s, FILE *out)
+{
+    fprintf(out, "  replicas at %" PRIu64 ":\n", swarm_now_ms(s));
+    for (uint32_t group = 0; group < s->w->placement.group_count; group++)
+        for (uint8_t node = 1; node <= s->w->node_count; node++) {
+            const struct sim_node *n = s->w->nodes[node];
+            struct group_status g;
+            if (!node_group(n, group)) continue;
+            group_status(node_group(n, group), &g);
+            fprintf(out, "    group %u node %u: leader=%u term=%" PRIu64 " applied=%" PRIu64 " last=%" PRIu64 "\n", group, node,
+                    g.leader, g.term, g.applied_index, g.last_index);
+            if (group && g.leads) print_machine(n, node_queues(n, group), out);
+        }
+}

@@ -1,0 +1,148 @@
+/* The history of a swarm run: what clients asked for and what they saw, with times. It is the model's only input.
+ *
+ * A client cannot know the moment at which a request takes effect. An event therefore has a period in which it MAY be in
+ * force: from the moment it was requested until the cluster has settled after its end. The cluster has settled once
+ * it has been healthy for a while (health.c); that is the only fact here that clients could not observe themselves. */
+#ifndef WARREN_TESTS_SIM_SWARM_HISTORY_H
+#define WARREN_TESTS_SIM_SWARM_HISTORY_H
+
+#include <stddef.h>
+
+#include "tests/sim/swarm/plan.h"
+
+#define NEVER UINT64_MAX
+
+enum event_kind {
+    EVENT_POLICY,           /* the queue has this policy, which may be empty */
+    EVENT_PURGE,
+    EVENT_DELETE,           /* the queue is deleted with its messages: by request, x-expires or auto-delete */
+    EVENT_DELETE_IF_EMPTY,
+    EVENT_QUEUE_MISSING,    /* the queue, or one of its bindings, may not exist */
+    EVENT_EXCHANGE_MISSING, /* likewise for an exchange */
+    EVENT_VHOST_DELETE,
+    EVENT_PAUSE,
+    EVENT_MOVE,
+    EVENT_REPLAY,
+    EVENT_SUBSCRIPTION,     /* a client consumes from the queue, or polls it */
+    EVENT_FAULT,
+    EVENT_OLD_LEVEL,        /* the cluster works at the feature level of an earlier release */
+};
+
+struct event {
+    enum event_kind kind;
+    unsigned subject; /* the queue; for a missing exchange or a deleted vhost, the vhost; for a fault, enum fault */
+    unsigned object;  /* the target queue of a move or replay; the missing exchange */
+    uint64_t from_ms;
+    uint64_t ended_ms; /* when the client stopped asking for it; NEVER while it lasts */
+    uint64_t until_ms; /* when it certainly was over; NEVER while that is not known */
+    bool cancelled;    /* the broker replied that it did nothing */
+    bool completed;    /* a move or replay ran to its end */
+    bool odd_only;     /* a move or replay takes only messages with odd IDs */
+    struct settings policy;
+    struct event *next;
+};
+
+enum outcome { HELD, ACKED, REJECTED, REQUEUED, READ /* from a stream or a replay log */, READ_AT_END };
+
+struct delivery {
+    struct message *message;
+    unsigned queue, key;
+    unsigned died_in; /* one bit for each queue in x-death since the last rejection */
+    bool has_died, redelivered;
+    unsigned returns; /* x-delivery-count */
+    unsigned connection;
+    const struct event *subscription;
+    uint64_t sequence; /* counts the deliveries of the run */
+    uint64_t at_ms, settled_ms;
+    enum outcome outcome;
+    bool explained; /* used by the model */
+    struct delivery *next;
+};
+
+enum half_intent { NOT_HALF, WILL_COMMIT, WILL_ROLL_BACK, WILL_STAY_SILENT };
+
+struct message {
+    uint32_t id;
+    enum exchange_kind exchange;
+    unsigned key; /* the routing key is the name of this queue */
+    unsigned priority, group, body_bytes;
+    int64_t ttl_ms, delay_ms;
+    uint32_t dedup_key; /* 0: none */
+    int64_t producer;   /* with the ID as its sequence */
+    bool mandatory;
+
+    unsigned attempts, connection;  /* of the last attempt */
+    uint64_t sent_ms, confirmed_ms; /* first attempt; NEVER without a confirm */
+    bool returned, nacked;
+
+    struct {
+        enum half_intent intent;
+        uint32_t check_after_ms, checks;
+        int64_t check_queue, dead_letter_exchange;
+        unsigned attempts; /* to commit or roll back */
+        uint64_t sent_ms, acked_ms;
+        bool nacked;
+    } half;
+
+    struct delivery *deliveries; /* newest first */
+};
+
+struct healthy_period {
+    uint64_t from_ms, until_ms;
+};
+
+struct history {
+    const struct plan *plan;
+    uint64_t now_ms;
+    struct message **messages; /* by ID - 1 */
+    size_t message_count, message_capacity;
+    uint64_t delivery_count;
+    struct event *events, **last_event;     /* about vhosts, exchanges and the cluster; oldest first */
+    struct event *queue_events[PLAN_QUEUES_MAX], **last_queue_event[PLAN_QUEUES_MAX];
+    struct healthy_period *periods;
+    size_t period_count, period_capacity;
+    bool healthy;
+    bool read_at_end[PLAN_QUEUES_MAX]; /* the stream or replay log was read from its first message after the run */
+};
+
+void history_init(struct history *h, const struct plan *plan);
+void history_close(struct history *h);
+
+/* --- recording; the history owns what these functions return --- */
+
+struct message *history_add_message(struct history *h);
+struct delivery *history_add_delivery(struct history *h, struct message *message);
+struct event *history_begin(struct history *h, enum event_kind kind, unsigned subject);
+/* The event stays in force until the cluster has settled. */
+void history_end(struct history *h, struct event *event);
+/* Ends the open events of a kind and subject that began at or before `before_ms`, except `keep`. */
+void history_end_all(struct history *h, enum event_kind kind, unsigned subject, uint64_t before_ms, const struct event *keep);
+void history_note_health(struct history *h, bool healthy);
+
+/* --- queries --- */
+
+struct message *history_message(const struct history *h, uint64_t id); /* NULL: no client published it */
+
+/* Returns the next event after `after` (NULL: the first) that may have been in force between the two times, or NULL. */
+const struct event *history_next(const struct history *h, const struct event *after, enum event_kind kind, unsigned subject,
+                                 uint64_t from_ms, uint64_t until_ms);
+#define FOR_EVENTS(e, h, kind, subject, from_ms, until_ms) \
+    for (const struct event *e = NULL; (e = history_next(h, e, kind, subject, from_ms, until_ms));)
+bool history_has(const struct history *h, enum event_kind kind, unsigned subject, uint64_t from_ms, uint64_t until_ms);
+unsigned history_count_faults(const struct history *h, uint64_t from_ms, uint64_t until_ms);
+
+/* The time by which everything that was under way at `at_ms` had taken effect on all nodes; NEVER if it has not come. */
+uint64_t history_settled_ms(const struct history *h, uint64_t at_ms);
+/* Whether the cluster had settled before `from_ms` and stayed healthy until it had settled after `until_ms`. */
+bool history_was_calm(const struct history *h, uint64_t from_ms, uint64_t until_ms);
+/* The earliest time at which the broker can have sent what a client received at `at_ms`. */
+uint64_t history_sent_after_ms(const struct history *h, uint64_t at_ms);
+
+/* The queue's arguments combined with a policy, by the rules of the manual. */
+struct settings history_effective(const struct history *h, const struct event *policy);
+
+void history_print_message(const struct message *message, FILE *out);
+/* Prints the message's publishes and deliveries, and the events that may concern it. `message` may be NULL. */
+void history_print(const struct history *h, const struct message *message, FILE *out);
+
+#endif

@@ -1,0 +1,19 @@
+/* What the simulator's shared files (main.c, node.c) call in the swarm. */
+#ifndef WARREN_TESTS_SIM_SWARM_HOOKS_H
+#define WARREN_TESTS_SIM_SWARM_HOOKS_H
+
+#include "tests/sim/sim.h"
+
+/* Runs the seeds from `first` to `last` and prints the results. Returns the exit code: 0, or 1 after a finding. */
+int swarm_command(const struct sim_options *options, uint64_t first, uint64_t last, bool keep_going);
+
+/* Runs one seed. Returns true and a summary in `text`, or false and the finding; the finding's details go to stdout. */
+bool swarm_run(const struct sim_options *options, char *text, size_t text_size);
+void swarm_print_plan(uint64_t seed);
+
+void swarm_engine_params(const struct swarm *s, struct engine_params *params);
+void swarm_group_params(const struct swarm *s, struct group_params *params);
+void swarm_turn_end(struct swarm *s, const struct sim_shard *shard);
+void swarm_node_gone(struct swarm *s, uint8_t node);
+
+#endif

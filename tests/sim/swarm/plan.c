@@ -1,0 +1,312 @@
+#include "tests/sim/swarm/plan.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+/* A feature that removes messages is drawn less often than one that passes them on, because it gives the model excuses. */
+static const struct {
+    const char *name;
+    unsigned percent;
+} features[FEATURE_COUNT] = {
+    [USE_QUEUE_TTL] = {"queue-ttl", 45},
+    [USE_MESSAGE_TTL] = {"message-ttl", 25},
+    [USE_EXPIRES] = {"expires", 25},
+    [USE_DROP_HEAD] = {"drop-head", 35},
+    [USE_REJECT_PUBLISH] = {"reject-publish", 55},
+    [USE_DELIVERY_LIMIT] = {"delivery-limit", 25},
+    [USE_PRIORITIES] = {"priorities", 30},
+    [USE_DELAYED_RETRY] = {"delayed-retry", 30},
+    [USE_MESSAGE_GROUPS] = {"message-groups", 30},
+    [USE_SINGLE_CONSUMER] = {"single-active-consumer", 30},
+    [USE_CONSUMER_TIMEOUT] = {"consumer-timeout", 20},
+    [USE_AUTO_DELETE] = {"auto-delete", 15},
+    [USE_DEAD_LETTERS] = {"dead-letters", 65},
+    [USE_REJECTS] = {"rejects", 55},
+    [USE_STREAMS] = {"streams", 35},
+    [USE_STREAM_PROTOCOL] = {"stream-protocol", 6},
+    [USE_REPLAY] = {"replay", 30},
+    [USE_MOVES] = {"moves", 50},
+    [USE_DELAYS] = {"delays", 40},
+    [USE_HALF_MESSAGES] = {"half-messages", 40},
+    [USE_KEYS] = {"deduplication-keys", 40},
+    [USE_PRODUCER_IDS] = {"producer-ids", 35},
+    [USE_FANOUT] = {"fanout", 30},
+    [USE_HISTORY] = {"recent-history", 12},
+    [USE_POLICIES] = {"policies", 55},
+    [USE_PAUSE] = {"pause", 30},
+    [USE_PURGE] = {"purge", 20},
+    [USE_QUEUE_DELETE] = {"queue-delete", 20},
+    [USE_DELETE_IF_EMPTY] = {"delete-if-empty", 25},
+    [USE_EXCHANGE_DELETE] = {"exchange-delete", 20},
+    [USE_VHOST_DELETE] = {"vhost-delete", 15},
+    [USE_REPLICA_COUNTS] = {"replica-counts", 30},
+    [USE_RECONNECTS] = {"reconnects", 40},
+};
+
+static const char *const fault_names[FAULT_COUNT] = {
+    [FAULT_KILL] = "kill",
+    [FAULT_POWER_CUT] = "power-cut",
+    [FAULT_RESTART] = "restart",
+    [FAULT_ROLLING_RESTART] = "rolling-restart",
+    [FAULT_CLUSTER_RESTART] = "cluster-restart",
+    [FAULT_LONG_OUTAGE] = "long-outage",
+    [FAULT_FREEZE] = "freeze",
+    [FAULT_PARTITION] = "partition",
+    [FAULT_STALE_LEADER] = "stale-leader",
+    [FAULT_BROKEN_CONNECTION] = "broken-connection",
+    [FAULT_SLOW_NETWORK] = "slow-network",
+    [FAULT_SLOW_DISK] = "slow-disk",
+    [FAULT_HANGING_DISK] = "hanging-disk",
+    [FAULT_FULL_DISK] = "full-disk",
+    [FAULT_FAILED_CHECKPOINT] = "failed-checkpoint",
+    [FAULT_FAILED_SYNC] = "failed-sync",
+    [FAULT_WRONG_CLOCK] = "wrong-clock",
+    [FAULT_WRONG_CLOCK_AT_START] = "wrong-clock-at-start",
+    [FAULT_LEADER_TRANSFER] = "leader-transfer",
+    [FAULT_REPLICA_MOVE] = "replica-move",
+};
+
+const char *plan_vhost_name(unsigned vhost)
+{
+    static const char *const names[PLAN_VHOSTS_MAX] = {"v0", "v1"};
+    return names[vhost];
+}
+
+const char *plan_queue_name(unsigned queue)
+{
+    static const char *const names[PLAN_QUEUES_MAX] = {"q0", "q1", "q2", "q3", "q4", "q5", "q6"};
+    return names[queue];
+}
+
+const char *plan_exchange_name(enum exchange_kind exchange)
+{
+    static const char *const names[EXCHANGE_KINDS] = {"", "direct", "delayed", "fanout", "dedup", "history"};
+    return names[exchange];
+}
+
+const char *plan_overflow_name(enum overflow_mode overflow)
+{
+    static const char *const names[] = {"drop-head", "reject-publish", "reject-publish-dlx"};
+    return names[overflow];
+}
+
+const char *plan_fault_name(enum fault fault)
+{
+    return fault_names[fault];
+}
+
+struct settings settings_none(void)
+{
+    struct settings settings;
+    memset(&settings, 0xff, sizeof settings);
+    return settings;
+}
+
+bool plan_has_exchange(const struct plan *plan, enum exchange_kind exchange)
+{
+    switch (exchange) {
+    case X_DELAYED:
+        return plan->uses[USE_DELAYS];
+    case X_FANOUT:
+        return plan->uses[USE_FANOUT];
+    case X_DEDUP:
+        return plan->uses[USE_FANOUT] && plan->uses[USE_KEYS];
+    case X_HISTORY:
+        return plan->uses[USE_HISTORY];
+    default:
+        return true;
+    }
+}
+
+unsigned plan_route(const struct plan *plan, enum exchange_kind exchange, unsigned key)
+{
+    return exchange >= X_FANOUT ? plan->fanout[plan->queues[key].vhost] : 1u << key;
+}
+
+/* --- drawing --- */
+
+unsigned plan_draw_queue(const struct plan *plan, unsigned vhost, struct random *random)
+{
+    for (;;) {
+        unsigned queue = (unsigned)random_below(random, plan->queue_count);
+        if (plan->queues[queue].vhost == vhost) return queue;
+    }
+}
+
+static bool draw_use(const struct plan *plan, enum feature feature, unsigned percent, struct random *random)
+{
+    return random_percent(random, percent) && plan->uses[feature];
+}
+
+static void draw_length_limit(const struct plan *plan, struct settings *s, unsigned drop_percent, struct random *random)
+{
+    if (draw_use(plan, USE_DROP_HEAD, drop_percent, random)) s->overflow = DRAW(random, NONE, DROP_HEAD);
+    else if (draw_use(plan, USE_REJECT_PUBLISH, 45, random))
+        s->overflow = DRAW(random, REJECT_PUBLISH, REJECT_PUBLISH, REJECT_PUBLISH_DLX);
+    else return;
+    if (random_percent(random, 75)) s->max_length = DRAW(random, 1, 3, 10, 30);
+    else s->max_bytes = DRAW(random, 2, 10) * (plan->body_bytes + 16);
+}
+
+/* The target is any queue of the vhost, so chains and cycles arise by chance. */
+static void draw_dead_letters(const struct plan *plan, unsigned queue, struct settings *s, struct random *random)
+{
+    s->dead_letter_exchange = DRAW(random, X_DEFAULT, X_DEFAULT, X_DIRECT, (int64_t)random_below(random, EXCHANGE_KINDS));
+    if (!plan_has_exchange(plan, (enum exchange_kind)s->dead_letter_exchange)) s->dead_letter_exchange = X_DEFAULT;
+    unsigned target = plan_draw_queue(plan, plan->queues[queue].vhost, random);
+    if (target == queue) target = plan_draw_queue(plan, plan->queues[queue].vhost, random);
+    if (random_percent(random, 90)) s->dead_letter_key = target;
+    if (random_percent(random, 65)) s->at_least_once = 1;
+}
+
+static struct settings draw_settings(const struct plan *plan, unsigned queue, bool is_policy, struct random *random)
+{
+    struct settings s = settings_none();
+    if (plan->queues[queue].is_stream) {
+        if (random_percent(random, 60)) s.max_age_ms = DRAW(random, 1000, 4000, PLAN_LONG_MS, PLAN_LONG_MS);
+        if (random_percent(random, 25)) s.max_bytes = DRAW(random, 8000, 60000);
+        return s;
+    }
+    if (draw_use(plan, USE_QUEUE_TTL, 45, random)) s.ttl_ms = DRAW(random, 0, 50, 400, 2500, PLAN_LONG_MS, PLAN_LONG_MS);
+    if (draw_use(plan, USE_EXPIRES, 45, random)) s.expires_ms = DRAW(random, 1500, 12000, PLAN_LONG_MS);
+    draw_length_limit(plan, &s, is_policy ? 70 : 25, random);
+    if (draw_use(plan, USE_DELIVERY_LIMIT, 45, random)) s.delivery_limit = DRAW(random, 0, 1, 3, 20);
+    if (draw_use(plan, USE_CONSUMER_TIMEOUT, 45, random)) s.consumer_timeout_ms = 1000;
+    if (draw_use(plan, USE_DELAYED_RETRY, 45, random)) s.retry_ms = DRAW(random, 20, 300);
+    if (draw_use(plan, USE_MESSAGE_GROUPS, 45, random)) s.message_groups = 1;
+    if (draw_use(plan, USE_DEAD_LETTERS, is_policy ? 40 : 70, random)) draw_dead_letters(plan, queue, &s, random);
+    if (is_policy && draw_use(plan, USE_REPLAY, 70, random)) s.replay_age_ms = DRAW(random, 2000, PLAN_LONG_MS, PLAN_LONG_MS);
+    return s;
+}
+
+struct settings plan_draw_policy(const struct plan *plan, unsigned queue, struct random *random)
+{
+    return draw_settings(plan, queue, true, random);
+}
+
+static void draw_queue(struct plan *plan, unsigned queue, struct random *random)
+{
+    struct queue_plan *q = &plan->queues[queue];
+    q->is_stream = draw_use(plan, USE_STREAMS, 35, random);
+    q->arguments = draw_settings(plan, queue, false, random);
+    q->replicas = draw_use(plan, USE_REPLICA_COUNTS, 50, random) ? (unsigned)DRAW(random, 1, 1, 5) : 0;
+    q->consumers = (unsigned)DRAW(random, 0, 1, 1, PLAN_CONSUMERS_PER_QUEUE_MAX);
+    q->weight = (unsigned)DRAW(random, 1, 4, 16);
+    q->cache_size = q->cache_ttl_ms = NONE;
+    if (q->is_stream) return;
+    q->renewed = random_percent(random, 70);
+    q->auto_delete = draw_use(plan, USE_AUTO_DELETE, 40, random);
+    q->single_consumer = draw_use(plan, USE_SINGLE_CONSUMER, 50, random);
+    q->has_priorities = draw_use(plan, USE_PRIORITIES, 50, random);
+    q->deduplicates = draw_use(plan, USE_KEYS, 65, random);
+    if (q->deduplicates && random_percent(random, 40)) q->cache_size = DRAW(random, 4, 1000);
+    if (q->deduplicates && random_percent(random, 20)) q->cache_ttl_ms = DRAW(random, 300, PLAN_LONG_MS);
+}
+
+static void draw_queues(struct plan *plan, struct random *random)
+{
+    plan->vhosts = random_percent(random, 25) ? 2 : 1;
+    plan->queue_count = plan->vhosts + 1 + (unsigned)random_below(random, PLAN_QUEUES_MAX - plan->vhosts);
+    for (unsigned q = 0; q < plan->queue_count; q++) plan->queues[q].vhost = q % plan->vhosts;
+    for (unsigned q = 0; q < plan->queue_count; q++) draw_queue(plan, q, random);
+    for (unsigned vhost = 0; vhost < plan->vhosts; vhost++)
+        for (int i = 0; i < 3; i++) plan->fanout[vhost] |= 1u << plan_draw_queue(plan, vhost, random);
+}
+
+static void draw_bounds(struct bounds_plan *b, struct random *random)
+{
+    b->wal_file_bytes = (uint64_t)DRAW(random, 32 << 10, 96 << 10);
+    b->wal_bytes = b->wal_file_bytes * (uint64_t)DRAW(random, 2, 3, 8);
+    b->checkpoint_bytes = (uint64_t)DRAW(random, 2 << 10, 8 << 10, 24 << 10, 200 << 10);
+    b->piece_bytes = (uint32_t)DRAW(random, 0, 0, 1 << 10, 4 << 10);
+    b->trailing_entries = (uint32_t)DRAW(random, 2, 8, 64);
+    b->idle_after_ms = (uint32_t)DRAW(random, 0, 100);
+    b->disconnected_timeout_ms = (uint32_t)DRAW(random, 0, 1500);
+    b->publish_timeout_ms = (uint32_t)DRAW(random, 2500, 15000);
+    b->table_size = (uint32_t)DRAW(random, 0, 2, 4, 16);
+}
+
+void plan_draw(struct plan *plan, uint64_t seed)
+{
+    struct random random = {seed * 0x9e3779b97f4a7c15u};
+    random.state = random_u64(&random); /* consecutive seeds must not share a sequence */
+    *plan = (struct plan){.seed = seed};
+
+    unsigned density = (unsigned)DRAW(&random, 60, 100, 100, 160), fault_percent = (unsigned)DRAW(&random, 8, 15, 30, 60);
+    for (int f = 0; f < FEATURE_COUNT; f++) plan->uses[f] = random_percent(&random, features[f].percent * density / 100);
+    for (int f = 0; f < FAULT_COUNT; f++) plan->faults[f] = random_percent(&random, fault_percent);
+
+    plan->nodes = (unsigned)DRAW(&random, 1, 3, 3, 5);
+    plan->replicas = plan->nodes == 1 || random_percent(&random, 10) ? 1 : 3;
+    plan->groups = (unsigned)DRAW(&random, 1, 2, 3, 3);
+    plan->shards = (unsigned)DRAW(&random, 1, 1, 1, 2, 3, 0);
+    plan->levels_behind = random_percent(&random, 10) ? (unsigned)DRAW(&random, 1, 1, 2) : 0;
+
+    plan->publish_gap_ms = (unsigned)DRAW(&random, 40, 80, 200);
+    plan->body_bytes = (unsigned)DRAW(&random, 20, 300, 300, 3000);
+    plan->burst = random_percent(&random, 3) ? 2500 : (unsigned)DRAW(&random, 0, 30, 120);
+    if (plan->burst > 1000) plan->body_bytes = 20;
+    plan->operation_gap_ms = (unsigned)DRAW(&random, 300, 1000, 2500);
+    plan->fault_gap_ms = (unsigned)DRAW(&random, 1000, 3000, 5000);
+    draw_queues(plan, &random);
+    plan->publishers = plan->vhosts + (unsigned)random_below(&random, PLAN_PUBLISHERS_MAX - plan->vhosts);
+    draw_bounds(&plan->bounds, &random);
+}
+
+/* --- printing --- */
+
+static void print_number(FILE *out, const char *name, int64_t value)
+{
+    if (value != NONE) fprintf(out, " %s=%" PRId64, name, value);
+}
+
+void settings_print(const struct settings *s, FILE *out)
+{
+    print_number(out, "message-ttl", s->ttl_ms);
+    print_number(out, "expires", s->expires_ms);
+    print_number(out, "max-length", s->max_length);
+    print_number(out, "max-length-bytes", s->max_bytes);
+    if (s->overflow != NONE) fprintf(out, " %s", plan_overflow_name((enum overflow_mode)s->overflow));
+    print_number(out, "delivery-limit", s->delivery_limit);
+    print_number(out, "consumer-timeout", s->consumer_timeout_ms);
+    print_number(out, "delayed-retry", s->retry_ms);
+    if (s->message_groups != NONE) fprintf(out, " message-groups");
+    if (s->dead_letter_exchange != NONE)
+        fprintf(out, " dead-letter-exchange='%s'", plan_exchange_name((enum exchange_kind)s->dead_letter_exchange));
+    if (s->dead_letter_key != NONE) fprintf(out, " dead-letter-key=%s", plan_queue_name((unsigned)s->dead_letter_key));
+    if (s->at_least_once != NONE) fprintf(out, " at-least-once");
+    print_number(out, "max-age", s->max_age_ms);
+    print_number(out, "replay-age", s->replay_age_ms);
+}
+
+static void print_queue(const struct plan *plan, unsigned queue, FILE *out)
+{
+    const struct queue_plan *q = &plan->queues[queue];
+    fprintf(out, "  %s/%s: consumers=%u%s%s%s%s%s%s", plan_vhost_name(q->vhost), plan_queue_name(queue), q->consumers,
+            q->is_stream ? " stream" : "", q->auto_delete ? " auto-delete" : "",
+            q->single_consumer ? " single-active-consumer" : "", q->has_priorities ? " priorities" : "",
+            q->deduplicates ? " deduplication" : "", plan->fanout[q->vhost] >> queue & 1 ? " behind-fanout" : "");
+    print_number(out, "cache-size", q->cache_size);
+    print_number(out, "cache-ttl", q->cache_ttl_ms);
+    if (q->replicas) print_number(out, "replicas", q->replicas);
+    settings_print(&q->arguments, out);
+    fprintf(out, "\n");
+}
+
+void plan_print(const struct plan *plan, FILE *out)
+{
+    const struct bounds_plan *b = &plan->bounds;
+    fprintf(out, "  cluster: nodes=%u replicas=%u groups=%u shards=%u levels-behind=%u\n", plan->nodes, plan->replicas,
+            plan->groups, plan->shards, plan->levels_behind);
+    fprintf(out, "  bounds: wal-file=%" PRIu64 " wal=%" PRIu64 " checkpoint=%" PRIu64 " piece=%u tables=%u publish-timeout=%u\n",
+            b->wal_file_bytes, b->wal_bytes, b->checkpoint_bytes, b->piece_bytes, b->table_size, b->publish_timeout_ms);
+    fprintf(out, "  load: publishers=%u gap=%u body=%u burst=%u\n  features:", plan->publishers, plan->publish_gap_ms,
+            plan->body_bytes, plan->burst);
+    for (int f = 0; f < FEATURE_COUNT; f++)
+        if (plan->uses[f]) fprintf(out, " %s", features[f].name);
+    fprintf(out, "\n  faults:");
+    for (int f = 0; f < FAULT_COUNT; f++)
+        if (plan->faults[f]) fprintf(out, " %s", fault_names[f]);
+    fprintf(out, "\n");
+    for (unsigned q = 0; q < plan->queue_count; q++) print_queue(plan, q, out);
+}

@@ -1,0 +1,159 @@
+/* The plan of one swarm run: the cluster, its queues, the features that clients use and the faults that occur.
+ *
+ * A plan is a pure function of the seed. Each feature and each fault is switched on independently, so any combination
+ * can be drawn, and most seeds use few enough features for the model to have few excuses for a missing message. */
+#ifndef WARREN_TESTS_SIM_SWARM_PLAN_H
+#define WARREN_TESTS_SIM_SWARM_PLAN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include "base/random.h"
+
+enum {
+    NONE = -1, /* a setting that is not set */
+    PLAN_VHOSTS_MAX = 2,
+    PLAN_QUEUES_MAX = 7,
+    PLAN_PUBLISHERS_MAX = 4,
+    PLAN_CONSUMERS_PER_QUEUE_MAX = 2,
+    PLAN_PRIORITIES = 3,
+    PLAN_LONG_MS = 600000, /* a TTL, lease or retention that only a long outage outlasts */
+};
+
+enum feature {
+    USE_QUEUE_TTL,
+    USE_MESSAGE_TTL,
+    USE_EXPIRES,
+    USE_DROP_HEAD,
+    USE_REJECT_PUBLISH,
+    USE_DELIVERY_LIMIT,
+    USE_PRIORITIES,
+    USE_DELAYED_RETRY,
+    USE_MESSAGE_GROUPS,
+    USE_SINGLE_CONSUMER,
+    USE_CONSUMER_TIMEOUT,
+    USE_AUTO_DELETE,
+    USE_DEAD_LETTERS,
+    USE_REJECTS,
+    USE_STREAMS,
+    USE_STREAM_PROTOCOL,
+    USE_REPLAY,
+    USE_MOVES,
+    USE_DELAYS,
+    USE_HALF_MESSAGES,
+    USE_KEYS,
+    USE_PRODUCER_IDS,
+    USE_FANOUT,
+    USE_HISTORY,
+    USE_POLICIES,
+    USE_PAUSE,
+    USE_PURGE,
+    USE_QUEUE_DELETE,
+    USE_DELETE_IF_EMPTY,
+    USE_EXCHANGE_DELETE,
+    USE_VHOST_DELETE,
+    USE_REPLICA_COUNTS,
+    USE_RECONNECTS,
+    FEATURE_COUNT
+};
+
+enum fault {
+    FAULT_KILL,
+    FAULT_POWER_CUT,
+    FAULT_RESTART,
+    FAULT_ROLLING_RESTART,
+    FAULT_CLUSTER_RESTART,
+    FAULT_LONG_OUTAGE,
+    FAULT_FREEZE,
+    FAULT_PARTITION,
+    FAULT_STALE_LEADER,
+    FAULT_BROKEN_CONNECTION,
+    FAULT_SLOW_NETWORK,
+    FAULT_SLOW_DISK,
+    FAULT_HANGING_DISK,
+    FAULT_FULL_DISK,
+    FAULT_FAILED_CHECKPOINT,
+    FAULT_FAILED_SYNC,
+    FAULT_WRONG_CLOCK,
+    FAULT_WRONG_CLOCK_AT_START,
+    FAULT_LEADER_TRANSFER,
+    FAULT_REPLICA_MOVE,
+    FAULT_COUNT
+};
+
+/* Every vhost has one exchange of each kind. The first three route by queue name, the others to a fixed set of queues. */
+enum exchange_kind { X_DEFAULT, X_DIRECT, X_DELAYED, X_FANOUT, X_DEDUP, X_HISTORY, EXCHANGE_KINDS };
+enum overflow_mode { DROP_HEAD, REJECT_PUBLISH, REJECT_PUBLISH_DLX };
+
+/* What the arguments of a queue, or a policy, can set. All members are int64_t, and NONE unless they are set. */
+struct settings {
+    int64_t ttl_ms, expires_ms, max_length, max_bytes, delivery_limit, consumer_timeout_ms;
+    int64_t overflow;             /* enum overflow_mode */
+    int64_t dead_letter_exchange; /* enum exchange_kind */
+    int64_t dead_letter_key;      /* a queue */
+    int64_t at_least_once;        /* 1 */
+    int64_t retry_ms;             /* delayed retry */
+    int64_t message_groups;       /* 1 */
+    int64_t max_age_ms;           /* retention of a stream */
+    int64_t replay_age_ms;        /* by policy only */
+};
+
+struct queue_plan {
+    unsigned vhost;
+    bool is_stream, auto_delete, single_consumer, has_priorities;
+    bool deduplicates;
+    int64_t cache_size, cache_ttl_ms; /* its deduplication window */
+    unsigned replicas;                /* 0: the cluster's default */
+    struct settings arguments;
+    unsigned consumers; /* 0: nobody consumes before the final drain */
+    unsigned weight;    /* its share of the publishes */
+    bool renewed;       /* the operator declares it regularly, which renews its x-expires lease */
+};
+
+/* Internal bounds of the product, scaled down. 0 keeps the product's default. */
+struct bounds_plan {
+    uint64_t wal_file_bytes, wal_bytes, checkpoint_bytes;
+    uint32_t piece_bytes, trailing_entries, idle_after_ms, disconnected_timeout_ms, publish_timeout_ms;
+    uint32_t table_size; /* windows and tables of the queue machine */
+};
+
+struct plan {
+    uint64_t seed;
+    bool uses[FEATURE_COUNT], faults[FAULT_COUNT];
+    unsigned nodes, replicas, groups;
+    unsigned shards;       /* 0: each node chooses at every start */
+    unsigned levels_behind; /* the nodes begin so many feature levels back and are upgraded during the run */
+    unsigned vhosts, queue_count, publishers;
+    struct queue_plan queues[PLAN_QUEUES_MAX];
+    unsigned fanout[PLAN_VHOSTS_MAX]; /* one bit for each queue behind the vhost's fanout-like exchanges */
+    unsigned publish_gap_ms, body_bytes, burst;
+    unsigned operation_gap_ms, fault_gap_ms;
+    struct bounds_plan bounds;
+};
+
+void plan_draw(struct plan *plan, uint64_t seed);
+void plan_print(const struct plan *plan, FILE *out);
+
+/* Draws a policy for `queue` from the features of the plan. */
+struct settings plan_draw_policy(const struct plan *plan, unsigned queue, struct random *random);
+unsigned plan_draw_queue(const struct plan *plan, unsigned vhost, struct random *random);
+bool plan_has_exchange(const struct plan *plan, enum exchange_kind exchange);
+
+/* The queues, one bit each, that a message with the name of queue `key` as its routing key reaches while all bindings exist. */
+unsigned plan_route(const struct plan *plan, enum exchange_kind exchange, unsigned key);
+
+struct settings settings_none(void);
+void settings_print(const struct settings *settings, FILE *out);
+
+const char *plan_vhost_name(unsigned vhost);
+const char *plan_queue_name(unsigned queue);
+const char *plan_exchange_name(enum exchange_kind exchange);
+const char *plan_overflow_name(enum overflow_mode overflow);
+const char *plan_fault_name(enum fault fault);
+
+/* One of the listed numbers, each as likely as the others. */
+#define DRAW(random, ...) \
+    ((const int64_t[]){__VA_ARGS__}[random_below(random, sizeof((const int64_t[]){__VA_ARGS__}) / sizeof(int64_t))])
+
+#endif

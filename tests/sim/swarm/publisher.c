@@ -1,0 +1,203 @@
+/* A publisher with confirms. After a reconnect it publishes again, in order, what was not answered. */
+#include "tests/sim/swarm/connection.h"
+#include "tests/sim/swarm/wire.h"
+
+enum { WINDOW = 3000, BURST_GAP_MS = 5000, BURST_PER_MS = 50, RECONNECT_GAP_MS = 6000, REUSED_KEYS = 8 };
+
+struct pending {
+    struct message *message;
+    uint64_t due_ms;
+};
+
+struct pending_list {
+    struct pending *items;
+    size_t count, capacity;
+};
+
+struct publisher {
+    struct swarm *s;
+    unsigned number;
+    struct connection connection;
+    bool has_producer_id;
+    uint64_t publish_ms, burst_ms, reconnect_ms, race_ms;
+    unsigned burst_left, burst_queue, race_queue;
+    struct pending_list again, decisions;
+};
+
+static void add_pending(struct pending_list *list, struct message *message, uint64_t due_ms)
+{
+    list->items = mem_grow(list->items, &list->capacity, list->count + 1, sizeof *list->items);
+    list->items[list->count++] = (struct pending){message, due_ms};
+}
+
+static void on_confirmed(void *owner, struct message *m)
+{
+    struct publisher *p = owner;
+    if (m->half.intent == WILL_COMMIT || m->half.intent == WILL_ROLL_BACK)
+        add_pending(&p->decisions, m, swarm_soon_ms(p->s, (uint64_t)DRAW(p->s->random, 5, 100, 1000)));
+}
+
+static void on_closed(void *owner)
+{
+    struct publisher *p = owner;
+    for (size_t i = p->connection.first_unconfirmed; i < p->connection.publish_count; i++) {
+        struct unconfirmed publish = p->connection.publishes[i];
+        if (publish.message) add_pending(publish.is_decision ? &p->decisions : &p->again, publish.message, 0);
+    }
+}
+
+struct publisher *publisher_create(struct swarm *s, unsigned number)
+{
+    static const struct connection_handlers handlers = {.confirmed = on_confirmed, .closed = on_closed};
+    struct publisher *p = mem_zalloc(sizeof *p);
+    p->s = s;
+    p->number = number;
+    p->has_producer_id = s->plan.uses[USE_PRODUCER_IDS] && (number == 0 || random_percent(s->random, 50));
+    p->burst_ms = swarm_soon_ms(s, BURST_GAP_MS);
+    p->race_ms = NEVER;
+    connection_init(&p->connection, s, number % s->plan.vhosts, &handlers, p);
+    return p;
+}
+
+void publisher_destroy(struct publisher *p)
+{
+    connection_close(&p->connection);
+    mem_free(p->again.items);
+    mem_free(p->decisions.items);
+    mem_free(p);
+}
+
+/* --- drawing messages --- */
+
+static bool sometimes(struct publisher *p, enum feature feature, unsigned percent)
+{
+    return p->s->plan.uses[feature] && random_percent(p->s->random, percent);
+}
+
+static unsigned draw_queue(struct publisher *p)
+{
+    for (;;) {
+        unsigned queue = plan_draw_queue(&p->s->plan, p->connection.vhost, p->s->random);
+        if (random_below(p->s->random, 16) < p->s->plan.queues[queue].weight) return queue;
+    }
+}
+
+static enum exchange_kind draw_exchange(struct publisher *p)
+{
+    enum exchange_kind exchange = (enum exchange_kind)random_below(p->s->random, EXCHANGE_KINDS);
+    return plan_has_exchange(&p->s->plan, exchange) ? exchange : X_DEFAULT;
+}
+
+static void draw_half(struct publisher *p, struct message *m)
+{
+    struct random *random = p->s->random;
+    m->half.intent = (enum half_intent)DRAW(random, WILL_COMMIT, WILL_COMMIT, WILL_COMMIT, WILL_ROLL_BACK, WILL_STAY_SILENT);
+    m->half.check_after_ms = (uint32_t)DRAW(random, 300, 2000);
+    m->half.checks = (uint32_t)DRAW(random, 1, 2);
+    if (random_percent(random, 20)) m->half.check_queue = draw_queue(p);
+    if (random_percent(random, 30)) m->half.dead_letter_exchange = X_DIRECT;
+}
+
+static uint32_t draw_dedup_key(struct publisher *p)
+{
+    uint32_t back = (uint32_t)random_below(p->s->random, REUSED_KEYS);
+    return random_percent(p->s->random, 10) && back < p->s->dedup_keys ? p->s->dedup_keys - back : ++p->s->dedup_keys;
+}
+
+static struct message *new_message(struct publisher *p, unsigned queue)
+{
+    struct random *random = p->s->random;
+    struct message *m = history_add_message(&p->s->history);
+    m->key = queue;
+    m->mandatory = random_percent(random, 80);
+    m->body_bytes = (unsigned)random_below(random, 2 * (uint64_t)p->s->plan.body_bytes);
+    if (p->has_producer_id) m->producer = p->number;
+    if (sometimes(p, USE_KEYS, 70)) m->dedup_key = draw_dedup_key(p);
+    if (sometimes(p, USE_PRIORITIES, 50)) m->priority = (unsigned)random_below(random, PLAN_PRIORITIES);
+    if (sometimes(p, USE_MESSAGE_GROUPS, 80)) m->group = 1 + (unsigned)random_below(random, 4);
+    if (sometimes(p, USE_MESSAGE_TTL, 30)) m->ttl_ms = DRAW(random, 0, 100, 1500, PLAN_LONG_MS, PLAN_LONG_MS);
+    return m;
+}
+
+static void publish_any(struct publisher *p)
+{
+    struct message *m = new_message(p, draw_queue(p));
+    m->exchange = draw_exchange(p);
+    if (m->exchange == X_DELAYED) {
+        m->delay_ms = DRAW(p->s->random, NONE, 30, 400, 1500, 5000);
+        m->mandatory = false; /* the exchange cannot know yet whether there will be a route */
+    }
+    if (sometimes(p, USE_HALF_MESSAGES, 25)) draw_half(p, m);
+    connection_publish(&p->connection, m);
+}
+
+/* --- the tick --- */
+
+static void publish_burst(struct publisher *p)
+{
+    struct swarm *s = p->s;
+    if (!p->burst_left && swarm_now_ms(s) >= p->burst_ms) {
+        bool is_flood = s->plan.burst > 1000; /* fills whole pages of a queue, once */
+        p->burst_left = is_flood && p->number ? 0 : s->plan.burst;
+        p->burst_queue = draw_queue(p);
+        p->burst_ms = is_flood ? NEVER : swarm_soon_ms(s, BURST_GAP_MS);
+    }
+    for (unsigned i = 0; i < BURST_PER_MS && p->burst_left; i++, p->burst_left--)
+        connection_publish(&p->connection, new_message(p, p->burst_queue));
+}
+
+void publisher_race_delete(struct publisher *p, unsigned queue)
+{
+    if (p->connection.vhost != p->s->plan.queues[queue].vhost) return;
+    p->race_queue = queue;
+    p->race_ms = swarm_soon_ms(p->s, 8);
+}
+
+static void declare_and_publish(struct publisher *p)
+{
+    wire_put_queue_declare(&p->connection.input, PUBLISH_CHANNEL, &p->s->plan, p->race_queue);
+    connection_publish(&p->connection, new_message(p, p->race_queue));
+    p->race_ms = NEVER;
+}
+
+static void send_pending(struct publisher *p)
+{
+    for (size_t i = 0; i < p->again.count; i++) connection_publish(&p->connection, p->again.items[i].message);
+    p->again.count = 0;
+    for (size_t i = 0; i < p->decisions.count;) {
+        if (p->decisions.items[i].due_ms > swarm_now_ms(p->s)) {
+            i++;
+            continue;
+        }
+        connection_decide(&p->connection, p->decisions.items[i].message);
+        p->decisions.items[i] = p->decisions.items[--p->decisions.count];
+    }
+}
+
+static void send_new(struct publisher *p)
+{
+    struct swarm *s = p->s;
+    if (swarm_now_ms(s) >= p->race_ms) declare_and_publish(p);
+    publish_burst(p);
+    if (swarm_now_ms(s) >= p->publish_ms) {
+        publish_any(p);
+        p->publish_ms = swarm_soon_ms(s, s->plan.publish_gap_ms);
+    }
+    if (s->plan.uses[USE_RECONNECTS] && swarm_now_ms(s) >= p->reconnect_ms) {
+        p->reconnect_ms = swarm_soon_ms(s, RECONNECT_GAP_MS);
+        connection_drop(&p->connection);
+    }
+}
+
+void publisher_tick(struct publisher *p)
+{
+    if (p->s->phase == PHASE_SETUP) return;
+    if (p->connection.ready) send_pending(p);
+    if (p->connection.ready && p->s->phase == PHASE_LOAD && connection_unconfirmed(&p->connection) < WINDOW) send_new(p);
+    connection_tick(&p->connection);
+}
+
+bool publisher_is_done(const struct publisher *p)
+{
+    return !p->again.count && !p->decisions.count && !connection_unconfirmed(&p->connection);
+}

@@ -1,0 +1,268 @@
+/* One swarm run: sets the cluster up, applies load and faults, drains every queue, and lets the model judge. */
+#include <inttypes.h>
+
+#include "node/protocol/session.h"
+#include "router/members.h"
+#include "tests/sim/swarm/connection.h"
+#include "tests/sim/swarm/hooks.h"
+#include "tests/sim/swarm/model.h"
+
+enum {
+    HEALTH_CHECK_MS = 100,
+    QUIET_CHECKS = 5,   /* a phase is over when it has looked finished so many times in a row */
+    STALL_MS = 150000,  /* longer than any retry of the broker */
+    DRAIN_MAX_MS = 1500000,
+};
+
+/* --- hooks --- */
+
+void swarm_engine_params(const struct swarm *s, struct engine_params *params)
+{
+    const struct bounds_plan *b = &s->plan.bounds;
+    params->log_file_size = b->wal_file_bytes;
+    params->log_bytes_max = b->wal_bytes;
+    params->checkpoint_log_bytes = b->checkpoint_bytes;
+    params->idle_after_ms = b->idle_after_ms;
+    params->disconnected_timeout_ms = b->disconnected_timeout_ms;
+}
+
+void swarm_group_params(const struct swarm *s, struct group_params *params)
+{
+    params->piece_bytes = s->plan.bounds.piece_bytes;
+    params->trailing_entries = s->plan.bounds.trailing_entries;
+    params->unsynced_bytes = s->plan.seed % 4 == 1 ? 8 * (uint64_t)params->piece_bytes : 0;
+}
+
+void swarm_turn_end(struct swarm *s, const struct sim_shard *shard)
+{
+    LIST_FOR(&s->connections, link)
+    {
+        struct connection *c = LIST_ITEM(link, struct connection, link);
+        if (c->node == shard->node->id && c->shard == shard->id) session_turn_end(c->session, swarm_now_ms(s));
+    }
+}
+
+void swarm_node_gone(struct swarm *s, uint8_t node)
+{
+    history_note_health(&s->history, false);
+    for (unsigned v = 0; v < s->plan.vhosts; v++) mover_node_gone(s->movers[v], node);
+    LIST_FOR_SAFE(&s->connections, link)
+    {
+        struct connection *c = LIST_ITEM(link, struct connection, link);
+        if (c->node == node) connection_drop(c);
+    }
+}
+
+/* --- setting up --- */
+
+static void create_cluster(struct swarm *s)
+{
+    struct world *w = s->w;
+    const struct plan *plan = &s->plan;
+    w->options.shards = (uint16_t)plan->shards;
+    w->options.replicas = true; /* the product's membership controller runs */
+    w->node_count = (uint8_t)plan->nodes;
+    w->placement = (struct placement){.node_count = plan->nodes,
+                                      .group_count = 1 + plan->groups + SIM_SPARE_GROUPS,
+                                      .spare_count = SIM_SPARE_GROUPS,
+                                      .replicas = plan->replicas};
+    w->session = world_session_settings();
+    w->session.publish_timeout_ms = plan->bounds.publish_timeout_ms;
+    w->agreement = agreement_create(w);
+    net_open(w);
+    for (uint8_t node = 1; node <= w->node_count; node++) {
+        w->placement.nodes[node - 1] = node;
+        w->nodes[node] = node_create(w, node);
+        w->nodes[node]->level = (uint16_t)(LEVEL_NOW - plan->levels_behind);
+        w->nodes[node]->upgrade_ms = NEVER;
+    }
+}
+
+static void create_clients(struct swarm *s)
+{
+    const struct plan *plan = &s->plan;
+    for (unsigned v = 0; v < plan->vhosts; v++) {
+        s->operators[v] = operator_create(s, v);
+        s->movers[v] = mover_create(s, v);
+    }
+    for (unsigned p = 0; p < plan->publishers; p++) s->publishers[p] = publisher_create(s, p);
+    for (unsigned q = 0; q < plan->queue_count; q++)
+        for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) s->consumers[q][c] = consumer_create(s, q, c);
+}
+
+static void create_stream_clients(struct world *w)
+{
+    w->log_client_count = SIM_LOG_CLIENTS;
+    for (unsigned i = 0; i < SIM_LOGS; i++) w->log_books[i] = log_book_create(w, i);
+    for (unsigned i = 0; i < w->log_client_count; i++) w->log_clients[i] = log_client_create(w, i);
+}
+
+static void destroy(struct swarm *s)
+{
+    struct world *w = s->w;
+    const struct plan *plan = &s->plan;
+    for (unsigned p = 0; p < plan->publishers; p++) publisher_destroy(s->publishers[p]);
+    for (unsigned q = 0; q < plan->queue_count; q++)
+        for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) consumer_destroy(s->consumers[q][c]);
+    for (unsigned i = 0; i < w->log_client_count; i++) log_client_destroy(w->log_clients[i]);
+    for (unsigned i = 0; i < SIM_LOGS && w->log_client_count; i++) log_book_destroy(w->log_books[i]);
+    w->log_client_count = 0;
+    for (unsigned v = 0; v < plan->vhosts; v++) mover_destroy(s->movers[v]);
+    while (!list_empty(&s->connections)) connection_drop(LIST_ITEM(s->connections.next, struct connection, link));
+    for (uint8_t node = 1; node <= w->node_count; node++) node_destroy(w->nodes[node]);
+    for (unsigned v = 0; v < plan->vhosts; v++) operator_destroy(s->operators[v]); /* a broker may call them until its end */
+    faults_destroy(s->faults);
+    net_close(w);
+    agreement_destroy(w->agreement);
+    leaders_close(&w->leaders);
+    history_close(&s->history);
+    mem_free(w);
+    mem_free(s);
+}
+
+/* --- running --- */
+
+static uint16_t cluster_level(const struct swarm *s)
+{
+    uint16_t level = LEVEL_NOW;
+    for (uint8_t node = 1; node <= s->w->node_count; node++) {
+        const struct sim_node *n = s->w->nodes[node];
+        uint16_t known = n->running ? topology_level(node_topology(n)) : 0;
+        if (known < level) level = known;
+    }
+    return level;
+}
+
+static void tick_clients(struct swarm *s)
+{
+    const struct plan *plan = &s->plan;
+    for (unsigned v = 0; v < plan->vhosts; v++) {
+        operator_tick(s->operators[v]);
+        mover_tick(s->movers[v]);
+    }
+    for (unsigned p = 0; p < plan->publishers; p++) publisher_tick(s->publishers[p]);
+    for (unsigned q = 0; q < plan->queue_count; q++)
+        for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) consumer_tick(s->consumers[q][c]);
+    for (unsigned i = 0; i < s->w->log_client_count; i++) log_client_tick(s->w->log_clients[i]);
+}
+
+static void tick(struct swarm *s)
+{
+    struct world *w = s->w;
+    s->history.now_ms = ++w->now_ms;
+    faults_tick(s->faults);
+    if (w->failed) return;
+    net_tick(w);
+    if (s->phase != PHASE_SETUP || cluster_level(s) + s->plan.levels_behind == LEVEL_NOW) tick_clients(s);
+    for (uint8_t node = 1; node <= w->node_count && !w->failed; node++) node_tick(w->nodes[node]);
+    if (w->now_ms % HEALTH_CHECK_MS) return;
+    health_check(s);
+    if (cluster_level(s) == LEVEL_NOW) history_end_all(&s->history, EVENT_OLD_LEVEL, 0, NEVER, NULL);
+}
+
+/* Returns what the current phase is still waiting for, or NULL. */
+static const char *unfinished(const struct swarm *s)
+{
+    const struct plan *plan = &s->plan;
+    if (!s->history.healthy) return "the cluster does not become healthy";
+    for (unsigned v = 0; v < plan->vhosts; v++)
+        if (!operator_is_done(s->operators[v]) || !mover_is_done(s->movers[v])) return "an operator's request does not succeed";
+    if (s->phase == PHASE_SETUP) return NULL;
+    if (!faults_are_over(s->faults) || cluster_level(s) != LEVEL_NOW) return "the feature level does not rise";
+    for (unsigned p = 0; p < plan->publishers; p++)
+        if (!publisher_is_done(s->publishers[p])) return "a publisher gets no confirm";
+    for (unsigned q = 0; q < plan->queue_count; q++)
+        for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++)
+            if (!consumer_is_done(s->consumers[q][c])) return "a consumer cannot subscribe or finish";
+    for (unsigned i = 0; i < s->w->log_client_count; i++)
+        if (!log_client_content(s->w->log_clients[i])) return "a client of the stream protocol does not finish";
+    return health_backlog(s) ? "messages are never delivered or forwarded" : NULL;
+}
+
+/* A phase may take long, as long as deliveries show progress. */
+static void finish_phase(struct swarm *s, enum swarm_phase phase)
+{
+    uint64_t deliveries = s->history.delivery_count;
+    unsigned quiet = 0;
+    s->phase = phase;
+    world_say(s->w, "phase %d begins", phase);
+    for (uint64_t ms = 0, progress_ms = 0; !s->w->failed && quiet < QUIET_CHECKS; ms++) {
+        tick(s);
+        if (s->w->now_ms % HEALTH_CHECK_MS || s->w->failed) continue;
+        const char *reason = unfinished(s);
+        quiet = reason ? 0 : quiet + 1;
+        if (deliveries != s->history.delivery_count) deliveries = s->history.delivery_count, progress_ms = ms, quiet = 0;
+        if (reason && (ms > progress_ms + STALL_MS || ms > DRAIN_MAX_MS)) {
+            world_fail(s->w, "%s", reason);
+            health_print(s, stdout);
+        }
+    }
+}
+
+static void apply_load(struct swarm *s)
+{
+    struct world *w = s->w;
+    s->phase = PHASE_LOAD;
+    if (s->plan.uses[USE_STREAM_PROTOCOL]) create_stream_clients(w);
+    for (uint64_t ms = 0; ms < w->options.run_ms && !w->failed; ms++) tick(s);
+    for (unsigned i = 0; i < w->log_client_count; i++) log_client_finish(w->log_clients[i]);
+}
+
+static void judge(struct swarm *s, struct tally *tally, struct finding *finding)
+{
+    for (unsigned i = 0; i < SIM_LOGS && s->w->log_client_count; i++) log_book_judge(s->w->log_books[i]);
+    if (!model_check_losses(&s->history, tally, finding) || !model_check_origins(&s->history, finding) ||
+        !model_check_order(&s->history, finding))
+        world_fail(s->w, "%s", finding->text);
+}
+
+void swarm_print_plan(uint64_t seed)
+{
+    struct plan plan;
+    plan_draw(&plan, seed);
+    plan_print(&plan, stdout);
+}
+
+static struct swarm *create(const struct sim_options *options)
+{
+    struct swarm *s = mem_zalloc(sizeof *s);
+    struct world *w = mem_zalloc(sizeof *w);
+    w->options = *options;
+    w->swarm = s;
+    w->random.state = random_u64(&(struct random){~options->seed});
+    w->now_ms = 1000;
+    s->w = w;
+    s->random = &w->random;
+    list_init(&s->connections);
+    plan_draw(&s->plan, options->seed);
+    history_init(&s->history, &s->plan);
+    s->history.now_ms = w->now_ms;
+    if (s->plan.levels_behind) history_begin(&s->history, EVENT_OLD_LEVEL, 0);
+    create_cluster(s);
+    create_clients(s);
+    s->faults = faults_create(s);
+    return s;
+}
+
+bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
+{
+    struct swarm *s = create(options);
+    struct world *w = s->w;
+    struct finding finding = {0};
+    struct tally tally = {0};
+    finish_phase(s, PHASE_SETUP);
+    apply_load(s);
+    finish_phase(s, PHASE_DRAIN);
+    finish_phase(s, PHASE_READ);
+    if (!w->failed) judge(s, &tally, &finding);
+
+    bool passed = !w->failed;
+    if (passed)
+        snprintf(text, text_size, "%u nodes, %u faults, %u messages confirmed, %u received, %u excused", s->plan.nodes,
+                 history_count_faults(&s->history, 0, NEVER), tally.confirmed, tally.received, tally.excused);
+    else snprintf(text, text_size, "%s", w->why);
+    if (finding.other) history_print_message(finding.other, stdout);
+    if (!passed) history_print(&s->history, finding.message, stdout);
+    destroy(s);
+    return passed;
+}

@@ -1,0 +1,90 @@
+/* The swarm: one run of a simulated cluster with the features and faults that its seed draws (README.md).
+ *
+ * Clients (publisher.c, consumer.c, operator.c, mover.c) act and record a history; faults.c breaks things; run.c drives
+ * them, drains all queues and lets the model judge the history. One thread. */
+#ifndef WARREN_TESTS_SIM_SWARM_SWARM_H
+#define WARREN_TESTS_SIM_SWARM_SWARM_H
+
+#include "tests/sim/sim.h"
+#include "tests/sim/swarm/history.h"
+
+enum swarm_phase {
+    PHASE_SETUP, /* the operators create the topology */
+    PHASE_LOAD,  /* traffic, changes and faults */
+    PHASE_DRAIN, /* everything is repaired and resumed, and consumers ack all messages */
+    PHASE_READ,  /* streams and replay logs are read from their first message */
+};
+
+struct swarm {
+    struct world *w;
+    struct random *random;
+    struct plan plan;
+    struct history history;
+    enum swarm_phase phase;
+    struct list connections; /* open ones */
+    unsigned connection_count;
+    uint32_t dedup_keys;
+    struct publisher *publishers[PLAN_PUBLISHERS_MAX];
+    struct consumer *consumers[PLAN_QUEUES_MAX][PLAN_CONSUMERS_PER_QUEUE_MAX];
+    struct vhost_operator *operators[PLAN_VHOSTS_MAX];
+    struct mover_client *movers[PLAN_VHOSTS_MAX];
+    struct faults *faults;
+    uint64_t last_index[SIM_GROUPS], term[SIM_GROUPS]; /* of each leader at the last health check */
+};
+
+static inline uint64_t swarm_now_ms(const struct swarm *s)
+{
+    return s->w->now_ms;
+}
+
+/* A time between now and twice `mean_ms` from now. */
+static inline uint64_t swarm_soon_ms(struct swarm *s, uint64_t mean_ms)
+{
+    return s->w->now_ms + random_below(s->random, 2 * mean_ms + 1);
+}
+
+/* --- publisher.c --- */
+struct publisher *publisher_create(struct swarm *s, unsigned number);
+void publisher_destroy(struct publisher *p);
+void publisher_tick(struct publisher *p);
+bool publisher_is_done(const struct publisher *p);
+/* Another client is deleting the queue if it is empty: the publisher declares it and publishes at the same moment. */
+void publisher_race_delete(struct publisher *p, unsigned queue);
+
+/* --- consumer.c --- */
+struct consumer *consumer_create(struct swarm *s, unsigned queue, unsigned number);
+void consumer_destroy(struct consumer *c);
+void consumer_tick(struct consumer *c);
+bool consumer_is_done(const struct consumer *c);
+bool consumer_holds_lease(const struct consumer *c); /* it is subscribed, so its queue is in use */
+
+/* --- operator.c --- */
+struct vhost_operator *operator_create(struct swarm *s, unsigned vhost);
+void operator_destroy(struct vhost_operator *o);
+void operator_tick(struct vhost_operator *o);
+bool operator_is_done(const struct vhost_operator *o); /* the vhost is certainly as the operator wants it */
+/* The broker may have deleted the queue by itself since `from_ms`. The operator declares it again. */
+void operator_queue_may_be_gone(struct vhost_operator *o, unsigned queue, uint64_t from_ms);
+bool operator_keeps_for_replay(const struct vhost_operator *o, unsigned queue);
+
+/* --- mover.c: moves and replays --- */
+struct mover_client *mover_create(struct swarm *s, unsigned vhost);
+void mover_destroy(struct mover_client *m);
+void mover_tick(struct mover_client *m);
+void mover_node_gone(struct mover_client *m, uint8_t node);
+bool mover_is_done(const struct mover_client *m);
+
+/* --- faults.c --- */
+struct faults *faults_create(struct swarm *s);
+void faults_destroy(struct faults *f);
+void faults_tick(struct faults *f);
+bool faults_are_over(const struct faults *f);
+
+/* --- health.c: the only place that looks into the brokers --- */
+void health_check(struct swarm *s); /* notes in the history whether the cluster is healthy */
+bool health_is_forwarding(const struct swarm *s, uint32_t group);
+/* Messages that are still queued, delayed, open or being forwarded, outside streams. */
+uint64_t health_backlog(const struct swarm *s);
+void health_print(const struct swarm *s, FILE *out);
+
+#endif
