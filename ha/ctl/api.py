@@ -2,8 +2,10 @@
 
 import binascii
 import json
+import re
 import time
 
+from . import escape
 from .http_client import Connection
 from .outcome import CONFIGURATION, Failure, Refused, TimedOut
 
@@ -23,6 +25,11 @@ def path_of(*parts):
     return "/api/" + "/".join(quote(part) for part in parts)
 
 
+def without_password(url):
+    """Everything from the user's colon to the last @ counts as the password, escaped or not."""
+    return re.sub(r"^((?:\w+://)?[^:]*:).*@", r"\1***@", url, flags=re.DOTALL)
+
+
 def split_url(url):
     """(scheme, host, port) of a URL; anything behind the port is dropped. Of a socket of this machine: ("unix", path, 0)."""
     if url.startswith("unix:"):
@@ -38,7 +45,7 @@ def split_url(url):
     else:
         host, _, port = rest.partition(":")
     if scheme not in ("http", "https") or not host or (port and not port.isdigit()):
-        raise Failure(f"'{url}' is not a URL like http://host:15672", CONFIGURATION)
+        raise Failure(f"'{without_password(url)}' is not a URL like http://host:15672", CONFIGURATION)
     return scheme, host, int(port or (15671 if scheme == "https" else 15672))
 
 
@@ -81,7 +88,7 @@ class Api:
         """The decoded answer of a success, None when it is empty; raises Refused otherwise."""
         status, answer = self.exchange(method, path, body, headers)
         if 200 <= status < 300:
-            return json.loads(answer) if answer.strip() else None
+            return escape.marked(json.loads(answer)) if answer.strip() else None
         raise Refused(status, self._reason(status, answer, method, path), method, path)
 
     def _reason(self, status, answer, method, path):

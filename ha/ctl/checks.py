@@ -233,7 +233,7 @@ def critical(name, path, about, banner, good_text, tools=(DIAGNOSTICS, QUEUES)):
         good, answer = health(call, path)
         if not good:
             queues = [queue.get("readable_name") or queue.get("name") for queue in answer.get("queues", [])]
-            raise Failure("\n".join([f"Error:\n{answer.get('reason', 'the node is critical')}", *map(str, queues)]),
+            raise Failure("\n".join([f"Error:\n{answer.get('reason', 'the node is critical')}", *map(format, queues)]),
                           bare=True)
         return Message(good_text.format(node=call.node), "message")
     return run
@@ -265,7 +265,7 @@ def check_for_quorum_queues_without_an_elected_leader(call):
     leaderless = [queue["name"] for queue in pages(call, path)
                   if re.search(pattern, queue["name"]) and not (queue.get("leader") or queue.get("node"))]
     if leaderless:
-        raise Failure(f"Queues without an elected leader: {', '.join(leaderless)}",
+        raise Failure(f"Queues without an elected leader: {', '.join(map(format, leaderless))}",
                       data={"result": "error", "queues": leaderless, "vhost": call.vhost})
     return Message(f"Node {call.node} reported all queues as having responsive leader replicas", "message")
 

@@ -226,7 +226,7 @@ def words_of(tags):
 
 
 def name_of(kind, entry):
-    return " ".join(str(entry.get(key)) for key in KEYS[kind] if key != "arguments")
+    return " ".join(format(entry.get(key)) for key in KEYS[kind] if key != "arguments")
 
 
 def difference_text(difference):

@@ -2,7 +2,7 @@
 
 import sys
 
-from . import values
+from . import escape, values
 
 NAMES = ("table", "pretty_table", "json", "csv", "erlang", "string")
 FOR_MACHINES = ("json", "csv")   # no banner above it
@@ -68,18 +68,22 @@ def _tabs(table, headers):
     return "\n".join(lines + ["\t".join(values.cell(of) for of in row.values()) for row in table.rows])
 
 
+def _csv_cell(value):
+    return escape.csv_text(values.cell(value)) if isinstance(value, str) else values.cell(value)
+
+
 def _csv(table, headers):
     if not table.rows:
         return None
     lines = [table.columns] if headers else []
-    lines += [[values.cell(of) for of in row.values()] for row in table.rows]
+    lines += [[_csv_cell(of) for of in row.values()] for row in table.rows]
     return "\n".join(",".join('"' + of.replace('"', '""') + '"' for of in line) for line in lines)
 
 
 def _pretty(table):
     if not table.rows and table.listing:
         return None
-    lines = [table.columns] + [[values.cell(of).replace("\t", "  ") for of in row.values()] for row in table.rows]
+    lines = [table.columns] + [[values.cell(of) for of in row.values()] for row in table.rows]
     widths = [max(len(line[at]) for line in lines) for at in range(len(table.columns))]
     strokes = _DRAWN if (sys.stdout.encoding or "").lower().replace("-", "") == "utf8" else _PLAIN
 

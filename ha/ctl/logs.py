@@ -5,6 +5,7 @@ import re
 import time
 
 from . import facts, target
+from . import escape
 from .commands import CTL, DIAGNOSTICS, command
 from .formatters import Message, Report
 from .outcome import DATA, BadUsage, Failure
@@ -74,7 +75,7 @@ def streaming(call):
          (DIAGNOSTICS,), switches={"duration": float}, letters={"d": "duration"}, banner=streaming,
          examples=[("log_tail_stream -d 60", "lines as they come, for a minute")])
 def log_tail_stream(call):
-    follow(call, lambda line: print(plain(line), flush=True))
+    follow(call, lambda line: print(escape.output(plain(line)), flush=True))
 
 
 @command("consume_event_stream", "[--duration|-d <seconds>] [--pattern <pattern>]",
@@ -88,7 +89,7 @@ def consume_event_stream(call):
 
     def show(line):
         if pattern.search(line["msg"]):
-            print(json.dumps(line, ensure_ascii=False), flush=True)
+            print(escape.output(json.dumps(line, ensure_ascii=False)), flush=True)
     follow(call, show)
 
 

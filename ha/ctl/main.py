@@ -3,7 +3,7 @@
 import os
 import sys
 
-from . import commands, formatters, options, values
+from . import commands, escape, formatters, options, values
 from .call import Call
 from .outcome import OK, SOFTWARE, USAGE, BadUsage, Failure, TimedOut, Unreachable
 
@@ -121,7 +121,7 @@ def carry_out(call):
     if call.command.banner and not call.quiet and call.formatter not in formatters.FOR_MACHINES:
         banner = call.command.banner(call)
         if banner:
-            print(banner, flush=True)
+            print(escape.output(banner), flush=True)
     if call.option("dry-run") and not call.command.local and not call.command.explains:
         return OK
     result = call.command.run(call)
@@ -132,7 +132,7 @@ def carry_out(call):
         return OK
     text = formatters.render(result, call.formatter, headers, lambda: call.node)
     if text is not None:
-        print(text)
+        print(escape.output(text))
     return OK
 
 
@@ -144,4 +144,4 @@ def helping():
 
 def complain(text):
     sys.stdout.flush()
-    print(text, file=sys.stderr)
+    print(escape.output(text), file=sys.stderr)

@@ -3,6 +3,8 @@
 import sys
 import time
 
+from . import escape
+
 LINE_INTERVAL = 5.0         # seconds, when it is not a terminal
 TERMINAL_INTERVAL = 0.1
 
@@ -18,7 +20,7 @@ class Progress:
         if self.silent or now - self.shown < (TERMINAL_INTERVAL if self.terminal else LINE_INTERVAL):
             return
         self.shown = now
-        line = f"{self.what}: {text} ({now - self.began:.0f} s)"
+        line = escape.line(f"{self.what}: {text} ({now - self.began:.0f} s)")
         print(f"\r\033[K{line}" if self.terminal else line, end="" if self.terminal else "\n", file=sys.stderr,
               flush=True)
 

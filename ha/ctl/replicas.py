@@ -249,5 +249,5 @@ def check_if_new_quorum_queue_replicas_have_finished_initial_sync(call):
     behind = [queue["name"] for queue in pages(call, "/api/queues")
               if call.node in (queue.get("members") or []) and call.node not in (queue.get("online") or [])]
     if behind:
-        raise Failure(f"Replicas of these queues on node {call.node} have not caught up: {', '.join(behind)}")
+        raise Failure(f"Replicas of these queues on node {call.node} have not caught up: {', '.join(map(format, behind))}")
     return Message(f"All replicas on node {call.node} have caught up", "message")

@@ -6,6 +6,8 @@ A str is a binary, None is Erlang's ''. cell() is for tables, term() for Erlang'
 import json
 import zlib
 
+from . import escape
+
 LINE_WIDTH = 80
 INT_BITS = 31
 
@@ -51,6 +53,10 @@ def amqp_type(value):
 # Cells of a table
 
 def cell(value):
+    return escape.line(_cell(value))
+
+
+def _cell(value):
     if value is None:
         return ""
     if isinstance(value, bool):

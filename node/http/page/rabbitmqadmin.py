@@ -17,6 +17,7 @@ import configparser
 import http.client
 import json
 import os
+import re
 import socket
 import ssl
 import sys
@@ -295,11 +296,19 @@ def do_import(options, words):
 
 # --- formats ---
 
+CONTROL = re.compile("[\\x00-\\x1f\\x7f-\\x9f]")    # a name must not start a new row, or act on the terminal
+
+
 def cell(row, column):
     value = row
     for step in column.split("."):
         value = value.get(step, "") if isinstance(value, dict) else ""
-    return json.dumps(value) if isinstance(value, (dict, list, bool)) else "" if value is None else str(value)
+    text = json.dumps(value) if isinstance(value, (dict, list, bool)) else "" if value is None else str(value)
+    return CONTROL.sub(lambda found: found[0].encode("unicode_escape").decode(), text)
+
+
+def quoted(text):
+    return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
 
 def columns_of(rows, columns):
@@ -341,7 +350,7 @@ def as_long(rows, columns):
 
 def as_kvp(rows, columns):
     for row in rows:
-        print(" ".join(f'{column}="{cell(row, column)}"' for column in columns_of(rows, columns)))
+        print(" ".join(f"{column}={quoted(cell(row, column))}" for column in columns_of(rows, columns)))
 
 
 FORMATS = {
