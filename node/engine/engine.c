@@ -1,4 +1,5 @@
 /* An engine's life: opens what a shard finds on its disk, the log, then each group's store, machine and replica. */
+#include "base/log_format.h"
 #include "node/engine/engine_internal.h"
 
 #include <stdarg.h>
@@ -21,7 +22,7 @@ void engine_note(const struct engine *e, int level, const char *format, ...)
     char line[1024];
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(line, sizeof line, format, arguments);
+    log_vformat(line, sizeof line, format, arguments);
     va_end(arguments);
     e->io->note(e->io->self, level, line);
 }

@@ -136,6 +136,7 @@ static bool is_key(char c)
 /* key=value and key="some words", as members of their own. */
 static void put_fields(struct buf *out, const char *text)
 {
+    struct buf value = {0};
     bool first = true;
     for (const char *at = text; *at;) {
         const char *key = at;
@@ -147,15 +148,19 @@ static void put_fields(struct buf *out, const char *text)
             continue;
         }
         bool quoted = *++at == '"';
-        const char *value = at += quoted;
-        while (*at && *at != (quoted ? '"' : ' ')) at++;
+        buf_clear(&value);
+        for (at += quoted; *at && *at != (quoted ? '"' : ' '); at++) {
+            if (quoted && *at == '\\' && at[1]) at++;
+            buf_put_u8(&value, (uint8_t)*at);
+        }
         buf_printf(out, first ? ",\"fields\":{\"%.*s\":" : ",\"%.*s\":", (int)key_size, key);
-        quote(out, value, (size_t)(at - value));
+        quote(out, (const char *)value.data, value.size);
         first = false;
         if (*at) at++;
         while (*at == ' ') at++;
     }
     if (!first) buf_put_u8(out, '}');
+    buf_close(&value);
 }
 
 void line_json(const struct log_line *l, struct buf *out)

@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/log_format.h"
 #include "base/mem.h"
 #include "node/logger/console.h"
 #include "node/logger/journal.h"
@@ -272,10 +273,10 @@ void logger_line(struct logger *l, int level, int shard, const char *text)
 
 void logger_printf(struct logger *l, int level, int shard, const char *format, ...)
 {
-    char line[900];
+    char line[LOGGER_LINE_SIZE];
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(line, sizeof line, format, arguments);
+    log_vformat(line, sizeof line, format, arguments);
     va_end(arguments);
     logger_line(l, level, shard, line);
 }

@@ -15,6 +15,7 @@ enum log_level { LOG_NONE = -1, LOG_ERROR = 0, LOG_WARN = 1, LOG_INFO = 2, LOG_D
 
 enum {
     LOGGER_RECENT_MAX = 512,   /* lines that are kept in memory */
+    LOGGER_LINE_SIZE = 1100,   /* bytes of a line's text; with time and level it fits LINE_TEXT_MAX */
     LOGGER_LEVEL_INHERIT = -2, /* nothing was said: another level counts */
 };
 
@@ -45,6 +46,7 @@ int logger_reopen(struct logger *l, struct err *err);
 int logger_rotate(struct logger *l, struct err *err);
 const char *logger_file(const struct logger *l); /* NULL: no file */
 
+/* `line` must come from base/log_format.h if it holds any text of a client; logger_printf() formats with that. */
 void logger_line(struct logger *l, int level, int shard /* -1: the node */, const char *line);
 void logger_printf(struct logger *l, int level, int shard, const char *format, ...)
     __attribute__((format(printf, 4, 5)));

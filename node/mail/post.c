@@ -1,6 +1,8 @@
 /* Where mail goes: to this shard's groups and ports, to a sibling by ring, to another node by link. */
 #include "node/mail/post.h"
 
+#include "base/log_format.h"
+
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -57,7 +59,7 @@ void broker_note(struct broker *b, int level, const char *format, ...)
     char line[512];
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(line, sizeof line, format, arguments);
+    log_vformat(line, sizeof line, format, arguments);
     va_end(arguments);
     b->io->note(b->io->self, level, line);
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "base/log_format.h"
 
 void note(const struct group *g, int level, const char *format, ...)
 {
@@ -12,7 +13,7 @@ void note(const struct group *g, int level, const char *format, ...)
     int used = snprintf(line, sizeof line, "group=%u ", g->params.id);
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(line + used, sizeof line - (size_t)used, format, arguments);
+    log_vformat(line + used, sizeof line - (size_t)used, format, arguments);
     va_end(arguments);
     g->params.io->note(g->params.io->self, level, line);
 }

@@ -4,6 +4,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/log_format.h"
 #include "replication/link/link_internal.h"
 
 static void make_hello(struct links *l, struct buf *out)
@@ -139,7 +140,7 @@ void link_accept(struct links *l, int fd, struct slice hello)
     struct link_peer *p = link_peer_of_hello(l, &h);
     if (find_fault(l, p, &h, words)) {
         refuse_fd(fd, LINK_REFUSED_WRONG, words);
-        snprintf(line, sizeof line, "link refused node=%u why=\"%s\"", h.node, words);
+        log_format(line, sizeof line, "link refused node=%u why=\"%s\"", h.node, words);
         if (p) link_peer_note(p, LINK_WARN, "%s", line);
         else l->params.note(l->params.self, LINK_WARN, line);
         return;

@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/log_format.h"
 #include "replication/link/link_internal.h"
 #include "replication/sys/listener.h"
 
@@ -93,7 +94,7 @@ static void note(struct guest *g, const char *why)
     if (!l->note) return;
     socket_name(g->fd, true, peer);
     for (size_t i = 0; i < g->size && i < LINK_SHOWN_MAX; i++) snprintf(shown + 2 * i, 3, "%02x", g->bytes[i]);
-    snprintf(line, sizeof line, "link stranger peer=%s why=\"%s\" bytes=%s", peer, why, shown);
+    log_format(line, sizeof line, "link stranger peer=%s why=\"%s\" bytes=%s", peer, why, shown);
     l->note(l->self, LINK_WARN, line);
 }
 

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/log_format.h"
 #include "replication/link/link_internal.h"
 
 static void on_dial(void *self);
@@ -116,7 +117,7 @@ void link_peer_note(struct link_peer *p, int level, const char *format, ...)
     char line[ERR_TEXT_SIZE];
     va_list list;
     va_start(list, format);
-    vsnprintf(line, sizeof line, format, list);
+    log_vformat(line, sizeof line, format, list);
     va_end(list);
     if (strcmp(line, p->noted) == 0) return; /* dialling repeats every second; one line a minute is enough */
     memcpy(p->noted, line, sizeof line);
