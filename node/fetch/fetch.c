@@ -9,6 +9,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "base/uri_secrets.h"
 #include "replication/sys/fs.h"
 
 enum { POLL_MS = 1000, REDIRECTS_MAX = 5 };
@@ -256,11 +257,14 @@ int fetch_once(const struct fetch_request *request, struct buf *body, struct err
     struct fetch_answer answer = answer_of(j, outcome);
     bool trust = outcome == CURLE_PEER_FAILED_VERIFICATION || outcome == CURLE_SSL_CERTPROBLEM ||
                  outcome == CURLE_SSL_CACERT_BADFILE;
+    struct buf url = {0};
+    uri_hide_secrets(&url, slice_str(request->url));
+    buf_put_u8(&url, 0);
     int code = 0;
     if (fetch_is_success(answer.status)) buf_put_slice(body, answer.body);
-    else if (answer.status)
-        code = (int)err_set(err, ERR_REFUSED, "%s: the server answers %d", request->url, answer.status);
-    else code = (int)err_set(err, trust ? ERR_INVALID : ERR_IO, "%s: %s", request->url, answer.error);
+    else if (answer.status) code = (int)err_set(err, ERR_REFUSED, "%s: the server answers %d", url.data, answer.status);
+    else code = (int)err_set(err, trust ? ERR_INVALID : ERR_IO, "%s: %s", url.data, answer.error);
+    buf_close(&url);
     job_destroy(j);
     curl_global_cleanup();
     return code;

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "base/uri_secrets.h"
 #include "config/config.h"
 #include "node/fetch/fetch.h"
 #include "replication/sys/tls_config.h"
@@ -63,12 +64,15 @@ static int add_url(json_t *all, const struct config *c, struct err *err)
                                           .tls = &tls,
                                           .connect_timeout_ms = CONNECT_TIMEOUT_MS,
                                           .timeout_ms = FETCH_TIMEOUT_MS};
-    struct buf body = {0};
+    struct buf body = {0}, shown = {0}; /* log lines name the file by its URL */
+    uri_hide_secrets(&shown, slice_str(c->definitions_url));
+    buf_put_u8(&shown, 0);
     int code = fetch_once(&request, &body, err);
     if (code) {
         err_wrap(err, "definitions.https.url");
         if (code != ERR_INVALID) code = err->code = ERR_BUSY; /* its server may be there later */
-    } else code = add(all, c->definitions_url, &body, err);
+    } else code = add(all, (const char *)shown.data, &body, err);
+    buf_close(&shown);
     buf_close(&body);
     return code;
 }

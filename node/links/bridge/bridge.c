@@ -126,6 +126,14 @@ void bridge_restart(struct bridge *l, const char *why)
 
 /* --- the clients' events --- */
 
+/* Reasons name hosts, ports and vhosts. */
+static const char *reason_of(const struct bridge *l, enum bridge_side side)
+{
+    if (l->ends[side].ready || !bridge_uri(l, side)->ambiguous) return client_reason(l->ends[side].client);
+    return "the connection failed. The reason is hidden, because the URI has an @ after the host and may contain an "
+           "unescaped password: write @ as %40, / as %2F, ? as %3F and # as %23";
+}
+
 static void on_event(struct bridge *l, enum bridge_side side, const struct client_event *e)
 {
     switch (e->kind) {
@@ -135,7 +143,7 @@ static void on_event(struct bridge *l, enum bridge_side side, const struct clien
         return;
     case CLIENT_EVENT_CLOSED:
         if (l->type->closed) l->type->closed(l, side, e);
-        bridge_fail(l, "%s: %s", side == BRIDGE_SOURCE ? "source" : "destination", client_reason(l->ends[side].client));
+        bridge_fail(l, "%s: %s", side == BRIDGE_SOURCE ? "source" : "destination", reason_of(l, side));
         return;
     case CLIENT_EVENT_CONFIRMED:
         if (side == BRIDGE_DEST) relay_confirmed(&l->relay, e->number, e->multiple, e->ok, l->now_ms);

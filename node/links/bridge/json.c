@@ -1,16 +1,19 @@
 #include "node/links/bridge/json.h"
 
 #include "base/mem.h"
+#include "base/uri_secrets.h"
 #include "node/message/table.h"
 #include "router/json.h"
 
 static int refuse(struct err *err, const char *name, const char *should, const json_t *value)
 {
-    struct buf term = {0};
+    struct buf term = {0}, shown = {0};
     json_print_erlang(value, &term);
-    err_set(err, ERR_INVALID, "%s should be %s, actually was %.*s", name, should, (int)term.size,
-            (const char *)term.data);
+    uri_hide_secrets(&shown, buf_slice(&term));
+    err_set(err, ERR_INVALID, "%s should be %s, actually was %.*s", name, should, (int)shown.size,
+            (const char *)shown.data);
     buf_close(&term);
+    buf_close(&shown);
     return ERR_INVALID;
 }
 
@@ -22,8 +25,12 @@ static int read_uri(const json_t *value, const char *name, struct client_uri *ur
     if (!json_is_string(value)) return refuse(err, name, "binary", value);
     struct slice text = slice_of(json_string_value(value), json_string_length(value));
     if (!client_uri_parse(text, uri, &why)) return 0;
-    return (int)err_set(err, ERR_INVALID, "\"%.*s\" not a valid URI: %s", text.size > 128 ? 128 : (int)text.size,
-                        (const char *)text.data, why.text);
+    struct buf shown = {0};
+    uri_hide_secrets(&shown, text);
+    err_set(err, ERR_INVALID, "\"%.*s\" not a valid URI: %s", shown.size > 128 ? 128 : (int)shown.size,
+            (const char *)shown.data, why.text);
+    buf_close(&shown);
+    return ERR_INVALID;
 }
 
 static void close_uris(struct json_uris *u)

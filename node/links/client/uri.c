@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/mem.h"
+#include "base/uri_secrets.h"
 
 enum { PORT_AMQP = 5672, PORT_AMQPS = 5671, TIMEOUT_MS = 60000, DEPTH = 10 };
 
@@ -51,6 +52,25 @@ static bool cut(struct slice *s, char mark, struct slice *head)
     *head = slice_of(s->data, (size_t)(at - s->data));
     *s = slice_of(at + 1, s->size - head->size - 1);
     return true;
+}
+
+/* The same at the last `@`: a host has none, and a password that was not escaped may have one. */
+static bool cut_user(struct slice *authority, struct slice *user)
+{
+    const uint8_t *at = authority->size ? memrchr(authority->data, '@', authority->size) : NULL;
+    if (!at) return false;
+    *user = slice_of(authority->data, (size_t)(at - authority->data));
+    *authority = slice_of(at + 1, authority->size - user->size - 1);
+    return true;
+}
+
+/* `rest` is what follows the scheme. See client_uri.ambiguous. */
+static bool is_ambiguous(struct slice rest)
+{
+    size_t authority = 0;
+    while (authority < rest.size && !strchr("/?#", rest.data[authority])) authority++;
+    if (!authority || rest.data[0] == '[') return false;
+    return memchr(rest.data, ':', authority) && memchr(rest.data + authority, '@', rest.size - authority);
 }
 
 static int take(struct slice s, char **text, struct err *err)
@@ -206,6 +226,7 @@ int client_uri_parse(struct slice text, struct client_uri *uri, struct err *err)
         return bad(err, "the URI does not begin with amqp:// or amqps://");
     }
     int code = 0;
+    uri->ambiguous = is_ambiguous(rest);
     if (cut(&rest, '#', &head)) rest = head;
     if (cut(&rest, '?', &head)) {
         code = read_query(rest, uri, err);
@@ -216,7 +237,7 @@ int client_uri_parse(struct slice text, struct client_uri *uri, struct err *err)
     if (!path) authority = rest;
     else if (!code && rest.size && memchr(rest.data, '/', rest.size))
         code = bad(err, "a slash in a vhost is written %2F");
-    if (!code && cut(&authority, '@', &user)) code = read_user(user, uri, err);
+    if (!code && cut_user(&authority, &user)) code = read_user(user, uri, err);
     if (!code) code = read_host(authority, uri, err);
     if (!code) code = path ? take(rest, &uri->vhost, err) : take(slice_str("/"), &uri->vhost, err);
     if (!code) code = check(uri, err);
@@ -252,6 +273,10 @@ void client_uri_public(struct buf *b, const struct client_uri *uri)
 {
     bool v6 = strchr(uri->host, ':') != NULL;
     buf_printf(b, "%s://", uri->tls ? "amqps" : "amqp");
+    if (uri->ambiguous) {
+        buf_put_slice(b, slice_str(SECRET_HIDDEN));
+        return;
+    }
     if (!uri->local) buf_printf(b, v6 ? "[%s]:%u" : "%s:%u", uri->host, uri->port);
     if (!strcmp(uri->vhost, "/") && uri->local) return; /* amqp:// */
     buf_put_u8(b, '/');

@@ -24,6 +24,9 @@ enum client_mechanism {
 struct client_uri {
     bool tls;
     bool local;
+    /* An `@` follows the host. That is valid, but it is also how a password with an unescaped `/`, `?` or `#` looks.
+     * Then `host`, `port` and `vhost` are pieces of the password, and must not be shown. */
+    bool ambiguous;
     uint16_t port;
     char *host;          /* without brackets; "" when local */
     char *user;          /* NULL: none was given; guest on a socket, nobody in particular when local */
