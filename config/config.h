@@ -196,6 +196,8 @@ struct config {
     struct config_tls auth_http_tls;
     struct config_tls_rules auth_http_rules;
     struct config_pair cluster_tags[CONFIG_PAIRS_MAX]; /* cluster_tags.NAME: shown by the API */
+    char event_exchange_vhost[CONFIG_TEXT_MAX];
+    bool plugin_event_exchange; /* enabled_plugins names it */
     char motd_file[CONFIG_TEXT_MAX];
     char product_name[CONFIG_TEXT_MAX], product_version[CONFIG_TEXT_MAX];
     struct config_log log;

@@ -67,6 +67,7 @@ static void read_plugins(struct config *c, const char *path)
     for (char *rest = NULL, *word = strtok_r((char *)text.data, "[], '\t\r\n.", &rest); word;
          word = strtok_r(NULL, "[], '\t\r\n.", &rest)) {
         if (!strcmp(word, "rabbitmq_management")) c->plugin_management = true;
+        if (!strcmp(word, "rabbitmq_event_exchange")) c->plugin_event_exchange = true;
         if (!strcmp(word, "rabbitmq_prometheus")) c->plugin_prometheus = true;
     }
     buf_close(&text);

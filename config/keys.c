@@ -112,6 +112,9 @@ const struct key keys[] = {
      "Labels of this node, as in node_tags.az = one. /api/overview shows them, and member-placement-tag spreads "
      "replicas by them.",
      .example = "node_tags.NAME = one"},
+    {"event_exchange.vhost", KEY_TEXT, AT(event_exchange_vhost), "", 0, 0,
+     "The vhost of the event exchange `amq.rabbitmq.event`. Empty: `default_vhost`. Use one value on all nodes.",
+     .example = "events"},
     {"motd_file", KEY_TEXT, AT(motd_file), "", 0, 0, "A text file whose lines are logged at start.",
      .example = "/etc/warren/motd"},
     {"product.name", KEY_TEXT, AT(product_name), "RabbitMQ", 0, 0,

@@ -156,7 +156,7 @@ static const struct {
     {"web_mqtt.*", "MQTT is not spoken"},
     {"web_stomp.*", "STOMP is not spoken"},
     {"sharding.*", "sharding is not there"},
-    {"event_exchange.*", "events are not published"},
+    {"event_exchange.*", "events are published in the form of AMQP 0-9-1"},
     {"consistent_hash_exchange.*", "the exchange needs no setting"},
     {"delayed_message.*", "the exchange needs no setting"},
     {"erlang.*", "there is no Erlang in it"},

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "base/version.h"
+#include "node/audit/trail.h"
 #include "node/http/http.h"
 #include "node/links/runner/runner.h"
 #include "node/shard/outside.h"
@@ -286,7 +287,9 @@ static int run(const struct options *o, struct node_settings *settings, const st
         logger_printf(settings->logger, LOG_INFO, -1, "node starts version=%s commit=%s level=%d", warren_version,
                       warren_commit, LEVEL_NOW);
         log_motd(settings->logger, c->motd_file);
+        settings->audit = audit_trail_create();
         code = serve(settings, listeners, security, definitions, c, &err);
+        audit_trail_destroy(settings->audit);
         if (*c->pid_file) unlink(c->pid_file);
     }
     if (code == BEGIN_ANEW) code = data_move_aside(c->data_dir, &err) ? EXIT_SOFTWARE : BEGIN_ANEW;

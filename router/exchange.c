@@ -3,6 +3,7 @@
 
 #include "base/field_table.h"
 #include "router/exchange_type.h"
+#include "router/members.h"
 
 struct exchange_record *exchange_create(struct topology *t, struct vhost *v, const struct exchange *what)
 {
@@ -82,6 +83,13 @@ static bool default_exchange(struct slice name, struct topology_result *r)
     return true;
 }
 
+/* The broker itself declares and deletes the event exchange. It marks its commands as exclusive, which no client's
+ * command for an exchange is. */
+static bool is_reserved(const struct topology *t, const struct topology_command *c)
+{
+    return reserved_name(c->name) && !(c->exclusive && topology_level(t) >= LEVEL_OF_ACCOUNTING);
+}
+
 void exchange_declare(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     struct vhost *v = vhost_find(t, c->vhost);
@@ -100,7 +108,7 @@ void exchange_declare(struct topology *t, const struct topology_command *c, bool
         if (same_exchange(t, x, c, r)) life_renew(t, x->base.durable, &x->era, change, r);
         return;
     }
-    if (reserved_name(c->name)) {
+    if (is_reserved(t, c)) {
         refuse(r, 403, "ACCESS_REFUSED - exchange name '%.*s' contains reserved prefix 'amq.*'", SLICE_FORMAT(c->name));
         return;
     }
@@ -121,7 +129,7 @@ void exchange_delete(struct topology *t, const struct topology_command *c, bool 
 {
     struct vhost *v = vhost_find(t, c->vhost);
     if (default_exchange(c->name, r)) return;
-    if (reserved_name(c->name)) {
+    if (is_reserved(t, c)) {
         refuse(r, 403, "ACCESS_REFUSED - exchange name '%.*s' contains reserved prefix 'amq.*'", SLICE_FORMAT(c->name));
         return;
     }

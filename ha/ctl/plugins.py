@@ -23,6 +23,7 @@ BUILT_IN = {
     "rabbitmq_shovel_management": "Shovels in the management API",
     "rabbitmq_web_dispatch": "HTTP server",
 }
+EVENT_EXCHANGE = "rabbitmq_event_exchange"    # the one feature that is switched on and off, for the whole cluster
 SWITCHES = {"enabled": bool, "implicitly-enabled": bool, "minimal": bool, "verbose": bool, "output": str}
 LETTERS = {"E": "enabled", "e": "implicitly-enabled", "m": "minimal", "v": "verbose", "o": "output"}
 WHERE = {"offline": bool, "online": bool, "all": bool}
@@ -81,7 +82,7 @@ def change_banner(word):
 
 
 def refuse_unknown(call):
-    unknown = [f":{name}" for name in named(call) if name not in enabled(call)]
+    unknown = [f":{name}" for name in named(call) if name not in [*enabled(call), EVENT_EXCHANGE]]
     if unknown:
         raise Failure(f"{{:plugins_not_found, [{', '.join(unknown)}]}}", SOFTWARE)
 
@@ -92,6 +93,17 @@ def unchanged(call):
                    "message")
 
 
+def switch_event_exchange(call, on):
+    if call.option("offline") and on:
+        raise Failure(f"{EVENT_EXCHANGE} cannot be enabled offline: name it in the file enabled_plugins, or enable it "
+                      "when the node runs")
+    if on == (EVENT_EXCHANGE in enabled(call)):
+        return unchanged(call)
+    call.api.call("PUT" if on else "DELETE", "/api/cluster/event-exchange")
+    return Message(listed(f"The following plugins have been {'enabled' if on else 'disabled'}:", [EVENT_EXCHANGE])
+                   + f"\n\n{'started' if on else 'stopped'} 1 plugins.", "message")
+
+
 @command("enable", "<plugin1> [ <plugin2>] | --all [--offline] [--online]", "Enables one or more plugins", SECTION,
          (PLUGINS,),
          words=(0, None), switches=WHERE, check=named, banner=change_banner("Enabling"),
@@ -99,18 +111,18 @@ def unchanged(call):
                     "for scripts written for RabbitMQ: they are on already")])
 def enable(call):
     refuse_unknown(call)
-    return unchanged(call)
+    return switch_event_exchange(call, True) if EVENT_EXCHANGE in named(call) else unchanged(call)
 
 
 @command("disable", "<plugin1> [ <plugin2>] | --all [--offline] [--online]", "Disables one or more plugins", SECTION,
          (PLUGINS,),
          words=(0, None), switches=WHERE, check=named, banner=change_banner("Disabling"))
 def disable(call):
-    there = [name for name in named(call) if name in enabled(call)]
+    there = [name for name in named(call) if name in enabled(call) and name != EVENT_EXCHANGE]
     if there:
         raise Failure(f"{', '.join(there)}: a built-in feature cannot be disabled; one that is not configured does "
                       f"nothing")
-    return unchanged(call)
+    return switch_event_exchange(call, False) if EVENT_EXCHANGE in named(call) else unchanged(call)
 
 
 @command("set", "<plugin1> [ <plugin2>] [--offline] [--online]", "Enables one or more plugins, disables the rest",
@@ -119,7 +131,7 @@ def disable(call):
 def set_plugins(call):
     """The rest stays on, as it does nothing unless it is configured."""
     refuse_unknown(call)
-    return unchanged(call)
+    return switch_event_exchange(call, EVENT_EXCHANGE in named(call))
 
 
 @command("is_enabled", "<plugin1> [ <plugin2>]",

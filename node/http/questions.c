@@ -37,6 +37,7 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "flows")) return flows_here(h, &view);
     if (slice_is(word, "owners")) return owners_here(h, rest);
     if (slice_is(word, "definitions")) return boot_state(h);
+    if (slice_is(word, "audit")) return audit_here(h);
     if (slice_is(word, "events")) return history_json(h->history);
     if (slice_is(word, "log")) {
         struct slice name = next_line(&rest);

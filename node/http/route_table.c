@@ -7,12 +7,14 @@
 #include "node/http/request/request.h"
 
 #define CHANGED_BY .changed_by
+#define OR_READ_BY .or_read_by
 #define FIGURES .figures = true
 
 #define GET .handlers[HTTP_GET]
 #define PUT .handlers[HTTP_PUT]
 #define POST .handlers[HTTP_POST]
 #define DELETE .handlers[HTTP_DELETE]
+#define AUDITED(method, event, ...) .audit = {.events[HTTP_##method] = event, .fields = {__VA_ARGS__}}
 
 const struct route_entry route_table[] = {
     /* --- The page, health, metrics --- */
@@ -43,8 +45,10 @@ const struct route_entry route_table[] = {
     /* --- Clients --- */
     {"/api/connections", TAG_MANAGEMENT, FIGURES, GET = api_connections_list},
     {"/api/connections/username/{}", TAG_MANAGEMENT, FIGURES, GET = api_connections_of_user,
-     DELETE = api_connections_of_user_delete},
-    {"/api/connections/{}", TAG_MANAGEMENT, FIGURES, GET = api_connection_get, DELETE = api_connection_delete},
+     DELETE = api_connections_of_user_delete,
+     AUDITED(DELETE, "connection.terminated", "user")},
+    {"/api/connections/{}", TAG_MANAGEMENT, FIGURES, GET = api_connection_get, DELETE = api_connection_delete,
+     AUDITED(DELETE, "connection.terminated", "name")},
     {"/api/connections/{}/channels", TAG_MANAGEMENT, FIGURES, GET = api_channels_of_connection},
     {"/api/channels", TAG_MANAGEMENT, FIGURES, GET = api_channels_list},
     {"/api/channels/{}", TAG_MANAGEMENT, FIGURES, GET = api_channel_get},
@@ -64,12 +68,17 @@ const struct route_entry route_table[] = {
     {"/api/exchanges/{}/{}/bindings/destination", TAG_MANAGEMENT, GET = api_exchange_bindings_destination},
     {"/api/queues", TAG_MANAGEMENT, GET = api_queues_list},
     {"/api/queues/detailed", TAG_MANAGEMENT, GET = api_queues_detailed},
-    {"/api/queues/quorum/{}/{}/replicas/add", TAG_ADMINISTRATOR, POST = api_replica_add},
-    {"/api/queues/quorum/{}/{}/replicas/delete", TAG_ADMINISTRATOR, DELETE = api_replica_delete},
-    {"/api/queues/quorum/{}/{}/leader", TAG_ADMINISTRATOR, POST = api_queue_leader},
+    {"/api/queues/quorum/{}/{}/replicas/add", TAG_ADMINISTRATOR, POST = api_replica_add,
+     AUDITED(POST, "queue.replica.added", "vhost", "name", "node")},
+    {"/api/queues/quorum/{}/{}/replicas/delete", TAG_ADMINISTRATOR, DELETE = api_replica_delete,
+     AUDITED(DELETE, "queue.replica.deleted", "vhost", "name", "node")},
+    {"/api/queues/quorum/{}/{}/leader", TAG_ADMINISTRATOR, POST = api_queue_leader,
+     AUDITED(POST, "queue.leader.moved", "vhost", "name", "node")},
     {"/api/queues/quorum/{}/{}/status", TAG_MANAGEMENT, GET = api_queue_status},
-    {"/api/queues/quorum/replicas/on/{}/grow", TAG_ADMINISTRATOR, POST = api_replicas_grow},
-    {"/api/queues/quorum/replicas/on/{}/shrink", TAG_ADMINISTRATOR, DELETE = api_replicas_shrink},
+    {"/api/queues/quorum/replicas/on/{}/grow", TAG_ADMINISTRATOR, POST = api_replicas_grow,
+     AUDITED(POST, "member.replicas.grown", "name", "vhost_pattern", "queue_pattern")},
+    {"/api/queues/quorum/replicas/on/{}/shrink", TAG_ADMINISTRATOR, DELETE = api_replicas_shrink,
+     AUDITED(DELETE, "member.replicas.shrunk", "name")},
     {"/api/queues/{}", TAG_MANAGEMENT, GET = api_queues_list},
     {"/api/queues/{}/{}", TAG_MANAGEMENT, GET = api_queue_get, PUT = api_queue_put, DELETE = api_queue_delete},
     {"/api/queues/{}/{}/bindings", TAG_MANAGEMENT, GET = api_queue_bindings},
@@ -85,7 +94,8 @@ const struct route_entry route_table[] = {
     {"/api/stream/connections", TAG_MANAGEMENT, FIGURES, GET = api_stream_connections_list},
     {"/api/stream/connections/{}", TAG_MANAGEMENT, FIGURES, GET = api_stream_connections_list},
     {"/api/stream/connections/{}/{}", TAG_MANAGEMENT, FIGURES, GET = api_stream_connection_get,
-     DELETE = api_stream_connection_delete},
+     DELETE = api_stream_connection_delete,
+     AUDITED(DELETE, "connection.terminated", "vhost", "name")},
     {"/api/stream/connections/{}/{}/publishers", TAG_MANAGEMENT, FIGURES, GET = api_stream_connection_publishers},
     {"/api/stream/connections/{}/{}/consumers", TAG_MANAGEMENT, FIGURES, GET = api_stream_connection_consumers},
     {"/api/stream/publishers", TAG_MANAGEMENT, FIGURES, GET = api_stream_publishers_list},
@@ -95,15 +105,18 @@ const struct route_entry route_table[] = {
     {"/api/stream/consumers/{}", TAG_MANAGEMENT, FIGURES, GET = api_stream_consumers_list},
     {"/api/stream/super-streams/{}/{}", TAG_MANAGEMENT, PUT = api_super_stream_put, DELETE = api_super_stream_delete},
     {"/api/stream/{}/{}/tracking", TAG_MANAGEMENT, GET = api_stream_tracking_get},
-    {"/api/stream/{}/{}/tracking/offsets/{}", TAG_ADMINISTRATOR, PUT = api_stream_offset_put}, /* of our own */
+    {"/api/stream/{}/{}/tracking/offsets/{}", TAG_ADMINISTRATOR, PUT = api_stream_offset_put,
+     AUDITED(PUT, "stream.offset.set", "vhost", "name", "reference", "offset")}, /* of our own */
 
     {"/api/half-messages", TAG_MANAGEMENT, GET = api_half_messages_list}, /* of our own */
     {"/api/half-messages/{}", TAG_MANAGEMENT, GET = api_half_messages_list},
 
     /* --- Definitions, virtual hosts --- */
-    {"/api/definitions", TAG_ADMINISTRATOR, GET = api_definitions_get, POST = api_definitions_post},
+    {"/api/definitions", TAG_ADMINISTRATOR, GET = api_definitions_get, POST = api_definitions_post,
+     AUDITED(POST, "definitions.imported", NULL)},
     {"/api/cluster/definitions/check", TAG_ADMINISTRATOR, POST = api_definitions_check}, /* of our own */
-    {"/api/definitions/{}", TAG_POLICYMAKER, GET = api_definitions_get, POST = api_definitions_post},
+    {"/api/definitions/{}", TAG_POLICYMAKER, GET = api_definitions_get, POST = api_definitions_post,
+     AUDITED(POST, "definitions.imported", "vhost")},
     {"/api/vhosts", TAG_MANAGEMENT, GET = api_vhosts_list},
     {"/api/vhosts/{}", TAG_MANAGEMENT, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_vhost_get, PUT = api_vhost_put,
      DELETE = api_vhost_delete},
@@ -183,24 +196,35 @@ const struct route_entry route_table[] = {
     {"/api/shovels/{}", TAG_MONITORING, GET = api_shovels_list},
     {"/api/shovels/vhost/{}/{}", TAG_MONITORING, CHANGED_BY = TAG_POLICYMAKER, GET = api_shovel_get,
      DELETE = api_shovel_delete},
-    {"/api/shovels/vhost/{}/{}/restart", TAG_POLICYMAKER, DELETE = api_shovel_restart},
+    {"/api/shovels/vhost/{}/{}/restart", TAG_POLICYMAKER, DELETE = api_shovel_restart,
+     AUDITED(DELETE, "shovel.restarted", "vhost", "name")},
     {"/api/federation-links", TAG_MONITORING, GET = api_federation_links_list},
     {"/api/federation-links/state/down", TAG_MONITORING, GET = api_federation_links_down},
     {"/api/federation-links/{}", TAG_MONITORING, GET = api_federation_links_list},
     {"/api/federation-links/{}/state/down", TAG_MONITORING, GET = api_federation_links_down},
     {"/api/federation-downstreams", TAG_MONITORING, GET = api_federation_downstreams_list},
     {"/api/federation-downstreams/{}", TAG_MONITORING, GET = api_federation_downstreams_list},
-    {"/api/federation-links/vhost/{}/{}/{}/restart", TAG_POLICYMAKER, DELETE = api_federation_link_restart},
+    {"/api/federation-links/vhost/{}/{}/{}/restart", TAG_POLICYMAKER, DELETE = api_federation_link_restart,
+     AUDITED(DELETE, "federation.link.restarted", "vhost", "id", "link_node")},
 
     /* --- Members, and what changes this node --- */
     {"/api/cluster/members", TAG_MONITORING, GET = api_members_list},
     {"/api/cluster/events", TAG_MONITORING, GET = api_events_list},
-    {"/api/cluster/drills", TAG_MONITORING, GET = api_drills_list, POST = api_drill_post},
+    {"/api/cluster/audit", TAG_ADMINISTRATOR, GET = api_audit_list},
+    {"/api/cluster/event-exchange", TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_event_exchange_get,
+     PUT = api_event_exchange_put, DELETE = api_event_exchange_delete,
+     .audit.events = {[HTTP_PUT] = "event_exchange.enabled", [HTTP_DELETE] = "event_exchange.disabled"}},
+    {"/api/cluster/drills", TAG_POLICYMAKER, OR_READ_BY = TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR,
+     GET = api_drills_list, POST = api_drill_post},
     {"/api/cluster/groups", TAG_MONITORING, GET = api_groups_list},
-    {"/api/cluster/members/{}", TAG_ADMINISTRATOR, DELETE = api_member_forget},
-    {"/api/cluster/members/{}/drain", TAG_ADMINISTRATOR, POST = api_member_drain},
-    {"/api/cluster/members/{}/revive", TAG_ADMINISTRATOR, POST = api_member_revive},
-    {"/api/cluster/members/{}/leave", TAG_ADMINISTRATOR, POST = api_member_leave},
+    {"/api/cluster/members/{}", TAG_ADMINISTRATOR, DELETE = api_member_forget,
+     AUDITED(DELETE, "member.forgotten", "name")},
+    {"/api/cluster/members/{}/drain", TAG_ADMINISTRATOR, POST = api_member_drain,
+     AUDITED(POST, "member.drained", "name")},
+    {"/api/cluster/members/{}/revive", TAG_ADMINISTRATOR, POST = api_member_revive,
+     AUDITED(POST, "member.revived", "name")},
+    {"/api/cluster/members/{}/leave", TAG_ADMINISTRATOR, POST = api_member_leave,
+     AUDITED(POST, "member.left", "name")},
     {"/api/this-node/log", TAG_ADMINISTRATOR, GET = api_log_get},
     {"/api/this-node/log/levels", TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_log_levels_get,
      PUT = api_log_levels_put},
@@ -211,17 +235,22 @@ const struct route_entry route_table[] = {
     {"/api/this-node/stop", TAG_ADMINISTRATOR, POST = api_stop},
     {"/api/this-node/reset", TAG_ADMINISTRATOR, POST = api_node_reset},
     {"/api/config/effective", TAG_ADMINISTRATOR, GET = api_effective_config},
-    {"/api/rebalance/queues", TAG_ADMINISTRATOR, POST = api_rebalance},
-    {"/api/reset", TAG_ADMINISTRATOR, DELETE = api_reset},
-    {"/api/reset/{}", TAG_ADMINISTRATOR, DELETE = api_reset},
+    {"/api/rebalance/queues", TAG_ADMINISTRATOR, POST = api_rebalance,
+     AUDITED(POST, "cluster.rebalanced", NULL)},
+    {"/api/reset", TAG_ADMINISTRATOR, DELETE = api_reset,
+     AUDITED(DELETE, "statistics.reset", NULL)},
+    {"/api/reset/{}", TAG_ADMINISTRATOR, DELETE = api_reset,
+     AUDITED(DELETE, "statistics.reset", "name")},
 
     /* --- Logins, feature flags --- */
     {"/api/login", TAG_NONE, POST = api_login},
     {"/api/auth", TAG_NONE, GET = api_auth_get},
     {"/api/auth/attempts/{}", TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_auth_attempts,
-     DELETE = api_auth_attempts_reset},
+     DELETE = api_auth_attempts_reset,
+     AUDITED(DELETE, "login.counters.reset", "name")},
     {"/api/auth/attempts/{}/source", TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_auth_attempts_by_source,
-     DELETE = api_auth_attempts_reset},
+     DELETE = api_auth_attempts_reset,
+     AUDITED(DELETE, "login.counters.reset", "name")},
     {"/api/feature-flags", TAG_MANAGEMENT, GET = api_feature_flags_list},
     {"/api/feature-flags/{}/enable", TAG_ADMINISTRATOR, PUT = api_feature_flag_enable},
     {"/api/deprecated-features", TAG_MANAGEMENT, GET = api_deprecated_features_list},

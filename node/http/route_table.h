@@ -5,13 +5,24 @@
 
 #include "node/http/request/request.h"
 
+enum { ROUTE_AUDIT_FIELDS_MAX = 5 };
+
+/* The audit entry of a request other than GET that succeeded. Changes of registry items, queues, exchanges and bindings
+ * need none here: they are audited where they are made. */
+struct route_audit {
+    const char *events[HTTP_METHODS];           /* NULL: no entry */
+    const char *fields[ROUTE_AUDIT_FIELDS_MAX]; /* names for the path's captures, then members of the body */
+};
+
 /* A pattern's {} matches one segment of a path and captures it. */
 struct route_entry {
     const char *pattern;
     enum http_tag tag;
     enum http_tag changed_by; /* methods other than GET, when they need more */
+    enum http_tag or_read_by; /* another tag that is enough for GET */
     bool figures;             /* GET shows nothing but figures: refused where they are switched off */
     request_handler *handlers[HTTP_METHODS];
+    struct route_audit audit;
 };
 
 extern const struct route_entry route_table[];

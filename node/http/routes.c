@@ -11,6 +11,7 @@
 #include "node/http/request/request.h"
 #include "node/http/route_table.h"
 #include "node/http/routes.h"
+#include "node/http/state/audit.h"
 #include "node/http/state/caller.h"
 #include "node/http/stats/stats.h"
 #include "router/json.h"
@@ -103,6 +104,22 @@ static void parse_body(struct request *r)
     else if (r->bytes.data[0] != '-') r->body = json_of_file(&r->bytes, &err);
 }
 
+static bool has_tag(const struct request *r, const struct route_entry *e)
+{
+    return caller_has(r, r->wanted) || (r->method == HTTP_GET && e->or_read_by && caller_has(r, e->or_read_by));
+}
+
+static void audit(struct request *r, const struct route_audit *audited, const struct answer *a)
+{
+    if (!audited->events[r->method] || a->status >= 400) return;
+    struct audit_event *e = audit_begin(r, audited->events[r->method]);
+    for (size_t i = 0; i < ROUTE_AUDIT_FIELDS_MAX && audited->fields[i]; i++) {
+        if (r->captures[i].data) audit_event_put(e, audited->fields[i], r->captures[i]);
+        else audit_put_json(e, audited->fields[i], json_object_get(r->body, audited->fields[i]));
+    }
+    audit_report(r, e);
+}
+
 static void call(struct request *r, const struct route_entry *e, struct answer *a)
 {
     request_handler *handler = r->method < HTTP_METHODS ? e->handlers[r->method] : NULL;
@@ -113,7 +130,7 @@ static void call(struct request *r, const struct route_entry *e, struct answer *
     } else if (r->wanted != TAG_NONE && !caller_login(r)) {
         login_refused(r->http, a);
         a->challenge = true;
-    } else if (!caller_has(r, r->wanted)) {
+    } else if (!has_tag(r, e)) {
         refuse(a, r->wanted);
     } else if (r->too_large) {
         answer_bad(a, "the body has more than %lld bytes", body_max(r));
@@ -124,6 +141,7 @@ static void call(struct request *r, const struct route_entry *e, struct answer *
         if (e->figures && r->method == HTTP_GET && !r->view.stats)
             answer_bad(a, "Stats in management UI are disabled on this node");
         else handler(r, a);
+        audit(r, &e->audit, a);
     }
 }
 

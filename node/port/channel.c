@@ -77,6 +77,7 @@ static uint32_t backend_logged_in(void *self, struct slice address, struct slice
         b->ports->logins[welcome]++;
         login_sources_note(&b->ports->login_sources, address, user, welcome);
     }
+    events_login(self, user, welcome);
     if (!welcome) return guess_failed(b->ports->guesses, address, b->now_ms);
     guess_right(b->ports->guesses, address);
     return 0;
@@ -109,6 +110,7 @@ static void backend_entered(void *self, struct slice user, struct slice vhost)
     census_add(c->broker, BACKEND_CONNECTIONS_OF_USER, user, 1);
     census_add(c->broker, BACKEND_CONNECTIONS_OF_VHOST, vhost, 1);
     count_here(c, BACKEND_CONNECTIONS_OF_NODE, 1);
+    events_connection(c, true);
 }
 
 static void leave(struct broker_connection *c)
@@ -118,6 +120,7 @@ static void leave(struct broker_connection *c)
         census_add(c->broker, BACKEND_CONNECTIONS_OF_VHOST, buf_slice(&c->vhost), -1);
         count_here(c, BACKEND_CONNECTIONS_OF_NODE, -1);
     }
+    events_connection(c, false);
     buf_close(&c->user);
     buf_close(&c->vhost);
 }
@@ -135,6 +138,7 @@ static struct backend_channel *backend_channel_open(void *self, uint16_t number)
         census_add(connection->broker, BACKEND_CHANNELS_OF_USER, buf_slice(&connection->user), 1);
         count_here(connection, BACKEND_CHANNELS_OF_NODE, 1);
     }
+    events_channel(c, true);
     return c;
 }
 
@@ -145,6 +149,7 @@ static bool backend_channel_close(void *self, struct backend_channel *c)
     if (c->question) question_forget(c->question);
     LIST_FOR_SAFE(&c->ahead, link) question_forget(LIST_ITEM(link, struct question, ahead_link));
     readers_close_channel(c);
+    events_channel(c, false);
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         struct port *p = channel_port_or_null(c, group);
         if (!p) continue;
@@ -175,6 +180,7 @@ static bool backend_leave(void *self)
     struct broker_connection *c = self;
     struct topology_command command = {.type = TOPOLOGY_OWNERS_GONE, .connection = c->token};
     if (!owner_end(c)) return true;
+    events_owner_gone(c);
     struct parting *parting = parting_begin(c, 0);
     parting_wait(parting, &command);
     return parting_seal(parting);
@@ -270,6 +276,7 @@ static void backend_attach(void *self, struct backend_channel *c, uint32_t group
     p->attended = true;
     command_attach_encode(port_write(p), attach);
     question_ask(c, p, QUESTION_ATTACH);
+    events_expect_consumer(c->question, attach);
 }
 
 static void backend_detach(void *self, struct backend_channel *c, uint32_t group, uint32_t consumer)
@@ -278,6 +285,7 @@ static void backend_detach(void *self, struct backend_channel *c, uint32_t group
     struct port *p = channel_port(c, group);
     command_detach_encode(port_write(p), consumer);
     question_ask(c, p, QUESTION_DETACH);
+    events_consumer_gone(c, consumer);
 }
 
 static void ask_queue(struct backend_channel *c, uint32_t group, uint64_t queue, uint8_t command, uint8_t kind)
@@ -305,6 +313,7 @@ static void backend_purge(void *self, struct backend_channel *c, uint32_t group,
 {
     (void)self;
     ask_queue(c, group, queue, COMMAND_PURGE, QUESTION_PURGE);
+    events_expect_purge(c->question, queue);
 }
 
 static void backend_stat(void *self, struct backend_channel *c, uint32_t group, uint64_t queue,

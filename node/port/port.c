@@ -307,6 +307,7 @@ static void cancelled(struct port *p, const struct effect *e)
 {
     if (!p->channel) return;
     struct broker_connection *connection = p->channel->connection;
+    events_consumer_gone(p->channel, e->consumer);
     session_consumer_cancelled(connection->session, p->channel->number, p->group, e->consumer, e->a);
     connection_touched(connection);
 }

@@ -7,6 +7,7 @@
 #include "node/auth/guess.h"
 #include "node/auth/sources.h"
 #include "node/port/connections.h"
+#include "node/port/events.h"
 #include "node/port/pace.h"
 #include "node/port/port.h"
 #include "node/port/reach.h"
@@ -137,6 +138,8 @@ struct broker_connection {
     uint64_t token;
     uint64_t unanswered_bytes;
     struct buf user, vhost; /* once it is in */
+    struct audit_event *actor;        /* holds what broker_connection_set_actor() was given; NULL: a client */
+    struct audit_event *opened_event; /* kept to describe its end; NULL: none was reported */
     bool hidden;
     bool behind;    /* a port has deliveries in hand that are not received */
     bool lost;      /* the client has gone without a word */
@@ -163,6 +166,8 @@ struct backend_channel {
     struct list ahead;   /* struct question: declares that the client does not wait for */
     uint64_t outside_id; /* of what was asked of an HTTP server last (outside.c) */
     struct list outside_link;
+    struct audit_event *opened_event; /* kept to describe its end; NULL: none was reported */
+    struct map_u64 consumer_events;   /* the same for its consumers, by their number */
     struct map_u64 readers; /* of logs, by the session's number: struct log_reader */
     struct list link;
 };
@@ -225,6 +230,9 @@ struct question {
     struct list owner_link;  /* ports.owner_waits */
     void (*finished)(void *arg); /* HOUSEKEEPING: it is carried out everywhere, or the node stops */
     void *finished_arg;
+    struct audit_event *event; /* to report when it succeeds; NULL: none */
+    uint8_t event_needs;       /* enum event_needs */
+    uint32_t event_consumer;   /* ATTACH: the consumer that the event is about */
 };
 
 void question_ask(struct backend_channel *c, struct port *p, uint8_t kind);
@@ -321,6 +329,7 @@ struct ports {
     struct auth *auth;
     struct guesses *guesses;
     struct census census;
+    struct port_events events;
     uint64_t logins[2]; /* refused, taken */
     uint64_t refusals[BACKEND_CODES];
     struct login_sources login_sources;

@@ -30,6 +30,7 @@ void ports_close(struct broker *b)
     LIST_FOR_SAFE(&ports->questions, link) question_free(LIST_ITEM(link, struct question, broker_link));
     for (uint32_t g = 0; g < b->params.group_count; g++)
         LIST_FOR_SAFE(&ports->of_group[g], link) port_free(LIST_ITEM(link, struct port, group_link));
+    events_close(b);
     owners_close(b);
     readers_close(b);
     map_u64_close(&ports->by_id);
@@ -145,6 +146,7 @@ void ports_topology_changed(struct broker *b, bool deletes)
 {
     questions_look_at_topology(b);
     look_at_connections(b);
+    events_topology_changed(b);
     b->ports->orphans_wanted |= deletes;
     b->ports->readers_look |= deletes;
     if (deletes) owners_look(b);

@@ -48,6 +48,7 @@ static void leave_channel(struct question *q)
 
 void question_free(struct question *q)
 {
+    events_replied(q, NULL);
     leave_channel(q);
     list_remove(&q->port_link);
     list_remove(&q->broker_link);
@@ -72,6 +73,7 @@ static void answer(struct question *q, const struct backend_reply *reply)
     struct backend_channel *c = q->channel;
     struct backend_reply told = *reply;
     told.ahead = !list_empty(&q->ahead_link);
+    events_replied(q, reply);
     leave_channel(q);
     list_remove(&q->port_link); /* the session may close the channel, and with it its ports and what is asked there */
     list_remove(&q->broker_link);
@@ -153,6 +155,7 @@ void question_housekeeping_then(struct broker *b, const struct topology_command 
     q->change_type = command->type;
     q->finished = finished;
     q->finished_arg = arg;
+    events_expect_change(q, command);
     topology_command_encode(&q->command, command);
     send_change(q, b);
 }
@@ -174,6 +177,7 @@ void question_declare_ahead(struct broker *b, struct backend_channel *c, const s
     struct question *q = question_new(b, NULL, QUESTION_CHANGE);
     q->channel = c;
     list_append(&c->ahead, &q->ahead_link);
+    events_expect_change(q, command);
     q->change_type = command->type;
     topology_command_encode(&q->command, command);
     send_change(q, b);
@@ -193,6 +197,7 @@ void question_change(struct broker *b, struct backend_channel *c, const struct t
                      uint8_t delete_flags)
 {
     struct question *q = question_new(b, c, QUESTION_CHANGE);
+    events_expect_change(q, command);
     q->change_type = command->type;
     topology_command_encode(&q->command, command);
     const struct queue_record *record = NULL;
@@ -393,6 +398,8 @@ void question_replied(struct question *q, const struct effect *e)
         delete_replied(q, b, e);
         return;
     case QUESTION_HOUSEKEEPING:
+        if (e->code == REPLY_OK) events_replied(q, &(struct backend_reply){.created = e->b & 1});
+        else events_replied(q, &(struct backend_reply){.reply_code = 404});
         question_free(q);
         return;
     case QUESTION_REFRESH:

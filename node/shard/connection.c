@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/moments.h"
+#include "node/port/events.h"
 #include "node/session/session.h"
 
 struct connection {
@@ -13,6 +14,7 @@ struct connection {
     struct net_socket *socket;
     struct session *session; /* NULL: nothing was said yet */
     struct broker_connection *broker;
+    struct audit_event *actor;  /* holds who acts through a connection of this process; NULL: a client */
     char *refused;              /* why it was sent away before it had a session; NULL: it was not */
     struct list link;           /* shard.connections */
     struct list dirty_link;     /* shard.dirty */
@@ -186,6 +188,7 @@ static void on_closed(void *self)
     list_remove(&c->congested_link);
     list_remove(&c->paused_link);
     turn_soon(c->shard);
+    audit_event_destroy(c->actor);
     mem_free(c->refused);
     mem_free(c);
 }
@@ -215,6 +218,7 @@ static void on_opened(void *self)
     snprintf(peer, sizeof peer, "%s -> %s", net_socket_peer(c->socket), net_socket_local(c->socket));
     c->broker = broker_connection_open(shard_broker(s));
     if (c->hidden) broker_connection_hide(c->broker);
+    if (c->actor) broker_connection_set_actor(c->broker, &c->actor->actor);
     c->session = create_session(c, peer);
     if (net_socket_is_secure(c->socket)) connection_secure(s, c->session, net_socket_tls(c->socket));
     broker_connection_attach(c->broker, c->session, touch, c);
@@ -254,11 +258,12 @@ void connection_open(struct shard *s, int fd, unsigned listener)
     open_connection(s, fd, &s->settings->entrances[listener], false);
 }
 
-void shard_open_conversation(struct shard *s, int fd, bool trusted)
+void shard_open_conversation(struct shard *s, int fd, bool trusted, const struct audit_actor *actor)
 {
     static const struct net_entrance plain;
     struct connection *c = open_connection(s, fd, &plain, true);
     if (c) c->trusted = trusted;
+    if (c) c->actor = audit_event_create("", actor, false);
     turn_soon(s);
 }
 

@@ -2,6 +2,7 @@
 #include "node/shard/outside.h"
 #include "node/shard/shard_internal.h"
 
+#include "node/shard/audit.h"
 #include "router/members.h"
 
 /* "All addresses" says nothing to others: they keep the one that they learn. */
@@ -60,7 +61,9 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
         .checkpoint_log_bytes = settings->checkpoint_log_bytes,
         .transfer_rate = settings->transfer_rate,
     });
-    return engine_open(s->engine, err);
+    int code = engine_open(s->engine, err);
+    if (!code) shard_audit_start(s);
+    return code;
 }
 
 int shard_open(struct shard **out, struct node *node, const struct node_settings *settings, uint16_t id, uint32_t epoch,

@@ -31,6 +31,8 @@ enum shard_speaks { SHARD_SPEAKS_AMQP, SHARD_SPEAKS_STREAM };
 
 /* What all shards of a node share; constant while they run. */
 struct outside;
+struct audit_actor;
+struct audit_trail;
 
 struct node_settings {
     uint8_t node;
@@ -71,6 +73,9 @@ struct node_settings {
     struct auth_password_rules password_rules;
     const char *const *local_users; /* they may log in from loopback addresses only; ends with NULL */
     struct logger *logger;
+    struct audit_trail *audit;    /* NULL: audited events are only logged */
+    const char *event_vhost;      /* of the event exchange; NULL: events are not published */
+    bool declares_event_exchange; /* at start */
 };
 
 int shard_open(struct shard **out, struct node *node, const struct node_settings *settings, uint16_t id, uint32_t epoch,
@@ -103,7 +108,8 @@ enum question_outcome { QUESTION_SENT, QUESTION_LATER, QUESTION_NOBODY };
 enum question_outcome shard_answer(struct shard *s, uint8_t node, uint64_t id, bool last, struct slice part);
 /* A client of this process, at the other end of a socket pair (node/http/conversation.h): it counts as local, and is
  * neither listed nor counted. Takes the descriptor over. */
-void shard_open_conversation(struct shard *s, int fd, bool trusted /* session_trust() */);
+void shard_open_conversation(struct shard *s, int fd, bool trusted /* session_trust() */,
+                             const struct audit_actor *actor);
 /* The same for the local end of a link between clusters, which is trusted (session_trust()). */
 void shard_open_link(struct shard *s, int fd);
 enum alarm { ALARM_DISK = 1, ALARM_MEMORY = 2 };

@@ -131,6 +131,8 @@ void settings_fill(struct node_settings *s, const struct config *c)
         .throttles = c->throttle_large_messages,
         .vhost_max = (uint64_t)c->vhost_max,
         .default_vhost = c->default_vhost,
+        .event_vhost = *c->event_exchange_vhost ? c->event_exchange_vhost : c->default_vhost,
+        .declares_event_exchange = c->plugin_event_exchange,
         .user = c->default_user,
         .password = c->default_pass,
         .default_tags = default_tags(c),

@@ -64,6 +64,7 @@ def test_plan_over_tls():
                         ([node.name for node in cluster.nodes], "Monthly", []), "the record")
         kit.check(report["confirmed"] > 200 and sum(one["confirmed"] for one in report["timeline"]) == report["confirmed"], "the chart")
         check_page((folder / "first.html").read_text())
+        Api(cluster.nodes[0]).put("/users/ops", {"password": "secret", "tags": "administrator"}, expect=204)    # for --share
         said = drill("--plan", folder / "plan.json", "--promise", "confirm_p99_ms=0.001", "--compare", folder / "first.json", "--share",
                      expect=1)
         kept = Api(cluster.nodes[1]).get("/cluster/drills")

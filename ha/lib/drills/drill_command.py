@@ -141,7 +141,8 @@ def make_parser():
     record.add_argument("--promise", action="append", default=[], metavar="NAME=LIMIT", help="a figure that may not be higher")
     record.add_argument("--title", help="of the report")
     record.add_argument("--html", metavar="FILE", help="write the report as a page with charts")
-    record.add_argument("--share", action="store_true", help="leave the report with the cluster, whose management page lists the latest")
+    record.add_argument("--share", action="store_true", help="leave the report with the cluster, whose management page lists the latest; "
+                                                             "needs the tag administrator")
     record.add_argument("--compare", metavar="FILE", help="the JSON of an earlier drill")
     return parser
 

@@ -136,6 +136,7 @@ static json_t *plugins_json(struct http *h)
                    {"rabbitmq_shovel", NULL, true},
                    {"rabbitmq_shovel_management", NULL, true}};
     json_t *array = json_array();
+    if (event_exchange_exists(h)) json_array_append_new(array, json_string("rabbitmq_event_exchange"));
     for (size_t i = 0; i < sizeof plugins / sizeof plugins[0]; i++) {
         if (plugins[i].type && !topology_knows_exchange_type(slice_str(plugins[i].type))) continue;
         if (plugins[i].links && !atomic_load(&h->links)) continue;

@@ -1,11 +1,13 @@
 /* /api/cluster/drills: the reports that `ha/drill --share` and the management page leave with the cluster.
  *
- * Each is a global parameter, so all nodes have it and definitions carry it along. Only the newest are kept, so that a
- * drill's own user, who may do little else, cannot fill the registry. */
+ * Each is a global parameter, so all nodes have it and definitions carry it along. Only the newest are kept, so that
+ * they cannot fill the registry. */
 #include <stdio.h>
 #include <string.h>
 
+#include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
+#include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/items.h"
 
@@ -17,10 +19,14 @@ enum {
 
 static const char prefix[] = "drill-report ";
 
+bool is_drill_report_name(struct slice name)
+{
+    return name.size >= sizeof prefix - 1 && !memcmp(name.data, prefix, sizeof prefix - 1);
+}
+
 static bool is_report(const json_t *item)
 {
-    const char *name = json_string_value(json_object_get(item, "name"));
-    return name && strncmp(name, prefix, sizeof prefix - 1) == 0;
+    return is_drill_report_name(slice_json(json_object_get(item, "name")));
 }
 
 /* All that are kept, as {"name", "value"}; new. */

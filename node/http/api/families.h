@@ -51,6 +51,8 @@ bool message_has_headers(void *wanted, struct slice content);
 /* queue_replay.c: the same with copies of what the queue has kept; {"until", "id", "dry_run"}, too. */
 json_t *queue_replay_here(struct http *h, const json_t *question);
 void queue_replay(struct request *r, struct answer *a);
+json_t *audit_here(struct http *h);  /* this node's audit trail, oldest first */
+bool event_exchange_exists(struct http *h);
 json_t *halves_here(struct http *h); /* half messages of groups that this node leads */
 json_t *downstreams_here(struct http *h); /* of other clusters, whose messages wait in queues led here */
 void link_restart_here(struct http *h, struct slice kind, struct slice vhost, struct slice name, struct slice upstream);
@@ -87,6 +89,7 @@ bool exchange_answer(struct request *r, struct answer *a);
 bool queue_answer(struct request *r, struct answer *a);
 
 /* --- objects in the shapes of definitions --- */
+bool is_drill_report_name(struct slice global_parameter);
 json_t *users_shown(struct http *h);
 json_t *limits_grouped(struct http *h, enum registry_kind kind, struct slice owner);
 json_t *policy_value(const json_t *body);

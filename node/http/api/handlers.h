@@ -55,6 +55,7 @@ request_handler api_cluster_name_put, api_rebalance, api_reset, api_login, api_a
 request_handler api_log_get, api_log_levels_get, api_log_levels_put, api_log_rotate, api_limits_get, api_limits_put,
     api_listeners_act, api_stop, api_node_reset, api_exchange_route;
 request_handler api_events_list, api_node_log;
+request_handler api_audit_list, api_event_exchange_get, api_event_exchange_put, api_event_exchange_delete;
 request_handler page_index_get, page_file_get;
 
 #endif

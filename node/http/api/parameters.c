@@ -3,7 +3,7 @@
 
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/api/secrets.h"
+#include "node/http/request/secrets.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
@@ -196,14 +196,24 @@ void api_global_parameter_get(struct request *r, struct answer *a)
     answer_one(r, global_of(r), a);
 }
 
+/* Their own paths let only administrators change these. False: answered 401. */
+static bool may_change_global(const struct request *r, struct answer *a)
+{
+    struct slice name = r->captures[0];
+    bool reserved = is_drill_report_name(name) || slice_is(name, "cluster_name") || slice_is(name, "internal_cluster_id");
+    if (!reserved || caller_has(r, TAG_ADMINISTRATOR)) return true;
+    answer_error(a, 401, "not_authorised", "Not administrator user");
+    return false;
+}
+
 void api_global_parameter_put(struct request *r, struct answer *a)
 {
     static const char *const needed[] = {"value", NULL};
-    if (name_fits(r->captures[0], a) && body_requires(r, needed, a))
+    if (may_change_global(r, a) && name_fits(r->captures[0], a) && body_requires(r, needed, a))
         item_put(r, global_of(r), json_incref(json_object_get(r->body, "value")), a);
 }
 
 void api_global_parameter_delete(struct request *r, struct answer *a)
 {
-    item_delete(r, global_of(r), a);
+    if (may_change_global(r, a)) item_delete(r, global_of(r), a);
 }

@@ -3,6 +3,7 @@
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
+#include "node/http/state/audit.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/shards.h"
@@ -20,11 +21,6 @@ static uint8_t parts_of(struct request *r, uint8_t otherwise, struct answer *a)
     return 0;
 }
 
-static void learn_level(struct shard *s, void *arg)
-{
-    *(uint16_t *)arg = topology_level(broker_topology(shard_broker(s)));
-}
-
 /* An older node would not understand the change. */
 static bool level_answer(struct request *r, struct answer *a)
 {
@@ -32,19 +28,46 @@ static bool level_answer(struct request *r, struct answer *a)
         answer_error(a, 401, "not_authorised", "Not policymaker user");
         return false;
     }
-    uint16_t level = 0;
-    shard_call_any(node_shard(r->http->params.node, 0), learn_level, &level);
-    if (level >= LEVEL_OF_PAUSES) return true;
+    if (cluster_level(r->http) >= LEVEL_OF_PAUSES) return true;
     answer_error(a, 503, "service_unavailable",
                  "this is possible once all nodes have said that they know this release");
     return false;
+}
+
+/* Returns a new event about the queue, or NULL if the action was refused. After a 503 it may have taken effect. */
+static struct audit_event *audit_action(struct request *r, const char *name, const struct answer *a)
+{
+    if (a->status >= 400 && a->status != 503) return NULL;
+    struct audit_event *e = audit_begin(r, name);
+    e->unconfirmed = a->status == 503;
+    audit_event_put(e, "vhost", r->captures[0]);
+    audit_event_put(e, "name", r->captures[1]);
+    return e;
+}
+
+/* A long move or replay takes several requests, and each has its entry. `counter` is the member of the reply that says
+ * how many messages the request took. */
+static void audit_transfer(struct request *r, const char *name, const char *counter, const struct answer *a)
+{
+    struct audit_event *e = audit_action(r, name, a);
+    if (!e) return;
+    json_t *reply = json_loadb((const char *)a->body.data, a->body.size, 0, NULL);
+    audit_put_json(e, "to", json_object_get(r->body, "to"));
+    audit_put_json(e, "messages", json_object_get(reply, counter));
+    audit_report(r, e);
+    json_decref(reply);
 }
 
 static void change(struct request *r, uint8_t stops, uint8_t goes_on, struct answer *a)
 {
     struct topology_command c = {
         .type = TOPOLOGY_PAUSE, .vhost = r->captures[0], .name = r->captures[1], .node = stops, .epoch = goes_on};
-    if ((stops | goes_on) && level_answer(r, a) && item_change(r, &c, a)) answer_done(a, false);
+    if (!(stops | goes_on) || !level_answer(r, a)) return;
+    if (item_change(r, &c, a)) answer_done(a, false);
+    struct audit_event *e = audit_action(r, stops ? "queue.paused" : "queue.resumed", a);
+    if (!e) return;
+    audit_event_put(e, "what", slice_str(queue_pause_names[stops | goes_on]));
+    audit_report(r, e);
 }
 
 struct asked {
@@ -80,6 +103,14 @@ static void move_messages(struct request *r, struct answer *a)
     if (!level_answer(r, a)) return;
     if (is_stream(r)) answer_bad(a, "a stream keeps its messages: replay copies them into another queue");
     else queue_move(r, a);
+    audit_transfer(r, "queue.moved", "moved", a);
+}
+
+static void replay_messages(struct request *r, struct answer *a)
+{
+    if (!level_answer(r, a)) return;
+    queue_replay(r, a);
+    if (!json_is_true(json_object_get(r->body, "dry_run"))) audit_transfer(r, "queue.replayed", "copied", a);
 }
 
 /* Replicas are in step by themselves: both actions of classic mirrors are done before they are asked for. */
@@ -92,7 +123,6 @@ void api_queue_actions(struct request *r, struct answer *a)
     else if (slice_is(action, "pause")) pause_parts(r, a);
     else if (slice_is(action, "resume")) change(r, 0, parts_of(r, PAUSE_BOTH, a), a);
     else if (slice_is(action, "move")) move_messages(r, a);
-    else if (slice_is(action, "replay") && level_answer(r, a)) queue_replay(r, a);
-    else if (!slice_is(action, "replay"))
-        answer_bad(a, "Unknown action %.*s", (int)action.size, (const char *)action.data);
+    else if (slice_is(action, "replay")) replay_messages(r, a);
+    else answer_bad(a, "Unknown action %.*s", (int)action.size, (const char *)action.data);
 }

@@ -6,22 +6,29 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/log_format.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
+#include "node/http/state/audit.h"
 #include "node/http/state/shards.h"
+#include "node/shard/audit.h"
 
 static void audit(struct request *r, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static void audit(struct request *r, const char *format, ...)
 {
-    char change[512];
+    char change[512], line[LOGGER_LINE_SIZE];
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(change, sizeof change, format, arguments);
+    log_vformat(change, sizeof change, format, arguments);
     va_end(arguments);
-    logger_printf(node_settings(r->http->params.node)->logger, LOG_INFO, -1, "audit %s by=\"%s\"", change,
-                  r->caller.user ? r->caller.user : "");
+    struct audit_event *e = audit_begin(r, "node.changed");
+    audit_event_put(e, "change", slice_str(change));
+    log_format(line, sizeof line, "audit %s by=\"%s\" source=\"%.*s\"", change, r->caller.user ? r->caller.user : "",
+               (int)e->actor.address.size, (const char *)e->actor.address.data);
+    node_record_event(node_settings(r->http->params.node), e, line);
+    audit_event_destroy(e);
 }
 
 /* --- the log --- */

@@ -134,7 +134,7 @@ static void remember(struct boot *b)
 {
     struct refusal why;
     if (b->definitions->skip && b->loaded && !b->refused)
-        item_set_quietly(b->http, mark_name(), json_string(b->definitions->digest), &why);
+        item_set_quietly(&(struct request){.http = b->http, .trusted = true}, mark_name(), json_string(b->definitions->digest), &why);
 }
 
 static void load(struct boot *b, struct file *f)

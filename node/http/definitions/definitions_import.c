@@ -54,7 +54,7 @@ static void set(struct import *i, const char *what, struct item_name name, json_
 {
     struct refusal why;
     bool ok = i->rehearsal ? rehearsal_set(i->rehearsal, name, value, &why)
-                           : item_set_quietly(i->request->http, name, value, &why);
+                           : item_set_quietly(i->request, name, value, &why);
     if (ok) i->done++;
     else report(i, what, name.name, why.text);
 }

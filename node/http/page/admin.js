@@ -1,5 +1,6 @@
 // Users, virtual hosts, policies, limits, cluster.
 import {call, path, tryGet} from "./api.js";
+import {audit} from "./audit.js";
 import {button, count, facts, form, h, plain, readArguments, table, tags, yes} from "./dom.js";
 import {vhostNames} from "./exchanges.js";
 
@@ -9,6 +10,7 @@ const PARTS = [
     ["policies", "Policies", policies],
     ["limits", "Limits", limits],
     ["cluster", "Cluster", cluster],
+    ["audit", "Audit trail", audit],
 ];
 
 const remove = (place, question, context) =>

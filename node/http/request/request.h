@@ -49,6 +49,7 @@ struct request {
     struct buf bytes; /* the body as it came */
     json_t *body;     /* an object; an empty one when there was no body */
     struct view view;
+    char address[48]; /* of the client, once request_actor() has looked it up */
     bool looked_at; /* routes_look() was called */
     bool too_large;
     bool trusted;      /* it is the node's own: nobody asks for rights */

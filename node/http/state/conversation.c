@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "node/http/request/request.h"
+#include "node/http/state/audit.h"
 #include "node/links/client/client.h"
 
 enum {
@@ -180,12 +181,13 @@ void conversation_hurry(struct conversation *c, uint64_t patience_ms)
 struct give {
     int fd;
     bool trusted;
+    struct audit_actor actor;
 };
 
 static void take_over(struct shard *s, void *arg)
 {
     struct give *give = arg;
-    shard_open_conversation(s, give->fd, give->trusted);
+    shard_open_conversation(s, give->fd, give->trusted, &give->actor);
 }
 
 struct conversation *conversation_open(struct request *r, struct slice vhost, struct refusal *why)
@@ -208,7 +210,7 @@ struct conversation *conversation_open(struct request *r, struct slice vhost, st
     c->fd = ends[0];
     c->patience_ms = node_settings(node)->session.publish_timeout_ms + PATIENCE_MS;
     c->client = client_create(&settings, on_event, c, now_ms());
-    struct give give = {ends[1], r->trusted};
+    struct give give = {ends[1], r->trusted, request_actor(r)};
     shard_call_any(node_shard(node, 0), take_over, &give);
     if (next_event(c, why)) {
         client_channel_open(c->client, CHANNEL, 0);

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
+#include "node/http/state/audit.h"
 #include "node/http/state/conversation.h"
 #include "node/http/state/shards.h"
 
@@ -124,19 +125,24 @@ bool item_command(struct http *h, struct item_name n, json_t *value, struct buf 
     return ok;
 }
 
-bool item_set_quietly(struct http *h, struct item_name n, json_t *value, struct refusal *why)
+/* A change that got no reply (541) may still take effect, so it is audited too. */
+static bool change_item(struct request *r, struct item_name n, const struct topology_command *c, struct refusal *why)
+{
+    json_t *before = item_get(r->http, n), *after = c->type == TOPOLOGY_SET ? value_json(c->arguments) : NULL;
+    bool done = change(r->http, c, why);
+    if (done || why->code == 541) audit_item_change(r, n, before, after, !done);
+    json_decref(before);
+    json_decref(after);
+    return done;
+}
+
+bool item_set_quietly(struct request *r, struct item_name n, json_t *value, struct refusal *why)
 {
     struct buf canonical = {0};
     struct topology_command c;
-    bool ok = item_command(h, n, value, &canonical, &c, why) && change(h, &c, why);
+    bool ok = item_command(r->http, n, value, &canonical, &c, why) && change_item(r, n, &c, why);
     buf_close(&canonical);
     return ok;
-}
-
-bool item_clear_quietly(struct http *h, struct item_name n, struct refusal *why)
-{
-    struct topology_command c = registry_clear_command(n.kind, n.vhost, n.name, n.detail);
-    return change(h, &c, why);
 }
 
 static void answer_change(struct answer *a, const struct refusal *why)
@@ -160,7 +166,7 @@ static void answer_change(struct answer *a, const struct refusal *why)
 bool item_set(struct request *r, struct item_name n, json_t *value, struct answer *a)
 {
     struct refusal why;
-    if (item_set_quietly(r->http, n, value, &why)) return true;
+    if (item_set_quietly(r, n, value, &why)) return true;
     answer_change(a, &why);
     return false;
 }
@@ -168,7 +174,8 @@ bool item_set(struct request *r, struct item_name n, json_t *value, struct answe
 bool item_clear(struct request *r, struct item_name n, struct answer *a)
 {
     struct refusal why;
-    if (item_clear_quietly(r->http, n, &why)) return true;
+    struct topology_command c = registry_clear_command(n.kind, n.vhost, n.name, n.detail);
+    if (change_item(r, n, &c, &why)) return true;
     answer_change(a, &why);
     return false;
 }

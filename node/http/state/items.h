@@ -16,15 +16,14 @@ bool user_answer(struct request *r, struct slice user, struct answer *a); /* fal
 /* All items of a kind, of a vhost (data not NULL) if asked: {"vhost","name","detail","value"}; new. */
 json_t *items_list(struct http *h, enum registry_kind kind, struct slice vhost);
 
-/* Changes wait until every reachable node has them. Refused: answered, and false. `value` moves. */
+/* Changes wait until every reachable node has them, and are audited. Refused: answered, and false. `value` moves. */
 bool item_set(struct request *r, struct item_name name, json_t *value, struct answer *a);
 bool item_clear(struct request *r, struct item_name name, struct answer *a);
 /* Any other change of the topology, in the same way. */
 bool item_change(struct request *r, const struct topology_command *c, struct answer *a);
 /* The same without an answer: the reason is put into `why`. For many changes at once. */
 struct refusal;
-bool item_set_quietly(struct http *h, struct item_name name, json_t *value, struct refusal *why);
-bool item_clear_quietly(struct http *h, struct item_name name, struct refusal *why);
+bool item_set_quietly(struct request *r, struct item_name name, json_t *value, struct refusal *why);
 /* What item_set() would propose, with its value in `canonical`; false: it is refused whatever is there. */
 bool item_command(struct http *h, struct item_name name, json_t *value, struct buf *canonical,
                   struct topology_command *command, struct refusal *why);

@@ -58,6 +58,18 @@ uint32_t members_count(struct http *h)
     return count;
 }
 
+static void learn_level(struct shard *s, void *arg)
+{
+    *(uint16_t *)arg = topology_level(broker_topology(shard_broker(s)));
+}
+
+uint16_t cluster_level(struct http *h)
+{
+    uint16_t level = 0;
+    shard_call_any(node_shard(h->params.node, 0), learn_level, &level);
+    return level;
+}
+
 void members_open(struct http *h, struct members *m)
 {
     *m = (struct members){0};

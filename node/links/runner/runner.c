@@ -2,11 +2,13 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "base/log_format.h"
 #include "base/mem.h"
 #include "base/moments.h"
 #include "node/links/runner/runner_internal.h"
 #include "node/links/shovel/definition.h"
 #include "node/logger/logger.h"
+#include "node/shard/audit.h"
 #include "replication/sys/loop.h"
 #include "replication/sys/loop_thread.h"
 #include "router/json.h"
@@ -27,13 +29,32 @@ static void on_local(void *self, int fd)
     shard_call_any(node_shard(r->node, to), open_fd, &fd);
 }
 
-static void on_note(void *self, const struct worker *w, bool bad, const char *line)
+static void report_state(struct runner *r, const struct plan_item *item, const char *state, const char *reason)
+{
+    bool is_shovel = item->kind == PLAN_SHOVEL || item->kind == PLAN_STATIC_SHOVEL;
+    bool removed = !strcmp(state, "stopped");
+    const char *name = is_shovel ? (removed ? "shovel.worker.removed" : "shovel.worker.status")
+                                 : (removed ? "federation.link.removed" : "federation.link.status");
+    const char *key = is_shovel ? "name" : item->kind == PLAN_QUEUE_LINK ? "queue" : "exchange";
+    struct audit_event *e = audit_event_create(name, NULL, false);
+    audit_event_put(e, "vhost", slice_str(item->vhost));
+    audit_event_put(e, key, slice_str(item->name));
+    if (!is_shovel) audit_event_put(e, "upstream", slice_str(item->upstream));
+    if (!removed) audit_event_put(e, "status", slice_str(state));
+    if (reason) audit_event_put(e, "reason", slice_str(reason));
+    node_report_event(r->node, e);
+}
+
+static void on_note(void *self, const struct worker *w, bool bad, const char *state, const char *reason)
 {
     struct runner *r = self;
     const struct plan_item *item = worker_item(w);
-    logger_printf(r->settings->logger, bad ? LOG_WARN : LOG_INFO, -1, "link %s vhost=\"%s\" name=\"%s\"%s%s%s %s",
-                  plan_kind_word(item), item->vhost, item->name, *item->upstream ? " upstream=\"" : "", item->upstream,
-                  *item->upstream ? "\"" : "", line);
+    char upstream[LOGGER_LINE_SIZE] = "", why[LOGGER_LINE_SIZE] = "";
+    if (*item->upstream) log_format(upstream, sizeof upstream, " upstream=\"%s\"", item->upstream);
+    if (reason) log_format(why, sizeof why, " reason=\"%s\"", reason);
+    logger_printf(r->settings->logger, bad ? LOG_WARN : LOG_INFO, -1, "link %s vhost=\"%s\" name=\"%s\"%s state=%s%s",
+                  plan_kind_word(item), item->vhost, item->name, upstream, state, why);
+    report_state(r, item, state, reason);
 }
 
 static struct worker *find_worker(const struct runner *r, const struct plan_item *item)
@@ -137,7 +158,7 @@ static void stop_others(struct runner *r, uint64_t nodes)
             r->workers[kept++] = w;
             continue;
         }
-        on_note(r, w, false, "state=stopped");
+        on_note(r, w, false, "stopped", NULL);
         worker_close(w, nodes && !find_item(r, w, false));
     }
     r->worker_count = kept;

@@ -66,7 +66,6 @@ static const struct bridge_host bridge_host = {.connect = on_connect, .disconnec
 /* A link that fails again and again for the same reason gets one line. */
 static void note_state(struct worker *w)
 {
-    char line[768];
     uint8_t state = w->bridge->state == BRIDGE_FLOW ? BRIDGE_RUNNING : w->bridge->state;
     if (state == w->state_noted) return;
     w->state_noted = state;
@@ -76,10 +75,8 @@ static void note_state(struct worker *w)
     uint64_t reason = bad ? hash_slice(slice_str(w->bridge->reason)) : 0;
     if (bad && reason == w->reason_noted) return;
     w->reason_noted = reason;
-    snprintf(line, sizeof line, "state=%s%s%s%s", bridge_state_name(w->bridge),
-             state == BRIDGE_RUNNING ? "" : " reason=\"", state == BRIDGE_RUNNING ? "" : w->bridge->reason,
-             state == BRIDGE_RUNNING ? "" : "\"");
-    w->host->note(w->host->self, w, bad, line);
+    w->host->note(w->host->self, w, bad, bridge_state_name(w->bridge),
+                  state == BRIDGE_RUNNING ? NULL : w->bridge->reason);
 }
 
 static void set_timer(struct worker *w, uint64_t now_ms)

@@ -19,7 +19,8 @@ struct worker_host {
     const char *cluster_name;
     void *self;
     void (*local)(void *self, int fd);                                            /* as transport_host.local */
-    void (*note)(void *self, const struct worker *w, bool bad, const char *line); /* a change of state, for the log */
+    /* A change of state, for the log. `reason` is NULL if there is none. */
+    void (*note)(void *self, const struct worker *w, bool bad, const char *state, const char *reason);
 };
 
 /* NULL: the item's text is no sound definition; `err` says why. `host` is borrowed. */

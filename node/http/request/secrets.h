@@ -1,13 +1,13 @@
 /* Passwords in the addresses that parameters have: listings do not show them, and what was listed may be written back.
  *
  * Pure; any thread. */
-#ifndef WARREN_NODE_HTTP_API_SECRETS_H
-#define WARREN_NODE_HTTP_API_SECRETS_H
+#ifndef WARREN_NODE_HTTP_REQUEST_SECRETS_H
+#define WARREN_NODE_HTTP_REQUEST_SECRETS_H
 
 #include <jansson.h>
 #include <stdbool.h>
 
-#define SECRET_HIDDEN "***"
+#include "base/uri_secrets.h"
 
 /* A copy in which SECRET_HIDDEN stands for the password of each URI, and for a key's (`?password=`). */
 json_t *secrets_hide(const json_t *value);

@@ -1,62 +1,14 @@
-#include "node/http/api/secrets.h"
+#include "node/http/request/secrets.h"
 
 #include <string.h>
 
 #include "base/buf.h"
 
-/* From `at` up to the first of `ends`, or to the text's end. */
-static size_t span(const char *at, const char *ends)
-{
-    return strcspn(at, ends);
-}
-
-static void put(struct buf *b, const char *text, size_t size)
-{
-    buf_put_slice(b, slice_of(text, size));
-}
-
-/* user:password@ -> user:***@; the last @ counts, for a password that was not escaped may have one. */
-static const char *put_authority(struct buf *b, const char *at)
-{
-    size_t size = span(at, "/?#");
-    const char *sign = memrchr(at, '@', size), *colon = sign ? memchr(at, ':', (size_t)(sign - at)) : NULL;
-    if (colon) {
-        put(b, at, (size_t)(colon + 1 - at));
-        put(b, SECRET_HIDDEN, strlen(SECRET_HIDDEN));
-        put(b, sign, size - (size_t)(sign - at));
-    } else {
-        put(b, at, size);
-    }
-    return at + size;
-}
-
-static void put_query(struct buf *b, const char *at)
-{
-    static const char key[] = "password=";
-    while (*at) {
-        size_t size = span(at + 1, "&") + 1; /* with the ? or & in front */
-        if (!strncmp(at + 1, key, sizeof key - 1)) {
-            put(b, at, sizeof key);
-            put(b, SECRET_HIDDEN, strlen(SECRET_HIDDEN));
-        } else {
-            put(b, at, size);
-        }
-        at += size;
-    }
-}
-
-static json_t *hide_text(const char *text)
+static json_t *hide_text(const json_t *text)
 {
     struct buf b = {0};
-    const char *authority = strstr(text, "://");
-    if (!authority) return json_string(text);
-    authority += 3;
-    put(&b, text, (size_t)(authority - text));
-    const char *rest = put_authority(&b, authority);
-    size_t path = span(rest, "?");
-    put(&b, rest, path);
-    put_query(&b, rest + path);
-    json_t *hidden = json_stringn((const char *)b.data, b.size);
+    uri_hide_secrets(&b, slice_of(json_string_value(text), json_string_length(text)));
+    json_t *hidden = json_stringn(b.size ? (const char *)b.data : "", b.size);
     buf_close(&b);
     return hidden;
 }
@@ -66,7 +18,7 @@ json_t *secrets_hide(const json_t *value)
     const char *key;
     json_t *item, *copy;
     size_t i;
-    if (json_is_string(value)) return hide_text(json_string_value(value));
+    if (json_is_string(value)) return hide_text(value);
     if (json_is_array(value)) {
         copy = json_array();
         json_array_foreach(value, i, item) json_array_append_new(copy, secrets_hide(item));

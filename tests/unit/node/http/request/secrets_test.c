@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "node/http/api/secrets.h"
+#include "node/http/request/secrets.h"
 
 static void hides(const char *value, const char *shown)
 {
