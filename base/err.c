@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdarg.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -29,7 +30,8 @@ enum err_code err_set(struct err *e, enum err_code code, const char *format, ...
 
 enum err_code err_set_errno(struct err *e, int error_number, const char *format, ...)
 {
-    enum err_code code = error_number == ENOSPC ? ERR_NO_SPACE : error_number == ENOENT ? ERR_NOT_FOUND : ERR_IO;
+    bool full = error_number == ENOSPC || error_number == EDQUOT;
+    enum err_code code = full ? ERR_NO_SPACE : error_number == ENOENT ? ERR_NOT_FOUND : ERR_IO;
     if (!e) return code;
     e->code = code;
     va_list arguments;

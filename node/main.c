@@ -251,8 +251,10 @@ static int write_pid(const char *path, struct err *err)
 {
     FILE *f = *path ? fopen(path, "we") : NULL;
     if (!*path) return 0;
-    if (!f || fprintf(f, "%ld\n", (long)getpid()) < 0 || fclose(f))
-        return (int)err_set_errno(err, errno, "pid_file: write %s", path);
+    if (f && fprintf(f, "%ld\n", (long)getpid()) >= 0 && !fclose(f)) return 0;
+    int code = (int)err_set_errno(err, errno, "pid_file: write %s", path);
+    if (code != ERR_NO_SPACE) return code;
+    fprintf(stderr, "warrend: %s; the node starts without it\n", err->text); /* so that consumers can free space */
     return 0;
 }
 

@@ -57,6 +57,7 @@ struct engine {
     uint64_t *rests_until_ms;    /* by group id: struct group_params; UINT64_MAX when not here */
     unsigned leaving;            /* of the groups */
     uint64_t founded_index;      /* topology_index() when spare groups were last looked at */
+    uint64_t replicas_again_ms; /* no replica is opened or removed before: the disk was full */
     unsigned removals;           /* under way */
 
     struct ring **rings_in; /* from each sibling */

@@ -6,6 +6,8 @@
 
 #include "router/members.h"
 
+enum { REPLICAS_AGAIN_MS = 5000 /* after the list of replicas found no room on the disk */ };
+
 static void on_store_failed(void *arg, const struct err *err)
 {
     struct engine *e = arg;
@@ -54,7 +56,7 @@ static int read_replicas(struct engine *e, struct err *err)
     layout_path(path, e->params.data_dir, e->params.side, e->params.shard, "replicas");
     int code = replicas_read(e->params.fs, path, e->replicas, placement->group_count, err);
     if (code != ERR_NOT_FOUND) return code;
-    if (e->reached.began)
+    if (e->reached.began || log_total_bytes(e->log))
         return (int)err_set(err, ERR_REFUSED,
                             "%s is missing, though this node has held replicas before. Put it back; or forget this "
                             "node, and let the machine join as a new one (a new node.id, --reset)",
@@ -169,6 +171,36 @@ static int open_at_start(struct engine *e, uint32_t id, struct err *err)
     return code ? code : forget_rests(e, id, err);
 }
 
+/* The list of replicas may be an older copy. The rests of a replica are deleted only if the log agrees with it. */
+static int check_is_absent(struct engine *e, uint32_t id, struct err *err)
+{
+    struct engine_group *g = &e->groups[id];
+    struct log_group_state state;
+    log_group_state(e->log, id, &state);
+    if (!state.last_index) return 0;
+    bool held = e->replicas[id].kind == REPLICA_NONE;
+    if (!held) {
+        struct err incomplete;
+        open_store(e, id, &incomplete); /* fails if the deletion of its files had begun */
+        held = group_rejoined(e->log, g->store, id, e->params.node, e->replicas[id].floor);
+        if (g->store) store_close(g->store);
+        g->store = NULL;
+    }
+    if (!held) return 0;
+    return (int)err_set(err, ERR_CORRUPT,
+                        "the write-ahead log of shard %u has a replica of this group, but the shard's file replicas does "
+                        "not list it. Nothing was deleted. Put the right file back, or replace the node",
+                        e->params.shard);
+}
+
+/* On a full disk the next start tries again. */
+static void add_checksum(struct engine *e)
+{
+    char path[LAYOUT_PATH_MAX];
+    layout_path(path, e->params.data_dir, e->params.side, e->params.shard, "replicas");
+    if (replicas_lack_checksum(e->params.fs, path)) write_replicas(e, NULL);
+}
+
 int replicas_open(struct engine *e, struct err *err)
 {
     uint32_t count = e->params.placement->group_count;
@@ -179,9 +211,11 @@ int replicas_open(struct engine *e, struct err *err)
     if (!code) code = read_replicas(e, err);
     for (uint32_t id = 0; id < count && !code; id++) {
         if (id % e->params.shard_count != e->params.shard) continue;
-        code = replica_is_here(&e->replicas[id]) ? open_at_start(e, id, err) : forget_rests(e, id, err);
+        if (replica_is_here(&e->replicas[id])) code = open_at_start(e, id, err);
+        else if (!(code = check_is_absent(e, id, err))) code = forget_rests(e, id, err);
         if (code) err_wrap(err, "open group %u", id);
     }
+    if (!code) add_checksum(e);
     return code;
 }
 
@@ -191,12 +225,29 @@ static void stop_for(struct engine *e, const char *what, const struct err *err)
     e->io->fail(e->io->self, 74);
 }
 
-static void open_new(struct engine *e, uint32_t id, enum replica_kind kind)
+/* A full disk does not stop the node: its other replicas go on, and this one is opened or removed later. */
+static bool waits_for_space(struct engine *e, uint32_t id, int code, const struct err *err)
+{
+    if (code != ERR_NO_SPACE) return false;
+    e->replicas_again_ms = e->now_ms + REPLICAS_AGAIN_MS;
+    engine_note(e, LOG_WARN, "replica waits_for_room group=%u error=\"%s\" action=\"free some disk space\"", id, err->text);
+    return true;
+}
+
+static void open_new(struct engine *e, uint32_t id, enum replica_kind kind, uint64_t founders)
 {
     struct err err;
-    e->replicas[id].kind = (uint8_t)kind;
+    struct replica before = e->replicas[id];
+    char directory[512];
+    group_directory(e, id, directory, sizeof directory);
+    e->replicas[id] = (struct replica){(uint8_t)kind, before.floor, founders};
     int code = forget_rests(e, id, &err);
+    if (!code) code = fs_make_folder(e->params.fs, directory, &err); /* a listed replica needs no space to open */
     if (!code) code = write_replicas(e, &err);
+    if (waits_for_space(e, id, code, &err)) {
+        e->replicas[id] = before;
+        return;
+    }
     if (!code) code = open_store(e, id, &err);
     if (!code) code = open_group(e, id, &err);
     if (code) {
@@ -209,8 +260,7 @@ static void open_new(struct engine *e, uint32_t id, enum replica_kind kind)
 void replica_open(struct engine *e, uint32_t id)
 {
     if (e->stopping || e->groups[id].removing || log_durable(e->log) < e->groups[id].forget_lsn) return; /* it asks again */
-    e->replicas[id].founders = 0;
-    open_new(e, id, REPLICA_JOINED);
+    if (e->now_ms >= e->replicas_again_ms) open_new(e, id, REPLICA_JOINED, 0);
 }
 
 /* A spare group begins on the nodes that the topology names, on each when it hears of it, however late. Who has held a
@@ -223,9 +273,9 @@ void replicas_found(struct engine *e)
         uint64_t founders = topology_founders(e->topology, id);
         if (id % e->params.shard_count != e->params.shard || e->replicas[id].kind != REPLICA_NONE) continue;
         if (!(founders >> e->params.node & 1)) continue;
-        if (!stall_disk_responds(e)) return;
-        e->replicas[id].founders = founders;
-        open_new(e, id, REPLICA_FOUNDER);
+        if (e->now_ms < e->replicas_again_ms || !stall_disk_responds(e)) return;
+        open_new(e, id, REPLICA_FOUNDER, founders);
+        if (!e->groups[id].group) return;
     }
     e->founded_index = topology_index(e->topology);
 }
@@ -268,9 +318,15 @@ void replicas_turn(struct engine *e)
     struct err err;
     for (uint32_t id = 0; e->leaving && id < e->params.placement->group_count; id++) {
         struct engine_group *g = &e->groups[id];
-        if (!g->leaving || !group_idle(g->group) || !store_idle(g->store)) continue;
+        if (!g->leaving || e->now_ms < e->replicas_again_ms || !group_idle(g->group) || !store_idle(g->store)) continue;
+        struct replica before = e->replicas[id];
         e->replicas[id] = (struct replica){REPLICA_DROPPED, g->floor, 0};
-        if (write_replicas(e, &err)) {
+        int code = write_replicas(e, &err);
+        if (waits_for_space(e, id, code, &err)) {
+            e->replicas[id] = before;
+            return;
+        }
+        if (code) {
             stop_for(e, "not_removed", &err);
             return;
         }

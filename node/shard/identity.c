@@ -10,6 +10,7 @@
 #include "node/shard/agent.h"
 #include "node/shard/shard_internal.h"
 #include "replication/cluster/layout.h"
+#include "replication/sys/checked_file.h"
 
 enum { IDENTITY_TEXT_MAX = 1024, EPOCH_TEXT_MAX = 32, EPOCH_MAX = 0xffffff /* what a port's number has room for */ };
 
@@ -36,12 +37,12 @@ static int write_identity(const struct node_settings *s, const char *shards, str
         size += (size_t)snprintf(text + size, sizeof text - size, "%02x", s->data_id[i]);
     size += (size_t)snprintf(text + size, sizeof text - size, "\n");
     path_of(s, "identity", path, sizeof path);
-    return fs_write_file(fs_posix(), path, slice_of(text, size), err);
+    return (s->identity_has_checksum ? checked_file_write : fs_write_file)(fs_posix(), path, slice_of(text, size), err);
 }
 
 static void on_name(void *arg, const char *name)
 {
-    if (strncmp(name, "shard-", 6) == 0) *(bool *)arg = true;
+    if (strncmp(name, "shard-", 6) == 0 || strcmp(name, "groups") == 0) *(bool *)arg = true;
 }
 
 /* Epoch 0 is there before the identity: an identity without an epoch has lost it. */
@@ -64,14 +65,34 @@ static int begin_epochs(const struct node_settings *s, struct err *err)
     return code == ERR_NOT_FOUND ? identity_write_epoch(s, 0, err) : code;
 }
 
-static int create(struct node_settings *s, struct err *err)
+static int write_with_checksums(struct node_settings *s, struct err *err)
 {
     char shards[8];
+    struct layout layout = {s->shard_count, s->side};
+    int code = layout_create_reached(fs_posix(), s->data_dir, &layout, err);
+    if (code) return code;
+    s->identity_has_checksum = true;
+    snprintf(shards, sizeof shards, "%u", s->shard_count);
+    return s->shards_may_differ ? identity_free_shards(s, err) : write_identity(s, shards, err);
+}
+
+static int create(struct node_settings *s, struct err *err)
+{
     int code = begin_epochs(s, err);
     if (code) return code;
     CHECK(getrandom(s->data_id, sizeof s->data_id, 0) == (ssize_t)sizeof s->data_id);
-    snprintf(shards, sizeof shards, "%u", s->shard_count);
-    return write_identity(s, shards, err);
+    return write_with_checksums(s, err);
+}
+
+void identity_add_checksums(struct node_settings *s)
+{
+    static const char *const others[] = {"shards", "formation"};
+    if (!s->identity_has_checksum) write_with_checksums(s, NULL);
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        char path[512];
+        path_of(s, others[i], path, sizeof path);
+        checked_file_upgrade(fs_posix(), path);
+    }
 }
 
 int identity_free_shards(const struct node_settings *s, struct err *err)
@@ -144,25 +165,27 @@ static int look_for_agent(struct node_settings *s, bool is_new, struct err *err)
     }
     clock_gettime(CLOCK_MONOTONIC, &now);
     if (!is_new) s->agent_takes_back_until_s = now.tv_sec + AGENT_TAKES_BACK_S;
-    return fs_write_file(fs_posix(), path, slice_str("tells drains by weight\n"), err);
+    int code = fs_write_file(fs_posix(), path, slice_str("tells drains by weight\n"), err);
+    return code == ERR_NO_SPACE ? 0 : code; /* the next start writes it */
 }
 
 int identity_check(struct node_settings *s, struct err *err)
 {
     char path[512], wanted[IDENTITY_TEXT_MAX], text[IDENTITY_TEXT_MAX] = {0};
-    size_t wanted_size = shape_text(s, wanted), size;
-    uint8_t *found;
+    size_t wanted_size = shape_text(s, wanted);
+    struct checked_text found;
     int code = check_removed(s, err);
     if (code) return code;
     path_of(s, "identity", path, sizeof path);
-    code = fs_read_settled(fs_posix(), path, &found, &size, err);
+    code = checked_file_read(fs_posix(), path, &found, err);
     if (code == ERR_NOT_FOUND) {
         code = create(s, err);
         return code ? code : look_for_agent(s, true, err);
     }
     if (code) return code;
-    memcpy(text, found, size < sizeof text - 1 ? size : sizeof text - 1);
-    mem_free(found);
+    snprintf(text, sizeof text, "%s", found.text);
+    s->identity_has_checksum = found.has_checksum;
+    mem_free(found.text);
     if (strncmp(text, wanted, wanted_size) != 0)
         return (int)err_set(err, ERR_REFUSED,
                             "%s belongs to another node or another shape of cluster; it says\n%swhile the "
@@ -192,7 +215,10 @@ int identity_write_epoch(const struct node_settings *s, uint32_t epoch, struct e
 {
     char path[512], text[EPOCH_TEXT_MAX];
     path_of(s, "epoch", path, sizeof path);
-    return fs_write_file(fs_posix(), path, slice_of(text, epoch_text(epoch, text)), err);
+    struct slice line = slice_of(text, epoch_text(epoch, text));
+    int code = fs_write_file(fs_posix(), path, line, err);
+    /* A node must start on a full disk. The line lies within one sector, and never gets shorter. */
+    return code == ERR_NO_SPACE && epoch ? fs_overwrite_file(fs_posix(), path, line, err) : code;
 }
 
 /* As we write it; or digits and a line's end, as a person does who replaces a lost one. */

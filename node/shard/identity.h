@@ -9,6 +9,12 @@
 int identity_check(struct node_settings *s, struct err *err);
 /* From now on this node's number of shards is its own matter, and no program of level 2 can have its data. */
 int identity_free_shards(const struct node_settings *s, struct err *err);
+/* Adds checksums to the files `identity`, `shards` and `formation` if an older version or an operator wrote them. Call it once
+ * the shards have opened, which proves the files right. On a full disk it does nothing, and the next start tries again.
+ *
+ * Every shard has its file `reached` before the identity has a checksum. From then on a shard without that file has lost
+ * data, even if its log is gone too. */
+void identity_add_checksums(struct node_settings *s);
 int identity_retire(const struct node_settings *s, struct err *err);
 /* Each life of the node has a number of its own, higher than all before; ports carry it. ERR_CORRUPT: nobody knows the
  * last one any more. After identity_check(). */

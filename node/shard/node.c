@@ -65,6 +65,7 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
     *out = n;
     for (uint16_t i = 0; i < n->settings.shard_count && !code; i++)
         code = shard_open(&n->shards[i], n, &n->settings, i, epoch, err);
+    if (!code) identity_add_checksums(&n->settings);
     return code;
 }
 

@@ -41,6 +41,7 @@ struct node_settings {
     uint16_t shard_count; /* wanted; once the node is open those that it has */
     uint8_t side;         /* enum layout_side */
     bool shards_may_differ; /* no node of the cluster has a program that wants the same number everywhere */
+    bool identity_has_checksum; /* and so every shard was given its file `reached` (identity.h) */
     struct placement placement;
     struct session_settings session;
     struct stream_settings stream;

@@ -44,17 +44,21 @@ static int change(struct node_settings *s, uint16_t wanted, struct err *err)
 int spread_at_start(struct node_settings *s, uint16_t wanted, struct err *err)
 {
     const struct layout layout = {s->shard_count, s->side};
-    int code = 0;
-    if (wanted == s->shard_count) {
-        if (s->shards_may_differ) layout_clean(fs_posix(), s->data_dir, &layout);
-        return 0;
-    }
+    const struct layout_change data = {fs_posix(), s->data_dir, s->placement.group_count, s->log_file_size};
+    int code = layout_verify(&data, &layout, s->identity_has_checksum, err);
+    if (code) return code;
+    if (s->shards_may_differ) layout_clean(fs_posix(), s->data_dir, &layout);
+    if (wanted == s->shard_count) return 0;
     if (!s->shards_may_differ && s->cluster_listen) {
         say(s, LOG_WARN, "kept", wanted, "another node may have an older program, which wants the same number on all",
             "once all nodes have this program the next start changes it");
         return 0;
     }
     if (!s->shards_may_differ) code = identity_free_shards(s, err);
+    if (code == ERR_NO_SPACE) {
+        say(s, LOG_ERROR, "kept", wanted, err->text, "the node goes on as it was; make room, and start it again");
+        return 0;
+    }
     s->shards_may_differ = !code;
     return code ? code : change(s, wanted, err);
 }

@@ -9,7 +9,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
-#include "replication/sys/fs.h"
+#include "replication/sys/checked_file.h"
 
 enum { ADDRESSES_MAX = 63, HOST_SIZE = 64, PATH_SIZE = CONFIG_TEXT_MAX + 16, FORMATION_MAX = 64 << 10 };
 
@@ -100,7 +100,7 @@ static int keep(const struct config *c, struct err *err)
     for (int id = 1; id < CONFIG_LIST_MAX; id++)
         if (*c->cluster_peers[id]) buf_printf(&text, "cluster.peers.%d = %s\n", id, c->cluster_peers[id]);
     int code = fs_make_folders(fs_posix(), c->data_dir, err);
-    if (!code) code = fs_write_file(fs_posix(), path, buf_slice(&text), err);
+    if (!code) code = checked_file_write(fs_posix(), path, buf_slice(&text), err);
     buf_close(&text);
     return code;
 }
@@ -109,13 +109,12 @@ static int keep(const struct config *c, struct err *err)
 static int remember(struct config *c, struct err *err)
 {
     char path[PATH_SIZE];
-    uint8_t *text;
-    size_t size;
+    struct checked_text found;
     path_of(c, path);
-    int code = fs_read_file(fs_posix(), path, &text, &size, err);
+    int code = checked_file_read(fs_posix(), path, &found, err);
     if (code) return code;
-    code = config_parse(c, slice_of(text, size), path, err);
-    mem_free(text);
+    code = config_parse(c, slice_str(found.text), path, err);
+    mem_free(found.text);
     return code;
 }
 

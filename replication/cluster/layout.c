@@ -5,7 +5,9 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "replication/cluster/reached.h"
 #include "replication/cluster/replicas.h"
+#include "replication/sys/checked_file.h"
 
 static const char *end_of(uint8_t side)
 {
@@ -29,20 +31,19 @@ static void file_path(char path[static LAYOUT_PATH_MAX], const char *data_dir)
 
 int layout_read(struct fs *fs, const char *data_dir, struct layout *layout, struct err *err)
 {
-    char path[LAYOUT_PATH_MAX], text[64] = {0}, side;
-    uint8_t *found;
-    size_t size;
-    unsigned shards;
+    char path[LAYOUT_PATH_MAX], side = 0;
+    struct checked_text found;
+    unsigned shards = 0;
     file_path(path, data_dir);
-    int code = fs_read_settled(fs, path, &found, &size, err);
-    if (code) return code;
-    memcpy(text, found, size < sizeof text - 1 ? size : sizeof text - 1);
-    mem_free(found);
-    if (sscanf(text, "warren shards %u side %c", &shards, &side) != 2 || !shards || shards > LAYOUT_SHARDS_MAX ||
-        (side != 'a' && side != 'b'))
+    int code = checked_file_read(fs, path, &found, err);
+    if (code && code != ERR_CORRUPT) return code;
+    bool parsed = !code && sscanf(found.text, "warren shards %u side %c", &shards, &side) == 2;
+    if (!code) mem_free(found.text);
+    if (!parsed || !shards || shards > LAYOUT_SHARDS_MAX || (side != 'a' && side != 'b'))
         return (int)err_set(err, ERR_CORRUPT,
-                            "%s is damaged: it says which logs count. Where the folder shard-0.b has files, side b is "
-                            "likely: write \"warren shards N side b\", N being the number of such folders with files",
+                            "%s is damaged: it says which write-ahead logs are in use. Replace it with the line \"warren "
+                            "shards N side a\" if N folders shard-S have files, or \"... side b\" if N folders shard-S.b "
+                            "have. The next start checks that against the logs",
                             path);
     *layout = (struct layout){(uint16_t)shards, side == 'b' ? LAYOUT_B : LAYOUT_A};
     return 0;
@@ -53,7 +54,18 @@ int layout_write(struct fs *fs, const char *data_dir, const struct layout *layou
     char path[LAYOUT_PATH_MAX], text[64];
     file_path(path, data_dir);
     int size = snprintf(text, sizeof text, "warren shards %u side %c\n", layout->shards, layout->side == LAYOUT_B ? 'b' : 'a');
-    return fs_write_file(fs, path, slice_of(text, (size_t)size), err);
+    return checked_file_write(fs, path, slice_of(text, (size_t)size), err);
+}
+
+int layout_create_reached(struct fs *fs, const char *data_dir, const struct layout *layout, struct err *err)
+{
+    int code = 0;
+    for (uint16_t shard = 0; shard < layout->shards && !code; shard++) {
+        char path[LAYOUT_PATH_MAX];
+        layout_reached_path(path, data_dir, layout->side, shard);
+        code = reached_create(fs, path, err);
+    }
+    return code;
 }
 
 /* Empty folders stay: they say nothing. What cannot be removed is left for the next start. */
@@ -71,5 +83,5 @@ static void clean_shard(struct fs *fs, const char *data_dir, uint8_t side, uint1
 void layout_clean(struct fs *fs, const char *data_dir, const struct layout *layout)
 {
     for (unsigned shard = 0; shard < LAYOUT_SHARDS_MAX; shard++)
-        clean_shard(fs, data_dir, layout->side == LAYOUT_A ? LAYOUT_B : LAYOUT_A, (uint16_t)shard);
+        clean_shard(fs, data_dir, layout_other_side(layout), (uint16_t)shard);
 }

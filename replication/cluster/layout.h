@@ -25,6 +25,11 @@ struct layout {
     uint8_t side;    /* enum layout_side */
 };
 
+static inline uint8_t layout_other_side(const struct layout *layout)
+{
+    return layout->side == LAYOUT_A ? LAYOUT_B : LAYOUT_A;
+}
+
 /* "log", "replicas", or "" for the folder itself. */
 void layout_path(char path[static LAYOUT_PATH_MAX], const char *data_dir, uint8_t side, uint16_t shard, const char *name);
 void layout_reached_path(char path[static LAYOUT_PATH_MAX], const char *data_dir, uint8_t side, uint16_t shard);
@@ -33,7 +38,10 @@ void layout_reached_path(char path[static LAYOUT_PATH_MAX], const char *data_dir
 int layout_read(struct fs *fs, const char *data_dir, struct layout *layout, struct err *err);
 int layout_write(struct fs *fs, const char *data_dir, const struct layout *layout, struct err *err);
 
-/* Removes what a change left that was cut off, or what it came from. */
+/* Gives each shard its file `reached` if it has none (reached.h). */
+int layout_create_reached(struct fs *fs, const char *data_dir, const struct layout *layout, struct err *err);
+
+/* Deletes the other side: what an interrupted change left, or what a change came from. Call layout_verify() first. */
 void layout_clean(struct fs *fs, const char *data_dir, const struct layout *layout);
 
 struct layout_change {
@@ -42,6 +50,11 @@ struct layout_change {
     uint32_t group_count;   /* the meta group included */
     uint64_t log_file_size; /* of the new logs */
 };
+
+/* Checks `layout` against the files that are there, and deletes nothing. Returns ERR_CORRUPT if the shards' files belong to
+ * another number of shards, or if the other side has logs while this side is incomplete or older. With `has_reached`, each
+ * shard must have its file `reached`. */
+int layout_verify(const struct layout_change *change, const struct layout *layout, bool has_reached, struct err *err);
 
 /* Brings the data to `shards` shards. When it fails the old logs count as before, and nothing of them is changed:
  *   ERR_NO_SPACE    `err` says how much is wanted

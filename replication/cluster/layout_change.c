@@ -130,6 +130,7 @@ static int make_new(struct copy *c, uint16_t shard, struct err *err)
     code = fill(c, shard, log, err);
     layout_reached_path(path, c->change->data_dir, c->to.side, shard);
     if (!code && all_began(c)) code = reached_accept(c->change->fs, path, log, err);
+    else if (!code) code = reached_create(c->change->fs, path, err);
     log_close(log);
     return code ? code : write_replicas(c, shard, err);
 }
@@ -149,10 +150,14 @@ int layout_change(const struct layout_change *change, struct layout *layout, uin
     CHECK(shards && shards <= LAYOUT_SHARDS_MAX);
     struct copy c = {.change = change,
                      .from = *layout,
-                     .to = {shards, layout->side == LAYOUT_A ? LAYOUT_B : LAYOUT_A},
+                     .to = {shards, layout_other_side(layout)},
                      .executor = {run_at_once},
                      .replicas = mem_zalloc(change->group_count * sizeof *c.replicas)};
-    int code = 0;
+    int code = layout_verify(change, layout, false, err);
+    if (code) {
+        mem_free(c.replicas);
+        return code;
+    }
     layout_clean(change->fs, change->data_dir, layout);
     for (uint16_t shard = 0; shard < c.from.shards && !code; shard++) code = open_old(&c, shard, err);
     if (!code) code = check_room(&c, err);

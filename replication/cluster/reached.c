@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "replication/sys/checked_file.h"
 
 enum { REACHED_TEXT_MAX = 64 };
 
@@ -12,30 +13,42 @@ static int write_position(struct fs *fs, const char *path, uint64_t position, st
 {
     char text[REACHED_TEXT_MAX];
     int size = snprintf(text, sizeof text, "warren log position %" PRIu64 "\n", position);
-    return fs_write_file(fs, path, slice_of(text, (size_t)size), err);
+    return checked_file_write(fs, path, slice_of(text, (size_t)size), err);
 }
 
-/* A file that cannot be understood still says that there was a log. */
-static uint64_t position_in(struct slice found)
+static int read_position(struct fs *fs, const char *path, uint64_t *position, struct err *err)
 {
-    char text[REACHED_TEXT_MAX] = {0};
-    uint64_t position;
-    memcpy(text, found.data, found.size < sizeof text - 1 ? found.size : sizeof text - 1);
-    return sscanf(text, "warren log position %" SCNu64, &position) == 1 ? position : 1;
+    struct checked_text found;
+    int code = checked_file_read(fs, path, &found, err);
+    if (code && code != ERR_CORRUPT) return code;
+    bool sound = !code && sscanf(found.text, "warren log position %" SCNu64, position) == 1;
+    if (!code) mem_free(found.text);
+    if (sound) return 0;
+    return (int)err_set(err, ERR_CORRUPT,
+                        "%s is damaged, so this node cannot verify that its write-ahead log is complete. If no file of "
+                        "the log was deleted, write \"warren log position 1\" into it; otherwise replace the node",
+                        path);
+}
+
+int reached_create(struct fs *fs, const char *path, struct err *err)
+{
+    return fs_exists(fs, path) ? 0 : write_position(fs, path, 0, err);
 }
 
 int reached_open(struct reached *r, struct fs *fs, struct executor *executor, const char *path, const struct log *log,
                  struct err *err)
 {
-    uint8_t *found;
-    size_t size;
     *r = (struct reached){.fs = fs, .executor = executor, .log = log, .at_open = log_durable(log)};
     snprintf(r->path, sizeof r->path, "%s", path);
-    int code = fs_read_file(fs, path, &found, &size, err);
-    if (code) return code == ERR_NOT_FOUND ? 0 : code;
-    r->began = true;
-    r->written = position_in(slice_of(found, size));
-    mem_free(found);
+    int code = read_position(fs, path, &r->written, err);
+    if (code && code != ERR_NOT_FOUND) return code;
+    r->began = r->written > 0;
+    if (log_lost_its_end(log))
+        return (int)err_set(err, ERR_REFUSED,
+                            "the write-ahead log ends at position %" PRIu64 ", but this node had written more: files of "
+                            "it are missing or damaged at its end. Put them back; or forget this node, and let the "
+                            "machine join as a new one (a new node.id, --reset)",
+                            log_end(log));
     /* Positions leap at a start, far beyond any file that is missing; only reached_accept() writes where they leapt to. */
     if (log_end(log) >= r->written || r->at_open == r->written) return 0;
     return (int)err_set(err, ERR_REFUSED,

@@ -5,7 +5,7 @@
  * lost. The file beside the log's folder says up to which position everything was durable; a log that ends before is
  * refused. It is written behind the log's back, every ten seconds (sooner when the log grows fast) and at the end, so what
  * it says is never too much; and the first time before anybody hears what the log has, so that a member that has promised
- * something has the file.
+ * something has a position above 0 in it.
  *
  *     warren log position 4711
  *
@@ -28,18 +28,21 @@ struct reached {
     struct executor *executor;
     const struct log *log;
     char path[REACHED_PATH_MAX];
-    bool began;       /* the file was there: this shard has held data before */
+    bool began;       /* the position was above 0: this shard has held data before */
     uint64_t at_open; /* the log's position then: what the start adds is not durable before it grows */
     uint64_t written, writing;
     uint64_t again_ms;
     bool busy;
 };
 
-/* `log` is open, and nothing was appended to it. ERR_REFUSED: it ends too early; `err` says what to do. */
+/* Writes position 0 unless the file exists. Once every shard has the file, a missing one is a sign of lost data. */
+int reached_create(struct fs *fs, const char *path, struct err *err);
+
+/* `log` is open, and nothing was appended to it. ERR_CORRUPT: the file is damaged. ERR_REFUSED: the log ends too early; `err` says what to do. */
 int reached_open(struct reached *r, struct fs *fs, struct executor *executor, const char *path, const struct log *log,
                  struct err *err);
-/* Something became durable, and nobody has heard of it yet. Blocks once in the life of a log: it writes the file if there is
- * none. */
+/* Something became durable, and nobody has heard of it yet. Blocks once in the life of a log: it writes the first
+ * position. */
 void reached_durable(struct reached *r);
 void reached_turn(struct reached *r, uint64_t now_ms); /* cheap; call every second or so */
 bool reached_idle(const struct reached *r);

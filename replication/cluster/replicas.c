@@ -5,6 +5,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "replication/sys/checked_file.h"
 
 static const char title[] = "warren replicas 1\n";
 static const char *const words[] = {
@@ -24,15 +25,11 @@ static bool take_line(const char *line, struct replica *replicas, uint32_t group
 
 int replicas_read(struct fs *fs, const char *path, struct replica *replicas, uint32_t group_count, struct err *err)
 {
-    uint8_t *data;
-    size_t size;
-    int code = fs_read_settled(fs, path, &data, &size, err);
+    struct checked_text found;
+    int code = checked_file_read(fs, path, &found, err);
     if (code) return code;
     memset(replicas, 0, group_count * sizeof *replicas);
-    char *text = mem_alloc(size + 1), *rest = NULL;
-    memcpy(text, data, size);
-    text[size] = 0;
-    mem_free(data);
+    char *text = found.text, *rest = NULL;
     bool fine = !strncmp(text, title, strlen(title));
     for (char *line = fine ? strtok_r(text + strlen(title), "\n", &rest) : NULL; line && fine;
          line = strtok_r(NULL, "\n", &rest))
@@ -57,9 +54,22 @@ int replicas_write(struct fs *fs, const char *path, const struct replica *replic
         line[size++] = '\n';
         buf_put(&b, line, (size_t)size);
     }
-    int code = fs_write_file(fs, path, buf_slice(&b), err);
+    /* Versions up to feature level 4 refuse a line that they do not know, but ignore the rest of a line. An empty list has no
+     * line to carry the checksum, and needs none: it is compared with the title, byte for byte. */
+    bool empty = b.size == strlen(title);
+    if (!empty) b.data[b.size - 1] = ' ';
+    int code = (empty ? fs_write_file : checked_file_write)(fs, path, buf_slice(&b), err);
     buf_close(&b);
     return code;
+}
+
+bool replicas_lack_checksum(struct fs *fs, const char *path)
+{
+    struct checked_text found;
+    if (checked_file_read(fs, path, &found, NULL)) return false;
+    bool lacks = !found.has_checksum && strcmp(found.text, title) != 0;
+    mem_free(found.text);
+    return lacks;
 }
 
 uint32_t replica_founders(const struct replica *r, struct group_member *members)

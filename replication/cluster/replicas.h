@@ -1,6 +1,6 @@
 /* Which groups a shard holds a replica of: a small text file beside its log, so that a restart opens what was there and
- * nothing else. It is written before a replica is opened and before what it leaves behind is removed: a group that the
- * file does not name may have rests in the log and on the disk, which the next start removes.
+ * nothing else. It is written before a replica is opened and before what it leaves behind is removed: a dropped
+ * replica may have rests in the log and on the disk, which the next start removes if the log agrees that it was dropped.
  *
  *     warren replicas 1
  *     0 founder
@@ -32,6 +32,8 @@ static inline bool replica_is_here(const struct replica *r)
 int replicas_read(struct fs *fs, const char *path, struct replica *replicas, uint32_t group_count, struct err *err);
 int replicas_write(struct fs *fs, const char *path, const struct replica *replicas, uint32_t group_count,
                    struct err *err);
+/* True if the file is as an older version or an operator wrote it. */
+bool replicas_lack_checksum(struct fs *fs, const char *path);
 
 /* A spare group's first configuration. Fills `members` (GROUP_MEMBERS_MAX at most); returns how many. */
 uint32_t replica_founders(const struct replica *r, struct group_member *members);

@@ -132,6 +132,9 @@ void group_library_init(void);
 
 /* True: what is here of a replica is below its floor. It must be opened empty: remove log and files first. */
 bool group_below_floor(struct log *log, struct store *store, uint32_t id, struct group_floor floor);
+/* True if the newest configuration in the log, or else in `store` (may be NULL), has `node` as a member and is not below
+ * `floor`: the replica was added again after it was dropped there. */
+bool group_rejoined(struct log *log, struct store *store, uint32_t id, uint8_t node, struct group_floor floor);
 /* Opens the replica. The log must have been opened (its state is taken from it). ERR_CORRUPT and its kin say what and
  * where. */
 int group_open(struct group **group, const struct group_params *params, uint64_t now_ms, struct err *err);

@@ -125,6 +125,32 @@ bool group_below_floor(struct log *log, struct store *store, uint32_t id, struct
     return index && change_is_below(term, index, floor);
 }
 
+static bool has_member(struct slice configuration, uint8_t node)
+{
+    struct group_member members[GROUP_MEMBERS_MAX];
+    uint32_t count = core_configuration_decode(configuration, members);
+    for (uint32_t i = 0; i < count; i++)
+        if (members[i].node == node) return true;
+    return false;
+}
+
+bool group_rejoined(struct log *log, struct store *store, uint32_t id, uint8_t node, struct group_floor floor)
+{
+    struct log_group_state state;
+    struct store_manifest m = {0};
+    log_group_state(log, id, &state);
+    for (uint64_t i = state.last_index; i >= state.first_index; i--) {
+        if (log_entry_type(log, id, i) != ENTRY_CHANGE) continue;
+        struct entry *e = log_entry(log, id, i, NULL);
+        CHECK(e); /* recovery has just read it */
+        bool member = has_member(part_slice(e->parts[0]), node) && !change_is_below(e->term, i, floor);
+        entry_unref(e);
+        return member;
+    }
+    if (store) store_manifest(store, &m);
+    return m.index && has_member(m.configuration, node) && !change_is_below(m.term, m.configuration_index, floor);
+}
+
 int group_open(struct group **out, const struct group_params *params, uint64_t now_ms, struct err *err)
 {
     struct group *g = mem_zalloc(sizeof *g);
@@ -145,6 +171,7 @@ int group_open(struct group **out, const struct group_params *params, uint64_t n
     if (!code) code = reconcile_log(g, &state, start.snapshot_index, start.snapshot_term, err);
     bool empty = !start.snapshot_index && state.last_index < state.first_index;
     if (!code && empty && params->began) code = refuse_amnesia(err);
+    if (!code) code = store_remove_orphans(params->store, err);
     if (code) {
         mem_free(g);
         return code;

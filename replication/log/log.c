@@ -158,6 +158,7 @@ bool log_idle(const struct log *l)
 static void write_farewell(struct log *l)
 {
     struct flush *f = &l->flushes[l->filling];
+    if (l->torn.pending) return; /* nothing was written since the start */
     if (!l->file_count || l->broken || l->waiting || l->durable != l->next_lsn || !l->files[l->file_count - 1]->file) return;
     f->file = l->files[l->file_count - 1];
     f->log = l;
@@ -192,6 +193,7 @@ void log_close(struct log *l)
     mem_free(l->trails);
     mem_free(l->cache);
     mem_free(l->free_files);
+    mem_free(l->torn.files);
     mem_free(l->directory);
     mem_free(l);
 }

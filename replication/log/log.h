@@ -51,6 +51,9 @@ struct log_group_state {
 int log_open(struct log **log, const struct log_params *params, struct err *err);
 void log_close(struct log *log); /* nothing may be in flight: log_idle() */
 bool log_idle(const struct log *log);
+/* True if recovery found that the newest file is missing, cut short or unreadable although it held durable records. A node
+ * must not vote with such a log. The first flush accepts the loss. */
+bool log_lost_its_end(const struct log *log);
 void log_group_state(const struct log *log, uint32_t group, struct log_group_state *state);
 
 /* Appends to the open flush. Nothing is written before log_flush() or the end of a flush under way. Each returns the

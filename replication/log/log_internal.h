@@ -94,6 +94,20 @@ struct ahead {
     bool running;
 };
 
+struct log_mark {
+    uint64_t position; /* 0: there is no mark */
+    uint64_t file_size;
+};
+
+/* What recovery found behind the end of the log. The first flush deletes it, so a start that is refused deletes nothing. */
+struct torn_end {
+    bool pending;
+    uint64_t *files; /* sequences of files that a flush began which never became durable */
+    size_t file_count, file_capacity;
+    struct log_file *resumed; /* the last file, if new records follow its old ones; its rest is cleared first */
+    uint64_t offset;          /* of that rest */
+};
+
 struct cached {
     uint32_t group;
     uint64_t index;
@@ -116,6 +130,9 @@ struct log {
     bool stuck;            /* none has gone through since */
     bool tight;
     struct ahead ahead;
+    struct log_mark mark; /* these two belong to the writer once the log is open */
+    struct torn_end torn;
+    bool lost_end;
     struct cached *cache; /* ring, oldest first */
     size_t cache_head, cache_count, cache_capacity;
     uint64_t cache_bytes;
@@ -165,6 +182,12 @@ void file_header_payload(const struct log *l, struct buf *b, uint64_t sequence, 
 
 /* recover.c */
 int log_recover(struct log *l, struct err *err);
+int torn_end_remove(struct log *l, struct err *err); /* on the writer's thread, before the first record is written */
+
+/* mark.c */
+void mark_take_name(struct log *l, const char *name); /* of a file in the log's folder; other names are ignored */
+int mark_move(struct log *l, struct log_mark to, struct err *err); /* on the writer's thread */
+bool mark_is_reached(const struct log *l, uint64_t end_lsn);       /* by the files that recovery found */
 
 /* replay.c: what the records say, in their order. Files at the start may be gone, with entries that nobody needs. */
 struct replay;                                                    /* one per group */

@@ -21,6 +21,7 @@ static void on_name(void *arg, const char *name)
     struct found *found = arg;
     uint64_t sequence;
     char end[8];
+    mark_take_name(found->log, name);
     if (sscanf(name, "%16" SCNx64 ".%4s", &sequence, end) != 2 || strlen(name) < 20) return;
     if (!strcmp(end, "wal")) {
         found->sequences = mem_grow(found->sequences, &found->capacity, found->count + 1, sizeof *found->sequences);
@@ -104,8 +105,6 @@ struct scan {
     struct replay *replays;            /* NULL: no file yet */
     uint64_t want;                     /* LSN expected next */
     uint64_t end_sequence, end_offset; /* where that is */
-    uint64_t *dropped;                 /* sequences of files that a flush began which never became durable */
-    size_t dropped_count, dropped_capacity;
 };
 
 static struct log_file *keep_file(struct log *l, const struct loaded *f)
@@ -173,10 +172,11 @@ static int wrong_states(const struct loaded *f, struct err *err)
  * knows better. */
 static int take_file(struct scan *s, const struct loaded *f, struct err *err)
 {
+    struct torn_end *torn = &s->log->torn;
     if (!f->valid) {
         uint64_t claim = claim_in(f, 0);
-        s->dropped = mem_grow(s->dropped, &s->dropped_capacity, s->dropped_count + 1, sizeof *s->dropped);
-        s->dropped[s->dropped_count++] = f->sequence;
+        torn->files = mem_grow(torn->files, &torn->file_capacity, torn->file_count + 1, sizeof *torn->files);
+        torn->files[torn->file_count++] = f->sequence;
         return claim > s->want ? hole(s, f->sequence, 0, claim, err) : 0;
     }
     if (f->first_lsn < f->previous_end)
@@ -184,13 +184,13 @@ static int take_file(struct scan *s, const struct loaded *f, struct err *err)
                             "file %016" PRIx64 ".wal, offset 0: it begins at position %" PRIu64
                             ", but says that the file before ends at %" PRIu64,
                             f->sequence, f->first_lsn, f->previous_end);
-    bool headless = s->dropped_count > 0; /* a file without a header came before */
+    bool headless = torn->file_count > 0; /* a file without a header came before */
     if (!s->replays) {
-        if (headless) return hole(s, s->dropped[0], 0, f->first_lsn, err);
+        if (headless) return hole(s, torn->files[0], 0, f->first_lsn, err);
         s->replays = replay_create(s->log, f->states);
         if (!s->replays) return wrong_states(f, err);
     } else if (f->previous_end > s->want) {
-        return hole(s, headless ? s->dropped[0] : s->end_sequence, headless ? 0 : s->end_offset, f->previous_end, err);
+        return hole(s, headless ? torn->files[0] : s->end_sequence, headless ? 0 : s->end_offset, f->previous_end, err);
     } else if (f->previous_end < s->want) {
         return (int)err_set(err, ERR_CORRUPT,
                             "file %016" PRIx64 ".wal, offset 0: it follows position %" PRIu64
@@ -216,11 +216,32 @@ static int scan_all(struct scan *s, const struct found *found, struct err *err)
     return code;
 }
 
-static void remove_file(struct log *l, uint64_t sequence)
+static int clear_rest(struct fs *fs, const struct log_file *f, uint64_t from, struct err *err)
 {
-    char path[LOG_PATH_SIZE];
-    file_path(l, sequence, false, path, sizeof path);
-    l->params.fs->unlink(l->params.fs, path, NULL); /* left behind, it is dropped by the next recovery */
+    uint8_t *zeros = mem_zalloc(REWRITE_SIZE);
+    int code = 0;
+    for (; from < f->size && !code; from += REWRITE_SIZE) {
+        struct iovec part = {zeros, f->size - from < REWRITE_SIZE ? (size_t)(f->size - from) : REWRITE_SIZE};
+        code = fs->pwritev(f->file, &part, 1, from, err);
+    }
+    mem_free(zeros);
+    return code ? code : fs->sync(f->file, err);
+}
+
+/* What lies behind the end must be gone for good before new records take its positions. */
+int torn_end_remove(struct log *l, struct err *err)
+{
+    struct fs *fs = l->params.fs;
+    const struct torn_end *torn = &l->torn;
+    CHECK(torn->pending);
+    for (size_t i = 0; i < torn->file_count; i++) {
+        char path[LOG_PATH_SIZE];
+        file_path(l, torn->files[i], false, path, sizeof path);
+        int code = fs->unlink(fs, path, err);
+        if (code && code != ERR_NOT_FOUND) return code;
+    }
+    int code = torn->file_count ? fs->sync_dir(fs, l->directory, err) : 0;
+    return code || !torn->resumed ? code : clear_rest(fs, torn->resumed, torn->offset, err);
 }
 
 static int rewrite(struct fs *fs, struct file *file, uint64_t from, uint64_t to, struct err *err)
@@ -248,7 +269,7 @@ static int settle_file(struct log *l, struct log_file *f, uint64_t sure, struct 
     char path[LOG_PATH_SIZE];
     bool whole = sure <= f->first_lsn, settled = sure >= f->end_lsn && !whole;
     file_path(l, f->sequence, false, path, sizeof path);
-    int code = fs->open(fs, path, settled ? FS_READ_ONLY : 0, &f->file, err);
+    int code = fs->open(fs, path, settled && f->ended ? FS_READ_ONLY : 0, &f->file, err);
     uint64_t from = whole ? 0 : f->data_start + (sure - f->first_lsn);
     if (!code && !settled) code = rewrite(fs, f->file, from, f->data_start + (f->end_lsn - f->first_lsn), err);
     return code ? code : fs->sync(f->file, err);
@@ -259,10 +280,21 @@ static int settle_files(struct log *l, const struct scan *s, struct err *err)
     struct fs *fs = l->params.fs;
     int code = 0;
     for (size_t i = 0; i < l->file_count && !code; i++) code = settle_file(l, l->files[i], s->sure, err);
-    for (size_t i = 0; i < s->dropped_count && !code; i++) remove_file(l, s->dropped[i]);
     while (l->free_count > LOG_FREE_FILES_MIN && !code) file_remove_free(l);
     l->free_least = l->free_count;
     return code ? code : fs->sync_dir(fs, l->directory, err);
+}
+
+/* A new file needs free space, which another program may take at any moment. The last file has its blocks already. */
+static void resume_if_space_is_short(struct log *l, const struct scan *s)
+{
+    uint64_t free_bytes = 0;
+    if (!l->params.reserve || !l->file_count) return;
+    l->params.fs->free_bytes(l->params.fs, l->directory, &free_bytes, NULL);
+    if (l->free_count && free_bytes >= l->params.file_size) return;
+    l->torn.resumed = l->files[l->file_count - 1];
+    l->torn.resumed->ended = false;
+    l->torn.offset = s->end_offset;
 }
 
 int log_recover(struct log *l, struct err *err)
@@ -273,15 +305,23 @@ int log_recover(struct log *l, struct err *err)
     int code = l->params.fs->list(l->params.fs, l->directory, on_name, &found, err);
     if (found.count) qsort(found.sequences, found.count, sizeof *found.sequences, by_number);
     if (!code) code = scan_all(&scan, &found, err);
+    if (!code) resume_if_space_is_short(l, &scan);
     if (!code) code = settle_files(l, &scan, err);
     mem_free(found.sequences);
-    mem_free(scan.dropped);
     replay_destroy(scan.replays);
     if (code) return code;
     for (uint32_t g = 0; g < l->params.group_count; g++) trail_count_bytes(l, &l->trails[g]);
-    /* New records go to a new file, so far ahead that nothing stale behind the old end can be taken for them. */
+    l->lost_end = !mark_is_reached(l, scan.want);
+    l->torn.pending = true;
+    /* Usually new records go to a new file, so far ahead that nothing stale behind the old end can be taken for them. */
+    bool leaps = l->file_count && !l->torn.resumed;
     l->claim = scan.want;
-    l->next_lsn = l->file_count ? ((scan.want >> LOG_REOPEN_GAP_SHIFT) + 2) << LOG_REOPEN_GAP_SHIFT : scan.want;
+    l->next_lsn = leaps ? ((scan.want >> LOG_REOPEN_GAP_SHIFT) + 2) << LOG_REOPEN_GAP_SHIFT : scan.want;
     l->durable = l->next_lsn;
     return 0;
+}
+
+bool log_lost_its_end(const struct log *l)
+{
+    return l->lost_end;
 }

@@ -69,7 +69,8 @@ int flush_write(struct flush *f)
     struct log_file *file = f->file;
     size_t opened = 0;
     uint64_t offset = 0;
-    int code = 0;
+    bool first = f->log->torn.pending;
+    int code = first ? torn_end_remove(f->log, &f->err) : 0;
     buf_clear(&f->bytes);
     for (size_t i = 0; i < f->count && !code; i++) {
         struct record *r = &f->records[i];
@@ -86,6 +87,8 @@ int flush_write(struct flush *f)
     }
     if (!code) code = write_bytes(f, file, offset);
     if (!code) code = sync_file(f, file);
+    if (!code && (first || opened)) code = mark_move(f->log, (struct log_mark){f->end_lsn, file->size}, &f->err);
+    if (!code && first) f->log->torn.pending = false;
     return code;
 }
 

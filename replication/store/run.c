@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/uio.h>
+#include <zlib.h>
 
 #include "replication/store/store_internal.h"
 
@@ -167,14 +168,20 @@ struct departure {
     struct job job;
     struct store *store;
     char data[RUN_PATH_MAX], index[RUN_PATH_MAX];
+    uint64_t number;
     bool retires;
 };
 
-static int mark_retired(struct fs *fs, const char *index_path, struct err *err)
+uint32_t run_retired_check(uint64_t number)
+{
+    return (uint32_t)crc32(RUN_RETIRED, (const uint8_t *)&number, sizeof number) | 1;
+}
+
+static int write_flags(struct fs *fs, const char *index_path, uint64_t number, bool retired, struct err *err)
 {
     struct file *index;
-    const uint8_t flag = RUN_RETIRED;
-    struct iovec part = {(void *)&flag, 1};
+    struct run_head head = {.flags = retired ? RUN_RETIRED : 0, .flags_check = retired ? run_retired_check(number) : 0};
+    struct iovec part = {(uint8_t *)&head + RUN_HEAD_FLAGS_AT, offsetof(struct run_head, unused) - RUN_HEAD_FLAGS_AT};
     int code = fs->open(fs, index_path, 0, &index, err);
     if (code) return code;
     code = fs->pwritev(index, &part, 1, RUN_HEAD_FLAGS_AT, err);
@@ -191,7 +198,7 @@ static void run_departure(struct job *job)
     if (!d->retires) { /* if they stay, the next start removes them */
         fs->unlink(fs, d->data, NULL);
         fs->unlink(fs, d->index, NULL);
-    } else if (!mark_retired(fs, d->index, NULL) && !fs->open(fs, d->data, FS_TRUNCATE, &data, NULL)) {
+    } else if (!write_flags(fs, d->index, d->number, true, NULL) && !fs->open(fs, d->data, FS_TRUNCATE, &data, NULL)) {
         fs->close(data);
     }
 }
@@ -208,6 +215,7 @@ static void depart(struct run *r, bool retires)
 {
     struct departure *d = mem_zalloc(sizeof *d);
     *d = (struct departure){.job = {.run = run_departure, .done = on_departed}, .store = r->store, .retires = retires};
+    d->number = r->number;
     run_paths(r->store, r->number, d->data, d->index);
     r->store->reads++;
     r->store->runs.departures++;
@@ -384,6 +392,20 @@ int run_sync(const struct store *store, uint64_t number, bool *lost, struct err 
 
 /* --- at start --- */
 
+/* A flag without its checksum was set by an older version, or by a flipped bit. The run's bytes tell which. */
+static int judge_flags(struct run *r, const char *path, const struct run_head *head, struct err *err)
+{
+    if (!head->flags && !head->flags_check) return 0;
+    if (head->flags != RUN_RETIRED || (head->flags_check && head->flags_check != run_retired_check(r->number)))
+        return (int)err_set(err, ERR_CORRUPT, "%s: its header is damaged", path);
+    struct manifest_run named = {r->number, r->queue, r->first, r->next, r->size, r->lines};
+    int code = head->flags_check ? ERR_NOT_FOUND : run_verify(r->store, &named, err);
+    if (code && code != ERR_NOT_FOUND && code != ERR_CORRUPT) return code;
+    r->retired = code != 0;
+    /* Written in either case: only the cache may have had the flag. */
+    return write_flags(r->store->params.fs, path, r->number, r->retired, err);
+}
+
 static int read_head(struct run *r, const char *path, struct file *index, struct err *err)
 {
     struct run_head head;
@@ -395,8 +417,7 @@ static int read_head(struct run *r, const char *path, struct file *index, struct
     if (head.version != RUN_VERSION)
         return (int)err_set(err, ERR_VERSION, "%s: its format version is %u, this build reads %d", path, head.version,
                             RUN_VERSION);
-    r->retired = head.flags & RUN_RETIRED;
-    return 0;
+    return judge_flags(r, path, &head, err);
 }
 
 static int check_size(struct run *r, const char *path, struct file *file, uint64_t wanted, struct err *err)
@@ -416,7 +437,6 @@ int run_check_files(struct run *r, struct err *err)
     int code = fs->open(fs, index_path, FS_READ_ONLY, &index, err);
     if (code) return (int)err_wrap(err, "the manifest names a run that cannot be opened");
     code = read_head(r, index_path, index, err);
-    if (!code && r->retired) code = mark_retired(fs, index_path, err); /* only the cache may have had the flag */
     if (!code && !r->retired) {
         code = fs->open(fs, data_path, FS_READ_ONLY, &data, err);
         if (!code) code = check_size(r, data_path, data, r->size, err);

@@ -23,10 +23,14 @@ struct run_head {
     uint32_t version;
     uint64_t number, queue, first;
     uint8_t flags;
-    uint8_t zero[31];
+    uint8_t zero[3];
+    uint32_t flags_check; /* run_retired_check(); 0 if no flag is set, or if a version up to feature level 4 set it */
+    uint8_t unused[24];
 };
 _Static_assert(sizeof(struct run_head) == RUN_HEAD_SIZE, "lines begin behind it");
 enum { RUN_HEAD_FLAGS_AT = offsetof(struct run_head, flags) };
+
+uint32_t run_retired_check(uint64_t number);
 
 /* What was appended and is not in the files. */
 struct run_buffer {

@@ -49,6 +49,7 @@ int run_file_mark_dropped(const struct store *store, const struct manifest *m, u
     CHECK(run_of_file(m, file, &run));
     struct run_head head = {
         .version = RUN_VERSION, .number = run.number, .queue = run.queue, .first = run.first, .flags = RUN_RETIRED};
+    head.flags_check = run_retired_check(run.number);
     memcpy(head.magic, RUN_MAGIC, sizeof head.magic);
     run_paths(store, run.number, data_path, index_path);
     int code = fs->open(fs, data_path, FS_CREATE, &data, err); /* a run has both names, though none of its bytes came */
@@ -122,7 +123,7 @@ static bool follows(const struct run_line *line, uint64_t at, uint64_t size)
 
 static int verify(struct fs *fs, struct file *index, struct file *data, const struct manifest_run *run, struct err *err)
 {
-    struct run_line lines[VERIFY_LINES];
+    struct run_line lines[VERIFY_LINES] = {0};
     struct buf bytes = {0};
     uint64_t at = 0;
     int code = 0;

@@ -300,8 +300,7 @@ static void on_name(void *arg, const char *name)
     if (!map_u64_get(&o->store->segments, key_of(lineage, id))) buf_put(&o->names, name, strlen(name) + 1);
 }
 
-/* What a checkpoint or a transfer left behind when the process died. */
-static int remove_orphans(struct store *store, struct err *err)
+int store_remove_orphans(struct store *store, struct err *err)
 {
     struct fs *fs = store->params.fs;
     struct orphans o = {.store = store};
@@ -347,7 +346,6 @@ int store_open(struct store **out, const struct store_params *params, struct err
     snprintf(store->directory, sizeof store->directory, "%s", params->directory);
     int code = fs_make_folder(params->fs, store->directory, err);
     if (!code) code = read_manifest(store, err);
-    if (!code) code = remove_orphans(store, err);
     if (code) free_store(store);
     else *out = store;
     return code;

@@ -58,6 +58,9 @@ struct store_manifest {
 };
 
 int store_open(struct store **store, const struct store_params *params, struct err *err);
+/* Deletes the files that the manifest does not name: what a checkpoint or a transfer left behind when the process died. Call
+ * it before anything is written, and only once the log has confirmed that the manifest is neither missing nor outdated. */
+int store_remove_orphans(struct store *store, struct err *err);
 void store_close(struct store *store); /* no checkpoint, read or transfer may run */
 bool store_idle(const struct store *store);
 void store_fail(struct store *store, const struct err *err); /* tells the owner */

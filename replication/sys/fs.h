@@ -56,11 +56,16 @@ int fs_read_file(struct fs *fs, const char *path, uint8_t **data, size_t *size, 
 /* The same for a file that fs_write_file() made: the process that did may have died before its name was on the disk. It is
  * when this returns, so what follows from the content may be written elsewhere. */
 int fs_read_settled(struct fs *fs, const char *path, uint8_t **data, size_t *size, struct err *err);
+/* False only if the file is known to be missing. */
+bool fs_exists(struct fs *fs, const char *path);
 /* Makes a folder so that it is there after a crash; one that is there already, too. The one above is there, and will be. */
 int fs_make_folder(struct fs *fs, const char *path, struct err *err);
 /* The same with all folders above it. */
 int fs_make_folders(struct fs *fs, const char *path, struct err *err);
 /* Writes a file so that it is there whole or not at all: temporary name, sync, rename, sync of the folder. */
 int fs_write_file(struct fs *fs, const char *path, struct slice content, struct err *err);
+/* Writes over an existing file, which needs no free space on most file systems. This is atomic only if `content` fits into one
+ * sector. It must not be shorter than what is there. */
+int fs_overwrite_file(struct fs *fs, const char *path, struct slice content, struct err *err);
 
 #endif

@@ -44,6 +44,14 @@ int fs_read_settled(struct fs *fs, const char *path, uint8_t **data, size_t *siz
     return code;
 }
 
+bool fs_exists(struct fs *fs, const char *path)
+{
+    struct file *f;
+    int code = fs->open(fs, path, FS_READ_ONLY, &f, NULL);
+    if (!code) fs->close(f);
+    return code != ERR_NOT_FOUND;
+}
+
 int fs_make_folder(struct fs *fs, const char *path, struct err *err)
 {
     char above[FS_PATH_MAX];
@@ -69,10 +77,10 @@ int fs_make_folders(struct fs *fs, const char *path, struct err *err)
     return 0;
 }
 
-static int write_and_sync(struct fs *fs, const char *path, struct slice content, struct err *err)
+static int write_and_sync(struct fs *fs, const char *path, int flags, struct slice content, struct err *err)
 {
     struct file *f;
-    int code = fs->open(fs, path, FS_CREATE | FS_TRUNCATE, &f, err);
+    int code = fs->open(fs, path, flags, &f, err);
     if (code) return code;
     struct iovec part = {(void *)content.data, content.size};
     if (content.size) code = fs->pwritev(f, &part, 1, 0, err);
@@ -86,10 +94,15 @@ int fs_write_file(struct fs *fs, const char *path, struct slice content, struct 
     char temporary[FS_PATH_MAX], folder[FS_PATH_MAX];
     snprintf(temporary, sizeof temporary, "%s.new", path);
     folder_of(path, folder, sizeof folder);
-    int code = write_and_sync(fs, temporary, content, err);
+    int code = write_and_sync(fs, temporary, FS_CREATE | FS_TRUNCATE, content, err);
     if (!code) code = fs->rename(fs, temporary, path, err);
     if (!code) code = fs->sync_dir(fs, folder, err);
     return code;
+}
+
+int fs_overwrite_file(struct fs *fs, const char *path, struct slice content, struct err *err)
+{
+    return write_and_sync(fs, path, 0, content, err);
 }
 
 int fs_unlink_bulk(struct fs *fs, const char *path, struct err *err)

@@ -3,6 +3,7 @@
  * the others refuse the second. Then somebody puts back what was there. */
 #include <stdio.h>
 
+#include "replication/sys/checked_file.h"
 #include "tests/sim/sim.h"
 
 enum { TOUCHED_PERCENT = 15, COPIED_PERCENT = 30, BACK_AFTER_MS = 100 };
@@ -10,6 +11,7 @@ enum { TOUCHED_PERCENT = 15, COPIED_PERCENT = 30, BACK_AFTER_MS = 100 };
 struct deletion {
     struct fs *fs;
     char folder[LAYOUT_PATH_MAX];
+    bool mark_too;
 };
 
 static void delete_wal(void *arg, const char *name)
@@ -17,7 +19,7 @@ static void delete_wal(void *arg, const char *name)
     struct deletion *d = arg;
     char path[LAYOUT_PATH_MAX + 32];
     struct err err;
-    if (!strstr(name, ".wal")) return;
+    if (!strstr(name, ".wal") && !(d->mark_too && strstr(name, "synced-"))) return;
     snprintf(path, sizeof path, "%s/%s", d->folder, name);
     d->fs->unlink(d->fs, path, &err);
 }
@@ -27,8 +29,12 @@ static bool knows_its_log(const struct sim_node *n)
 {
     char path[LAYOUT_PATH_MAX];
     for (uint16_t s = 0; s < n->shard_count; s++) {
+        struct checked_text found;
         layout_reached_path(path, "", n->layout.side, s);
-        if (!disk_file_size(n->disk, path)) return false;
+        if (checked_file_read(disk_fs(n->disk), path, &found, NULL)) return false;
+        bool began = strcmp(found.text, "warren log position 0\n") != 0;
+        mem_free(found.text);
+        if (!began) return false;
     }
     return true;
 }
@@ -40,7 +46,7 @@ static void delete_log(struct sim_node *n)
     n->whole = disk_after_kill(n->disk);
     struct fs *names = disk_fs(n->whole); /* of the copy: a folder that is listed does not change */
     for (uint16_t s = 0; s < n->shard_count; s++) {
-        struct deletion d = {.fs = disk_fs(n->disk)};
+        struct deletion d = {.fs = disk_fs(n->disk), .mark_too = n->w->options.bugs.forget_log};
         char path[LAYOUT_PATH_MAX];
         layout_path(d.folder, "", n->layout.side, s, "log");
         names->list(names, d.folder, delete_wal, &d, &err);

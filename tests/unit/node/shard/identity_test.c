@@ -36,7 +36,7 @@ static const char *path_in(const struct bench *b, const char *name)
 
 static void bench_close(struct bench *b)
 {
-    static const char *const names[] = {"agent", "epoch", "identity", "removed", "shards"};
+    static const char *const names[] = {"agent", "epoch", "identity", "removed", "shards", "reached-0", "reached-1"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) unlink(path_in(b, names[i]));
     rmdir(path_in(b, "shard-0"));
     assert_int_equal(rmdir(b->folder), 0);
@@ -251,9 +251,46 @@ static void a_program_that_knows_one_number_only_is_kept_out(void **state)
     bench_close(&b);
 }
 
+static void read_file(const struct bench *b, const char *name, char *text, size_t size)
+{
+    FILE *f = fopen(path_in(b, name), "r");
+    assert_non_null(f);
+    text[fread(text, 1, size - 1, f)] = 0;
+    fclose(f);
+}
+
+static void files_of_an_older_version_open_and_get_checksums(void **state)
+{
+    (void)state;
+    static const char identity[] =
+        "node.id = 3\ncluster.groups = 8\nshards = any\ndata.id = 000102030405060708090a0b0c0d0e0f\n";
+    char text[256];
+    struct bench b;
+    bench_open(&b);
+    write_file(&b, "identity", identity);
+    write_file(&b, "shards", "warren shards 2 side a\n");
+    write_file(&b, "epoch", "7\n");
+    assert_int_equal(start(&b), 8);
+    assert_false(b.settings.identity_has_checksum);
+    identity_add_checksums(&b.settings);
+    assert_int_equal(access(path_in(&b, "reached-1"), F_OK), 0);
+    read_file(&b, "shards", text, sizeof text);
+    assert_ptr_equal(strstr(text, "warren shards 2 side a\n# checksum "), text);
+    read_file(&b, "identity", text, sizeof text);
+    assert_ptr_equal(strstr(text, identity), text); /* what the older version reads is unchanged */
+    assert_int_equal(start(&b), 9);
+    assert_true(b.settings.identity_has_checksum);
+    strstr(text, "0e0f")[0] = '1';
+    write_file(&b, "identity", text);
+    assert_int_equal(start(&b), 0);
+    assert_non_null(strstr(b.err.text, "identity is damaged"));
+    bench_close(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(files_of_an_older_version_open_and_get_checksums),
         cmocka_unit_test(each_life_has_a_higher_number),
         cmocka_unit_test(a_first_start_that_was_cut_short_is_begun_again),
         cmocka_unit_test(a_lost_epoch_refuses_to_start_and_says_what_to_do),

@@ -284,9 +284,80 @@ static void a_damaged_file_is_refused_in_words(void **state)
     disk_destroy(d);
 }
 
+static int verify(struct disk *d, uint16_t shards, uint8_t side, bool has_reached)
+{
+    struct err err;
+    return layout_verify(&(struct layout_change){disk_fs(d), "", GROUPS, FILE_SIZE}, &(struct layout){shards, side},
+                         has_reached, &err);
+}
+
+static void only_the_true_layout_is_believed(void **state)
+{
+    (void)state;
+    struct disk *d = create_node(3);
+    for (uint16_t shards = 1; shards <= 8; shards++) {
+        assert_int_equal(verify(d, shards, LAYOUT_A, false), shards == 3 ? 0 : ERR_CORRUPT);
+        assert_int_equal(verify(d, shards, LAYOUT_B, false), ERR_CORRUPT);
+    }
+    assert_int_equal(check_node(d, 3), 3);
+    disk_destroy(d);
+}
+
+static void a_change_from_the_wrong_side_deletes_nothing(void **state)
+{
+    (void)state;
+    struct err err;
+    struct disk *d = create_node(2);
+    struct layout wrong = {2, LAYOUT_B};
+    assert_int_equal(layout_change(&(struct layout_change){disk_fs(d), "", GROUPS, FILE_SIZE}, &wrong, 3, &err),
+                     ERR_CORRUPT);
+    assert_int_equal(check_node(d, 2), 2);
+    disk_destroy(d);
+}
+
+/* The change is cut off just after its commit, so both sides are complete; then side b goes on. */
+static void a_side_that_is_complete_but_older_is_refused(void **state)
+{
+    (void)state;
+    struct err err;
+    struct layout layout = {0};
+    struct disk *left = NULL;
+    for (uint64_t at = 0; layout.side != LAYOUT_B; at++) {
+        struct disk *d = create_node(1);
+        disk_kill_at(d, at);
+        assert_int_equal(change(d, 1, 2, &err), 0);
+        if (left) disk_destroy(left);
+        left = disk_take_crashed(d);
+        disk_destroy(d);
+        layout_read(disk_fs(left), "", &layout, &err);
+    }
+    assert_int_equal(verify(left, 1, LAYOUT_A, true), 0);
+    assert_int_equal(verify(left, 2, LAYOUT_B, true), 0);
+    struct log *log = open_log(left, layout, 0);
+    append(log, 0, 21, 21, 2);
+    log_flush(log);
+    log_close(log);
+    assert_int_equal(verify(left, 1, LAYOUT_A, true), ERR_CORRUPT);
+    assert_int_equal(verify(left, 2, LAYOUT_B, true), 0);
+    disk_destroy(left);
+}
+
+static void a_shard_that_lost_all_its_files_is_refused(void **state)
+{
+    (void)state;
+    struct disk *d = create_node(2);
+    layout_clean(disk_fs(d), "", &(struct layout){2, LAYOUT_B});
+    assert_int_equal(verify(d, 2, LAYOUT_A, true), ERR_CORRUPT);
+    disk_destroy(d);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_the_true_layout_is_believed),
+        cmocka_unit_test(a_change_from_the_wrong_side_deletes_nothing),
+        cmocka_unit_test(a_side_that_is_complete_but_older_is_refused),
+        cmocka_unit_test(a_shard_that_lost_all_its_files_is_refused),
         cmocka_unit_test(any_number_becomes_any_other),
         cmocka_unit_test(what_does_not_count_any_more_goes),
         cmocka_unit_test(a_power_cut_at_any_moment_loses_nothing),

@@ -201,6 +201,7 @@ static void a_person_may_accept_what_is_left(void **state)
                                 .file_size = 4096,
                                 .failed = on_failed};
     assert_int_equal(log_open(&b->log, &params, &err), 0);
+    vote(b, 1); /* as forcing a group does */
     assert_int_equal(reached_accept(disk_fs(b->disk), path, b->log, &err), 0);
     log_close(b->log);
     assert_int_equal(open_bench(b, &err), 0);
@@ -222,9 +223,42 @@ static void a_lost_file_is_missed_though_older_ones_are_there(void **state)
     assert_int_equal(open_bench(b, &err), ERR_REFUSED);
 }
 
+static void a_file_that_is_newer_than_the_position_is_missed(void **state)
+{
+    struct bench *b = *state;
+    struct err err;
+    struct blob *blob = blob_copy("keeps its file", 14);
+    struct entry *entry = entry_from_blob(ENTRY_COMMAND, 1, 1, blob, 0, blob->size);
+    log_append_entry(b->log, 0, entry);
+    entry_unref(entry);
+    blob_unref(blob);
+    vote(b, 1);
+    close_bench(b);
+    assert_int_equal(open_bench(b, &err), 0);
+    vote(b, 1); /* into a new file */
+    crash(b, false);
+    delete_newest_file(b);
+    assert_int_equal(open_bench(b, &err), ERR_REFUSED);
+}
+
+static void a_damaged_position_is_refused(void **state)
+{
+    struct bench *b = *state;
+    struct err err;
+    vote(b, 3);
+    close_bench(b);
+    assert_true(disk_flip(b->disk, path, strlen("warren log position ")));
+    assert_int_equal(open_bench(b, &err), ERR_CORRUPT);
+    assert_int_equal(fs_write_file(disk_fs(b->disk), path, slice_str("warren log position 1\n"), &err), 0);
+    assert_int_equal(open_bench(b, &err), 0);
+    close_bench(b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_file_that_is_newer_than_the_position_is_missed, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_damaged_position_is_refused, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_log_that_lost_its_only_file_is_refused, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_log_that_lost_its_newest_file_is_refused, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_log_that_is_deleted_right_after_its_first_bytes_is_missed, set_up, tear_down),

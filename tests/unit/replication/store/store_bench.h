@@ -162,7 +162,11 @@ static inline int bench_try_open(struct store_bench *b, struct err *err)
                                   .directory = BENCH_FOLDER,
                                   .failed = on_told,
                                   .arg = b};
-    return store_open(&b->store, &params, err);
+    int code = store_open(&b->store, &params, err);
+    if (code || !(code = store_remove_orphans(b->store, err))) return code;
+    store_close(b->store);
+    b->store = NULL;
+    return code;
 }
 
 static inline void bench_open(struct store_bench *b)
