@@ -4,6 +4,8 @@
 #include "base/err.h"
 #include "base/mem.h"
 
+enum { FLAG_AFTER_OUTAGE = 1, WALL_AT = 2, WALL_SIZE = 6 };
+
 struct entry *entry_create(uint8_t type, uint64_t index, uint64_t term, const struct part *parts, uint32_t part_count)
 {
     CHECK(part_count <= ENTRY_PART_COUNT_MAX);
@@ -46,6 +48,15 @@ struct part entry_header(uint64_t time_ms)
     return (struct part){b, 0, ENTRY_HEADER_SIZE};
 }
 
+struct part entry_header_with_wall(uint64_t time_ms, struct entry_wall wall)
+{
+    struct part header = entry_header(time_ms);
+    uint64_t wall_ms = wall.ms ? wall.ms : 1; /* A clock may really show 0, which would mean "none". */
+    header.blob->data[1] = wall.after_outage ? FLAG_AFTER_OUTAGE : 0;
+    memcpy(header.blob->data + WALL_AT, &wall_ms, WALL_SIZE);
+    return header;
+}
+
 struct part entry_piece_header(const struct entry_piece *p)
 {
     struct part header = entry_header(p->time_ms);
@@ -81,6 +92,16 @@ bool entry_time_ms(const struct entry *e, uint64_t *time_ms)
     if (!has_header(e) || entry_version(e) > ENTRY_VERSION_PIECE) return false;
     memcpy(time_ms, part_slice(e->parts[0]).data + 8, sizeof *time_ms);
     return true;
+}
+
+struct entry_wall entry_wall(const struct entry *e)
+{
+    struct entry_wall wall = {0};
+    if (!has_header(e) || entry_version(e) != ENTRY_VERSION) return wall;
+    const uint8_t *header = part_slice(e->parts[0]).data;
+    wall.after_outage = header[1] & FLAG_AFTER_OUTAGE;
+    memcpy(&wall.ms, header + WALL_AT, WALL_SIZE);
+    return wall;
 }
 
 uint8_t entry_version(const struct entry *e)

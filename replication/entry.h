@@ -3,7 +3,7 @@
  * On the leader an entry is a header part and one part per chunk; on a follower (and after a restart) it is one part with
  * the same bytes. Both read alike through entry_cursor. Layout: docs/formats/entry.md
  *
- *     u8 version (1) | u8[7] zero | le64 time_ms of the leader | chunk | chunk | ...        each chunk starts with le32 its size
+ *     u8 version (1) | u8 flags | le48 wall_ms | le64 time_ms | chunk | chunk | ...        each chunk starts with le32 its size
  *
  * Thread:   any; immutable once sealed, the count is atomic (the log's thread holds one).
  * Lifetime: entry_create()/entry_from_blob() give one reference; entry_unref() drops one and, with the last, the blobs'. */
@@ -33,6 +33,15 @@ void entry_unref(struct entry *e); /* NULL is fine */
 
 /* The header part of a command entry with this clock: a blob with one reference. */
 struct part entry_header(uint64_t time_ms);
+
+/* The leader's wall clock when it sealed an entry. Entries have it from feature level 5. */
+struct entry_wall {
+    uint64_t ms;       /* since 1970; 0: the entry has none */
+    bool after_outage; /* the leader does not know how much time has passed since the entry before */
+};
+enum { ENTRY_CLOCK_STEP_MS = 1000 }; /* A wall clock that moves further against the elapsed time has stepped. */
+struct part entry_header_with_wall(uint64_t time_ms, struct entry_wall wall);
+struct entry_wall entry_wall(const struct entry *e); /* of any entry */
 
 /* Walks the chunks of a command entry.
  *   entry_cursor_init   ERR_VERSION / ERR_FORMAT when the header is not one this build reads

@@ -36,6 +36,9 @@ struct machine_ops {
      * nothing from there on. NULL: all was known. May itself be NULL. */
     const char *(*unknown)(void *machine);
     uint64_t (*time_ms)(void *machine);                 /* of the last entry, as it counts; NULL: it counts no time */
+    /* Whether the machine reads the wall time of entries (struct entry_wall). If so, its time may jump ahead of an
+     * entry's when it adds downtime. NULL: it never does. */
+    bool (*uses_wall_clock)(void *machine);
     /* Counts, since the machine was made, what takes long in a replay though the log has few bytes of it. NULL: nothing does. */
     uint64_t (*replay_work)(void *machine);
     /* Counts the bytes of small messages that have come, for which bulk work makes way (sys/throttle.h). NULL: none do. */

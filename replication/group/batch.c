@@ -55,7 +55,7 @@ static bool worth_it(const struct group *g)
 
 static bool timer_due(const struct group *g)
 {
-    if (g->clock.tell_at_ms && g->clock.tell_at_ms <= g->now_ms) return true;
+    if (clock_deadline_ms(g) <= g->now_ms) return true;
     return g->params.machine.ops->deadline_ms(g->params.machine.self) <= g->machine_ms;
 }
 
@@ -72,13 +72,14 @@ uint64_t batch_deadline_ms(const struct group *g)
     if (!may_be_due(g)) return UINT64_MAX;
     uint64_t at = g->params.machine.ops->deadline_ms(g->params.machine.self);
     if (at != UINT64_MAX) at = at > g->machine_ms ? g->turn_ms + (at - g->machine_ms) : g->turn_ms;
-    return g->clock.tell_at_ms && g->clock.tell_at_ms < at ? g->clock.tell_at_ms : at;
+    uint64_t clock_at = clock_deadline_ms(g);
+    return clock_at < at ? clock_at : at;
 }
 
 static void seal(struct group *g)
 {
     uint32_t count = g->batch_count ? g->batch_count : 1;
-    g->batch[0] = entry_header(g->machine_ms);
+    g->batch[0] = clock_entry_header(g);
     g->batch_count = 0;
     g->batch_bytes = 0;
     if (batch_submit(g, g->batch, count)) g->seen_index = core_last_index(g->core);

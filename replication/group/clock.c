@@ -1,27 +1,74 @@
-/* The time that a machine counts by: TTLs, delays, timeouts, windows. The leader adds what has passed to the last entry's
- * time, so a wall clock that jumps, or that is wrong on one node, changes nothing. Every replica knows when the last
- * entry came, and goes on from there if it leads next.
+/* The two times that a leader writes into its entries (docs/decisions/0024-two-clocks.md).
  *
- * Who has heard no entry since its start knows only what its log says, not how long ago that was. Therefore a leader
- * tells the time when a member has come back and nothing else is written. If all were down the wall clock says how long:
- * that time counts, too. */
+ * Elapsed time is what the machine counts durations by. The leader adds the time that has passed to that of the last
+ * entry, so a wall clock that steps changes nothing. Every replica knows when the last entry arrived, and continues
+ * from there if it leads next. A replica that has received no entry since its start does not know that, so a leader
+ * writes an entry when a member has come back.
+ *
+ * If a new leader has received no entry since its start, it continues from the time of the last applied entry and
+ * marks its first entry as following an outage. The machine then derives the downtime from the wall time. */
 #include "replication/group/group_internal.h"
 
-enum { TELL_AFTER_MS = 1000 /* what clients send in the meantime tells it as well */ };
+enum {
+    TELL_AFTER_MS = 1000, /* An entry that clients cause in the meantime tells the time as well. */
+    ROUNDING_MS = 2,      /* Both clocks count whole milliseconds, so their difference varies by this much. */
+};
+
+static bool uses_wall_clock(const struct group *g)
+{
+    const struct machine *m = &g->params.machine;
+    return m->ops->uses_wall_clock && m->ops->uses_wall_clock(m->self);
+}
 
 void clock_entry(struct group *g, const struct entry *e)
 {
-    uint64_t time_ms;
-    if (!entry_time_ms(e, &time_ms)) return;
-    g->clock = (struct group_clock){.last_ms = time_ms, .at_ms = g->now_ms, .runs = true};
+    struct group_clock *c = &g->clock;
+    if (!entry_time_ms(e, &c->last_ms)) return;
+    c->at_ms = g->now_ms;
+    c->runs = true;
+    c->tell_at_ms = 0;
+    uint64_t wall_ms = entry_wall(e).ms;
+    if (wall_ms) c->offset_ms = (int64_t)(wall_ms - c->last_ms);
 }
 
 void clock_turn(struct group *g, uint64_t wall_ms)
 {
     const struct machine *m = &g->params.machine;
+    struct group_clock *c = &g->clock;
     uint64_t applied_ms = m->ops->time_ms ? m->ops->time_ms(m->self) : 0;
-    uint64_t now_ms = g->clock.runs ? g->clock.last_ms + (g->now_ms - g->clock.at_ms) : wall_ms;
+    /* A machine below feature level 5 cannot count downtime itself, so its time jumps to the wall clock. */
+    uint64_t now_ms = c->runs ? c->last_ms + (g->now_ms - c->at_ms) : uses_wall_clock(g) ? applied_ms : wall_ms;
+    c->wall_ms = wall_ms;
     g->machine_ms = now_ms > applied_ms ? now_ms : applied_ms;
+    if (c->runs && applied_ms > now_ms) { /* The machine has added downtime. Continue from there. */
+        c->offset_ms -= (int64_t)(applied_ms - now_ms);
+        c->last_ms = applied_ms;
+        c->at_ms = g->now_ms;
+    }
+}
+
+/* The machine must see every step of the wall clock, also while no client writes. Pieces carry no wall time, so the
+ * smallest difference is written before them. */
+static bool wall_clock_has_news(const struct group *g)
+{
+    const struct group_clock *c = &g->clock;
+    if (!uses_wall_clock(g)) return false;
+    int64_t moved_ms = (int64_t)(c->wall_ms - g->machine_ms) - c->offset_ms;
+    int64_t tolerance_ms = group_sends_pieces(g) && !g->large.sent ? ROUNDING_MS : ENTRY_CLOCK_STEP_MS;
+    return !c->runs || moved_ms > tolerance_ms || moved_ms < -tolerance_ms;
+}
+
+uint64_t clock_deadline_ms(const struct group *g)
+{
+    if (wall_clock_has_news(g)) return g->turn_ms;
+    return g->clock.tell_at_ms ? g->clock.tell_at_ms : UINT64_MAX;
+}
+
+struct part clock_entry_header(const struct group *g)
+{
+    if (!uses_wall_clock(g)) return entry_header(g->machine_ms);
+    return entry_header_with_wall(g->machine_ms,
+                                  (struct entry_wall){.ms = g->clock.wall_ms, .after_outage = !g->clock.runs});
 }
 
 uint64_t group_machine_ms(const struct group *g)

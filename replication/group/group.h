@@ -162,8 +162,8 @@ void group_link_lost(struct group *g, uint8_t node);
 /* More of a large message of this group has come from a node, and it is not whole yet: who sends it is alive. */
 void group_coming(struct group *g, uint8_t from, uint64_t now_ms);
 
-/* One turn: timers that are due, seal and submit the batch (`clock_ms`: wall clock, looked at when nobody knows how
- * long all were down), send, apply what is committed, checkpoints. Call when anything may have changed; it is cheap when nothing
+/* One turn: timers that are due, seal and submit the batch (`clock_ms`: wall clock, for timestamps and to measure
+ * outages), send, apply what is committed, checkpoints. Call when anything may have changed; it is cheap when nothing
  * has. */
 void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms);
 /* Entries of other groups go to these nodes (a bit for each) now, so they will sync in any case: copies that could wait go along. */

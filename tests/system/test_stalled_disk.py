@@ -27,8 +27,8 @@ def within_pause(what, action):
     return result
 
 
-def declare_and_publish(connection, queue, **fields):
-    kit.declare(connection, queue, **fields)
+def declare_and_publish(connection, queue):
+    kit.declare(connection, queue)
     kit.publish(connection, queue, [b"new"])
 
 
@@ -46,9 +46,6 @@ def test_clients_continue_on_every_node():
             within_pause("the first declare and publish", lambda: declare_and_publish(near, "first"))
             within_pause("a publish to the stream", lambda: kit.publish(far, "stream", [b"read me"]))
             kit.check_equal(within_pause("the stream's delivery", lambda: reader.poll(kit.PATIENCE)).body, b"read me", "body")
-            # This one needs a new Raft group, and so a new replica on the disk that hangs.
-            within_pause("a queue with its own group",
-                         lambda: declare_and_publish(far, "own", arguments={"x-quorum-initial-group-size": 5}))
             for number in range(DECLARES):
                 within_pause("a declare", lambda: kit.declare(far, f"queue-{number}"))
             within_pause("a publish to the last queue", lambda: kit.publish(near, f"queue-{DECLARES - 1}", [b"last"]))

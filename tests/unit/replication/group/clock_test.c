@@ -8,6 +8,7 @@ struct timed {
     struct bench *bench;
     struct machine_ops ops;
     uint64_t time_ms;
+    struct entry_wall wall; /* of the last entry */
 };
 
 static void apply_timed(void *self, const struct entry *e, struct effects *effects)
@@ -18,6 +19,7 @@ static void apply_timed(void *self, const struct entry *e, struct effects *effec
     assert_int_equal(entry_cursor_init(&cursor, e), 0);
     assert_true(cursor.time_ms >= t->time_ms);
     t->time_ms = cursor.time_ms;
+    t->wall = entry_wall(e);
 }
 
 static uint64_t time_of(void *self)
@@ -130,12 +132,67 @@ static void a_member_that_comes_back_to_an_idle_group_hears_the_time(void **stat
     assert_int_equal(status(b).last_index, index + 1);
 }
 
+static bool always(void *self)
+{
+    (void)self;
+    return true;
+}
+
+/* Leads a machine of feature level 5 whose last entry is from before an outage. */
+static void lead_after_outage(struct bench *b, struct timed *t)
+{
+    open_timed(b, t);
+    t->ops.uses_wall_clock = always;
+    t->time_ms = LEADERS_MS;
+    become_leader(b);
+    acknowledge(b, 2);
+}
+
+static void after_an_outage_the_time_continues_from_the_last_entry(void **state)
+{
+    struct bench *b = *state;
+    struct timed t;
+    lead_after_outage(b, &t);
+    assert_int_equal(t.time_ms, LEADERS_MS);
+    assert_true(t.wall.after_outage);
+    uint64_t sealed_ms = t.wall.ms - WALL_CLOCK_MS, passed_ms = b->now_ms + 40 - sealed_ms;
+    assert_int_equal(time_sealed(b, &t, 40, WALL_CLOCK_MS + b->now_ms + 40), LEADERS_MS + passed_ms);
+    assert_false(t.wall.after_outage);
+}
+
+static void the_time_continues_from_the_downtime_that_the_machine_has_added(void **state)
+{
+    struct bench *b = *state;
+    struct timed t;
+    lead_after_outage(b, &t);
+    t.time_ms += HOUR_MS;
+    uint64_t index = status(b).last_index;
+    turn(b);
+    assert_int_equal(status(b).last_index, index);
+    assert_int_equal(time_sealed(b, &t, 40, WALL_CLOCK_MS + b->now_ms + 40), LEADERS_MS + HOUR_MS + 40);
+}
+
+static void an_idle_leader_writes_an_entry_when_its_wall_clock_steps(void **state)
+{
+    struct bench *b = *state;
+    struct timed t;
+    lead_after_outage(b, &t);
+    uint64_t index = status(b).last_index;
+    turn_at(b, WALL_CLOCK_MS + b->now_ms + ENTRY_CLOCK_STEP_MS / 2);
+    assert_int_equal(status(b).last_index, index);
+    turn_at(b, WALL_CLOCK_MS + b->now_ms - HOUR_MS);
+    assert_int_equal(status(b).last_index, index + 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_leaders_clock_that_jumps_changes_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_next_leader_goes_on_with_the_last_ones_time, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_member_that_comes_back_to_an_idle_group_hears_the_time, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(after_an_outage_the_time_continues_from_the_last_entry, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_time_continues_from_the_downtime_that_the_machine_has_added, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_idle_leader_writes_an_entry_when_its_wall_clock_steps, set_up, tear_down),
     };
     group_library_init();
     return cmocka_run_group_tests(tests, NULL, NULL);
