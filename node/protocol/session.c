@@ -16,9 +16,9 @@ void session_abandon(struct session *s)
     s->protocol->abandon(s);
 }
 
-void session_trust(struct session *s)
+void session_trust(struct session *s, struct slice owner)
 {
-    s->protocol->trust(s);
+    if (s->protocol->trust) s->protocol->trust(s, owner);
 }
 
 size_t session_input(struct session *s, const uint8_t *data, size_t size, uint64_t now_ms)
@@ -43,7 +43,7 @@ void session_written(struct session *s, uint64_t now_ms)
 
 void session_turn_end(struct session *s, uint64_t now_ms)
 {
-    s->protocol->turn_end(s, now_ms);
+    if (s->protocol->turn_end) s->protocol->turn_end(s, now_ms);
 }
 
 uint64_t session_deadline_ms(const struct session *s)
@@ -63,12 +63,12 @@ enum session_state session_state(const struct session *s)
 
 bool session_wants_deliveries(const struct session *s)
 {
-    return s->protocol->wants_deliveries(s);
+    return !s->protocol->wants_deliveries || s->protocol->wants_deliveries(s);
 }
 
 void session_drained(struct session *s, uint64_t now_ms)
 {
-    s->protocol->drained(s, now_ms);
+    if (s->protocol->drained) s->protocol->drained(s, now_ms);
 }
 
 void session_reply(struct session *s, uint16_t channel, const struct backend_reply *reply)
@@ -78,22 +78,22 @@ void session_reply(struct session *s, uint16_t channel, const struct backend_rep
 
 void session_parted(struct session *s, uint16_t channel)
 {
-    s->protocol->parted(s, channel);
+    if (s->protocol->parted) s->protocol->parted(s, channel);
 }
 
 void session_confirm(struct session *s, uint16_t channel, uint64_t tag, bool ok)
 {
-    s->protocol->confirm(s, channel, tag, ok);
+    if (s->protocol->confirm) s->protocol->confirm(s, channel, tag, ok);
 }
 
 void session_deliver(struct session *s, uint16_t channel, const struct session_delivery *delivery)
 {
-    s->protocol->deliver(s, channel, delivery);
+    if (s->protocol->deliver) s->protocol->deliver(s, channel, delivery);
 }
 
 void session_piece(struct session *s, uint16_t channel, uint32_t reader, struct part piece, uint64_t next)
 {
-    s->protocol->piece(s, channel, reader, piece, next);
+    if (s->protocol->piece) s->protocol->piece(s, channel, reader, piece, next);
 }
 
 void session_activate(struct session *s, uint16_t channel, uint32_t reader, bool active)
@@ -108,23 +108,23 @@ bool session_reads_large(const struct session *s)
 
 bool session_is_holding(const struct session *s, uint16_t channel)
 {
-    return s->protocol->is_holding(s, channel);
+    return s->protocol->is_holding && s->protocol->is_holding(s, channel);
 }
 
 void session_consumer_cancelled(struct session *s, uint16_t channel, uint32_t group, uint32_t consumer,
                                 uint64_t timeout_ms)
 {
-    s->protocol->consumer_cancelled(s, channel, group, consumer, timeout_ms);
+    if (s->protocol->consumer_cancelled) s->protocol->consumer_cancelled(s, channel, group, consumer, timeout_ms);
 }
 
 void session_cancel_consumers(struct session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg)
 {
-    s->protocol->cancel_consumers(s, gone, arg);
+    if (s->protocol->cancel_consumers) s->protocol->cancel_consumers(s, gone, arg);
 }
 
 void session_block(struct session *s, const char *reason)
 {
-    s->protocol->block(s, reason);
+    if (s->protocol->block) s->protocol->block(s, reason);
 }
 
 void session_registry_changed(struct session *s, uint64_t now_ms)
@@ -144,30 +144,30 @@ void session_info(const struct session *s, struct session_info *info)
 
 bool session_next_channel(const struct session *s, uint64_t *cursor, struct session_channel_info *info)
 {
-    return s->protocol->next_channel(s, cursor, info);
+    return s->protocol->next_channel && s->protocol->next_channel(s, cursor, info);
 }
 
 bool session_next_exchange(const struct session *s, uint64_t *cursor, struct session_exchange_info *info)
 {
-    return s->protocol->next_exchange(s, cursor, info);
+    return s->protocol->next_exchange && s->protocol->next_exchange(s, cursor, info);
 }
 
 bool session_next_channel_exchange(const struct session *s, uint16_t channel, size_t *cursor,
                                    struct session_exchange_info *info)
 {
-    return s->protocol->next_channel_exchange(s, channel, cursor, info);
+    return s->protocol->next_channel_exchange && s->protocol->next_channel_exchange(s, channel, cursor, info);
 }
 
 bool session_next_channel_queue(const struct session *s, uint16_t channel, size_t *cursor,
                                 struct session_queue_counts *counts)
 {
-    return s->protocol->next_channel_queue(s, channel, cursor, counts);
+    return s->protocol->next_channel_queue && s->protocol->next_channel_queue(s, channel, cursor, counts);
 }
 
 bool session_next_consumer(const struct session *s, uint16_t channel, size_t *cursor,
                            struct session_consumer_info *info)
 {
-    return s->protocol->next_consumer(s, channel, cursor, info);
+    return s->protocol->next_consumer && s->protocol->next_consumer(s, channel, cursor, info);
 }
 
 void session_stats_add(struct session_stats *to, const struct session_stats *from)

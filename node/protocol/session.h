@@ -68,9 +68,9 @@ void session_set_tls(struct session *s, const struct session_tls *tls);
 void session_destroy(struct session *s);
 void session_abandon(struct session *s);
 
-/* Before the first byte: the peer is this process itself (a link between clusters at its local end). Whoever it says
- * it is is believed, and without a name it may do everything. */
-void session_trust(struct session *s);
+/* Before the first byte: the peer is this process itself, the local end of a shovel or federation link. It needs no
+ * password and counts towards no limit. It has the permissions of the user `owner`, or all of them if that is empty. */
+void session_trust(struct session *s, struct slice owner);
 
 /* --- bytes --- */
 /* Takes what it can use of the bytes (whole frames); returns how many were taken. Fewer than given: keep the rest and
@@ -172,7 +172,7 @@ struct session_channel_info {
 };
 /* Walks the open channels by number; false at the end. Start with *cursor = 0. */
 bool session_next_channel(const struct session *s, uint64_t *cursor, struct session_channel_info *info);
-/* What was done with one exchange, and with one queue (node/session/counts.h has the bounds). */
+/* What was done with one exchange, and with one queue (node/rules/counts.h has the bounds). */
 struct session_exchange_counts { /* nothing but uint64_t */
     uint64_t in, out;            /* messages published to it; messages that queues got from it */
     uint64_t confirmed, returned, dropped;

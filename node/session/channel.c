@@ -14,13 +14,13 @@ struct channel *channel_open(struct amqp_session *s, uint16_t number)
     list_init(&ch->held);
     list_init(&ch->log_places);
     map_str_guard(&ch->consumer_tags);
-    channel_confirms_init(&ch->confirms);
     channel_tx_init(&ch->tx);
     session_place_channel(s, number, ch);
     s->channel_count++;
     s->open_channel_count++;
     ch->stats.channels_opened = 1;
     ch->backend = s->backend->channel_open(s->backend->self, number);
+    publisher_init(&ch->publisher, &s->principal, ch->backend, number, &ch->stats, &ch->counts);
     return ch;
 }
 
@@ -45,7 +45,7 @@ void channel_release(struct channel *ch)
     channel_consumers_close(ch);
     log_places_close(ch);
     channel_unacked_close(&ch->unacked);
-    channel_confirms_close(&ch->confirms);
+    publisher_close(&ch->publisher);
     channel_tx_close(&ch->tx);
     channel_publishing_close(ch);
     ch->question.kind = QUESTION_NONE; /* its buffers stay: the method in hand may be read from them */
@@ -95,26 +95,14 @@ static bool may_open_another(struct amqp_session *s)
                      s->open_channel_count, s->channel_max);
         return false;
     }
-    const struct backend *backend = s->backend;
-    struct slice user = buf_slice(&s->user);
-    int64_t limit = auth_user_limit(backend->auth(backend->self), user, "max-channels");
-    uint64_t of_node = s->settings->node_channel_max;
-    const char *node = s->settings->node_name;
-    if (!s->trusted && of_node && backend->count(backend->self, BACKEND_CHANNELS_OF_NODE, slice_str(node)) >= of_node) {
-        session_fail(s, AMQP_NOT_ALLOWED,
-                     "number of channels opened on node '%s' has reached the maximum allowed limit of (%llu)", node,
-                     (unsigned long long)of_node);
+    struct refusal refusal;
+    if (access_check_channel_limit(&s->principal, &refusal) != RULE_DONE) {
+        session_fail(s, refusal.code, "%s", refusal_reason(&refusal));
         return false;
     }
-    if (s->trusted || limit < 0 || backend->count(backend->self, BACKEND_CHANNELS_OF_USER, user) < (uint64_t)limit) {
-        s->class_id = class_id;
-        s->method_id = method_id;
-        return true;
-    }
-    session_fail(s, AMQP_NOT_ALLOWED,
-                 "number of channels opened for user '%.*s' has reached the maximum allowed user limit of (%lld)",
-                 SLICE_ARG(user), (long long)limit);
-    return false;
+    s->class_id = class_id;
+    s->method_id = method_id;
+    return true;
 }
 
 /* A frame for a number that is not open: channel.open, or an error of the connection. */
@@ -238,7 +226,7 @@ static void confirm_select(struct channel *ch, bool no_wait)
         channel_fail(ch, AMQP_PRECONDITION_FAILED, "cannot switch from tx to confirm mode");
         return;
     }
-    channel_confirms_select(&ch->confirms);
+    confirms_enable(&ch->publisher.confirms);
     if (!no_wait) channel_send_empty(ch, AMQP_CONFIRM_SELECT_OK);
 }
 

@@ -59,16 +59,15 @@ static bool tag_is_free(struct channel *ch, struct slice tag)
 void channel_basic_consume(struct channel *ch, const struct amqp_method *m)
 {
     const struct amqp_basic_consume *consume = &m->basic_consume;
-    uint8_t space[NAME_SIZE_MAX];
+    uint8_t space[TOPOLOGY_NAME_MAX];
     struct consumer_arguments arguments;
     struct slice name = consume->queue, tag = consume->consumer_tag;
-    if (slice_is(name, "amq.rabbitmq.reply-to")) {
+    if (slice_is(name, PUBLISH_DIRECT_REPLY_TO)) {
         consume_reply_to(ch, m);
         return;
     }
-    if (!tag_is_free(ch, tag) || !channel_queue_expand_name(ch, &name) || !channel_may(ch, m, AUTH_READ, "queue", name))
-        return;
-    const struct queue_record *q = channel_queue_find(ch, m, name);
+    if (!tag_is_free(ch, tag) || !channel_queue_expand_name(ch, &name)) return;
+    const struct queue_record *q = channel_queue_find(ch, m, name, QUEUE_USE_CONSUME);
     if (!q) return;
     if (q->is_log || channel_log_is_asked_for(consume->arguments)) {
         channel_log_consume(ch, m, q, name);
@@ -76,8 +75,11 @@ void channel_basic_consume(struct channel *ch, const struct amqp_method *m)
     }
     uint32_t group = q->group;
     uint64_t id = q->id;
-    if (!channel_consumer_arguments_check(ch, name, consume->arguments, &arguments)) return;
-    if (!tag.size) tag = session_name_generate(ch->session, "amq.ctag-", space);
+    struct refusal refusal;
+    enum rule_result result =
+        arguments_read_consumer(&ch->session->principal, name, consume->arguments, &arguments, &refusal);
+    if (!channel_proceeds(ch, m, result, &refusal)) return;
+    if (!tag.size) tag = declare_generate_name(&ch->session->principal, "amq.ctag-", space);
     struct consumer *c = channel_consumer_create(ch, tag);
     c->queue = id;
     c->counts = counts_number(&ch->counts, id);
@@ -99,7 +101,7 @@ void channel_basic_consume(struct channel *ch, const struct amqp_method *m)
 static void consume_reply_to(struct channel *ch, const struct amqp_method *m)
 {
     const struct amqp_basic_consume *consume = &m->basic_consume;
-    uint8_t queue_space[NAME_SIZE_MAX], tag_space[NAME_SIZE_MAX];
+    uint8_t queue_space[TOPOLOGY_NAME_MAX], tag_space[TOPOLOGY_NAME_MAX];
     struct amqp_session *s = ch->session;
     struct slice tag = consume->consumer_tag;
     if (!tag_is_free(ch, tag)) return;
@@ -111,17 +113,17 @@ static void consume_reply_to(struct channel *ch, const struct amqp_method *m)
         channel_fail(ch, AMQP_PRECONDITION_FAILED, "reply consumer already set");
         return;
     }
-    if (!tag.size) tag = session_name_generate(s, "amq.ctag-", tag_space);
+    if (!tag.size) tag = declare_generate_name(&s->principal, "amq.ctag-", tag_space);
     struct consumer *c = channel_consumer_create(ch, tag);
     c->no_ack = true;
     ch->reply_consumer = c->id;
     struct topology_command command = {
         .type = TOPOLOGY_QUEUE_DECLARE,
-        .vhost = buf_slice(&s->vhost),
-        .name = session_name_generate(s, "amq.rabbitmq.reply-to.", queue_space),
+        .vhost = access_vhost(&s->principal),
+        .name = declare_generate_name(&s->principal, "amq.rabbitmq.reply-to.", queue_space),
         .exclusive = true,
         .auto_delete = true,
-        .connection = s->token,
+        .connection = s->principal.connection,
     };
     buf_clear(&ch->reply_queue);
     buf_put_slice(&ch->reply_queue, command.name);
@@ -169,9 +171,9 @@ void channel_basic_get(struct channel *ch, const struct amqp_method *m)
 {
     const struct backend *backend = ch->session->backend;
     struct slice name = m->basic_get.queue;
-    if (!channel_queue_expand_name(ch, &name) || !channel_may(ch, m, AUTH_READ, "queue", name)) return;
-    const struct queue_record *q = channel_queue_find(ch, m, name);
-    if (!q || channel_log_refuses(ch, q, "basic.get")) return;
+    if (!channel_queue_expand_name(ch, &name)) return;
+    const struct queue_record *q = channel_queue_find(ch, m, name, QUEUE_USE_GET);
+    if (!q) return;
     uint32_t group = q->group;
     uint64_t id = q->id;
     channel_question_open(ch, QUESTION_GET, name, false);

@@ -34,12 +34,13 @@ static struct slice properties_with(struct slice properties, const struct additi
 }
 
 /* The same whenever the message comes, and no other's in this cluster: queues' ids are not used again. */
-static struct slice identity_of(const struct amqp_session *s, const struct consumer *c, const struct session_delivery *d,
-                                char text[static NAME_SIZE_MAX])
+static struct slice identity_of(const struct amqp_session *s, const struct consumer *c,
+                                const struct session_delivery *d, char text[static TOPOLOGY_NAME_MAX])
 {
-    int size = snprintf(text, NAME_SIZE_MAX, "%s/%llx/%llx", s->settings->cluster_name ? s->settings->cluster_name : "",
-                        (unsigned long long)c->queue, (unsigned long long)d->place);
-    return slice_of(text, size < NAME_SIZE_MAX ? (size_t)size : NAME_SIZE_MAX - 1);
+    int size =
+        snprintf(text, TOPOLOGY_NAME_MAX, "%s/%llx/%llx", s->settings->cluster_name ? s->settings->cluster_name : "",
+                 (unsigned long long)c->queue, (unsigned long long)d->place);
+    return slice_of(text, size < TOPOLOGY_NAME_MAX ? (size_t)size : TOPOLOGY_NAME_MAX - 1);
 }
 
 /* True: the body follows. */
@@ -73,7 +74,7 @@ void channel_deliver(struct channel *ch, struct consumer *c, const struct sessio
 {
     struct amqp_session *s = ch->session;
     uint64_t tag = ch->next_delivery_tag++;
-    char identity[NAME_SIZE_MAX];
+    char identity[TOPOLOGY_NAME_MAX];
     struct buf space = {0};
     struct additions add = {.delivery_count = d->delivery_count};
     if (c->identify) add.identity = identity_of(s, c, d, identity);
@@ -94,7 +95,7 @@ void channel_deliver(struct channel *ch, struct consumer *c, const struct sessio
     if (c->no_ack) ch->stats.deliver_no_ack++;
     else ch->stats.deliver++;
     if (counts) *(c->no_ack ? &counts->deliver_no_ack : &counts->deliver) += 1;
-    if (s->traced) channel_trace_delivery(ch, c->queue, d);
+    if (s->principal.traced) publish_trace_delivery(&ch->publisher, c->queue, d);
     record(ch, d, tag, c->no_ack, c->counts);
 }
 
@@ -127,7 +128,7 @@ static void answer_get(struct channel *ch, const struct session_delivery *d)
     if (q->no_ack) ch->stats.get_no_ack++;
     else ch->stats.get++;
     if (counts) *(q->no_ack ? &counts->get_no_ack : &counts->get) += 1;
-    if (s->traced) channel_trace_delivery(ch, q->queue, d);
+    if (s->principal.traced) publish_trace_delivery(&ch->publisher, q->queue, d);
     record(ch, d, tag, q->no_ack, number);
 }
 

@@ -1,184 +1,84 @@
-/* exchange.declare, delete, bind and unbind; and how changes of the topology are asked for. */
-#include "base/field_table.h"
+/* exchange.declare, exchange.delete and the bindings of exchanges and queues. node/rules/declare.h decides. */
 #include "node/session/channel_internal.h"
 
-void channel_change_submit(struct channel *ch, enum question_kind kind, const struct topology_command *c, bool no_wait,
-                           uint8_t delete_flags)
+/* Carries out what a rule returned for `m`, and closes the plan. */
+static void finish(struct channel *ch, const struct amqp_method *m, bool no_wait, enum rule_result result,
+                   struct declare_plan *plan, const struct refusal *refusal)
 {
-    struct amqp_session *s = ch->session;
-    const struct backend *backend = s->backend;
-    if (backend->topology_is_fresh(backend->self)) {
-        struct topology_result result;
-        topology_examine(backend->topology(backend->self), c, &result);
-        if (result.reply_code) {
-            channel_fail_text(ch, result.reply_code, slice_str(result.text));
-            return;
-        }
-        if (c->type == TOPOLOGY_EXCHANGE_DECLARE && !result.created &&
-            !result.renewed) { /* declared again, the same way */
-            if (!no_wait) channel_send_empty(ch, AMQP_EXCHANGE_DECLARE_OK);
-            return;
-        }
+    if (channel_proceeds(ch, m, result, refusal)) {
+        if (plan->action != DECLARE_NOTHING) channel_submit(ch, QUESTION_CHANGE, plan, no_wait);
+        else if (!no_wait) channel_send_change_ok(ch, amqp_method_number(m));
     }
-    channel_question_open(ch, kind, c->name, no_wait);
-    backend->change(backend->self, ch->backend, c, delete_flags);
-}
-
-static struct topology_command command_of(struct channel *ch, uint8_t type)
-{
-    return (struct topology_command){
-        .type = type,
-        .vhost = buf_slice(&ch->session->vhost),
-        .connection = ch->session->token,
-    };
-}
-
-static void refuse_default_exchange(struct channel *ch)
-{
-    channel_fail(ch, AMQP_ACCESS_REFUSED, "operation not permitted on the default exchange");
-}
-
-static const struct exchange *find(struct channel *ch, struct slice name)
-{
-    const struct backend *backend = ch->session->backend;
-    return topology_exchange(backend->topology(backend->self), buf_slice(&ch->session->vhost), name);
-}
-
-static void declare_passive(struct channel *ch, const struct amqp_method *m, struct slice name)
-{
-    if (!find(ch, name)) {
-        if (!channel_question_refresh_first(ch, m)) channel_fail_no_exchange(ch, name);
-        return;
-    }
-    if (!m->exchange_declare.no_wait) channel_send_empty(ch, AMQP_EXCHANGE_DECLARE_OK);
-}
-
-/* Of the whole cluster, as this shard knows it. */
-static bool has_room(struct channel *ch, struct slice name)
-{
-    const struct amqp_session *s = ch->session;
-    uint64_t most = s->settings->cluster_exchange_max;
-    if (!most || topology_exchange_count(s->backend->topology(s->backend->self)) < most) return true;
-    channel_fail(ch, AMQP_PRECONDITION_FAILED,
-                 "cannot declare exchange '%.*s' in vhost '%.*s': exchange limit of %llu is reached", SLICE_ARG(name),
-                 SLICE_ARG(s->vhost), (unsigned long long)most);
-    return false;
+    declare_plan_close(plan);
 }
 
 void channel_exchange_declare(struct channel *ch, const struct amqp_method *m)
 {
     const struct amqp_exchange_declare *d = &m->exchange_declare;
-    uint8_t space[NAME_SIZE_MAX];
-    struct slice name = session_name_strip(d->exchange, space);
-    struct amqp_value v;
-    if (!d->passive && !topology_knows_exchange_type(d->type)) {
-        channel_fail(ch, AMQP_COMMAND_INVALID, "unknown exchange type '%.*s'", SLICE_ARG(d->type));
-        return;
-    }
-    if (!name.size) {
-        refuse_default_exchange(ch);
-        return;
-    }
+    struct principal *p = &ch->session->principal;
+    struct declare_plan plan;
+    struct refusal refusal;
     if (d->passive) {
-        declare_passive(ch, m, name);
+        if (channel_proceeds(ch, m, declare_find_exchange(p, d->exchange, &refusal), &refusal) && !d->no_wait)
+            channel_send_empty(ch, AMQP_EXCHANGE_DECLARE_OK);
         return;
     }
-    if (!channel_may(ch, m, AUTH_CONFIGURE, "exchange", name)) return;
-    bool is_new = !find(ch, name);
-    if (session_name_is_reserved(name) && is_new) {
-        channel_fail(ch, AMQP_ACCESS_REFUSED, "exchange name '%.*s' contains reserved prefix 'amq.*'", SLICE_ARG(name));
-        return;
-    }
-    if (is_new && amqp_table_find(d->arguments, "alternate-exchange", &v) && v.type != 'S') {
-        channel_fail(ch, AMQP_PRECONDITION_FAILED,
-                     "invalid type '%s' for arg 'alternate-exchange' in exchange '%.*s' in vhost '%.*s'",
-                     table_type_name(v.type), SLICE_ARG(name), SLICE_ARG(ch->session->vhost));
-        return;
-    }
-    if (is_new && !channel_may_dead_letter(ch, m, "exchange", name, d->arguments, "alternate-exchange")) return;
-    if (is_new && !has_room(ch, name)) return;
-    struct topology_command c = command_of(ch, TOPOLOGY_EXCHANGE_DECLARE);
-    c.name = name;
-    c.kind = d->type;
-    c.durable = d->durable;
-    c.auto_delete = d->auto_delete;
-    c.internal = d->internal;
-    c.arguments = d->arguments;
-    channel_change_submit(ch, QUESTION_CHANGE, &c, d->no_wait, 0);
+    struct exchange request = {.name = d->exchange,
+                               .type = d->type,
+                               .durable = d->durable,
+                               .auto_delete = d->auto_delete,
+                               .internal = d->internal,
+                               .arguments = d->arguments};
+    finish(ch, m, d->no_wait, declare_exchange(p, &request, &plan, &refusal), &plan, &refusal);
 }
 
 void channel_exchange_delete(struct channel *ch, const struct amqp_method *m)
 {
     const struct amqp_exchange_delete *d = &m->exchange_delete;
-    uint8_t space[NAME_SIZE_MAX];
-    struct slice name = session_name_strip(d->exchange, space);
-    if (!name.size) {
-        refuse_default_exchange(ch);
-        return;
-    }
-    if (session_name_is_reserved(name)) {
-        channel_fail(ch, AMQP_ACCESS_REFUSED, "deletion of system exchange '%.*s' in vhost '%.*s' not allowed",
-                     SLICE_ARG(name), SLICE_ARG(ch->session->vhost));
-        return;
-    }
-    if (!channel_may(ch, m, AUTH_CONFIGURE, "exchange", name)) return;
-    if (!find(ch, name)) { /* deleting what is not there succeeds */
-        if (channel_question_refresh_first(ch, m)) return;
-        if (!d->no_wait) channel_send_empty(ch, AMQP_EXCHANGE_DELETE_OK);
-        return;
-    }
-    struct topology_command c = command_of(ch, TOPOLOGY_EXCHANGE_DELETE);
-    c.name = name;
-    c.if_unused = d->if_unused;
-    channel_change_submit(ch, QUESTION_CHANGE, &c, d->no_wait, 0);
+    struct declare_plan plan;
+    struct refusal refusal;
+    enum rule_result result =
+        declare_delete_exchange(&ch->session->principal, d->exchange, d->if_unused, &plan, &refusal);
+    finish(ch, m, d->no_wait, result, &plan, &refusal);
 }
 
-static void bind(struct channel *ch, const struct amqp_method *m, uint8_t type, bool to_exchange,
-                 struct slice destination, struct slice source, struct slice routing_key, struct slice arguments,
-                 bool no_wait)
+static void change_binding(struct channel *ch, const struct amqp_method *m, struct binding binding, bool unbind,
+                           bool no_wait)
 {
-    uint8_t source_space[NAME_SIZE_MAX], destination_space[NAME_SIZE_MAX];
-    struct topology_command c = command_of(ch, type);
-    c.source = session_name_strip(source, source_space);
-    c.name = session_name_strip(destination, destination_space);
-    if (!channel_may(ch, m, AUTH_WRITE, to_exchange ? "exchange" : "queue", c.name)) return;
-    if (!c.source.size || (to_exchange && !c.name.size)) {
-        refuse_default_exchange(ch);
-        return;
+    struct declare_plan plan;
+    struct refusal refusal;
+    /* An empty queue name means the last declared queue. If the routing key is empty too, it is that queue's name. */
+    if (!binding.to_exchange && !binding.destination.size) {
+        if (!channel_queue_expand_name(ch, &binding.destination)) return;
+        if (!binding.routing_key.size) binding.routing_key = binding.destination;
     }
-    if (!channel_may(ch, m, AUTH_READ, "exchange", c.source) || !channel_may_bind_topic(ch, m, c.source, routing_key))
-        return;
-    c.to_exchange = to_exchange;
-    c.routing_key = routing_key;
-    c.arguments = arguments;
-    channel_change_submit(ch, QUESTION_CHANGE, &c, no_wait, 0);
+    enum rule_result result = declare_binding(&ch->session->principal, &binding, unbind, &plan, &refusal);
+    finish(ch, m, no_wait, result, &plan, &refusal);
 }
 
 void channel_exchange_bind(struct channel *ch, const struct amqp_method *m, bool unbind)
 {
     const struct amqp_exchange_bind *b = &m->exchange_bind;
-    bind(ch, m, unbind ? TOPOLOGY_UNBIND : TOPOLOGY_BIND, true, b->destination, b->source, b->routing_key, b->arguments,
-         b->no_wait);
-}
-
-/* An empty queue name is the last declared one; with an empty routing key that becomes its name too. */
-static void bind_queue(struct channel *ch, const struct amqp_method *m, uint8_t type, struct slice queue,
-                       struct slice source, struct slice routing_key, struct slice arguments, bool no_wait)
-{
-    struct slice name = queue;
-    if (!channel_queue_expand_name(ch, &name)) return;
-    if (!queue.size && !routing_key.size) routing_key = name;
-    bind(ch, m, type, false, name, source, routing_key, arguments, no_wait);
+    struct binding binding = {.source = b->source,
+                              .destination = b->destination,
+                              .to_exchange = true,
+                              .routing_key = b->routing_key,
+                              .arguments = b->arguments};
+    change_binding(ch, m, binding, unbind, b->no_wait);
 }
 
 void channel_queue_bind(struct channel *ch, const struct amqp_method *m)
 {
     const struct amqp_queue_bind *b = &m->queue_bind;
-    bind_queue(ch, m, TOPOLOGY_BIND, b->queue, b->exchange, b->routing_key, b->arguments, b->no_wait);
+    struct binding binding = {
+        .source = b->exchange, .destination = b->queue, .routing_key = b->routing_key, .arguments = b->arguments};
+    change_binding(ch, m, binding, false, b->no_wait);
 }
 
 void channel_queue_unbind(struct channel *ch, const struct amqp_method *m)
 {
     const struct amqp_queue_unbind *u = &m->queue_unbind;
-    bind_queue(ch, m, TOPOLOGY_UNBIND, u->queue, u->exchange, u->routing_key, u->arguments, false);
+    struct binding binding = {
+        .source = u->exchange, .destination = u->queue, .routing_key = u->routing_key, .arguments = u->arguments};
+    change_binding(ch, m, binding, true, false);
 }

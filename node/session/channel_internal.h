@@ -5,7 +5,7 @@
 #ifndef WARREN_NODE_SESSION_CHANNEL_INTERNAL_H
 #define WARREN_NODE_SESSION_CHANNEL_INTERNAL_H
 
-#include "node/message/half.h"
+#include "node/rules/arguments.h"
 #include "node/session/channel_state.h"
 #include "node/session/log_offset.h"
 #include "node/session/session_internal.h"
@@ -16,11 +16,8 @@ void session_mark_dirty(struct channel *ch); /* it has news for the end of the t
 /* --- failure.c --- */
 /* Ends the channel, or the connection when the code is a hard one. */
 void channel_fail(struct channel *ch, uint16_t code, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* The same with the whole text at hand ("NOT_FOUND - no queue ..."). */
-void channel_fail_text(struct channel *ch, uint16_t code, struct slice text);
-void channel_fail_no_queue(struct channel *ch, struct slice name);
-void channel_fail_no_exchange(struct channel *ch, struct slice name);
-void channel_fail_locked(struct channel *ch, struct slice name);
+/* The same for what a rule has refused. */
+void channel_refuse(struct channel *ch, const struct refusal *refusal);
 
 /* --- channel.c --- */
 /* False: the frame must wait. */
@@ -42,37 +39,14 @@ void channel_part(struct channel *ch, const struct amqp_method *m);
 void channel_question_open(struct channel *ch, enum question_kind kind, struct slice name, bool no_wait);
 void channel_question_close(struct question *q);
 void channel_answer_detach(struct channel *ch, const struct question *q); /* cancel-ok, and the consumer goes */
-/* The topology may be behind: asks for news and runs `m` again after it. False: it is up to date, judge now. */
-bool channel_question_refresh_first(struct channel *ch, const struct amqp_method *m);
-
-/* --- outside.c --- */
-void channel_ask_outside(struct channel *ch, const struct amqp_method *m); /* NULL: a held publish waits */
-
-/* --- channel_rights.c --- */
-/* May the user? False: the channel failed with 403, or the method waits for a refresh. `kind`: "exchange", "queue". */
-bool channel_may(struct channel *ch, const struct amqp_method *m, enum auth_permission permission, const char *kind,
-                 struct slice name);
-void channel_may_go_on_reading(struct channel *ch, struct slice queue); /* else the channel fails */
-bool channel_may_bind_topic(struct channel *ch, const struct amqp_method *m, struct slice exchange, struct slice key);
-/* A declare that names another exchange by argument `key` reads from the one and writes to the other. */
-bool channel_may_dead_letter(struct channel *ch, const struct amqp_method *m, const char *kind, struct slice name,
-                             struct slice arguments, const char *key);
-enum auth_word channel_word(struct channel *ch, enum auth_permission permission, const char *kind, struct slice name);
-void channel_refuse(struct channel *ch, enum auth_permission permission, const char *kind, struct slice name);
-
-enum channel_publish_right {
-    PUBLISH_ALLOWED,
-    PUBLISH_NOT_TO_EXCHANGE,
-    PUBLISH_NOT_TO_TOPIC,
-    PUBLISH_UNKNOWN /* channel_ask_outside() */
-};
-enum channel_publish_right channel_publish_allowed(struct channel *ch, struct slice exchange, struct slice key);
-/* After a yes: the same for the further keys, those of CC and BCC. Else `key` is the first that is not allowed. */
-enum channel_publish_right channel_publish_copies_allowed(struct channel *ch, struct slice exchange,
-                                                          struct slice headers, struct slice *key);
-void channel_publish_refuse(struct channel *ch, enum channel_publish_right right, struct slice exchange,
-                            struct slice key);
-bool channel_may_claim_user(struct channel *ch, struct slice user_id); /* as the user-id of a message */
+/* Translates a rule's result, and returns true for RULE_DONE. On RULE_REFUSED the channel fails. On RULE_WAIT the channel
+ * waits and then runs `m` again, or the held publish if `m` is NULL; the caller must not use `m` any more. */
+bool channel_proceeds(struct channel *ch, const struct amqp_method *m, enum rule_result result,
+                      const struct refusal *refusal);
+/* Opens a question for the method in hand and submits the plan. */
+void channel_submit(struct channel *ch, enum question_kind kind, const struct declare_plan *plan, bool no_wait);
+/* Sends the -ok of an exchange method or a binding. */
+void channel_send_change_ok(struct channel *ch, unsigned method);
 
 /* --- channel_exchange.c, channel_queue.c, channel_basic.c --- */
 void channel_exchange_declare(struct channel *ch, const struct amqp_method *m);
@@ -92,13 +66,9 @@ void channel_basic_attach_reply_consumer(struct channel *ch, const struct questi
 void channel_basic_cancel(struct channel *ch, const struct amqp_method *m);
 void channel_basic_get(struct channel *ch, const struct amqp_method *m);
 void channel_basic_recover(struct channel *ch, const struct amqp_method *m);
-/* Submits a change of the topology. What an up-to-date topology refuses, or need not change, is answered without a
- * commit. */
-void channel_change_submit(struct channel *ch, enum question_kind kind, const struct topology_command *c, bool no_wait,
-                           uint8_t delete_flags);
-/* The queue that a method means ("" is the last one declared), looked up and free for this connection. NULL: the
- * channel failed, or the method waits for a refresh. */
-const struct queue_record *channel_queue_find(struct channel *ch, const struct amqp_method *m, struct slice name);
+/* Finds a queue with declare_find_queue(). Returns NULL if the channel failed or the method waits. */
+const struct queue_record *channel_queue_find(struct channel *ch, const struct amqp_method *m, struct slice name,
+                                              enum queue_use use);
 /* False: the channel failed (404). An empty name becomes the last declared queue's. */
 bool channel_queue_expand_name(struct channel *ch, struct slice *name);
 
@@ -114,18 +84,6 @@ static inline struct slice channel_consumer_tag(const struct consumer *c)
     return slice_of(c->tag, c->tag_size);
 }
 
-/* --- channel_arguments.c --- */
-/* Checks a declare's arguments; true: fine. Else the channel failed with 406 or, for what is not there yet, 540. */
-bool channel_queue_arguments_check(struct channel *ch, struct slice queue, struct slice arguments);
-struct consumer_arguments {
-    int32_t priority;
-    bool has_timeout;
-    uint64_t timeout_ms;
-    bool identify;
-};
-bool channel_consumer_arguments_check(struct channel *ch, struct slice queue, struct slice arguments,
-                                      struct consumer_arguments *out);
-
 /* --- channel_publish.c --- */
 /* False: too much is under way; the frame must wait. */
 bool channel_publish_begin(struct channel *ch, const struct amqp_method *m);
@@ -133,49 +91,11 @@ void channel_publish_header(struct channel *ch, const struct amqp_frame *f);
 void channel_publish_body(struct channel *ch, struct slice part);
 void channel_publish_again(struct channel *ch); /* after a refresh */
 void channel_publish_own(struct channel *ch);   /* copies what is borrowed from the input */
-struct publisher *channel_publisher(struct channel *ch); /* made with the first message */
-/* A message names a queue or exchange that the broker is to write to for it. False: the channel failed, or the message is
- * held. */
-bool channel_publish_may_name(struct channel *ch, const char *kind, struct slice name);
 void channel_publishing_close(struct channel *ch);
 void channel_publish_send(struct channel *ch, const struct outgoing *m); /* to its queues, or back to the client */
 
-/* --- channel_trace.c; in a vhost that is traced --- */
-void channel_trace_publish(struct channel *ch, const struct outgoing *m);
-void channel_trace_delivery(struct channel *ch, uint64_t queue, const struct session_delivery *d);
-
-/* --- channel_publish_half.c: half messages, and how their transactions ended --- */
-/* False: its headers are no good, or half messages are not for this channel, which has failed. */
-bool channel_half_read(struct channel *ch, struct slice headers, struct amqp_half *half);
-/* What it wants the broker to write to, the user may write to. False: not, or not known yet. Adds what the arguments of
- * its exchange say. */
-bool channel_half_allowed(struct channel *ch, const struct amqp_properties_brief *brief, struct amqp_half *half);
-void channel_half_keep(struct channel *ch, struct outgoing *m, const struct amqp_half *half);
-void channel_half_answer(struct channel *ch, const struct amqp_properties_brief *brief, const struct amqp_half *half);
-
-/* --- channel_publish_keys.c --- */
-bool channel_publish_check_copies(struct channel *ch, struct slice headers);   /* false: the channel ended */
-struct slice channel_publish_copies(struct slice headers, const char *header); /* the array of CC or BCC */
-/* False: the channel failed. */
-bool channel_publish_check_reply_to(struct channel *ch, const struct amqp_properties_brief *brief);
-/* The properties as they are delivered: without BCC, with the real address of a direct reply. `properties` points into
- * `rewritten` when something had to change. */
-void channel_publish_rewrite_properties(struct channel *ch, const struct amqp_properties_brief *brief,
-                                        struct slice *properties, struct buf *rewritten);
-
 /* --- channel_confirms.c --- */
-void channel_confirms_init(struct confirms *c);
-void channel_confirms_close(struct confirms *c);
-bool channel_confirms_full(const struct confirms *c);
-void channel_confirms_select(struct confirms *c);
-uint64_t
-channel_confirms_push(struct channel *ch, uint32_t bytes,
-                      uint16_t exchange /* counts_exchange() */, bool definite); /* the new tag; waits for channel_confirms_expect() */
-void channel_confirms_expect(struct channel *ch, uint64_t tag, unsigned groups);
-void channel_confirms_answer(struct channel *ch, uint64_t tag, bool ok);
 void channel_confirms_flush(struct channel *ch); /* writes acks and nacks */
-/* Gives up what was published more than `timeout_ms` ago: nacks, or false when the client did not ask for confirms. */
-bool channel_confirms_expire(struct channel *ch, uint64_t now_ms, uint64_t timeout_ms);
 
 /* --- channel_acks.c --- */
 void channel_unacked_close(struct unacked *u);
@@ -196,14 +116,6 @@ void channel_deliver(struct channel *ch, struct consumer *c, const struct sessio
 /* --- channel_log.c: consumers that read a log --- */
 void channel_log_consume(struct channel *ch, const struct amqp_method *m, const struct queue_record *q,
                          struct slice name);
-/* channel_log_declare.c: every node of the cluster knows logs; a new one may be made with these arguments, or the channel
- * failed. */
-bool channel_log_is_known(const struct channel *ch);
-bool channel_log_knows(struct slice key); /* false: an argument that only queues of other types have */
-bool channel_log_may_be_declared(struct channel *ch, const struct amqp_queue_declare *d, struct slice name,
-                                 struct slice arguments);
-/* True: logs do not know this method, and the connection was told. */
-bool channel_log_refuses(struct channel *ch, const struct queue_record *q, const char *method);
 bool channel_log_is_asked_for(struct slice arguments); /* of basic.consume: by x-replay-from, of an ordinary queue */
 void channel_log_begin(struct consumer *c, uint64_t offset); /* the broker has found its place */
 /* The broker has found no log. True: the queue is there, and the channel was told. */
@@ -238,8 +150,7 @@ void channel_tx_commit(struct channel *ch);
 void channel_tx_rollback(struct channel *ch);
 void channel_tx_publish(struct channel *ch, const struct outgoing *m); /* copies; may fail the channel */
 void channel_tx_settle(struct channel *ch, const struct unacked_entry *e, uint8_t outcome);
-bool channel_tx_fits(struct channel *ch); /* false: more is held than may be, and the channel failed */
-void channel_tx_answered(struct channel *ch, uint64_t tag, bool refused); /* all groups have, for this tag */
+bool channel_tx_fits(struct channel *ch);     /* false: more is held than may be, and the channel failed */
 void channel_tx_continue(struct channel *ch); /* at the end of a turn: commit-ok, if nothing is waited for */
 
 #endif

@@ -32,13 +32,13 @@ struct log_consumer {
 static bool refuse_argument(struct channel *ch, struct slice queue, const char *key, const char *why)
 {
     channel_fail(ch, AMQP_PRECONDITION_FAILED, "invalid arg '%s' for queue '%.*s' in vhost '%.*s'%s", key,
-                 SLICE_ARG(queue), SLICE_ARG(ch->session->vhost), why);
+                 SLICE_ARG(queue), SLICE_ARG(ch->session->principal.vhost), why);
     return false;
 }
 
 static bool check_method(struct channel *ch, const struct amqp_basic_consume *consume, struct slice name)
 {
-    struct slice vhost = buf_slice(&ch->session->vhost);
+    struct slice vhost = buf_slice(&ch->session->principal.vhost);
     if (!ch->prefetch) { /* a global one is no consumer's */
         channel_fail(ch, AMQP_PRECONDITION_FAILED,
                      "consumer prefetch count is not set for stream queue '%.*s' in vhost '%.*s'", SLICE_ARG(name),
@@ -69,7 +69,7 @@ static bool check_unknown(struct channel *ch, struct slice arguments, struct sli
 static void fail_replay(struct channel *ch, struct slice name, const char *why)
 {
     channel_fail(ch, AMQP_PRECONDITION_FAILED, "no replay of queue '%.*s' in vhost '%.*s': %s", SLICE_ARG(name),
-                 SLICE_ARG(ch->session->vhost), why);
+                 SLICE_ARG(ch->session->principal.vhost), why);
 }
 
 /* What a policy gives an ordinary queue. */
@@ -139,13 +139,13 @@ void channel_log_consume(struct channel *ch, const struct amqp_method *m, const 
     const struct amqp_basic_consume *consume = &m->basic_consume;
     const struct backend *backend = ch->session->backend;
     struct backend_reader reader = {.group = q->group, .queue = q->id};
-    uint8_t space[NAME_SIZE_MAX];
+    uint8_t space[TOPOLOGY_NAME_MAX];
     if (q->is_log ? !check_unknown(ch, consume->arguments, name) : !check_replay(ch, consume, q, name)) return;
     if (!find_offset(ch, consume->arguments, name, &reader) || !check_filter(ch, consume->arguments, name) ||
         !find_reference(ch, consume->arguments, name, &reader.name) || (q->is_log && !check_method(ch, consume, name)))
         return;
     struct slice tag = consume->consumer_tag;
-    if (!tag.size) tag = session_name_generate(ch->session, "amq.ctag-", space);
+    if (!tag.size) tag = declare_generate_name(&ch->session->principal, "amq.ctag-", space);
     struct consumer *c = channel_consumer_create(ch, tag);
     c->queue = q->id;
     c->counts = counts_number(&ch->counts, q->id);
@@ -167,14 +167,6 @@ void channel_log_consume(struct channel *ch, const struct amqp_method *m, const 
     channel_question_open(ch, QUESTION_ATTACH, name, consume->no_wait);
     ch->question.consumer = c->id;
     backend->read(backend->self, ch->backend, &reader);
-}
-
-bool channel_log_refuses(struct channel *ch, const struct queue_record *q, const char *method)
-{
-    if (q->is_log)
-        channel_fail(ch, AMQP_NOT_IMPLEMENTED, "%s not supported by stream queues queue '%.*s' in vhost '%.*s'", method,
-                     SLICE_ARG(q->name), SLICE_ARG(q->vhost));
-    return q->is_log;
 }
 
 bool channel_log_is_asked_for(struct slice arguments)

@@ -27,15 +27,25 @@ void channel_question_close(struct question *q)
     q->kind = QUESTION_NONE;
 }
 
-bool channel_question_refresh_first(struct channel *ch, const struct amqp_method *m)
+bool channel_proceeds(struct channel *ch, const struct amqp_method *m, enum rule_result result,
+                      const struct refusal *refusal)
 {
-    const struct backend *backend = ch->session->backend;
-    if (ch->refreshed || backend->topology_is_fresh(backend->self)) return false;
-    channel_question_open(ch, QUESTION_REFRESH, slice_of(NULL, 0), false);
-    buf_clear(&ch->question.held);
-    if (m) amqp_method_encode(&ch->question.held, m);
-    backend->refresh(backend->self, ch->backend);
-    return true;
+    struct principal *p = &ch->session->principal;
+    if (result == RULE_REFUSED) channel_refuse(ch, refusal);
+    if (result != RULE_WAIT) return result == RULE_DONE;
+    struct buf held = {0}; /* `m` may point into the buffer that this one replaces. */
+    if (m) amqp_method_encode(&held, m);
+    channel_question_open(ch, p->needs_backend ? QUESTION_OUTSIDE : QUESTION_REFRESH, slice_of(NULL, 0), false);
+    buf_close(&ch->question.held);
+    ch->question.held = held;
+    access_wait_on(p, ch->backend);
+    return false;
+}
+
+void channel_submit(struct channel *ch, enum question_kind kind, const struct declare_plan *plan, bool no_wait)
+{
+    channel_question_open(ch, kind, plan->command.name, no_wait);
+    declare_submit(&ch->session->principal, ch->backend, plan);
 }
 
 static void answered_ahead(struct channel *ch, const struct backend_reply *reply)
@@ -55,7 +65,10 @@ static void answered_ahead(struct channel *ch, const struct backend_reply *reply
 void amqp_session_reply(struct amqp_session *s, uint16_t number, const struct backend_reply *reply)
 {
     struct channel *ch = session_channel(s, number);
-    if (!number && s->asker) session_news(s);
+    if (!number && s->principal.waiting) {
+        access_resume(&s->principal);
+        s->stalled = false;
+    }
     if (!ch || ch->state != CHANNEL_OPEN) return;
     if (reply->ahead) answered_ahead(ch, reply);
     if (reply->ahead || !ch->question.kind) return;
@@ -72,13 +85,15 @@ void amqp_session_reply(struct amqp_session *s, uint16_t number, const struct ba
 static void after_refresh(struct channel *ch, const struct question *q)
 {
     struct amqp_method m;
-    ch->refreshed = q->kind == QUESTION_REFRESH;
+    struct principal *p = &ch->session->principal;
+    bool before = p->refreshed; /* It may belong to a method on channel 0. */
+    p->refreshed = q->kind == QUESTION_REFRESH;
     if (ch->publishing.held) channel_publish_again(ch);
     else {
         CHECK(amqp_method_decode(buf_slice(&q->held), &m) == 0);
         channel_method(ch, &m);
     }
-    ch->refreshed = false;
+    p->refreshed = before;
 }
 
 static void answer_count(struct channel *ch, const struct question *q, unsigned number, uint64_t count)
@@ -91,11 +106,10 @@ static void answer_count(struct channel *ch, const struct question *q, unsigned 
     channel_send(ch, &ok);
 }
 
-/* The -ok of exchange methods and bindings: the next number, but for exchange.unbind-ok. */
-static void answer_change(struct channel *ch, const struct question *q)
+/* Each -ok has the next method number, except for exchange.unbind-ok. */
+void channel_send_change_ok(struct channel *ch, unsigned method)
 {
-    if (q->no_wait) return;
-    channel_send_empty(ch, q->method == AMQP_EXCHANGE_UNBIND ? (unsigned)AMQP_EXCHANGE_UNBIND_OK : q->method + 1);
+    channel_send_empty(ch, method == AMQP_EXCHANGE_UNBIND ? (unsigned)AMQP_EXCHANGE_UNBIND_OK : method + 1);
 }
 
 void channel_answer_detach(struct channel *ch, const struct question *q)
@@ -132,7 +146,7 @@ static void answered(struct channel *ch, const struct question *q, const struct 
         answer_count(ch, q, AMQP_QUEUE_PURGE_OK, reply->a);
         break;
     case QUESTION_CHANGE:
-        answer_change(ch, q);
+        if (!q->no_wait) channel_send_change_ok(ch, q->method);
         break;
     case QUESTION_ATTACH:
         c = channel_consumer_by_id(ch, q->consumer);
@@ -160,41 +174,16 @@ static void answered(struct channel *ch, const struct question *q, const struct 
 /* True: the answer was no, and the channel (or connection) was told. */
 static bool refused(struct channel *ch, struct question *q, const struct backend_reply *reply)
 {
-    struct slice name = buf_slice(&q->name), vhost = buf_slice(&ch->session->vhost);
-    if (!reply->reply_code && (reply->code == REPLY_OK || reply->code == REPLY_EMPTY)) return false;
+    struct slice name = buf_slice(&q->name);
+    struct refusal refusal;
+    bool deleting = q->kind == QUESTION_QUEUE_DELETE;
+    if (declare_read_reply(&ch->session->principal, name, deleting, reply, &refusal) == RULE_DONE) return false;
     if (q->kind == QUESTION_DETACH) return false; /* gone already is as good as cancelled */
     if (q->kind == QUESTION_ATTACH) {
         struct consumer *c = channel_consumer_by_id(ch, q->consumer);
         if (reply->code == REPLY_NOT_FOUND && channel_log_is_missing(ch, c, name)) return true;
         if (c) channel_consumer_destroy(ch, c);
     }
-    uint16_t code = reply->reply_code;
-    if (!code && reply->code == REPLY_REFUSED) code = (uint16_t)reply->a;
-    if (code && reply->text.size) {
-        channel_fail_text(ch, code, reply->text);
-        return true;
-    }
-    switch (reply->code) {
-    case REPLY_NOT_FOUND:
-        if (q->kind == QUESTION_QUEUE_DELETE) return false; /* deleting what is gone succeeds */
-        channel_fail_no_queue(ch, name);
-        break;
-    case REPLY_EXCLUSIVE:
-        channel_fail(ch, AMQP_ACCESS_REFUSED, "queue '%.*s' in vhost '%.*s' in exclusive use", SLICE_ARG(name),
-                     SLICE_ARG(vhost));
-        break;
-    case REPLY_IN_USE:
-        channel_fail(ch, AMQP_PRECONDITION_FAILED, "queue '%.*s' in vhost '%.*s' in use", SLICE_ARG(name),
-                     SLICE_ARG(vhost));
-        break;
-    case REPLY_NOT_EMPTY:
-        channel_fail(ch, AMQP_PRECONDITION_FAILED, "queue '%.*s' in vhost '%.*s' not empty", SLICE_ARG(name),
-                     SLICE_ARG(vhost));
-        break;
-    default:
-        if (code == AMQP_NOT_FOUND) channel_fail_no_queue(ch, name);
-        else channel_fail(ch, code ? code : AMQP_INTERNAL_ERROR, "the broker could not carry out the operation");
-        break;
-    }
+    channel_refuse(ch, &refusal);
     return true;
 }

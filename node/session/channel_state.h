@@ -9,18 +9,16 @@
 #include "base/map.h"
 #include "node/amqp/frame.h"
 #include "node/message/properties.h"
-#include "node/session/counts.h"
+#include "node/rules/publish.h"
 #include "node/session/session.h"
 
 enum {
-    SESSION_CONSUMERS_MAX = 65536,        /* of one channel */
-    SESSION_PUBLISHES_MAX = 65536,        /* of one channel without an answer; above, the input waits */
-    SESSION_PUBLISH_BYTES_MAX = 64 << 20, /* their bodies together */
-    SESSION_TX_BYTES_MAX = 64 << 20,      /* what a channel holds until tx.commit, with its bookkeeping */
-    SESSION_CONTENT_KEPT_MAX = 1 << 20,   /* bytes of a content buffer that a channel keeps for its next message */
-    SESSION_OUTSIDE_KEPT_MS = 1000,       /* how long a channel goes on publishing by an HTTP server's word */
-    SESSION_DECLARES_AHEAD_MAX = 256,     /* queue.declare with no-wait of one channel, without an answer; above, the input waits */
-    SETTLE_RUNS = 16,                     /* groups whose settlements are gathered side by side */
+    SESSION_CONSUMERS_MAX = 65536,      /* of one channel */
+    SESSION_TX_BYTES_MAX = 64 << 20,    /* what a channel holds until tx.commit, with its bookkeeping */
+    SESSION_CONTENT_KEPT_MAX = 1 << 20, /* bytes of a content buffer that a channel keeps for its next message */
+    SESSION_DECLARES_AHEAD_MAX =
+        256,          /* queue.declare with no-wait of one channel, without an answer; above, the input waits */
+    SETTLE_RUNS = 16, /* groups whose settlements are gathered side by side */
 };
 
 /* --- channel_acks.c: deliveries that the client holds unacked, and settlements on their way out --- */
@@ -50,34 +48,7 @@ struct settle_run {
     uint64_t first, last;
 };
 
-/* --- channel_confirms.c: publishes without an answer --- */
-
-enum publish_state { PUBLISH_WAITING, PUBLISH_DONE, PUBLISH_REPORTED };
-
-struct pending_publish {
-    uint32_t published_ms; /* low bits of the session's clock */
-    uint32_t bytes;
-    int16_t remaining; /* groups that have not answered; below zero while publish() runs and answers came first */
-    uint8_t state;     /* enum publish_state */
-    bool refused;      /* one group said no, or none answered in time */
-    uint16_t exchange; /* counts_exchange() */
-    bool definite;     /* A nack states an outcome, as for half messages, so a timeout must not cause one. */
-};
-
-/* A ring by tag: `first` is the oldest that the client (or, without confirms, the bookkeeping) waits for. Tags count
- * from 1 over the channel's life; the client's sequence number is tag - base. */
-struct confirms {
-    struct pending_publish *ring;
-    size_t capacity; /* a power of two, or 0 */
-    uint64_t first, next;
-    uint64_t base;
-    uint64_t bytes;
-    bool enabled;    /* confirm.select was seen */
-    uint64_t *early; /* answered before their elders, since the last turn */
-    size_t early_count, early_capacity;
-};
-
-/* --- channel_publish.c: content on its way in, and the route of the last message --- */
+/* --- channel_publish.c: content on its way in --- */
 
 enum content_state { CONTENT_NONE, CONTENT_HEADER, CONTENT_BODY };
 
@@ -85,44 +56,12 @@ struct publishing {
     uint8_t state; /* enum content_state */
     bool mandatory;
     bool owned; /* the slices point into `store`; else into the input of this call */
-    bool held;  /* complete, and waiting for a refresh of the topology */
+    bool held;  /* complete, and a rule has to wait */
     struct slice exchange, routing_key, properties;
     uint64_t body_size;
     struct slice body; /* what is there of it */
     struct buf store;
     struct blob *large; /* the body of a large message lies in it, behind CHUNK_SPACE bytes; NULL: of no such one */
-};
-
-/* A checked message and its way. Slices and route are borrowed. */
-struct outgoing {
-    const struct route *route; /* empty: unroutable */
-    struct publish publish;
-    bool mandatory;
-};
-
-struct route_memory {
-    uint64_t version; /* topology_version() it is good for; 0: empty */
-    uint8_t exchange_size, key_size;
-    uint8_t exchange[AMQP_SHORTSTR_MAX];
-    uint8_t key[AMQP_SHORTSTR_MAX];
-    struct route route;
-    uint64_t random; /* the last message's, for what is left to chance; 0: not drawn yet */
-};
-
-/* --- channel_rights.c: the exchange that the channel was last allowed to publish to --- */
-
-struct write_right {
-    uint64_t version;  /* registry_version() it is good for; 0: empty */
-    uint64_t until_ms; /* an HTTP server's word is not good for ever; UINT64_MAX: the registry's */
-    bool topics;       /* the user has rules for routing keys there */
-    uint8_t size;
-    uint8_t exchange[AMQP_SHORTSTR_MAX];
-};
-
-/* What only those have who publish: most of many connections do not. */
-struct publisher {
-    struct route_memory memory;
-    struct write_right right;
 };
 
 /* --- channel_tx.c: what waits for tx.commit --- */
@@ -138,7 +77,6 @@ struct tx_settle {
 
 struct tx {
     bool selected;             /* tx.select was seen */
-    bool refused;              /* committing: a publish was refused */
     uint64_t first;            /* committing: the first publish's tag */
     size_t bytes;              /* held, all in all */
     struct list publishes;     /* struct tx_publish, in the client's order */
@@ -159,6 +97,7 @@ struct consumer {
     bool exclusive;
     uint16_t prefetch;
     uint16_t counts;        /* counts_queue() */
+    uint32_t checked_secrets; /* it has passed the checks of so many update-secret methods */
     struct log_consumer *log; /* it reads a log (channel_log.c); else NULL */
     struct slice arguments; /* owned; for listings */
     uint8_t tag_size;
@@ -209,7 +148,6 @@ struct channel {
     uint8_t state;     /* enum channel_state */
     bool parting;      /* CLOSING, and the client is told when that has led to all that it leads to */
     bool dirty;        /* in session->dirty */
-    bool refreshed;    /* the topology was just asked for: judge by it */
     uint16_t prefetch; /* of new consumers */
     uint16_t global_prefetch;
     uint16_t strictest_prefetch; /* of the consumers that it has had; 0: none had a limit */
@@ -227,10 +165,9 @@ struct channel {
     struct unacked unacked;
     struct settle_run *runs; /* SETTLE_RUNS; NULL until it settles */
     unsigned runs_open;
-    struct confirms confirms;
+    struct publisher publisher;
     struct tx tx;
     struct publishing publishing;
-    struct publisher *publisher; /* channel_publisher() */
     struct owed *owed; /* deliveries without acks that the client has no room for; oldest first */
     size_t owed_count, owed_capacity;
     struct question question;

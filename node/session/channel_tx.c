@@ -50,7 +50,7 @@ void channel_tx_close(struct tx *tx)
 
 void channel_tx_select(struct channel *ch)
 {
-    if (ch->confirms.enabled) {
+    if (ch->publisher.confirms.enabled) {
         channel_fail(ch, AMQP_PRECONDITION_FAILED, "cannot switch from confirm to tx mode");
         return;
     }
@@ -64,8 +64,7 @@ void channel_tx_commit(struct channel *ch)
     struct map_u64 groups = {0};
     if (!is_selected(ch)) return;
     channel_question_open(ch, QUESTION_TX_COMMIT, slice_of(NULL, 0), false);
-    tx->refused = false;
-    tx->first = ch->confirms.next;
+    tx->first = ch->publisher.confirms.next;
     tx->bytes = 0;
     sort_settles(tx);
     send_publishes(ch, &groups);
@@ -77,23 +76,18 @@ void channel_tx_commit(struct channel *ch)
 void channel_tx_continue(struct channel *ch)
 {
     struct amqp_session *s = ch->session;
-    if (ch->question.kind != QUESTION_TX_COMMIT || ch->confirms.first < ch->confirms.next) return;
+    if (ch->question.kind != QUESTION_TX_COMMIT || confirms_outstanding(&ch->publisher.confirms)) return;
     channel_question_close(&ch->question);
     if (s->stalled_channel == ch->number) s->stalled = false;
     s->class_id = AMQP_CLASS_TX;
     s->method_id = (uint16_t)AMQP_TX_COMMIT;
-    if (ch->tx.refused) {
+    if (ch->publisher.confirms.last_failed >= ch->tx.first) {
         channel_fail(ch, AMQP_PRECONDITION_FAILED, "partial tx completion");
         return;
     }
     send_settles(ch, NULL);
     channel_send_empty(ch, AMQP_TX_COMMIT_OK);
     channel_held_show(ch);
-}
-
-void channel_tx_answered(struct channel *ch, uint64_t tag, bool refused)
-{
-    if (refused && ch->question.kind == QUESTION_TX_COMMIT && tag >= ch->tx.first) ch->tx.refused = true;
 }
 
 void channel_tx_rollback(struct channel *ch)

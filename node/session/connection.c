@@ -3,9 +3,6 @@
 static bool take_frame(struct amqp_session *s, const struct amqp_frame *f);
 static bool take_frame_zero(struct amqp_session *s, const struct amqp_frame *f);
 static size_t take_header(struct amqp_session *s, struct slice input);
-static void check_publishes(struct amqp_session *s);
-
-enum { PUBLISH_CHECKS = 8 /* looks at unanswered publishes per timeout */ };
 
 struct session *session_create(const struct session_settings *settings, const struct backend *backend, const char *peer,
                                bool peer_is_loopback, uint64_t now_ms)
@@ -14,21 +11,13 @@ struct session *session_create(const struct session_settings *settings, const st
     s->session.protocol = &amqp_protocol;
     s->settings = settings;
     s->backend = backend;
-    s->peer = mem_strdup(peer);
-    s->peer_is_loopback = peer_is_loopback;
+    access_init(&s->principal, settings, backend, peer, peer_is_loopback);
     s->phase = PHASE_HEADER;
     s->frame_max = settings->initial_frame_max ? settings->initial_frame_max : SESSION_INITIAL_FRAME_MAX;
     s->now_ms = s->created_ms = s->received_ms = s->sent_ms = now_ms;
-    s->token = backend->connection_token(backend->self);
     list_init(&s->dirty);
     list_init(&s->bodies);
     return &s->session;
-}
-
-void amqp_session_trust(struct amqp_session *s)
-{
-    CHECK(s->phase == PHASE_HEADER);
-    s->trusted = true;
 }
 
 /* Unless it was told, or told us, that this is the end. */
@@ -46,17 +35,12 @@ void amqp_session_destroy(struct amqp_session *s)
     counts_close(&s->gone_counts);
     session_output_close(s);
     buf_close(&s->last_word);
-    buf_close(&s->user);
-    buf_close(&s->vhost);
+    buf_close(&s->claimed_user);
     buf_close(&s->mechanism);
     buf_close(&s->client_properties);
     buf_close(&s->connection_name);
-    buf_close(&s->outside_tags);
-    if (s->ask.data) memset(s->ask.data, 0, s->ask.size); /* a password may be in it */
-    buf_close(&s->ask);
-    mem_free(s->peer);
     mem_free(s->ended);
-    session_tls_free(s->tls);
+    access_close(&s->principal);
     mem_free(s);
 }
 
@@ -127,8 +111,8 @@ static size_t take_header(struct amqp_session *s, struct slice input)
         return AMQP_PROTOCOL_HEADER_SIZE;
     default:
         amqp_protocol_header_put(&s->output);
-        if (session_name_begins(input, "GET ") || session_name_begins(input, "HEAD ") ||
-            session_name_begins(input, "POST "))
+        if (declare_name_begins(input, "GET ") || declare_name_begins(input, "HEAD ") ||
+            declare_name_begins(input, "POST "))
             session_note_end(s, "HTTP request on the AMQP port");
         else if (input.data[0] == 0x16) session_note_end(s, "TLS client hello on the plain AMQP port");
         else session_note_end(s, "client did not start with the AMQP 0-9-1 protocol header");
@@ -217,7 +201,7 @@ void amqp_session_turn_end(struct amqp_session *s, uint64_t now_ms)
         channel_settle_flush(ch);
         if (!list_empty(&ch->log_places)) log_places_store(ch);
         if (ch->log_consumers) channel_log_show(ch);
-        if (ch->number == s->stalled_channel && !ch->question.kind && !channel_confirms_full(&ch->confirms))
+        if (ch->number == s->stalled_channel && !ch->question.kind && !confirms_full(&ch->publisher.confirms))
             s->stalled = false;
     }
 }
@@ -246,6 +230,7 @@ uint64_t amqp_session_deadline_ms(const struct amqp_session *s)
     }
     if (session_output_has_room(s)) deadline = earlier(deadline, s->sent_ms + SESSION_IDLE_MS);
     if (publishes_wait(s)) deadline = earlier(deadline, s->publish_check_ms);
+    if (s->phase == PHASE_RUNNING) deadline = earlier(deadline, access_deadline_ms(&s->principal));
     if (s->parting_until_ms) deadline = earlier(deadline, s->parting_until_ms);
     return deadline;
 }
@@ -284,28 +269,9 @@ void amqp_session_tick(struct amqp_session *s, uint64_t now_ms)
             s->sent_ms = now_ms;
         }
     }
-    if (publishes_wait(s) && now_ms >= s->publish_check_ms) check_publishes(s);
+    if (publishes_wait(s) && now_ms >= s->publish_check_ms) session_check_publishes(s);
     if (s->parting_until_ms && now_ms >= s->parting_until_ms) session_look_at_partings(s);
-}
-
-static void check_publishes(struct amqp_session *s)
-{
-    uint64_t timeout = s->settings->publish_timeout_ms;
-    bool waiting = false;
-    struct channel *ch;
-    for (uint64_t at = 0; s->phase == PHASE_RUNNING && (ch = session_walk_channels(s, &at));) {
-        if (ch->state != CHANNEL_OPEN) continue;
-        if (!channel_confirms_expire(ch, s->now_ms,
-                                     timeout - timeout / PUBLISH_CHECKS)) { /* at the last look before it is over */
-            s->class_id = AMQP_CLASS_BASIC;
-            s->method_id = (uint16_t)AMQP_BASIC_PUBLISH;
-            session_fail(s, AMQP_INTERNAL_ERROR, "a publish on channel %u had no answer from its queues for %llu ms",
-                         ch->number, (unsigned long long)timeout);
-            return;
-        }
-        waiting = waiting || ch->confirms.first < ch->confirms.next;
-    }
-    s->publish_check_ms = waiting ? s->now_ms + 1 + timeout / PUBLISH_CHECKS : 0;
+    if (now_ms >= access_deadline_ms(&s->principal)) amqp_session_registry_changed(s, now_ms);
 }
 
 enum session_state amqp_session_state(const struct amqp_session *s)
@@ -365,8 +331,7 @@ void session_close_channels(struct amqp_session *s)
 {
     struct channel *ch;
     for (uint64_t at = 0; (ch = session_walk_channels(s, &at));) channel_release(ch);
-    if (s->asker) s->backend->channel_close(s->backend->self, s->asker);
-    s->asker = NULL;
+    access_cancel_wait(&s->principal);
     s->borrower = NULL;
     s->stalled = false;
 }

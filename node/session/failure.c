@@ -93,31 +93,11 @@ void channel_fail(struct channel *ch, uint16_t code, const char *format, ...)
     close_channel(ch, code, text);
 }
 
-void channel_fail_text(struct channel *ch, uint16_t code, struct slice whole)
+void channel_refuse(struct channel *ch, const struct refusal *refusal)
 {
     char text[SESSION_TEXT_SIZE];
-    snprintf(text, sizeof text, "%.*s", SLICE_ARG(whole));
-    close_channel(ch, code, text);
-}
-
-void channel_fail_no_queue(struct channel *ch, struct slice name)
-{
-    channel_fail(ch, AMQP_NOT_FOUND, "no queue '%.*s' in vhost '%.*s'", SLICE_ARG(name), SLICE_ARG(ch->session->vhost));
-}
-
-void channel_fail_no_exchange(struct channel *ch, struct slice name)
-{
-    channel_fail(ch, AMQP_NOT_FOUND, "no exchange '%.*s' in vhost '%.*s'", SLICE_ARG(name),
-                 SLICE_ARG(ch->session->vhost));
-}
-
-void channel_fail_locked(struct channel *ch, struct slice name)
-{
-    channel_fail(
-        ch, AMQP_RESOURCE_LOCKED,
-        "cannot obtain exclusive access to locked queue '%.*s' in vhost '%.*s'. It could be originally declared "
-        "on another connection or the exclusive property value does not match that of the original declaration.",
-        SLICE_ARG(name), SLICE_ARG(ch->session->vhost));
+    snprintf(text, sizeof text, "%s", refusal->text);
+    close_channel(ch, refusal->code, text); /* A refusal's code is an AMQP reply code. */
 }
 
 void session_fail_frame(struct amqp_session *s, const struct amqp_frame *f, uint16_t code, const char *why)

@@ -2,7 +2,7 @@
 #include "node/session/channel_internal.h"
 
 static void tune_ok(struct amqp_session *s, const struct amqp_connection_tune *ok);
-static bool open_vhost(struct amqp_session *s, const struct amqp_connection_open *open);
+static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_connection_open *open);
 
 void session_handshake_send(struct amqp_session *s, const struct amqp_method *m)
 {
@@ -10,11 +10,10 @@ void session_handshake_send(struct amqp_session *s, const struct amqp_method *m)
     s->counters.sent_frames++;
 }
 
-bool session_handshake_method(struct amqp_session *s, const struct amqp_method *m)
+static enum rule_result run_method(struct amqp_session *s, const struct amqp_method *m)
 {
     static const char *const names[] = {"pre_init", "starting", "tuning", "opening", "running", "closing", "closed"};
     struct amqp_method ok;
-    if (s->refuse_at_ms && s->phase == PHASE_START) return false;
     switch (amqp_method_number(m)) {
     case AMQP_CONNECTION_START_OK:
         if (s->phase != PHASE_START) break;
@@ -25,7 +24,7 @@ bool session_handshake_method(struct amqp_session *s, const struct amqp_method *
     case AMQP_CONNECTION_TUNE_OK:
         if (s->phase != PHASE_TUNE) break;
         tune_ok(s, &m->connection_tune);
-        return true;
+        return RULE_DONE;
     case AMQP_CONNECTION_OPEN:
         if (s->phase != PHASE_OPEN) break;
         return open_vhost(s, &m->connection_open);
@@ -33,7 +32,7 @@ bool session_handshake_method(struct amqp_session *s, const struct amqp_method *
         if (s->phase != PHASE_RUNNING) break;
         ok = amqp_method_of(AMQP_CONNECTION_CLOSE_OK);
         session_leave(s, &ok, SESSION_PARTING_TIMEOUT_MS);
-        return true;
+        return RULE_DONE;
     case AMQP_CONNECTION_UPDATE_SECRET:
         if (s->phase != PHASE_RUNNING) break;
         return session_login_again(s);
@@ -41,6 +40,15 @@ bool session_handshake_method(struct amqp_session *s, const struct amqp_method *
         break;
     }
     session_fail(s, AMQP_CHANNEL_ERROR, "unexpected method in connection state %s", names[s->phase]);
+    return RULE_REFUSED;
+}
+
+bool session_handshake_method(struct amqp_session *s, const struct amqp_method *m)
+{
+    if (s->principal.waiting || (s->refuse_at_ms && s->phase == PHASE_START)) return false;
+    while (run_method(s, m) == RULE_WAIT)
+        if (access_wait(&s->principal)) return false;
+    access_finish(&s->principal);
     return true;
 }
 
@@ -65,7 +73,9 @@ void session_handshake_send_start(struct amqp_session *s)
     amqp_table_put_string(&table, "product", slice_str(s->settings->product));
     amqp_table_put_string(&table, "version", slice_str(s->settings->version));
     struct buf mechanisms = {0};
-    session_mechanisms_put(s, &mechanisms);
+    struct slice mechanism;
+    for (size_t cursor = 0; access_next_mechanism(&s->principal, &cursor, &mechanism);)
+        buf_printf(&mechanisms, "%s%.*s", mechanisms.size ? " " : "", SLICE_ARG(mechanism));
     struct amqp_method m = amqp_method_of(AMQP_CONNECTION_START);
     m.connection_start = (struct amqp_connection_start){
         .version_major = 0,
@@ -101,61 +111,14 @@ static void tune_ok(struct amqp_session *s, const struct amqp_connection_tune *o
     s->phase = PHASE_OPEN;
 }
 
-/* False: the connection failed. */
-static bool is_within_limits(struct amqp_session *s, struct slice vhost)
+static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_connection_open *open)
 {
-    const struct backend *backend = s->backend;
-    struct auth *auth = backend->auth(backend->self);
-    struct slice user = buf_slice(&s->user);
-    int64_t of_vhost = auth_vhost_limit(auth, vhost, "max-connections");
-    int64_t of_user = auth_user_limit(auth, user, "max-connections");
-    uint64_t of_node = s->settings->node_connection_max;
-    if (of_node &&
-        backend->count(backend->self, BACKEND_CONNECTIONS_OF_NODE, slice_str(s->settings->node_name)) >= of_node)
-        session_fail(s, AMQP_NOT_ALLOWED, "connection refused: node connection limit (%llu) is reached",
-                     (unsigned long long)of_node);
-    else if (of_vhost >= 0 && backend->count(backend->self, BACKEND_CONNECTIONS_OF_VHOST, vhost) >= (uint64_t)of_vhost)
-        session_fail(s, AMQP_NOT_ALLOWED,
-                     "access to vhost '%.*s' refused for user '%.*s': connection limit (%lld) is reached",
-                     SLICE_ARG(vhost), SLICE_ARG(user), (long long)of_vhost);
-    else if (of_user >= 0 && backend->count(backend->self, BACKEND_CONNECTIONS_OF_USER, user) >= (uint64_t)of_user)
-        session_fail(s, AMQP_NOT_ALLOWED, "connection refused for user '%.*s': user connection limit (%lld) is reached",
-                     SLICE_ARG(user), (long long)of_user);
-    else return true;
-    return false;
-}
-
-static enum auth_word may_enter(struct amqp_session *s, struct slice vhost)
-{
-    if (s->trusted) return AUTH_YES;
-    if (s->outside_rights) return session_outside_vhost(s, vhost);
-    return auth_may_enter(s->backend->auth(s->backend->self), buf_slice(&s->user), vhost) ? AUTH_YES : AUTH_NO;
-}
-
-static bool open_vhost(struct amqp_session *s, const struct amqp_connection_open *open)
-{
-    const struct backend *backend = s->backend;
-    struct slice vhost = open->virtual_host, user = buf_slice(&s->user);
-    bool exists = topology_has_vhost(backend->topology(backend->self), vhost);
-    enum auth_word word = may_enter(s, vhost);
-    if (exists && word == AUTH_UNKNOWN) return !session_ask_outside(s);
-    bool enters = exists && word == AUTH_YES;
-    if (!enters && session_wait_for_news(s)) return false;
-    if (!exists) {
-        session_fail(s, AMQP_NOT_ALLOWED, "vhost %.*s not found", SLICE_ARG(vhost));
-        return true;
-    }
-    if (!enters) {
-        session_fail(s, AMQP_NOT_ALLOWED, "access to vhost '%.*s' refused for user '%.*s'", SLICE_ARG(vhost),
-                     SLICE_ARG(user));
-        return true;
-    }
-    if (!s->trusted && !is_within_limits(s, vhost)) return true;
-    buf_set(&s->vhost, vhost);
-    backend->entered(backend->self, user, vhost);
+    struct refusal refusal;
+    enum rule_result result = access_open_connection(&s->principal, open->virtual_host, &refusal);
+    if (result == RULE_REFUSED) session_fail(s, refusal.code, "%s", refusal_reason(&refusal));
+    if (result != RULE_DONE) return result;
     struct amqp_method m = amqp_method_of(AMQP_CONNECTION_OPEN_OK);
     session_handshake_send(s, &m);
     s->phase = PHASE_RUNNING;
-    session_look_at_tracing(s);
-    return true;
+    return RULE_DONE;
 }

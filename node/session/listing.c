@@ -4,10 +4,10 @@
 void amqp_session_info(const struct amqp_session *s, struct session_info *info)
 {
     *info = (struct session_info){.received_frames = s->counters.received_frames, .sent_frames = s->counters.sent_frames};
-    info->peer = s->peer;
-    info->token = s->token;
-    info->user = buf_slice(&s->user);
-    info->vhost = buf_slice(&s->vhost);
+    info->peer = s->principal.peer;
+    info->token = s->principal.connection;
+    info->user = access_user(&s->principal);
+    info->vhost = access_vhost(&s->principal);
     info->client_properties = buf_slice(&s->client_properties);
     info->connection_name = buf_slice(&s->connection_name);
     info->mechanism = buf_slice(&s->mechanism);
@@ -16,7 +16,7 @@ void amqp_session_info(const struct amqp_session *s, struct session_info *info)
     info->heartbeat_s = s->heartbeat_s;
     info->frame_max = s->frame_max;
     info->open = s->phase == PHASE_RUNNING;
-    info->tls = s->tls;
+    info->tls = s->principal.tls;
     info->ended = s->ended ? s->ended : "";
     info->blocked = s->blocked && s->blocked_told;
     info->stats = s->gone;
@@ -32,11 +32,11 @@ bool amqp_session_next_channel(const struct amqp_session *s, uint64_t *cursor, s
         .number = ch->number,
         .prefetch = ch->prefetch,
         .global_prefetch = ch->global_prefetch,
-        .confirm = ch->confirms.enabled,
+        .confirm = ch->publisher.confirms.enabled,
         .transactional = ch->tx.selected,
         .consumers = ch->consumers.count,
         .unacked = ch->unacked.live,
-        .unconfirmed = ch->confirms.enabled ? ch->confirms.next - ch->confirms.first : 0,
+        .unconfirmed = ch->publisher.confirms.enabled ? confirms_outstanding(&ch->publisher.confirms) : 0,
         .acks_uncommitted = ch->tx.settle_count,
         .stats = ch->stats,
     };

@@ -8,7 +8,7 @@ static struct amqp_session *own(const struct session *s)
 
 static void set_tls(struct session *s, const struct session_tls *tls)
 {
-    amqp_session_set_tls(own(s), tls);
+    access_set_tls(&own(s)->principal, tls);
 }
 
 static void destroy(struct session *s)
@@ -21,9 +21,9 @@ static void abandon(struct session *s)
     amqp_session_abandon(own(s));
 }
 
-static void trust(struct session *s)
+static void trust(struct session *s, struct slice owner)
 {
-    amqp_session_trust(own(s));
+    access_trust(&own(s)->principal, owner);
 }
 
 static size_t take_input(struct session *s, const uint8_t *data, size_t size, uint64_t now_ms)

@@ -11,7 +11,8 @@
 #include "node/amqp/frame.h"
 #include "node/message/table.h"
 #include "node/protocol/protocol.h"
-#include "node/session/counts.h"
+#include "node/rules/counts.h"
+#include "node/rules/declare.h"
 #include "node/session/session.h"
 
 struct channel;
@@ -42,9 +43,7 @@ struct amqp_session {
     struct session session; /* first: how others know it */
     const struct session_settings *settings;
     const struct backend *backend;
-    char *peer;
-    bool peer_is_loopback;
-    bool trusted;     /* amqp_session_trust() */
+    struct principal principal;
     uint8_t phase;    /* enum phase */
     bool deaf;        /* in CLOSING: what comes in is thrown away unread */
     bool out_of_step; /* the client's bytes are no frames any more; only a close-ok is listened for */
@@ -54,9 +53,8 @@ struct amqp_session {
     bool hears_blocked;
     const char *blocked; /* why publishes wait; NULL: they do not */
     bool blocked_told;   /* connection.blocked was sent */
-    bool traced;         /* the vhost wants copies of what is published and delivered (channel_trace.c) */
     bool failure_close;
-    bool challenged; /* START: connection.secure was sent, and `user` is only claimed */
+    bool challenged; /* START: connection.secure was sent, for `claimed_user` */
     uint16_t channel_max;
     uint16_t heartbeat_s;
     uint32_t frame_max;
@@ -70,7 +68,7 @@ struct amqp_session {
     uint64_t close_deadline_ms;
     uint64_t refuse_at_ms;     /* START: the login failed, and is told so then; 0: it did not */
     uint64_t publish_check_ms; /* when the oldest publishes are looked at next */
-    uint64_t token;            /* the backend's connection token */
+    uint32_t secrets;          /* update-secret methods that were accepted */
     struct buf output; /* where everything is put ... */
     struct buf front;  /* ... and what the socket writes (output.c) */
     struct list bodies;
@@ -79,12 +77,6 @@ struct amqp_session {
     size_t channel_pages;
     uint32_t channel_count;      /* also those that wait for the client's close-ok ... */
     uint32_t open_channel_count; /* ... and without them */
-    struct backend_channel *asker;      /* asks for news of the topology (news.c); NULL: not at it */
-    bool has_news;                      /* it has its answer */
-    bool asks_outside;                  /* it asks an HTTP server (outside.c) */
-    bool outside_login, outside_rights; /* struct session_login_way of the way that let the user in */
-    struct buf outside_tags;            /* the user's, with spaces between */
-    struct buf ask;                     /* the question that was looked up last */
     uint32_t declares_ahead;            /* of all its open channels */
     uint32_t partings;                  /* ends of channels, or of the connection, that amqp_session_parted() has not told */
     uint64_t parting_until_ms;          /* when channels are told of their end in any case; 0: none waits */
@@ -95,16 +87,12 @@ struct amqp_session {
     struct list dirty;                  /* channels with news for the end of the turn */
     bool reads_large;                   /* see session_reads_large() */
     struct channel *borrower;           /* its content points into the input of this call */
-    struct buf user, vhost, mechanism, client_properties, connection_name;
-    struct session_tls *tls;       /* NULL: plain */
+    struct buf claimed_user, mechanism, client_properties, connection_name;
     char *ended; /* why it ended, for the log; NULL: it did not, or in order */
     struct frame_counts counters;
     struct session_stats gone; /* of channels that are closed */
     struct counts gone_counts; /* of channels that are closed: exchanges */
 };
-
-/* For "%.*s". */
-#define SLICE_ARG(s) (int)(s).size, (s).data ? (const char *)(s).data : "" /* a slice or a buf */
 
 extern const struct session_protocol amqp_protocol; /* protocol.c */
 
@@ -118,10 +106,8 @@ bool session_output_is_large(const struct session_delivery *d);
 void session_output_body(struct amqp_session *s, uint16_t channel, struct blob *blob, struct slice body);
 
 /* --- what the door leads to; node/protocol/session.h has a word on each --- */
-void amqp_session_set_tls(struct amqp_session *s, const struct session_tls *tls);
 void amqp_session_destroy(struct amqp_session *s);
 void amqp_session_abandon(struct amqp_session *s);
-void amqp_session_trust(struct amqp_session *s);
 size_t amqp_session_input(struct amqp_session *s, const uint8_t *data, size_t size, uint64_t now_ms);
 bool amqp_session_stalled(const struct amqp_session *s);
 struct buf *amqp_session_output(struct amqp_session *s);
@@ -177,31 +163,18 @@ void session_close_silently(struct amqp_session *s, const char *why);
 void session_print_bytes(struct buf *b, struct slice bytes);
 
 /* --- handshake.c --- */
-/* Channel 0: a method frame's payload. */
+/* Handles a method on channel 0. Returns false if the frame must wait. */
 bool session_handshake_method(struct amqp_session *s, const struct amqp_method *m);
 void session_handshake_send_start(struct amqp_session *s);
 void session_handshake_send(struct amqp_session *s, const struct amqp_method *m);
 
-/* --- login.c; false: the frame must wait --- */
-bool session_login_start(struct amqp_session *s, const struct amqp_connection_start_ok *ok);
-bool session_login_secure(struct amqp_session *s, struct slice response);
-bool session_login_again(struct amqp_session *s);  /* update-secret: what is open is held against the rights of now */
-void session_login_refuse(struct amqp_session *s); /* refuse_at_ms is reached */
-
-/* --- news.c --- */
-bool session_wait_for_news(struct amqp_session *s); /* true: the frame must wait; false: what the topology says now counts */
-void session_news(struct amqp_session *s);
-struct slice session_peer_address(const struct amqp_session *s); /* the host of "host:port -> ..." */
-
-/* --- outside.c --- */
-/* What an HTTP server says about the user. AUTH_UNKNOWN: session_ask_outside() or channel_ask_outside() asks it. */
-enum auth_word session_outside_login(struct amqp_session *s, struct slice user, const struct slice *password);
-enum auth_word session_outside_vhost(struct amqp_session *s, struct slice vhost);
-enum auth_word session_outside_resource(struct amqp_session *s, enum auth_permission permission, const char *kind,
-                                        struct slice name);
-enum auth_word session_outside_topic(struct amqp_session *s, enum auth_permission permission, struct slice exchange,
-                                     struct slice key);
-bool session_ask_outside(struct amqp_session *s); /* true: the frame of channel 0 waits */
+/* --- login.c. These have already told the client when they return RULE_REFUSED. --- */
+enum rule_result session_login_start(struct amqp_session *s, const struct amqp_connection_start_ok *ok);
+enum rule_result session_login_secure(struct amqp_session *s, struct slice response);
+/* Handles update-secret: checks the vhost and all consumers against the user's current permissions. */
+enum rule_result session_login_again(struct amqp_session *s);
+/* Tells the client that its login failed. Called at `refuse_at_ms`. */
+void session_login_refuse(struct amqp_session *s);
 
 /* --- parting.c --- */
 /* Ends the connection with connection.close or (`m` is close-ok) at the client's wish; said when all that it leads to has
@@ -211,21 +184,8 @@ void session_say_last_word(struct amqp_session *s);
 void session_leave_silently(struct amqp_session *s);   /* nobody is told */
 void session_look_at_partings(struct amqp_session *s); /* at parting_until_ms */
 
-/* --- mechanisms.c --- */
-void session_tls_free(struct session_tls *t);
-void session_mechanisms_put(const struct amqp_session *s, struct buf *out); /* as connection.start names them */
-bool session_mechanism_is_offered(const struct amqp_session *s, struct slice name);
-
-/* --- names.c --- */
-enum { NAME_SIZE_MAX = AMQP_SHORTSTR_MAX };
-/* Without CR and LF, into `space`; returns the name. */
-struct slice session_name_strip(struct slice name, uint8_t space[NAME_SIZE_MAX]);
-/* prefix + 22 random characters */
-struct slice session_name_generate(struct amqp_session *s, const char *prefix, uint8_t space[NAME_SIZE_MAX]);
-bool session_name_is_reserved(struct slice name); /* begins with "amq." */
-bool session_name_begins(struct slice s, const char *prefix);
-
-/* --- channel_trace.c --- */
-void session_look_at_tracing(struct amqp_session *s); /* when the connection opens, and when the registry changed */
+/* --- channel_confirms.c --- */
+/* Applies publish_timeout_ms to all channels. Called at `publish_check_ms`. */
+void session_check_publishes(struct amqp_session *s);
 
 #endif

@@ -222,7 +222,7 @@ static void on_opened(void *self)
     c->session = create_session(c, peer);
     if (net_socket_is_secure(c->socket)) connection_secure(s, c->session, net_socket_tls(c->socket));
     broker_connection_attach(c->broker, c->session, touch, c);
-    if (c->trusted) session_trust(c->session);
+    if (c->trusted) session_trust(c->session, (struct slice){0});
     if (s->alarm_reason) block(c, s->alarm_reason);
     if (!c->hidden) s->connection_count++, s->connections_opened++;
 }

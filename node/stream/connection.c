@@ -47,12 +47,10 @@ struct session *stream_session_create(const struct session_settings *settings, c
     s->settings = settings;
     s->stream = stream;
     s->backend = backend;
-    s->peer = mem_strdup(peer);
-    s->peer_is_loopback = peer_is_loopback;
+    access_init(&s->principal, settings, backend, peer, peer_is_loopback);
     s->frame_max = STREAM_INITIAL_FRAME_MAX;
     s->deliver_version = 1;
     s->now_ms = s->created_ms = s->received_ms = s->sent_ms = now_ms;
-    s->first_batch = s->next_batch = 1;
     s->update_until_ms = UINT64_MAX;
     return &s->session;
 }
@@ -70,34 +68,51 @@ void stream_answer(struct stream_session *s, const struct stream_frame *to, uint
                        .key = to->key, .answer = true, .correlation = to->correlation, .code = code, .id = to->id});
 }
 
-bool stream_wait_for_news(struct stream_session *s)
+uint16_t stream_code_of(const struct refusal *refusal)
 {
-    const struct backend *backend = s->backend;
-    bool set_up = auth_is_open(backend->auth(backend->self)) || registry_is_seeded(backend->topology(backend->self));
-    if (s->asker) return true;
-    if (s->asks_outside) {
-        s->asks_outside = false;
-        s->waits_outside = true;
-        s->asker = backend->channel_open(backend->self, STREAM_ASKER);
-        backend->ask(backend->self, s->asker, buf_slice(&s->ask));
-        return true;
+    switch (refusal->code) {
+    case REFUSED_ACCESS:
+        return STREAM_ACCESS_REFUSED;
+    case REFUSED_NOT_FOUND:
+        return STREAM_DOES_NOT_EXIST;
+    case REFUSED_EXISTS:
+        return STREAM_EXISTS;
+    case REFUSED_OUTCOME_UNKNOWN:
+        return STREAM_INTERNAL_ERROR;
+    default:
+        return STREAM_PRECONDITION_FAILED;
     }
-    if (set_up && (s->has_news || backend->topology_is_fresh(backend->self))) return false;
-    s->asker = backend->channel_open(backend->self, STREAM_ASKER);
-    backend->refresh(backend->self, s->asker);
-    return s->asker || stream_wait_for_news(s); /* a backend may answer within the call */
 }
 
-bool stream_refuse(struct stream_session *s, const struct stream_frame *to, uint16_t code)
+uint16_t stream_refusal_code(const struct stream_session *s, const struct refusal *refusal)
 {
-    if (stream_wait_for_news(s)) return false;
-    stream_answer(s, to, code);
+    return s->refresh_failed && refusal->code == REFUSED_NOT_FOUND ? STREAM_NOT_AVAILABLE : stream_code_of(refusal);
+}
+
+bool stream_repeat(struct stream_session *s)
+{
+    s->repeat = true;
+    return false;
+}
+
+bool stream_wait(struct stream_session *s)
+{
+    access_wait(&s->principal);
+    return stream_repeat(s);
+}
+
+bool stream_refuse(struct stream_session *s, const struct stream_frame *to, enum rule_result result,
+                   const struct refusal *refusal)
+{
+    CHECK(result != RULE_DONE);
+    if (result == RULE_WAIT) return stream_wait(s);
+    stream_answer(s, to, stream_refusal_code(s, refusal));
     return true;
 }
 
 bool stream_reply_is_unknown(const struct backend_reply *reply)
 {
-    return reply->reply_code == 541;
+    return reply->reply_code == REFUSED_OUTCOME_UNKNOWN;
 }
 
 void stream_ask(struct stream_session *s, const struct stream_frame *f, struct slice name)
@@ -119,8 +134,8 @@ static void close_channels(struct stream_session *s)
     stream_publishers_close(s);
     stream_readers_close(s);
     if (s->channel) backend->channel_close(backend->self, s->channel);
-    if (s->asker) backend->channel_close(backend->self, s->asker);
-    s->channel = s->asker = NULL;
+    access_cancel_wait(&s->principal);
+    s->channel = NULL;
     s->question.key = 0;
     s->stalled = false;
 }
@@ -147,6 +162,7 @@ void stream_fail(struct stream_session *s, uint16_t code, const char *why)
 void stream_keep_waiting(struct stream_session *s, const char *why)
 {
     snprintf(s->ended, sizeof s->ended, "%s", why);
+    close_channels(s);
     s->phase = STREAM_CLOSING;
     s->deaf = true;
     s->close_deadline_ms = s->now_ms + STREAM_REFUSED_DELAY_MS;
@@ -165,6 +181,21 @@ static bool heartbeat(struct stream_session *s, const struct stream_frame *f)
     return true;
 }
 
+/* Returns false if the frame must wait. A reply may arrive during the handler's own request. */
+static bool run_handler(struct stream_session *s, const struct stream_frame *f)
+{
+    do {
+        if (s->question.key || s->principal.waiting) return false;
+        s->repeat = false;
+        if (handlers[f->key].handler(s, f)) {
+            access_finish(&s->principal);
+            s->refresh_failed = false;
+            return true;
+        }
+    } while (s->repeat);
+    return false;
+}
+
 static bool take_frame(struct stream_session *s, struct slice frame)
 {
     struct stream_frame f;
@@ -180,10 +211,8 @@ static bool take_frame(struct stream_session *s, struct slice frame)
         stream_fail(s, STREAM_UNKNOWN_FRAME, "unknown frame");
     } else if (s->phase < handlers[f.key].phase) {
         stream_fail(s, STREAM_UNKNOWN_FRAME, "this command comes too early");
-    } else {
-        s->asks_outside = false;
-        if (s->question.key || s->asker || !handlers[f.key].handler(s, &f)) return false;
-        s->has_news = false;
+    } else if (!run_handler(s, &f)) {
+        return false;
     }
     s->counters.received_frames++;
     return true;

@@ -27,12 +27,21 @@ static void forget(struct stream_session *s, const struct stream_target *gone)
         }
         if (u && u->from.queue == t.queue && is_subscribed(u)) {
             s->subscriptions[i] = NULL;
+            buf_close(&u->properties);
             mem_free(u);
             s->backend->read_end(s->backend->self, s->channel, i + 1);
         }
     }
     stream_confirms_flush(s);
     tell(s, &t);
+}
+
+void stream_revoke(struct stream_session *s, const struct stream_target *stream)
+{
+    const struct stream_target t = *stream; /* `stream` belongs to a publisher or subscription that is freed. */
+    for (unsigned i = 0; i < STREAM_IDS; i++)
+        if (s->subscriptions[i] && s->subscriptions[i]->from.queue == t.queue) stream_end_subscription(s, (uint8_t)i);
+    forget(s, &t);
 }
 
 void stream_forget(struct stream_session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg)

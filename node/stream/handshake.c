@@ -47,18 +47,6 @@ bool stream_peer_properties(struct stream_session *s, const struct stream_frame 
     return true;
 }
 
-bool stream_sasl_handshake(struct stream_session *s, const struct stream_frame *f)
-{
-    struct stream_frame answer = {.key = f->key, .answer = true, .correlation = f->correlation, .code = STREAM_OK};
-    struct buf b = {0};
-    stream_item_put(&b, STREAM_TEXTS, &(struct stream_item){.text = slice_str("PLAIN")});
-    if (s->secure) stream_item_put(&b, STREAM_TEXTS, &(struct stream_item){.text = slice_str("EXTERNAL")});
-    answer.list = (struct stream_list){s->secure ? 2 : 1, buf_slice(&b)};
-    stream_send(s, &answer);
-    buf_close(&b);
-    return true;
-}
-
 /* 0 is no limit; else the smaller one counts. */
 static uint32_t agree(uint32_t ours, uint32_t theirs)
 {
@@ -77,37 +65,17 @@ bool stream_tune(struct stream_session *s, const struct stream_frame *f)
 
 struct slice stream_advertised_host(const struct stream_session *s)
 {
-    const char *configured = s->secure ? s->stream->advertised_tls_host : s->stream->advertised_host;
-    const char *local = strstr(s->peer, " -> ");
+    const char *configured = s->principal.tls ? s->stream->advertised_tls_host : s->stream->advertised_host;
+    const char *local = strstr(s->principal.peer, " -> ");
     if (configured && *configured) return slice_str(configured);
-    return local ? stream_address_of(local + 4) : slice_str("localhost");
+    return local ? access_host_of(local + 4) : slice_str("localhost");
 }
 
 uint16_t stream_advertised_port(const struct stream_session *s)
 {
-    uint16_t configured = s->secure ? s->stream->advertised_tls_port : s->stream->advertised_port;
-    const char *colon = strrchr(s->peer, ':');
+    uint16_t configured = s->principal.tls ? s->stream->advertised_tls_port : s->stream->advertised_port;
+    const char *colon = strrchr(s->principal.peer, ':');
     return configured ? configured : colon ? (uint16_t)strtoul(colon + 1, NULL, 10) : 0;
-}
-
-/* NULL: the vhost and the user have room for one more. */
-static const char *limit_reached(const struct stream_session *s, struct slice vhost)
-{
-    const struct backend *backend = s->backend;
-    struct auth *auth = backend->auth(backend->self);
-    struct slice user = buf_slice(&s->user);
-    int64_t of_vhost = auth_vhost_limit(auth, vhost, "max-connections");
-    int64_t of_user = auth_user_limit(auth, user, "max-connections");
-    uint64_t of_node = s->settings->node_connection_max;
-    if (s->trusted) return NULL;
-    if (of_vhost >= 0 && backend->count(backend->self, BACKEND_CONNECTIONS_OF_VHOST, vhost) >= (uint64_t)of_vhost)
-        return "the vhost's connection limit is reached";
-    if (of_user >= 0 && backend->count(backend->self, BACKEND_CONNECTIONS_OF_USER, user) >= (uint64_t)of_user)
-        return "the user's connection limit is reached";
-    if (of_node &&
-        backend->count(backend->self, BACKEND_CONNECTIONS_OF_NODE, slice_str(s->settings->node_name)) >= of_node)
-        return "the node's connection limit is reached";
-    return NULL;
 }
 
 static void send_open(struct stream_session *s, const struct stream_frame *f)
@@ -128,25 +96,21 @@ static void send_open(struct stream_session *s, const struct stream_frame *f)
 bool stream_open(struct stream_session *s, const struct stream_frame *f)
 {
     const struct backend *backend = s->backend;
-    struct slice vhost = f->text, user = buf_slice(&s->user);
-    char why[STREAM_ENDED_SIZE];
+    struct refusal refusal;
     if (s->phase != STREAM_OPENING) {
         stream_fail(s, STREAM_UNKNOWN_FRAME, "the connection is open already");
         return true;
     }
-    bool enters = topology_has_vhost(backend->topology(backend->self), vhost) && stream_may_enter(s, vhost);
-    if (!enters && stream_wait_for_news(s)) return false;
-    const char *full = enters ? limit_reached(s, vhost) : NULL;
-    if (!enters || full) {
-        snprintf(why, sizeof why, "access to vhost '%.*s' refused for user '%.*s'%s%s", SLICE_ARG(vhost),
-                 SLICE_ARG(user), full ? ": " : "", full ? full : "");
+    enum rule_result result = access_open_connection(&s->principal, f->text, &refusal);
+    if (result == RULE_WAIT) return stream_wait(s);
+    if (result == RULE_REFUSED) {
         stream_answer(s, f, STREAM_VHOST_ACCESS_FAILURE);
-        stream_keep_waiting(s, why);
+        stream_keep_waiting(s, refusal_reason(&refusal));
         return true;
     }
-    buf_put_slice(&s->vhost, vhost);
-    backend->entered(backend->self, user, vhost);
     s->channel = backend->channel_open(backend->self, STREAM_CHANNEL);
+    publisher_init(&s->publisher, &s->principal, s->channel, STREAM_CHANNEL, &s->stats, NULL);
+    confirms_enable(&s->publisher.confirms);
     send_open(s, f);
     s->phase = STREAM_RUNNING;
     return true;

@@ -1,156 +1,123 @@
-/* Who the client is and what it may do: by the registry, or by an HTTP server (auth_backends http). What that has not said
- * yet counts as a no, and a no waits: stream_wait_for_news() asks, and the frame is judged again. */
+/* SaslHandshake and SaslAuthenticate, at the start and with a new secret. node/rules/access.h decides. */
 #include <stdio.h>
 
-#include "node/auth/outside.h"
 #include "node/stream/session_internal.h"
 
-/* --- the HTTP server --- */
-
-static bool outside_says(struct stream_session *s, struct slice *tags)
+/* The stream listener does not exchange challenges. */
+bool stream_sasl_handshake(struct stream_session *s, const struct stream_frame *f)
 {
-    enum auth_word word = s->backend->outside(s->backend->self, buf_slice(&s->ask), tags);
-    s->asks_outside |= word == AUTH_UNKNOWN;
-    return word == AUTH_YES;
-}
-
-/* `password` NULL: a certificate vouches. */
-static bool outside_knows(struct stream_session *s, struct slice user, const struct slice *password)
-{
-    struct slice tags;
-    if (!s->backend->may_come(s->backend->self, user, s->peer_is_loopback)) return false;
-    auth_ask_user(&s->ask, user, password);
-    if (!outside_says(s, &tags)) return false;
-    buf_clear(&s->outside_tags);
-    buf_put_slice(&s->outside_tags, tags);
+    struct stream_frame answer = {.key = f->key, .answer = true, .correlation = f->correlation, .code = STREAM_OK};
+    struct buf names = {0};
+    struct slice mechanism;
+    for (size_t cursor = 0; access_next_mechanism(&s->principal, &cursor, &mechanism);) {
+        if (access_mechanism_has_challenge(mechanism)) continue;
+        stream_item_put(&names, STREAM_TEXTS, &(struct stream_item){.text = mechanism});
+        answer.list.count++;
+    }
+    answer.list.items = buf_slice(&names);
+    stream_send(s, &answer);
+    buf_close(&names);
     return true;
 }
 
-struct slice stream_address_of(const char *peer)
+void stream_login_refuse(struct stream_session *s)
 {
-    const char *end = strstr(peer, " -> ");
-    size_t size = end ? (size_t)(end - peer) : strlen(peer);
-    while (size && peer[size - 1] != ':') size--;
-    return slice_of(peer, size ? size - 1 : 0);
+    s->refuse_at_ms = 0;
+    stream_answer(s, &(struct stream_frame){.key = STREAM_SASL_AUTHENTICATE, .correlation = s->refused_correlation},
+                  STREAM_AUTHENTICATION_FAILURE);
 }
 
-bool stream_may_enter(struct stream_session *s, struct slice vhost)
+/* The connection stops at once, but the client learns of the failure only after the delay. */
+static void fail_login(struct stream_session *s, const struct stream_frame *f, uint32_t delay_ms,
+                       const struct refusal *refusal)
 {
-    struct slice user = buf_slice(&s->user);
-    if (s->trusted) return true;
-    if (!s->outside_rights) return auth_may_enter(s->backend->auth(s->backend->self), user, vhost);
-    auth_ask_vhost(&s->ask, user, buf_slice(&s->outside_tags), vhost, stream_address_of(s->peer));
-    return outside_says(s, NULL);
+    stream_keep_waiting(s, refusal_reason(refusal));
+    s->close_deadline_ms += delay_ms;
+    s->refused_correlation = f->correlation;
+    s->refuse_at_ms = s->now_ms + delay_ms;
+    if (!delay_ms) stream_login_refuse(s);
 }
 
-static bool may(struct stream_session *s, enum auth_permission permission, const char *kind, struct slice name)
+static bool log_in(struct stream_session *s, const struct stream_frame *f, const struct credentials *credentials)
 {
-    struct slice user = buf_slice(&s->user), vhost = buf_slice(&s->vhost);
-    if (s->trusted) return true;
-    if (!s->outside_rights) return auth_may(s->backend->auth(s->backend->self), user, vhost, permission, name);
-    auth_ask_resource(&s->ask, user, buf_slice(&s->outside_tags), vhost, kind, name, permission);
-    return outside_says(s, NULL);
-}
-
-bool stream_may(struct stream_session *s, enum auth_permission permission, struct slice name)
-{
-    return may(s, permission, "queue", name);
-}
-
-bool stream_may_super(struct stream_session *s, enum auth_permission permission, struct slice name)
-{
-    return may(s, permission, "exchange", name);
-}
-
-/* --- the login --- */
-
-/* authorization id NUL authentication id NUL password (RFC 4616); the last two count. */
-static bool read_plain(struct slice response, struct slice *user, struct slice *password)
-{
-    const uint8_t *first = response.size ? memchr(response.data, 0, response.size) : NULL;
-    if (!first) return false;
-    struct slice rest = slice_of(first + 1, (size_t)(response.data + response.size - first - 1));
-    const uint8_t *second = rest.size ? memchr(rest.data, 0, rest.size) : NULL;
-    if (!second) return false;
-    *user = slice_of(rest.data, (size_t)(second - rest.data));
-    *password = slice_of(second + 1, (size_t)(rest.data + rest.size - second - 1));
+    struct refusal refusal;
+    uint32_t delay_ms;
+    enum rule_result result = access_login(&s->principal, credentials, &delay_ms, &refusal);
+    if (result == RULE_WAIT) return stream_wait(s);
+    if (result == RULE_REFUSED) {
+        fail_login(s, f, delay_ms, &refusal);
+        return true;
+    }
+    buf_set(&s->mechanism, f->text);
+    stream_answer(s, f, STREAM_OK);
+    stream_send(s, &(struct stream_frame){.key = STREAM_TUNE,
+                                          .frame_max = s->stream->frame_max ? s->stream->frame_max : STREAM_FRAME_MAX,
+                                          .heartbeat_s = s->settings->heartbeat_s});
+    s->phase = STREAM_TUNING;
     return true;
 }
 
-static bool lets_in(struct stream_session *s, const struct session_login_way *way, struct slice user,
-                    const struct slice *password)
+/* Sets *revoked if the user has lost the permission. Returns false if the check has to wait. */
+static bool recheck(struct stream_session *s, const struct stream_target *target, enum auth_permission permission,
+                    bool *revoked)
 {
-    const struct backend *backend = s->backend;
-    if (way->outside_login) return outside_knows(s, user, password);
-    return password ? backend->login(backend->self, user, *password, s->peer_is_loopback)
-                    : backend->admit(backend->self, user, s->peer_is_loopback);
+    struct refusal refusal;
+    enum rule_result result =
+        access_check(&s->principal, permission, RESOURCE_QUEUE, stream_target_name(target), &refusal);
+    *revoked = result == RULE_REFUSED;
+    return result != RULE_WAIT;
 }
 
-/* The first way that says yes counts. One that does not know yet is asked, before the next ones are. */
-static bool is_welcome(struct stream_session *s, struct slice user, const struct slice *password)
+/* Ends the publishers and subscriptions for which the user has no permission any more. Returns false if it has to wait. */
+static bool recheck_streams(struct stream_session *s)
 {
-    static const struct session_login_way registry;
-    const struct session_login_way *ways = s->settings->way_count ? s->settings->ways : &registry;
-    size_t count = s->settings->way_count ? s->settings->way_count : 1;
-    for (size_t i = 0; i < count && !s->asks_outside; i++) {
-        if (!lets_in(s, &ways[i], user, password)) continue;
-        s->outside_login = ways[i].outside_login;
-        s->outside_rights = ways[i].outside_rights;
+    bool revoked;
+    for (unsigned id = 0; id < STREAM_IDS; id++) {
+        struct stream_publisher *publisher = s->publishers[id];
+        if (publisher && !recheck(s, &publisher->to, AUTH_WRITE, &revoked)) return false;
+        if (publisher && revoked) stream_revoke(s, &publisher->to);
+        struct stream_subscription *subscription = s->subscriptions[id];
+        if (subscription && !recheck(s, &subscription->from, AUTH_READ, &revoked)) return false;
+        if (subscription && revoked) stream_revoke(s, &subscription->from);
+    }
+    return true;
+}
+
+static bool renew(struct stream_session *s, const struct stream_frame *f, const struct credentials *credentials)
+{
+    struct principal *p = &s->principal;
+    struct refusal refusal;
+    uint32_t delay_ms;
+    enum rule_result result = access_renew(p, credentials, &delay_ms, &refusal);
+    if (result == RULE_REFUSED) {
+        if (refusal.code == REFUSED_NOT_ALLOWED) stream_answer(s, f, STREAM_USER_CANNOT_CHANGE);
+        else fail_login(s, f, delay_ms, &refusal);
         return true;
     }
-    return false;
-}
-
-static uint16_t log_in(struct stream_session *s, const struct stream_frame *f, struct slice *user)
-{
-    struct slice password;
-    if (slice_is(f->text, "EXTERNAL") && s->secure) {
-        *user = s->tls_user;
-        return user->size && is_welcome(s, *user, NULL) ? STREAM_OK : STREAM_AUTHENTICATION_FAILURE;
-    }
-    if (!slice_is(f->text, "PLAIN")) return STREAM_MECHANISM_NOT_SUPPORTED;
-    if (!read_plain(f->bytes, user, &password)) return STREAM_SASL_ERROR;
-    return s->trusted || is_welcome(s, *user, &password) ? STREAM_OK : STREAM_AUTHENTICATION_FAILURE;
-}
-
-/* On an open connection the same user shows a new secret. */
-static bool renew(struct stream_session *s, const struct stream_frame *f)
-{
-    struct slice user = {0};
-    if (!slice_equal(f->text, buf_slice(&s->mechanism))) {
-        stream_answer(s, f, STREAM_MECHANISM_CANNOT_CHANGE);
+    if (result == RULE_DONE && s->phase == STREAM_RUNNING) result = access_check_vhost(p, access_vhost(p), &refusal);
+    if (result == RULE_REFUSED) {
+        stream_answer(s, f, STREAM_VHOST_ACCESS_FAILURE);
+        stream_keep_waiting(s, refusal_reason(&refusal));
         return true;
     }
-    uint16_t code = log_in(s, f, &user);
-    if (code == STREAM_OK && !slice_equal(user, buf_slice(&s->user))) code = STREAM_USER_CANNOT_CHANGE;
-    if (code == STREAM_AUTHENTICATION_FAILURE) return stream_refuse(s, f, code);
-    stream_answer(s, f, code);
+    if (result == RULE_WAIT || !recheck_streams(s)) return stream_wait(s);
+    stream_answer(s, f, STREAM_OK);
     return true;
 }
 
 bool stream_sasl_authenticate(struct stream_session *s, const struct stream_frame *f)
 {
-    const struct backend *backend = s->backend;
-    struct slice user = {0};
-    if (s->phase != STREAM_LOGIN) return renew(s, f);
-    uint16_t code = log_in(s, f, &user);
-    if (code == STREAM_AUTHENTICATION_FAILURE && stream_wait_for_news(s)) return false;
-    if (code == STREAM_OK || code == STREAM_AUTHENTICATION_FAILURE)
-        backend->logged_in(backend->self, stream_address_of(s->peer), user, code == STREAM_OK);
-    stream_answer(s, f, code);
-    if (code == STREAM_MECHANISM_NOT_SUPPORTED) return true; /* it may try another one */
-    if (code != STREAM_OK) {
-        char why[STREAM_ENDED_SIZE];
-        snprintf(why, sizeof why, "login of user '%.*s' failed", SLICE_ARG(user));
-        stream_keep_waiting(s, why);
-        return true;
+    struct credentials credentials;
+    bool first = s->phase == STREAM_LOGIN;
+    if (!first && !slice_equal(f->text, buf_slice(&s->mechanism))) {
+        stream_answer(s, f, STREAM_MECHANISM_CANNOT_CHANGE);
+    } else if (!access_accepts_mechanism(&s->principal, f->text) || access_mechanism_has_challenge(f->text)) {
+        stream_answer(s, f, STREAM_MECHANISM_NOT_SUPPORTED); /* The client may try another mechanism. */
+    } else if (!access_parse_response(&s->principal, f->text, f->bytes, &credentials)) {
+        stream_answer(s, f, STREAM_SASL_ERROR);
+        if (first) stream_keep_waiting(s, "login failed: the SASL response is malformed");
+    } else {
+        return first ? log_in(s, f, &credentials) : renew(s, f, &credentials);
     }
-    buf_clear(&s->mechanism);
-    buf_put_slice(&s->mechanism, f->text);
-    buf_put_slice(&s->user, user);
-    stream_send(s, &(struct stream_frame){.key = STREAM_TUNE,
-                                          .frame_max = s->stream->frame_max ? s->stream->frame_max : STREAM_FRAME_MAX,
-                                          .heartbeat_s = s->settings->heartbeat_s});
-    s->phase = STREAM_TUNING;
     return true;
 }

@@ -13,20 +13,15 @@ void stream_offset_flush(struct stream_session *s)
     o->to.queue = 0;
 }
 
-static bool reads(const struct stream_session *s, uint64_t queue)
-{
-    for (size_t i = 0; i < STREAM_IDS; i++)
-        if (s->subscriptions[i] && s->subscriptions[i]->from.queue == queue) return true;
-    return false;
-}
-
 /* Whoever may not do it hears nothing. */
 bool stream_store_offset(struct stream_session *s, const struct stream_frame *f)
 {
-    const struct queue_record *q = stream_find(s, f->stream);
+    const struct queue_record *q = NULL;
     struct stream_stored *o = &s->stored;
-    if (!q || !f->text.size || f->text.size > STREAM_NAME_MAX) return true;
-    if (!reads(s, q->id) && !stream_may(s, AUTH_READ, f->stream)) return !s->asks_outside || !stream_wait_for_news(s);
+    struct refusal refusal;
+    enum rule_result result = declare_find_stream(&s->principal, f->stream, AUTH_READ, &q, &refusal);
+    if (result == RULE_WAIT) return stream_wait(s);
+    if (result == RULE_REFUSED || !f->text.size || f->text.size > STREAM_NAME_MAX) return true;
     if (o->to.queue != q->id || !slice_equal(f->text, slice_of(o->reference, o->reference_size)))
         stream_offset_flush(s);
     stream_target_set(&o->to, q);
@@ -38,9 +33,9 @@ bool stream_store_offset(struct stream_session *s, const struct stream_frame *f)
 
 bool stream_query_offset(struct stream_session *s, const struct stream_frame *f)
 {
-    const struct queue_record *q = stream_find(s, f->stream);
-    if (!q) return stream_refuse(s, f, STREAM_DOES_NOT_EXIST);
-    if (!stream_may(s, AUTH_READ, f->stream)) return stream_refuse(s, f, STREAM_ACCESS_REFUSED);
+    bool handled;
+    const struct queue_record *q = stream_use(s, f, AUTH_READ, &handled);
+    if (!q) return handled;
     uint32_t group = q->group;
     uint64_t id = q->id;
     stream_offset_flush(s);
@@ -55,9 +50,9 @@ enum { LOOKING_READER = STREAM_IDS + 1 };
 
 bool stream_resolve_offset(struct stream_session *s, const struct stream_frame *f)
 {
-    const struct queue_record *q = stream_find(s, f->stream);
-    if (!q) return stream_refuse(s, f, STREAM_DOES_NOT_EXIST);
-    if (!stream_may(s, AUTH_READ, f->stream)) return stream_refuse(s, f, STREAM_ACCESS_REFUSED);
+    bool handled;
+    const struct queue_record *q = stream_use(s, f, AUTH_READ, &handled);
+    if (!q) return handled;
     if (f->offset.type == STREAM_OFFSET_NONE) {
         stream_answer(s, f, STREAM_PRECONDITION_FAILED);
         return true;
@@ -88,8 +83,8 @@ static void look(struct stream_session *s)
 
 bool stream_figures(struct stream_session *s, const struct stream_frame *f)
 {
-    if (!stream_find(s, f->stream)) return stream_refuse(s, f, STREAM_DOES_NOT_EXIST);
-    if (!stream_may(s, AUTH_READ, f->stream)) return stream_refuse(s, f, STREAM_ACCESS_REFUSED);
+    bool handled;
+    if (!stream_use(s, f, AUTH_READ, &handled)) return handled;
     stream_ask(s, f, f->stream);
     look(s);
     return true;

@@ -7,6 +7,8 @@
 
 enum { TOPOLOGY_LOOK_MS = 1000 /* between looks whether the streams of publishers are still there */ };
 
+static void registry_changed(struct session *session, uint64_t now_ms);
+
 static struct stream_session *own(const struct session *s)
 {
     return (struct stream_session *)s; /* its first member */
@@ -14,29 +16,19 @@ static struct stream_session *own(const struct session *s)
 
 /* --- life --- */
 
-static struct slice copy(struct slice text)
+static void set_tls(struct session *s, const struct session_tls *tls)
 {
-    return slice_of(mem_strndup(text.size ? (const char *)text.data : "", text.size), text.size);
-}
-
-static void set_tls(struct session *session, const struct session_tls *tls)
-{
-    struct stream_session *s = own(session);
-    s->secure = true;
-    s->tls_user = copy(tls->user);
+    access_set_tls(&own(s)->principal, tls);
 }
 
 static void destroy(struct session *session)
 {
     struct stream_session *s = own(session);
     if (s->phase != STREAM_CLOSED) stream_end(s);
-    struct buf *all[] = {&s->output,          &s->collected,     &s->user,
-                         &s->vhost,           &s->mechanism,     &s->client_properties,
-                         &s->connection_name, &s->question.name, &s->question.frame,
-                         &s->outside_tags,    &s->ask};
+    struct buf *all[] = {&s->output,          &s->collected,    &s->mechanism, &s->client_properties,
+                         &s->connection_name, &s->question.name};
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) buf_close(all[i]);
-    mem_free((void *)s->tls_user.data);
-    mem_free(s->peer);
+    access_close(&s->principal);
     mem_free(s);
 }
 
@@ -44,11 +36,6 @@ static void abandon(struct session *session)
 {
     struct stream_session *s = own(session);
     if (s->phase != STREAM_CLOSED) stream_end(s);
-}
-
-static void trust(struct session *s)
-{
-    own(s)->trusted = true;
 }
 
 /* --- bytes and time --- */
@@ -93,11 +80,12 @@ static uint64_t deadline_ms(const struct session *session)
     const struct stream_session *s = own(session);
     uint64_t interval = s->heartbeat_s * UINT64_C(1000), deadline = UINT64_MAX;
     if (s->phase == STREAM_CLOSED) return UINT64_MAX;
-    if (s->phase == STREAM_CLOSING) return s->close_deadline_ms;
+    if (s->phase == STREAM_CLOSING) return s->refuse_at_ms ? s->refuse_at_ms : s->close_deadline_ms;
     if (s->phase < STREAM_RUNNING) deadline = s->created_ms + s->settings->handshake_timeout_ms;
     if (interval && !s->output.size) deadline = earlier(deadline, s->sent_ms + interval / 2);
     if (interval && !s->unread) deadline = earlier(deadline, s->received_ms + 2 * interval);
     if (s->phase == STREAM_RUNNING) deadline = earlier(deadline, earlier(s->look_ms, s->update_until_ms));
+    if (s->phase == STREAM_RUNNING) deadline = earlier(deadline, access_deadline_ms(&s->principal));
     return deadline;
 }
 
@@ -131,6 +119,7 @@ static void tick(struct session *session, uint64_t now_ms)
     s->now_ms = now_ms;
     if (s->phase == STREAM_CLOSED) return;
     if (s->phase == STREAM_CLOSING) {
+        if (s->refuse_at_ms && now_ms >= s->refuse_at_ms) stream_login_refuse(s);
         if (now_ms >= s->close_deadline_ms) stream_end(s);
     } else if (s->phase < STREAM_RUNNING && now_ms >= s->created_ms + s->settings->handshake_timeout_ms) {
         end_because(s, "handshake timeout");
@@ -144,6 +133,7 @@ static void tick(struct session *session, uint64_t now_ms)
         }
         if (s->phase == STREAM_RUNNING && now_ms >= s->look_ms) look_at_topology(s);
         if (s->phase == STREAM_RUNNING && now_ms >= s->update_until_ms) stream_look_at_updates(s);
+        if (now_ms >= access_deadline_ms(&s->principal)) registry_changed(session, now_ms);
     }
 }
 
@@ -167,15 +157,6 @@ static void drained(struct session *s, uint64_t now_ms)
 
 /* --- events of the broker --- */
 
-static void news(struct stream_session *s)
-{
-    if (s->asker) s->backend->channel_close(s->backend->self, s->asker);
-    s->asker = NULL;
-    s->has_news |= !s->waits_outside;
-    s->waits_outside = false;
-    s->stalled = false; /* the frame is judged again, and for good */
-}
-
 static void recalled(struct stream_session *s, const struct stream_question *q, const struct backend_reply *reply)
 {
     bool offset = q->key == STREAM_QUERY_OFFSET, none = reply->code == REPLY_EMPTY;
@@ -193,7 +174,11 @@ static void reply(struct session *session, uint16_t channel, const struct backen
 {
     struct stream_session *s = own(session);
     struct stream_question q = s->question; /* answering may ask the next one; the buffers stay the session's */
-    if (channel == STREAM_ASKER) news(s);
+    if (channel == STREAM_ASKER) {
+        access_resume(&s->principal);
+        s->refresh_failed |= stream_reply_is_unknown(r);
+        s->stalled = false;
+    }
     if (channel != STREAM_CHANNEL || !q.key) return;
     s->question.key = 0;
     s->stalled = false;
@@ -221,19 +206,9 @@ static void reply(struct session *session, uint16_t channel, const struct backen
     }
 }
 
-static void parted(struct session *s, uint16_t channel)
-{
-    (void)s, (void)channel; /* nothing that this protocol leaves behind is worth a client's wait */
-}
-
 static void confirm(struct session *s, uint16_t channel, uint64_t tag, bool ok)
 {
     if (channel == STREAM_CHANNEL) stream_confirm(own(s), tag, ok);
-}
-
-static void deliver(struct session *s, uint16_t channel, const struct session_delivery *delivery)
-{
-    (void)s, (void)channel, (void)delivery; /* only consumers of ordinary queues get any */
 }
 
 static void piece(struct session *s, uint16_t channel, uint32_t reader, struct part part, uint64_t next)
@@ -244,12 +219,6 @@ static void piece(struct session *s, uint16_t channel, uint32_t reader, struct p
 static void activate(struct session *s, uint16_t channel, uint32_t reader, bool active)
 {
     if (channel == STREAM_CHANNEL) stream_activate(own(s), reader, active);
-}
-
-static bool is_holding(const struct session *s, uint16_t channel)
-{
-    (void)s, (void)channel;
-    return false;
 }
 
 static void consumer_cancelled(struct session *s, uint16_t channel, uint32_t group, uint32_t consumer,
@@ -294,13 +263,11 @@ static void end(struct session *session, uint16_t reply_code, const char *text, 
 static void registry_changed(struct session *session, uint64_t now_ms)
 {
     struct stream_session *s = own(session);
-    const struct backend *backend = s->backend;
+    struct refusal refusal;
     s->now_ms = now_ms;
-    if (s->phase != STREAM_RUNNING) return;
-    if (!topology_has_vhost(backend->topology(backend->self), buf_slice(&s->vhost)))
-        close_with(s, STREAM_VHOST_ACCESS_FAILURE, "the vhost is deleted");
-    else if (!s->trusted && !s->outside_login && !auth_has_user(backend->auth(backend->self), buf_slice(&s->user)))
-        close_with(s, STREAM_AUTHENTICATION_FAILURE, "the user is deleted");
+    if (s->phase != STREAM_RUNNING || access_check_connection(&s->principal, now_ms, &refusal) == RULE_DONE) return;
+    close_with(s, refusal.code == REFUSED_NOT_FOUND ? STREAM_VHOST_ACCESS_FAILURE : STREAM_AUTHENTICATION_FAILURE,
+               refusal_reason(&refusal));
 }
 
 /* --- listings --- */
@@ -311,10 +278,11 @@ static void info(const struct session *session, struct session_info *i)
     *i = s->counters;
     i->protocol = "stream";
     i->client_properties = buf_slice(&s->client_properties);
-    i->peer = s->peer;
-    i->token = s->backend->connection_token(s->backend->self);
-    i->user = buf_slice(&s->user);
-    i->vhost = buf_slice(&s->vhost);
+    i->peer = s->principal.peer;
+    i->token = s->principal.connection;
+    i->tls = s->principal.tls;
+    i->user = access_user(&s->principal);
+    i->vhost = access_vhost(&s->principal);
     i->connection_name = buf_slice(&s->connection_name);
     i->mechanism = buf_slice(&s->mechanism);
     i->heartbeat_s = (uint16_t)s->heartbeat_s;
@@ -328,44 +296,10 @@ static void info(const struct session *session, struct session_info *i)
     i->ended = s->ended;
 }
 
-/* It has no channels, and publishes to no exchange. */
-static bool next_channel(const struct session *s, uint64_t *cursor, struct session_channel_info *i)
-{
-    (void)s, (void)cursor, (void)i;
-    return false;
-}
-
-static bool next_exchange(const struct session *s, uint64_t *cursor, struct session_exchange_info *i)
-{
-    (void)s, (void)cursor, (void)i;
-    return false;
-}
-
-static bool next_channel_exchange(const struct session *s, uint16_t channel, size_t *cursor,
-                                  struct session_exchange_info *i)
-{
-    (void)s, (void)channel, (void)cursor, (void)i;
-    return false;
-}
-
-static bool next_channel_queue(const struct session *s, uint16_t channel, size_t *cursor,
-                               struct session_queue_counts *counts)
-{
-    (void)s, (void)channel, (void)cursor, (void)counts;
-    return false;
-}
-
-static bool next_consumer(const struct session *s, uint16_t channel, size_t *cursor, struct session_consumer_info *i)
-{
-    (void)s, (void)channel, (void)cursor, (void)i;
-    return false;
-}
-
 const struct session_protocol stream_protocol = {
     .set_tls = set_tls,
     .destroy = destroy,
     .abandon = abandon,
-    .trust = trust,
     .input = take_input,
     .stalled = stalled,
     .output = output,
@@ -377,21 +311,13 @@ const struct session_protocol stream_protocol = {
     .wants_deliveries = wants_deliveries,
     .drained = drained,
     .reply = reply,
-    .parted = parted,
     .confirm = confirm,
-    .deliver = deliver,
     .piece = piece,
     .activate = activate,
-    .is_holding = is_holding,
     .consumer_cancelled = consumer_cancelled,
     .cancel_consumers = cancel_consumers,
     .block = block,
     .registry_changed = registry_changed,
     .close = end,
     .info = info,
-    .next_channel = next_channel,
-    .next_exchange = next_exchange,
-    .next_channel_exchange = next_channel_exchange,
-    .next_channel_queue = next_channel_queue,
-    .next_consumer = next_consumer,
 };

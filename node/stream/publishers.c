@@ -21,10 +21,10 @@ static bool has_reference(const struct stream_session *s, const struct queue_rec
 
 bool stream_declare_publisher(struct stream_session *s, const struct stream_frame *f)
 {
-    const struct queue_record *q = stream_find(s, f->stream);
     struct slice reference = f->text;
-    if (!q) return stream_refuse(s, f, STREAM_DOES_NOT_EXIST);
-    if (!stream_may(s, AUTH_WRITE, f->stream)) return stream_refuse(s, f, STREAM_ACCESS_REFUSED);
+    bool handled;
+    const struct queue_record *q = stream_use(s, f, AUTH_WRITE, &handled);
+    if (!q) return handled;
     if (s->publishers[f->id] || reference.size > STREAM_NAME_MAX || s->blocked ||
         (reference.size && has_reference(s, q, reference))) {
         stream_answer(s, f, STREAM_PRECONDITION_FAILED);
@@ -51,9 +51,9 @@ bool stream_delete_publisher(struct stream_session *s, const struct stream_frame
 
 bool stream_query_sequence(struct stream_session *s, const struct stream_frame *f)
 {
-    const struct queue_record *q = stream_find(s, f->stream);
-    if (!q) return stream_refuse(s, f, STREAM_DOES_NOT_EXIST);
-    if (!stream_may(s, AUTH_WRITE, f->stream)) return stream_refuse(s, f, STREAM_ACCESS_REFUSED);
+    bool handled;
+    const struct queue_record *q = stream_use(s, f, AUTH_WRITE, &handled);
+    if (!q) return handled;
     uint32_t group = q->group;
     uint64_t id = q->id;
     stream_ask(s, f, f->stream);
@@ -91,20 +91,20 @@ static void refuse_rest(struct stream_session *s, const struct stream_frame *f, 
 
 static struct stream_batch *open_batch(struct stream_session *s, const struct stream_publisher *p, uint8_t id)
 {
-    if (s->next_batch - s->first_batch == s->batch_capacity)
-        s->batches = circular_grow(s->batches, sizeof *s->batches, &s->batch_capacity, BATCHES_SMALLEST, s->first_batch,
-                                   s->next_batch);
-    struct stream_batch *b = batch_at(s, s->next_batch);
+    const struct confirms *confirms = &s->publisher.confirms;
+    if (confirms_outstanding(confirms) == s->batch_capacity)
+        s->batches = circular_grow(s->batches, sizeof *s->batches, &s->batch_capacity, BATCHES_SMALLEST,
+                                   confirms->first, confirms->next);
+    struct stream_batch *b = batch_at(s, confirms->next);
     b->serial = p->serial;
     b->publisher = id;
-    b->done = false;
     buf_clear(&b->ids);
     return b;
 }
 
 static void send_batch(struct stream_session *s, struct stream_publisher *p, struct command_append *append)
 {
-    const struct stream_batch *b = batch_at(s, s->next_batch);
+    const struct stream_batch *b = batch_at(s, s->publisher.confirms.next);
     uint64_t count = b->ids.size / sizeof(uint64_t);
     append->queue = p->to.queue;
     append->entries = buf_slice(&s->entries);
@@ -115,9 +115,7 @@ static void send_batch(struct stream_session *s, struct stream_publisher *p, str
     }
     s->unconfirmed += count;
     p->published += count;
-    s->stats.publish += count;
-    s->stats.publish_to_confirm += count;
-    s->backend->append(s->backend->self, s->channel, p->to.group, append, s->next_batch++);
+    publish_append(&s->publisher, p->to.group, append, count, s->now_ms);
     buf_clear(&s->entries);
     buf_clear(&s->ids);
 }
@@ -161,7 +159,12 @@ bool stream_publish(struct stream_session *s, const struct stream_frame *f)
     }
     s->full = s->full ? s->unconfirmed > STREAM_UNCONFIRMED_AGAIN : s->unconfirmed >= STREAM_UNCONFIRMED_MAX;
     if (s->blocked || s->full) return false;
-    publish(s, p, f);
+    struct refusal refusal;
+    enum rule_result result =
+        publish_check_stream(&s->publisher, stream_target_name(&p->to), &p->permit, s->now_ms, &refusal);
+    if (result == RULE_WAIT) return stream_wait(s);
+    if (result == RULE_DONE) publish(s, p, f);
+    else if (stream_message_next(&r, f->version, &m)) refuse_rest(s, f, &r, &m, STREAM_ACCESS_REFUSED);
     return true;
 }
 
@@ -197,13 +200,13 @@ static void tell(struct stream_session *s, struct stream_batch *b, bool ok)
 
 void stream_confirm(struct stream_session *s, uint64_t tag, bool ok)
 {
-    if (tag < s->first_batch || tag >= s->next_batch) return;
-    struct stream_batch *b = batch_at(s, tag);
-    if (b->done) return;
-    b->done = true;
-    s->unconfirmed -= b->ids.size / sizeof(uint64_t);
-    if (s->phase == STREAM_RUNNING) tell(s, b, ok);
-    while (s->first_batch < s->next_batch && batch_at(s, s->first_batch)->done) s->first_batch++;
+    struct confirm confirm;
+    if (!confirms_reply(&s->publisher.confirms, tag, ok)) return;
+    while (confirms_next(&s->publisher.confirms, &confirm)) {
+        struct stream_batch *b = batch_at(s, confirm.tag);
+        s->unconfirmed -= b->ids.size / sizeof(uint64_t);
+        tell(s, b, confirm.outcome == CONFIRM_STORED);
+    }
     if (s->full && s->unconfirmed <= STREAM_UNCONFIRMED_AGAIN) s->stalled = s->full = false;
 }
 
@@ -217,7 +220,7 @@ void stream_publishers_close(struct stream_session *s)
     mem_free(s->batches);
     s->batches = NULL;
     s->batch_capacity = 0;
-    s->first_batch = s->next_batch;
+    publisher_close(&s->publisher);
     s->unconfirmed = 0;
     s->full = false;
     buf_close(&s->entries);

@@ -95,13 +95,13 @@ static bool find_team(const struct stream_frame *f, struct slice *name)
 bool stream_subscribe(struct stream_session *s, const struct stream_frame *f)
 {
     struct slice team = {0};
-    const struct queue_record *q = stream_find(s, f->stream);
     if (s->subscriptions[f->id]) {
         stream_answer(s, f, STREAM_SUBSCRIPTION_EXISTS);
         return true;
     }
-    if (!q) return stream_refuse(s, f, STREAM_DOES_NOT_EXIST);
-    if (!stream_may(s, AUTH_READ, f->stream)) return stream_refuse(s, f, STREAM_ACCESS_REFUSED);
+    bool handled;
+    const struct queue_record *q = stream_use(s, f, AUTH_READ, &handled);
+    if (!q) return handled;
     if (!find_team(f, &team) || f->offset.type == STREAM_OFFSET_NONE) {
         stream_answer(s, f, STREAM_PRECONDITION_FAILED);
         return true;
@@ -173,6 +173,14 @@ bool stream_credit(struct stream_session *s, const struct stream_frame *f)
     return true;
 }
 
+void stream_end_subscription(struct stream_session *s, uint8_t id)
+{
+    const struct stream_subscription *u = s->subscriptions[id];
+    stream_unread(s, id);
+    if (u->turn != TURN_OWN) s->backend->part(s->backend->self, s->channel, u->from.group, reader_of_id(id), false);
+    forget(s, id);
+}
+
 bool stream_unsubscribe(struct stream_session *s, const struct stream_frame *f)
 {
     const struct stream_subscription *u = s->subscriptions[f->id];
@@ -180,9 +188,7 @@ bool stream_unsubscribe(struct stream_session *s, const struct stream_frame *f)
         stream_answer(s, f, STREAM_SUBSCRIPTION_DOES_NOT_EXIST);
         return true;
     }
-    stream_unread(s, f->id);
-    if (u->turn != TURN_OWN) s->backend->part(s->backend->self, s->channel, u->from.group, reader_of_id(f->id), false);
-    forget(s, f->id);
+    stream_end_subscription(s, f->id);
     stream_answer(s, f, STREAM_OK);
     return true;
 }
@@ -263,6 +269,7 @@ static void deliver_lines(struct stream_session *s, uint8_t id, const struct run
     struct slice entries = {0};
     for (uint32_t i = 0; i < p->lines; i++) {
         struct run_line line = run_piece_line(p, i);
+        if (line.ms >= u->since_ms) u->since_ms = 0; /* Later timestamps may step back after a clock correction. */
         if (!is_wanted(u, &line)) continue;
         struct stream_chunk range = chunk_of(&line);
         struct slice bytes = run_piece_entries(p, &line);

@@ -6,6 +6,8 @@
 #include "node/protocol/protocol.h"
 #include "node/queue/effect.h"
 #include "node/queue/log_filter.h"
+#include "node/rules/declare.h"
+#include "node/rules/publish.h"
 #include "node/stream/chunk.h"
 #include "node/stream/frame.h"
 #include "node/stream/session.h"
@@ -22,13 +24,12 @@ enum {
     STREAM_PIECE_BYTES = STREAM_CHUNK_BYTES,
     STREAM_FILTERS_MAX = 16,           /* values of a subscription; with more, the client gets every chunk */
     STREAM_PROPERTIES_MAX = 4096,      /* bytes of a subscription's that listings can show; the rest they do not */
-    STREAM_PARTITIONS_MAX = 1000,      /* of a super stream */
     STREAM_OUTPUT_MAX = 4 << 20,       /* of output that waits; above, the client's input waits, too */
     STREAM_UPDATE_TIMEOUT_MS = 60000,  /* for the client's answer to ConsumerUpdate */
     STREAM_CLOSE_TIMEOUT_MS = 10000,   /* for the client's answer to Close */
     STREAM_REFUSED_DELAY_MS = 3000,    /* before a client that may not come in loses its socket */
     STREAM_IDLE_OUTPUT_MAX = 16 << 10, /* bytes of output buffer that a silent connection keeps */
-    STREAM_ASKER = 0,                  /* the backend's channel for news of the topology ... */
+    STREAM_ASKER = 0,                  /* the backend's channel for access_wait() ... */
     STREAM_CHANNEL = 1,                /* ... and for all else */
     STREAM_ENDED_SIZE = 512
 };
@@ -47,6 +48,7 @@ struct stream_target {
 
 struct stream_publisher {
     struct stream_target to;
+    struct permit permit; /* to write to the stream */
     uint32_t serial; /* tells it from an earlier one with the same id */
     uint8_t reference_size;
     uint8_t reference[STREAM_NAME_MAX];
@@ -83,7 +85,6 @@ struct stream_subscription {
 struct stream_batch {
     uint32_t serial; /* the publisher's */
     uint8_t publisher;
-    bool done;
     struct buf ids; /* be64 each; kept when the place is used again */
 };
 
@@ -94,8 +95,13 @@ struct stream_question {
     uint8_t id;
     struct buf name;
     uint32_t step;     /* of a command that takes several questions ... */
-    uint64_t found[3]; /* ... their answers ... */
-    struct buf frame;  /* ... and the command, if it is needed again */
+    uint64_t found[3]; /* ... and their answers */
+};
+
+/* How far CreateSuperStream or DeleteSuperStream has come. */
+struct stream_progress {
+    uint32_t step; /* The next one. */
+    uint16_t code; /* The response, once the last step has been submitted or one has failed; 0 until then. */
 };
 
 /* An offset that a reader wants kept, until the end of the turn. */
@@ -111,14 +117,14 @@ struct stream_session {
     const struct session_settings *settings;
     const struct stream_settings *stream;
     const struct backend *backend;
-    char *peer;
-    bool peer_is_loopback, trusted, secure;
+    struct principal principal;
     uint8_t phase;       /* enum stream_phase */
     bool deaf;           /* what comes in is thrown away unread */
     bool stalled;        /* the next frame must wait for an event */
     bool unread;         /* it did, and was not read since */
     bool left;           /* backend.leave() was called */
-    bool has_news;       /* the topology was asked for news on behalf of the frame in hand */
+    bool repeat;         /* the handler that has just returned false is to be called again */
+    bool refresh_failed; /* the topology could not be refreshed for the frame in hand */
     const char *blocked; /* why publishes wait; NULL: they do not */
     uint16_t deliver_version;
     uint32_t frame_max, heartbeat_s;
@@ -129,15 +135,13 @@ struct stream_session {
     struct buf output;
     struct buf collected;   /* a large frame, as much as is there */
     size_t collected_whole; /* its size; 0: none is being gathered */
-    struct buf user, vhost, mechanism, client_properties, connection_name;
-    struct slice tls_user; /* by its certificate */
-    bool outside_login, outside_rights; /* struct session_login_way of the way that let the user in */
-    struct buf outside_tags;            /* the user's, with spaces between */
-    struct buf ask;    /* a question for the HTTP server that knows users ... */
-    bool asks_outside; /* ... and it is not known yet what it says: the frame in hand must wait */
-    bool waits_outside; /* `asker` is for that */
-    struct backend_channel *asker, *channel;
+    struct buf mechanism, client_properties, connection_name;
+    uint64_t refuse_at_ms;        /* when the client is told that its login failed; 0: it did not, or has been told */
+    uint32_t refused_correlation; /* of that login */
+    struct backend_channel *channel;
+    struct publisher publisher; /* of `channel` */
     struct stream_question question;
+    struct stream_progress super_stream;
     struct stream_publisher *publishers[STREAM_IDS];
     struct stream_subscription *subscriptions[STREAM_IDS];
     uint32_t publisher_serial;
@@ -146,7 +150,6 @@ struct stream_session {
     bool has_unheard;         /* a subscription is */
     struct stream_batch *batches; /* a circular buffer, by tag */
     size_t batch_capacity;
-    uint64_t first_batch, next_batch;
     uint64_t unconfirmed; /* messages in them */
     bool full;            /* too many: publishes wait */
     struct stream_stored stored;
@@ -157,7 +160,10 @@ struct stream_session {
     struct session_stats stats;
 };
 
-#define SLICE_ARG(s) (int)(s).size, (s).data ? (const char *)(s).data : "" /* for "%.*s": a slice or a buf */
+static inline struct slice stream_target_name(const struct stream_target *t)
+{
+    return slice_of(t->name, t->name_size);
+}
 
 extern const struct session_protocol stream_protocol; /* protocol.c */
 
@@ -168,9 +174,17 @@ typedef bool stream_handler(struct stream_session *s, const struct stream_frame 
 size_t stream_input(struct stream_session *s, const uint8_t *data, size_t size, uint64_t now_ms);
 void stream_send(struct stream_session *s, const struct stream_frame *f);
 void stream_answer(struct stream_session *s, const struct stream_frame *to, uint16_t code);
-/* No, if the topology says so when it is up to date: false while it is asked. */
-bool stream_refuse(struct stream_session *s, const struct stream_frame *to, uint16_t code);
-bool stream_wait_for_news(struct stream_session *s);                        /* true: the frame must wait */
+/* Returns the response code for a refusal. */
+uint16_t stream_code_of(const struct refusal *refusal);
+/* The same for a rule's refusal of the frame in hand, which may rest on a topology that could not be refreshed. */
+uint16_t stream_refusal_code(const struct stream_session *s, const struct refusal *refusal);
+/* A handler returns the result of one of the next three functions. This one is for RULE_WAIT. */
+bool stream_wait(struct stream_session *s);
+/* Has the frame handled again: after the reply to the open question, or at once if there is none. */
+bool stream_repeat(struct stream_session *s);
+/* Waits on RULE_WAIT, and sends the refusal's response code on RULE_REFUSED. */
+bool stream_refuse(struct stream_session *s, const struct stream_frame *to, enum rule_result result,
+                   const struct refusal *refusal);
 void stream_fail(struct stream_session *s, uint16_t code, const char *why); /* Close, by us */
 void stream_keep_waiting(struct stream_session *s, const char *why);        /* a refused client: deaf, then gone */
 void stream_end(struct stream_session *s);
@@ -181,28 +195,29 @@ bool stream_reply_is_unknown(const struct backend_reply *reply);
 void stream_ask(struct stream_session *s, const struct stream_frame *f, struct slice name);
 
 /* --- handshake.c --- */
-stream_handler stream_peer_properties, stream_sasl_handshake, stream_tune, stream_open, stream_versions;
+stream_handler stream_peer_properties, stream_tune, stream_open, stream_versions;
 struct slice stream_advertised_host(const struct stream_session *s);
 uint16_t stream_advertised_port(const struct stream_session *s);
 
 /* --- login.c --- */
-stream_handler stream_sasl_authenticate;
-struct slice stream_address_of(const char *peer); /* "ADDRESS:PORT -> ..." */
-bool stream_may_enter(struct stream_session *s, struct slice vhost);
-bool stream_may(struct stream_session *s, enum auth_permission permission, struct slice name);
-bool stream_may_super(struct stream_session *s, enum auth_permission permission, struct slice name);
+stream_handler stream_sasl_handshake, stream_sasl_authenticate;
+/* Tells the client that its login failed. Called at `refuse_at_ms`. */
+void stream_login_refuse(struct stream_session *s);
 
 /* --- streams.c --- */
 stream_handler stream_create, stream_delete, stream_metadata;
 /* NULL: there is none of this name, or it is a queue of another kind. */
 const struct queue_record *stream_find(const struct stream_session *s, struct slice name);
-bool stream_is_known(const struct stream_session *s); /* to all nodes: one may be made */
+/* Finds the frame's stream if the user has `permission` on it. Otherwise it returns NULL, having answered or begun to
+ * wait, and the handler returns *handled. */
+const struct queue_record *stream_use(struct stream_session *s, const struct stream_frame *f,
+                                      enum auth_permission permission, bool *handled);
 void stream_target_set(struct stream_target *t, const struct queue_record *q);
 void stream_changed(struct stream_session *s, const struct stream_question *q, const struct backend_reply *reply);
-/* What the client's pairs mean as arguments of a queue, appended; false: a value that cannot be meant. */
-bool stream_arguments_put(struct buf *table, const struct stream_list *pairs);
-struct topology_command stream_declare_command(const struct stream_session *s, struct slice name,
-                                               struct slice arguments);
+/* Appends the client's pairs to `table`, as the arguments of a stream. */
+void stream_arguments_put(struct buf *table, const struct stream_list *pairs);
+/* Opens the question of the frame in hand and submits the plan. */
+void stream_submit(struct stream_session *s, const struct stream_frame *f, const struct declare_plan *plan);
 
 /* --- super.c --- */
 stream_handler stream_route, stream_partitions, stream_create_super, stream_delete_super;
@@ -226,6 +241,8 @@ void stream_subscribed(struct stream_session *s, const struct stream_question *q
 void stream_piece(struct stream_session *s, uint32_t reader, struct part piece, uint64_t next);
 void stream_read_on(struct stream_session *s); /* the output has room again */
 void stream_heard(struct stream_session *s);   /* the output was written */
+/* Ends a subscription, and takes it out of its single-active-consumer group. */
+void stream_end_subscription(struct stream_session *s, uint8_t id);
 void stream_readers_close(struct stream_session *s);
 
 /* --- teams.c: of readers with the same name one is active --- */
@@ -243,5 +260,8 @@ void stream_looked(struct stream_session *s, const struct stream_question *q, co
 /* --- gone.c: streams that are deleted --- */
 void stream_forget(struct stream_session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg);
 void stream_forget_reader(struct stream_session *s, uint32_t reader);
+/* The user has lost a permission on this stream. Ends all its publishers and subscriptions on the connection, because
+ * the client takes a MetadataUpdate to mean that. */
+void stream_revoke(struct stream_session *s, const struct stream_target *stream);
 
 #endif

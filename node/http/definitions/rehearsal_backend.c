@@ -232,7 +232,7 @@ static bool enter(struct rehearsal_stage *s, struct slice vhost, struct refusal 
         return false;
     }
     s->session = session_create(&s->settings, &s->backend, "definitions", true, 0);
-    session_trust(s->session);
+    session_trust(s->session, (struct slice){0});
     buf_put_slice(&s->vhost, vhost);
     return shake_hands(s, vhost, why);
 }

@@ -10,14 +10,9 @@
 
 #include "node/amqp/frame.h"
 #include "node/http/request/request.h"
+#include "node/rules/rule.h"
 
 struct conversation;
-
-/* Why the node said no: AMQP's code and text ("NOT_FOUND - no queue ..."); code 0: no answer at all. */
-struct refusal {
-    uint16_t code;
-    char text[512];
-};
 
 /* A message that came: slices live until the next call. */
 struct message {

@@ -186,7 +186,7 @@ static void a_publish_waits_and_then_the_word_is_good_for_a_while(void **state)
     said_count = 2;
     say_publish(&h, 1, "", "q", "two"); /* a channel goes on by what it heard */
     asked(&h, "publish queues=1 exchange= key=q flags=0 priority=0 ttl=-1 tag=2 body=two");
-    h.now_ms += 1000; /* SESSION_OUTSIDE_KEPT_MS */
+    h.now_ms += 1000; /* ACCESS_EXTERNAL_PERMIT_MS */
     say_publish(&h, 1, "", "q", "three");
     asked(&h, "ask " RESOURCE("exchange", "amq.default", "write"));
     says(RESOURCE("exchange", "amq.default", "write"), AUTH_NO, "");
@@ -228,6 +228,55 @@ static void who_left_while_the_word_was_out_is_forgotten(void **state)
     harness_close(&h);
 }
 
+static void a_server_named_queue_keeps_its_name_while_it_waits(void **state)
+{
+    (void)state;
+    struct harness h;
+    open_anna(&h);
+    say_declare(&h, 1, "", false);
+    says(harness_asked(&h) + strlen("ask "), AUTH_YES, "");
+    answer(&h);
+    assert_non_null(strstr(harness_line(&h), "queue.declare-ok"));
+    harness_close(&h);
+}
+
+static void a_new_secret_waits_for_the_permissions_of_consumers(void **state)
+{
+    (void)state;
+    struct harness h;
+    open_anna(&h);
+    harness_queue(&h, "q");
+    says(RESOURCE("queue", "q", "read"), AUTH_YES, "");
+    say_consume(&h, 1, "q", "c", true);
+    hears(&h, "1 basic.consume-ok consumer_tag=\"c\"");
+    said_count--; /* The cached reply has expired. */
+    say_empty(&h, 0, AMQP_CONNECTION_UPDATE_SECRET);
+    hears_nothing(&h);
+    says(RESOURCE("queue", "q", "read"), AUTH_NO, "");
+    answer(&h);
+    assert_non_null(strstr(harness_line(&h), "1 channel.close reply_code=403"));
+    hears(&h, "0 connection.update-secret-ok");
+    harness_close(&h);
+}
+
+static void a_delegate_has_the_permissions_of_its_owner(void **state)
+{
+    (void)state;
+    struct harness h;
+    begin(&h, only_http, 1);
+    session_trust(h.session, slice_str("anna"));
+    says("v" ANNA "&vhost=%2F&ip=127.0.0.1&tags=", AUTH_YES, "");
+    says("r" ANNA "&vhost=%2F&resource=queue&name=q&permission=configure&tags=", AUTH_NO, "");
+    say_start_ok(&h, "PLAIN", slice_of("\0\0", 2), true);
+    say_tune_ok(&h, 2047, 131072, 60);
+    say_open(&h, "/");
+    say_empty(&h, 1, AMQP_CHANNEL_OPEN);
+    buf_clear(session_output(h.session));
+    say_declare(&h, 1, "q", false);
+    assert_non_null(strstr(harness_line(&h), "configure access to queue 'q' in vhost '/' refused for user 'anna'"));
+    harness_close(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -238,6 +287,9 @@ int main(void)
         cmocka_unit_test(a_publish_waits_and_then_the_word_is_good_for_a_while),
         cmocka_unit_test(routing_keys_of_a_topic_exchange_are_asked_about),
         cmocka_unit_test(who_left_while_the_word_was_out_is_forgotten),
+        cmocka_unit_test(a_server_named_queue_keeps_its_name_while_it_waits),
+        cmocka_unit_test(a_new_secret_waits_for_the_permissions_of_consumers),
+        cmocka_unit_test(a_delegate_has_the_permissions_of_its_owner),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -28,7 +28,7 @@ static inline void two_connect(void *self, enum bridge_side side, struct client 
     t->clients[side] = client;
     session_destroy(h->session);
     h->session = session_create(&h->settings, &h->backend, "test", true, t->now_ms);
-    if (uri->local) session_trust(h->session);
+    if (uri->local) session_trust(h->session, (struct slice){0});
     buf_clear(&h->input);
     buf_clear(&t->to_client[side]);
 }

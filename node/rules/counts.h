@@ -1,12 +1,12 @@
-/* What a channel did, by exchange and by queue, for metrics. Plain counters; what goes beyond a bound is not counted
- * apart (the sums of struct session_stats have it all).
+/* A channel's counters for each exchange and each queue, for metrics. Objects beyond the limits below get no counters
+ * of their own, but struct session_stats still includes their messages.
  *
- * Thread: the session's. Lifetime: counts_close() frees; a zeroed struct has counted nothing. */
-#ifndef WARREN_NODE_SESSION_COUNTS_H
-#define WARREN_NODE_SESSION_COUNTS_H
+ * Thread: the session's. Lifetime: a zeroed struct .. counts_close(). */
+#ifndef WARREN_NODE_RULES_COUNTS_H
+#define WARREN_NODE_RULES_COUNTS_H
 
 #include "base/map.h"
-#include "node/session/session.h"
+#include "node/protocol/session.h"
 #include "router/route.h"
 
 enum {
@@ -34,15 +34,25 @@ struct counts {
     size_t queue_count, queue_capacity;
 };
 
+/* Frees the counters and leaves the struct zeroed. */
 void counts_close(struct counts *c);
-/* A message was published. Returns the exchange's number; 0: one too many. */
+
+/* Counts a published message. Returns the exchange's number, from 1, or 0 if there are too many exchanges. */
 uint16_t counts_published(struct counts *c, struct slice exchange, const struct route *route);
-struct session_exchange_counts *counts_exchange(struct counts *c, uint16_t number); /* NULL for 0 */
-/* The number of a queue, from 1; 0: one too many. */
+
+/* Returns the counters of the exchange with this number, or NULL for 0. */
+struct session_exchange_counts *counts_exchange(struct counts *c, uint16_t number);
+
+/* Returns the number of a queue, from 1, or 0 if there are too many queues. */
 uint16_t counts_number(struct counts *c, uint64_t queue);
-struct session_queue_counts *counts_queue(struct counts *c, uint16_t number); /* NULL for 0 */
-/* Adds the exchanges of a channel that closes. */
+
+/* Returns the counters of the queue with this number, or NULL for 0. */
+struct session_queue_counts *counts_queue(struct counts *c, uint16_t number);
+
+/* Adds the exchange counters of a closing channel to `to`. */
 void counts_keep(struct counts *to, const struct counts *from);
+
+/* Walks the exchanges. Start with *cursor = 0. Returns false at the end. `info` borrows from `c`. */
 bool counts_next_exchange(const struct counts *c, size_t *cursor, struct session_exchange_info *info);
 
 #endif

@@ -1,4 +1,4 @@
-#include "node/session/counts.h"
+#include "node/rules/counts.h"
 
 #include "base/mem.h"
 

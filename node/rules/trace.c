@@ -1,17 +1,11 @@
-/* The firehose: in a vhost with "tracing", a copy of each message that is published or delivered goes to the exchange
- * amq.rabbitmq.trace, with the key publish.EXCHANGE or deliver.QUEUE and headers that say what happened.
+/* The firehose tracer. In a vhost with tracing, a copy of each published or delivered message goes to the exchange
+ * amq.rabbitmq.trace, with the routing key publish.EXCHANGE or deliver.QUEUE and headers that describe the event.
  *
- * Copies are a help for people and no part of what is confirmed: they are sent without a tag, and lost with their
- * node. */
+ * Copies are a debugging aid. They are not confirmed, and may be lost if their node fails. */
 #include "node/message/table.h"
-#include "node/session/channel_internal.h"
+#include "node/rules/publish_internal.h"
 
 static const char trace_exchange[] = "amq.rabbitmq.trace";
-
-void session_look_at_tracing(struct amqp_session *s)
-{
-    s->traced = vhost_is_traced(s->backend->topology(s->backend->self), buf_slice(&s->vhost));
-}
 
 static void put_text(struct buf *b, const struct amqp_properties *p, uint16_t flag, const char *name, struct slice text)
 {
@@ -42,74 +36,75 @@ static void put_properties(struct buf *b, struct slice raw)
     amqp_nested_close(b, at);
 }
 
-/* What both kinds have. */
-static void put_facts(struct buf *b, const struct channel *ch, const struct content *content)
+/* Adds the headers that publishes and deliveries have in common. */
+static void put_facts(struct buf *b, const struct publisher *publisher, const struct content *content)
 {
-    const struct amqp_session *s = ch->session;
+    const struct principal *p = publisher->principal;
     amqp_table_put_string(b, "exchange_name", content->exchange);
     size_t at = amqp_table_open_array(b, "routing_keys");
     amqp_array_put_string(b, content->routing_key);
     amqp_nested_close(b, at);
     put_properties(b, content->properties);
-    amqp_table_put_string(b, "node", slice_str(s->settings->node_name ? s->settings->node_name : ""));
-    amqp_table_put_string(b, "vhost", buf_slice(&s->vhost));
-    amqp_table_put_string(b, "connection", slice_str(s->peer));
-    amqp_table_put_integer(b, "channel", ch->number);
-    amqp_table_put_string(b, "user", buf_slice(&s->user));
+    amqp_table_put_string(b, "node", slice_str(p->settings->node_name ? p->settings->node_name : ""));
+    amqp_table_put_string(b, "vhost", access_vhost(p));
+    amqp_table_put_string(b, "connection", slice_str(p->peer));
+    amqp_table_put_integer(b, "channel", publisher->number);
+    amqp_table_put_string(b, "user", access_user(p));
 }
 
-/* Moves the headers. */
-static void send(struct channel *ch, const char *what, struct slice name, struct buf *headers, struct slice body)
+/* Closes `headers`. */
+static void send_copy(struct publisher *publisher, const char *what, struct slice name, struct buf *headers,
+                      struct slice body)
 {
-    struct amqp_session *s = ch->session;
-    struct topology *topology = s->backend->topology(s->backend->self);
+    const struct principal *p = publisher->principal;
+    struct topology *topology = access_topology(p);
     struct buf key = {0}, properties = {0};
     struct route route = {0};
     buf_printf(&key, "%s.%.*s", what, SLICE_ARG(name));
-    if (key.size > AMQP_SHORTSTR_MAX) key.size = AMQP_SHORTSTR_MAX;
+    if (key.size > TOPOLOGY_NAME_MAX) key.size = TOPOLOGY_NAME_MAX;
     amqp_properties_encode(&properties,
                            &(struct amqp_properties){.flags = AMQP_HAS_HEADERS, .headers = buf_slice(headers)});
-    struct route_query query = {.vhost = buf_slice(&s->vhost),
+    struct route_query query = {.vhost = access_vhost(p),
                                 .exchange = slice_str(trace_exchange),
                                 .routing_key = buf_slice(&key),
                                 .headers = buf_slice(headers),
                                 .properties = buf_slice(&properties),
-                                .is_local = s->backend->leads,
-                                .is_local_arg = s->backend->self};
+                                .is_local = p->backend->leads,
+                                .is_local_arg = p->backend->self};
     struct publish copy = {.vhost = query.vhost,
                            .content = {query.exchange, query.routing_key, query.properties, body},
                            .ttl_ms = UINT64_MAX};
     if (route_find(topology, &query, &route) && route.count)
-        s->backend->publish(s->backend->self, ch->backend, &route, &copy, 0);
+        p->backend->publish(p->backend->self, publisher->channel, &route, &copy, 0);
     route_close(&route);
     buf_close(headers);
     buf_close(&key);
     buf_close(&properties);
 }
 
-void channel_trace_publish(struct channel *ch, const struct outgoing *m)
+void publish_trace(struct publisher *publisher, const struct outgoing *m)
 {
     const struct content *content = &m->publish.content;
-    struct topology *topology = ch->session->backend->topology(ch->session->backend->self);
+    struct topology *topology = access_topology(publisher->principal);
     struct buf headers = {0};
     if (slice_is(content->exchange, trace_exchange)) return;
-    put_facts(&headers, ch, content);
+    put_facts(&headers, publisher, content);
     size_t at = amqp_table_open_array(&headers, "routed_queues");
     for (size_t i = 0; i < m->route->count; i++) {
         const struct queue_record *q = topology_queue_by_id(topology, m->route->targets[i].queue);
         if (q) amqp_array_put_string(&headers, q->name);
     }
     amqp_nested_close(&headers, at);
-    send(ch, "publish", content->exchange, &headers, content->body);
+    send_copy(publisher, "publish", content->exchange, &headers, content->body);
 }
 
-void channel_trace_delivery(struct channel *ch, uint64_t queue, const struct session_delivery *d)
+void publish_trace_delivery(struct publisher *publisher, uint64_t queue, const struct session_delivery *d)
 {
-    const struct amqp_session *s = ch->session;
-    const struct queue_record *q = topology_queue_by_id(s->backend->topology(s->backend->self), queue);
+    const struct principal *p = publisher->principal;
+    const struct queue_record *q = topology_queue_by_id(access_topology(p), queue);
     struct buf headers = {0};
     if (!q || slice_is(d->content.exchange, trace_exchange)) return;
-    put_facts(&headers, ch, &d->content);
+    put_facts(&headers, publisher, &d->content);
     amqp_table_put_integer(&headers, "redelivered", d->redelivered);
-    send(ch, "deliver", q->name, &headers, d->content.body);
+    send_copy(publisher, "deliver", q->name, &headers, d->content.body);
 }

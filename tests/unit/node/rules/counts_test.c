@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "node/session/counts.h"
+#include "node/rules/counts.h"
 
 static const struct route *route_to(struct route_target *targets, size_t count, uint64_t first)
 {

@@ -1,0 +1,130 @@
+/* The principal's lifecycle, and how a request waits. */
+#include "node/rules/access.h"
+
+#include "base/mem.h"
+
+enum { WAIT_CHANNEL = 0 };
+
+void access_init(struct principal *p, const struct session_settings *settings, const struct backend *backend,
+                 const char *peer, bool loopback)
+{
+    *p = (struct principal){.settings = settings,
+                            .backend = backend,
+                            .peer = mem_strdup(peer),
+                            .connection = backend->connection_token(backend->self),
+                            .loopback = loopback};
+}
+
+static void free_tls(struct session_tls *tls)
+{
+    if (!tls) return;
+    const void *parts[] = {tls->protocol,    tls->key_exchange, tls->cipher,        tls->hash,   tls->subject.data,
+                           tls->issuer.data, tls->user.data,    tls->validity.data, tls->no_user};
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) mem_free((void *)parts[i]);
+    mem_free(tls);
+}
+
+void access_close(struct principal *p)
+{
+    CHECK(!p->waiting);
+    if (p->query.data) explicit_bzero(p->query.data, p->query.capacity); /* It may hold a password. */
+    buf_close(&p->query);
+    buf_close(&p->vhost);
+    buf_close(&p->generated_name);
+    access_identity_close(&p->identity);
+    free_tls(p->tls);
+    mem_free(p->peer);
+}
+
+static struct slice copy(struct slice text)
+{
+    return slice_of(mem_strndup(text.size ? (const char *)text.data : "", text.size), text.size);
+}
+
+void access_set_tls(struct principal *p, const struct session_tls *tls)
+{
+    CHECK(!p->tls);
+    p->tls = mem_alloc(sizeof *p->tls);
+    *p->tls = (struct session_tls){
+        .protocol = mem_strdup(tls->protocol),
+        .key_exchange = mem_strdup(tls->key_exchange),
+        .cipher = mem_strdup(tls->cipher),
+        .hash = mem_strdup(tls->hash),
+        .subject = copy(tls->subject),
+        .issuer = copy(tls->issuer),
+        .validity = copy(tls->validity),
+        .user = copy(tls->user),
+        .no_user = mem_strdup(tls->no_user ? tls->no_user : ""),
+    };
+}
+
+void access_trust(struct principal *p, struct slice owner)
+{
+    CHECK(!p->vhost.size);
+    p->kind = owner.size ? PRINCIPAL_DELEGATE : PRINCIPAL_NODE;
+    if (owner.size) buf_set(&p->identity.user, owner);
+}
+
+void access_identity_copy(struct access_identity *to, const struct access_identity *from)
+{
+    access_identity_close(to);
+    *to = *from;
+    to->user = to->tags = (struct buf){0};
+    buf_set(&to->user, buf_slice(&from->user));
+    buf_set(&to->tags, buf_slice(&from->tags));
+}
+
+void access_identity_close(struct access_identity *identity)
+{
+    buf_close(&identity->user);
+    buf_close(&identity->tags);
+    *identity = (struct access_identity){0};
+}
+
+struct slice access_host_of(const char *peer)
+{
+    const char *end = strstr(peer, " -> ");
+    size_t size = end ? (size_t)(end - peer) : strlen(peer);
+    while (size && peer[size - 1] != ':') size--;
+    return slice_of(peer, size ? size - 1 : 0);
+}
+
+void access_wait_on(struct principal *p, struct backend_channel *channel)
+{
+    const struct backend *backend = p->backend;
+    if (p->needs_backend) backend->ask(backend->self, channel, buf_slice(&p->query));
+    else backend->refresh(backend->self, channel);
+}
+
+bool access_wait(struct principal *p)
+{
+    CHECK(!p->waiting);
+    p->waiting = p->backend->channel_open(p->backend->self, WAIT_CHANNEL);
+    p->waiting_for_backend = p->needs_backend;
+    access_wait_on(p, p->waiting);
+    return p->waiting != NULL;
+}
+
+void access_cancel_wait(struct principal *p)
+{
+    if (p->waiting) p->backend->channel_close(p->backend->self, p->waiting);
+    p->waiting = NULL;
+}
+
+void access_resume(struct principal *p)
+{
+    if (p->waiting && !p->waiting_for_backend) p->refreshed = true;
+    access_cancel_wait(p);
+}
+
+void access_finish(struct principal *p)
+{
+    p->refreshed = false;
+}
+
+enum rule_result access_when_current(struct principal *p, enum rule_result result)
+{
+    if (p->refreshed || p->backend->topology_is_fresh(p->backend->self)) return result;
+    p->needs_backend = false;
+    return RULE_WAIT;
+}

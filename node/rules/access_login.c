@@ -1,0 +1,271 @@
+/* From the choice of a SASL mechanism to an open connection. */
+#include "node/message/table.h"
+#include "node/rules/access_internal.h"
+
+/* --- Mechanisms --- */
+
+bool access_next_mechanism(const struct principal *p, size_t *cursor, struct slice *mechanism)
+{
+    const char *configured = p->settings->mechanisms ? p->settings->mechanisms : "PLAIN AMQPLAIN";
+    for (;;) {
+        *cursor += strspn(configured + *cursor, " ");
+        *mechanism = slice_of(configured + *cursor, strcspn(configured + *cursor, " "));
+        *cursor += mechanism->size;
+        /* As in RabbitMQ, every TLS client is offered EXTERNAL, and one without a certificate fails to log in. */
+        if (p->tls || !slice_is(*mechanism, "EXTERNAL")) return mechanism->size > 0;
+    }
+}
+
+bool access_accepts_mechanism(const struct principal *p, struct slice mechanism)
+{
+    struct slice offered;
+    for (size_t cursor = 0; access_next_mechanism(p, &cursor, &offered);)
+        if (slice_equal(offered, mechanism)) return true;
+    return p->kind != PRINCIPAL_CLIENT;
+}
+
+bool access_mechanism_has_challenge(struct slice mechanism)
+{
+    return slice_is(mechanism, "RABBIT-CR-DEMO");
+}
+
+/* RFC 4616: authorization ID, NUL, authentication ID, NUL, password. RabbitMQ ignores the first. */
+static bool parse_plain(struct slice response, struct credentials *credentials)
+{
+    struct slice rest = response;
+    for (unsigned part = 0; part < 2; part++) {
+        const uint8_t *zero = rest.size ? memchr(rest.data, 0, rest.size) : NULL;
+        if (!zero) return false;
+        credentials->user = slice_of(rest.data, (size_t)(zero - rest.data));
+        rest = slice_of(zero + 1, rest.size - credentials->user.size - 1);
+    }
+    credentials->password = rest;
+    return !rest.size || !memchr(rest.data, 0, rest.size);
+}
+
+bool access_parse_response(const struct principal *p, struct slice mechanism, struct slice response,
+                           struct credentials *credentials)
+{
+    *credentials = (struct credentials){.certificate = slice_is(mechanism, "EXTERNAL")};
+    if (credentials->certificate) {
+        if (p->tls) credentials->user = p->tls->user;
+        return true;
+    }
+    if (slice_is(mechanism, "PLAIN")) return parse_plain(response, credentials);
+    return slice_is(mechanism, "AMQPLAIN") && amqp_table_validate(response) == 0 &&
+           amqp_table_find_string(response, "LOGIN", &credentials->user) &&
+           amqp_table_find_string(response, "PASSWORD", &credentials->password);
+}
+
+/* --- Authentication backends --- */
+
+static size_t configured_backends(const struct principal *p, const struct session_login_way **backends)
+{
+    static const struct session_login_way registry = {0};
+    *backends = p->settings->way_count ? p->settings->ways : &registry;
+    return p->settings->way_count ? p->settings->way_count : 1;
+}
+
+static enum auth_word try_backend(struct principal *p, const struct session_login_way *way, const struct credentials *c,
+                                  struct slice *tags)
+{
+    const struct backend *backend = p->backend;
+    if (c->certificate && !c->user.size) return AUTH_NO;
+    if (way->outside_login) {
+        if (!backend->may_come(backend->self, c->user, p->loopback)) return AUTH_NO;
+        auth_ask_user(&p->query, c->user, c->certificate ? NULL : &c->password);
+        return access_cached_reply(p, tags);
+    }
+    bool accepted = c->certificate ? backend->admit(backend->self, c->user, p->loopback)
+                                   : backend->login(backend->self, c->user, c->password, p->loopback);
+    return accepted ? AUTH_YES : AUTH_NO;
+}
+
+static void set_identity(struct principal *p, const struct session_login_way *way, struct slice user, struct slice tags)
+{
+    /* `user` may borrow from the identity that is replaced. */
+    struct access_identity identity = {.external_authn = way->outside_login, .external_authz = way->outside_rights};
+    buf_set(&identity.user, user);
+    if (tags.size) buf_set(&identity.tags, tags);
+    access_identity_close(&p->identity);
+    p->identity = identity;
+}
+
+static enum rule_result refuse_login(struct principal *p, struct slice user, struct refusal *refusal)
+{
+    if (!auth_is_open(access_auth(p)) && !registry_is_seeded(access_topology(p))) {
+        p->needs_backend = false;
+        return RULE_WAIT;
+    }
+    return access_when_current(p, rule_refuse(refusal, REFUSED_ACCESS, "login of user '%.*s' failed", SLICE_ARG(user)));
+}
+
+/* A delegate has no password to try. Its user is the registry's if the registry has one of that name. */
+static enum rule_result identify_delegate(struct principal *p, struct refusal *refusal)
+{
+    const struct session_login_way *backends;
+    size_t count = configured_backends(p, &backends);
+    const struct session_login_way *chosen = NULL;
+    for (size_t i = 0; i < count && !chosen; i++)
+        if (!backends[i].outside_login && auth_has_user(access_auth(p), access_user(p))) chosen = &backends[i];
+    for (size_t i = 0; i < count && !chosen; i++)
+        if (backends[i].outside_login) chosen = &backends[i];
+    if (!chosen) return refuse_login(p, access_user(p), refusal);
+    set_identity(p, chosen, access_user(p), (struct slice){0});
+    return RULE_DONE;
+}
+
+enum rule_result access_authenticate(struct principal *p, const struct credentials *credentials,
+                                     struct refusal *refusal)
+{
+    if (p->kind == PRINCIPAL_DELEGATE) return identify_delegate(p, refusal);
+    if (p->kind == PRINCIPAL_NODE) {
+        set_identity(p, &(struct session_login_way){0}, credentials->user, (struct slice){0});
+        return RULE_DONE;
+    }
+    const struct session_login_way *backends;
+    size_t count = configured_backends(p, &backends);
+    for (size_t i = 0; i < count; i++) {
+        struct slice tags = {0};
+        enum auth_word reply = try_backend(p, &backends[i], credentials, &tags);
+        if (reply == AUTH_UNKNOWN) return RULE_WAIT; /* A later backend must not overtake this one. */
+        if (reply == AUTH_NO) continue;
+        set_identity(p, &backends[i], credentials->user, tags);
+        return RULE_DONE;
+    }
+    return refuse_login(p, credentials->user, refusal);
+}
+
+static uint32_t count_attempt(const struct principal *p, struct slice user, bool succeeded)
+{
+    return p->backend->logged_in(p->backend->self, access_host_of(p->peer), user, succeeded);
+}
+
+enum rule_result access_login(struct principal *p, const struct credentials *credentials, uint32_t *delay_ms,
+                              struct refusal *refusal)
+{
+    enum rule_result result = access_authenticate(p, credentials, refusal);
+    *delay_ms = 0;
+    if (result == RULE_DONE) count_attempt(p, access_user(p), true);
+    if (result == RULE_REFUSED) *delay_ms = count_attempt(p, credentials->user, false);
+    return result;
+}
+
+enum rule_result access_renew(struct principal *p, const struct credentials *credentials, uint32_t *delay_ms,
+                              struct refusal *refusal)
+{
+    *delay_ms = 0;
+    /* The name comes first. Otherwise the reply would tell whether another user's password is right. */
+    if (!slice_equal(credentials->user, access_user(p)))
+        return rule_refuse(refusal, REFUSED_NOT_ALLOWED, "the user of an open connection cannot change");
+    enum rule_result result = access_authenticate(p, credentials, refusal);
+    if (result == RULE_REFUSED) *delay_ms = count_attempt(p, credentials->user, false);
+    return result;
+}
+
+/* --- Vhosts and limits --- */
+
+static enum auth_word may_use_vhost(struct principal *p, struct slice vhost)
+{
+    if (p->kind == PRINCIPAL_NODE) return AUTH_YES;
+    if (!p->identity.external_authz) return auth_may_enter(access_auth(p), access_user(p), vhost) ? AUTH_YES : AUTH_NO;
+    auth_ask_vhost(&p->query, access_user(p), buf_slice(&p->identity.tags), vhost, access_host_of(p->peer));
+    return access_cached_reply(p, NULL);
+}
+
+enum rule_result access_check_vhost(struct principal *p, struct slice vhost, struct refusal *refusal)
+{
+    if (!topology_has_vhost(access_topology(p), vhost))
+        return access_when_current(p,
+                                   rule_refuse(refusal, REFUSED_NOT_ALLOWED, "vhost %.*s not found", SLICE_ARG(vhost)));
+    enum auth_word reply = may_use_vhost(p, vhost);
+    if (reply != AUTH_NO) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
+    rule_refuse(refusal, REFUSED_NOT_ALLOWED, "access to vhost '%.*s' refused for user '%.*s'", SLICE_ARG(vhost),
+                SLICE_ARG(p->identity.user));
+    return access_when_current(p, RULE_REFUSED);
+}
+
+static void set_vhost(struct principal *p, struct slice vhost)
+{
+    buf_set(&p->vhost, vhost);
+    p->traced = vhost_is_traced(access_topology(p), vhost);
+}
+
+enum rule_result access_enter_vhost(struct principal *p, struct slice vhost, struct refusal *refusal)
+{
+    enum rule_result result = access_check_vhost(p, vhost, refusal);
+    if (result == RULE_DONE) set_vhost(p, vhost);
+    return result;
+}
+
+/* A negative `limit` is none. */
+static bool is_reached(const struct principal *p, enum backend_census what, struct slice name, int64_t limit)
+{
+    if (limit < 0 || p->kind != PRINCIPAL_CLIENT) return false;
+    return p->backend->count(p->backend->self, what, name) >= (uint64_t)limit;
+}
+
+static enum rule_result check_connection_limits(const struct principal *p, struct slice vhost, struct refusal *refusal)
+{
+    struct slice user = access_user(p);
+    int64_t of_node = (int64_t)p->settings->node_connection_max;
+    int64_t of_vhost = auth_vhost_limit(access_auth(p), vhost, "max-connections");
+    int64_t of_user = auth_user_limit(access_auth(p), user, "max-connections");
+    if (of_node && is_reached(p, BACKEND_CONNECTIONS_OF_NODE, slice_str(p->settings->node_name), of_node))
+        return rule_refuse(refusal, REFUSED_NOT_ALLOWED, "connection refused: node connection limit (%lld) is reached",
+                           (long long)of_node);
+    if (is_reached(p, BACKEND_CONNECTIONS_OF_VHOST, vhost, of_vhost))
+        return rule_refuse(refusal, REFUSED_NOT_ALLOWED,
+                           "access to vhost '%.*s' refused for user '%.*s': connection limit (%lld) is reached",
+                           SLICE_ARG(vhost), SLICE_ARG(user), (long long)of_vhost);
+    if (is_reached(p, BACKEND_CONNECTIONS_OF_USER, user, of_user))
+        return rule_refuse(refusal, REFUSED_NOT_ALLOWED,
+                           "connection refused for user '%.*s': user connection limit (%lld) is reached",
+                           SLICE_ARG(user), (long long)of_user);
+    return RULE_DONE;
+}
+
+enum rule_result access_open_connection(struct principal *p, struct slice vhost, struct refusal *refusal)
+{
+    enum rule_result result = access_check_vhost(p, vhost, refusal);
+    if (result == RULE_DONE) result = check_connection_limits(p, vhost, refusal);
+    if (result != RULE_DONE) return result;
+    set_vhost(p, vhost);
+    p->backend->entered(p->backend->self, access_user(p), vhost);
+    return RULE_DONE;
+}
+
+enum rule_result access_check_channel_limit(const struct principal *p, struct refusal *refusal)
+{
+    const char *node = p->settings->node_name;
+    int64_t of_node = (int64_t)p->settings->node_channel_max;
+    int64_t of_user = auth_user_limit(access_auth(p), access_user(p), "max-channels");
+    if (of_node && is_reached(p, BACKEND_CHANNELS_OF_NODE, slice_str(node), of_node))
+        return rule_refuse(refusal, REFUSED_NOT_ALLOWED,
+                           "number of channels opened on node '%s' has reached the maximum allowed limit of (%lld)",
+                           node, (long long)of_node);
+    if (is_reached(p, BACKEND_CHANNELS_OF_USER, access_user(p), of_user))
+        return rule_refuse(
+            refusal, REFUSED_NOT_ALLOWED,
+            "number of channels opened for user '%.*s' has reached the maximum allowed user limit of (%lld)",
+            SLICE_ARG(p->identity.user), (long long)of_user);
+    return RULE_DONE;
+}
+
+uint64_t access_deadline_ms(const struct principal *p)
+{
+    return p->identity.expires_ms ? p->identity.expires_ms : UINT64_MAX;
+}
+
+enum rule_result access_check_connection(struct principal *p, uint64_t now_ms, struct refusal *refusal)
+{
+    p->traced = vhost_is_traced(access_topology(p), access_vhost(p));
+    if (p->kind != PRINCIPAL_NODE && !p->identity.external_authn && !auth_has_user(access_auth(p), access_user(p)))
+        return rule_refuse(refusal, REFUSED_ACCESS, "user '%.*s' is deleted", SLICE_ARG(p->identity.user));
+    if (now_ms >= access_deadline_ms(p))
+        return rule_refuse(refusal, REFUSED_ACCESS, "the credentials of user '%.*s' have expired",
+                           SLICE_ARG(p->identity.user));
+    if (!topology_has_vhost(access_topology(p), access_vhost(p)))
+        return rule_refuse(refusal, REFUSED_NOT_FOUND, "vhost '%.*s' is deleted", SLICE_ARG(p->vhost));
+    return RULE_DONE;
+}

@@ -1,0 +1,89 @@
+/* Permissions on queues, exchanges and routing keys, from the registry or from the HTTP auth backend. */
+#include "node/rules/access_internal.h"
+
+static const char *const permission_names[AUTH_PERMISSION_COUNT] = {"configure", "write", "read"};
+static const char *const kind_names[] = {[RESOURCE_QUEUE] = "queue", [RESOURCE_EXCHANGE] = "exchange"};
+
+unsigned access_tags(const struct principal *p)
+{
+    if (p->identity.external_authn) return auth_tag_bits(buf_slice(&p->identity.tags));
+    return auth_tags(access_auth(p), access_user(p));
+}
+
+static enum auth_word may_use(struct principal *p, enum auth_permission permission, enum resource_kind kind,
+                              struct slice name)
+{
+    if (p->kind == PRINCIPAL_NODE) return AUTH_YES;
+    if (!p->identity.external_authz)
+        return auth_may(access_auth(p), access_user(p), access_vhost(p), permission, name) ? AUTH_YES : AUTH_NO;
+    auth_ask_resource(&p->query, access_user(p), buf_slice(&p->identity.tags), access_vhost(p), kind_names[kind], name,
+                      permission);
+    return access_cached_reply(p, NULL);
+}
+
+enum rule_result access_check(struct principal *p, enum auth_permission permission, enum resource_kind kind,
+                              struct slice name, struct refusal *refusal)
+{
+    enum auth_word reply = may_use(p, permission, kind, name);
+    if (reply != AUTH_NO) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
+    if (!name.size) name = slice_str("amq.default");
+    rule_refuse(refusal, REFUSED_ACCESS, "%s access to %s '%.*s' in vhost '%.*s' refused for user '%.*s'",
+                permission_names[permission], kind_names[kind], SLICE_ARG(name), SLICE_ARG(p->vhost),
+                SLICE_ARG(p->identity.user));
+    return access_when_current(p, RULE_REFUSED);
+}
+
+enum rule_result access_check_read_or_write(struct principal *p, enum resource_kind kind, struct slice name,
+                                            struct refusal *refusal)
+{
+    enum auth_word reply = may_use(p, AUTH_READ, kind, name);
+    if (reply != AUTH_NO) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
+    return access_check(p, AUTH_WRITE, kind, name, refusal);
+}
+
+bool access_has_topic_permissions(const struct principal *p, struct slice exchange)
+{
+    if (p->kind == PRINCIPAL_NODE) return false;
+    if (p->identity.external_authz) return p->settings->topics_outside;
+    return auth_has_topics(access_auth(p), access_user(p), access_vhost(p), exchange);
+}
+
+static enum auth_word may_use_topic(struct principal *p, enum auth_permission permission, struct slice exchange,
+                                    struct slice routing_key)
+{
+    const struct exchange *x = topology_exchange(access_topology(p), access_vhost(p), exchange);
+    if (p->kind == PRINCIPAL_NODE || !x || !slice_is(x->type, "topic")) return AUTH_YES;
+    if (!p->identity.external_authz) {
+        bool allowed =
+            auth_may_topic(access_auth(p), access_user(p), access_vhost(p), permission, exchange, routing_key);
+        return allowed ? AUTH_YES : AUTH_NO;
+    }
+    if (!p->settings->topics_outside) return AUTH_YES;
+    auth_ask_topic(&p->query, access_user(p), buf_slice(&p->identity.tags), access_vhost(p), exchange, permission,
+                   routing_key);
+    return access_cached_reply(p, NULL);
+}
+
+enum rule_result access_check_topic(struct principal *p, enum auth_permission permission, struct slice exchange,
+                                    struct slice routing_key, struct refusal *refusal)
+{
+    enum auth_word reply = may_use_topic(p, permission, exchange, routing_key);
+    if (reply != AUTH_NO) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
+    rule_refuse(refusal, REFUSED_ACCESS,
+                "%s access to topic '%.*s' in exchange '%.*s' in vhost '%.*s' refused for user '%.*s'",
+                permission_names[permission], SLICE_ARG(routing_key), SLICE_ARG(exchange), SLICE_ARG(p->vhost),
+                SLICE_ARG(p->identity.user));
+    return access_when_current(p, RULE_REFUSED);
+}
+
+bool access_may_claim_user(const struct principal *p, struct slice user_id)
+{
+    return p->kind != PRINCIPAL_CLIENT || slice_equal(user_id, access_user(p)) ||
+           (access_tags(p) & AUTH_TAG_IMPERSONATOR);
+}
+
+struct permit access_permit(const struct principal *p, uint64_t now_ms)
+{
+    return (struct permit){.registry_version = registry_version(access_topology(p)),
+                           .until_ms = p->identity.external_authz ? now_ms + ACCESS_EXTERNAL_PERMIT_MS : UINT64_MAX};
+}

@@ -1,0 +1,35 @@
+/* The arguments of queues and consumers. An argument that Warren knows either takes effect or is refused.
+ *
+ * Thread: the session's. `arguments` is always a valid field table, and `queue` is used in the refusal's text. */
+#ifndef WARREN_NODE_RULES_ARGUMENTS_H
+#define WARREN_NODE_RULES_ARGUMENTS_H
+
+#include "node/rules/access.h"
+
+/* Refuses queue arguments that would have no effect at the cluster's feature level. */
+enum rule_result arguments_check_level(struct principal *p, struct slice queue, struct slice arguments,
+                                       struct refusal *refusal);
+
+/* Checks the types and ranges of a new queue's arguments, and that the queue's type supports them. */
+enum rule_result arguments_check_queue(struct principal *p, struct slice queue, struct slice arguments,
+                                       struct refusal *refusal);
+
+/* Checks the segment size and filter size of a new stream, after arguments_check_queue(). Never waits. */
+enum rule_result arguments_check_stream_sizes(struct slice arguments, struct refusal *refusal);
+
+struct consumer_arguments {
+    int32_t priority;
+    bool has_timeout;
+    uint64_t timeout_ms;
+    bool identify; /* x-message-identity */
+};
+
+/* Checks and reads the arguments of a consumer on a queue that is not a stream. Never waits. */
+enum rule_result arguments_read_consumer(const struct principal *p, struct slice queue, struct slice arguments,
+                                         struct consumer_arguments *consumer, struct refusal *refusal);
+
+/* Appends the arguments of a stream to `table`, for protocols that pass them as text. `find` is called with each
+ * argument's name, such as "x-max-age", and returns false if the client did not give it. Digits become integers. */
+void arguments_put_stream(struct buf *table, bool (*find)(void *arg, const char *name, struct slice *text), void *arg);
+
+#endif
