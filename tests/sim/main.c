@@ -41,7 +41,7 @@ static const char help[] = "usage: warren-sim [OPTIONS]\n\n"
                            "                   with --features: ignore-KIND for dedup, delayed, priority, single,\n"
                            "                   rejected, retry, half, group, timeout (priority and timeout: with --calm);\n"
                            "                   with --logs: forget-references, skip-on-return\n"
-                           "  -v               tells everything that happens\n\n"
+                           "  -v               tells everything that happens; with --swarm, -vv adds queue lengths\n\n"
                            "Exit code: 0 all promises kept (or the planted bug was found), 1 not, 2 usage.\n";
 
 static int usage(const char *word)
@@ -214,7 +214,7 @@ int main(int argc, char **argv)
             if (!plant(&c.options.bugs, optarg)) return usage("there is no such bug");
             break;
         case 'v':
-            c.options.verbose = true;
+            c.options.verbose++;
             break;
         case 'h':
             fputs(help, stdout);

@@ -84,7 +84,7 @@ struct sim_options {
     uint16_t shards;    /* of each node; 0: as each has chosen at its start */
     bool pressure;      /* slow links, and clients that have more under way than these hold */
     enum sim_trap trap; /* instead of faults by chance */
-    bool verbose;
+    unsigned verbose;       /* how often -v was given */
     bool soon_disconnected; /* by world_run(): every second seed */
     struct sim_bugs bugs;
 };

@@ -6,7 +6,7 @@ static void tell_applied(const struct sim_group *g, const struct entry *e)
     uint64_t cursor = 0;
     struct queue_stat stat;
     struct queue_machine *queues = node_queues(g->node, g->id);
-    if (!g->node->w->options.verbose || g->node->w->swarm || !queues) return;
+    if (g->node->w->options.verbose < (g->node->w->swarm ? 2 : 1) || !queues) return;
     while (queue_machine_next(queues, &cursor, &stat))
         world_say(g->node->w, "node %u applied %u/%llu: queue %llu has %llu ready, %llu unacked, %llu delayed",
                   g->node->id, g->id, (unsigned long long)e->index, (unsigned long long)stat.id,
