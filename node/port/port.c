@@ -270,10 +270,23 @@ bool port_was_refused(const struct port *p, uint64_t number)
     return false;
 }
 
+/* A refusal can arrive before the confirm of an earlier command, which the leader holds back for a half-message commit
+ * (node/leader/committed.c). It must be kept until its own command is answered. */
+static void forget_answered_refusals(struct port *p)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < p->refused_count; i++)
+        if (p->refused[i] > p->applied) p->refused[kept++] = p->refused[i];
+    p->refused_count = kept;
+}
+
 /* A group looks again at those that an earlier leader of its sent: they are among its newest. */
 static void forget_refused(struct port *p)
 {
-    if (p->kind != PORT_OF_DEAD_LETTERS) p->refused_count = 0;
+    if (p->kind != PORT_OF_DEAD_LETTERS) {
+        forget_answered_refusals(p);
+        return;
+    }
     if (p->refused_count <= 2 * PORT_REFUSED_KEPT_OF_GROUP) return;
     p->refused_count -= PORT_REFUSED_KEPT_OF_GROUP;
     memmove(p->refused, p->refused + PORT_REFUSED_KEPT_OF_GROUP, p->refused_count * sizeof *p->refused);

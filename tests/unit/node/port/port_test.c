@@ -50,11 +50,35 @@ static void names_begin_again_without_those_in_use(void **state)
     assert_ptr_equal(broker_port(b, old->id), old);
 }
 
+static void note_confirm(void *arg, uint32_t group, uint64_t tag, bool ok)
+{
+    (void)group;
+    ((char *)arg)[tag - 1] = ok ? 'a' : 'n';
+}
+
+static void a_refusal_outlasts_the_late_confirm_of_an_earlier_command(void **state)
+{
+    char answers[] = "---";
+    struct port *p = port_open(*state, GROUP, PORT_OF_CHANNEL);
+    p->confirmed = note_confirm;
+    p->confirmed_arg = answers;
+    for (uint64_t tag = 1; tag <= 3; tag++) {
+        command_empty_encode(port_write(p), COMMAND_RECEIPT);
+        port_tag(p, tag);
+    }
+    port_effect(p, &(struct effect){.type = EFFECT_REFUSED, .number = 2});
+    port_effect(p, &(struct effect){.type = EFFECT_APPLIED, .number = 1});
+    port_effect(p, &(struct effect){.type = EFFECT_APPLIED, .number = 3});
+    assert_string_equal(answers, "ana");
+    assert_int_equal(p->refused_count, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_late_answer_to_a_closed_port_finds_no_other, set_up, tear_down),
         cmocka_unit_test_setup_teardown(names_begin_again_without_those_in_use, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_refusal_outlasts_the_late_confirm_of_an_earlier_command, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
