@@ -15,6 +15,7 @@ struct connection {
     struct session *session; /* NULL: nothing was said yet */
     struct broker_connection *broker;
     struct audit_event *actor;  /* holds who acts through a connection of this process; NULL: a client */
+    struct buf owner;           /* of the link whose local end this is */
     char *refused;              /* why it was sent away before it had a session; NULL: it was not */
     struct list link;           /* shard.connections */
     struct list dirty_link;     /* shard.dirty */
@@ -189,6 +190,7 @@ static void on_closed(void *self)
     list_remove(&c->paused_link);
     turn_soon(c->shard);
     audit_event_destroy(c->actor);
+    buf_close(&c->owner);
     mem_free(c->refused);
     mem_free(c);
 }
@@ -222,7 +224,7 @@ static void on_opened(void *self)
     c->session = create_session(c, peer);
     if (net_socket_is_secure(c->socket)) connection_secure(s, c->session, net_socket_tls(c->socket));
     broker_connection_attach(c->broker, c->session, touch, c);
-    if (c->trusted) session_trust(c->session, (struct slice){0});
+    if (c->trusted) session_trust(c->session, buf_slice(&c->owner));
     if (s->alarm_reason) block(c, s->alarm_reason);
     if (!c->hidden) s->connection_count++, s->connections_opened++;
 }
@@ -267,11 +269,15 @@ void shard_open_conversation(struct shard *s, int fd, bool trusted, const struct
     turn_soon(s);
 }
 
-void shard_open_link(struct shard *s, int fd)
+void shard_open_link(struct shard *s, int fd, struct slice owner)
 {
     static const struct net_entrance plain;
     struct connection *c = open_connection(s, fd, &plain, true);
-    if (c) c->trusted = true;
+    if (c) {
+        c->trusted = true;
+        buf_set(&c->owner, owner);
+        c->actor = audit_event_create("", &(struct audit_actor){.user = owner, .protocol = "link"}, false);
+    }
     turn_soon(s);
 }
 

@@ -112,7 +112,7 @@ enum question_outcome shard_answer(struct shard *s, uint8_t node, uint64_t id, b
 void shard_open_conversation(struct shard *s, int fd, bool trusted /* session_trust() */,
                              const struct audit_actor *actor);
 /* The same for the local end of a link between clusters, which is trusted (session_trust()). */
-void shard_open_link(struct shard *s, int fd);
+void shard_open_link(struct shard *s, int fd, struct slice owner);
 enum alarm { ALARM_DISK = 1, ALARM_MEMORY = 2 };
 uint8_t shard_alarms(const struct shard *s, uint8_t node); /* of a node, as last heard */
 const char *alarm_reason(const struct shard *s);           /* NULL: publishers are free */

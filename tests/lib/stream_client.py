@@ -1,6 +1,7 @@
 """A client of the stream protocol, as small as tests need it: one frame out, one frame in, and what chunks hold."""
 
 import socket
+import ssl
 import struct
 import zlib
 from typing import NamedTuple, Optional
@@ -9,7 +10,7 @@ PUBLISH, CONFIRM, ERROR, DELIVER, CREDIT, TUNE, HEARTBEAT = 2, 3, 4, 8, 9, 20, 2
 CREATE, DELETE, DECLARE_PUBLISHER, SEQUENCE, SUBSCRIBE, STORE_OFFSET, QUERY_OFFSET, METADATA = 13, 14, 1, 5, 7, 10, 11, 15
 UNSUBSCRIBE = 12
 PEER_PROPERTIES, SASL_AUTHENTICATE, OPEN, CONSUMER_UPDATE, CREATE_SUPER_STREAM = 17, 19, 21, 26, 29
-CLOSE = 22
+CLOSE, DELETE_SUPER_STREAM = 22, 30
 OK, ACCESS_REFUSED = 1, 16
 ANSWER = 0x8000
 CHUNK_HEAD = 48
@@ -32,8 +33,13 @@ class Message(NamedTuple):
 class Client:
     """A connection that has logged in. Frames that nobody asked for wait in `events`."""
 
-    def __init__(self, host: str, port: int, timeout: float = 30.0, user: str = "guest", password: str = "guest") -> None:
+    def __init__(self, host: str, port: int, timeout: float = 30.0, user: str = "guest", password: str = "guest",
+                 vhost: Optional[str] = "/", tls: Optional[ssl.SSLContext] = None) -> None:
+        """Without a `vhost` none is opened."""
         self.socket = socket.create_connection((host, port), timeout)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self.file = self.socket.makefile("rb")
         self.correlation = self.correlation_of_turn = 0
         self.events: list[Frame] = []
@@ -42,7 +48,8 @@ class Client:
         self.ask(SASL_AUTHENTICATE, text("PLAIN") + struct.pack(">i", len(response)) + response)
         self.wait_for(TUNE)
         self.send(TUNE, struct.pack(">II", 0, 0))
-        self.ask(OPEN, text("/"))
+        if vhost is not None:
+            self.ask(OPEN, text(vhost))
 
     def close(self) -> None:
         self.file.close()

@@ -4,6 +4,7 @@ import csv
 import json
 import pathlib
 import re
+import socket
 
 import kit
 from http_api import Admin, Api, name
@@ -59,13 +60,15 @@ def test_tools() -> None:
 
 def test_passwords_in_uris() -> None:
     """No piece of a password with unescaped delimiters is in a listing, an error or the log"""
-    passwords = ["Hush@Psst", "Hush@127.0.0.1:1/Psst", "Hush@127.0.0.1:1?Psst=1", "Hush@127.0.0.1:1#Psst"]
-    with kit.cluster(nodes=1) as cluster:
+    with socket.socket() as closed, kit.cluster(nodes=1) as cluster:
+        closed.bind(("127.0.0.1", 0))   # it does not listen, so every link fails
+        address = f"127.0.0.1:{closed.getsockname()[1]}"
+        passwords = ["Hush@Psst", f"Hush@{address}/Psst", f"Hush@{address}?Psst=1", f"Hush@{address}#Psst"]
         node, api = cluster.nodes[0], Api(cluster.nodes[0])
         api.put("/exchanges/%2F/shared", {"type": "fanout"})
         api.put("/policies/%2F/federate", {"pattern": "^shared$", "definition": {"federation-upstream-set": "all"}})
         for number, password in enumerate(passwords):
-            uri = f"amqp://ann:{password}@127.0.0.1:1"
+            uri = f"amqp://ann:{password}@{address}"
             api.put(f"/parameters/federation-upstream/%2F/u{number}", {"value": {"uri": uri}})
             api.put(f"/parameters/shovel/%2F/s{number}",
                     {"value": {"src-uri": uri, "src-queue": "box", "dest-uri": "amqp://", "dest-queue": "box"}})
@@ -79,4 +82,4 @@ def test_passwords_in_uris() -> None:
         shown += [json.dumps(api.get(path)) for path in ("/shovels", "/federation-links", "/parameters", "/cluster/audit")]
         for text in [*shown, kit.read_log(node)]:
             check("Hush" not in text and "Psst" not in text, text)
-        check_equal(api.get("/shovels")[0]["src_uri"], "amqp://127.0.0.1:1/%2F", "a password with @ does not change the host")
+        check_equal(api.get("/shovels")[0]["src_uri"], f"amqp://{address}/%2F", "a password with @ does not change the host")

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "router/json.h"
+#include "router/link_owner.h"
 #include "router/pattern.h"
 #include "router/registry.h"
 
@@ -34,6 +35,7 @@ static const struct json_key keys[] = {
     {"resource-cleanup-mode", JSON_KIND_ENUM, false, AT(cleanup_mode), cleanup_modes},
     {"channel-use-mode", JSON_KIND_ENUM, false, AT(channel_use_mode), channel_modes},
     {"ha-policy", JSON_KIND_STRING, false, AT(ha_policy)},
+    {LINK_OWNER_KEY, JSON_KIND_CHECKED},
     {NULL},
 };
 
@@ -156,11 +158,32 @@ static json_t *parameter(const struct search *s, const char *component, struct s
     return item ? json_of(item->value, NULL) : NULL;
 }
 
+static bool is_administrator(const struct topology *t, struct slice user)
+{
+    const struct registry_item *item = registry_find(t, REGISTRY_USER, (struct slice){0}, user, (struct slice){0});
+    json_t *value = item ? json_of(item->value, NULL) : NULL, *tag;
+    bool found = false;
+    size_t i;
+    json_array_foreach(json_object_get(value, "tags"), i, tag) found |= !strcmp(json_string_value(tag), "administrator");
+    json_decref(value);
+    return found;
+}
+
+/* Who redirects an upstream in a set owns the link. An administrator's set is the exception: it must not lend its
+ * permissions to an upstream that somebody else defines. */
+static void override(const struct topology *t, json_t *value, const json_t *overrides)
+{
+    json_t *changes = json_deep_copy(overrides);
+    if (link_owner(value).size && is_administrator(t, link_owner(changes))) json_object_del(changes, LINK_OWNER_KEY);
+    json_object_update(value, changes);
+    json_decref(changes);
+}
+
 static void find_one(const struct search *s, struct slice name, const json_t *overrides)
 {
     json_t *value = parameter(s, "federation-upstream", name);
     if (!value) return;
-    if (overrides) json_object_update(value, (json_t *)(uintptr_t)overrides);
+    if (overrides) override(s->topology, value, overrides);
     report(s, name, value);
     json_decref(value);
 }

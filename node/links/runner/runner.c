@@ -16,17 +16,23 @@
 
 /* --- workers --- */
 
+struct local_end {
+    int fd;
+    const char *owner;
+};
+
 static void open_fd(struct shard *s, void *arg)
 {
-    shard_open_link(s, *(int *)arg);
+    const struct local_end *end = arg;
+    shard_open_link(s, end->fd, slice_str(end->owner));
 }
 
-static void on_local(void *self, int fd)
+static void on_local(void *self, int fd, const char *owner)
 {
     struct runner *r = self;
     uint16_t to = r->next_shard;
     r->next_shard = (uint16_t)((to + 1) % r->settings->shard_count);
-    shard_call_any(node_shard(r->node, to), open_fd, &fd);
+    shard_call_any(node_shard(r->node, to), open_fd, &(struct local_end){fd, owner});
 }
 
 static void report_state(struct runner *r, const struct plan_item *item, const char *state, const char *reason)
@@ -173,7 +179,12 @@ static void delete_done(struct runner *r)
         if (item->kind != PLAN_SHOVEL || !worker_is_done(r->workers[i])) continue;
         struct topology_command c = registry_clear_command(REGISTRY_PARAMETER, slice_str(item->vhost),
                                                            slice_str("shovel"), slice_str(item->name));
-        node_change(r->node, &c, &result); /* a failure is tried again at the next look */
+        if (node_change(r->node, &c, &result)) continue; /* it is tried again at the next look */
+        struct audit_event *e = audit_event_create("parameter.cleared", NULL, true);
+        audit_event_put(e, "vhost", c.vhost);
+        audit_event_put(e, "component", c.name);
+        audit_event_put(e, "name", slice_str(item->name));
+        node_report_event(r->node, e);
     }
 }
 
@@ -228,7 +239,7 @@ static void carry_out_restarts(struct runner *r)
     for (size_t i = 0; i < wishes.count; i++) {
         const struct plan_item *wish = &wishes.items[i];
         for (size_t w = 0; w < r->worker_count; w++)
-            if (is_meant(r->workers[w], wish)) worker_restart(r->workers[w]);
+            if (is_meant(r->workers[w], wish)) worker_restart(r->workers[w], "restarted by an operator");
     }
     plan_close(&wishes);
 }
@@ -263,6 +274,7 @@ static void on_look(void *self)
     start_missing(r, &r->fixed, nodes, now_ms);
     start_missing(r, &r->dynamic, nodes, now_ms);
     forget_candidates(r);
+    look_at_owners(r);
     look_for_bindings(r);
     look_at_queues(r);
     carry_out_restarts(r);

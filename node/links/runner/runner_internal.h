@@ -44,4 +44,8 @@ uint64_t look_around(struct runner *r);
 void look_for_bindings(struct runner *r); /* tells exchange links, if there is news */
 void look_at_queues(struct runner *r);    /* tells queue links whether their queue wants messages */
 
+/* owners.c: restarts the links whose owner's permissions have changed. Call right after starting links, before they
+ * connect. */
+void look_at_owners(struct runner *r);
+
 #endif

@@ -3,10 +3,13 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "base/check.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "node/links/shovel/shovel.h"
 #include "replication/sys/loop.h"
+#include "router/json.h"
+#include "router/link_owner.h"
 
 struct worker {
     const struct worker_host *host;
@@ -17,6 +20,8 @@ struct worker {
     struct bridge *bridge;
     struct transport *transports[BRIDGE_SIDES];
     struct loop_timer *timer;
+    char *owner;
+    struct worker_permissions permissions;
     bool in_turn, again;
     uint8_t state_noted; /* enum bridge_state */
     uint64_t since_wall_s;
@@ -42,7 +47,7 @@ static void on_moved(void *self)
 static void on_local(void *self, int fd)
 {
     struct worker *w = self;
-    w->host->local(w->host->self, fd);
+    w->host->local(w->host->self, fd, w->owner);
 }
 
 static void on_connect(void *self, enum bridge_side side, struct client *client, const struct client_uri *uri)
@@ -144,6 +149,16 @@ static int open_federation(struct worker *w, const struct plan_item *item, struc
     return 0;
 }
 
+static char *owner_of(const struct plan_item *item, bool federation)
+{
+    json_t *json = json_of(slice_str(item->text), NULL);
+    CHECK(json); /* the link was opened from it */
+    struct slice owner = link_owner(federation ? json_object_get(json, "value") : json);
+    char *copy = mem_strndup(owner.size ? (const char *)owner.data : "", owner.size);
+    json_decref(json);
+    return copy;
+}
+
 static void on_timer(void *self)
 {
     turn(self);
@@ -161,6 +176,7 @@ struct worker *worker_open(const struct plan_item *item, const struct worker_hos
         mem_free(w);
         return NULL;
     }
+    w->owner = owner_of(item, federation);
     w->state_noted = BRIDGE_WAITING;
     w->since_wall_s = wall_ms() / 1000;
     w->timer = loop_timer_open(host->loop, on_timer, w);
@@ -175,6 +191,7 @@ void worker_close(struct worker *w, bool gone)
     else if (w->exchange_link) exchange_link_destroy(w->exchange_link);
     else queue_link_destroy(w->queue_link);
     loop_timer_close(w->timer, NULL, NULL);
+    mem_free(w->owner);
     plan_close(&w->plan);
     mem_free(w);
 }
@@ -214,10 +231,25 @@ bool worker_is_done(const struct worker *w)
     return w->shovel && shovel_is_done(w->shovel);
 }
 
-void worker_restart(struct worker *w)
+void worker_restart(struct worker *w, const char *why)
 {
-    bridge_restart(w->bridge, "restarted by an operator");
+    bridge_restart(w->bridge, why);
     turn(w);
+}
+
+const char *worker_owner(const struct worker *w)
+{
+    return w->owner;
+}
+
+const struct bridge_end *worker_source(const struct worker *w)
+{
+    return &w->bridge->ends[BRIDGE_SOURCE];
+}
+
+struct worker_permissions *worker_permissions(struct worker *w)
+{
+    return &w->permissions;
 }
 
 /* --- status --- */
@@ -315,6 +347,7 @@ json_t *worker_status(const struct worker *w)
     json_t *o = json_object();
     if (w->shovel) shovel_status(o, w);
     else federation_status(o, w);
+    if (*w->owner) set_text(o, "owner", w->owner);
     set_time(o, w->since_wall_s);
     uint64_t now_ms = loop_now_ms(w->host->loop), lag_ms = bridge_lag_ms(w->bridge, now_ms);
     json_object_set_new(o, "lag_seconds", json_real((double)lag_ms / 1000));

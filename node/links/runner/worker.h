@@ -18,7 +18,8 @@ struct worker_host {
     struct uv_loop_s *loop;
     const char *cluster_name;
     void *self;
-    void (*local)(void *self, int fd);                                            /* as transport_host.local */
+    /* As transport_host.local. The connection has the permissions of `owner`; empty: those of the node. */
+    void (*local)(void *self, int fd, const char *owner);
     /* A change of state, for the log. `reason` is NULL if there is none. */
     void (*note)(void *self, const struct worker *w, bool bad, const char *state, const char *reason);
 };
@@ -37,7 +38,19 @@ bool worker_is_done(const struct worker *w); /* delete-after came true */
 struct exchange_link *worker_exchange_link(const struct worker *w); /* NULL: it is none */
 struct queue_link *worker_queue_link(const struct worker *w);       /* NULL: it is none */
 void worker_turn(struct worker *w);                                 /* after it was told something */
-void worker_restart(struct worker *w);
+void worker_restart(struct worker *w, const char *why);
+
+/* --- the owner (router/link_owner.h) --- */
+/* What owners.c remembers of the owner's permissions at the source. */
+struct worker_permissions {
+    uint64_t registry_version; /* at the last check; 0: there was none */
+    uint64_t digest;
+    bool changed;
+};
+const char *worker_owner(const struct worker *w); /* "": the link has none */
+const struct bridge_end *worker_source(const struct worker *w);
+struct worker_permissions *worker_permissions(struct worker *w);
+
 json_t *worker_status(const struct worker *w); /* a new object, in the shape of RabbitMQ's API */
 
 #endif

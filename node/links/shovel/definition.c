@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "node/links/shovel/declarations.h"
 #include "node/links/shovel/properties.h"
+#include "router/link_owner.h"
 
 enum { PREFETCH = 1000, RECONNECT_DELAY_S = 1, PREFETCH_MAX = UINT16_MAX };
 
@@ -49,6 +50,7 @@ static const struct json_key keys[] = {
     {"reconnect-delay", JSON_KIND_NUMBER, false, AT(reconnect_delay_s)},
     {"rate-limit", JSON_KIND_NUMBER, false, AT(rate)},
     {"paused", JSON_KIND_BOOLEAN, false, AT(paused)},
+    {LINK_OWNER_KEY, JSON_KIND_CHECKED},
     {NULL},
 };
 
