@@ -105,8 +105,9 @@ def upgrade(call):
              "  read the new version's notes; nodes of two versions stay together only as long as this takes", ""]
     for number, member in enumerate(order, 1):
         last = " (it leads the meta group: the last one)" if member["id"] == leader and len(order) > 1 else ""
-        lines += [f"{number}. {member['name']}{last}:", f"  rabbitmq-upgrade -n {member['name']} drain",
+        lines += [f"{number}. {member['name']}{last}:",
                   f"  rabbitmq-upgrade -n {member['name']} await_online_quorum_plus_one -t 300",
+                  f"  rabbitmq-upgrade -n {member['name']} drain",
                   "  on its machine: install the package, systemctl restart warren",
                   f"  rabbitmq-upgrade -n {member['name']} revive",
                   f"  rabbitmqctl -n {member['name']} await_startup -t 300", ""]

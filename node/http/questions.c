@@ -7,6 +7,7 @@
 #include "node/http/definitions/boot.h"
 #include "node/http/request/view.h"
 #include "node/http/routes.h"
+#include "node/http/state/quorum.h"
 #include "node/http/stats/exchange_stats.h"
 #include "node/http/stats/flows.h"
 #include "node/http/stats/history.h"
@@ -48,6 +49,7 @@ json_t *question_answer(struct http *h, struct slice question)
         snprintf(number, sizeof number, "%.*s", (int)(rest.size < 15 ? rest.size : 15), (const char *)rest.data);
         return replica_here(h, (uint32_t)strtoul(number, NULL, 10));
     }
+    if (slice_is(word, "replicas")) return quorum_replicas_here(h);
     if (slice_is(word, "moves")) return moves_here(h);
     if (slice_is(word, "links")) return links_here(h);
     if (slice_is(word, "move messages")) {

@@ -65,7 +65,8 @@ bool node_suspended_any(const struct node *n);
 /* The process begins anew, with a new folder of data, when the node has stopped: main.c asks. */
 void node_want_reset(struct node *n);
 bool node_wants_reset_any(const struct node *n);
-/* How many groups would lose their majority, as far as this node sees, if it stopped now. None in a cluster of one. */
+/* How many groups would lose their majority, if it stopped now, because too few nodes are connected. None in a cluster of
+ * one. Whether the connected replicas are up to date is not considered: see node/http/state/quorum.h. */
 uint32_t node_critical_groups(struct node *n);
 /* How many groups with a replica on `node` have no leader now: without that replica they may never
  * get a majority back. */

@@ -159,13 +159,14 @@ void incoming_data(struct group *g, uint64_t id, struct reader *r)
     incoming_turn(g);
 }
 
-/* What the core would refuse, or what we have already. */
+/* What the core would refuse, or what we have already. A candidate keeps what it has received: a short pause of the leader
+ * must not restart a transfer that takes hours. */
 static bool is_pointless(struct group *g)
 {
     const struct incoming *in = &installs(g)->in;
     struct store_manifest now;
     store_manifest(g->params.store, &now);
-    return now.index >= in->index || core_state(g->core) != CORE_FOLLOWER || g->applied >= in->index ||
+    return now.index >= in->index || core_state(g->core) == CORE_LEADER || g->applied >= in->index ||
            log_entry_term(g->params.log, g->params.id, in->index) == in->term;
 }
 
@@ -243,8 +244,8 @@ void incoming_turn(struct group *g)
     }
     if (in->stage == FETCHING_SEGMENTS) {
         write_next(g);
-        bool may_finish = transfer_sink_complete(in->sink) && !g->checkpoint_running &&
-                          !store_checkpoint_running(g->params.store) && !core_installing(g->core);
+        bool may_finish = transfer_sink_complete(in->sink) && core_state(g->core) == CORE_FOLLOWER &&
+                          !g->checkpoint_running && !store_checkpoint_running(g->params.store) && !core_installing(g->core);
         if (may_finish) {
             in->stage = MAKING_DURABLE;
             transfer_sink_finish(in->sink, on_durable_manifest, g);

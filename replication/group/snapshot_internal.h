@@ -56,7 +56,6 @@ struct incoming {
 struct installs {
     struct outgoing out[GROUP_MEMBERS_MAX];
     uint64_t last_id;
-    uint64_t given_up; /* index of the last checkpoint that could not be sent whole */
     struct incoming in;
     bool receiving;
     uint64_t again_ms; /* after one that could not be written: no other one before */

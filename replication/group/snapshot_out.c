@@ -63,27 +63,21 @@ static void say_gone(struct group *g, uint8_t node, uint64_t id)
     transfer_send(g, node, &b, NULL);
 }
 
-/* Part of it was dropped meanwhile: the next offer is a newer one, also in a group that is idle, and what came of this is
- * not sent again. */
+/* A file is missing although its run was not dropped. The next offer is a newer checkpoint, also in a group that is idle. */
 static void give_up(struct group *g, const struct answer *a)
 {
     g->checkpoint_missed = true;
     struct outgoing *o = outgoing_to(g, a->node);
-    if (o && o->id == a->id) {
-        installs(g)->given_up = o->index;
-        outgoing_close(o);
-    }
+    if (o && o->id == a->id) outgoing_close(o);
     say_gone(g, a->node, a->id);
 }
 
-/* No newer one has come of that. It may need a commit, and the commit this very replica: after a restart a leader does not
- * know that the entry which dropped the run is committed. So this one goes without the run's bytes, which nobody needs. */
+/* Retention may drop a run at any time, so a transfer must not start over for that. The entry that dropped the run is
+ * committed and follows the checkpoint in the log: the replica will never need the run's bytes, and gets none. */
 static bool goes_without(struct group *g, const struct answer *a, struct transfer_range range)
 {
     const struct outgoing *o = outgoing_to(g, a->node);
-    if (!o || o->id != a->id || o->closing || g->checkpoint_running) return false;
-    return o->index == installs(g)->given_up && o->index == g->snapshot_index &&
-           transfer_source_has_dropped(o->source, range);
+    return o && o->id == a->id && !o->closing && transfer_source_has_dropped(o->source, range);
 }
 
 static void on_range_read(void *arg, struct transfer_range range, struct blob *bytes, const struct err *err)
@@ -128,7 +122,7 @@ void outgoing_turn(struct group *g, struct outgoing *o)
     while (o->waiting_count && !o->closing && g->now_ms >= o->may_send_ms) {
         struct transfer_range range = o->waiting[0];
         memmove(o->waiting, o->waiting + 1, --o->waiting_count * sizeof o->waiting[0]);
-        if (g->params.transfer_rate && !would_be_late(g, o, range))
+        if (g->params.transfer_rate && !transfer_source_has_dropped(o->source, range) && !would_be_late(g, o, range))
             o->may_send_ms = g->now_ms + (uint64_t)range.size * 1000 / g->params.transfer_rate;
         struct answer *a = mem_zalloc(sizeof *a);
         *a = (struct answer){g, o->node, o->id};

@@ -403,7 +403,8 @@ static void on_written(struct job *job)
     if (!store->in_doubt) runs_unname(store);
     c->done(c->arg, durable ? NULL : &c->err);
     for (size_t i = 0; i < c->segment_count; i++) c->segments[i]->writing = false;
-    segments_drop_unused(store);
+    if (store->cramped) segments_drop_spare(store);
+    else segments_drop_unused(store);
     runs_unpin(store);
     runs_drop_unused(store);
     checkpoint_free(c);

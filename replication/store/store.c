@@ -90,7 +90,7 @@ void segment_remove_file(struct store *store, const struct segment *s)
 
 void segment_drop_if_unused(struct store *store, struct segment *s)
 {
-    if (s->live || s->current || s->writing || s->users || store->counts_closed) return;
+    if (s->live || s->current || s->writing || s->users || s->spare || store->counts_closed) return;
     struct segment name = {.key = s->key, .id = s->id};
     segment_forget(store, s); /* which closes the file first: who closes it last frees its blocks */
     segment_remove_file(store, &name);
@@ -103,12 +103,20 @@ void segments_drop_unused(struct store *store)
         size_t at = 0, before = store->segments.count;
         struct segment *s;
         while ((s = map_u64_next(&store->segments, &at, NULL))) {
-            if (s->live || s->current || s->writing || s->users) continue;
+            if (s->live || s->current || s->writing || s->users || s->spare) continue;
             segment_drop_if_unused(store, s);
             break;
         }
         again = store->segments.count != before;
     }
+}
+
+void segments_drop_spare(struct store *store)
+{
+    size_t at = 0;
+    struct segment *s;
+    while ((s = map_u64_next(&store->segments, &at, NULL))) s->spare = 0;
+    segments_drop_unused(store);
 }
 
 int segment_open(struct store *store, struct segment *s, struct err *err)
@@ -124,6 +132,7 @@ void store_shrink(struct store *store)
 {
     size_t at = 0;
     struct segment *s;
+    bool expired = false;
     blocks_forget_unused(store);
     while ((s = map_u64_next(&store->segments, &at, NULL))) {
         if (s->file && !s->read && !s->users) {
@@ -131,7 +140,9 @@ void store_shrink(struct store *store)
             s->file = NULL;
         }
         s->read = false;
+        expired |= s->spare && !--s->spare;
     }
+    if (expired) segments_drop_unused(store);
 }
 
 /* --- counts --- */

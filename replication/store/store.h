@@ -25,6 +25,7 @@ struct fiber;
 enum {
     STORE_SEGMENT_SIZE_MAX = 64 << 20, /* bytes; a checkpoint begins another file beyond */
     STORE_READ_SIZE = 256 << 10,       /* bytes of one read-ahead block */
+    STORE_SPARE_SHRINKS = 30,          /* see transfer_sink_close(); about five minutes */
     STORE_CACHE_BLOCKS = 16,           /* read-ahead blocks kept per group, at most */
 };
 

@@ -28,6 +28,7 @@ struct segment {
     uint64_t live;  /* bytes that the machine still wants, record headers not counted */
     uint64_t moved; /* of those, the bytes that the running checkpoint copies to another segment */
     uint32_t users; /* reads under way and transfers: it may not be unlinked */
+    unsigned spare; /* an interrupted transfer brought it: it stays for so many calls of store_shrink() */
     bool current;   /* the durable manifest names it, or one that may be durable */
     bool writing;   /* by the running checkpoint */
     bool evacuating;
@@ -92,6 +93,7 @@ struct segment *segment_find(const struct store *store, uint32_t id); /* of the 
 struct segment *segment_add(struct store *store, uint32_t lineage, uint32_t id, uint32_t size, uint64_t identity);
 void segment_drop_if_unused(struct store *store, struct segment *s);
 void segments_drop_unused(struct store *store);
+void segments_drop_spare(struct store *store);
 int segment_open(struct store *store, struct segment *s, struct err *err); /* for reading */
 /* Makes this the durable manifest of the object; the bytes are taken over. False: it cannot be read (they are kept). */
 bool manifest_adopt(struct store *store, struct buf *bytes, struct err *err);

@@ -253,6 +253,7 @@ int transfer_sink_open(struct transfer_sink **out, struct store *store, struct s
         sink->kept_bytes += in->written;
     }
     sink->ask_offset = sink->files[0].written;
+    segments_drop_spare(store); /* those that this transfer needs are pinned */
     *out = sink;
     return 0;
 }
@@ -515,6 +516,25 @@ bool transfer_sink_in_doubt(const struct transfer_sink *sink)
     return sink->in_doubt;
 }
 
+/* A complete segment is synced and verified. The next transfer finds it by its identity. */
+static void close_segment(struct transfer_sink *sink, uint32_t i, bool has_file)
+{
+    struct store *store = sink->store;
+    struct incoming *in = &sink->files[i];
+    uint64_t identity = manifest_segment(&sink->head, i).identity;
+    bool abandoned = !sink->finished && !sink->in_doubt;
+    bool keeps = abandoned && !sink->err.code && identity && in->written == in->segment.size;
+    if (keeps && !in->same) {
+        segment_add(store, sink->head.lineage, in->segment.id, in->segment.size, identity)->spare = STORE_SPARE_SHRINKS;
+    } else if (abandoned && (in->written || has_file) && !store->counts_closed) { /* else the next start deletes it */
+        segment_remove_file(store, &in->segment);
+    }
+    if (!in->same) return;
+    if (keeps) in->same->spare = STORE_SPARE_SHRINKS;
+    in->same->users--;
+    segment_drop_if_unused(store, in->same);
+}
+
 void transfer_sink_close(struct transfer_sink *sink)
 {
     CHECK(!sink->busy);
@@ -532,11 +552,7 @@ void transfer_sink_close(struct transfer_sink *sink)
             run_file_end(store, head, in->segment.id, in->dropped ? 0 : in->written, sink->finished || sink->in_doubt);
             continue;
         }
-        bool in_vain = !sink->finished && !sink->in_doubt && (in->written || in->file);
-        if (in_vain && !store->counts_closed) segment_remove_file(store, &in->segment); /* else the next start does it */
-        if (!in->same) continue;
-        in->same->users--;
-        segment_drop_if_unused(store, in->same);
+        close_segment(sink, i, in->file != NULL);
     }
     buf_close(&sink->manifest);
     buf_close(&sink->bytes);

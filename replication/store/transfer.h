@@ -25,7 +25,7 @@ struct transfer_range {
 struct transfer_source *transfer_source_open(struct store *store);
 struct slice transfer_source_manifest(const struct transfer_source *s);
 /* `done` runs later, once, with a reference to the bytes, or NULL and why. ERR_NOT_FOUND: that run was dropped
- * meanwhile, and only a newer checkpoint can still be sent. */
+ * meanwhile, and the range is to be sent without bytes. */
 typedef void (*transfer_read_cb)(void *arg, struct transfer_range range, struct blob *bytes, const struct err *err);
 void transfer_source_read(struct transfer_source *s, struct transfer_range range, transfer_read_cb done, void *arg);
 /* How much of the checkpoint a replica has when this range is the next that it asks for. */
@@ -55,7 +55,9 @@ bool transfer_sink_idle(const struct transfer_sink *sink);
 void transfer_sink_finish(struct transfer_sink *sink, transfer_sink_cb done, void *arg);
 /* That failed, and what a restart would find is not known. Else nothing has changed. */
 bool transfer_sink_in_doubt(const struct transfer_sink *sink);
-void transfer_sink_close(struct transfer_sink *sink); /* idle; what was not finished goes away */
+/* The sink must be idle. If it was neither finished nor failed, its complete segments stay for STORE_SPARE_SHRINKS calls of
+ * store_shrink(), so that the next transfer need not fetch them. Everything else that was not finished is deleted. */
+void transfer_sink_close(struct transfer_sink *sink);
 
 /* What that manifest says, before store_install(). */
 void store_installing(const struct store *store, struct store_manifest *manifest);

@@ -62,3 +62,39 @@ def test_segments_bring_a_node_back():
             kit.check_equal(count, sent - taken, "messages on the node that was away")
             check_bodies(kit.consume(reader, "deep", count), taken)
             kit.check(kit.get(reader, "deep") is None, "there were more messages than were sent")
+
+
+def check_status(node, name):
+    return node.get(f"/api/health/checks/{name}", kit.PATIENCE)[0]
+
+
+def test_retention_does_not_restart_a_transfer():
+    """A replica gets its checkpoint in one transfer while retention drops files; until then the other nodes may not be stopped"""
+    with kit.cluster(settings={**SETTINGS, "cluster.groups": 1, "cluster.transfer_rate": "4000000"}) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "deep")
+            kit.declare(connection, "short", arguments={"x-queue-type": "stream", "x-max-length-bytes": 200000,
+                                                        "x-stream-max-segment-size-bytes": 100000})
+        leader = cluster.leader("deep")
+        away, other = kit.others(cluster, leader)
+        kit.kill(away)
+        with kit.connected(leader) as client:
+            kit.publish(client, "short", [BODY] * 100, window=10)
+            kit.publish(client, "deep", [bytes(100000)] * 160, window=4)
+            away.start()
+            kit.wait_for("a transfer", lambda: "transfer_begins" in kit.read_log(away))
+            kit.publish(client, "short", [BODY] * 100, window=10)
+            for node in (leader, other):
+                status = check_status(node, "node-is-quorum-critical")
+                kit.check(status == 503 or "transfer_installed" in kit.read_log(away), f"{node.name} may be stopped")
+
+            def installed():
+                kit.publish(client, "short", [BODY] * 10)
+                return "transfer_installed" in kit.read_log(away)
+            kit.wait_for("the checkpoint is installed", installed)
+        kit.check_equal(kit.read_log(away).count("transfer_begins"), 1, "transfers")
+        for node in cluster.nodes:
+            kit.wait_for(f"{node.name} may be stopped", lambda: check_status(node, "node-is-quorum-critical") == 200)
+        kit.check_equal(check_status(leader, "node-is-mirror-sync-critical"), 200, "with other replicas")
+        kit.kill(leader, other)
+        kit.check_equal(check_status(away, "node-is-mirror-sync-critical"), 503, "without other replicas")

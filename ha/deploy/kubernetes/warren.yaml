@@ -41,7 +41,7 @@ spec:
   template:
     metadata: {labels: {app: warren}}
     spec:
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 360
       securityContext: {runAsNonRoot: true, runAsUser: 999, fsGroup: 999}
       affinity:
         podAntiAffinity:
@@ -71,6 +71,8 @@ spec:
           startupProbe: {httpGet: {path: /health/live, port: management}, periodSeconds: 1, failureThreshold: 300}
           livenessProbe: {httpGet: {path: /health/live, port: management}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 3}
           readinessProbe: {httpGet: {path: /health/ready, port: management}, periodSeconds: 2, timeoutSeconds: 2}
+          lifecycle:    # A restarted pod is ready before its replicas have caught up, so the next pod waits for them.
+            preStop: {exec: {command: [warrenctl, --quiet, await_online_quorum_plus_one, -t, "300"]}}
           volumeMounts:
             - {name: data, mountPath: /var/lib/warren}
             - {name: secret, mountPath: /etc/warren, readOnly: true}

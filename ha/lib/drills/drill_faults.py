@@ -1,6 +1,7 @@
 """What a drill breaks where it has the processes, and how it is mended again. Each fault takes the queue whose leader is meant; it
 returns when the cluster is whole and serves."""
 
+import json
 import signal
 import time
 
@@ -56,11 +57,20 @@ class Faults:
 
     def rolling_restart(self, _):
         for node in self.cluster.nodes:
+            self.wait_until_others_have_caught_up(node)
             self.say(f"restart of {node.name} in good order")
             node.process.send(signal.SIGTERM)
             if not node.process.wait_gone(READY_TIMEOUT):
                 raise TimeoutError(f"{node.name} does not end after SIGTERM")
             self.bring_back([node])
+
+    @staticmethod
+    def wait_until_others_have_caught_up(node):
+        """A node that has restarted is ready before its replicas are up to date."""
+        end = time.monotonic() + READY_TIMEOUT
+        while json.loads(node.get("/api/health/checks/node-is-quorum-critical", READY_TIMEOUT)[1]).get("groups_behind"):
+            if time.monotonic() > end:
+                raise TimeoutError(f"{node.name} cannot be stopped: replicas on other nodes do not catch up")
 
     def bring_back(self, nodes):
         for node in nodes:

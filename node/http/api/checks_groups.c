@@ -8,6 +8,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/queue_facts.h"
+#include "node/http/state/quorum.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "router/members.h"
@@ -40,21 +41,24 @@ static void look(struct request *r, struct groups *g)
 
 void api_check_quorum_critical(struct request *r, struct answer *a)
 {
-    uint32_t critical = node_critical_groups(r->http->params.node);
-    char reason[160];
-    snprintf(reason, sizeof reason, "There are %u groups that would lose their quorum if the target node is shut down",
-             critical);
+    uint32_t offline = node_critical_groups(r->http->params.node);
+    uint32_t behind = offline ? 0 : quorum_groups_behind(r->http, QUORUM_MAJORITY);
+    char reason[200];
+    snprintf(reason, sizeof reason, "There are %u groups that would lose their quorum if the target node is shut down%s",
+             offline + behind, behind ? ": replicas on other nodes are not up to date" : "");
     if (members_count(r->http) == 1)
         answer_json(a, json_pack("{s:s, s:s}", "status", "ok", "reason", "single node cluster"));
-    else if (critical) check_failed_because(a, NULL, reason);
+    else if (offline || behind) check_failed_because(a, json_pack("{s:i}", "groups_behind", (int)behind), reason);
     else check_passed(a);
 }
 
-/* There are no mirrors of the old kind: none can be out of step. */
+/* Every replica counts as a mirror. */
 void api_check_mirror_critical(struct request *r, struct answer *a)
 {
     if (members_count(r->http) == 1)
         answer_json(a, json_pack("{s:s, s:s}", "status", "ok", "reason", "single node cluster"));
+    else if (quorum_groups_behind(r->http, QUORUM_ONE_COPY))
+        check_failed_because(a, NULL, "There are queues whose only up-to-date replica is on the target node");
     else check_passed(a);
 }
 

@@ -12,6 +12,7 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
+#include "node/http/state/quorum.h"
 #include "node/http/state/shards.h"
 #include "node/shard/audit.h"
 
@@ -188,10 +189,11 @@ void api_stop(struct request *r, struct answer *a)
     char reason[256];
     if (!body_bool(r, "force", false, &forced, a)) return;
     uint32_t critical = node_critical_groups(r->http->params.node);
+    if (!critical && !forced) critical = quorum_groups_behind(r->http, QUORUM_MAJORITY);
     if (critical && !forced) {
         snprintf(reason, sizeof reason,
                  "%u groups of queues would lose their majority if this node stopped: they would serve nobody until "
-                 "another node is back",
+                 "another node is back and up to date",
                  critical);
         answer_error(a, 409, "conflict", reason);
         return;

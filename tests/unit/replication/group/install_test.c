@@ -187,9 +187,40 @@ static void a_checkpoint_that_finds_no_room_at_its_end_is_asked_for_again(void *
     store_close(store);
 }
 
+static void a_transfer_survives_an_election_timeout(void **state)
+{
+    enum { OFFER = 1, DATA = 3, SILENCE_TURNS = 100, TURN_MS = 100 };
+    struct bench *b = *state;
+    struct transfer_source *source;
+    struct store *store;
+    uint32_t members = b->params.member_count;
+    struct core_message heartbeat = {
+        .type = CORE_APPEND_ENTRIES, .version = 1, .term = TERM, .prev_index = INDEX, .prev_term = TERM};
+    begin(b, &store, &source);
+    group_close(b->group);
+    b->params.member_count = members; /* a voter, which stands for election */
+    assert_int_equal(group_open(&b->group, &b->params, b->now_ms, NULL), 0);
+    struct slice manifest = transfer_source_manifest(source);
+    const uint64_t offer[] = {INDEX, TERM, manifest.size}, all_of_it[] = {0, 0, manifest.size};
+    say(b, LEADER, heartbeat);
+    say_transfer(b, OFFER, offer, 3, slice_of(NULL, 0));
+    for (int i = 0; i < SILENCE_TURNS; i++) {
+        b->now_ms += TURN_MS;
+        turn(b);
+    }
+    assert_true(b->asked);
+    say_transfer(b, DATA, all_of_it, 3, manifest);
+    say(b, LEADER, heartbeat);
+    for (int i = 0; i < 10; i++) turn(b);
+    assert_int_equal(status(b).applied_index, INDEX);
+    transfer_source_close(source);
+    store_close(store);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_transfer_survives_an_election_timeout, set_up, tear_down),
         cmocka_unit_test_setup_teardown(without_room_for_the_new_term_it_refuses_and_promises_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_start_takes_the_term_of_a_checkpoint_that_the_log_has_missed, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_checkpoint_replaces_entries_of_a_later_term, set_up, tear_down),

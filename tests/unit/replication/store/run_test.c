@@ -6,6 +6,7 @@
 enum { CRASH_SEEDS = 4, OPERATIONS_MAX = 200 };
 
 struct run_bench {
+    struct transfer_source *source; /* of the next transfer; NULL: the current checkpoint */
     bool sends_dropped; /* in a transfer, as ranges without bytes */
     struct store_bench *b;
     struct run *run;
@@ -482,7 +483,7 @@ static void on_sink(void *arg, const struct err *err)
 /* Carries up to `most` ranges; returns how many were asked for. */
 static unsigned carry(struct run_bench *from, struct store_bench *to, unsigned most, uint64_t *kept, struct err *err)
 {
-    struct transfer_source *source = transfer_source_open(from->b->store);
+    struct transfer_source *source = from->source ? from->source : transfer_source_open(from->b->store);
     struct transfer_sink *sink;
     struct transfer_range range;
     unsigned ranges = 0;
@@ -671,6 +672,43 @@ static void a_dropped_run_reaches_who_has_none_of_it(void **state)
     bench_destroy(to);
 }
 
+/* A newer checkpoint of the source has deleted both files while the transfer of the older one runs. */
+static void a_transfer_outlives_the_files_of_a_run(void **state)
+{
+    struct run_bench *r = *state;
+    struct store_bench *to = bench_create();
+    struct err err;
+    uint64_t kept;
+    fill(r, 10);
+    r->source = transfer_source_open(r->b->store);
+    run_drop(r->run);
+    checkpoint(r, 11);
+    assert_null(disk_name(r->b->files.disk, BENCH_FOLDER "/run-", 0));
+    r->sends_dropped = true;
+    carry(r, to, 100, &kept, &err);
+    assert_int_equal(err.code, 0);
+    assert_non_null(run_restore(to->store, 7));
+    opens_after_power_cuts(to->files.disk);
+    bench_destroy(to);
+}
+
+static void a_flipped_flag_does_not_drop_a_run(void **state)
+{
+    enum { FLAGS_AT = 32 };
+    struct run_bench *r = *state;
+    struct file *index;
+    struct fs *fs = disk_fs(r->b->files.disk);
+    append(r, 3, 10);
+    checkpoint(r, 10);
+    bench_close(r->b);
+    assert_int_equal(fs->open(fs, BENCH_FOLDER "/run-0000000000000007.index", 0, &index, NULL), 0);
+    assert_int_equal(fs->pwritev(index, &(struct iovec){"\1", 1}, 1, FLAGS_AT, NULL), 0);
+    fs->close(index);
+    bench_open(r->b);
+    r->run = run_restore(r->b->store, 7);
+    reads_all(r, r->next);
+}
+
 static void a_transfer_waits_until_older_files_of_the_same_name_are_gone(void **state)
 {
     struct run_bench *r = *state;
@@ -717,6 +755,8 @@ int main(void)
 #define T(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         T(what_is_written_can_be_read),
+        T(a_transfer_outlives_the_files_of_a_run),
+        T(a_flipped_flag_does_not_drop_a_run),
         T(a_reader_does_not_wait_for_a_write),
         T(a_reader_begins_at_an_offset_or_a_time),
         T(a_time_is_found_with_few_looks),

@@ -376,6 +376,52 @@ static void segments_that_are_there_are_not_fetched_again(void **state)
     reads_as(p->to, fresh, "what came later");
 }
 
+/* The first segment arrives whole, the second in part. */
+static void interrupt_a_transfer(struct pair *p)
+{
+    struct transfer_range range;
+    store_name_identities(p->from->store);
+    begin(p->from, 100);
+    finish_well(p->from, "state of the source");
+    transfer_source_close(p->source);
+    p->source = transfer_source_open(p->from->store);
+    open_sink(p);
+    for (int i = 0; i < 2 && transfer_sink_next(p->sink, &range); i++)
+        assert_true(write_range(p, range, read_range(p, range)));
+    transfer_sink_close(p->sink);
+    p->sink = NULL;
+    run_jobs(p->to);
+    assert_int_equal(count_segments(p->to), 1);
+}
+
+static void an_interrupted_transfer_keeps_its_complete_segments(void **state)
+{
+    struct pair *p = *state;
+    interrupt_a_transfer(p);
+    interrupt_a_transfer(p);
+    open_sink(p);
+    assert_true(transfer_sink_kept_bytes(p->sink) > 0);
+    carry_all(p);
+    finish_transfer(p);
+    install(p);
+    assert_int_equal(count_segments(p->to), 3);
+    bench_reopen(p->to);
+    all_is_there(p);
+}
+
+static void kept_segments_are_deleted_if_no_transfer_follows(void **state)
+{
+    struct pair *p = *state;
+    interrupt_a_transfer(p);
+    for (int i = 0; i < STORE_SPARE_SHRINKS; i++) {
+        assert_int_equal(count_segments(p->to), 1);
+        store_shrink(p->to->store);
+        run_jobs(p->to);
+    }
+    assert_int_equal(count_segments(p->to), 0);
+    assert_int_equal(store_disk_bytes(p->to->store), 0);
+}
+
 static void the_manifest_itself_is_a_range_too(void **state)
 {
     struct pair *p = *state;
@@ -471,6 +517,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TRANSFER_TEST(what_a_replica_asks_for_says_how_far_it_is),
         TRANSFER_TEST(segments_that_are_there_are_not_fetched_again),
+        TRANSFER_TEST(an_interrupted_transfer_keeps_its_complete_segments),
+        TRANSFER_TEST(kept_segments_are_deleted_if_no_transfer_follows),
         TRANSFER_TEST(a_store_without_a_checkpoint_has_nothing_to_send),
         TRANSFER_TEST(everything_comes_over_and_survives_a_restart),
         TRANSFER_TEST(after_an_installation_checkpoints_go_on),

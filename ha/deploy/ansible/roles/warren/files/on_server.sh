@@ -156,7 +156,7 @@ drain() {
     # shellcheck disable=SC2046 # one word for each member
     set -- $(members)
     [ $# -gt 2 ] || return 0
-    warrenctl --quiet await_online_quorum_plus_one -t 300 || fail "another node is away, so this one cannot be spared"
+    warrenctl --quiet await_online_quorum_plus_one -t 300 || fail "another node is away or still catching up, so this one cannot be spared"
     if warrenctl --quiet check_if_node_is_in_service >/dev/null 2>&1; then touch "$drained"; fi
     warrenctl --quiet drain -t 300 || fail "the node could not hand over what it leads"
 }

@@ -1,0 +1,184 @@
+#include "node/http/state/quorum.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/mem.h"
+#include "node/http/state/peers.h"
+#include "node/http/state/shards.h"
+
+enum { CATCH_UP_MS = 1000, CATCH_UP_POLL_MS = 100 };
+
+/* Sets of nodes have one bit for each node ID. */
+struct group_progress {
+    bool here;
+    uint64_t voters, up_to_date;
+    uint64_t commit_index, written_index; /* of this node's replica */
+    uint64_t target_index;                /* the highest commit index that any replica had at the first poll */
+};
+
+struct survey {
+    struct http *http;
+    uint8_t node;
+    enum quorum_need need;
+    uint32_t group_count;
+    struct group_progress *groups;
+    struct members members;
+};
+
+static uint64_t bit_of(unsigned node)
+{
+    return UINT64_C(1) << node % NODE_IDS;
+}
+
+static void look_at_shard(struct shard *s, void *arg)
+{
+    struct survey *v = arg;
+    for (uint32_t id = shard_id(s); id < v->group_count; id += shard_settings(s)->shard_count) {
+        struct group *group = broker_group(shard_broker(s), id);
+        struct group_status status;
+        if (!group) continue;
+        group_status(group, &status);
+        v->groups[id] = (struct group_progress){.here = true,
+                                                .commit_index = status.commit_index,
+                                                .written_index = status.durable_index,
+                                                .target_index = status.commit_index};
+        for (uint32_t i = 0; i < status.member_count; i++)
+            if (status.members[i].role == GROUP_VOTER) v->groups[id].voters |= bit_of(status.members[i].node);
+    }
+}
+
+static void survey_open(struct survey *v, struct http *h)
+{
+    const struct node_settings *settings = node_settings(h->params.node);
+    *v = (struct survey){.http = h, .node = settings->node, .group_count = settings->placement.group_count};
+    v->groups = mem_zalloc(v->group_count * sizeof *v->groups);
+    each_shard(h, look_at_shard, v);
+}
+
+json_t *quorum_replicas_here(struct http *h)
+{
+    struct survey v;
+    json_t *rows = json_array();
+    survey_open(&v, h);
+    for (uint32_t id = 0; id < v.group_count; id++) {
+        const struct group_progress *g = &v.groups[id];
+        if (!g->here) continue;
+        json_array_append_new(rows,
+                              json_pack("{s:i, s:i, s:I, s:I}", "node", (int)v.node, "group", (int)id, "Commit Index",
+                                        (json_int_t)g->commit_index, "Last Written", (json_int_t)g->written_index));
+    }
+    mem_free(v.groups);
+    return rows;
+}
+
+static bool is_behind(const struct survey *v, const struct group_progress *g)
+{
+    int voters = __builtin_popcountll(g->voters);
+    if (!(g->voters & bit_of(v->node)) || voters == 1) return false;
+    int others = __builtin_popcountll(g->up_to_date & g->voters & ~bit_of(v->node));
+    return others < (v->need == QUORUM_MAJORITY ? voters / 2 + 1 : 1);
+}
+
+/* --- asking --- */
+
+static uint64_t number_in(const json_t *row, const char *key)
+{
+    return (uint64_t)json_integer_value(json_object_get(row, key));
+}
+
+static unsigned node_named(const struct survey *v, const char *name)
+{
+    for (unsigned node = 1; name && node < NODE_IDS; node++)
+        if (v->members.names[node] && !strcmp(v->members.names[node], name)) return node;
+    return 0;
+}
+
+/* Versions up to feature level 4 tell of one group at a time, and give their name instead of their ID. */
+static void ask_group_by_group(const struct survey *v, json_t *rows)
+{
+    for (uint32_t id = 0; id < v->group_count; id++) {
+        char question[32];
+        if (!is_behind(v, &v->groups[id])) continue;
+        snprintf(question, sizeof question, "replica\n%u", id);
+        json_t *found = peers_list(v->http->peers, json_array(), question);
+        for (size_t i = 0; i < json_array_size(found); i++) {
+            json_t *row = json_array_get(found, i);
+            const char *name = json_string_value(json_object_get(row, "Node Name"));
+            json_object_set_new(row, "node", json_integer(node_named(v, name)));
+            json_object_set_new(row, "group", json_integer(id));
+        }
+        json_array_extend(rows, found);
+        json_decref(found);
+    }
+}
+
+static json_t *ask(const struct survey *v)
+{
+    json_t *replies = peers_ask(v->http->peers, "replicas");
+    json_t *rows = json_array();
+    bool older = false;
+    for (size_t i = 0; i < json_array_size(replies); i++) {
+        json_t *reply = json_array_get(replies, i);
+        if (json_is_array(reply)) json_array_extend(rows, reply);
+        else older = true;
+    }
+    json_decref(replies);
+    if (older) ask_group_by_group(v, rows);
+    return rows;
+}
+
+static struct group_progress *group_of(const struct survey *v, const json_t *row)
+{
+    uint64_t id = number_in(row, "group");
+    return id < v->group_count ? &v->groups[id] : NULL;
+}
+
+/* This node's own replica may be the one that is behind. */
+static void raise_targets(const struct survey *v, const json_t *rows)
+{
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        struct group_progress *g = group_of(v, row);
+        if (g && number_in(row, "Commit Index") > g->target_index) g->target_index = number_in(row, "Commit Index");
+    }
+}
+
+/* The commit index shows that the written entries are the leader's, and not those of an earlier term. */
+static void note_up_to_date(const struct survey *v, const json_t *rows)
+{
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        struct group_progress *g = group_of(v, row);
+        if (g && number_in(row, "Commit Index") >= g->target_index && number_in(row, "Last Written") >= g->target_index)
+            g->up_to_date |= bit_of((unsigned)number_in(row, "node"));
+    }
+}
+
+static uint32_t count_behind(const struct survey *v)
+{
+    uint32_t count = 0;
+    for (uint32_t id = 0; id < v->group_count; id++) count += is_behind(v, &v->groups[id]);
+    return count;
+}
+
+uint32_t quorum_groups_behind(struct http *h, enum quorum_need need)
+{
+    struct survey v;
+    survey_open(&v, h);
+    v.need = need;
+    members_open(h, &v.members);
+    uint64_t until_ms = node_uptime_ms(h->params.node) + CATCH_UP_MS;
+    for (unsigned poll = 0; count_behind(&v) && node_uptime_ms(h->params.node) < until_ms; poll++) {
+        if (poll) nanosleep(&(struct timespec){.tv_nsec = CATCH_UP_POLL_MS * 1000000L}, NULL);
+        json_t *rows = ask(&v);
+        if (!poll) raise_targets(&v, rows);
+        note_up_to_date(&v, rows);
+        json_decref(rows);
+    }
+    uint32_t count = count_behind(&v);
+    members_close(&v.members);
+    mem_free(v.groups);
+    return count;
+}
