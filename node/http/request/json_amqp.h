@@ -7,13 +7,12 @@
 #include <stdint.h>
 
 #include "base/buf.h"
+#include "node/message/json.h"
 
 json_t *json_slice(struct slice text);        /* bytes that are not UTF-8 become U+FFFD */
 json_t *json_key(struct slice text);          /* the same for the key of a member: a zero byte becomes U+2400 */
 json_t *json_table(struct slice field_table); /* an AMQP field table as an object */
 json_t *json_number(uint64_t value);
-/* An object as a field table without its length, appended. False: it nests too deep, or a key is too long. */
-bool table_of_json(struct buf *table, const json_t *object);
 struct slice slice_json(const json_t *text); /* borrows; empty when it is no string */
 /* Sets a member whose name may be any text. Moves the value. */
 void json_put(json_t *object, const char *name, json_t *value);

@@ -100,7 +100,7 @@ static int read_value(const json_t *value, const struct json_key *key, void *fie
         if (json_is_array(value) && !json_array_size(value)) return 0; /* an empty proplist */
         if (!json_is_object(value)) return refuse(err, key->name, "a map", value);
         buf_clear(field);
-        if (json_to_table(field, value)) return 0;
+        if (table_of_json(field, value)) return 0;
         return (int)err_set(err, ERR_INVALID, "%s is nested too deep, or has a key longer than 255 bytes", key->name);
     case JSON_KIND_URIS:
         return read_uris(value, key->name, field, err);
@@ -150,74 +150,4 @@ void json_read_close(const struct json_key *keys, void *out)
         mem_free(*(char **)field);
         *(char **)field = NULL;
     }
-}
-
-/* --- field tables --- */
-
-static bool to_value(struct buf *nested, const json_t *json, struct amqp_value *value, unsigned depth);
-
-static bool put_entries(struct buf *b, const json_t *object, unsigned depth)
-{
-    const char *name;
-    json_t *item;
-    json_object_foreach((json_t *)(uintptr_t)object, name, item)
-    {
-        struct buf nested = {0};
-        struct amqp_value value;
-        bool ok = strlen(name) <= 255 && to_value(&nested, item, &value, depth);
-        if (ok) amqp_table_put_value(b, slice_str(name), &value);
-        buf_close(&nested);
-        if (!ok) return false;
-    }
-    return true;
-}
-
-static bool put_items(struct buf *b, const json_t *array, unsigned depth)
-{
-    for (size_t i = 0; i < json_array_size(array); i++) {
-        struct buf nested = {0};
-        struct amqp_value value;
-        bool ok = to_value(&nested, json_array_get(array, i), &value, depth);
-        if (ok) amqp_array_put_value(b, &value);
-        buf_close(&nested);
-        if (!ok) return false;
-    }
-    return true;
-}
-
-static bool to_value(struct buf *nested, const json_t *json, struct amqp_value *value, unsigned depth)
-{
-    bool ok = depth < JSON_DEPTH_MAX;
-    switch (json_typeof(json)) {
-    case JSON_OBJECT:
-        ok = ok && put_entries(nested, json, depth + 1);
-        *value = (struct amqp_value){.type = 'F', .bytes = buf_slice(nested)};
-        break;
-    case JSON_ARRAY:
-        ok = ok && put_items(nested, json, depth + 1);
-        *value = (struct amqp_value){.type = 'A', .bytes = buf_slice(nested)};
-        break;
-    case JSON_STRING:
-        *value = (struct amqp_value){.type = 'S', .bytes = slice_of(json_string_value(json), json_string_length(json))};
-        break;
-    case JSON_INTEGER:
-        *value = (struct amqp_value){.type = 'l', .integer = json_integer_value(json)};
-        break;
-    case JSON_REAL:
-        *value = (struct amqp_value){.type = 'd', .real = json_real_value(json)};
-        break;
-    case JSON_TRUE:
-    case JSON_FALSE:
-        *value = (struct amqp_value){.type = 't', .boolean = json_is_true(json)};
-        break;
-    case JSON_NULL:
-        *value = (struct amqp_value){.type = 'V'};
-        break;
-    }
-    return ok;
-}
-
-bool json_to_table(struct buf *b, const json_t *object)
-{
-    return put_entries(b, object, 0);
 }

@@ -9,8 +9,9 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "node/links/client/uri.h"
+#include "node/message/json.h"
 
-enum { JSON_URIS_MAX = 32, JSON_DEPTH_MAX = 16 };
+enum { JSON_URIS_MAX = 32 };
 
 enum json_kind {
     JSON_KIND_STRING,  /* char *, NULL: absent */
@@ -41,9 +42,5 @@ struct json_key {
 int json_read(const json_t *object, const struct json_key *keys, const char *what, void *out, struct err *err);
 /* Frees strings, tables and URIs that json_read() made. */
 void json_read_close(const struct json_key *keys, void *out);
-
-/* A JSON object as field table entries, as RabbitMQ converts: integers are `l`, lists arrays, objects tables. false:
- * nested too deep. */
-bool json_to_table(struct buf *b, const json_t *object);
 
 #endif

@@ -71,7 +71,7 @@ static bool fits(const struct field *f, const json_t *value)
     struct buf scratch = {0};
     if (f->kind == FIELD_NAME) return json_is_string(value) && json_string_length(value) <= AMQP_SHORTSTR_MAX;
     if (f->kind == FIELD_FLAG) return json_is_boolean(value);
-    bool ok = json_is_object(value) && json_to_table(&scratch, value);
+    bool ok = json_is_object(value) && table_of_json(&scratch, value);
     buf_close(&scratch);
     return ok;
 }
@@ -121,7 +121,7 @@ static void send_one(struct client *c, uint16_t channel, const json_t *one, uint
         if (d->fields[i].kind == FIELD_NAME)
             *(struct slice *)field = slice_of(json_string_value(value), json_string_length(value));
         if (d->fields[i].kind != FIELD_TABLE) continue;
-        json_to_table(&table, value);
+        table_of_json(&table, value);
         *(struct slice *)field = buf_slice(&table);
     }
     client_send(c, channel, &m, token);

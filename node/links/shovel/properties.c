@@ -54,7 +54,7 @@ static bool fits(const struct property *p, const json_t *value)
     case TIMESTAMP:
         return json_is_integer(value) && json_integer_value(value) >= 0;
     case HEADERS:
-        ok = json_is_object(value) && json_to_table(&scratch, value);
+        ok = json_is_object(value) && table_of_json(&scratch, value);
         buf_close(&scratch);
         return ok;
     }
@@ -93,7 +93,7 @@ static void set_property(struct amqp_properties *p, const struct property *known
         *(uint64_t *)field = (uint64_t)json_integer_value(value);
         break;
     case HEADERS:
-        json_to_table(table, value);
+        table_of_json(table, value);
         *(struct slice *)field = buf_slice(table);
         break;
     }
