@@ -85,7 +85,7 @@ static void choose_of_line(const struct host *h, struct replayer *r, const struc
                            const struct run_line *line, struct buf *contents)
 {
     struct buf scratch[2] = {0};
-    struct log_line rest;
+    struct log_line_reader rest;
     struct log_message m;
     uint64_t begin = line->first > r->next.offset ? line->first : r->next.offset;
     uint64_t end = line->first + line->messages < r->end.offset ? line->first + line->messages : r->end.offset;

@@ -435,15 +435,27 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
 
 /* --- connections --- */
 
-struct broker_connection *broker_connection_open(struct broker *b)
+static struct broker_connection *open_connection(struct broker *b, uint32_t serial)
 {
     struct broker_connection *c = mem_zalloc(sizeof *c);
     c->broker = b;
-    c->token = port_id(b->params.node, b->epoch, (uint32_t)(++b->ports->token_counter << 6 | b->params.shard));
+    c->token = port_id(b->params.node, b->epoch, serial << 6 | b->params.shard);
     list_init(&c->channels);
     list_init(&c->partings);
     list_append(&b->ports->connections, &c->link);
     backend_fill(&c->backend, c);
+    return c;
+}
+
+struct broker_connection *broker_connection_open(struct broker *b)
+{
+    return open_connection(b, (uint32_t)++b->ports->token_counter);
+}
+
+struct broker_connection *broker_connection_open_local(struct broker *b)
+{
+    struct broker_connection *c = open_connection(b, 0);
+    c->hidden = true;
     return c;
 }
 

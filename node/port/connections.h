@@ -12,6 +12,8 @@ struct broker;
 struct broker_connection;
 
 struct broker_connection *broker_connection_open(struct broker *b);
+/* A hidden connection for one HTTP request. All of them share a token, so they must not declare exclusive queues. */
+struct broker_connection *broker_connection_open_local(struct broker *b);
 void broker_connection_hide(struct broker_connection *c); /* a conversation of this process: its login is not counted */
 const struct backend *broker_connection_backend(struct broker_connection *c);
 void broker_connection_attach(struct broker_connection *c, struct session *session, void (*touched)(void *arg),

@@ -2,22 +2,22 @@
 
 #include "node/amqp10/content.h"
 
-static void next_original(struct log_line *l)
+static void next_original(struct log_line_reader *l)
 {
     uint64_t place = reader_left(&l->originals) ? reader_varint(&l->originals) : UINT32_MAX;
     l->original = place < UINT32_MAX ? (uint32_t)place : UINT32_MAX;
 }
 
-void log_line_open(struct log_line *l, const struct run_piece *piece, const struct run_line *line)
+void log_line_open(struct log_line_reader *l, const struct run_piece *piece, const struct run_line *line)
 {
-    *l = (struct log_line){.entries = reader_of(run_piece_entries(piece, line)),
-                           .originals = reader_of(run_piece_extra(piece, line)),
-                           .contents = line->flags & RUN_CONTENTS,
-                           .offset = line->first};
+    *l = (struct log_line_reader){.entries = reader_of(run_piece_entries(piece, line)),
+                                  .originals = reader_of(run_piece_extra(piece, line)),
+                                  .contents = line->flags & RUN_CONTENTS,
+                                  .offset = line->first};
     next_original(l);
 }
 
-static bool next_packed(struct log_line *l, struct log_message *m)
+static bool next_packed(struct log_line_reader *l, struct log_message *m)
 {
     *m = (struct log_message){.bytes = reader_bytes(&l->packed, reader_be32(&l->packed)), .offset = l->offset};
     if (l->packed.failed) return false;
@@ -25,7 +25,7 @@ static bool next_packed(struct log_line *l, struct log_message *m)
     return true;
 }
 
-bool log_line_next(struct log_line *l, struct log_message *m)
+bool log_line_next(struct log_line_reader *l, struct log_message *m)
 {
     struct run_entry e;
     while (true) {

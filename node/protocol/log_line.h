@@ -11,7 +11,7 @@
 #include "node/queue/command.h"
 #include "replication/store/run.h"
 
-struct log_line {
+struct log_line_reader {
     struct reader entries, packed, originals; /* what is left of the line, and of a packed entry in it */
     uint32_t place;                           /* of the next entry in the line */
     uint32_t original;                        /* the place whose properties come next in `originals` */
@@ -26,9 +26,9 @@ struct log_message {
     bool is_content;       /* `bytes` are an encoded content */
 };
 
-void log_line_open(struct log_line *l, const struct run_piece *piece, const struct run_line *line);
+void log_line_open(struct log_line_reader *l, const struct run_piece *piece, const struct run_line *line);
 /* False: the line is over. Compressed messages are left out, as by RabbitMQ: a gap in the offsets. */
-bool log_line_next(struct log_line *l, struct log_message *m);
+bool log_line_next(struct log_line_reader *l, struct log_message *m);
 /* `log`: its name, which is the routing key of messages that say none, as they came by the stream protocol. `scratch` is
  * cleared if it is needed; `c` borrows from it, too. */
 void log_message_read(const struct log_message *m, struct slice log, struct buf *scratch, struct content *c);

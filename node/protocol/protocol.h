@@ -13,13 +13,13 @@ struct session {
 
 struct session_protocol {
     /* Required of every session. */
-    void (*destroy)(struct session *s);
     void (*reply)(struct session *s, uint16_t channel, const struct backend_reply *reply);
     void (*close)(struct session *s, uint16_t reply_code, const char *text, uint64_t now_ms);
     void (*registry_changed)(struct session *s, uint64_t now_ms);
     void (*info)(const struct session *s, struct session_info *info);
 
     /* Required of a session that has a socket. */
+    void (*destroy)(struct session *s);
     void (*set_tls)(struct session *s, const struct session_tls *tls);
     void (*abandon)(struct session *s);
     size_t (*input)(struct session *s, const uint8_t *data, size_t size, uint64_t now_ms);

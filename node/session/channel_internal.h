@@ -6,8 +6,8 @@
 #define WARREN_NODE_SESSION_CHANNEL_INTERNAL_H
 
 #include "node/rules/arguments.h"
+#include "node/rules/log_offset.h"
 #include "node/session/channel_state.h"
-#include "node/session/log_offset.h"
 #include "node/session/session_internal.h"
 
 /* --- connection.c --- */

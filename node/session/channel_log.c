@@ -17,7 +17,7 @@ enum {
 struct log_consumer {
     struct part piece; /* a reference; .blob NULL: nothing in hand */
     uint32_t lines, line;
-    struct log_line rest; /* of the line in hand */
+    struct log_line_reader rest; /* of the line in hand */
     uint64_t from;        /* nothing below is wanted */
     uint32_t unacked;
     bool placed, asked;

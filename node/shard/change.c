@@ -3,7 +3,6 @@
 
 #include "base/reader.h"
 #include "node/auth/defaults.h"
-#include "node/shard/outside.h"
 #include "node/shard/shard_internal.h"
 #include "replication/sys/wait.h"
 
@@ -157,45 +156,4 @@ int node_change(struct node *n, const struct topology_command *c, struct node_ch
     if (!patterns_compile(c, r) || ask_and_wait(n, c, r)) return r->reply_code;
     if (r->created && c->type == TOPOLOGY_SET && registry_kind_of(c->kind) == REGISTRY_VHOST) furnish(n, c->name);
     return 0;
-}
-
-/* --- logins --- */
-
-enum { SET_UP_WAIT_MS = 5000, SET_UP_LOOK_MS = 20 /* a new cluster has no users yet, for a moment */ };
-
-struct login {
-    struct slice user, password;
-    bool loopback, fits, set_up;
-    unsigned tags;
-};
-
-static void look(struct shard *s, void *arg)
-{
-    struct login *l = arg;
-    l->fits = broker_login(shard_broker(s), l->user, l->password, l->loopback);
-    l->set_up = registry_is_seeded(broker_topology(shard_broker(s)));
-    l->tags = l->fits ? auth_tags(broker_auth(shard_broker(s)), l->user) : 0;
-}
-
-static bool registry_lets_in(struct node *n, struct slice user, struct slice password, bool loopback, unsigned *tags)
-{
-    struct login l = {.user = user, .password = password, .loopback = loopback};
-    shard_call_any(node_shard(n, 0), look, &l);
-    for (unsigned waited = 0; !l.fits && !l.set_up && waited < SET_UP_WAIT_MS; waited += SET_UP_LOOK_MS) {
-        nanosleep(&(struct timespec){.tv_nsec = SET_UP_LOOK_MS * 1000000L}, NULL);
-        shard_call_any(node_shard(n, 0), look, &l);
-    }
-    if (tags) *tags = l.tags;
-    return l.fits;
-}
-
-bool node_authenticate(struct node *n, struct slice user, struct slice password, bool loopback, unsigned *tags)
-{
-    const struct session_settings *s = &node_settings(n)->session;
-    for (size_t i = 0; i < s->way_count; i++) {
-        bool fits = s->ways[i].outside_login ? outside_authenticate(n, user, password, loopback, tags)
-                                             : registry_lets_in(n, user, password, loopback, tags);
-        if (fits) return true;
-    }
-    return !s->way_count && registry_lets_in(n, user, password, loopback, tags);
 }

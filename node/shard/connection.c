@@ -260,15 +260,6 @@ void connection_open(struct shard *s, int fd, unsigned listener)
     open_connection(s, fd, &s->settings->entrances[listener], false);
 }
 
-void shard_open_conversation(struct shard *s, int fd, bool trusted, const struct audit_actor *actor)
-{
-    static const struct net_entrance plain;
-    struct connection *c = open_connection(s, fd, &plain, true);
-    if (c) c->trusted = trusted;
-    if (c) c->actor = audit_event_create("", actor, false);
-    turn_soon(s);
-}
-
 void shard_open_link(struct shard *s, int fd, struct slice owner)
 {
     static const struct net_entrance plain;

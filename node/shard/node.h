@@ -86,7 +86,5 @@ struct node_change_result {
  * change, at most for the publish timeout. A registry value must be canonical (registry_canonical()); its expressions
  * are checked here. Returns the reply code. */
 int node_change(struct node *n, const struct topology_command *c, struct node_change_result *r);
-/* Is the password the user's, and may it log in from where it comes? tags (may be NULL): bits of enum auth_tag. */
-bool node_authenticate(struct node *n, struct slice user, struct slice password, bool loopback, unsigned *tags);
 
 #endif

@@ -15,9 +15,6 @@ struct outside_answers;
 int outside_open(struct outside **out, const struct config *c, struct node_settings *settings, struct err *err);
 void outside_close(struct outside *o); /* NULL is fine */
 
-/* From a thread that may wait. `tags`: bits of enum auth_tag. */
-bool outside_authenticate(struct node *n, struct slice user, struct slice password, bool loopback, unsigned *tags);
-
 /* --- a shard's share --- */
 struct outside_answers *outside_answers_create(void);
 void outside_answers_destroy(struct outside_answers *a);

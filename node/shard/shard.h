@@ -107,11 +107,8 @@ void shard_on_questions(struct shard *s, const struct question_events *events);
 bool shard_ask(struct shard *s, uint8_t node, uint64_t id, struct slice question); /* false: not linked */
 enum question_outcome { QUESTION_SENT, QUESTION_LATER, QUESTION_NOBODY };
 enum question_outcome shard_answer(struct shard *s, uint8_t node, uint64_t id, bool last, struct slice part);
-/* A client of this process, at the other end of a socket pair (node/http/conversation.h): it counts as local, and is
- * neither listed nor counted. Takes the descriptor over. */
-void shard_open_conversation(struct shard *s, int fd, bool trusted /* session_trust() */,
-                             const struct audit_actor *actor);
-/* The same for the local end of a link between clusters, which is trusted (session_trust()). */
+/* Takes over `fd`, a socket whose peer is the local end of a shovel or federation link. It acts as `owner`
+ * (session_trust()), and is neither listed nor counted. */
 void shard_open_link(struct shard *s, int fd, struct slice owner);
 enum alarm { ALARM_DISK = 1, ALARM_MEMORY = 2 };
 uint8_t shard_alarms(const struct shard *s, uint8_t node); /* of a node, as last heard */

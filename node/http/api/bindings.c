@@ -10,7 +10,7 @@
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
-#include "node/http/state/conversation.h"
+#include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 
@@ -202,20 +202,14 @@ void api_bindings_between_list(struct request *r, struct answer *a)
     if (find_ends(r, &f, a)) answer_list(r, &f, a);
 }
 
-static void fill_bind(struct amqp_method *m, const struct filter *f, bool unbind, struct slice key, struct slice table)
+static struct change change_of(const struct filter *f, enum change_kind kind, struct slice key, struct slice table)
 {
-    *m = amqp_method_of(f->to_exchange ? (unbind ? AMQP_EXCHANGE_UNBIND : AMQP_EXCHANGE_BIND)
-                                       : (unbind ? AMQP_QUEUE_UNBIND : AMQP_QUEUE_BIND));
-    if (f->to_exchange) {
-        m->exchange_bind = (struct amqp_exchange_bind){
-            .destination = f->destination, .source = f->source, .routing_key = key, .arguments = table};
-    } else if (unbind) {
-        m->queue_unbind = (struct amqp_queue_unbind){
-            .queue = f->destination, .exchange = f->source, .routing_key = key, .arguments = table};
-    } else {
-        m->queue_bind = (struct amqp_queue_bind){
-            .queue = f->destination, .exchange = f->source, .routing_key = key, .arguments = table};
-    }
+    return (struct change){.kind = kind,
+                           .binding = {.source = f->source,
+                                       .destination = f->destination,
+                                       .to_exchange = f->to_exchange,
+                                       .routing_key = key,
+                                       .arguments = table}};
 }
 
 /* Relative to the path, and quoted once more than properties_key is, as RabbitMQ's. */
@@ -237,14 +231,13 @@ static char *location_of(const struct filter *f, struct slice properties)
 void api_binding_post(struct request *r, struct answer *a)
 {
     struct filter f;
-    struct amqp_method m;
     struct buf arguments = {0}, properties = {0};
     struct slice key = body_text(r, "routing_key", "");
     if (find_ends(r, &f, a) && name_fits(f.source, a) && name_fits(f.destination, a) && name_fits(key, a) &&
         body_table(r, "arguments", &arguments, a)) {
         struct binding b = {.routing_key = key, .arguments = buf_slice(&arguments)};
-        fill_bind(&m, &f, false, key, b.arguments);
-        if (conversation_once(r, f.vhost, &m, a)) {
+        struct change change = change_of(&f, CHANGE_BIND, key, b.arguments);
+        if (operation_change_or_answer(r, f.vhost, &change, a)) {
             put_properties_key(&properties, &b);
             a->location = location_of(&f, buf_slice(&properties));
             answer_done(a, true);
@@ -268,14 +261,13 @@ void api_binding_delete(struct request *r, struct answer *a)
 {
     struct filter f;
     struct buf key = {0}, arguments = {0};
-    struct amqp_method m;
     if (!find_ends(r, &f, a)) return;
     json_t *found = collect(r, &f, &key, &arguments);
     if (!json_array_size(found)) {
         answer_not_found(a);
     } else {
-        fill_bind(&m, &f, true, buf_slice(&key), buf_slice(&arguments));
-        if (conversation_once(r, f.vhost, &m, a)) answer_done(a, false);
+        struct change change = change_of(&f, CHANGE_UNBIND, buf_slice(&key), buf_slice(&arguments));
+        if (operation_change_or_answer(r, f.vhost, &change, a)) answer_done(a, false);
     }
     json_decref(found);
     buf_close(&key);

@@ -7,7 +7,8 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
-#include "node/http/state/conversation.h"
+#include "node/http/state/message_operations.h"
+#include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/process.h"
 #include "node/http/stats/totals.h"
@@ -183,36 +184,30 @@ void api_check_node(struct request *r, struct answer *a)
     check_alarms(r, true, a);
 }
 
-/* Declares, publishes, gets and acknowledges, as a client. */
-static bool try_it(struct conversation *c, struct refusal *why)
+static void note_arrival(void *arrived, const struct fetched_message *message)
 {
-    static const char queue[] = "aliveness-test";
-    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE), reply;
-    struct message message = {.body = slice_str("test_message")};
-    struct buf properties = {0};
-    m.queue_declare.queue = slice_str(queue);
-    if (!conversation_call(c, &m, &reply, NULL, why)) return false;
-    m = amqp_method_of(AMQP_CONFIRM_SELECT);
-    if (!conversation_call(c, &m, &reply, NULL, why)) return false;
-    buf_put_be16(&properties, 0);
-    message.properties = buf_slice(&properties);
-    m = amqp_method_of(AMQP_BASIC_PUBLISH);
-    m.basic_publish.routing_key = slice_str(queue);
-    conversation_publish(c, &m, &message);
-    buf_close(&properties);
-    if (!conversation_receive(c, &reply, NULL, why)) return false;
-    m = amqp_method_of(AMQP_BASIC_GET);
-    m.basic_get.queue = slice_str(queue);
-    m.basic_get.no_ack = true;
-    return conversation_call(c, &m, &reply, &message, why) && amqp_method_number(&reply) == AMQP_BASIC_GET_OK;
+    (void)message;
+    *(bool *)arrived = true;
+}
+
+/* Declares, publishes, gets and acknowledges, with the caller's permissions. */
+static bool try_it(struct api_session *s, struct refusal *why)
+{
+    struct slice queue = slice_str("aliveness-test");
+    struct change declare = {.kind = CHANGE_DECLARE_QUEUE, .queue.name = queue};
+    struct content message = {slice_str(""), queue, slice_of("\0\0", 2), slice_str("test_message")};
+    bool routed, arrived = false;
+    struct fetch_request get = {.queue = queue, .count = 1, .each = note_arrival, .arg = &arrived};
+    return operation_change(s, &declare, why) && operation_publish(s, &message, &routed, why) &&
+           operation_get(s, &get, SETTLE_ACK, why) && arrived;
 }
 
 void api_aliveness_test(struct request *r, struct answer *a)
 {
-    struct refusal why;
+    struct refusal why = {0};
     if (!vhost_answer(r, r->captures[0], a)) return;
-    struct conversation *c = conversation_open(r, r->captures[0], &why);
-    if (c && try_it(c, &why)) check_passed(a);
+    struct api_session *s = api_session_open(r, r->captures[0]);
+    if (try_it(s, &why)) check_passed(a);
     else check_failed_because(a, NULL, why.text[0] ? why.text : "the message did not come back");
-    if (c) conversation_close(c);
+    api_session_close(s);
 }

@@ -5,7 +5,7 @@
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
-#include "node/http/state/conversation.h"
+#include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/exchange_stats.h"
 #include "node/http/stats/flows.h"
@@ -125,19 +125,19 @@ void api_exchange_get(struct request *r, struct answer *a)
 
 void api_exchange_put(struct request *r, struct answer *a)
 {
-    struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DECLARE);
-    struct amqp_exchange_declare *d = &m.exchange_declare;
+    struct change change = {.kind = CHANGE_DECLARE_EXCHANGE};
+    struct exchange *d = &change.exchange;
     struct buf arguments = {0};
-    d->exchange = exchange_name_of(r->captures[1]);
+    d->name = exchange_name_of(r->captures[1]);
     d->type = body_text(r, "type", "direct");
-    bool fine = name_fits(d->exchange, a) && name_fits(d->type, a) && vhost_answer(r, r->captures[0], a) &&
+    bool fine = name_fits(d->name, a) && name_fits(d->type, a) && vhost_answer(r, r->captures[0], a) &&
                 body_bool(r, "durable", false, &d->durable, a) &&
                 body_bool(r, "auto_delete", false, &d->auto_delete, a) &&
                 body_bool(r, "internal", false, &d->internal, a) && body_table(r, "arguments", &arguments, a);
     if (fine) {
         json_t *before = find(r);
         d->arguments = buf_slice(&arguments);
-        if (conversation_once(r, r->captures[0], &m, a)) answer_done(a, !before);
+        if (operation_change_or_answer(r, r->captures[0], &change, a)) answer_done(a, !before);
         json_decref(before);
     }
     buf_close(&arguments);
@@ -145,8 +145,7 @@ void api_exchange_put(struct request *r, struct answer *a)
 
 void api_exchange_delete(struct request *r, struct answer *a)
 {
-    struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DELETE);
-    m.exchange_delete.exchange = exchange_name_of(r->captures[1]);
-    m.exchange_delete.if_unused = request_flag(r, "if-unused");
-    if (exchange_answer(r, a) && conversation_once(r, r->captures[0], &m, a)) answer_done(a, false);
+    struct change change = {.kind = CHANGE_DELETE_EXCHANGE, .exchange.name = exchange_name_of(r->captures[1])};
+    if (request_flag(r, "if-unused")) change.delete_flags = DELETE_IF_UNUSED;
+    if (exchange_answer(r, a) && operation_change_or_answer(r, r->captures[0], &change, a)) answer_done(a, false);
 }

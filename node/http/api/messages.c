@@ -9,13 +9,10 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
-#include "node/http/state/conversation.h"
+#include "node/http/state/message_operations.h"
 #include "node/message/properties.h"
 
-enum {
-    GET_MESSAGES_MAX = 10000,
-    LOG_SILENCE_MS = 300 /* without a further message: the log ends here */
-};
+enum { GET_MESSAGES_MAX = 10000 };
 
 /* --- properties --- */
 
@@ -63,8 +60,8 @@ static bool read_properties(const json_t *o, struct buf *headers, struct buf *ou
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         const json_t *value = json_object_get(o, texts[i].name);
         if (!value) continue;
-        if (!json_is_string(value) || json_string_length(value) > AMQP_SHORTSTR_MAX) {
-            answer_bad(a, "the property %s must be a string of at most %d bytes", texts[i].name, AMQP_SHORTSTR_MAX);
+        if (!json_is_string(value) || json_string_length(value) > UINT8_MAX) {
+            answer_bad(a, "the property %s must be a string of at most %d bytes", texts[i].name, UINT8_MAX);
             return false;
         }
         *member_of(&p, &texts[i]) = slice_json(value);
@@ -123,29 +120,16 @@ static bool read_payload(const struct request *r, struct buf *out, struct answer
     return false;
 }
 
-static void publish(struct request *r, const struct message *message, struct answer *a)
+static void publish(struct request *r, struct slice properties, struct slice payload, struct answer *a)
 {
+    struct content message = {exchange_name_of(r->captures[1]), body_text(r, "routing_key", ""), properties, payload};
+    struct api_session *s = api_session_open(r, r->captures[0]);
     struct refusal why;
-    struct amqp_method m = amqp_method_of(AMQP_CONFIRM_SELECT), reply;
-    struct conversation *c = conversation_open(r, r->captures[0], &why);
-    bool routed = true, answered = false;
-    if (c && conversation_call(c, &m, &reply, NULL, &why)) {
-        m = amqp_method_of(AMQP_BASIC_PUBLISH);
-        m.basic_publish.exchange = exchange_name_of(r->captures[1]);
-        m.basic_publish.routing_key = body_text(r, "routing_key", "");
-        m.basic_publish.mandatory = true;
-        conversation_publish(c, &m, message);
-        while (!answered && conversation_receive(c, &reply, NULL, &why)) {
-            unsigned number = amqp_method_number(&reply);
-            if (number == AMQP_BASIC_RETURN) routed = false;
-            answered = number == AMQP_BASIC_ACK || number == AMQP_BASIC_NACK;
-            if (number == AMQP_BASIC_NACK) routed = false;
-        }
-    }
-    if (answered) answer_json(a, json_pack("{s:b}", "routed", routed));
-    else if (why.code == AMQP_NOT_FOUND) answer_bad(a, "%u %s", why.code, why.text);
+    bool routed;
+    if (operation_publish(s, &message, &routed, &why)) answer_json(a, json_pack("{s:b}", "routed", routed));
+    else if (why.code == REFUSED_NOT_FOUND) answer_bad(a, "%u %s", why.code, why.text);
     else answer_refusal(a, &why);
-    if (c) conversation_close(c);
+    api_session_close(s);
 }
 
 void api_exchange_publish(struct request *r, struct answer *a)
@@ -156,8 +140,7 @@ void api_exchange_publish(struct request *r, struct answer *a)
         name_fits(body_text(r, "routing_key", ""), a) &&
         read_properties(json_object_get(r->body, "properties"), &headers, &properties, a) &&
         read_payload(r, &payload, a)) {
-        struct message message = {buf_slice(&properties), buf_slice(&payload)};
-        publish(r, &message, a);
+        publish(r, buf_slice(&properties), buf_slice(&payload), a);
     }
     buf_close(&headers);
     buf_close(&properties);
@@ -173,6 +156,7 @@ struct getting {
     json_int_t count, truncate; /* truncate -1: not at all */
     enum ackmode ackmode;
     bool base64;
+    json_t *messages; /* those fetched so far */
 };
 
 static bool read_getting(const struct request *r, struct getting *g, struct answer *a)
@@ -206,16 +190,25 @@ static bool read_getting(const struct request *r, struct getting *g, struct answ
     return false;
 }
 
-static json_t *message_json(const struct getting *g, const struct amqp_basic_get_ok *ok, const struct message *message)
+static void put_header(json_t *properties, const char *name, uint64_t value)
 {
-    json_t *o = json_object();
-    struct slice payload = message->body;
+    if (!json_object_get(properties, "headers")) json_put(properties, "headers", json_object());
+    json_put(json_object_get(properties, "headers"), name, json_number(value));
+}
+
+static void add_message(void *arg, const struct fetched_message *m)
+{
+    const struct getting *g = arg;
+    json_t *o = json_object(), *properties = properties_json(m->content.properties);
+    struct slice payload = m->content.body;
+    if (m->delivery_count) put_header(properties, "x-delivery-count", m->delivery_count);
+    if (g->offset) put_header(properties, "x-stream-offset", m->offset);
     json_put(o, "payload_bytes", json_number(payload.size));
-    json_put(o, "redelivered", json_boolean(ok->redelivered));
-    json_put(o, "exchange", json_slice(ok->exchange));
-    json_put(o, "routing_key", json_slice(ok->routing_key));
-    json_put(o, "message_count", json_number(ok->message_count));
-    json_put(o, "properties", properties_json(message->properties));
+    json_put(o, "redelivered", json_boolean(m->redelivered));
+    json_put(o, "exchange", json_slice(m->content.exchange));
+    json_put(o, "routing_key", json_slice(m->content.routing_key));
+    json_put(o, "message_count", json_number(m->remaining));
+    json_put(o, "properties", properties);
     if (g->truncate >= 0 && payload.size > (size_t)g->truncate) payload.size = (size_t)g->truncate;
     json_t *text = g->base64 ? NULL : json_stringn(payload.data ? (const char *)payload.data : "", payload.size);
     json_put(o, "payload_encoding", json_string(text ? "string" : "base64"));
@@ -226,77 +219,26 @@ static json_t *message_json(const struct getting *g, const struct amqp_basic_get
         buf_close(&encoded);
     }
     json_put(o, "payload", text);
-    return o;
+    json_array_append_new(g->messages, o);
 }
 
-/* What goes back goes at the end, all at once: else the next get would find it again. */
-static bool goes_back(enum ackmode mode)
+/* RabbitMQ has no `offset`. With one, a stream is read from there, and nothing is removed. */
+static bool fetch(struct api_session *s, struct slice queue, struct getting *g, struct refusal *why)
 {
-    return mode == ACK_REQUEUE_TRUE || mode == REJECT_REQUEUE_TRUE;
-}
-
-static void settle_one(struct conversation *c, enum ackmode mode, uint64_t tag)
-{
-    struct amqp_method m = amqp_method_of(mode == ACK_REQUEUE_FALSE ? AMQP_BASIC_ACK : AMQP_BASIC_REJECT);
-    if (mode == ACK_REQUEUE_FALSE) m.basic_ack.delivery_tag = tag;
-    else m.basic_reject.delivery_tag = tag;
-    conversation_send(c, &m);
-}
-
-/* False: the node said no. */
-static bool get_messages(struct conversation *c, struct request *r, const struct getting *g, json_t *array,
-                         struct refusal *why)
-{
-    struct amqp_method m = amqp_method_of(AMQP_BASIC_GET), reply;
-    struct message message;
-    uint64_t last = 0;
-    m.basic_get.queue = r->captures[1];
-    for (json_int_t i = 0; i < g->count && i < GET_MESSAGES_MAX; i++) {
-        if (!conversation_call(c, &m, &reply, &message, why)) return false;
-        if (amqp_method_number(&reply) != AMQP_BASIC_GET_OK) break;
-        last = reply.basic_get_ok.delivery_tag;
-        json_array_append_new(array, message_json(g, &reply.basic_get_ok, &message));
-        if (!goes_back(g->ackmode)) settle_one(c, g->ackmode, last);
-    }
-    if (last && goes_back(g->ackmode)) {
-        m = amqp_method_of(AMQP_BASIC_NACK);
-        m.basic_nack = (struct amqp_basic_nack){last, true, true};
-        conversation_send(c, &m);
-    }
-    /* a round trip: what was settled is settled when the caller reads the answer */
-    m = amqp_method_of(AMQP_QUEUE_DECLARE);
-    m.queue_declare.queue = r->captures[1];
-    m.queue_declare.passive = true;
-    return conversation_call(c, &m, &reply, NULL, why);
-}
-
-/* Of a log, from an offset on: our own, RabbitMQ refuses that. Nothing is taken away. False: the node said no. */
-static bool read_log(struct conversation *c, struct request *r, const struct getting *g, json_t *array,
-                     struct refusal *why)
-{
-    json_int_t wanted = g->count < 1 ? 1 : g->count > GET_MESSAGES_MAX ? GET_MESSAGES_MAX : g->count;
-    struct amqp_method m = amqp_method_of(AMQP_BASIC_QOS), reply;
-    struct message message;
+    static const uint8_t outcomes[ACKMODES] = {SETTLE_REQUEUE, SETTLE_ACK, SETTLE_REQUEUE, SETTLE_REJECT};
+    struct fetch_request request = {.queue = queue, .each = add_message, .arg = g};
+    if (g->count > 0) request.count = g->count < GET_MESSAGES_MAX ? (uint64_t)g->count : GET_MESSAGES_MAX;
+    if (!g->offset) return operation_get(s, &request, outcomes[g->ackmode], why);
     json_t *start = json_pack("{s:O}", "x-stream-offset", g->offset);
     struct buf arguments = {0};
-    m.basic_qos.prefetch_count = (uint16_t)wanted;
-    bool begun = table_of_json(&arguments, start) && conversation_call(c, &m, &reply, NULL, why);
-    if (begun) {
-        m = amqp_method_of(AMQP_BASIC_CONSUME);
-        m.basic_consume.queue = r->captures[1];
-        m.basic_consume.arguments = buf_slice(&arguments);
-        begun = conversation_call(c, &m, &reply, NULL, why);
-    }
-    conversation_hurry(c, LOG_SILENCE_MS);
-    while (begun && wanted-- && conversation_receive(c, &reply, &message, why)) {
-        if (amqp_method_number(&reply) != AMQP_BASIC_DELIVER) break;
-        struct amqp_basic_get_ok found = {.exchange = reply.basic_deliver.exchange,
-                                          .routing_key = reply.basic_deliver.routing_key};
-        json_array_append_new(array, message_json(g, &found, &message));
-    }
+    bool done = false;
+    if (!request.count) request.count = 1;
+    if (start && table_of_json(&arguments, start))
+        done = operation_read_stream(s, &request, buf_slice(&arguments), why);
+    else rule_refuse(why, REFUSED_PRECONDITION, "offset must be a number or a string");
     buf_close(&arguments);
     json_decref(start);
-    return begun;
+    return done;
 }
 
 void api_queue_messages_get(struct request *r, struct answer *a)
@@ -304,13 +246,10 @@ void api_queue_messages_get(struct request *r, struct answer *a)
     struct getting g;
     struct refusal why;
     if (!vhost_answer(r, r->captures[0], a) || !name_fits(r->captures[1], a) || !read_getting(r, &g, a)) return;
-    json_t *array = json_array();
-    struct conversation *c = conversation_open(r, r->captures[0], &why);
-    if (c && (g.offset ? read_log : get_messages)(c, r, &g, array, &why)) {
-        answer_json(a, array);
-    } else {
-        json_decref(array);
-        answer_refusal(a, &why);
-    }
-    if (c) conversation_close(c);
+    struct api_session *s = api_session_open(r, r->captures[0]);
+    g.messages = json_array();
+    if (fetch(s, r->captures[1], &g, &why)) answer_json(a, json_incref(g.messages));
+    else answer_refusal(a, &why);
+    json_decref(g.messages);
+    api_session_close(s);
 }

@@ -8,7 +8,7 @@
 #include "node/http/state/shards.h"
 #include "node/leader/replay.h"
 #include "node/queue/log_command.h"
-#include "node/session/log_offset.h"
+#include "node/rules/log_offset.h"
 #include "router/policy.h"
 
 enum { ID_MAX = UINT8_MAX - (sizeof NAMES_OF_REPLAYS - 1) };

@@ -9,7 +9,7 @@
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
-#include "node/http/state/conversation.h"
+#include "node/http/state/operations.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/queue_facts.h"
 #include "node/http/state/shards.h"
@@ -206,17 +206,17 @@ void api_queue_get(struct request *r, struct answer *a)
 
 void api_queue_put(struct request *r, struct answer *a)
 {
-    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
-    struct amqp_queue_declare *d = &m.queue_declare;
+    struct change change = {.kind = CHANGE_DECLARE_QUEUE};
+    struct queue_request *d = &change.queue;
     struct buf arguments = {0};
-    d->queue = r->captures[1];
+    d->name = r->captures[1];
     bool exclusive;
-    if (name_fits(d->queue, a) && vhost_answer(r, r->captures[0], a) &&
-        body_bool(r, "durable", false, &d->durable, a) && body_bool(r, "auto_delete", false, &d->auto_delete, a) &&
-        body_bool(r, "exclusive", false, &exclusive, a) && body_table(r, "arguments", &arguments, a)) {
+    if (name_fits(d->name, a) && vhost_answer(r, r->captures[0], a) && body_bool(r, "durable", false, &d->durable, a) &&
+        body_bool(r, "auto_delete", false, &d->auto_delete, a) && body_bool(r, "exclusive", false, &exclusive, a) &&
+        body_table(r, "arguments", &arguments, a)) {
         json_t *before = find(r);
         d->arguments = buf_slice(&arguments);
-        if (conversation_once(r, r->captures[0], &m, a)) answer_done(a, !before);
+        if (operation_change_or_answer(r, r->captures[0], &change, a)) answer_done(a, !before);
         json_decref(before);
     }
     buf_close(&arguments);
@@ -224,16 +224,16 @@ void api_queue_put(struct request *r, struct answer *a)
 
 void api_queue_delete(struct request *r, struct answer *a)
 {
-    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DELETE);
-    m.queue_delete.queue = r->captures[1];
-    m.queue_delete.if_unused = request_flag(r, "if-unused");
-    m.queue_delete.if_empty = request_flag(r, "if-empty");
-    if (queue_answer(r, a) && conversation_once(r, r->captures[0], &m, a)) answer_done(a, false);
+    struct change change = {.kind = CHANGE_DELETE_QUEUE, .queue.name = r->captures[1]};
+    if (request_flag(r, "if-unused")) change.delete_flags |= DELETE_IF_UNUSED;
+    if (request_flag(r, "if-empty")) change.delete_flags |= DELETE_IF_EMPTY;
+    if (queue_answer(r, a) && operation_change_or_answer(r, r->captures[0], &change, a)) answer_done(a, false);
 }
 
 void api_queue_purge(struct request *r, struct answer *a)
 {
-    struct amqp_method m = amqp_method_of(AMQP_QUEUE_PURGE);
-    m.queue_purge.queue = r->captures[1];
-    if (queue_answer(r, a) && conversation_once(r, r->captures[0], &m, a)) answer_done(a, false);
+    struct refusal why;
+    if (!queue_answer(r, a)) return;
+    if (operation_purge(r, r->captures[0], r->captures[1], &why)) answer_done(a, false);
+    else answer_refusal(a, &why);
 }

@@ -12,7 +12,6 @@
 #include "node/http/definitions/definitions_file.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
-#include "node/http/state/conversation.h"
 #include "node/http/state/items.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
@@ -142,7 +141,6 @@ static void load(struct boot *b, struct file *f)
     struct request r = {.http = b->http, .trusted = true};
     struct buf reasons = {0};
     r.caller.user = mem_strdup("load_definitions");
-    r.caller.password = mem_strdup("");
     size_t refused = definitions_import(&r, f->content, (struct slice){0}, &reasons);
     tell(node_settings(b->http->params.node)->logger, f->path, refused, &reasons);
     b->loaded++;
@@ -150,7 +148,6 @@ static void load(struct boot *b, struct file *f)
     atomic_store(&f->done, true);
     buf_close(&reasons);
     mem_free(r.caller.user);
-    mem_free(r.caller.password);
 }
 
 /* What this node has to do: all if it leads or the leader is silent, else what the leader does not have. False: the

@@ -12,7 +12,6 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
-#include "node/http/state/conversation.h"
 #include "node/http/state/items.h"
 #include "node/http/state/lanes.h"
 #include "node/http/state/shards.h"
@@ -152,7 +151,7 @@ static void import_global_parameter(struct import *i, const json_t *o)
         value ? json_incref(value) : json_null());
 }
 
-/* --- exchanges, queues, bindings: in conversations with their vhosts --- */
+/* --- exchanges, queues, bindings --- */
 
 static void told(void *arg, const char *what, struct slice name, const struct refusal *why)
 {
@@ -161,11 +160,26 @@ static void told(void *arg, const char *what, struct slice name, const struct re
     else i->done++;
 }
 
-static void tell(struct import *i, const char *what, struct slice name, struct slice vhost, const struct amqp_method *m)
+/* Takes over `arguments`, which the change borrows from. */
+static void submit(struct import *i, const char *what, struct slice name, struct slice vhost, struct change *change,
+                   struct buf arguments)
 {
     struct refusal why;
-    if (i->lanes) lanes_tell(i->lanes, what, name, vhost, m);
-    else told(i, what, name, rehearsal_tell(i->rehearsal, vhost, m, &why) ? NULL : &why);
+    if (i->lanes) {
+        lanes_submit(i->lanes, what, name, vhost, change, arguments);
+        return;
+    }
+    told(i, what, name, rehearsal_change(i->rehearsal, vhost, change, &why) ? NULL : &why);
+    buf_close(&arguments);
+}
+
+/* Reports the entry and returns false if its arguments are no table. */
+static bool read_arguments(struct import *i, const char *what, struct slice name, const json_t *o, struct buf *table)
+{
+    if (table_of_json(table, json_object_get(o, "arguments"))) return true;
+    report(i, what, name, "its arguments are no table");
+    buf_close(table);
+    return false;
 }
 
 /* Who leaves it out wants to keep the thing, as with the rest of this API. */
@@ -205,46 +219,39 @@ static bool is_there(struct import *i, struct slice vhost, struct slice name, bo
 /* False: reported. */
 static bool short_enough(struct import *i, const char *what, struct slice name)
 {
-    if (name.size <= AMQP_SHORTSTR_MAX) return true;
+    if (name.size <= TOPOLOGY_NAME_MAX) return true;
     report(i, what, slice_of(name.data, 32), "its name is too long");
     return false;
 }
 
 static void import_queue(struct import *i, const json_t *o)
 {
-    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
     struct buf arguments = {0};
     struct slice vhost = vhost_of(i, o), name = text_of(o, "name");
     if (!short_enough(i, "queue", name) || is_there(i, vhost, name, true)) return;
-    m.queue_declare =
-        (struct amqp_queue_declare){.queue = name, .durable = is_durable(o), .auto_delete = is_true(o, "auto_delete")};
-    if (table_of_json(&arguments, json_object_get(o, "arguments"))) {
-        m.queue_declare.arguments = buf_slice(&arguments);
-        tell(i, "queue", name, vhost, &m);
-    } else {
-        report(i, "queue", name, "its arguments are no table");
-    }
-    buf_close(&arguments);
+    if (!read_arguments(i, "queue", name, o, &arguments)) return;
+    struct change change = {.kind = CHANGE_DECLARE_QUEUE,
+                            .queue = {.name = name,
+                                      .durable = is_durable(o),
+                                      .auto_delete = is_true(o, "auto_delete"),
+                                      .arguments = buf_slice(&arguments)}};
+    submit(i, "queue", name, vhost, &change, arguments);
 }
 
 static void import_exchange(struct import *i, const json_t *o)
 {
-    struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DECLARE);
     struct buf arguments = {0};
     struct slice vhost = vhost_of(i, o), name = text_of(o, "name"), type = text_of(o, "type");
     if (!short_enough(i, "exchange", name) || !short_enough(i, "type", type) || is_there(i, vhost, name, false)) return;
-    m.exchange_declare = (struct amqp_exchange_declare){.exchange = name,
-                                                        .type = type,
-                                                        .durable = is_durable(o),
-                                                        .auto_delete = is_true(o, "auto_delete"),
-                                                        .internal = is_true(o, "internal")};
-    if (table_of_json(&arguments, json_object_get(o, "arguments"))) {
-        m.exchange_declare.arguments = buf_slice(&arguments);
-        tell(i, "exchange", name, vhost, &m);
-    } else {
-        report(i, "exchange", name, "its arguments are no table");
-    }
-    buf_close(&arguments);
+    if (!read_arguments(i, "exchange", name, o, &arguments)) return;
+    struct change change = {.kind = CHANGE_DECLARE_EXCHANGE,
+                            .exchange = {.name = name,
+                                         .type = type,
+                                         .durable = is_durable(o),
+                                         .auto_delete = is_true(o, "auto_delete"),
+                                         .internal = is_true(o, "internal"),
+                                         .arguments = buf_slice(&arguments)}};
+    submit(i, "exchange", name, vhost, &change, arguments);
 }
 
 static json_t *name_of(const struct import *i, const json_t *o, const char *member)
@@ -268,23 +275,20 @@ static void import_binding(struct import *i, const json_t *o)
 {
     if (is_gone(i, o, "source") || is_gone(i, o, "destination")) return;
     bool to_exchange = slice_is(text_of(o, "destination_type"), "exchange");
-    struct amqp_method m = amqp_method_of(to_exchange ? AMQP_EXCHANGE_BIND : AMQP_QUEUE_BIND);
     struct slice source = text_of(o, "source"), destination = text_of(o, "destination"),
                  key = text_of(o, "routing_key");
     struct buf arguments = {0};
     if (!source.size || !short_enough(i, "binding", source) || !short_enough(i, "binding", destination) ||
         !short_enough(i, "binding", key))
         return; /* bindings to the default exchange are there by themselves */
-    bool sound = table_of_json(&arguments, json_object_get(o, "arguments"));
-    if (to_exchange)
-        m.exchange_bind = (struct amqp_exchange_bind){
-            .destination = destination, .source = source, .routing_key = key, .arguments = buf_slice(&arguments)};
-    else
-        m.queue_bind = (struct amqp_queue_bind){
-            .queue = destination, .exchange = source, .routing_key = key, .arguments = buf_slice(&arguments)};
-    if (sound) tell(i, "binding of", source, vhost_of(i, o), &m);
-    else report(i, "binding of", source, "its arguments are no table");
-    buf_close(&arguments);
+    if (!read_arguments(i, "binding of", source, o, &arguments)) return;
+    struct change change = {.kind = CHANGE_BIND,
+                            .binding = {.source = source,
+                                        .destination = destination,
+                                        .to_exchange = to_exchange,
+                                        .routing_key = key,
+                                        .arguments = buf_slice(&arguments)}};
+    submit(i, "binding of", source, vhost_of(i, o), &change, arguments);
 }
 
 /* --- the whole --- */

@@ -3,15 +3,50 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "node/http/definitions/rehearsal_backend.h"
-#include "node/http/state/conversation.h"
 #include "node/http/state/items.h"
 #include "router/members.h"
 
 struct rehearsal {
     struct http *http;
-    struct rehearsal_stage stage;
+    struct topology *topology; /* the scratch one */
+    struct session_settings settings;
+    struct backend backend; /* just enough for the rules to read `topology` */
+    struct principal principal;
+    uint64_t random;
 };
+
+static struct topology *scratch_topology(void *self)
+{
+    return ((struct rehearsal *)self)->topology;
+}
+
+static bool scratch_is_fresh(void *self)
+{
+    (void)self;
+    return true;
+}
+
+static uint64_t scratch_connection_token(void *self)
+{
+    (void)self;
+    return 1; /* Any token will do, because definitions have no exclusive queues. */
+}
+
+/* Generated names only have to differ from each other. */
+static void scratch_random_bytes(void *self, void *bytes, size_t size)
+{
+    uint64_t number = ++((struct rehearsal *)self)->random;
+    memset(bytes, 0, size);
+    memcpy(bytes, &number, size < sizeof number ? size : sizeof number);
+}
+
+static bool apply(struct rehearsal *r, const struct topology_command *c, struct refusal *why)
+{
+    struct topology_result result;
+    topology_apply(r->topology, topology_index(r->topology) + 1, c, &result);
+    if (result.reply_code) rule_refuse_text(why, result.reply_code, slice_str(result.text));
+    return !result.reply_code;
+}
 
 static void learn_level(struct shard *s, void *arg)
 {
@@ -28,22 +63,36 @@ static void bring_level(struct rehearsal *r)
     struct topology_command tell = member_tell_command(1, slice_str("stage"), none, none, none),
                             raise = members_level_command(level);
     tell.group = level;
-    rehearsal_stage_apply(&r->stage, &tell, &ignored);
-    rehearsal_stage_apply(&r->stage, &raise, &ignored);
+    apply(r, &tell, &ignored);
+    apply(r, &raise, &ignored);
 }
 
 struct rehearsal *rehearsal_open(struct http *h)
 {
     struct rehearsal *r = mem_zalloc(sizeof *r);
     r->http = h;
-    rehearsal_stage_open(&r->stage, &node_settings(h->params.node)->session);
+    r->topology = topology_create(1);
+    r->settings = node_settings(h->params.node)->session;
+    r->settings.cluster_queue_max = r->settings.cluster_exchange_max = 0;
+    r->backend = (struct backend){.self = r,
+                                  .topology = scratch_topology,
+                                  .topology_is_fresh = scratch_is_fresh,
+                                  .connection_token = scratch_connection_token,
+                                  .random_bytes = scratch_random_bytes};
+    struct slice none = {0};
+    struct refusal ignored;
+    struct topology_command no_vhost = registry_clear_command(REGISTRY_VHOST, none, slice_str("/"), none);
+    apply(r, &no_vhost, &ignored);
+    access_init(&r->principal, &r->settings, &r->backend, "definitions", true);
+    access_trust(&r->principal, none);
     bring_level(r);
     return r;
 }
 
 void rehearsal_close(struct rehearsal *r)
 {
-    rehearsal_stage_close(&r->stage);
+    access_close(&r->principal);
+    topology_destroy(r->topology);
     mem_free(r);
 }
 
@@ -90,38 +139,37 @@ static void bring(struct rehearsal *r, struct look *l)
     struct topology_command c;
     struct refusal ignored; /* then what needs it is refused */
     shard_call_any(node_shard(r->http->params.node, 0), look_up, l);
-    if (l->command.size && topology_command_decode(buf_slice(&l->command), &c))
-        rehearsal_stage_apply(&r->stage, &c, &ignored);
+    if (l->command.size && topology_command_decode(buf_slice(&l->command), &c)) apply(r, &c, &ignored);
     buf_close(&l->command);
 }
 
 static void bring_vhost(struct rehearsal *r, struct slice vhost)
 {
     struct look l = {.name = {.kind = REGISTRY_VHOST, .name = vhost}};
-    if (vhost.size && !topology_has_vhost(r->stage.topology, vhost)) bring(r, &l);
+    if (vhost.size && !topology_has_vhost(r->topology, vhost)) bring(r, &l);
 }
 
 static void bring_user(struct rehearsal *r, struct slice user)
 {
     struct slice none = {0};
     struct look l = {.name = {.kind = REGISTRY_USER, .name = user}};
-    if (user.size && !registry_find(r->stage.topology, REGISTRY_USER, none, user, none)) bring(r, &l);
+    if (user.size && !registry_find(r->topology, REGISTRY_USER, none, user, none)) bring(r, &l);
 }
 
 bool rehearsal_has_queue(struct rehearsal *r, struct slice vhost, struct slice name)
 {
     struct look l = {.name = {.vhost = vhost, .name = name}, .queue = true};
     bring_vhost(r, vhost);
-    if (!topology_queue(r->stage.topology, vhost, name)) bring(r, &l);
-    return topology_queue(r->stage.topology, vhost, name) != NULL;
+    if (!topology_queue(r->topology, vhost, name)) bring(r, &l);
+    return topology_queue(r->topology, vhost, name) != NULL;
 }
 
 bool rehearsal_has_exchange(struct rehearsal *r, struct slice vhost, struct slice name)
 {
     struct look l = {.name = {.vhost = vhost, .name = name}, .exchange = true};
     bring_vhost(r, vhost);
-    if (!topology_exchange(r->stage.topology, vhost, name)) bring(r, &l);
-    return topology_exchange(r->stage.topology, vhost, name) != NULL;
+    if (!topology_exchange(r->topology, vhost, name)) bring(r, &l);
+    return topology_exchange(r->topology, vhost, name) != NULL;
 }
 
 /* --- trying --- */
@@ -144,22 +192,25 @@ bool rehearsal_set(struct rehearsal *r, struct item_name name, json_t *value, st
     struct buf canonical = {0};
     struct topology_command c;
     bool ok = item_command(r->http, name, value, &canonical, &c, why) &&
-              may_be_proposed(r->stage.topology, name, buf_slice(&canonical), why) &&
-              rehearsal_stage_apply(&r->stage, &c, why);
+              may_be_proposed(r->topology, name, buf_slice(&canonical), why) && apply(r, &c, why);
     buf_close(&canonical);
     return ok;
 }
 
-bool rehearsal_tell(struct rehearsal *r, struct slice vhost, const struct amqp_method *m, struct refusal *why)
+bool rehearsal_change(struct rehearsal *r, struct slice vhost, struct change *change, struct refusal *why)
 {
-    unsigned number = amqp_method_number(m);
     bring_vhost(r, vhost);
-    if (number == AMQP_QUEUE_BIND) {
-        rehearsal_has_queue(r, vhost, m->queue_bind.queue);
-        rehearsal_has_exchange(r, vhost, m->queue_bind.exchange);
-    } else if (number == AMQP_EXCHANGE_BIND) {
-        rehearsal_has_exchange(r, vhost, m->exchange_bind.destination);
-        rehearsal_has_exchange(r, vhost, m->exchange_bind.source);
+    if (change->kind == CHANGE_BIND) {
+        const struct binding *b = &change->binding;
+        rehearsal_has_exchange(r, vhost, b->source);
+        if (b->to_exchange) rehearsal_has_exchange(r, vhost, b->destination);
+        else rehearsal_has_queue(r, vhost, b->destination);
     }
-    return rehearsal_stage_tell(&r->stage, vhost, m, why);
+    if (access_enter_vhost(&r->principal, vhost, why) != RULE_DONE) return false;
+    struct declare_plan plan;
+    enum rule_result result = operation_plan(&r->principal, change, &plan, why);
+    CHECK(result != RULE_WAIT);
+    bool done = result == RULE_DONE && (plan.action != DECLARE_CHANGE || apply(r, &plan.command, why));
+    declare_plan_close(&plan);
+    return done;
 }

@@ -1,14 +1,13 @@
-/* Definitions tried out before the first of them is carried out: on a topology of their own, by a session of their own,
- * so that refusals and their words are those that the node itself would give. What is there already comes along as it
- * is needed.
+/* The dry run of definitions. Changes are planned by node/rules and applied to a scratch topology, so refusals are those
+ * that the node would give. Existing objects are copied to the scratch topology when a change needs them.
  *
- * Not tried: limits that count what the whole cluster has, and the caller's rights.
+ * Limits that count the whole cluster's objects, and the caller's permissions, are not checked.
  * Thread:   the request's. Lifetime: rehearsal_open() .. rehearsal_close(), within the request. */
 #ifndef WARREN_NODE_HTTP_DEFINITIONS_REHEARSAL_H
 #define WARREN_NODE_HTTP_DEFINITIONS_REHEARSAL_H
 
-#include "node/http/state/conversation.h"
 #include "node/http/state/items.h"
+#include "node/http/state/operations.h"
 
 struct rehearsal;
 
@@ -17,7 +16,7 @@ void rehearsal_close(struct rehearsal *r);
 
 /* False: `why` says it. */
 bool rehearsal_set(struct rehearsal *r, struct item_name name, json_t *value /* moves */, struct refusal *why);
-bool rehearsal_tell(struct rehearsal *r, struct slice vhost, const struct amqp_method *m, struct refusal *why);
+bool rehearsal_change(struct rehearsal *r, struct slice vhost, struct change *change, struct refusal *why);
 
 bool rehearsal_has_queue(struct rehearsal *r, struct slice vhost, struct slice name);
 bool rehearsal_has_exchange(struct rehearsal *r, struct slice vhost, struct slice name);

@@ -79,7 +79,7 @@ void request_free(struct request *r)
     json_decref(r->body);
     buf_close(&r->bytes);
     mem_free(r->caller.user);
-    mem_free(r->caller.password);
+    access_identity_close(&r->caller.identity);
     json_decref(r->caller.vhosts);
     mem_free(r->path);
     for (unsigned i = 0; i < r->query_count; i++) mem_free(r->query[i].value);

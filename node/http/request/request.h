@@ -11,6 +11,7 @@
 #include "node/http/request/service.h"
 #include "node/http/request/stream.h"
 #include "node/http/request/view.h"
+#include "node/rules/access.h"
 
 enum {
     HTTP_CAPTURES_MAX = 8,             /* {names} in a pattern */
@@ -24,7 +25,8 @@ enum http_tag { TAG_NONE, TAG_MANAGEMENT, TAG_POLICYMAKER, TAG_MONITORING, TAG_A
 enum http_method { HTTP_GET, HTTP_PUT, HTTP_POST, HTTP_DELETE, HTTP_METHODS };
 
 struct caller {
-    char *user, *password; /* owned */
+    char *user;                      /* owned */
+    struct access_identity identity; /* from the login; zeroed for the node's own requests */
     uint32_t tags;         /* bits 1 << enum http_tag */
     json_t *vhosts;        /* those that it may enter, as members of an object; NULL: not looked at yet */
 };

@@ -10,6 +10,7 @@
 #include "node/http/request/request.h"
 #include "node/http/server/local.h"
 #include "node/http/server/logins.h"
+#include "node/http/state/api_session.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/shards.h"
@@ -32,9 +33,11 @@ static bool is_local(const struct request *r)
 }
 
 /* Counts the attempt, too. */
-static bool check(struct request *r, const char *user, const char *password, unsigned *has)
+static bool check(struct request *r, const char *user, const char *password, struct access_identity *identity,
+                  unsigned *has)
 {
-    bool fits = node_authenticate(r->http->params.node, slice_str(user), slice_str(password), is_local(r), has);
+    struct credentials given = {.user = slice_str(user), .password = slice_str(password)};
+    bool fits = api_session_authenticate(r, &given, is_local(r), identity, has);
     r->refused_after_ms = logins_note(r->http, address_of(r), user, fits);
     return fits;
 }
@@ -42,7 +45,10 @@ static bool check(struct request *r, const char *user, const char *password, uns
 bool caller_check(struct request *r, const char *user, const char *password)
 {
     unsigned has = 0;
-    return check(r, user, password, &has) && has;
+    struct access_identity identity = {0};
+    bool fits = check(r, user, password, &identity, &has);
+    access_identity_close(&identity);
+    return fits && has;
 }
 
 /* Root, or the user that the node runs as, with no other name. What it asks for is done as the node itself. */
@@ -50,8 +56,7 @@ static bool login_of_machine(struct request *r)
 {
     const union MHD_ConnectionInfo *info = MHD_get_connection_info(r->connection, MHD_CONNECTION_INFO_CONNECTION_FD);
     if (!info || !local_is_ours(info->connect_fd)) return false;
-    r->caller = (struct caller){
-        .user = mem_strdup("local socket"), .password = mem_strdup(""), .tags = 1u << TAG_ADMINISTRATOR};
+    r->caller = (struct caller){.user = mem_strdup("local socket"), .tags = 1u << TAG_ADMINISTRATOR};
     r->trusted = true;
     return true;
 }
@@ -96,9 +101,9 @@ static bool login(struct request *r)
     char *user = NULL, *password = NULL;
     if (r->local && !request_header(r, "Authorization")) return login_of_machine(r);
     unsigned has = 0;
-    bool ok = credentials(r, &user, &password) && check(r, user, password, &has);
+    bool ok = credentials(r, &user, &password) && check(r, user, password, &r->caller.identity, &has);
     if (ok) {
-        r->caller = (struct caller){.user = mem_strdup(user), .password = mem_strdup(password)};
+        r->caller.user = mem_strdup(user);
         for (size_t i = 0; i < sizeof tags / sizeof tags[0]; i++)
             if (has & tags[i].has) r->caller.tags |= 1u << tags[i].tag;
     }

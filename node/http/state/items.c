@@ -7,7 +7,6 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
-#include "node/http/state/conversation.h"
 #include "node/http/state/shards.h"
 
 /* --- reading --- */

@@ -22,7 +22,6 @@ bool item_clear(struct request *r, struct item_name name, struct answer *a);
 /* Any other change of the topology, in the same way. */
 bool item_change(struct request *r, const struct topology_command *c, struct answer *a);
 /* The same without an answer: the reason is put into `why`. For many changes at once. */
-struct refusal;
 bool item_set_quietly(struct request *r, struct item_name name, json_t *value, struct refusal *why);
 /* What item_set() would propose, with its value in `canonical`; false: it is refused whatever is there. */
 bool item_command(struct http *h, struct item_name name, json_t *value, struct buf *canonical,

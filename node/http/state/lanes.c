@@ -1,77 +1,50 @@
 #include "node/http/state/lanes.h"
 
 #include "base/mem.h"
-#include "node/http/request/request.h"
-#include "node/http/state/conversation.h"
 
 struct lane {
-    struct conversation *conversation; /* NULL: none */
-    char *vhost;                       /* it is with; owned */
-    bool waiting;                      /* for the answer to: */
+    struct api_session *session; /* NULL: the lane is free. */
+    struct change change;
+    struct buf arguments;
     const char *what;
     struct slice name;
 };
 
 struct lanes {
     struct request *request;
-    lanes_told *told;
+    lanes_result *result;
     void *arg;
     struct lane lanes[LANES_MAX];
-    unsigned next;
+    unsigned next; /* The lane that was used longest ago. */
 };
 
-struct lanes *lanes_open(struct request *r, lanes_told *told, void *arg)
+struct lanes *lanes_open(struct request *r, lanes_result *result, void *arg)
 {
     struct lanes *l = mem_zalloc(sizeof *l);
     l->request = r;
-    l->told = told;
+    l->result = result;
     l->arg = arg;
     return l;
 }
 
-static void hang_up(struct lane *lane)
-{
-    if (lane->conversation) conversation_close(lane->conversation);
-    mem_free(lane->vhost);
-    lane->conversation = NULL;
-    lane->vhost = NULL;
-}
-
 static void settle(struct lanes *l, struct lane *lane)
 {
-    struct refusal why = {0};
-    struct amqp_method reply;
-    if (!lane->waiting) return;
-    bool ok = conversation_receive(lane->conversation, &reply, NULL, &why);
-    lane->waiting = false;
-    if (!ok) hang_up(lane); /* a refusal closed the channel */
-    l->told(l->arg, lane->what, lane->name, ok ? NULL : &why);
+    struct refusal refusal;
+    if (!lane->session) return;
+    bool done = api_session_wait(lane->session, &refusal);
+    api_session_close(lane->session);
+    lane->session = NULL;
+    buf_close(&lane->arguments);
+    l->result(l->arg, lane->what, lane->name, done ? NULL : &refusal);
 }
 
-static bool dial(struct lanes *l, struct lane *lane, struct slice vhost, struct refusal *why)
-{
-    if (lane->conversation && slice_equal(slice_str(lane->vhost), vhost)) return true;
-    hang_up(lane);
-    lane->conversation = conversation_open(l->request, vhost, why);
-    if (lane->conversation) lane->vhost = mem_strndup((const char *)vhost.data, vhost.size);
-    return lane->conversation != NULL;
-}
-
-void lanes_tell(struct lanes *l, const char *what, struct slice name, struct slice vhost, const struct amqp_method *m)
+void lanes_submit(struct lanes *l, const char *what, struct slice name, struct slice vhost, const struct change *change,
+                  struct buf arguments)
 {
     struct lane *lane = &l->lanes[l->next];
-    struct refusal why = {0};
     settle(l, lane);
-    if (!dial(l, lane, vhost, &why)) {
-        lanes_settle(l); /* those before it first */
-        l->told(l->arg, what, name, &why);
-        return;
-    }
-    lane->waiting = true;
-    lane->what = what;
-    lane->name = name;
-    conversation_send(lane->conversation, m);
-    conversation_push(lane->conversation);
+    *lane = (struct lane){api_session_open(l->request, vhost), *change, arguments, what, name};
+    operation_start_change(lane->session, &lane->change);
     l->next = (l->next + 1) % LANES_MAX;
 }
 
@@ -83,6 +56,5 @@ void lanes_settle(struct lanes *l)
 void lanes_close(struct lanes *l)
 {
     lanes_settle(l);
-    for (unsigned i = 0; i < LANES_MAX; i++) hang_up(&l->lanes[i]);
     mem_free(l);
 }

@@ -22,7 +22,7 @@ static void put_batch(struct buf *b, uint8_t compression, uint16_t messages, str
     buf_put_slice(b, bytes);
 }
 
-static void expect(struct log_line *l, uint64_t offset, const char *body, const char *original)
+static void expect(struct log_line_reader *l, uint64_t offset, const char *body, const char *original)
 {
     struct log_message m;
     struct buf scratch = {0};
@@ -43,7 +43,7 @@ static void compressed_messages_leave_a_gap(void **state)
     struct buf data = {0}, pair = {0}, piece = {0};
     struct run_line line = {.first = 10, .messages = 7, .entries = 4};
     struct run_piece p;
-    struct log_line l;
+    struct log_line_reader l;
     struct log_message m;
     put_entry(&pair, "b");
     put_entry(&pair, "c");

@@ -6,7 +6,8 @@
 
 #include <cmocka.h>
 
-#include "node/session/channel_internal.h"
+#include "node/queue/log_command.h"
+#include "node/rules/log_offset.h"
 
 static void means(const char *text, uint8_t from, uint64_t value)
 {

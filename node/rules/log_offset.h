@@ -1,6 +1,6 @@
 /* Where a reader of a log begins, as people say it. Pure; any thread. */
-#ifndef WARREN_NODE_SESSION_LOG_OFFSET_H
-#define WARREN_NODE_SESSION_LOG_OFFSET_H
+#ifndef WARREN_NODE_RULES_LOG_OFFSET_H
+#define WARREN_NODE_RULES_LOG_OFFSET_H
 
 #include "node/message/table.h"
 

@@ -1,7 +1,9 @@
 /* x-stream-offset in all its forms, and times as people write them. */
+#include "node/rules/log_offset.h"
+
 #include <time.h>
 
-#include "node/session/channel_internal.h"
+#include "node/queue/log_command.h"
 #include "router/queue_arguments.h"
 
 /* Exactly `digits` of them. */

@@ -1,0 +1,269 @@
+#include "node/http/state/message_operations.h"
+
+#include "node/protocol/log_line.h"
+#include "node/rules/arguments.h"
+#include "node/rules/declare.h"
+#include "node/rules/log_offset.h"
+
+enum {
+    READER = 1,
+    PIECE_BYTES = 256 << 10,
+    STREAM_SILENCE_MS = 300, /* without a further message, after which the stream counts as read to its end */
+};
+
+/* --- Publishing --- */
+
+struct publishing {
+    const struct content *message;
+    size_t targets;
+    bool returned, stored;
+};
+
+static void end_publish(void *arg, const struct confirm *confirm)
+{
+    ((struct publishing *)arg)->stored = confirm->outcome == CONFIRM_STORED;
+}
+
+static enum rule_result start_publish(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    struct publishing *publishing = arg;
+    const struct content *message = publishing->message;
+    struct amqp_properties_brief brief;
+    struct publish_request request = {.exchange = message->exchange,
+                                      .routing_key = message->routing_key,
+                                      .properties = message->properties,
+                                      .body = message->body,
+                                      .brief = &brief,
+                                      .mandatory = true};
+    struct publish_plan plan;
+    struct confirm confirm;
+    uint64_t now_ms = shard_now_ms(c->shard);
+    const char *alarm = alarm_reason(c->shard);
+    if (alarm) /* This code is answered with 503. */
+        return rule_refuse(refusal, REFUSED_OUTCOME_UNKNOWN, "not published: publishers are blocked (%s)", alarm);
+    if (amqp_properties_brief(message->properties, &brief))
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "cannot decode the properties of the message");
+    enum rule_result result = publish_check_size(&c->principal, message->body.size, refusal);
+    if (result == RULE_DONE) result = publish_prepare(&c->publisher, &request, now_ms, &plan, refusal);
+    if (result != RULE_DONE) return result;
+    publishing->targets = plan.message.route->count + plan.message.route->store_count;
+    publishing->returned = publish_is_returned(&plan.message);
+    c->submitted = !publish_send(&c->publisher, &plan.message, now_ms);
+    if (!c->submitted && publish_next_confirm(&c->publisher, &confirm)) end_publish(publishing, &confirm);
+    publish_plan_close(&plan);
+    return RULE_DONE;
+}
+
+bool operation_publish(struct api_session *s, const struct content *message, bool *routed, struct refusal *refusal)
+{
+    static const struct api_operation operation = {.start = start_publish, .confirm = end_publish};
+    struct publishing publishing = {.message = message};
+    if (!api_session_run(s, &operation, &publishing, refusal)) return false;
+    *routed = publishing.stored && !publishing.returned;
+    if (publishing.stored || publishing.targets == 1) return true;
+    rule_refuse(refusal, REFUSED_PRECONDITION,
+                "at least one queue rejected the message; the other queues that it was routed to may have it");
+    return false;
+}
+
+/* --- Fetching. The shard only copies messages; the request's thread passes them on. --- */
+
+struct fetching {
+    const struct fetch_request *request;
+    uint32_t group;
+    uint64_t queue;
+    uint64_t count;
+    struct buf copies; /* Of the messages that have not been passed on yet. */
+
+    uint64_t first_dseq, last_dseq;
+    uint8_t outcome;
+
+    struct slice arguments;
+    uint64_t offset; /* Of the first message that is wanted from a stream. */
+    bool at_end;
+};
+
+static void take(struct api_client *c, struct fetching *f, const struct session_delivery *d)
+{
+    buf_put_counted(&f->copies, d->content.exchange);
+    buf_put_counted(&f->copies, d->content.routing_key);
+    buf_put_counted(&f->copies, d->content.properties);
+    buf_put_counted(&f->copies, d->content.body);
+    buf_put_varint(&f->copies, d->redelivered);
+    buf_put_varint(&f->copies, d->delivery_count);
+    buf_put_varint(&f->copies, d->ready_left);
+    buf_put_varint(&f->copies, d->place);
+    f->count++;
+    c->stats.redeliver += d->redelivered;
+    if (c->principal.traced) publish_trace_delivery(&c->publisher, f->queue, d);
+}
+
+static void pass_on(struct fetching *f)
+{
+    for (struct reader r = reader_of(buf_slice(&f->copies)); reader_left(&r);) {
+        struct fetched_message m = {0};
+        m.content.exchange = reader_counted(&r);
+        m.content.routing_key = reader_counted(&r);
+        m.content.properties = reader_counted(&r);
+        m.content.body = reader_counted(&r);
+        m.redelivered = reader_varint(&r);
+        m.delivery_count = reader_varint(&r);
+        m.remaining = reader_varint(&r);
+        m.offset = reader_varint(&r);
+        CHECK(!r.failed);
+        f->request->each(f->request->arg, &m);
+    }
+    buf_clear(&f->copies);
+}
+
+static enum rule_result find_queue(struct api_client *c, struct fetching *f, enum queue_use use, bool *is_stream,
+                                   struct refusal *refusal)
+{
+    const struct queue_record *queue = NULL;
+    enum rule_result result = declare_find_queue(&c->principal, f->request->queue, use, &queue, refusal);
+    if (result != RULE_DONE) return result;
+    f->group = queue->group;
+    f->queue = queue->id;
+    *is_stream = queue->is_log;
+    return RULE_DONE;
+}
+
+/* --- Queues --- */
+
+static enum rule_result start_get(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    struct fetching *f = arg;
+    const struct backend *backend = c->principal.backend;
+    bool is_stream;
+    enum rule_result result = f->queue ? RULE_DONE : find_queue(c, f, QUEUE_USE_GET, &is_stream, refusal);
+    f->at_end = true;
+    if (result != RULE_DONE || !f->request->count) return result;
+    c->submitted = true;
+    backend->get(backend->self, c->publisher.channel, f->group, f->queue, false);
+    return RULE_DONE;
+}
+
+static void take_got(struct api_client *c, void *arg, const struct session_delivery *d)
+{
+    struct fetching *f = arg;
+    if (!f->count) f->first_dseq = d->dseq;
+    f->last_dseq = d->dseq;
+    f->at_end = false;
+    c->stats.get++;
+    take(c, f, d);
+}
+
+static enum rule_result end_get(struct api_client *c, void *arg, const struct backend_reply *reply,
+                                struct refusal *refusal)
+{
+    const struct fetching *f = arg;
+    enum rule_result result = declare_read_reply(&c->principal, f->request->queue, false, reply, refusal);
+    c->stats.get_empty += result == RULE_DONE && f->at_end;
+    return result;
+}
+
+/* Settling has no reply, so a request for the queue's counts follows it. Its reply shows that both are applied. */
+static enum rule_result start_settle(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    const struct fetching *f = arg;
+    const struct backend *backend = c->principal.backend;
+    (void)refusal;
+    if (f->outcome == SETTLE_ACK) c->stats.ack += f->count;
+    c->submitted = true;
+    backend->settle(backend->self, c->publisher.channel, f->group, f->first_dseq, f->last_dseq, f->outcome, 0);
+    backend->stat(backend->self, c->publisher.channel, f->group, f->queue, NULL);
+    return RULE_DONE;
+}
+
+bool operation_get(struct api_session *s, const struct fetch_request *request, uint8_t outcome, struct refusal *refusal)
+{
+    static const struct api_operation get = {.start = start_get, .deliver = take_got, .reply = end_get};
+    static const struct api_operation settle = {.start = start_settle};
+    struct fetching f = {.request = request, .outcome = outcome};
+    bool done;
+    do {
+        done = api_session_run(s, &get, &f, refusal);
+        pass_on(&f);
+    } while (done && !f.at_end && f.count < request->count);
+    /* Once the acknowledgement is sent, it may take effect. The caller must get the messages whatever the reply is. */
+    if (done && f.count) api_session_run(s, &settle, &f, refusal);
+    buf_close(&f.copies);
+    return done;
+}
+
+/* --- Streams --- */
+
+static enum rule_result start_read(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    struct fetching *f = arg;
+    const struct backend *backend = c->principal.backend;
+    struct slice name = f->request->queue;
+    struct consumer_arguments unused;
+    struct amqp_value offset;
+    bool is_stream = false;
+    enum rule_result result = find_queue(c, f, QUEUE_USE_CONSUME, &is_stream, refusal);
+    if (result != RULE_DONE) return result;
+    CHECK(amqp_table_find(f->arguments, "x-stream-offset", &offset));
+    if (!is_stream) return arguments_read_consumer(&c->principal, name, f->arguments, &unused, refusal); /* Refuses. */
+    struct backend_reader reader = {.id = READER, .group = f->group, .queue = f->queue, .bytes = PIECE_BYTES};
+    if (!log_offset_parse(&offset, &reader.from, &reader.value))
+        return rule_refuse(refusal, REFUSED_PRECONDITION,
+                           "invalid arg 'x-stream-offset' for queue '%.*s' in vhost '%.*s': invalid_stream_offset_arg",
+                           SLICE_ARG(name), SLICE_ARG(c->principal.vhost));
+    if (reader.from == LOG_OFFSET) f->offset = reader.value; /* It may lie beyond the end. */
+    c->submitted = true;
+    backend->read(backend->self, c->publisher.channel, &reader);
+    return RULE_DONE;
+}
+
+static enum rule_result end_read(struct api_client *c, void *arg, const struct backend_reply *reply,
+                                 struct refusal *refusal)
+{
+    struct fetching *f = arg;
+    if (reply->a > f->offset) f->offset = reply->a;
+    return declare_read_reply(&c->principal, f->request->queue, false, reply, refusal);
+}
+
+static enum rule_result start_read_more(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    (void)arg, (void)refusal;
+    c->submitted = true;
+    c->principal.backend->read_more(c->principal.backend->self, c->publisher.channel, READER);
+    return RULE_DONE;
+}
+
+static void take_piece(struct api_client *c, void *arg, struct part bytes, uint64_t next)
+{
+    struct fetching *f = arg;
+    struct run_piece piece;
+    struct buf scratch = {0};
+    (void)next;
+    if (!run_piece_open(bytes, &piece)) return;
+    for (uint32_t i = 0; i < piece.lines && f->count < f->request->count; i++) {
+        struct run_line line = run_piece_line(&piece, i);
+        struct log_line_reader messages;
+        struct log_message m;
+        log_line_open(&messages, &piece, &line);
+        while (f->count < f->request->count && log_line_next(&messages, &m)) {
+            if (m.offset < f->offset) continue;
+            struct session_delivery d = {.place = m.offset};
+            log_message_read(&m, f->request->queue, &scratch, &d.content);
+            c->stats.deliver++;
+            take(c, f, &d);
+        }
+    }
+    buf_close(&scratch);
+}
+
+bool operation_read_stream(struct api_session *s, const struct fetch_request *request, struct slice arguments,
+                           struct refusal *refusal)
+{
+    static const struct api_operation seek = {.start = start_read, .reply = end_read};
+    static const struct api_operation read_more = {
+        .start = start_read_more, .piece = take_piece, .timeout_ms = STREAM_SILENCE_MS};
+    struct fetching f = {.request = request, .arguments = arguments};
+    if (!api_session_run(s, &seek, &f, refusal)) return false;
+    while (f.count < request->count && api_session_run(s, &read_more, &f, refusal)) pass_on(&f);
+    buf_close(&f.copies);
+    return true;
+}

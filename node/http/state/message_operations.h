@@ -1,0 +1,38 @@
+/* How a request publishes and fetches messages, by the rules of node/rules.
+ *
+ * Thread: the request's. Calls block; those that return false fill `refusal`. */
+#ifndef WARREN_NODE_HTTP_STATE_MESSAGE_OPERATIONS_H
+#define WARREN_NODE_HTTP_STATE_MESSAGE_OPERATIONS_H
+
+#include "node/http/state/api_session.h"
+
+/* Publishes a message and waits for its confirm. Exchange and routing key are at most 255 bytes long. Sets *routed to
+ * true if every target has the message, and to false if it is certain that none has. Any other outcome is a refusal. */
+bool operation_publish(struct api_session *s, const struct content *message, bool *routed, struct refusal *refusal);
+
+struct fetched_message {
+    struct content content;
+    bool redelivered;
+    uint64_t delivery_count;
+    uint64_t remaining; /* Ready messages that were left in the queue. */
+    uint64_t offset;    /* In a stream. */
+};
+
+struct fetch_request {
+    struct slice queue;
+    uint64_t count; /* At most so many messages. */
+    /* Called on the request's thread for each message, which is borrowed. Discard them if the operation fails. */
+    void (*each)(void *arg, const struct fetched_message *message);
+    void *arg;
+};
+
+/* Takes messages from a queue, and then settles them all with `outcome` (enum settle_outcome). If it returns false, none
+ * has been settled, and closing the session returns them to the queue. */
+bool operation_get(struct api_session *s, const struct fetch_request *request, uint8_t outcome,
+                   struct refusal *refusal);
+
+/* Reads messages from a stream. `arguments` is a field table with x-stream-offset. Close the session afterwards. */
+bool operation_read_stream(struct api_session *s, const struct fetch_request *request, struct slice arguments,
+                           struct refusal *refusal);
+
+#endif

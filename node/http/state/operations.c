@@ -1,0 +1,155 @@
+#include "node/http/state/operations.h"
+
+/* --- Permissions --- */
+
+struct check {
+    enum auth_permission permission;
+    enum resource_kind kind;
+    struct slice name, routing_key;
+};
+
+static enum rule_result check_vhost(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    (void)arg;
+    return access_check_connection(&c->principal, shard_now_ms(c->shard), refusal);
+}
+
+static enum rule_result check_permission(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    const struct check *check = arg;
+    return access_check(&c->principal, check->permission, check->kind, check->name, refusal);
+}
+
+static enum rule_result check_topic(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    const struct check *check = arg;
+    return access_check_topic(&c->principal, check->permission, check->name, check->routing_key, refusal);
+}
+
+bool operation_check_vhost(struct request *r, struct slice vhost, struct refusal *refusal)
+{
+    static const struct api_operation operation = {.start = check_vhost};
+    return api_session_once(r, vhost, &operation, NULL, refusal);
+}
+
+bool operation_check_permission(struct request *r, struct slice vhost, enum auth_permission permission,
+                                enum resource_kind kind, struct slice name, struct refusal *refusal)
+{
+    static const struct api_operation operation = {.start = check_permission};
+    struct check check = {.permission = permission, .kind = kind, .name = name};
+    return api_session_once(r, vhost, &operation, &check, refusal);
+}
+
+bool operation_check_topic(struct request *r, struct slice vhost, enum auth_permission permission,
+                           struct slice exchange, struct slice routing_key, struct refusal *refusal)
+{
+    static const struct api_operation operation = {.start = check_topic};
+    struct check check = {.permission = permission, .name = exchange, .routing_key = routing_key};
+    return api_session_once(r, vhost, &operation, &check, refusal);
+}
+
+/* --- Changes --- */
+
+enum rule_result operation_plan(struct principal *p, struct change *change, struct declare_plan *plan,
+                                struct refusal *refusal)
+{
+    switch (change->kind) {
+    case CHANGE_DECLARE_QUEUE:
+        return declare_queue(p, &change->queue, plan, refusal);
+    case CHANGE_DELETE_QUEUE:
+        return declare_delete_queue(p, change->queue.name, change->delete_flags, plan, refusal);
+    case CHANGE_DECLARE_EXCHANGE:
+        return declare_exchange(p, &change->exchange, plan, refusal);
+    case CHANGE_DELETE_EXCHANGE:
+        return declare_delete_exchange(p, change->exchange.name, change->delete_flags & DELETE_IF_UNUSED, plan,
+                                       refusal);
+    case CHANGE_BIND:
+    case CHANGE_UNBIND:
+        return declare_binding(p, &change->binding, change->kind == CHANGE_UNBIND, plan, refusal);
+    case CHANGE_CREATE_SUPER_STREAM:
+        change->has_more_steps = change->step + 1 < super_stream_create_steps(&change->super_stream);
+        return super_stream_create(p, &change->super_stream, change->step, plan, refusal);
+    case CHANGE_DELETE_SUPER_STREAM:
+        break;
+    }
+    enum rule_result result = super_stream_delete(p, change->super_stream.name, change->step, plan, refusal);
+    change->has_more_steps = !super_stream_delete_ends(plan);
+    return result;
+}
+
+static enum rule_result start_change(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    struct declare_plan plan;
+    enum rule_result result = operation_plan(&c->principal, arg, &plan, refusal);
+    c->submitted = result == RULE_DONE && plan.action != DECLARE_NOTHING;
+    if (c->submitted) declare_submit(&c->principal, c->publisher.channel, &plan);
+    declare_plan_close(&plan);
+    return result;
+}
+
+static enum rule_result end_change(struct api_client *c, void *arg, const struct backend_reply *reply,
+                                   struct refusal *refusal)
+{
+    const struct change *change = arg;
+    bool declares_queue =
+        change->kind == CHANGE_DECLARE_QUEUE || (change->kind == CHANGE_CREATE_SUPER_STREAM && change->step % 2);
+    bool deletes_queue =
+        change->kind == CHANGE_DELETE_QUEUE || (change->kind == CHANGE_DELETE_SUPER_STREAM && change->has_more_steps);
+    bool names_queue = change->kind == CHANGE_DECLARE_QUEUE || change->kind == CHANGE_DELETE_QUEUE;
+    struct slice name = names_queue ? change->queue.name : (struct slice){0};
+    if (declare_read_reply(&c->principal, name, deletes_queue, reply, refusal) != RULE_DONE) return RULE_REFUSED;
+    c->stats.queues_declared += declares_queue;
+    c->stats.queues_created += declares_queue && reply->created;
+    c->stats.queues_deleted += deletes_queue;
+    return RULE_DONE;
+}
+
+void operation_start_change(struct api_session *s, struct change *change)
+{
+    static const struct api_operation operation = {.start = start_change, .reply = end_change};
+    api_session_start(s, &operation, change);
+}
+
+bool operation_change(struct api_session *s, struct change *change, struct refusal *refusal)
+{
+    for (change->step = 0;; change->step++) {
+        operation_start_change(s, change);
+        if (!api_session_wait(s, refusal)) return false;
+        if (!change->has_more_steps) return true;
+    }
+}
+
+bool operation_change_or_answer(struct request *r, struct slice vhost, struct change *change, struct answer *a)
+{
+    struct refusal refusal;
+    struct api_session *s = api_session_open(r, vhost);
+    bool done = operation_change(s, change, &refusal);
+    api_session_close(s);
+    if (!done) answer_refusal(a, &refusal);
+    return done;
+}
+
+/* --- Purging --- */
+
+static enum rule_result start_purge(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    const struct backend *backend = c->principal.backend;
+    const struct queue_record *queue = NULL;
+    enum rule_result result = declare_find_queue(&c->principal, *(struct slice *)arg, QUEUE_USE_PURGE, &queue, refusal);
+    if (result != RULE_DONE) return result;
+    c->submitted = true;
+    backend->purge(backend->self, c->publisher.channel, queue->group, queue->id);
+    return RULE_DONE;
+}
+
+static enum rule_result end_purge(struct api_client *c, void *arg, const struct backend_reply *reply,
+                                  struct refusal *refusal)
+{
+    return declare_read_reply(&c->principal, *(struct slice *)arg, false, reply, refusal);
+}
+
+bool operation_purge(struct request *r, struct slice vhost, struct slice queue, struct refusal *refusal)
+{
+    static const struct api_operation operation = {.start = start_purge, .reply = end_purge};
+    return api_session_once(r, vhost, &operation, &queue, refusal);
+}

@@ -1,0 +1,62 @@
+/* How a request checks permissions and changes queues, exchanges and bindings, by the rules of node/rules.
+ *
+ * Thread: the request's, unless a function says otherwise. Calls block; those that return false fill `refusal`. */
+#ifndef WARREN_NODE_HTTP_STATE_OPERATIONS_H
+#define WARREN_NODE_HTTP_STATE_OPERATIONS_H
+
+#include "node/http/state/api_session.h"
+#include "node/rules/super_stream.h"
+
+/* Checks that the vhost exists and that the caller has access to it. */
+bool operation_check_vhost(struct request *r, struct slice vhost, struct refusal *refusal);
+
+/* Checks access to the vhost, and the caller's permission on a queue or exchange, which need not exist. */
+bool operation_check_permission(struct request *r, struct slice vhost, enum auth_permission permission,
+                                enum resource_kind kind, struct slice name, struct refusal *refusal);
+
+/* Checks access to the vhost, and the caller's topic permission for a routing key. */
+bool operation_check_topic(struct request *r, struct slice vhost, enum auth_permission permission,
+                           struct slice exchange, struct slice routing_key, struct refusal *refusal);
+
+enum change_kind {
+    CHANGE_DECLARE_QUEUE,
+    CHANGE_DELETE_QUEUE,
+    CHANGE_DECLARE_EXCHANGE,
+    CHANGE_DELETE_EXCHANGE,
+    CHANGE_BIND,
+    CHANGE_UNBIND,
+    CHANGE_CREATE_SUPER_STREAM,
+    CHANGE_DELETE_SUPER_STREAM,
+};
+
+/* One change of the topology. All slices are borrowed. */
+struct change {
+    enum change_kind kind;
+    union { /* A deletion needs only the name. */
+        struct queue_request queue;
+        struct exchange exchange;
+        struct binding binding;
+        struct super_stream super_stream;
+    };
+    uint8_t delete_flags; /* DELETE_IF_UNUSED, and for queues DELETE_IF_EMPTY. */
+    size_t step;          /* Of a super stream. operation_change() counts the steps itself. */
+    bool has_more_steps;  /* Set when a step has been planned. */
+};
+
+/* Plans the change, or its current step, on the principal's thread. The caller always closes `plan`. */
+enum rule_result operation_plan(struct principal *p, struct change *change, struct declare_plan *plan,
+                                struct refusal *refusal);
+
+/* Starts a change of one step. Call api_session_wait() for its result; `change` must stay valid until then. */
+void operation_start_change(struct api_session *s, struct change *change);
+
+/* Carries out all steps of a change. After a refusal, `change->step` is the step that failed. */
+bool operation_change(struct api_session *s, struct change *change, struct refusal *refusal);
+
+/* Carries out a change in a session of its own. Answers the request if it returns false. */
+bool operation_change_or_answer(struct request *r, struct slice vhost, struct change *change, struct answer *a);
+
+/* Removes the ready messages of a queue. */
+bool operation_purge(struct request *r, struct slice vhost, struct slice queue, struct refusal *refusal);
+
+#endif
