@@ -5,40 +5,18 @@
 
 #include "node/queue/machine_internal.h"
 
-static void swap(struct timer *a, struct timer *b)
-{
-    struct timer t = *a;
-    *a = *b;
-    *b = t;
-}
-
 /* Equal times in the order of queues: the same on every replica, whatever its heap went through. */
-static bool before(const struct timer *a, const struct timer *b)
+static bool before(const void *left, const void *right)
 {
+    const struct timer *a = left, *b = right;
     return a->at_ms != b->at_ms ? a->at_ms < b->at_ms : a->queue < b->queue;
 }
 
-static void heap_push(struct queue_machine *m, struct timer t)
-{
-    m->timers = mem_grow(m->timers, &m->timer_capacity, m->timer_count + 1, sizeof *m->timers);
-    size_t at = m->timer_count++;
-    m->timers[at] = t;
-    for (; at && before(&m->timers[at], &m->timers[(at - 1) / 2]); at = (at - 1) / 2)
-        swap(&m->timers[at], &m->timers[(at - 1) / 2]);
-}
+static const struct heap_order timer_order = {sizeof(struct timer), before, NULL};
 
-static struct timer heap_pop(struct queue_machine *m)
+static void timer_push(struct queue_machine *m, struct timer t)
 {
-    struct timer top = m->timers[0];
-    m->timers[0] = m->timers[--m->timer_count];
-    for (size_t at = 0;;) {
-        size_t least = at;
-        for (size_t child = 2 * at + 1; child <= 2 * at + 2; child++)
-            if (child < m->timer_count && before(&m->timers[child], &m->timers[least])) least = child;
-        if (least == at) return top;
-        swap(&m->timers[at], &m->timers[least]);
-        at = least;
-    }
+    m->timers = heap_push(&timer_order, m->timers, &m->timer_count, &m->timer_capacity, &t);
 }
 
 static uint64_t least(uint64_t a, uint64_t b)
@@ -68,13 +46,13 @@ void timer_set(struct queue_machine *m, struct queue *q)
     uint64_t at = timer_next(q);
     if (at == UINT64_MAX || (q->timer_ms && q->timer_ms <= at)) return;
     q->timer_ms = at;
-    heap_push(m, (struct timer){at, q->id});
+    timer_push(m, (struct timer){at, q->id});
 }
 
 void timer_restore(struct queue_machine *m, struct queue *q, uint64_t at_ms)
 {
     q->timer_ms = at_ms;
-    if (at_ms) heap_push(m, (struct timer){at_ms, q->id});
+    if (at_ms) timer_push(m, (struct timer){at_ms, q->id});
 }
 
 /* --- messages --- */
@@ -124,7 +102,8 @@ static void collect_due(struct queue_machine *m)
 {
     m->due_count = 0;
     while (m->timer_count && m->timers[0].at_ms <= m->now_ms) {
-        struct timer t = heap_pop(m);
+        struct timer t = m->timers[0];
+        heap_remove(&timer_order, m->timers, &m->timer_count, 0);
         struct queue *q = queue_find(m, t.queue);
         if (!q || q->timer_ms != t.at_ms) continue; /* the queue went, or has an earlier time by now */
         q->timer_ms = 0;

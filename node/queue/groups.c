@@ -66,65 +66,47 @@ static uint64_t place_number(uint64_t place)
     return place & ((UINT64_C(1) << 56) - 1);
 }
 
+static bool place_before(const void *a, const void *b)
+{
+    return *(const uint64_t *)a < *(const uint64_t *)b;
+}
+
+static const struct heap_order place_order = {sizeof(uint64_t), place_before, NULL};
+
 static void push_place(struct message_group *g, uint64_t place)
 {
-    g->places = mem_grow(g->places, &g->capacity, g->count + 1, sizeof *g->places);
-    size_t at = g->count++;
-    for (; at && place < g->places[(at - 1) / 2]; at = (at - 1) / 2) g->places[at] = g->places[(at - 1) / 2];
-    g->places[at] = place;
+    g->places = heap_push(&place_order, g->places, &g->count, &g->capacity, &place);
 }
 
 static void pop_place(struct message_group *g)
 {
-    uint64_t place = g->places[--g->count];
-    size_t at = 0;
-    for (size_t child; (child = 2 * at + 1) < g->count; at = child) {
-        if (child + 1 < g->count && g->places[child + 1] < g->places[child]) child++;
-        if (place <= g->places[child]) break;
-        g->places[at] = g->places[child];
-    }
-    g->places[at] = place;
+    heap_remove(&place_order, g->places, &g->count, 0);
 }
 
 /* --- heaps of groups --- */
 
-static void stand(struct group_heap *h, struct message_group *g, size_t at)
+static bool group_before(const void *a, const void *b)
 {
-    h->items[at] = g;
-    g->at = at;
+    return (*(struct message_group *const *)a)->places[0] < (*(struct message_group *const *)b)->places[0];
 }
 
-/* Its first place may have changed either way. */
-static void heap_move(struct group_heap *h, struct message_group *g)
+static void group_placed(void *item, size_t index)
 {
-    size_t at = g->at;
-    for (; at && g->places[0] < h->items[(at - 1) / 2]->places[0]; at = (at - 1) / 2)
-        stand(h, h->items[(at - 1) / 2], at);
-    for (size_t child; (child = 2 * at + 1) < h->count; at = child) {
-        if (child + 1 < h->count && h->items[child + 1]->places[0] < h->items[child]->places[0]) child++;
-        if (g->places[0] <= h->items[child]->places[0]) break;
-        stand(h, h->items[child], at);
-    }
-    stand(h, g, at);
+    (*(struct message_group **)item)->at = index;
 }
 
-static void heap_remove(struct message_group *g)
+static const struct heap_order group_order = {sizeof(struct message_group *), group_before, group_placed};
+
+static void leave_heap(struct message_group *g)
 {
-    struct group_heap *h = g->heap;
-    if (!h) return;
+    if (g->heap) heap_remove(&group_order, g->heap->items, &g->heap->count, g->at);
     g->heap = NULL;
-    struct message_group *last = h->items[--h->count];
-    if (last == g) return;
-    stand(h, last, g->at);
-    heap_move(h, last);
 }
 
-static void heap_add(struct group_heap *h, struct message_group *g)
+static void join_heap(struct group_heap *h, struct message_group *g)
 {
-    h->items = mem_grow(h->items, &h->capacity, h->count + 1, sizeof(struct message_group *));
+    h->items = heap_push(&group_order, h->items, &h->count, &h->capacity, &g);
     g->heap = h;
-    stand(h, g, h->count++);
-    heap_move(h, g);
 }
 
 /* --- groups --- */
@@ -171,9 +153,9 @@ static void file(struct groups *gs, struct message_group *g)
 {
     struct group_heap *right = is_free(g) ? &gs->free : g->owner && !g->delayed ? &g->owner->waiting : NULL;
     if (!g->count) right = NULL;
-    if (g->heap != right) heap_remove(g);
-    if (right && g->heap) heap_move(right, g);
-    else if (right) heap_add(right, g);
+    if (g->heap != right) leave_heap(g);
+    if (right && g->heap) heap_update(&group_order, right->items, right->count, g->at);
+    else if (right) join_heap(right, g);
     if (!g->key || g->count || !is_free(g)) return;
     map_u64_remove(&gs->by_key, g->key);
     list_remove(&g->link);
@@ -200,7 +182,7 @@ void groups_close(struct queue *q)
     if (!gs) return;
     struct message_group *g;
     for (size_t at = 0; (g = map_u64_next(&gs->by_key, &at, &(uint64_t){0}));) {
-        heap_remove(g);
+        leave_heap(g);
         list_remove(&g->link);
         destroy(g);
     }
@@ -229,7 +211,7 @@ void group_owner_leave(struct group_owner *o)
 {
     LIST_FOR_SAFE(&o->held, link) {
         struct message_group *g = LIST_ITEM(link, struct message_group, link);
-        heap_remove(g);
+        leave_heap(g);
         list_remove(&g->link);
         g->owner = NULL;
     }
@@ -260,7 +242,7 @@ static struct group_owner *getter_of(struct groups *gs, uint64_t port)
 static void set_owner(struct message_group *g, struct group_owner *owner)
 {
     struct group_owner *before = g->owner;
-    heap_remove(g);
+    leave_heap(g);
     list_remove(&g->link);
     g->owner = owner;
     if (owner) list_append(&owner->held, &g->link);

@@ -22,46 +22,35 @@ void half_key_read(struct slice key, struct slice *user, struct slice *vhost, st
 
 /* --- the heap --- */
 
-static bool before(const struct half *a, const struct half *b)
+static bool before(const void *left, const void *right)
 {
+    const struct half *a = *(struct half *const *)left, *b = *(struct half *const *)right;
     return a->due_ms != b->due_ms ? a->due_ms < b->due_ms : a->serial < b->serial;
 }
 
-static void put_at(struct halves *all, struct half *h, size_t place)
+static void placed(void *item, size_t index)
 {
-    all->heap[place] = h;
-    h->place = place;
+    (*(struct half **)item)->place = index;
 }
 
-/* Its time has changed, or it has come to this place: brings it where it belongs. */
+static const struct heap_order half_order = {sizeof(struct half *), before, placed};
+
+/* Its time has changed. */
 static void settle_place(struct halves *all, struct half *h)
 {
-    size_t at = h->place;
-    for (; at && before(h, all->heap[(at - 1) / 2]); at = (at - 1) / 2) put_at(all, all->heap[(at - 1) / 2], at);
-    for (size_t child; (child = 2 * at + 1) < all->count; at = child) {
-        if (child + 1 < all->count && before(all->heap[child + 1], all->heap[child])) child++;
-        if (!before(all->heap[child], h)) break;
-        put_at(all, all->heap[child], at);
-    }
-    put_at(all, h, at);
+    heap_update(&half_order, all->heap, all->count, h->place);
 }
 
 void half_insert(struct halves *all, struct half *h)
 {
     map_str_set(&all->open, h->names.key, h);
-    all->heap = mem_grow(all->heap, &all->capacity, all->count + 1, sizeof(struct half *));
-    put_at(all, h, all->count++);
-    settle_place(all, h);
+    all->heap = heap_push(&half_order, all->heap, &all->count, &all->capacity, &h);
 }
 
 /* The caller has its letter. */
 static void take_out(struct halves *all, struct half *h)
 {
-    struct half *last = all->heap[--all->count];
-    if (last != h) {
-        last->place = h->place;
-        settle_place(all, last);
-    }
+    heap_remove(&half_order, all->heap, &all->count, h->place);
     map_str_remove(&all->open, h->names.key);
     mem_free(h);
 }

@@ -3,6 +3,7 @@
 #define WARREN_NODE_QUEUE_MACHINE_INTERNAL_H
 
 #include "base/check.h"
+#include "base/heap.h"
 #include "base/mem.h"
 #include "base/pile.h"
 #include "node/queue/dedup.h"

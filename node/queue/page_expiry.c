@@ -4,46 +4,25 @@
 
 #include <stdlib.h>
 
-#include "base/mem.h"
+#include "base/heap.h"
 
-static bool before(const struct page *a, const struct page *b)
+static bool before(const void *left, const void *right)
 {
+    const struct page *a = *(struct page *const *)left, *b = *(struct page *const *)right;
     return a->earliest_ms != b->earliest_ms ? a->earliest_ms < b->earliest_ms : a->number < b->number;
 }
 
-static void put(struct level *l, size_t at, struct page *p)
+static void placed(void *item, size_t index)
 {
-    l->expiry[at] = p;
-    p->expiry_place = (uint32_t)at;
+    (*(struct page **)item)->expiry_place = (uint32_t)index;
 }
 
-static void rise(struct level *l, size_t at)
-{
-    struct page *p = l->expiry[at];
-    for (; at && before(p, l->expiry[(at - 1) / 2]); at = (at - 1) / 2) put(l, at, l->expiry[(at - 1) / 2]);
-    put(l, at, p);
-}
-
-static void sink(struct level *l, size_t at)
-{
-    struct page *p = l->expiry[at];
-    for (size_t child; (child = 2 * at + 1) < l->expiry_count; at = child) {
-        if (child + 1 < l->expiry_count && before(l->expiry[child + 1], l->expiry[child])) child++;
-        if (!before(l->expiry[child], p)) break;
-        put(l, at, l->expiry[child]);
-    }
-    put(l, at, p);
-}
+static const struct heap_order expiry_order = {sizeof(struct page *), before, placed};
 
 static void take_out(struct level *l, struct page *p)
 {
-    size_t at = p->expiry_place;
-    struct page *last = l->expiry[--l->expiry_count];
+    heap_remove(&expiry_order, l->expiry, &l->expiry_count, p->expiry_place);
     p->earliest_ms = UINT64_MAX;
-    if (last == p) return;
-    put(l, at, last);
-    rise(l, at);
-    sink(l, last->expiry_place);
 }
 
 void level_expiry_move(struct level *l, struct page *p, uint64_t earliest_ms)
@@ -51,15 +30,12 @@ void level_expiry_move(struct level *l, struct page *p, uint64_t earliest_ms)
     bool there = p->earliest_ms != UINT64_MAX;
     if (there && earliest_ms != UINT64_MAX) {
         p->earliest_ms = earliest_ms;
-        rise(l, p->expiry_place);
-        sink(l, p->expiry_place);
+        heap_update(&expiry_order, l->expiry, l->expiry_count, p->expiry_place);
     } else if (there) {
         take_out(l, p);
     } else if (earliest_ms != UINT64_MAX) {
         p->earliest_ms = earliest_ms;
-        l->expiry = mem_grow(l->expiry, &l->expiry_capacity, l->expiry_count + 1, sizeof(struct page *));
-        put(l, l->expiry_count, p);
-        rise(l, l->expiry_count++);
+        l->expiry = heap_push(&expiry_order, l->expiry, &l->expiry_count, &l->expiry_capacity, &p);
     }
 }
 

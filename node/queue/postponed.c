@@ -4,10 +4,14 @@
  * targets have them. */
 #include "node/queue/machine_internal.h"
 
-static bool before(const struct dead_letter_record *a, const struct dead_letter_record *b)
+static bool before(const void *left, const void *right)
 {
+    const struct dead_letter_record *a = *(struct dead_letter_record *const *)left;
+    const struct dead_letter_record *b = *(struct dead_letter_record *const *)right;
     return a->due_ms != b->due_ms ? a->due_ms < b->due_ms : a->serial < b->serial;
 }
+
+static const struct heap_order postponed_order = {sizeof(struct dead_letter_record *), before, NULL};
 
 /* --- how many each exchange keeps back, for listings --- */
 
@@ -63,23 +67,13 @@ uint64_t queue_machine_postponed_by(const struct queue_machine *m, struct slice 
 static void push(struct queue_machine *m, struct dead_letter_record *d)
 {
     count_kept(m, d);
-    m->postponed = mem_grow(m->postponed, &m->postponed_capacity, m->postponed_count + 1, sizeof *m->postponed);
-    size_t at = m->postponed_count++;
-    for (; at && before(d, m->postponed[(at - 1) / 2]); at = (at - 1) / 2)
-        m->postponed[at] = m->postponed[(at - 1) / 2];
-    m->postponed[at] = d;
+    m->postponed = heap_push(&postponed_order, m->postponed, &m->postponed_count, &m->postponed_capacity, &d);
 }
 
 static struct dead_letter_record *pop(struct queue_machine *m)
 {
-    struct dead_letter_record *top = m->postponed[0], *last = m->postponed[--m->postponed_count];
-    size_t at = 0;
-    for (size_t child; (child = 2 * at + 1) < m->postponed_count; at = child) {
-        if (child + 1 < m->postponed_count && before(m->postponed[child + 1], m->postponed[child])) child++;
-        if (!before(m->postponed[child], last)) break;
-        m->postponed[at] = m->postponed[child];
-    }
-    m->postponed[at] = last;
+    struct dead_letter_record *top = m->postponed[0];
+    heap_remove(&postponed_order, m->postponed, &m->postponed_count, 0);
     uncount_kept(m, top);
     return top;
 }

@@ -3,37 +3,18 @@
  * when each is due. */
 #include "node/queue/machine_internal.h"
 
-static bool before(const struct delayed *a, const struct delayed *b)
+static bool before(const void *left, const void *right)
 {
+    const struct delayed *a = left, *b = right;
     if (a->at_ms != b->at_ms) return a->at_ms < b->at_ms;
     return a->level != b->level ? a->level < b->level : a->number < b->number;
 }
 
-static void rise(struct delayed *heap, size_t at)
-{
-    struct delayed item = heap[at];
-    for (; at && before(&item, &heap[(at - 1) / 2]); at = (at - 1) / 2) heap[at] = heap[(at - 1) / 2];
-    heap[at] = item;
-}
-
-static struct delayed pop(struct queue *q)
-{
-    struct delayed top = q->delayed[0], item = q->delayed[--q->delayed_count];
-    size_t at = 0;
-    for (size_t child; (child = 2 * at + 1) < q->delayed_count; at = child) {
-        if (child + 1 < q->delayed_count && before(&q->delayed[child + 1], &q->delayed[child])) child++;
-        if (!before(&q->delayed[child], &item)) break;
-        q->delayed[at] = q->delayed[child];
-    }
-    q->delayed[at] = item;
-    return top;
-}
+static const struct heap_order retry_order = {sizeof(struct delayed), before, NULL};
 
 void retry_push(struct queue *q, struct delayed item)
 {
-    q->delayed = mem_grow(q->delayed, &q->delayed_capacity, q->delayed_count + 1, sizeof *q->delayed);
-    q->delayed[q->delayed_count++] = item;
-    rise(q->delayed, q->delayed_count - 1);
+    q->delayed = heap_push(&retry_order, q->delayed, &q->delayed_count, &q->delayed_capacity, &item);
 }
 
 uint64_t retry_time(const struct queue *q)
@@ -79,7 +60,8 @@ void retry_due(struct queue_machine *m, struct queue *q)
 {
     if (retry_time(q) > m->now_ms) return;
     while (retry_time(q) <= m->now_ms) {
-        struct delayed d = pop(q);
+        struct delayed d = q->delayed[0];
+        heap_remove(&retry_order, q->delayed, &q->delayed_count, 0);
         make_ready(m, q, &d);
     }
     stir(m, q);
