@@ -4,6 +4,7 @@
 #include "base/field_table.h"
 #include "router/exchange_type.h"
 #include "router/members.h"
+#include "router/members.h"
 
 struct exchange_record *exchange_create(struct topology *t, struct vhost *v, const struct exchange *what)
 {
@@ -28,6 +29,17 @@ struct exchange_record *exchange_create(struct topology *t, struct vhost *v, con
     ordered_add(&t->exchanges, x->serial, x);
     t->version++;
     return x;
+}
+
+void exchange_set_id(struct exchange_record *x, uint64_t id)
+{
+    x->id = id;
+    for (unsigned i = 0; i < sizeof id; i++) x->window_name[1 + i] = (uint8_t)(id >> 8 * i);
+}
+
+void exchange_give_id(struct topology *t, struct exchange_record *x)
+{
+    if (topology_level(t) >= LEVEL_OF_ACCOUNTING) exchange_set_id(x, ++t->last_exchange_id);
 }
 
 void exchange_remove(struct topology *t, struct exchange_record *x)
@@ -116,13 +128,13 @@ void exchange_declare(struct topology *t, const struct topology_command *c, bool
     if (!exchange_traits_of(c->kind, c->arguments, &traits, r)) return;
     r->created = true;
     if (!change) return;
-    exchange_create(t, v,
-                    &(struct exchange){.name = c->name,
-                                       .type = c->kind,
-                                       .durable = c->durable,
-                                       .auto_delete = c->auto_delete,
-                                       .internal = c->internal,
-                                       .arguments = c->arguments});
+    struct exchange wanted = {.name = c->name,
+                              .type = c->kind,
+                              .durable = c->durable,
+                              .auto_delete = c->auto_delete,
+                              .internal = c->internal,
+                              .arguments = c->arguments};
+    exchange_give_id(t, exchange_create(t, v, &wanted));
 }
 
 void exchange_delete(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)

@@ -132,7 +132,8 @@ static void keep(struct walk *w, struct exchange_record *x, uint8_t kind)
     add_store(w->route, (struct route_store){.group = topology_home_group(w->topology, x->vhost->name, x->base.name),
                                              .kind = kind,
                                              .length = x->traits.history_length,
-                                             .exchange = x->base.name});
+                                             .exchange = x->base.name,
+                                             .owner = x->id});
 }
 
 /* What the types of exchanges do that keep messages or remember them. False: it goes no further for now. */
@@ -140,8 +141,10 @@ static bool pass(struct walk *w, struct exchange_record *x)
 {
     const struct exchange_traits *traits = &x->traits;
     w->windowed = x->windowed || traits->deduplicates;
-    if (traits->deduplicates && !w->route->window.exchange.data)
-        w->route->window = (struct route_window){x->base.name, traits->window_size, traits->window_ttl_ms};
+    if (traits->deduplicates && !w->route->window.exchange.data) {
+        struct slice name = x->id ? slice_of(x->window_name, sizeof x->window_name) : x->base.name;
+        w->route->window = (struct route_window){name, traits->window_size, traits->window_ttl_ms};
+    }
     w->route->depends_on_headers |= traits->delays || traits->history_length;
     if (traits->delays && w->query->delayed) {
         keep(w, x, ROUTE_STORE_DELAY);

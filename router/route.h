@@ -27,11 +27,12 @@ struct route_store {
     uint8_t kind;
     uint32_t length;       /* HISTORY: messages kept */
     struct slice exchange; /* borrows from the topology */
+    uint64_t owner;        /* topology_exchange_id() */
 };
 
 /* The first exchange on the way that deduplicates. A message that meets two of them passes only its window. */
 struct route_window {
-    struct slice exchange; /* borrows from the topology; data NULL: none */
+    struct slice exchange; /* its name, or its ID if it has one; borrows from the topology; data NULL: none */
     uint64_t size;
     uint64_t ttl_ms; /* 0: by number only */
 };

@@ -167,7 +167,9 @@ static void carry_out(struct topology *t, const struct topology_command *c, bool
 void topology_apply(struct topology *t, uint64_t index, const struct topology_command *c,
                     struct topology_result *result)
 {
+    uint64_t policies = t->policy_version;
     carry_out(t, c, true, result);
+    if (!result->reply_code && t->policy_version != policies) t->policy_index = index;
     if (!result->reply_code) t->index = index;
 }
 
@@ -203,6 +205,25 @@ const struct exchange *topology_exchange(const struct topology *t, struct slice 
     struct vhost *v = vhost_find(t, vhost);
     struct exchange_record *x = v ? map_str_get(&v->exchanges, name) : NULL;
     return x ? &x->base : NULL;
+}
+
+uint64_t topology_policy_index(const struct topology *t)
+{
+    return t->policy_index;
+}
+
+bool topology_exchange_id(const struct topology *t, struct slice vhost, struct slice name, uint64_t *id)
+{
+    struct vhost *v = vhost_find(t, vhost);
+    struct exchange_record *x = v ? map_str_get(&v->exchanges, name) : NULL;
+    *id = x ? x->id : t->last_exchange_id + 1;
+    return x != NULL;
+}
+
+uint64_t topology_vhost_id(const struct topology *t, struct slice vhost)
+{
+    uint64_t id;
+    return topology_exchange_id(t, vhost, slice_str(""), &id) ? id : 0;
 }
 
 const struct queue_record *topology_queue(const struct topology *t, struct slice vhost, struct slice name)

@@ -125,6 +125,13 @@ bool topology_keeps_history(const struct topology *t, struct slice vhost,
                             struct slice exchange); /* there is one that does */
 bool topology_has_vhost(const struct topology *t, struct slice vhost);
 const struct exchange *topology_exchange(const struct topology *t, struct slice vhost, struct slice name);
+/* An exchange that is created at feature level 5 or later has an ID that is never used again; an older one has ID 0.
+ * Sets `id` and returns true if the exchange exists. Otherwise returns false and sets the lowest ID that it can get. */
+bool topology_exchange_id(const struct topology *t, struct slice vhost, struct slice name, uint64_t *id);
+/* The ID of the vhost's default exchange, which tells it from earlier vhosts of the same name. */
+uint64_t topology_vhost_id(const struct topology *t, struct slice vhost);
+/* An index at or after the last change that affected the settings of queues. Not part of the replicated state. */
+uint64_t topology_policy_index(const struct topology *t);
 const struct queue_record *topology_queue(const struct topology *t, struct slice vhost, struct slice name);
 const struct queue_record *topology_queue_by_id(const struct topology *t, uint64_t id);
 uint64_t topology_last_queue_id(const struct topology *t); /* the highest ever given; ids are not used again */

@@ -39,6 +39,27 @@ static uint8_t pause_of(uint8_t flags)
            (flags & FLAG_PUBLISHES_PAUSED ? PAUSE_PUBLISHES : 0);
 }
 
+/* Nothing is written until the first ID is given, which happens at feature level 5. */
+static void encode_exchange_ids(const struct topology *t, struct buf *b)
+{
+    const struct exchange_record *x;
+    if (!t->last_exchange_id) return;
+    buf_put_varint(b, t->last_exchange_id);
+    for (uint64_t cursor = 0; (x = ordered_next(&t->exchanges, &cursor));) buf_put_varint(b, x->id);
+}
+
+static bool restore_exchange_ids(struct topology *t, struct reader *r)
+{
+    struct exchange_record *x;
+    if (!reader_left(r)) return true;
+    t->last_exchange_id = reader_varint(r);
+    for (uint64_t cursor = 0; (x = ordered_next(&t->exchanges, &cursor));) {
+        exchange_set_id(x, reader_varint(r));
+        if (x->id > t->last_exchange_id) return false;
+    }
+    return t->last_exchange_id && t->last_exchange_id <= QUEUE_ID_MAX;
+}
+
 void topology_encode(const struct topology *t, struct buf *b)
 {
     topology_encode_slowly(t, b, NULL);
@@ -92,6 +113,7 @@ void topology_encode_slowly(const struct topology *t, struct buf *b, struct fibe
     registry_encode(t, b);
     members_encode(t, b);
     lives_encode(t, b);
+    encode_exchange_ids(t, b);
 }
 
 static uint8_t read_flags(struct reader *r, uint8_t known)
@@ -177,7 +199,8 @@ static bool restore_all(struct topology *t, struct reader *r)
     for (uint64_t n = reader_varint(r); ok && n; n--) ok = restore_exchange(t, r);
     for (uint64_t n = reader_varint(r); ok && n; n--) ok = restore_queue(t, r, last_queue_id);
     for (uint64_t n = reader_varint(r); ok && n; n--) ok = restore_binding(t, r);
-    ok = ok && registry_restore(t, r) && members_restore(t, r) && lives_restore(t, r);
+    ok = ok && registry_restore(t, r) && members_restore(t, r) && lives_restore(t, r) && restore_exchange_ids(t, r);
+    t->policy_index = t->index;
     t->last_queue_id = last_queue_id;
     return ok && !r->failed && !reader_left(r);
 }

@@ -54,6 +54,8 @@ struct exchange_record {
     struct exchange_traits traits;
     uint8_t kind;
     uint64_t serial;
+    uint64_t id;                /* topology_exchange_id() */
+    uint8_t window_name[9];     /* with an ID: a zero byte and the ID, as the name of its deduplication window */
     uint64_t era;               /* lives.c: the last one that it was declared in */
     struct list from;           /* binding_record.source_link: it is the source */
     struct list to;             /* binding_record.destination_link: it is the destination */
@@ -117,6 +119,8 @@ struct topology {
     struct list owned; /* exclusive queues */
     struct registry_list registry[REGISTRY_KIND_COUNT];
     uint64_t registry_version, policy_version;
+    uint64_t policy_index;     /* topology_policy_index() */
+    uint64_t last_exchange_id; /* the highest ever given */
     struct policies *policies; /* decoded; policy.c */
     bool seeded;
     struct members *members;
@@ -182,6 +186,8 @@ void policy_changed(struct topology *t); /* an item came, went, or has another v
 
 /* exchange.c, queue_record.c, binding.c: make and remove records, whatever the rules say */
 struct exchange_record *exchange_create(struct topology *t, struct vhost *v, const struct exchange *what);
+void exchange_set_id(struct exchange_record *x, uint64_t id);
+void exchange_give_id(struct topology *t, struct exchange_record *x); /* a new one, if the feature level has IDs */
 void exchange_remove(struct topology *t, struct exchange_record *x);
 int exchange_kind_of(struct slice type); /* -1: no such type */
 struct queue_entry *queue_create(struct topology *t, struct vhost *v, const struct queue_record *what);

@@ -36,6 +36,7 @@ struct vhost *vhost_create_predeclared(struct topology *t, struct slice name)
                                            .type = slice_str(names[i][1]),
                                            .durable = true,
                                            .internal = !strcmp(names[i][0], "amq.rabbitmq.trace")});
+    exchange_give_id(t, map_str_get(&v->exchanges, slice_str("")));
     return v;
 }
 

@@ -59,7 +59,8 @@ static void note_change(struct broker *b, struct slice bytes)
         leaders_look_for_births(b);
     }
     bool deletes = whole || command.type == TOPOLOGY_QUEUE_DELETE ||
-                   command.type == TOPOLOGY_EXCHANGE_DELETE || command.type == TOPOLOGY_OWNERS_GONE ||
+                   command.type == TOPOLOGY_EXCHANGE_DELETE || command.type == TOPOLOGY_UNBIND ||
+                   command.type == TOPOLOGY_OWNERS_GONE ||
                    command.type == TOPOLOGY_ALIVE || command.type == TOPOLOGY_CLEAR || command.type == TOPOLOGY_SEED;
     ports_topology_changed(b, deletes);
     if (deletes) leaders_look_for_deleted(b);

@@ -30,7 +30,7 @@ struct report {
 
 struct membership {
     const struct membership_params *params;
-    uint64_t next_ms, seed_ms, tell_ms, plan_ms, level_ms;
+    uint64_t next_ms, seed_ms, tell_ms, plan_ms, level_ms, assume_ms;
     uint64_t level_until_ms; /* 0: no leader is known yet */
     bool level_known;        /* broker_level_is_known() */
     struct report *reports;  /* by group; shard 0 */
@@ -240,11 +240,37 @@ static void let_go(struct broker *b)
     }
 }
 
+/* A new cluster does not wait for a founder that has never started. Once all connected members have told their feature
+ * level, the absent ones are taken to have the lowest of these; an older program is refused when it comes. */
+static bool assume_level_of_absent_founders(struct broker *b)
+{
+    const struct topology *t = b->params.topology;
+    struct slice none = {0};
+    uint16_t lowest = UINT16_MAX;
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
+        const struct member *member = topology_member(t, node);
+        bool here = node == b->params.node || b->io->connected(b->io->self, node);
+        if (!member_counts(member)) continue;
+        if (here && !member->level) return false;
+        if (member->level && member->level < lowest) lowest = member->level;
+    }
+    for (uint8_t node = 1; node < MEMBERS_MAX && lowest != UINT16_MAX; node++) {
+        if (!member_counts(topology_member(t, node)) || topology_member(t, node)->level) continue;
+        struct topology_command c = member_tell_command(node, none, none, none, none);
+        c.group = lowest;
+        question_housekeeping(b, &c);
+    }
+    return true;
+}
+
 /* Every member's program knows it: from now on what came with that level may be proposed. */
 static void raise_level(struct broker *b)
 {
     struct membership *m = b->membership;
     uint16_t level = topology_level_of_members(b->params.topology);
+    bool founding = !level && !topology_level(b->params.topology);
+    if (founding && b->now_ms >= m->assume_ms && assume_level_of_absent_founders(b))
+        m->assume_ms = b->now_ms + MEMBERSHIP_AGAIN_MS;
     if (level <= topology_level(b->params.topology) || b->now_ms < m->level_ms) return;
     m->level_ms = b->now_ms + MEMBERSHIP_AGAIN_MS;
     struct topology_command c = members_level_command(level);
@@ -308,7 +334,8 @@ static void look_at_level(struct broker *b)
     if (m->level_known || !b->leaders[0].node) return;
     if (!m->level_until_ms) m->level_until_ms = b->now_ms + MEMBERSHIP_LEVEL_PATIENCE_MS;
     bool told = topology_members_seeded(t) && topology_member(t, b->params.node)->level == m->params->level;
-    m->level_known = b->now_ms >= m->level_until_ms || (told && topology_level_of_members(t) <= topology_level(t));
+    m->level_known = b->now_ms >= m->level_until_ms ||
+                     (told && topology_level(t) && topology_level_of_members(t) <= topology_level(t));
 }
 
 static void not_in_control(struct membership *m)

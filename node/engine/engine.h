@@ -84,6 +84,7 @@ struct engine_params {
     const char *const *local_users;
     bool open_to_all;    /* no users */
     uint64_t pace_bytes, bulk_bytes; /* as in broker_params */
+    const struct queue_bounds *queue_bounds; /* scaled down, for the simulator; NULL: as usual */
     uint32_t election_timeout_ms, heartbeat_ms, node_timeout_ms;
     uint64_t disconnected_timeout_ms;
     uint64_t log_file_size, log_bytes_max, log_cache_size, checkpoint_log_bytes, transfer_rate;

@@ -88,6 +88,7 @@ static void open_machine(struct engine *e, uint32_t id)
     effects_init(&g->effects);
     if (id) g->queues = queue_machine_create(id, g->store);
     else g->meta = meta_machine_create(e->topology, replicas_topology_applied, e);
+    if (id && e->params.queue_bounds) queue_machine_set_bounds(g->queues, e->params.queue_bounds);
 }
 
 static int open_group(struct engine *e, uint32_t id, struct err *err)

@@ -95,9 +95,8 @@ void births_propose(struct host *h)
     for (struct births *b = &h->births; b->proposed != b->end; b->proposed++) {
         uint64_t id = at(b, b->proposed - b->head);
         const struct queue_record *record = topology_queue_by_id(t, id);
-        struct command_configure configure = {.queue = id};
-        if (!record || queue_machine_settings(h->queues, id) || !queue_record_settings(t, record, &configure.settings))
-            continue;
+        struct command_configure configure;
+        if (!record || queue_machine_settings(h->queues, id) || !queue_record_configure(t, record, &configure)) continue;
         if (chunk_writer_empty(&w)) chunk_writer_begin(&w, 0, 0, 0);
         command_configure_encode(&w, &configure);
     }

@@ -83,6 +83,10 @@ void carry_effect(struct host *h, const struct effect *e)
     if (own && shard == b->params.shard && !h->meta) {
         bool of_group = port_id_node(e->port) == PORT_NODE_GROUP;
         struct host *source = of_group ? b->hosts[port_id_counter(e->port)] : NULL;
+        if (e->type == EFFECT_FORWARDED) {
+            if (source) forward_effect(source, e);
+            return;
+        }
         struct port *p = !of_group ? broker_port(b, e->port) : source ? source->dead_letter_ports[h->id] : NULL;
         if (p) port_effect(p, e);
         return;
@@ -103,7 +107,11 @@ static void carry_one(struct host *h, struct effect *e)
     switch (e->type) {
     case EFFECT_DEAD_LETTER:
         h->dead_letter_wake = true;
-        host_wake(h);
+        forward_effect(h, e);
+        return;
+    case EFFECT_UNROUTED:
+    case EFFECT_LANE:
+        forward_effect(h, e);
         return;
     case EFFECT_QUEUE_UNUSED:
         doomed_delete(h, e->queue);

@@ -1,5 +1,5 @@
 /* Commits of half messages: whoever says commit is answered when the message is in its queues, as every publisher is.
- * The message goes on as a letter of its group (dead_letter.c), so the answer waits until that letter is done with, and
+ * The message goes on as a letter of its group (forward.h), so the answer waits until that letter is done with, and
  * what the same port hears later waits behind it: an answer counts for all that was sent before, too. */
 #include "node/leader/leader_internal.h"
 

@@ -1,9 +1,9 @@
 #include "node/leader/death.h"
 
+#include "base/check.h"
 #include "node/leader/deaths.h"
 #include "node/message/properties.h"
 #include "node/message/table.h"
-#include "router/policy.h"
 
 static const char *reason_name(uint8_t reason)
 {
@@ -46,22 +46,21 @@ bool death_look_at_headers(struct death *d)
     return true;
 }
 
-bool death_compose(struct death *d, const struct topology *t, const struct queue_record *queue, struct slice bytes,
-                   uint8_t reason, uint64_t clock_ms)
+bool death_compose(struct death *d, const struct queue_settings *queue, struct slice bytes, uint8_t reason,
+                   uint64_t clock_ms)
 {
-    struct queue_arguments arguments;
     struct content original;
     struct amqp_properties p;
-    if (!policy_queue_arguments(t, queue, &arguments) || !arguments.has_dead_letter_exchange) return false;
+    CHECK(queue->origin.queue.data);
     if (!content_decode(bytes, &original) || amqp_properties_decode(original.properties, &p)) return false;
-    bool new_key = arguments.dead_letter_routing_key.data != NULL;
-    d->vhost = queue->vhost;
-    d->at_least_once = arguments.dead_letters_at_least_once;
+    bool new_key = queue->dead_letter_routing_key.data != NULL;
+    d->vhost = queue->origin.vhost;
+    d->at_least_once = queue->origin.at_least_once;
     d->uses_cc = !new_key;
     d->persistent = p.delivery_mode == AMQP_DELIVERY_PERSISTENT;
     d->priority = p.priority;
 
-    struct death_event event = {.queue = queue->name,
+    struct death_event event = {.queue = queue->origin.queue,
                                 .reason = reason_name(reason),
                                 .message = &original,
                                 .headers = p.headers,
@@ -72,11 +71,11 @@ bool death_compose(struct death *d, const struct topology *t, const struct queue
     amqp_properties_replace_headers(&d->properties, original.properties, buf_slice(&headers), AMQP_HAS_EXPIRATION);
     buf_close(&headers);
 
-    struct slice key = new_key ? arguments.dead_letter_routing_key : original.routing_key;
-    buf_put_slice(&d->names, arguments.dead_letter_exchange);
+    struct slice key = new_key ? queue->dead_letter_routing_key : original.routing_key;
+    buf_put_slice(&d->names, queue->dead_letter_exchange);
     buf_put_slice(&d->names, key);
-    d->content.exchange = slice_of(d->names.data, arguments.dead_letter_exchange.size);
-    d->content.routing_key = slice_of(d->names.data + arguments.dead_letter_exchange.size, key.size);
+    d->content.exchange = slice_of(d->names.data, queue->dead_letter_exchange.size);
+    d->content.routing_key = slice_of(d->names.data + queue->dead_letter_exchange.size, key.size);
     d->content.properties = buf_slice(&d->properties);
     d->content.body = original.body;
     deaths_put_copies(&d->copies, d->recent, new_key ? (struct slice){0} : original.bcc);

@@ -29,9 +29,9 @@ struct death {
     uint64_t recent;       /* entries of x-death since a client published it (deaths.h) */
 };
 
-/* False: the queue has no dead-letter exchange (any more), or the content does not parse: drop the message. */
-bool death_compose(struct death *d, const struct topology *t, const struct queue_record *queue, struct slice content,
-                   uint8_t reason, uint64_t clock_ms);
+/* A dead letter of the queue with these settings, which have an origin. Returns false if the content does not parse. */
+bool death_compose(struct death *d, const struct queue_settings *queue, struct slice content, uint8_t reason,
+                   uint64_t clock_ms);
 /* A message that an exchange kept: as it was; with `due` (x-delayed-message) but for x-delay, which is negative from
  * now on. False: it does not parse. `names`: counted vhost, counted exchange; borrowed until death_close(). */
 bool death_compose_kept(struct death *d, struct slice names, struct slice content, bool due);

@@ -21,6 +21,7 @@ struct host *host_open(struct broker *b, struct group *group, struct store *stor
     list_init(&h->awake_link);
     list_init(&h->waiting);
     list_init(&h->held);
+    list_init(&h->early);
     list_init(&h->doomed);
     list_init(&h->committed);
     list_init(&h->held_backlogs);
@@ -48,6 +49,8 @@ static void stop_leading(struct host *h)
     drop_waiting(h);
     load_abandon(h);
     meta_wait_abandon(h);
+    settings_stop(h);
+    forward_stop(h);
     dead_letter_stop(h);
     doomed_abandon(h);
     committed_abandon(h);
@@ -77,11 +80,12 @@ void host_leading(struct host *h, uint64_t term, bool leads)
     if (!leads) return;
     host_wake(h);
     h->configure_wanted = h->reconcile_wanted = true;
-    h->settings_version = 0;
-    h->settings_unsent = false;
+    h->registry_seen = 0;
+    settings_start(h);
     h->reconcile_at_ms = h->broker->now_ms + BROKER_RECONCILE_MS;
     dead_letter_start(h);
     if (!h->queues) return;
+    forward_start(h);
     reap_unused(h);
     births_again(h);
     if (h->has_led) return;
@@ -155,6 +159,15 @@ static void offer_again(struct host *h)
     map_u64_close(&stayed);
 }
 
+void host_take_chunk(struct host *h, struct mail *m)
+{
+    if (births_wait(h)) births_propose(h);
+    if (list_empty(&h->waiting) && offer(h, m)) return;
+    list_append(&h->waiting, &m->link);
+    host_wake(h);
+    h->backpressure.passable = h->backpressure.holding;
+}
+
 void host_mail(struct host *h, struct mail *m)
 {
     if (!h->leads || m->term != h->term) {
@@ -163,12 +176,8 @@ void host_mail(struct host *h, struct mail *m)
         hello(h, m);
     } else if (m->type == MAIL_SEEK) {
         host_seek(h, m);
-    } else {
-        if (births_wait(h)) births_propose(h);
-        if (list_empty(&h->waiting) && offer(h, m)) return;
-        list_append(&h->waiting, &m->link);
-        host_wake(h);
-        h->backpressure.passable = h->backpressure.holding;
+    } else if (!settings_hold(h, m)) {
+        host_take_chunk(h, m);
     }
 }
 
@@ -203,14 +212,17 @@ static bool rests(const struct host *h)
     if (!h->leads) return true;
     bool empty = list_empty(&h->waiting) && list_empty(&h->doomed) && list_empty(&h->held_backlogs) &&
                  list_empty(&h->dead_letters) && chunk_writer_empty(&h->system) && !births_wait(h);
-    return empty && !h->dead_letter_wake && (!h->queues || settings_rest(h));
+    return empty && !h->dead_letter_wake && list_empty(&h->committed) && forward_rests(h) &&
+           (!h->queues || settings_rest(h));
 }
 
 static void host_turn(struct host *h)
 {
     if (!h->leads) return;
     if (h->queues) settings_turn(h);
+    if (h->queues) forward_turn(h);
     if (!chunk_writer_empty(&h->system) || births_are_due(h)) host_system_flush(h);
+    if (h->queues) settings_release(h);
     offer_again(h);
     doomed_turn(h);
     if (h->queues) dead_letter_turn(h);
@@ -225,6 +237,7 @@ void hosts_turn(struct broker *b)
     for (uint32_t g = 0; g < b->params.group_count && b->settings_version != version; g++)
         if (b->hosts[g]) host_wake(b->hosts[g]);
     b->settings_version = version;
+    b->refreshed = false;
     LIST_FOR_SAFE(&b->awake, link) {
         struct host *h = LIST_ITEM(link, struct host, awake_link);
         host_turn(h);
@@ -236,12 +249,12 @@ static bool has_work(const struct host *h)
 {
     if (!h->leads) return false;
     return !chunk_writer_empty(&h->system) || doomed_has_work(h) || backpressure_has_work(h) ||
-           (h->queues && (dead_letter_has_work(h) || settings_has_work(h)));
+           h->forwarding.urgent || (h->queues && (dead_letter_has_work(h) || settings_has_work(h)));
 }
 
 bool hosts_have_work(const struct broker *b)
 {
-    if (b->settings_version != policy_version(b->params.topology)) return true;
+    if (b->refreshed || b->settings_version != policy_version(b->params.topology)) return true;
     LIST_FOR(&b->awake, link)
     if (has_work(LIST_ITEM(link, struct host, awake_link))) return true;
     return false;
@@ -251,7 +264,9 @@ uint64_t hosts_deadline_ms(const struct broker *b)
 {
     uint64_t at = b->births_at_ms ? b->births_at_ms : UINT64_MAX;
     LIST_FOR(&b->awake, link) {
-        if (LIST_ITEM(link, struct host, awake_link)->backpressure.holding) return b->now_ms + 1;
+        const struct host *h = LIST_ITEM(link, struct host, awake_link);
+        if (h->backpressure.holding) return b->now_ms + 1;
+        if (forward_send_deadline_ms(h) < at) at = forward_send_deadline_ms(h);
     }
     return at;
 }

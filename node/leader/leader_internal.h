@@ -2,8 +2,10 @@
 #ifndef WARREN_NODE_LEADER_LEADER_INTERNAL_H
 #define WARREN_NODE_LEADER_LEADER_INTERNAL_H
 
+#include "base/check.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "node/leader/forward.h"
 #include "node/leader/lag.h"
 #include "node/leader/leader.h"
 #include "node/port/port.h"
@@ -80,12 +82,17 @@ struct host {
     uint64_t settings_cursor;  /* of that walk; UINT64_MAX: done */
     bool settings_unsent;       /* some of it is in `system` */
     uint64_t settings_again_ms; /* when to walk once more; 0: it was done */
+    struct map_u64 settings_proposed; /* queues whose settings were proposed since the last such walk */
+    bool sync_wanted, resume_wanted;  /* COMMAND_SYNC is to follow the walk */
+    struct list early;                /* struct mail: chunks from nodes that know a newer policy */
+    uint64_t registry_seen;           /* registry_version() that half messages were last checked with */
     uint64_t reconcile_at_ms;
     struct chunk_writer system; /* commands of the system (port 0) of this turn */
     struct list doomed;         /* doomed.c */
     struct list committed;       /* committed.c: in the order of their letters ... */
     struct map_u64 committed_by; /* ... and the last of each port */
-    /* dead_letter.c */
+    struct forwarding forwarding;
+    /* forward_legacy.c */
     uint64_t dead_letter_cursor; /* highest number taken up */
     uint64_t dead_letter_done;   /* up to here nothing waits for its targets */
     bool dead_letter_wake;
@@ -128,6 +135,7 @@ void committed_abandon(struct host *h);
 
 /* host.c */
 void host_answer_hello(struct host *h, const struct mail *m); /* now, whatever is under way */
+void host_take_chunk(struct host *h, struct mail *m); /* proposes it, now or when there is room; moves */
 void host_wake(struct host *h); /* it has turns again; by who puts something where a turn looks for it */
 void host_propose(struct host *h, struct blob *chunk, bool makes_queues); /* of the system; moves */
 
@@ -167,11 +175,22 @@ bool meta_wait_hold(struct host *h, struct mail *m, uint8_t node); /* true: kept
 void meta_wait_abandon(struct host *h);
 
 /* settings.c */
+void settings_start(struct host *h);
+void settings_stop(struct host *h);
 void settings_turn(struct host *h);
+/* True if the topology is as new as any that the group has acted on, and its settings are written for all queues. */
+bool settings_are_current(const struct host *h);
+void settings_sync(struct host *h, bool resume); /* writes COMMAND_SYNC; the settings must be current */
+/* Returns true, and takes the chunk, if its sender knows a policy that this leader has not proposed yet. */
+bool settings_hold(struct host *h, struct mail *chunk);
+void settings_release(struct host *h); /* proposes the held chunks that may go now */
 bool settings_has_work(const struct host *h);
 bool settings_rest(const struct host *h); /* nor is there any to come, unless a policy changes */
 
-/* dead_letter.c */
+/* forget.c: proposes COMMAND_FORGET for messages whose exchange or vhost is deleted; from feature level 5 on */
+void forget_deleted_owners(struct host *h);
+
+/* forward_legacy.c */
 void dead_letter_start(struct host *h);
 void dead_letter_stop(struct host *h);
 void dead_letter_turn(struct host *h);

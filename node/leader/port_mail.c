@@ -14,6 +14,17 @@ static uint16_t shard_of_port(struct broker *b, uint64_t id)
     return port_id_node(id) == PORT_NODE_GROUP ? shard_of_group(b, port_id_counter(id)) : port_shard(id);
 }
 
+static void take_effect(struct broker *b, const struct effect *e, uint32_t group)
+{
+    if (e->type == EFFECT_FORWARDED) {
+        uint32_t source = port_id_counter(e->port);
+        if (source < b->params.group_count && b->hosts[source]) forward_effect(b->hosts[source], e);
+        return;
+    }
+    struct port *p = port_of_effect(b, e->port, group);
+    if (p) port_effect(p, e);
+}
+
 /* What is left of the mail for another shard; made when the first thing for it is found. */
 static struct mail *part_for(struct mail *others[BROKER_SHARDS_MAX], uint16_t shard, const struct mail *m)
 {
@@ -44,8 +55,7 @@ void broker_port_mail(struct broker *b, struct mail *m)
         struct effect *e = &m->effects.items[i];
         uint16_t shard = shard_of_port(b, e->port);
         if (shard == b->params.shard) {
-            struct port *p = port_of_effect(b, e->port, m->group);
-            if (p) port_effect(p, e);
+            take_effect(b, e, m->group);
         } else if (shard < b->params.shard_count) {
             mail_add_effect(part_for(others, shard, m), e);
         }

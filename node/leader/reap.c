@@ -1,6 +1,7 @@
 /* Tidying up, by the leader of each group: ports of nodes that are gone, queues that the topology has no more, queues
  * that the topology has but whose declarer died before the group heard of it. Each command is safe to repeat. */
 #include "node/leader/leader_internal.h"
+#include "router/members.h"
 
 struct chunk_writer *host_system_writer(struct host *h)
 {
@@ -55,17 +56,30 @@ void host_node_changed(struct host *h)
     if (h->leads) look_at_nodes(h);
 }
 
-/* Queues of the machine that the topology has deleted. */
+struct reaping {
+    struct host *host;
+    bool synced;
+};
+
+static void delete_if_gone(void *arg, uint64_t queue)
+{
+    struct reaping *r = arg;
+    struct topology *t = r->host->broker->params.topology;
+    bool unheard = queue > topology_last_queue_id(t); /* this copy is behind: not declared yet, rather than deleted */
+    if (unheard || topology_queue_by_id(t, queue)) return;
+    if (!r->synced) settings_sync(r->host, false); /* so that no older declare creates the queue again */
+    r->synced = true;
+    command_delete_encode(host_system_writer(r->host), queue, 0);
+}
+
+/* Queues and tombstones of the machine that the topology has deleted. */
 static void delete_gone(struct host *h)
 {
-    struct topology *t = h->broker->params.topology;
+    struct reaping reaping = {h, false};
     uint64_t cursor = 0;
     struct queue_stat stat;
-    while (queue_machine_next(h->queues, &cursor, &stat)) {
-        bool unheard =
-            stat.id > topology_last_queue_id(t); /* this copy is behind: not declared yet, rather than deleted */
-        if (!unheard && !topology_queue_by_id(t, stat.id)) command_delete_encode(host_system_writer(h), stat.id, 0);
-    }
+    while (queue_machine_next(h->queues, &cursor, &stat)) delete_if_gone(&reaping, stat.id);
+    queue_machine_tombstones(h->queues, delete_if_gone, &reaping);
 }
 
 /* Histories of exchanges that are gone. A topology that is behind may not have heard of them yet: later, then. */
@@ -93,9 +107,8 @@ void reap_configure_missing(struct host *h)
     struct queue_stat stat;
     while ((record = topology_next_queue(t, &cursor))) {
         if (record->group != h->id || queue_machine_stat(h->queues, record->id, &stat)) continue;
-        struct command_configure configure = {.queue = record->id};
-        if (queue_record_settings(t, record, &configure.settings))
-            command_configure_encode(host_system_writer(h), &configure);
+        struct command_configure configure;
+        if (queue_record_configure(t, record, &configure)) command_configure_encode(host_system_writer(h), &configure);
     }
 }
 
@@ -123,10 +136,13 @@ void host_tick(struct host *h)
     if (!h->leads) return;
     look_at_nodes(h);
     dead_letter_tick(h);
-    if (!h->queues || !h->reconcile_wanted || h->broker->now_ms < h->reconcile_at_ms) return;
+    if (!h->queues) return;
+    forward_tick(h);
+    if (!h->reconcile_wanted || h->broker->now_ms < h->reconcile_at_ms || !settings_are_current(h)) return;
     h->reconcile_wanted = false;
     delete_gone(h);
-    forget_histories(h);
+    if (topology_level(h->broker->params.topology) >= LEVEL_OF_ACCOUNTING) forget_deleted_owners(h);
+    else forget_histories(h);
     if (!h->configure_wanted) return;
     h->configure_wanted = false;
     reap_configure_missing(h);

@@ -1,12 +1,45 @@
-/* The machine of a queue is told of its settings again when policies change. Whoever changes one is answered when each
- * leader has proposed what follows from it (node/broker/topology_spread.c), so that the next message meets it. */
+/* Keeps the settings in a group's machine in step with the policies in the topology, and never goes back to older ones
+ * (docs/decisions/0023-topology-and-queue-groups.md).
+ *
+ * A change of a policy is answered when each leader has proposed what follows from it (node/broker/topology_spread.c).
+ * A leader that was out of reach then holds the chunks of nodes that know the change until it has caught up. */
 #include "node/leader/leader_internal.h"
+#include "node/queue/topology_sync.h"
+#include "router/lives.h"
+#include "router/members.h"
 #include "router/policy.h"
 
 enum {
     SETTINGS_SLICE = 1024,   /* queues of the topology that a group looks at in one go */
     SETTINGS_AGAIN_MS = 3000 /* longer than a change waits for nodes (BROKER_TOPOLOGY_WAIT_MS) */
 };
+
+static bool level_has_sync(const struct host *h)
+{
+    return topology_level(h->broker->params.topology) >= LEVEL_OF_ACCOUNTING;
+}
+
+/* After a restart the topology begins at the meta group's last checkpoint. A group below feature level 5 does not know
+ * what it has acted on, so it waits until the topology has seen this process start. */
+static bool topology_is_behind(const struct host *h)
+{
+    const struct broker *b = h->broker;
+    uint64_t acted_on = queue_machine_topology_index(h->queues);
+    if (acted_on) return topology_index(b->params.topology) < acted_on;
+    return topology_life(b->params.topology, b->params.node, b->epoch) == LIFE_UNKNOWN;
+}
+
+static bool walk_is_due(const struct host *h)
+{
+    return h->settings_version != policy_version(h->broker->params.topology) || h->settings_cursor != UINT64_MAX;
+}
+
+bool settings_are_current(const struct host *h)
+{
+    return !walk_is_due(h) && !topology_is_behind(h);
+}
+
+/* --- the walk over all queues --- */
 
 static bool same(const struct queue_settings *a, const struct queue_settings *b)
 {
@@ -23,49 +56,127 @@ static void look_at(struct host *h, const struct queue_record *record)
 {
     if (record->group != h->id) return;
     const struct queue_settings *current = queue_machine_settings(h->queues, record->id); /* NULL: it is being made */
-    struct command_configure configure = {.queue = record->id};
-    if (!queue_record_settings(h->broker->params.topology, record, &configure.settings)) return;
-    if (!current || !same(current, &configure.settings)) {
-        command_configure_encode(host_system_writer(h), &configure);
-        h->settings_unsent = true;
-    }
+    struct command_configure configure;
+    if (!queue_record_configure(h->broker->params.topology, record, &configure)) return;
+    /* Settings that an earlier walk has proposed may not be applied yet, so equal ones prove nothing then. */
+    if (current && same(current, &configure.settings) && !map_u64_get(&h->settings_proposed, record->id)) return;
+    command_configure_encode(host_system_writer(h), &configure);
+    if (h->settings_again_ms) map_u64_set(&h->settings_proposed, record->id, h);
+    h->settings_unsent = true;
 }
 
-static void begin(struct host *h, uint64_t again_ms)
+static void begin_walk(struct host *h, uint64_t again_ms)
 {
     h->settings_version = policy_version(h->broker->params.topology);
     h->settings_cursor = 0;
     h->settings_again_ms = again_ms;
+    h->sync_wanted |= again_ms != 0;
 }
 
-bool settings_has_work(const struct host *h)
+void settings_sync(struct host *h, bool resume)
 {
-    return h->settings_version != policy_version(h->broker->params.topology) || h->settings_cursor != UINT64_MAX;
+    CHECK(settings_are_current(h));
+    h->sync_wanted = false;
+    if (!level_has_sync(h)) return;
+    command_sync_encode(host_system_writer(h),
+                        &(struct command_sync){topology_index(h->broker->params.topology), resume});
+    h->settings_unsent = true;
 }
 
-bool settings_rest(const struct host *h)
+/* The queues are suspended since this leader's first entry. */
+static bool may_resume(struct host *h)
 {
-    return !h->settings_again_ms && !settings_has_work(h);
+    if (!h->resume_wanted || !level_has_sync(h)) return false;
+    if (broker_topology_is_fresh(h->broker)) return true;
+    broker_topology_refresh(h->broker);
+    return false;
 }
 
-/* A slice at a time, so that a policy over many queues does not hold the shard up. Once more later: a declare that was
- * under way may have brought settings from before the change. */
+/* Walks a slice at a time, so that a policy over many queues does not hold the shard up. Walks once more later: below
+ * feature level 5, a declare that was under way may have brought settings from before the change. */
 void settings_turn(struct host *h)
 {
     struct topology *t = h->broker->params.topology;
     uint64_t now_ms = h->broker->now_ms;
-    if (h->settings_version != policy_version(t)) begin(h, now_ms + SETTINGS_AGAIN_MS);
-    else if (h->settings_again_ms && now_ms >= h->settings_again_ms) begin(h, 0);
     const struct queue_record *record;
+    if (topology_is_behind(h)) return;
+    if (h->settings_version != policy_version(t)) {
+        begin_walk(h, now_ms + SETTINGS_AGAIN_MS);
+    } else if (h->settings_again_ms && now_ms >= h->settings_again_ms && !walk_is_due(h)) {
+        begin_walk(h, 0);
+    }
     for (int i = 0; i < SETTINGS_SLICE && h->settings_cursor != UINT64_MAX; i++)
         if ((record = topology_next_queue(t, &h->settings_cursor))) look_at(h, record);
+    if (walk_is_due(h)) return;
+    if (!h->settings_again_ms) map_u64_close(&h->settings_proposed);
+    bool resume = may_resume(h);
+    if (resume || h->sync_wanted) settings_sync(h, resume);
+    h->resume_wanted &= !resume;
+}
+
+/* --- chunks from nodes that know a newer policy --- */
+
+/* Returns true if the settings of the topology at `index` are proposed. */
+static bool has_reached(const struct host *h, uint64_t index)
+{
+    if (index <= queue_machine_topology_index(h->queues)) return true;
+    return index <= topology_index(h->broker->params.topology) && settings_are_current(h) && !h->settings_unsent;
+}
+
+bool settings_hold(struct host *h, struct mail *chunk)
+{
+    if (!h->queues || !chunk->port || (list_empty(&h->early) && has_reached(h, chunk->b))) return false;
+    list_append(&h->early, &chunk->link);
+    host_wake(h);
+    return true;
+}
+
+static struct mail *first_to_release(const struct host *h)
+{
+    struct mail *chunk = list_empty(&h->early) ? NULL : LIST_ITEM(h->early.next, struct mail, link);
+    return chunk && has_reached(h, chunk->b) ? chunk : NULL;
+}
+
+void settings_release(struct host *h)
+{
+    for (struct mail *chunk; (chunk = first_to_release(h));) {
+        list_remove(&chunk->link);
+        host_take_chunk(h, chunk);
+    }
+}
+
+/* --- the host's turn --- */
+
+void settings_start(struct host *h)
+{
+    h->settings_version = 0;
+    h->settings_unsent = h->sync_wanted = false;
+    h->resume_wanted = true;
+}
+
+void settings_stop(struct host *h)
+{
+    LIST_FOR_SAFE(&h->early, link) mail_destroy(LIST_ITEM(link, struct mail, link));
+    list_init(&h->early);
+    map_u64_close(&h->settings_proposed);
+}
+
+bool settings_has_work(const struct host *h)
+{
+    return (walk_is_due(h) && !topology_is_behind(h)) || first_to_release(h);
+}
+
+bool settings_rest(const struct host *h)
+{
+    if (h->resume_wanted && level_has_sync(h)) return false;
+    return !h->settings_again_ms && !walk_is_due(h) && list_empty(&h->early);
 }
 
 bool leaders_settled(const struct broker *b)
 {
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         const struct host *h = b->hosts[group];
-        if (h && h->leads && (settings_has_work(h) || h->settings_unsent)) return false;
+        if (h && h->leads && ((walk_is_due(h) && !topology_is_behind(h)) || h->settings_unsent)) return false;
     }
     return true;
 }

@@ -91,6 +91,7 @@ struct broker {
     struct host **hosts;                       /* node/leader: per group, NULL when not on this shard */
     struct list awake;                         /* node/leader: hosts that have something to do, or soon may */
     uint64_t settings_version;                 /* node/leader: policy_version() that all hosts know of */
+    bool refreshed;                            /* node/leader: the topology was confirmed since the last turn */
     uint64_t births_at_ms;                     /* node/leader: new queues are proposed then; 0: there are none */
     uint64_t births_latest_ms;                 /* ... and no later, however many follow */
     struct membership *membership;             /* node/control; NULL: no controller runs */

@@ -220,9 +220,12 @@ static void publish_share(void *arg, const struct publish *m, const struct publi
 static unsigned backend_publish(void *self, struct backend_channel *c, const struct route *route,
                                 const struct publish *m, uint64_t tag)
 {
-    (void)self;
     struct publishing publishing = {c, tag};
-    return publish_shares(route, m, true, publish_share, &publishing);
+    if (!m->half) return publish_shares(route, m, true, publish_share, &publishing);
+    CHECK(route->store_count == 1);
+    struct route_store store = route->stores[0];
+    store.owner = topology_vhost_id(broker_of(self)->params.topology, m->vhost);
+    return publish_shares(&(struct route){.stores = &store, .store_count = 1}, m, true, publish_share, &publishing);
 }
 
 static void backend_append(void *self, struct backend_channel *c, uint32_t group, const struct command_append *batch,

@@ -163,13 +163,20 @@ void port_tag(struct port *p, uint64_t tag)
     p->tags[(p->tag_head + p->tag_count++) & (p->tag_capacity - 1)] = (struct port_tag){p->last_number, tag};
 }
 
+void broker_post_chunk(struct broker *b, uint32_t group, uint64_t port, struct blob *blob)
+{
+    const struct topology *t = b->params.topology;
+    struct mail *m = mail_create(MAIL_CHUNK);
+    m->group = group;
+    m->port = port;
+    m->b = topology_level(t) >= LEVEL_OF_ACCOUNTING ? topology_policy_index(t) : 0;
+    m->part = (struct part){blob_ref(blob), 0, blob->size};
+    broker_post_to_group(b, m);
+}
+
 void port_post_chunk(struct port *p, struct blob *blob)
 {
-    struct mail *m = mail_create(MAIL_CHUNK);
-    m->group = p->group;
-    m->port = p->id;
-    m->part = (struct part){blob_ref(blob), 0, blob->size};
-    broker_post_to_group(p->broker, m);
+    broker_post_chunk(p->broker, p->group, p->id, blob);
 }
 
 static void say_hello(struct port *p)
@@ -188,6 +195,11 @@ static void finish_chunk(struct port *p)
     p->writer_open = p->patient = false;
     port_end_batch(p);
     send_chunk(p, chunk_writer_finish(&p->writer, p->received));
+}
+
+void port_send_now(struct port *p)
+{
+    if (p->writer_open) finish_chunk(p);
 }
 
 bool port_write_in_place(struct port *p, struct slice head, struct blob *space, uint64_t tag)

@@ -34,6 +34,8 @@ enum { PORT_SILENCE_MS = 1000 };
 typedef void (*port_confirmed_cb)(void *arg, uint32_t group, uint64_t tag, bool ok);
 
 struct port *broker_port(struct broker *b, uint64_t id); /* of a channel; NULL: it is gone */
+/* Posts a chunk to the leader of `group`, with the index of the newest policy that this shard knows. Borrows `blob`. */
+void broker_post_chunk(struct broker *b, uint32_t group, uint64_t port, struct blob *blob);
 /* The port by which a group of this shard talks to another group. Its id is the same whoever leads. */
 struct port *port_open_for_group(struct broker *b, uint32_t source, uint32_t group, port_confirmed_cb confirmed,
                                  void *arg);
@@ -61,10 +63,18 @@ void question_housekeeping_then(struct broker *b, const struct topology_command 
 /* This shard's copy of the topology is as new as the meta leader's was when the era began. */
 bool broker_topology_is_fresh(struct broker *b);
 void broker_topology_refresh(struct broker *b); /* asks, once at a time; whoever waits looks again */
+/* broker_topology_confirmed() becomes true once this shard has every change that was answered before the ticket was
+ * taken. Call it until then: it asks the meta group when that is necessary. */
+uint64_t broker_topology_ticket(const struct broker *b);
+bool broker_topology_confirmed(struct broker *b, uint64_t ticket);
 
 /* --- queue_settings.c: what the machine of a queue is told of its arguments and policies --- */
-bool queue_record_settings(const struct topology *t, const struct queue_record *record,
-                           struct queue_settings *settings); /* false: arguments that do not parse */
+/* Fills the command that gives a queue its current settings, which borrow from `t` and `record`. Returns false if the
+ * queue's arguments do not parse. */
+bool queue_record_configure(const struct topology *t, const struct queue_record *record, struct command_configure *c);
+/* Fills `settings` with their origin, at any feature level. Returns false if the queue has no dead-letter exchange. */
+bool queue_record_dead_letter_settings(const struct topology *t, const struct queue_record *record,
+                                       struct queue_settings *settings);
 
 /* --- readers.c --- */
 void readers_mail(struct broker *b, struct mail *m); /* MAIL_PIECE or MAIL_PLACE for a reader of this shard; moves */

@@ -43,6 +43,7 @@ void port_deliver(struct port *p, const struct effect *e)
         return;
     }
     p->in_hand = e->dseq;
+    if (e->code == DELIVER_ACK_AT_ONCE) p->prompt_up_to = e->dseq;
     p->in_hand_bytes += e->content.size;
     if (p->in_hand == p->retold) skip_settled(p);
     if (!p->channel) return;

@@ -71,6 +71,7 @@ struct port {
     uint64_t settled;  /* ... and behind it nothing comes up to here */
     uint64_t received; /* of it, what the client's socket has room for */
     uint64_t received_told;
+    uint64_t prompt_up_to; /* the last delivery with DELIVER_ACK_AT_ONCE */
     uint64_t in_hand_bytes, received_bytes, received_bytes_told; /* of the contents of these */
     struct chunk_writer writer;
     uint64_t settles_waiting; /* ... of so many deliveries */
@@ -100,6 +101,7 @@ struct chunk_writer *port_write(struct port *p);
 /* A large message goes in the blob where its body is. False: its head is too long for that. */
 bool port_write_in_place(struct port *p, struct slice head, struct blob *space, uint64_t tag);
 void port_flush(struct port *p);
+void port_send_now(struct port *p); /* ahead of what other ports write in this turn */
 void port_post_chunk(struct port *p, struct blob *blob); /* to the leader */
 void port_hello_soon(struct port *p);                    /* its leader is another one, or something was lost */
 
@@ -342,6 +344,7 @@ struct ports {
      * starts, its link breaks, the leader changes: a new era) is known after one question of the era was answered. */
     uint32_t topology_era, topology_fresh_era;
     bool refreshing; /* broker_topology_refresh() has asked */
+    uint64_t refreshes, refresh_answered; /* how often it has asked, and the last of these that was answered */
 };
 
 struct port *broker_meta_port(struct broker *b);

@@ -31,9 +31,7 @@ static uint32_t collect_stores(struct sharing *s, uint32_t group)
     for (size_t i = 0; i < s->route->store_count; i++) {
         const struct route_store *store = &s->route->stores[i];
         if (store->group != group) continue;
-        enqueue_store_put(
-            &s->stores,
-            &(struct enqueue_store){.kind = store->kind, .value = value_of(s, store), .exchange = store->exchange});
+        enqueue_store_put(&s->stores, &(struct enqueue_store){store->kind, value_of(s, store), store->exchange, store->owner});
         count++;
     }
     return count;

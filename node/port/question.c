@@ -139,8 +139,21 @@ void broker_topology_refresh(struct broker *b)
     struct question *q = question_new(b, NULL, QUESTION_REFRESH);
     struct port *p = broker_meta_port(b);
     q->of_broker = b->ports->refreshing = true;
+    b->ports->refreshes++;
     command_empty_encode(port_write(p), COMMAND_NOTHING);
     question_on(q, p);
+}
+
+uint64_t broker_topology_ticket(const struct broker *b)
+{
+    return b->ports->refreshes + 1;
+}
+
+bool broker_topology_confirmed(struct broker *b, uint64_t ticket)
+{
+    if (b->ports->refresh_answered >= ticket) return true;
+    broker_topology_refresh(b);
+    return false;
 }
 
 void question_housekeeping(struct broker *b, const struct topology_command *command)
@@ -243,15 +256,20 @@ static void configure_queue(struct question *q, struct broker *b, const struct e
     q->group = (uint32_t)(e->b >> 1);
     q->created = e->b & 1;
     struct topology_command command;
-    struct command_configure configure = {.queue = q->queue_id};
+    struct command_configure configure;
     CHECK(topology_command_decode(buf_slice(&q->command), &command));
-    struct queue_record record = {.vhost = command.vhost,
+    struct queue_record record = {.id = q->queue_id,
+                                  .vhost = command.vhost,
                                   .name = command.name,
                                   .auto_delete = command.auto_delete,
                                   .arguments = command.arguments};
     const struct queue_record *first = topology_queue_by_id(b->params.topology, q->queue_id);
     if (first) record = *first; /* which may say the same in other words */
-    if (!queue_record_settings(b->params.topology, &record, &configure.settings) || q->group == 0 ||
+    if (!first && q->queue_id <= topology_last_queue_id(b->params.topology)) { /* It has been deleted since. */
+        question_change_again(q);
+        return;
+    }
+    if (!queue_record_configure(b->params.topology, &record, &configure) || q->group == 0 ||
         q->group >= b->params.group_count) {
         touch_and_answer(q, &(struct backend_reply){.reply_code = 541, .code = REPLY_INVALID});
         return;
@@ -274,6 +292,7 @@ static bool bind_history(struct question *q, struct broker *b)
     struct command_history bind = {.vhost = command.vhost, .exchange = command.source, .destination = command.name};
     if (!queue && !command.to_exchange) return false;
     if (queue) bind.queue = queue->id;
+    topology_exchange_id(t, command.vhost, command.source, &bind.owner);
     uint32_t group = topology_home_group(t, command.vhost, command.source);
     q->kind = QUESTION_HISTORY;
     q->created = true;
@@ -336,8 +355,8 @@ static void delete_replied(struct question *q, struct broker *b, const struct ef
 static bool declare_it_here(struct question *q, struct broker *b)
 {
     const struct queue_record *record = q->channel ? topology_queue_by_id(b->params.topology, q->queue_id) : NULL;
-    struct command_configure configure = {.queue = q->queue_id};
-    if (!record || !queue_record_settings(b->params.topology, record, &configure.settings)) return false;
+    struct command_configure configure;
+    if (!record || !queue_record_configure(b->params.topology, record, &configure)) return false;
     q->kind = QUESTION_CONFIGURE;
     struct port *p = channel_port(q->channel, q->group);
     command_configure_encode(port_write(p), &configure);
@@ -383,6 +402,8 @@ void questions_look_at_topology(struct broker *b)
         struct question *q = LIST_ITEM(behind->next, struct question, port_link);
         if (q->topology_index > topology_index(b->params.topology)) return;
         b->ports->topology_fresh_era = q->era;
+        if (q->of_broker) b->ports->refresh_answered = b->ports->refreshes;
+        b->refreshed |= q->of_broker;
         touch_and_answer(q, &(struct backend_reply){.code = REPLY_OK});
     }
 }

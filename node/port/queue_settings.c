@@ -34,7 +34,8 @@ static void copy_settings(struct queue_settings *to, const struct queue_argument
     };
 }
 
-bool queue_record_settings(const struct topology *t, const struct queue_record *record, struct queue_settings *settings)
+static bool settings_of(const struct topology *t, const struct queue_record *record, bool with_origin,
+                        struct queue_settings *settings)
 {
     struct queue_arguments arguments;
     if (!policy_queue_arguments(t, record, &arguments)) return false;
@@ -44,5 +45,21 @@ bool queue_record_settings(const struct topology *t, const struct queue_record *
     settings->log_bytes = arguments.log_bytes;
     settings->deliveries_paused = record->paused & PAUSE_DELIVERIES;
     settings->publishes_paused = record->paused & PAUSE_PUBLISHES;
+    if (with_origin && settings->has_dead_letter_exchange)
+        settings->origin = (struct queue_origin){record->vhost, record->name, topology_vhost_id(t, record->vhost),
+                                                 arguments.dead_letters_at_least_once};
     return true;
+}
+
+bool queue_record_configure(const struct topology *t, const struct queue_record *record, struct command_configure *c)
+{
+    bool accounting = topology_level(t) >= LEVEL_OF_ACCOUNTING;
+    *c = (struct command_configure){.queue = record->id, .topology_index = accounting ? topology_index(t) : 0};
+    return settings_of(t, record, accounting, &c->settings);
+}
+
+bool queue_record_dead_letter_settings(const struct topology *t, const struct queue_record *record,
+                                       struct queue_settings *settings)
+{
+    return settings_of(t, record, true, settings) && settings->has_dead_letter_exchange;
 }

@@ -240,14 +240,14 @@ static void encode_names(struct buf *b, const struct dead_letter_record *d)
     buf_put_counted(b, d->exchange);
 }
 
-static void encode_dead_letters(struct queue_machine *m, struct checkpoint *c)
+void checkpoint_encode_records(struct queue_machine *m, struct checkpoint *c, struct list *records)
 {
     struct buf *b = checkpoint_manifest(c);
     struct fiber *f = checkpoint_fiber(c);
     uint64_t count = 0;
-    LIST_FOR(&m->dead, link) count++;
+    LIST_FOR(records, link) count++;
     buf_put_varint(b, count);
-    LIST_FOR(&m->dead, link)
+    LIST_FOR(records, link)
     {
         struct dead_letter_record *d = LIST_ITEM(link, struct dead_letter_record, link);
         fiber_worked(f, 2 * COST_ITEM); /* it was counted, too */
@@ -255,6 +255,8 @@ static void encode_dead_letters(struct queue_machine *m, struct checkpoint *c)
         buf_put_le64(b, d->queue);
         buf_put_u8(b, d->targets.size ? d->reason | DEAD_AIMED : d->reason);
         checkpoint_encode_content(m, c, d);
+        if (m->accounting) buf_put_varint(b, d->owner);
+        if (m->accounting) buf_put_u8(b, d->taken);
         if (d->targets.size) buf_put_counted(b, d->targets);
         if (d->reason < DEAD_DUE) continue;
         encode_names(b, d);
@@ -275,6 +277,7 @@ static void encode_postponed(struct queue_machine *m, struct checkpoint *c)
         buf_put_le64(b, d->due_ms);
         buf_put_le64(b, again ? d->serial | POSTPONED_AGAIN : d->serial);
         checkpoint_encode_content(m, c, d);
+        if (m->accounting) buf_put_varint(b, d->owner);
         if (!again) {
             encode_names(b, d);
             continue;
@@ -298,6 +301,7 @@ static void encode_histories(struct queue_machine *m, struct checkpoint *c)
         const struct history *h = LIST_ITEM(at, struct history, link);
         buf_put_counted(b, h->vhost);
         buf_put_counted(b, h->exchange);
+        if (m->accounting) buf_put_varint(b, h->owner);
         buf_put_varint(b, h->count);
         fiber_worked(f, COST_ITEM + h->count * COST_ITEM);
         LIST_FOR(&h->messages, link)
@@ -317,7 +321,7 @@ void machine_checkpoint(void *self, struct checkpoint *c)
     CHECK(!m->pending.count && !m->indexed_count);
     m->unsaved_weight = 0;
     struct buf *b = checkpoint_manifest(c);
-    buf_put_u8(b, MACHINE_VERSION);
+    buf_put_u8(b, m->accounting ? MACHINE_VERSION_ACCOUNTING : MACHINE_VERSION);
     buf_put_le64(b, m->now_ms);
     buf_put_le64(b, m->dead_number);
     port_table_encode(&m->ports, b);
@@ -325,7 +329,7 @@ void machine_checkpoint(void *self, struct checkpoint *c)
     LIST_FOR(&m->ports.order, link) encode_port(b, (struct machine_port *)LIST_ITEM(link, struct port_base, link), f);
     buf_put_varint(b, m->queue_count);
     for (size_t i = 0; i < m->queue_count; i++) encode_queue(m, c, m->order[i]);
-    encode_dead_letters(m, c);
+    checkpoint_encode_records(m, c, &m->dead);
     encode_postponed(m, c);
     encode_histories(m, c);
     if (!halves_empty(&m->halves)) {
@@ -339,5 +343,9 @@ void machine_checkpoint(void *self, struct checkpoint *c)
     if (teams_exist(m)) {
         buf_put_u8(b, SECTION_TEAMS);
         teams_encode(m, b, f);
+    }
+    if (m->accounting) {
+        buf_put_u8(b, SECTION_ACCOUNTING);
+        accounting_encode(m, c);
     }
 }

@@ -6,9 +6,9 @@
 #include "base/reader.h"
 #include "replication/store/store.h"
 
-enum { MACHINE_VERSION = 1 };
+enum { MACHINE_VERSION = 1, MACHINE_VERSION_ACCOUNTING = 2 /* from feature level 5 on */ };
 /* What may stand behind the rest, each at most once, in this order. */
-enum section { SECTION_HALVES = 1, SECTION_LOGS = 2, SECTION_TEAMS = 3 };
+enum section { SECTION_HALVES = 1, SECTION_LOGS = 2, SECTION_TEAMS = 3, SECTION_ACCOUNTING = 4 };
 enum page_kind { PAGE_SLOTTED = 0, PAGE_INDEXED = 1, PAGE_INDEXED_KEYED = 2 };
 enum {
     SLOT_FLAG_UNACKED = 1,

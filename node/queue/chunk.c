@@ -1,6 +1,5 @@
 /* Contents of messages as bytes; chunks: runs of commands with consecutive numbers. */
 #include "node/queue/command.h"
-#include "node/queue/replay.h"
 
 /* --- contents --- */
 
@@ -67,7 +66,7 @@ bool chunk_known(struct slice bytes)
 
 bool command_known(uint8_t type)
 {
-    return (type >= COMMAND_ENQUEUE && type <= COMMAND_REPLAY) || type == COMMAND_TOPOLOGY || type == COMMAND_NOTHING;
+    return (type >= COMMAND_ENQUEUE && type <= COMMAND_FORWARDED) || type == COMMAND_TOPOLOGY || type == COMMAND_NOTHING;
 }
 
 void chunk_cursor_init(struct chunk_cursor *c, const struct chunk *chunk)

@@ -183,6 +183,7 @@ void command_configure_encode(struct chunk_writer *w, const struct command_confi
     struct buf payload = {0};
     buf_put_le64(&payload, c->queue);
     queue_settings_encode(&payload, &c->settings);
+    if (c->topology_index) buf_put_le64(&payload, c->topology_index);
     chunk_writer_begin_command(w, 0, COMMAND_CONFIGURE, payload.size);
     buf_put_slice(&w->bytes, buf_slice(&payload));
     buf_close(&payload);
@@ -192,7 +193,10 @@ bool command_configure_decode(struct slice payload, struct command_configure *c)
 {
     struct reader r = reader_of(payload);
     c->queue = reader_le64(&r);
-    return queue_settings_decode(&r, &c->settings) && !reader_left(&r) && c->queue > 0;
+    bool valid = queue_settings_decode(&r, &c->settings);
+    c->topology_index = reader_left(&r) ? reader_le64(&r) : 0;
+    if (c->settings.origin.queue.data && !c->topology_index) return false;
+    return valid && !r.failed && !reader_left(&r) && c->queue > 0;
 }
 
 void command_empty_encode(struct chunk_writer *w, uint8_t type)
@@ -202,12 +206,14 @@ void command_empty_encode(struct chunk_writer *w, uint8_t type)
 
 void command_history_encode(struct chunk_writer *w, uint8_t type, const struct command_history *c)
 {
-    chunk_writer_begin_command(w, 0, type, 4 + c->vhost.size + c->exchange.size + 8 + c->destination.size);
+    size_t size = 4 + c->vhost.size + c->exchange.size + 8 + c->destination.size + (c->owner ? 8 : 0);
+    chunk_writer_begin_command(w, 0, type, size);
     buf_put_short(&w->bytes, c->vhost);
     buf_put_short(&w->bytes, c->exchange);
     buf_put_le64(&w->bytes, c->queue);
     buf_put_le16(&w->bytes, (uint16_t)c->destination.size);
     buf_put_slice(&w->bytes, c->destination);
+    if (c->owner) buf_put_le64(&w->bytes, c->owner);
 }
 
 bool command_history_decode(struct slice payload, struct command_history *c)
@@ -217,6 +223,7 @@ bool command_history_decode(struct slice payload, struct command_history *c)
     c->exchange = reader_bytes(&r, reader_u8(&r));
     c->queue = reader_le64(&r);
     c->destination = reader_bytes(&r, reader_le16(&r));
+    c->owner = reader_left(&r) ? reader_le64(&r) : 0;
     return !r.failed && !reader_left(&r) && c->destination.size <= UINT8_MAX;
 }
 

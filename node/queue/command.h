@@ -52,6 +52,12 @@ enum command_type {
     COMMAND_TEAM_LEAVE = 26,   /* it goes, or has stopped for another; not replied */
     /* from the system, from level 3 on: move.h */
     COMMAND_MOVE = 24, /* messages of a queue go into another one */
+    /* from the system, from level 5 on */
+    COMMAND_SYNC = 28,      /* topology_sync.h */
+    COMMAND_FORGET = 29,    /* topology_sync.h */
+    COMMAND_ROUTE = 30,     /* forward_command.h */
+    COMMAND_FORWARD = 31,   /* forward_command.h */
+    COMMAND_FORWARDED = 32, /* forward_command.h */
     /* meta group (node/meta): payload is a router/topology_command */
     COMMAND_TOPOLOGY = 64, /* replied */
     COMMAND_NOTHING = 65,  /* a committed round trip ("refresh"); replied */
@@ -82,6 +88,9 @@ enum {
     ENQUEUE_MARKED = 2,       /* marks stand before the content */
     ENQUEUE_WHOLE = 4,        /* all of the queues take it, or none */
     ENQUEUE_MANY = 8,         /* as many queues as there are; a program of level 1 refuses it */
+    /* Only in COMMAND_FORWARD, where ENQUEUE_WHOLE means that the message waits while its queue is full. */
+    ENQUEUE_WAITS = 16,       /* as ENQUEUE_WHOLE, unless the queue dead-letters what it rejects */
+    ENQUEUE_JUDGED = 32,      /* it has been in a queue before, so its key does not make it a duplicate */
     ENQUEUE_QUEUES_MAX = 4096 /* queues of one group in one command, without that flag */
 };
 
@@ -130,6 +139,7 @@ struct enqueue_store {
     uint8_t kind;
     uint64_t value;
     struct slice exchange;
+    uint64_t owner; /* the ID of the exchange; for a half message, of its vhost. 0 if that predates level 5 */
 };
 void enqueue_marks_put(struct buf *b, const struct enqueue_marks *m);
 bool enqueue_marks_read(struct reader *r, struct enqueue_marks *m);
@@ -232,15 +242,23 @@ struct queue_settings {
     struct slice dead_letter_exchange;
     struct slice dead_letter_routing_key; /* data NULL: keep the message's */
     struct slice message_group;           /* the header whose value holds messages together; data NULL: none */
+    /* What dead letters need once the queue is deleted. Only with a dead-letter exchange, and from level 5 on. */
+    struct queue_origin {
+        struct slice vhost, queue; /* queue.data is NULL if there is no origin */
+        uint64_t vhost_id;
+        bool at_least_once;
+    } origin;
 };
 struct command_configure {
     uint64_t queue;
     struct queue_settings settings;
+    uint64_t topology_index; /* that the settings come from; 0 before level 5 */
 };
 struct command_history {
     struct slice vhost, exchange;
     uint64_t queue;           /* BIND: where to; 0: to an exchange */
     struct slice destination; /* BIND: its name */
+    uint64_t owner;           /* BIND: the ID of the exchange */
 };
 struct command_node_down {
     uint8_t node;
@@ -262,6 +280,9 @@ struct command_dead_letter_again {
     struct slice targets; /* le64 ids of queues; empty: by its route, as before */
 };
 
+/* Returns settings that own copies of their names; queue_settings_free() frees these. */
+struct queue_settings queue_settings_copy(const struct queue_settings *s);
+void queue_settings_free(struct queue_settings *s);
 void queue_settings_encode(struct buf *b, const struct queue_settings *s);
 bool queue_settings_decode(struct reader *r, struct queue_settings *s);
 

@@ -50,11 +50,7 @@ static void purge_page(struct queue_machine *m, struct queue *q, uint8_t level, 
     for (uint64_t number = first; number < first + PAGE_SLOTS && l->ready; number++) {
         struct slot *slot = level_slot(l, number, m->store);
         if (!slot || slot->state != SLOT_READY) continue;
-        q->ready--;
-        q->ready_bytes -= slot->content.body;
-        q->expiring -= slot->expires_ms != 0;
-        queue_forget(q, level, number);
-        level_remove(l, number, slot, m->store);
+        message_remove(m, q, queue_take(q, level, number, slot), REMOVED_PURGED);
     }
 }
 
@@ -64,7 +60,7 @@ static uint64_t purge_level(struct queue_machine *m, struct queue *q, uint8_t le
     uint64_t before = l->ready;
     for (uint64_t first = l->front / PAGE_SLOTS * PAGE_SLOTS; l->ready && first < l->next; first += PAGE_SLOTS) {
         struct page *p = level_page(l, first);
-        if (p && page_may_go_unread(p)) queue_drop_page(m, q, level, p);
+        if (p && page_may_go_unread(p)) queue_drop_page(m, q, level, p, REMOVED_PURGED);
         else if (p && p->ready) purge_page(m, q, level, first);
     }
     return before - l->ready;
@@ -81,22 +77,37 @@ static void purge(struct queue_machine *m, struct machine_port *port, const stru
     reply(port, command, q ? REPLY_OK : REPLY_NOT_FOUND, count, 0, effects);
 }
 
+/* Under a condition the topology comes second. The leader sees to that, in case the client's node fails. */
+static void delete_in_topology(const struct command_delete *d, struct effects *effects)
+{
+    if (effects && d->flags) effects_add(effects, EFFECT_QUEUE_UNUSED, 0)->queue = d->queue;
+}
+
 static void delete_queue(struct queue_machine *m, struct machine_port *port, const struct command *command,
                          struct effects *effects)
 {
     struct command_delete d;
-    struct queue *q = command_delete_decode(command->payload, &d) ? queue_find(m, d.queue) : NULL;
+    bool valid = command_delete_decode(command->payload, &d);
+    struct queue *q = valid ? queue_find(m, d.queue) : NULL;
     if (!q) {
         reply(port, command, REPLY_NOT_FOUND, 0, 0, effects);
+        if (valid && d.flags && m->accounting && !tombstone_exists(m, d.queue)) { /* It may be about to be created. */
+            tombstone_create(m, d.queue, NULL);
+            delete_in_topology(&d, effects);
+        }
     } else if ((d.flags & DELETE_IF_UNUSED) && q->consumer_count) {
         reply(port, command, REPLY_IN_USE, 0, 0, effects);
-    } else if ((d.flags & DELETE_IF_EMPTY) && q->ready + q->delayed_count) {
+    } else if ((d.flags & DELETE_IF_EMPTY) && q->ready + q->delayed_count + (m->accounting ? queue_stream_messages(q) : 0)) {
         reply(port, command, REPLY_NOT_EMPTY, 0, 0, effects);
     } else {
         uint64_t ready = q->ready + q->delayed_count;
+        if (m->accounting) tombstone_create(m, q->id, &q->inbox);
+        former_route_keep(m, q);
         queue_drop(m, q, effects);
         reply(port, command, REPLY_OK, ready, 0, effects);
+        if (m->accounting) delete_in_topology(&d, effects);
     }
+    if (valid && !port) tombstone_confirm(m, d.queue);
 }
 
 /* Whoever declares a queue that is about to go must not count on it: the reply names it. */
@@ -110,6 +121,27 @@ static uint64_t messages_of(const struct queue *q)
     return q->settings.is_log ? q->log->next - log_first(q->log) : q->ready;
 }
 
+/* A declare that meets a deleted queue is answered once the topology has dropped it too (node/leader/doomed.c). */
+static void reply_missing(const struct queue_machine *m, struct machine_port *port, const struct command *command,
+                          uint64_t queue, struct effects *effects)
+{
+    reply(port, command, REPLY_NOT_FOUND, 0, 0, effects);
+    if (port && effects && tombstone_is_open(m, queue)) effects->items[effects->count - 1].queue = queue;
+}
+
+static void change_settings(struct queue_machine *m, struct queue *q, const struct command_configure *c)
+{
+    bool regroup = !slice_equal(q->settings.message_group, c->settings.message_group);
+    uint64_t in_stream = queue_stream_messages(q);
+    queue_set(m, q, &c->settings);
+    q->topology_index = c->topology_index;
+    if (queue_stream_messages(q) > in_stream) ledger_accept(m, q, queue_stream_messages(q) - in_stream);
+    else ledger_remove(m, q, REMOVED_RETENTION, in_stream - queue_stream_messages(q));
+    if (regroup) groups_look_anew(m, q);
+}
+
+/* Settings from a topology older than one that the group has acted on change nothing, and create nothing: the queue
+ * may have been deleted since. Before level 5 all topology indexes are 0. */
 static void configure(struct queue_machine *m, struct machine_port *port, const struct command *command,
                       struct effects *effects)
 {
@@ -118,20 +150,25 @@ static void configure(struct queue_machine *m, struct machine_port *port, const 
         reply(port, command, REPLY_INVALID, 0, 0, effects);
         return;
     }
+    if (c.topology_index) machine_begin_accounting(m);
     struct queue *q = queue_find(m, c.queue);
+    bool outdated = c.topology_index < m->topology_index || (q && c.topology_index < q->topology_index);
+    if (!q && (outdated || tombstone_exists(m, c.queue))) {
+        reply_missing(m, port, command, c.queue, effects);
+        return;
+    }
     if (!q) {
         q = queue_make(m, c.queue);
         q->dead_pending = dead_letters_from(m, c.queue);
+        q->ledger.accepted = q->dead_pending;
     }
-    bool regroup = !slice_equal(q->settings.message_group, c.settings.message_group);
-    queue_set(m, q, &c.settings);
-    if (regroup) groups_look_anew(m, q);
+    if (!outdated) change_settings(m, q, &c);
     queue_used(m, q);
     log_retain(m, q);
     consumers_watch(m, q);
     capacity_block(m, q, false); /* single active consumer may have gone */
     pump(m, q, effects);
-    drop_heads(m, q, effects);
+    if (!outdated) drop_heads(m, q, effects);
     reply(port, command, REPLY_OK, messages_of(q), q->consumer_count, effects);
     if (port) tell_doomed(q, effects);
 }
@@ -141,8 +178,12 @@ static void stat(struct queue_machine *m, struct machine_port *port, const struc
 {
     uint64_t id;
     struct queue *q = command_queue_decode(command->payload, &id) ? queue_find(m, id) : NULL;
-    if (q) queue_used(m, q);
-    reply(port, command, q ? REPLY_OK : REPLY_NOT_FOUND, q ? messages_of(q) : 0, q ? q->consumer_count : 0, effects);
+    if (!q) {
+        reply_missing(m, port, command, id, effects);
+        return;
+    }
+    queue_used(m, q);
+    reply(port, command, REPLY_OK, messages_of(q), q->consumer_count, effects);
     if (port) tell_doomed(q, effects);
 }
 
@@ -181,7 +222,23 @@ static void system_command(struct queue_machine *m, const struct command *comman
     struct command_node_down down;
     struct command_node_silent silent;
     struct command_history history;
+    if (command->type >= COMMAND_SYNC && command->type <= COMMAND_FORWARDED) machine_begin_accounting(m);
     switch (command->type) {
+    case COMMAND_SYNC:
+        sync_apply(m, command, effects);
+        return;
+    case COMMAND_FORGET:
+        forget_apply(m, command);
+        return;
+    case COMMAND_ROUTE:
+        outbox_route(m, command, effects);
+        return;
+    case COMMAND_FORWARD:
+        inbox_receive(m, command, chunk, effects);
+        return;
+    case COMMAND_FORWARDED:
+        outbox_forwarded(m, command, effects);
+        return;
     case COMMAND_NODE_DOWN:
         if (command_node_down_decode(command->payload, &down))
             port_table_node_down(&m->ports, down.node, down.epoch, effects);

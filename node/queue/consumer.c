@@ -50,6 +50,7 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
     struct command_attach a;
     bool sound = command_attach_decode(command->payload, &a) && !consumer_find(port, a.consumer);
     struct queue *q = sound ? queue_find(m, a.queue) : NULL;
+    if (q && q->unused_told && m->accounting) q = NULL; /* Its deletion is under way and cannot be called off. */
     uint8_t code = !sound ? REPLY_INVALID : !q ? REPLY_NOT_FOUND : refusal(q, &a);
     port_table_reply(&port->base, command->number, code, 0, 0, (struct slice){0}, effects);
     if (code) return;

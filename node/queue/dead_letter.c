@@ -2,12 +2,16 @@
  * targets have them (at least once); the leader's shell publishes them (node/leader/dead_letter.c). */
 #include "node/queue/machine_internal.h"
 
-static void emit(const struct dead_letter_record *d, struct effects *effects)
+enum { NUMBERS_PER_MS_BITS = 16 };
+#define NUMBERED_MS_MAX (UINT64_C(1) << 46)
+
+void dead_letter_emit(const struct dead_letter_record *d, struct effects *effects)
 {
     struct effect *e = effects_add(effects, EFFECT_DEAD_LETTER, 0);
     e->number = d->number;
     e->queue = d->queue;
     e->code = d->reason;
+    e->b = d->owner;
     e->content = stored_part(&d->content);
     e->location = d->content.where;
     if (e->content.blob) effects_hold(effects, e->content.blob);
@@ -24,9 +28,13 @@ static void emit(const struct dead_letter_record *d, struct effects *effects)
 
 void dead_letter_append(struct queue_machine *m, struct dead_letter_record *d, struct effects *effects)
 {
+    /* A target skips the numbers that it has taken. Numbers follow the clock, so that a group which an operator has
+     * recovered from an older replica does not use them again. */
+    uint64_t floor = m->accounting && m->now_ms < NUMBERED_MS_MAX ? m->now_ms << NUMBERS_PER_MS_BITS : 0;
+    if (m->dead_number < floor) m->dead_number = floor;
     d->number = ++m->dead_number;
     list_append(&m->dead, &d->link);
-    if (effects) emit(d, effects);
+    if (effects) dead_letter_emit(d, effects);
 }
 
 void dead_letter_name(struct dead_letter_record *d, struct slice vhost, struct slice exchange)
@@ -55,21 +63,40 @@ void dead_letter_free(struct queue_machine *m, struct dead_letter_record *d)
     if (!d->pending) mem_free(d); /* else a checkpoint is still at it, which frees it */
 }
 
+void record_remove(struct queue_machine *m, struct dead_letter_record *d, enum removal_reason reason)
+{
+    CHECK(!d->lanes);
+    if (record_is_message(d)) ledger_remove(m, queue_find(m, d->queue), reason, 1);
+    if (d->queue) forwarding_ends(m, d->queue);
+    dead_letter_free(m, d);
+}
+
+void record_delivered(struct queue_machine *m, struct dead_letter_record *d, struct effects *effects)
+{
+    bool dead = d->reason < DEAD_LETTER_REASONS;
+    m->figures.dead_confirmed += effects && dead;
+    record_remove(m, d, dead ? REMOVED_DEAD_LETTERED : d->queue ? REMOVED_MOVED : REMOVED_FORWARDED);
+}
+
 void bury_content(struct queue_machine *m, struct queue *q, struct stored content, uint8_t reason,
                   struct effects *effects)
 {
+    static const enum removal_reason removals[DEAD_LETTER_REASONS] = {[DEAD_REJECTED] = REMOVED_REJECTED,
+                                                                      [DEAD_EXPIRED] = REMOVED_EXPIRED,
+                                                                      [DEAD_MAXLEN] = REMOVED_LENGTH_LIMIT,
+                                                                      [DEAD_DELIVERY_LIMIT] = REMOVED_DELIVERY_LIMIT};
     bool kept = q->settings.has_dead_letter_exchange;
-    if (effects && reason < DEAD_LETTER_REASONS)
-        m->figures.dead[kept][reason]++; /* once in the cluster: by the leader */
+    CHECK(reason < DEAD_LETTER_REASONS);
+    if (effects) m->figures.dead[kept][reason]++; /* once in the cluster: by the leader */
     if (!kept) {
-        stored_drop(&content, m->store);
+        message_remove(m, q, content, removals[reason]);
         return;
     }
     struct dead_letter_record *d = mem_zalloc(sizeof *d);
     d->queue = q->id;
     d->reason = reason;
     d->content = content;
-    q->dead_pending++;
+    forwarding_begins(m, q);
     dead_letter_append(m, d, effects);
 }
 
@@ -98,6 +125,7 @@ uint64_t dead_letters_from(const struct queue_machine *m, uint64_t queue)
 {
     uint64_t count = 0;
     LIST_FOR(&m->dead, link) count += LIST_ITEM(link, struct dead_letter_record, link)->queue == queue;
+    LIST_FOR(&m->outbox.routed, link) count += LIST_ITEM(link, struct dead_letter_record, link)->queue == queue;
     for (size_t i = 0; i < m->postponed_count; i++) count += m->postponed[i]->queue == queue;
     return count;
 }
@@ -111,11 +139,8 @@ void dead_lettered(struct queue_machine *m, const struct command *command, struc
         struct dead_letter_record *d = LIST_ITEM(link, struct dead_letter_record, link);
         if (d->number > c.last) return;
         if (d->number < c.first) continue;
-        struct queue *q = queue_find(m, d->queue);
-        if (q) q->dead_pending--;
-        m->figures.dead_confirmed += effects && d->reason < DEAD_LETTER_REASONS;
         list_remove(&d->link);
-        dead_letter_free(m, d);
+        record_delivered(m, d, effects);
     }
 }
 
@@ -145,6 +170,16 @@ void queue_machine_dead_letters(struct queue_machine *m, uint64_t after, size_t 
         struct dead_letter_record *d = LIST_ITEM(link, struct dead_letter_record, link);
         if (d->number <= after) continue;
         if (count++ == count_max) return;
-        emit(d, effects);
+        dead_letter_emit(d, effects);
     }
+}
+
+uint64_t queue_machine_first_unrouted(const struct queue_machine *m)
+{
+    return list_empty(&m->dead) ? UINT64_MAX : LIST_ITEM(m->dead.next, struct dead_letter_record, link)->number;
+}
+
+uint64_t queue_machine_legacy_number(const struct queue_machine *m)
+{
+    return m->accounting ? m->legacy_number : UINT64_MAX;
 }

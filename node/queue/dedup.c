@@ -130,6 +130,11 @@ void dedup_note(struct dedup *d, const struct queue_settings *s, const struct en
     if (s->deduplicates) map_u64_set(&d->places, place, recall_add(&d->held, m->key, place));
 }
 
+void dedup_hold(struct dedup *d, struct slice key, uint64_t place)
+{
+    if (!recall_find(&d->held, key)) map_u64_set(&d->places, place, recall_add(&d->held, key, place));
+}
+
 void dedup_gone(struct dedup *d, uint64_t place)
 {
     struct recall_entry *e = d->places.count ? map_u64_remove(&d->places, place) : NULL;

@@ -38,6 +38,8 @@ bool dedup_knows(const struct dedup *d, const struct queue_settings *s, const st
 /* The queue took it, at this place. */
 void dedup_note(struct dedup *d, const struct queue_settings *s, const struct enqueue_marks *m, bool windowed,
                 uint64_t place, uint64_t now_ms);
+/* A forwarded message with this key lies at `place`. It holds the key unless another message does. */
+void dedup_hold(struct dedup *d, struct slice key, uint64_t place);
 void dedup_gone(struct dedup *d, uint64_t place); /* the message there leaves the queue */
 size_t dedup_count(const struct dedup *d);        /* keys and producers */
 

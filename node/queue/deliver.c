@@ -62,6 +62,7 @@ void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t 
     e->consumer = item->consumer;
     e->queue = item->queue;
     e->redelivered = slot->redelivered;
+    e->code = q->dedup && recall_count(&q->dedup->held) ? DELIVER_ACK_AT_ONCE : 0;
     e->a = q->ready;
     e->b = slot->delivery_count;
     e->content = stored_part(&slot->content);
@@ -144,7 +145,7 @@ void trim_stirred(struct queue_machine *m, struct effects *effects)
 {
     for (size_t i = 0; i < m->stirred_count; i++) {
         struct queue *q = queue_find(m, m->stirred[i]);
-        if (q) drop_heads(m, q, effects);
+        if (q && !q->suspended) drop_heads(m, q, effects);
     }
 }
 

@@ -138,6 +138,7 @@ uint64_t machine_digest(void *self)
     buf_put_le64(&b, digest_postponed(m));
     digest_histories(&b, m);
     buf_put_le64(&b, halves_digest(&m->halves));
+    accounting_digest(m, &b);
     uint64_t value = hash_slice(buf_slice(&b));
     buf_close(&b);
     return value;

@@ -24,7 +24,14 @@ enum effect_type {
                             delete it */
     EFFECT_TOPOLOGY,     /* meta group, on EVERY replica: this topology command was applied at `number` = index */
     EFFECT_ACTIVATE, /* port: reader `consumer` of a team (team.h) is active from here on (code 1), or is to stop (0) */
+    /* The forwarding protocol (forward_command.h), from level 5 on */
+    EFFECT_FORWARDED, /* source group: target `queue` has its messages up to `number`; the batch ended with `a` */
+    EFFECT_LANE,      /* broker: the lane to target `queue` in group `a` has messages */
+    EFFECT_UNROUTED,  /* broker: a message was routed, and more are unrouted */
 };
+
+/* The `code` of EFFECT_DELIVER: the ack frees a deduplication key that a publish may need, so do not defer it. */
+enum { DELIVER_ACK_AT_ONCE = 1 };
 
 enum { APPLIED_CLOSE = 1 };
 
@@ -72,7 +79,7 @@ struct effect {
     uint64_t dseq;
     uint64_t queue;
     uint64_t a, b; /* reply: counts (ready, consumers) or topology results; deliver: a = ready messages left in the
-                      queue (get-ok), b = delivery count */
+                      queue (get-ok), b = delivery count; dead letter: b = dead_letter_record.owner */
     struct part content;      /* deliver, dead letter: encoded content; .blob NULL: it lies in a segment ... */
     struct location location; /* ... here. topology: content is the command's bytes */
     struct slice text;        /* reply, dead letter: borrowed until effects_clear() */

@@ -29,7 +29,7 @@ static void drop_head_pages(struct queue_machine *m, struct queue *q, uint8_t le
     for (; !q->settings.has_dead_letter_exchange; first += PAGE_SLOTS) {
         struct page *p = level_page(q->levels[level], first);
         if (!p || !page_may_go_unread(p) || !over_length(&q->settings, q->ready - PAGE_SLOTS, q->ready_bytes - p->bytes)) return;
-        queue_drop_page(m, q, level, p);
+        queue_drop_page(m, q, level, p, REMOVED_LENGTH_LIMIT);
         if (effects) m->figures.dead[false][DEAD_MAXLEN] += PAGE_SLOTS;
     }
 }
@@ -59,7 +59,16 @@ static void note_marks(struct queue_machine *m, struct queue *q, const struct co
     bool keyed = marks->key.data && (windowed || q->settings.deduplicates);
     if (!keyed && !marks->producer.data) return;
     if (!q->dedup) q->dedup = dedup_create();
-    dedup_note(q->dedup, &q->settings, marks, windowed, dedup_place(level, number), m->now_ms);
+    uint64_t place = dedup_place(level, number);
+    if (!(c->flags & ENQUEUE_JUDGED)) dedup_note(q->dedup, &q->settings, marks, windowed, place, m->now_ms);
+    else if (keyed && q->settings.deduplicates) dedup_hold(q->dedup, marks->key, place);
+}
+
+static bool is_duplicate(const struct queue_machine *m, const struct queue *q, const struct command_enqueue *c,
+                         bool windowed)
+{
+    if (!q->dedup || (c->flags & (ENQUEUE_MARKED | ENQUEUE_JUDGED)) != ENQUEUE_MARKED) return false;
+    return dedup_knows(q->dedup, &q->settings, &c->marks, windowed, m->now_ms);
 }
 
 static void note_group(const struct queue *q, struct level *l, uint64_t number, const struct stored *content)
@@ -84,6 +93,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
     q->ready++;
     q->ready_bytes += content->body;
     q->counts.enqueued++;
+    ledger_accept(m, q, 1);
     m->unsaved_weight += content->size + MESSAGE_OVERHEAD;
     m->awaited += q->consumer_count > 0;
     if (c->flags & ENQUEUE_MARKED) note_marks(m, q, c, windowed, level_of(q, c), number);
@@ -106,6 +116,7 @@ static bool put_if_room(struct queue_machine *m, struct queue *q, const struct c
     }
     if (q->settings.overflow == OVERFLOW_REJECT_PUBLISH_DLX) {
         blob_ref(content->blob);
+        ledger_accept(m, q, 1);
         bury_content(m, q, *content, DEAD_MAXLEN, effects);
     }
     return false;
@@ -116,7 +127,8 @@ static bool put_or_refuse(struct queue_machine *m, struct queue *q, const struct
                           const struct stored *content, bool windowed, struct effects *effects)
 {
     bool marked = c->flags & ENQUEUE_MARKED;
-    if (marked && q->dedup && dedup_knows(q->dedup, &q->settings, &c->marks, windowed, m->now_ms)) {
+    if (is_duplicate(m, q, c, windowed)) {
+        ledger_discard_arrival(m, q, REMOVED_DUPLICATE, 1);
         m->figures.repeats += effects != NULL;
         return true;
     }
@@ -136,8 +148,7 @@ static bool would_take(struct queue_machine *m, struct queue *q, const struct co
                        bool windowed)
 {
     if (q->settings.is_log) return (c->flags & ENQUEUE_MARKED) && c->marks.entry.data;
-    if ((c->flags & ENQUEUE_MARKED) && q->dedup && dedup_knows(q->dedup, &q->settings, &c->marks, windowed, m->now_ms))
-        return true;
+    if (is_duplicate(m, q, c, windowed)) return true;
     return !level_full(queue_level(q, level_of(q, c))) &&
            (q->settings.overflow == OVERFLOW_DROP_HEAD || !is_full(q, body));
 }
@@ -157,14 +168,26 @@ static bool all_would_take(struct queue_machine *m, const struct command_enqueue
     return true;
 }
 
-static void keep(struct queue_machine *m, const struct command_enqueue *c, const struct stored *content)
+static void keep(struct queue_machine *m, const struct command_enqueue *c, const struct stored *content,
+                 const struct content *parsed)
 {
     struct reader r = reader_of(c->marks.stores);
     struct enqueue_store store;
     while (enqueue_store_next(&r, &store)) {
-        if (store.kind == ENQUEUE_STORE_DELAY) postpone(m, c->marks.vhost, &store, content);
-        else history_keep(m, c->marks.vhost, &store, content);
+        if (store.owner) machine_begin_accounting(m);
+        if (store.kind != ENQUEUE_STORE_DELAY) history_keep(m, c->marks.vhost, &store, content);
+        else if (!postponed_is_duplicate(m, &c->marks, &store, parsed->routing_key))
+            postpone(m, c->marks.vhost, &store, content);
+        else ledger_discard_arrival(m, NULL, REMOVED_DUPLICATE, 1);
     }
+}
+
+static struct stored content_in(struct part chunk, const struct command_enqueue *c, const struct content *parsed)
+{
+    return (struct stored){.blob = chunk.blob,
+                           .offset = (uint32_t)(c->content.data - chunk.blob->data),
+                           .size = (uint32_t)c->content.size,
+                           .body = (uint32_t)parsed->body.size};
 }
 
 /* Dead letters and delayed messages, which groups send to each other, were taken before. */
@@ -182,10 +205,8 @@ void enqueue(struct queue_machine *m, struct machine_port *port, const struct co
         if (port) port_table_refuse(&port->base, command->number, effects); /* a confirm would be a lie */
         return;
     }
-    struct stored content = {.blob = chunk.blob,
-                             .offset = (uint32_t)(c.content.data - chunk.blob->data),
-                             .size = (uint32_t)c.content.size,
-                             .body = (uint32_t)parsed.body.size};
+    struct stored content = content_in(chunk, &c, &parsed);
+    c.flags &= (uint8_t)~ENQUEUE_JUDGED;
     bool refused = false;
     if (command->payload.size <= SMALL_MESSAGE_MAX) m->small_bytes += command->payload.size;
     if ((c.flags & ENQUEUE_WHOLE) && !all_would_take(m, &c, content.body)) {
@@ -193,11 +214,53 @@ void enqueue(struct queue_machine *m, struct machine_port *port, const struct co
         return;
     }
     if (c.marks.half.verb) refused = !half_take(m, &c, &content, &parsed, effects);
-    else if (c.marks.store_count) keep(m, &c, &content);
+    else if (c.marks.store_count) keep(m, &c, &content, &parsed);
     struct reader ids = reader_of(c.queue_ids);
     for (uint32_t i = 0; i < c.queue_count; i++) {
         struct queue *q = queue_find(m, reader_le64(&ids));
         refused |= !q || is_closed(q, port) || !put_or_refuse(m, q, &c, &content, is_windowed(&c, i), effects);
     }
     if (refused && port) port_table_refuse(&port->base, command->number, effects);
+}
+
+/* --- forwarded messages --- */
+
+static bool waits_while_full(const struct queue *q, const struct command_enqueue *c)
+{
+    bool dead_letters = q->settings.overflow == OVERFLOW_REJECT_PUBLISH_DLX && q->settings.has_dead_letter_exchange;
+    return (c->flags & ENQUEUE_WHOLE) || ((c->flags & ENQUEUE_WAITS) && !dead_letters);
+}
+
+/* A message that is larger than max-length-bytes would block its lane for ever, so an empty queue takes it. */
+static bool put_if_empty(struct queue_machine *m, struct queue *q, const struct command_enqueue *c,
+                         const struct stored *content, struct effects *effects)
+{
+    const struct queue_settings *s = &q->settings;
+    if (s->is_log || q->ready || !s->max_length || !s->max_length_bytes) return false;
+    if (level_full(queue_level(q, level_of(q, c)))) return false;
+    put(m, q, c, content, is_windowed(c, 0), effects);
+    if (q->log) log_keep(m, q, content);
+    return true;
+}
+
+bool enqueue_forwarded(struct queue_machine *m, struct queue *q, const struct command *command, struct part chunk,
+                       struct effects *effects)
+{
+    struct command_enqueue c;
+    struct content parsed;
+    if (!command_enqueue_decode(command->payload, &c) || !content_decode(c.content, &parsed)) return false;
+    struct stored content = content_in(chunk, &c, &parsed);
+    if (!q) {
+        if (!c.marks.store_count || c.marks.half.verb) return false;
+        keep(m, &c, &content, &parsed);
+        return true;
+    }
+    bool windowed = is_windowed(&c, 0);
+    if (waits_while_full(q, &c) && !would_take(m, q, &c, content.body, windowed))
+        return put_if_empty(m, q, &c, &content, effects);
+    uint64_t accepted = q->ledger.accepted;
+    if (put_or_refuse(m, q, &c, &content, windowed, effects)) return true;
+    if (waits_while_full(q, &c)) return false;
+    if (q->ledger.accepted == accepted) ledger_discard_arrival(m, q, REMOVED_LENGTH_LIMIT, 1);
+    return true;
 }

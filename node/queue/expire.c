@@ -35,7 +35,9 @@ static uint64_t unused_until(const struct queue *q)
 
 uint64_t timer_next(const struct queue *q)
 {
-    uint64_t at = least(least(retry_time(q), q->timeout_at_ms), least(unused_until(q), log_time(q)));
+    uint64_t at = least(retry_time(q), q->timeout_at_ms);
+    if (q->suspended) return at;
+    at = least(at, least(unused_until(q), log_time(q)));
     for (unsigned i = 0; q->expiring && i < q->level_count; i++)
         if (q->levels[i]) at = least(at, level_earliest(q->levels[i]));
     return at;
@@ -115,7 +117,7 @@ static void collect_due(struct queue_machine *m)
 
 void timers_run(struct queue_machine *m, struct effects *effects)
 {
-    size_t budget = EXPIRE_PAGES_MAX;
+    size_t budget = bound_or(m->bounds.expire_pages, EXPIRE_PAGES_MAX);
     postponed_due(m, effects);
     halves_due(m, effects);
     if (!m->timer_count || m->timers[0].at_ms > m->now_ms) return;
@@ -124,8 +126,8 @@ void timers_run(struct queue_machine *m, struct effects *effects)
         struct queue *q = queue_find(m, m->due[i]);
         retry_due(m, q);
         consumers_time_out(m, q, effects);
-        expire_messages(m, q, &budget, effects);
-        expire_queue(m, q, effects);
+        if (!q->suspended) expire_messages(m, q, &budget, effects);
+        if (!q->suspended) expire_queue(m, q, effects);
         log_retain(m, q);
         timer_set(m, q);
     }

@@ -105,10 +105,12 @@ struct half *half_make(const struct half_names *names)
 
 /* --- how it ends --- */
 
-static void remember(struct halves *all, struct slice key, uint8_t outcome)
+static void remember(struct queue_machine *m, const struct half *h, uint8_t outcome)
 {
-    recall_add(&all->settled, key, outcome);
-    if (recall_count(&all->settled) > HALF_SETTLED_MAX) recall_remove(&all->settled, recall_oldest(&all->settled));
+    struct recall *settled = &m->halves.settled;
+    recall_add(settled, h->names.key, h->letter->owner << 8 | outcome);
+    if (recall_count(settled) > bound_or(m->bounds.half_outcomes, HALF_SETTLED_MAX))
+        recall_remove(settled, recall_oldest(settled));
 }
 
 static void send_on(struct queue_machine *m, struct half *h, uint8_t reason, struct slice exchange,
@@ -125,12 +127,51 @@ static void send_on(struct queue_machine *m, struct half *h, uint8_t reason, str
 static void end(struct queue_machine *m, struct half *h, uint8_t outcome, struct effects *effects)
 {
     const struct half_names *names = &h->names;
-    remember(&m->halves, names->key, outcome);
+    remember(m, h, outcome);
     if (outcome == HALF_COMMITTED) send_on(m, h, DEAD_COMMITTED, names->exchange, effects);
     else if (outcome == HALF_GIVEN_UP && names->dead_letter_exchange.data)
         send_on(m, h, DEAD_GIVEN_UP, names->dead_letter_exchange, effects);
-    else dead_letter_free(m, h->letter);
+    else record_remove(m, h->letter, REMOVED_ROLLED_BACK);
     take_out(&m->halves, h);
+}
+
+/* --- deleted vhosts --- */
+
+void halves_forget(struct queue_machine *m, struct slice vhost, uint64_t below)
+{
+    struct halves *all = &m->halves;
+    size_t kept = 0;
+    for (size_t i = 0; i < all->count; i++) {
+        struct half *h = all->heap[i];
+        struct slice user, its_vhost, id;
+        half_key_read(h->names.key, &user, &its_vhost, &id);
+        if (h->letter->owner >= below || !slice_equal(its_vhost, vhost)) {
+            all->heap[kept++] = h;
+            continue;
+        }
+        record_remove(m, h->letter, REMOVED_EXCHANGE_DELETED);
+        map_str_remove(&all->open, h->names.key);
+        mem_free(h);
+    }
+    all->count = kept;
+    heap_build(&half_order, all->heap, kept);
+}
+
+/* Drops what an earlier vhost of the same name has left under `key`. Returns false if the key belongs to a later one. */
+static bool claim_key(struct queue_machine *m, struct slice key, uint64_t vhost_id)
+{
+    struct halves *all = &m->halves;
+    struct half *h = map_str_get(&all->open, key);
+    struct recall_entry *settled = h ? NULL : recall_find(&all->settled, key);
+    uint64_t holder = h ? h->letter->owner : settled ? settled->value >> 8 : vhost_id;
+    if (holder >= vhost_id) return holder == vhost_id;
+    if (h) {
+        record_remove(m, h->letter, REMOVED_EXCHANGE_DELETED);
+        take_out(all, h);
+    } else {
+        recall_remove(&all->settled, settled);
+    }
+    return true;
 }
 
 /* --- what messages want --- */
@@ -146,14 +187,14 @@ static struct slice present(struct slice name) /* an empty one, too, has an addr
     return name.data ? name : slice_str("");
 }
 
-static bool open_half(struct queue_machine *m, struct slice key, const struct enqueue_half *wish,
+static bool open_half(struct queue_machine *m, struct slice key, uint64_t vhost_id, const struct enqueue_half *wish,
                       const struct stored *content, const struct content *parsed)
 {
     struct halves *all = &m->halves;
     uint64_t likeness = likeness_of(parsed);
     const struct half *known = map_str_get(&all->open, key);
     if (known) return known->likeness == likeness;
-    if (recall_find(&all->settled, key) || all->count >= HALF_OPEN_MAX) return false;
+    if (recall_find(&all->settled, key) || all->count >= bound_or(m->bounds.half_open, HALF_OPEN_MAX)) return false;
     struct half *h = half_make(&(struct half_names){key, present(parsed->exchange), present(parsed->routing_key),
                                                     wish->check_queue, wish->dead_letter_exchange});
     h->serial = ++all->serial;
@@ -163,6 +204,8 @@ static bool open_half(struct queue_machine *m, struct slice key, const struct en
     h->checks = wish->checks;
     h->likeness = likeness;
     h->letter = mem_zalloc(sizeof *h->letter);
+    h->letter->owner = vhost_id;
+    ledger_accept(m, NULL, 1);
     h->letter->content = *content;
     blob_ref(content->blob);
     half_insert(all, h);
@@ -194,11 +237,12 @@ static bool is_wanted(uint8_t verb, uint8_t outcome)
 }
 
 /* The sender wants to read it: its own message goes back, with the outcome. */
-static void tell(struct queue_machine *m, struct slice vhost, const struct stored *content, uint8_t outcome,
-                 struct effects *effects)
+static void tell(struct queue_machine *m, struct slice vhost, uint64_t vhost_id, const struct stored *content,
+                 uint8_t outcome, struct effects *effects)
 {
     struct dead_letter_record *d = mem_zalloc(sizeof *d);
     d->reason = DEAD_OUTCOME;
+    d->owner = vhost_id;
     d->target = outcome;
     d->content = *content;
     blob_ref(content->blob);
@@ -211,13 +255,19 @@ bool half_take(struct queue_machine *m, const struct command_enqueue *c, const s
 {
     const struct enqueue_half *wish = &c->marks.half;
     struct buf key = {0};
+    struct reader stores = reader_of(c->marks.stores);
+    struct enqueue_store store;
     bool done;
+    CHECK(enqueue_store_next(&stores, &store));
+    if (store.owner) machine_begin_accounting(m);
     half_key_put(&key, wish->user, c->marks.vhost, wish->id);
-    if (wish->verb == HALF_KEEP) {
-        done = open_half(m, buf_slice(&key), wish, content, parsed);
+    if (!claim_key(m, buf_slice(&key), store.owner)) {
+        done = false;
+    } else if (wish->verb == HALF_KEEP) {
+        done = open_half(m, buf_slice(&key), store.owner, wish, content, parsed);
     } else {
         uint8_t outcome = answer(m, buf_slice(&key), wish->verb, effects);
-        if (wish->tell) tell(m, c->marks.vhost, content, outcome, effects);
+        if (wish->tell) tell(m, c->marks.vhost, store.owner, content, outcome, effects);
         done = is_wanted(wish->verb, outcome);
     }
     buf_close(&key);
@@ -241,6 +291,7 @@ static void ask(struct queue_machine *m, struct half *h, struct effects *effects
     struct dead_letter_record *d = mem_zalloc(sizeof *d);
     half_key_read(h->names.key, &user, &vhost, &id);
     d->reason = DEAD_QUESTION;
+    d->owner = h->letter->owner;
     d->target = half_question(h->asked, h->check_after_ms);
     d->content = dead_letter_copy(m, &h->letter->content);
     dead_letter_name(d, vhost, h->names.check_queue);
@@ -250,11 +301,25 @@ static void ask(struct queue_machine *m, struct half *h, struct effects *effects
 /* What is left over has its time in the past, and goes in the next turn. */
 void halves_due(struct queue_machine *m, struct effects *effects)
 {
-    for (size_t budget = HALF_DUE_MAX; budget && m->halves.count && halves_time(&m->halves) <= m->now_ms; budget--) {
+    size_t budget = bound_or(m->bounds.due_per_entry, HALF_DUE_MAX);
+    for (; budget && m->halves.count && halves_time(&m->halves) <= m->now_ms; budget--) {
         struct half *h = m->halves.heap[0];
         if (h->asked < h->checks) ask(m, h, effects);
         else end(m, h, HALF_GIVEN_UP, effects);
     }
+}
+
+/* If the time is over, the last status check has expired in its queue too, so it is sent again. */
+void halves_restart_last_checks(struct queue_machine *m)
+{
+    struct halves *all = &m->halves;
+    for (size_t i = 0; i < all->count; i++) {
+        struct half *h = all->heap[i];
+        if (h->asked < h->checks) continue;
+        if (h->asked && h->due_ms <= m->now_ms) h->asked--;
+        else h->due_ms = m->now_ms + h->check_after_ms;
+    }
+    heap_build(&half_order, all->heap, all->count);
 }
 
 /* --- for listings --- */
@@ -271,6 +336,7 @@ bool queue_machine_next_half(const struct queue_machine *m, size_t *cursor, stru
     *stat = (struct half_stat){.since_ms = h->since_ms,
                                .due_ms = h->due_ms,
                                .now_ms = m->now_ms,
+                               .vhost_id = h->letter->owner,
                                .asked = h->asked,
                                .checks = h->checks,
                                .bytes = h->letter->content.body,

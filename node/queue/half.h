@@ -31,7 +31,7 @@ struct halves {
     struct half **heap; /* the same, the next one that is due on top */
     size_t count, capacity;
     uint64_t serial;       /* of the newest */
-    struct recall settled; /* enum half_outcome */
+    struct recall settled; /* enum half_outcome in the lowest byte, the ID of the vhost above it */
 };
 
 void halves_init(struct halves *all);
@@ -41,6 +41,11 @@ void halves_close(struct halves *all);
 /* A half message, or how one's transaction ended. False: it is not as the message wants it, which is refused. */
 bool half_take(struct queue_machine *m, const struct command_enqueue *c, const struct stored *content,
                const struct content *parsed, struct effects *effects);
+
+/* Removes the open half messages of a deleted vhost: one of this name with an ID below `below`. */
+void halves_forget(struct queue_machine *m, struct slice vhost, uint64_t below);
+/* After an outage, gives each half message that has had its last status check the full time to be answered. */
+void halves_restart_last_checks(struct queue_machine *m);
 
 void halves_due(struct queue_machine *m, struct effects *effects);
 uint64_t halves_time(const struct halves *all); /* UINT64_MAX: nothing waits */

@@ -42,6 +42,7 @@ void halves_encode(struct queue_machine *m, struct checkpoint *c)
     for (size_t i = 0; i < all->count; i++) {
         encode(all->heap[i], b);
         checkpoint_encode_content(m, c, all->heap[i]->letter);
+        if (m->accounting) buf_put_varint(b, all->heap[i]->letter->owner);
         fiber_worked(f, COST_HALF);
     }
     recall_encode(&all->settled, b, f);
@@ -81,6 +82,7 @@ static void restore(struct queue_machine *m, struct reader *r)
     h->letter->content.where = restore_location(m, r);
     h->letter->content.size = h->letter->content.where.size;
     h->letter->content.body = body;
+    if (m->accounting) h->letter->owner = reader_varint(r);
     if (h->serial > m->halves.serial || !h->check_after_ms || h->check_after_ms > COMMAND_TIME_MS_MAX ||
         h->checks > HALF_CHECKS_MAX || h->asked > h->checks)
         reader_fail(r);
@@ -101,7 +103,7 @@ uint64_t halves_digest(const struct halves *all)
     uint64_t sum = all->serial;
     for (size_t i = 0; i < all->count; i++) {
         const struct half *h = all->heap[i];
-        uint64_t facts = h->serial ^ hash_u64(h->due_ms) ^ hash_u64(h->asked) ^ h->likeness;
+        uint64_t facts = h->serial ^ hash_u64(h->due_ms) ^ hash_u64(h->asked) ^ h->likeness ^ h->letter->owner;
         sum += hash_u64(facts ^ hash_slice(h->names.key));
     }
     recall_encode(&all->settled, &b, NULL);

@@ -46,6 +46,9 @@ void history_keep(struct queue_machine *m, struct slice vhost, const struct enqu
 {
     struct history *h = find(m, vhost, store->exchange);
     if (!h) h = history_make(m, vhost, store->exchange);
+    if (store->owner < h->owner) return; /* The exchange has been deleted and created again. */
+    while (store->owner > h->owner && h->count) drop_oldest(m, h);
+    h->owner = store->owner;
     struct dead_letter_record *d = mem_zalloc(sizeof *d);
     d->content = *content;
     blob_ref(content->blob);
@@ -63,7 +66,7 @@ struct stored dead_letter_copy(struct queue_machine *m, const struct stored *s)
 bool history_bind(struct queue_machine *m, const struct command_history *c, struct effects *effects)
 {
     struct history *h = find(m, c->vhost, c->exchange);
-    if (!h) return false;
+    if (!h || h->owner != c->owner) return false;
     LIST_FOR(&h->messages, link)
     {
         struct dead_letter_record *d = mem_zalloc(sizeof *d);
@@ -71,6 +74,7 @@ bool history_bind(struct queue_machine *m, const struct command_history *c, stru
         d->target = c->queue;
         d->content = dead_letter_copy(m, &LIST_ITEM(link, struct dead_letter_record, link)->content);
         dead_letter_name(d, c->vhost, c->destination);
+        ledger_accept(m, NULL, 1);
         dead_letter_append(m, d, effects);
     }
     return true;
@@ -88,6 +92,12 @@ void history_forget(struct queue_machine *m, const struct command_history *c)
 {
     struct history *h = find(m, c->vhost, c->exchange);
     if (h) drop(m, h);
+}
+
+void history_forget_older(struct queue_machine *m, const struct command_forget *c)
+{
+    struct history *h = find(m, c->vhost, c->exchange);
+    if (h && h->owner < c->below) drop(m, h);
 }
 
 void histories_clear(struct queue_machine *m)

@@ -24,7 +24,8 @@ static void fill(const struct queue_machine *m, const struct queue *q, struct qu
                              .capacity_permille = (uint64_t)(capacity_of(m, q) * 1000 + 0.5),
                              .deliveries_paused = q->settings.deliveries_paused,
                              .publishes_paused = q->settings.publishes_paused,
-                             .counts = q->counts};
+                             .counts = q->counts,
+                             .ledger = q->ledger};
     s->held_bytes = sizeof *q + (q->ready + q->unacked + q->delayed_count) * sizeof(struct slot);
     for (unsigned i = 0; i < q->level_count; i++)
         if (q->levels[i]) add_level(q->levels[i], s);

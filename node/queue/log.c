@@ -84,10 +84,12 @@ void log_retain(struct queue_machine *m, struct queue *q)
 {
     struct queue_log *l = q->log;
     int64_t bytes = bytes_kept(&q->settings);
-    if (!l) return;
+    if (!l || q->suspended) return;
+    uint64_t stored = queue_stream_messages(q);
     while (l->count && !log_is_kept(q)) drop_oldest(l);
     while (l->count > 1 && bytes >= 0 && l->bytes > (uint64_t)bytes) drop_oldest(l);
     while (is_too_old(m, q)) drop_oldest(l);
+    ledger_remove(m, q, REMOVED_RETENTION, stored - queue_stream_messages(q));
     if (q->settings.log_age_ms >= 0) timer_set(m, q);
 }
 
@@ -148,6 +150,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_a
     run_append(r->run, &line, (struct part){chunk.blob, offset, (uint32_t)size});
     count(l, r, m->now_ms, s->messages, size);
     q->counts.enqueued += s->messages;
+    ledger_accept(m, q, s->messages);
     *s = (struct stretch){0};
 }
 
@@ -180,8 +183,8 @@ static void put_entries(struct queue_machine *m, struct queue *q, const struct c
     for (const uint8_t *from = r.at; run_entry_next(&r, &e); from = r.at) {
         bool repeated = known && is_repeated(m, q, c->producer, reader_le64(&ids));
         if (repeated || e.packed || s.packed || s.entries == RUN_ENTRIES_MAX) put(m, q, c, chunk, &s, 0);
-        if (repeated) continue;
-        extend(&s, from, r.at, &e);
+        if (repeated) ledger_discard_arrival(m, q, REMOVED_DUPLICATE, e.messages);
+        else extend(&s, from, r.at, &e);
     }
     put(m, q, c, chunk, &s, c->originals.size);
 }

@@ -10,9 +10,12 @@
 #include "node/queue/groups.h"
 #include "node/queue/half.h"
 #include "node/queue/log.h"
+#include "node/queue/outbox.h"
 #include "node/queue/page.h"
 #include "node/queue/port_table.h"
 #include "node/queue/queue_machine.h"
+#include "node/queue/tombstone.h"
+#include "node/queue/topology_sync.h"
 
 struct machine_port;
 
@@ -65,6 +68,10 @@ struct queue {
     uint64_t used_ms;       /* x-expires counts from here */
     uint64_t timeout_at_ms; /* no consumer has held a message for too long before; UINT64_MAX: none will */
     uint64_t timer_ms;      /* earliest time in the heap for this queue; 0: none */
+    struct ledger_counts ledger;
+    struct inbox inbox;
+    uint64_t topology_index; /* that the settings come from */
+    bool suspended;          /* the settings may be outdated (topology_sync.h) */
 };
 
 /* Unacked deliveries of a port by dseq, in chunks, so that one old delivery keeps its chunk and no more. */
@@ -117,11 +124,27 @@ struct dead_letter_record {
     uint64_t target;              /* from DEAD_HISTORY on: what effect.a says */
     struct slice vhost, exchange; /* from DEAD_DUE on: where it goes on; owned, one block */
     struct slice targets;         /* le64 ids of the queues that have refused it; owned; empty: by its route */
+    uint64_t owner; /* DEAD_DUE: the ID of its exchange. Of a half message: the ID of its vhost */
+    uint32_t lanes; /* that still hold it (outbox.h) */
+    bool taken;     /* at least one target has it */
     uint8_t reason;
     bool gone; /* only a running checkpoint still holds it */
     struct stored content;
     uint32_t pending;
     struct list link; /* queue_machine.dead, rising numbers */
+};
+
+/* Status checks and outcomes of half messages are the broker's own, so the ledger leaves them out. */
+static inline bool record_is_message(const struct dead_letter_record *d)
+{
+    return d->reason != DEAD_QUESTION && d->reason != DEAD_OUTCOME;
+}
+
+/* The last dead-letter settings of a queue that has lost them while messages were pending (former_route.c). */
+struct former_route {
+    uint64_t queue;
+    uint64_t pending;
+    struct queue_settings settings; /* owned */
 };
 
 /* In manifests: a dead letter with targets; one among what is kept back that is tried again. */
@@ -132,6 +155,7 @@ struct history {
     struct slice vhost, exchange; /* owned, one block */
     struct list messages;         /* struct dead_letter_record, as they came */
     size_t count;
+    uint64_t owner;   /* the ID of the exchange */
     struct list link; /* queue_machine.histories, as they were first used */
 };
 
@@ -183,7 +207,48 @@ struct queue_machine {
     struct page **indexed; /* pages whose index the running checkpoint writes */
     size_t indexed_count, indexed_capacity;
     struct queue_machine_figures figures; /* what is counted; the rest is looked up */
+    struct queue_bounds bounds;
+    struct ledger_counts ledger;
+    /* From feature level 5 on (accounting_state.c) */
+    bool accounting;
+    uint64_t term;           /* of the last entry */
+    uint64_t topology_index; /* the newest that the group has acted on */
+    uint64_t legacy_number;  /* dead_number when the group reached level 5 */
+    struct outbox outbox;
+    struct inbox exchange_inbox; /* of messages that other groups forward to exchanges that store them here */
+    struct tombstones tombstones;
+    struct map_u64 former_routes;  /* by queue */
+    struct recall delay_producers; /* the highest sequence of each producer of delayed messages */
 };
+
+/* ledger.c. Every message enters through ledger_accept() and leaves through ledger_remove(). `q` is NULL for a message
+ * that belongs to no queue. */
+void ledger_accept(struct queue_machine *m, struct queue *q, uint64_t count);
+void ledger_remove(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count);
+/* Counts messages that are confirmed to their sender but never stored. */
+void ledger_discard_arrival(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count);
+/* Releases the content of a message that has left its slot, and counts the removal. */
+void message_remove(struct queue_machine *m, struct queue *q, struct stored content, enum removal_reason reason);
+uint64_t queue_stream_messages(const struct queue *q); /* 0 unless it is a stream */
+uint64_t queue_messages(const struct queue *q);        /* all but those that are being forwarded */
+void ledger_derive_accepted(struct queue_machine *m);  /* after a restore: manifests hold only the removals */
+void ledger_reset(struct queue_machine *m);
+bool ledger_check(const struct queue_machine *m, struct err *err);
+void ledger_encode(const struct ledger_counts *ledger, struct buf *b);
+void ledger_decode(struct ledger_counts *ledger, struct reader *r);
+
+/* former_route.c */
+void former_route_keep(struct queue_machine *m, const struct queue *q); /* before it loses its dead-letter exchange */
+void forwarding_begins(struct queue_machine *m, struct queue *q);       /* for one message of the queue */
+void forwarding_ends(struct queue_machine *m, uint64_t queue);
+bool former_route_restore(struct queue_machine *m, uint64_t queue, const struct queue_settings *settings);
+void former_routes_count(struct queue_machine *m); /* once all messages are restored */
+void former_routes_clear(struct queue_machine *m);
+
+/* accounting_state.c */
+void accounting_encode(struct queue_machine *m, struct checkpoint *c);
+void accounting_restore(struct queue_machine *m, struct reader *r);
+void accounting_digest(const struct queue_machine *m, struct buf *b);
 
 /* queue.c */
 struct queue *queue_find(struct queue_machine *m, uint64_t id);
@@ -194,7 +259,8 @@ struct level *queue_level(struct queue *q, uint8_t level); /* made when it is us
 /* The next ready message: highest level first. */
 bool queue_front(struct queue_machine *m, struct queue *q, uint8_t *level, uint64_t *number, struct slot **slot);
 /* All messages of a page_may_go_unread() go, as if one by one: another replica may have it in memory. */
-void queue_drop_page(struct queue_machine *m, struct queue *q, uint8_t level, struct page *p);
+void queue_drop_page(struct queue_machine *m, struct queue *q, uint8_t level, struct page *p,
+                     enum removal_reason reason);
 void queue_used(struct queue_machine *m, struct queue *q);
 
 /* It has a log, and what comes goes there. */
@@ -216,6 +282,10 @@ double capacity_of(const struct queue_machine *m, const struct queue *q);
 /* enqueue.c */
 void enqueue(struct queue_machine *m, struct machine_port *port, const struct command *command, struct part chunk,
              struct effects *effects);
+/* Takes one message of a COMMAND_FORWARD into `q`, or into the exchanges that it names if `q` is NULL. Returns false if
+ * the source has to keep it and try again. */
+bool enqueue_forwarded(struct queue_machine *m, struct queue *q, const struct command *command, struct part chunk,
+                       struct effects *effects);
 
 /* Brings a queue that drops its head down to its maximum length: what would be delivered next goes first. */
 void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effects);
@@ -262,6 +332,7 @@ void history_keep(struct queue_machine *m, struct slice vhost, const struct enqu
                   const struct stored *content);
 bool history_bind(struct queue_machine *m, const struct command_history *c, struct effects *effects);
 void history_forget(struct queue_machine *m, const struct command_history *c);
+void history_forget_older(struct queue_machine *m, const struct command_forget *c);
 void histories_clear(struct queue_machine *m);
 
 /* retry.c */
@@ -309,7 +380,11 @@ void dead_letter_aim(struct dead_letter_record *d, struct slice targets); /* cop
 void dead_letter_append(struct queue_machine *m, struct dead_letter_record *d,
                         struct effects *effects);                                               /* numbers it */
 void dead_letter_name(struct dead_letter_record *d, struct slice vhost, struct slice exchange); /* copies */
-void dead_letter_free(struct queue_machine *m, struct dead_letter_record *d);
+void dead_letter_free(struct queue_machine *m, struct dead_letter_record *d); /* counts nothing */
+void dead_letter_emit(const struct dead_letter_record *d, struct effects *effects);
+/* Remove a record that is in no list any more, and count it: for `reason`, or because its targets have it. */
+void record_remove(struct queue_machine *m, struct dead_letter_record *d, enum removal_reason reason);
+void record_delivered(struct queue_machine *m, struct dead_letter_record *d, struct effects *effects);
 struct stored dead_letter_copy(struct queue_machine *m, const struct stored *s); /* a second reference to a content */
 /* What refuses it is tried again. */
 static inline bool dead_letter_returns(uint8_t reason)
@@ -325,6 +400,10 @@ void replay_messages(struct queue_machine *m, const struct command *command, str
 enum { POSTPONED_DUE_MAX = 4096 /* that one run of the timers sends on */ };
 void postpone(struct queue_machine *m, struct slice vhost, const struct enqueue_store *store,
               const struct stored *content);
+/* Returns true if the producer has published this sequence to the exchange before. Otherwise remembers it. */
+bool postponed_is_duplicate(struct queue_machine *m, const struct enqueue_marks *marks,
+                            const struct enqueue_store *store, struct slice routing_key);
+void postponed_forget(struct queue_machine *m, const struct command_forget *c);
 void postpone_again(struct queue_machine *m, struct dead_letter_record *d, uint64_t after_ms);
 void postponed_restore(struct queue_machine *m, struct dead_letter_record *d);
 void postponed_due(struct queue_machine *m, struct effects *effects);
@@ -336,6 +415,9 @@ struct location restore_location(struct queue_machine *m, struct reader *r);
 /* Appends the location of a record's content to the manifest; the checkpoint stores the content first if it has to. The
  * record must keep that content until dead_letter_free(). */
 void checkpoint_encode_content(struct queue_machine *m, struct checkpoint *c, struct dead_letter_record *d);
+/* Write and read a list of records with rising numbers. */
+void checkpoint_encode_records(struct queue_machine *m, struct checkpoint *c, struct list *records);
+void restore_records(struct queue_machine *m, struct reader *r, struct list *records);
 void machine_checkpoint(void *self, struct checkpoint *c);
 void machine_checkpoint_done(void *self, bool durable, struct fiber *f);
 int machine_restore(void *self, struct slice manifest, struct err *err);

@@ -63,7 +63,7 @@ void move_messages(struct queue_machine *m, const struct command *command, struc
         d->content = queue_take(q, (uint8_t)level_of(c.places[i]), number_of(c.places[i]), slot);
         dead_letter_name(d, (struct slice){0}, (struct slice){0});
         dead_letter_aim(d, slice_of(target, sizeof target));
-        q->dead_pending++;
+        forwarding_begins(m, q);
         dead_letter_append(m, d, effects);
     }
 }

@@ -19,6 +19,7 @@ enum { KEEPER_SIZE_MAX = 2 * (UINT8_MAX + 1) };
 
 struct keeper {
     uint64_t messages;
+    uint64_t owner_min; /* none of them has a lower owner */
     uint8_t names[]; /* u8 size, vhost, exchange */
 };
 
@@ -38,9 +39,11 @@ static void count_kept(struct queue_machine *m, const struct dead_letter_record 
     struct keeper *k = map_str_get(&m->keepers, name);
     if (!k) {
         k = mem_zalloc(sizeof *k + name.size);
+        k->owner_min = d->owner;
         memcpy(k->names, name.data, name.size);
         map_str_set(&m->keepers, slice_of(k->names, name.size), k);
     }
+    if (d->owner < k->owner_min) k->owner_min = d->owner;
     k->messages++;
 }
 
@@ -60,6 +63,21 @@ uint64_t queue_machine_postponed_by(const struct queue_machine *m, struct slice 
     uint8_t space[KEEPER_SIZE_MAX];
     const struct keeper *k = map_str_get(&m->keepers, keeper_name(space, vhost, exchange));
     return k ? k->messages : 0;
+}
+
+void queue_machine_owners(const struct queue_machine *m, queue_owner_cb *each, void *arg)
+{
+    const struct keeper *k;
+    struct slice name;
+    for (size_t at = 0; (k = map_str_next(&m->keepers, &at, &name));) {
+        size_t vhost_size = k->names[0];
+        each(arg, slice_of(k->names + 1, vhost_size), slice_of(k->names + 1 + vhost_size, name.size - 1 - vhost_size),
+             k->owner_min);
+    }
+    LIST_FOR(&m->histories, link) {
+        const struct history *h = LIST_ITEM(link, struct history, link);
+        each(arg, h->vhost, h->exchange, h->owner);
+    }
 }
 
 /* --- the heap --- */
@@ -82,13 +100,59 @@ void postpone(struct queue_machine *m, struct slice vhost, const struct enqueue_
               const struct stored *content)
 {
     struct dead_letter_record *d = mem_zalloc(sizeof *d);
+    ledger_accept(m, NULL, 1);
     d->reason = DEAD_DUE;
+    d->owner = store->owner;
     d->due_ms = m->now_ms + store->value;
     d->serial = ++m->postponed_serial;
     d->content = *content;
     blob_ref(content->blob);
     dead_letter_name(d, vhost, store->exchange);
     push(m, d);
+}
+
+/* Delayed messages become due in any order, so their queues cannot judge a producer's sequence. The exchange does. */
+bool postponed_is_duplicate(struct queue_machine *m, const struct enqueue_marks *marks,
+                            const struct enqueue_store *store, struct slice routing_key)
+{
+    if (!marks->producer.data || !m->accounting) return false;
+    struct buf key = {0};
+    buf_put_varint(&key, store->owner);
+    buf_put_counted(&key, marks->vhost);
+    buf_put_counted(&key, store->exchange);
+    buf_put_counted(&key, routing_key);
+    buf_put_slice(&key, marks->producer);
+    struct recall *producers = &m->delay_producers;
+    struct recall_entry *known = recall_find(producers, buf_slice(&key));
+    bool duplicate = known && marks->sequence <= known->value;
+    if (!duplicate) {
+        if (known) recall_remove(producers, known);
+        if (recall_count(producers) >= DEDUP_PRODUCERS_MAX) recall_remove(producers, recall_oldest(producers));
+        recall_add(producers, buf_slice(&key), marks->sequence);
+    }
+    buf_close(&key);
+    return duplicate;
+}
+
+void postponed_forget(struct queue_machine *m, const struct command_forget *c)
+{
+    uint8_t space[KEEPER_SIZE_MAX];
+    struct keeper *k = map_str_get(&m->keepers, keeper_name(space, c->vhost, c->exchange));
+    size_t kept = 0;
+    if (!k || k->owner_min >= c->below) return;
+    k->owner_min = c->below;
+    for (size_t i = 0; i < m->postponed_count; i++) {
+        struct dead_letter_record *d = m->postponed[i];
+        bool named = d->reason == DEAD_DUE && slice_equal(d->vhost, c->vhost) && slice_equal(d->exchange, c->exchange);
+        if (!named || d->owner >= c->below) {
+            m->postponed[kept++] = d;
+            continue;
+        }
+        uncount_kept(m, d);
+        record_remove(m, d, REMOVED_EXCHANGE_DELETED);
+    }
+    m->postponed_count = kept;
+    heap_build(&postponed_order, m->postponed, kept);
 }
 
 void postpone_again(struct queue_machine *m, struct dead_letter_record *d, uint64_t after_ms)
@@ -112,7 +176,8 @@ uint64_t postponed_time(const struct queue_machine *m)
 /* What is left over has its time in the past, and goes in the next turn. */
 void postponed_due(struct queue_machine *m, struct effects *effects)
 {
-    for (size_t budget = POSTPONED_DUE_MAX; budget && m->postponed_count && postponed_time(m) <= m->now_ms; budget--)
+    size_t budget = bound_or(m->bounds.due_per_entry, POSTPONED_DUE_MAX);
+    for (; budget && m->postponed_count && postponed_time(m) <= m->now_ms; budget--)
         dead_letter_append(m, pop(m), effects);
 }
 
@@ -125,6 +190,8 @@ void postponed_clear(struct queue_machine *m)
         dead_letter_free(m, d);
     }
     map_str_close(&m->keepers);
+    recall_close(&m->delay_producers);
+    recall_init(&m->delay_producers);
 }
 
 uint64_t queue_machine_postponed(const struct queue_machine *m)

@@ -36,25 +36,11 @@ struct queue *queue_make(struct queue_machine *m, uint64_t id)
     return q;
 }
 
-static struct slice keep(struct slice s)
-{
-    return s.data ? slice_of(mem_strndup((const char *)s.data, s.size), s.size) : s;
-}
-
-static void free_settings(struct queue *q)
-{
-    mem_free((void *)q->settings.dead_letter_exchange.data);
-    mem_free((void *)q->settings.dead_letter_routing_key.data);
-    mem_free((void *)q->settings.message_group.data);
-}
-
 void queue_set(struct queue_machine *m, struct queue *q, const struct queue_settings *s)
 {
-    struct queue_settings copy = *s;
-    copy.dead_letter_exchange = keep(s->dead_letter_exchange);
-    copy.dead_letter_routing_key = keep(s->dead_letter_routing_key);
-    copy.message_group = keep(s->message_group);
-    free_settings(q);
+    struct queue_settings copy = queue_settings_copy(s);
+    if (!copy.has_dead_letter_exchange) former_route_keep(m, q);
+    queue_settings_free(&q->settings);
     q->settings = copy;
     if ((copy.is_log || copy.keeps) && !q->log) q->log = log_create(m);
 }
@@ -78,6 +64,7 @@ static void disown_unacked(struct queue_machine *m, const struct queue *q)
 
 void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effects)
 {
+    ledger_remove(m, q, REMOVED_QUEUE_DELETED, queue_messages(q));
     disown_unacked(m, q);
     while (!list_empty(&q->consumers)) {
         struct consumer *c = LIST_ITEM(q->consumers.next, struct consumer, queue_link);
@@ -100,7 +87,8 @@ void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effect
     m->queue_count--;
     map_u64_remove(&m->queues, q->id);
     if (m->last == q) m->last = NULL;
-    free_settings(q);
+    inbox_close(&q->inbox);
+    queue_settings_free(&q->settings);
     mem_free(q);
 }
 
@@ -128,8 +116,10 @@ bool queue_front(struct queue_machine *m, struct queue *q, uint8_t *level, uint6
     return false;
 }
 
-void queue_drop_page(struct queue_machine *m, struct queue *q, uint8_t level, struct page *p)
+void queue_drop_page(struct queue_machine *m, struct queue *q, uint8_t level, struct page *p,
+                     enum removal_reason reason)
 {
+    ledger_remove(m, q, reason, PAGE_SLOTS);
     q->ready -= PAGE_SLOTS;
     q->ready_bytes -= p->bytes;
     q->expiring -= p->expiring;

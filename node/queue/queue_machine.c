@@ -71,6 +71,7 @@ static void machine_apply(void *self, const struct entry *entry, struct effects 
     if (!port_table_entry(&m->ports, &cursor, entry)) return;
     if (cursor.time_ms > m->now_ms) m->now_ms = cursor.time_ms;
     runs_next_entry(m->store);
+    sync_note_term(m, entry->term);
     timers_run(m, effects);
     while (entry_cursor_next(&cursor, &chunk)) port_table_apply(&m->ports, chunk, effects);
     timers_run(m, effects); /* what came with no time to live and found no consumer */
@@ -92,8 +93,23 @@ struct queue_machine *queue_machine_create(uint32_t group, struct store *store)
     list_init(&m->dead);
     list_init(&m->histories);
     halves_init(&m->halves);
+    outbox_init(&m->outbox);
+    tombstones_init(&m->tombstones);
+    recall_init(&m->delay_producers);
     port_table_init(&m->ports, &port_ops, m);
     return m;
+}
+
+void queue_machine_set_bounds(struct queue_machine *m, const struct queue_bounds *bounds)
+{
+    CHECK(bounds->expire_pages <= EXPIRE_PAGES_MAX);
+    m->bounds = *bounds;
+    m->ports.group_refusals = bounds->group_refusals;
+}
+
+const struct queue_bounds *queue_machine_bounds(const struct queue_machine *m)
+{
+    return &m->bounds;
 }
 
 void machine_clear(struct queue_machine *m, bool release)
@@ -115,10 +131,18 @@ void machine_clear(struct queue_machine *m, bool release)
     histories_clear(m);
     postponed_clear(m);
     halves_clear(m);
+    outbox_clear(m);
+    inbox_close(&m->exchange_inbox);
+    tombstones_clear(&m->tombstones);
+    former_routes_clear(m);
+    m->ledger = (struct ledger_counts){0};
+    m->accounting = false;
+    m->term = m->topology_index = m->legacy_number = 0;
     if (!release) store_forget_counts(m->store);
     m->timer_count = 0;
     m->run_number = 0;
     port_table_init(&m->ports, &port_ops, m);
+    m->ports.group_refusals = m->bounds.group_refusals;
 }
 
 void queue_machine_destroy(struct queue_machine *m)
@@ -237,10 +261,16 @@ void queue_machine_deliver(struct queue_machine *m, uint64_t id, uint64_t dseq, 
     if (item) emit_delivery(m, port, dseq, item, effects);
 }
 
+static void tell_unused(void *effects, uint64_t queue)
+{
+    effects_add(effects, EFFECT_QUEUE_UNUSED, 0)->queue = queue;
+}
+
 void queue_machine_unused(struct queue_machine *m, struct effects *effects)
 {
+    queue_machine_tombstones(m, tell_unused, effects);
     for (size_t i = 0; i < m->queue_count; i++)
-        if (m->order[i]->unused_told) effects_add(effects, EFFECT_QUEUE_UNUSED, 0)->queue = m->order[i]->id;
+        if (m->order[i]->unused_told) tell_unused(effects, m->order[i]->id);
 }
 
 void queue_machine_nodes(const struct queue_machine *m,

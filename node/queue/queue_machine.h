@@ -8,6 +8,7 @@
 #define WARREN_NODE_QUEUE_QUEUE_MACHINE_H
 
 #include "node/queue/effect.h"
+#include "node/queue/ledger.h"
 #include "replication/machine.h"
 
 enum {
@@ -19,9 +20,34 @@ enum {
 struct queue_machine;
 struct command_node_silent;
 
+/* Bounds that the simulator scales down. They must be equal on all replicas; 0 stands for the default. */
+struct queue_bounds {
+    uint32_t forward_window; /* messages in a forwarded batch, and unrouted messages that a leader works on */
+    uint32_t forward_bytes;  /* their contents */
+    uint32_t half_open;      /* HALF_OPEN_MAX */
+    uint32_t half_outcomes;  /* HALF_SETTLED_MAX */
+    uint32_t due_per_entry;  /* POSTPONED_DUE_MAX and HALF_DUE_MAX */
+    uint32_t expire_pages;   /* at most EXPIRE_PAGES_MAX */
+    uint32_t group_refusals; /* PORT_REFUSED_KEPT_OF_GROUP; at least twice forward_window */
+};
+static inline uint32_t bound_or(uint32_t bound, uint32_t usual)
+{
+    return bound ? bound : usual;
+}
+
 struct queue_machine *queue_machine_create(uint32_t group, struct store *store);
 void queue_machine_destroy(struct queue_machine *m);
 struct machine queue_machine_as_machine(struct queue_machine *m);
+/* Call before the first entry or restore. */
+void queue_machine_set_bounds(struct queue_machine *m, const struct queue_bounds *bounds);
+const struct queue_bounds *queue_machine_bounds(const struct queue_machine *m);
+
+/* True once the group has applied its first command of feature level 5. Replicated. */
+bool machine_is_accounting(const struct queue_machine *m);
+/* The newest topology index that the group has acted on (topology_sync.h). */
+uint64_t queue_machine_topology_index(const struct queue_machine *m);
+/* Copies the ledger of the whole group, which includes deleted queues, delayed messages and half messages. */
+void queue_machine_ledger(const struct queue_machine *m, struct ledger_counts *ledger);
 
 /* --- reads of the applied state, for the leader's shell and for listings --- */
 
@@ -35,6 +61,20 @@ void queue_machine_deliver(struct queue_machine *m, uint64_t port, uint64_t dseq
 /* Repeats EFFECT_DEAD_LETTER for all dead letters that wait, oldest first (a new leader asks), starting after number
  * `after`. */
 void queue_machine_dead_letters(struct queue_machine *m, uint64_t after, size_t count_max, struct effects *effects);
+
+/* The number of the oldest unrouted message; UINT64_MAX if there is none. */
+uint64_t queue_machine_first_unrouted(const struct queue_machine *m);
+/* Messages up to this number are forwarded as before feature level 5; UINT64_MAX while the group is below it. */
+uint64_t queue_machine_legacy_number(const struct queue_machine *m);
+/* The settings that a queue's dead letters follow. Sets `former` if the queue or its dead-letter exchange has been
+ * removed since. Returns NULL if the group has no settings of level 5 for them. Borrowed until the next apply. */
+const struct queue_settings *queue_machine_dead_letter_settings(const struct queue_machine *m, uint64_t queue,
+                                                                bool *former);
+/* Calls back each queue that the group has deleted and that the topology may still have. */
+void queue_machine_tombstones(const struct queue_machine *m, void (*each)(void *arg, uint64_t queue), void *arg);
+/* Calls back each exchange that stores delayed messages or a history here, with the lowest ID that it may have. */
+typedef void queue_owner_cb(void *arg, struct slice vhost, struct slice exchange, uint64_t id);
+void queue_machine_owners(const struct queue_machine *m, queue_owner_cb *each, void *arg);
 
 /* Repeats EFFECT_QUEUE_UNUSED for the queues that are still there (a new leader asks: the old one may have died
  * with it). */
@@ -54,6 +94,7 @@ struct half_stat {
     uint64_t since_ms, due_ms; /* in the group's time, which is now_ms */
     uint64_t now_ms;
     uint64_t bytes; /* of the body */
+    uint64_t vhost_id;
     uint32_t asked, checks;
 };
 size_t queue_machine_halves(const struct queue_machine *m);
@@ -82,6 +123,7 @@ struct queue_stat { /* nothing but uint64_t: they are added up as arrays */
     /* Of a log queue, where they are ready, too, but for queue_machine_sum(); or what an ordinary one keeps for replays. */
     uint64_t log_messages, log_bytes, log_runs;
     struct queue_counts counts;
+    struct ledger_counts ledger;
 };
 bool queue_machine_stat(const struct queue_machine *m, uint64_t queue, struct queue_stat *stat);
 /* What it was configured with; NULL: no such queue. Borrowed until the next apply. */

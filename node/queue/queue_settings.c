@@ -1,4 +1,5 @@
 /* The bytes of a queue's settings: docs/formats/command.md. */
+#include "base/mem.h"
 #include "node/queue/command.h"
 
 enum {
@@ -10,12 +11,46 @@ enum {
     SETTING_DISCONNECTED = 32, /* the timeout follows at the end */
     SETTING_MORE = 64,         /* a byte of more flags follows behind it; from level 3 on */
 };
-enum { MORE_DELIVERIES_PAUSED = 1, MORE_PUBLISHES_PAUSED = 2, MORE_LOG = 4, MORE_MESSAGE_GROUP = 8, MORE_KEEPS = 16, MORE = 31 };
+enum {
+    MORE_DELIVERIES_PAUSED = 1,
+    MORE_PUBLISHES_PAUSED = 2,
+    MORE_LOG = 4,
+    MORE_MESSAGE_GROUP = 8,
+    MORE_KEEPS = 16,
+    MORE_ORIGIN = 32, /* from level 5 on */
+    MORE = 63
+};
+
+static struct slice copy_name(struct slice s)
+{
+    return s.data ? slice_of(mem_strndup((const char *)s.data, s.size), s.size) : s;
+}
+
+struct queue_settings queue_settings_copy(const struct queue_settings *s)
+{
+    struct queue_settings copy = *s;
+    copy.dead_letter_exchange = copy_name(s->dead_letter_exchange);
+    copy.dead_letter_routing_key = copy_name(s->dead_letter_routing_key);
+    copy.message_group = copy_name(s->message_group);
+    copy.origin.vhost = copy_name(s->origin.vhost);
+    copy.origin.queue = copy_name(s->origin.queue);
+    return copy;
+}
+
+void queue_settings_free(struct queue_settings *s)
+{
+    mem_free((void *)s->dead_letter_exchange.data);
+    mem_free((void *)s->dead_letter_routing_key.data);
+    mem_free((void *)s->message_group.data);
+    mem_free((void *)s->origin.vhost.data);
+    mem_free((void *)s->origin.queue.data);
+}
 
 static uint8_t more_of(const struct queue_settings *s)
 {
     return (s->deliveries_paused ? MORE_DELIVERIES_PAUSED : 0) | (s->publishes_paused ? MORE_PUBLISHES_PAUSED : 0) |
-           (s->is_log ? MORE_LOG : 0) | (s->message_group.data ? MORE_MESSAGE_GROUP : 0) | (s->keeps ? MORE_KEEPS : 0);
+           (s->is_log ? MORE_LOG : 0) | (s->message_group.data ? MORE_MESSAGE_GROUP : 0) | (s->keeps ? MORE_KEEPS : 0) |
+           (s->origin.queue.data ? MORE_ORIGIN : 0);
 }
 
 void queue_settings_encode(struct buf *b, const struct queue_settings *s)
@@ -52,6 +87,21 @@ void queue_settings_encode(struct buf *b, const struct queue_settings *s)
         buf_put_le64(b, (uint64_t)s->log_age_ms);
         buf_put_le64(b, (uint64_t)s->log_bytes);
     }
+    if (s->origin.queue.data) {
+        buf_put_short(b, s->origin.vhost);
+        buf_put_short(b, s->origin.queue);
+        buf_put_varint(b, s->origin.vhost_id);
+        buf_put_u8(b, s->origin.at_least_once);
+    }
+}
+
+static void decode_origin(struct reader *r, struct queue_settings *s)
+{
+    s->origin.vhost = reader_bytes(r, reader_u8(r));
+    s->origin.queue = reader_bytes(r, reader_u8(r));
+    s->origin.vhost_id = reader_varint(r);
+    s->origin.at_least_once = reader_u8(r);
+    if (!s->origin.queue.data || !s->has_dead_letter_exchange) reader_fail(r);
 }
 
 static bool decode_more(struct reader *r, struct queue_settings *s)
@@ -70,6 +120,7 @@ static bool decode_more(struct reader *r, struct queue_settings *s)
         s->log_age_ms = (int64_t)reader_le64(r);
         s->log_bytes = (int64_t)reader_le64(r);
     }
+    if (more & MORE_ORIGIN) decode_origin(r, s);
     return more && !(more & ~MORE) && !(s->keeps && s->is_log) && s->log_age_ms <= (int64_t)COMMAND_TIME_MS_MAX &&
            !s->message_group.size == !(more & MORE_MESSAGE_GROUP);
 }

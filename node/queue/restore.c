@@ -234,7 +234,7 @@ static void restore_queue(struct queue_machine *m, struct reader *r, uint64_t *l
 {
     struct queue_settings settings;
     uint64_t id = reader_le64(r);
-    if (!queue_settings_decode(r, &settings) || id <= *last) {
+    if (!queue_settings_decode(r, &settings) || id <= *last || (settings.origin.queue.data && !m->accounting)) {
         reader_fail(r);
         return;
     }
@@ -281,11 +281,11 @@ static void restore_targets(struct reader *r, struct dead_letter_record *d)
     if (!r->failed) dead_letter_aim(d, targets);
 }
 
-static void restore_dead_letter(struct queue_machine *m, struct reader *r)
+static void restore_record(struct queue_machine *m, struct reader *r, struct list *records)
 {
     struct dead_letter_record *d = mem_zalloc(sizeof *d);
-    uint64_t before = list_empty(&m->dead) ? 0 : LIST_ITEM(m->dead.previous, struct dead_letter_record, link)->number;
-    list_append(&m->dead, &d->link);
+    uint64_t before = list_empty(records) ? 0 : LIST_ITEM(records->previous, struct dead_letter_record, link)->number;
+    list_append(records, &d->link);
     d->number = reader_le64(r);
     if (d->number <= before || d->number > m->dead_number) reader_fail(r); /* in the order in which they died */
     d->queue = reader_le64(r);
@@ -293,6 +293,8 @@ static void restore_dead_letter(struct queue_machine *m, struct reader *r)
     d->reason = reason & (uint8_t)~DEAD_AIMED;
     d->content.where = restore_location(m, r);
     d->content.size = d->content.where.size;
+    if (m->accounting) d->owner = reader_varint(r);
+    if (m->accounting) d->taken = reader_u8(r);
     if (reason & DEAD_AIMED) restore_targets(r, d);
     if (d->reason >= DEAD_DUE) {
         restore_names(r, d);
@@ -300,6 +302,11 @@ static void restore_dead_letter(struct queue_machine *m, struct reader *r)
     }
     struct queue *q = queue_find(m, d->queue);
     if (q) q->dead_pending++;
+}
+
+void restore_records(struct queue_machine *m, struct reader *r, struct list *records)
+{
+    for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore_record(m, r, records);
 }
 
 static void restore_postponed(struct queue_machine *m, struct reader *r)
@@ -313,6 +320,7 @@ static void restore_postponed(struct queue_machine *m, struct reader *r)
     if (d->serial > m->postponed_serial) reader_fail(r);
     d->content.where = restore_location(m, r);
     d->content.size = d->content.where.size;
+    if (m->accounting) d->owner = reader_varint(r);
     if (again) {
         d->queue = reader_le64(r);
         d->reason = reader_u8(r);
@@ -331,6 +339,7 @@ static void restore_history(struct queue_machine *m, struct reader *r)
     struct slice vhost = read_name(r), exchange = read_name(r);
     if (r->failed) return;
     struct history *h = history_make(m, vhost, exchange);
+    if (m->accounting) h->owner = reader_varint(r);
     for (uint64_t n = reader_varint(r); n && !r->failed; n--) {
         struct dead_letter_record *d = mem_zalloc(sizeof *d);
         d->content.where = restore_location(m, r);
@@ -347,6 +356,7 @@ static void restore_sections(struct queue_machine *m, struct reader *r)
         else if (section == SECTION_LOGS) logs_restore(m, r);
         else if (section == SECTION_HALVES) halves_restore(m, r);
         else if (section == SECTION_TEAMS) teams_restore(m, r);
+        else if (section == SECTION_ACCOUNTING && m->accounting) accounting_restore(m, r);
         else reader_fail(r);
     }
 }
@@ -356,8 +366,10 @@ int machine_restore(void *self, struct slice manifest, struct err *err)
     struct queue_machine *m = self;
     machine_clear(m, false);
     struct reader r = reader_of(manifest);
-    if (reader_u8(&r) != MACHINE_VERSION)
+    uint8_t version = reader_u8(&r);
+    if (version != MACHINE_VERSION && version != MACHINE_VERSION_ACCOUNTING)
         return (int)err_set(err, ERR_VERSION, "queue machine: a format version that this build does not read");
+    m->accounting = version == MACHINE_VERSION_ACCOUNTING;
     m->now_ms = reader_le64(&r);
     m->dead_number = reader_le64(&r);
     if (!port_table_decode(&m->ports, &r)) reader_fail(&r);
@@ -365,12 +377,13 @@ int machine_restore(void *self, struct slice manifest, struct err *err)
     uint64_t last = 0, queues = reader_varint(&r);
     for (uint64_t n = queues; n && !r.failed; n--) restore_queue(m, &r, &last);
     if (queues != m->queue_count) reader_fail(&r); /* consumers of queues that are not here */
-    for (uint64_t n = reader_varint(&r); n && !r.failed; n--) restore_dead_letter(m, &r);
+    restore_records(m, &r, &m->dead);
     m->postponed_serial = reader_le64(&r);
     if (m->postponed_serial & POSTPONED_AGAIN) reader_fail(&r);
     for (uint64_t n = reader_varint(&r); n && !r.failed; n--) restore_postponed(m, &r);
     for (uint64_t n = reader_varint(&r); n && !r.failed; n--) restore_history(m, &r);
     restore_sections(m, &r);
+    ledger_derive_accepted(m);
     struct err unsound;
     bool sound = !r.failed && !reader_left(&r) && machine_check(m, &unsound);
     if (sound) groups_find_held(m, NULL);

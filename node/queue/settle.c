@@ -83,7 +83,8 @@ static void requeue(struct queue_machine *m, struct queue *q, const struct unack
 {
     slot->redelivered = true;
     slot->delivery_count++;
-    bool too_often = q->settings.delivery_limit >= 0 && slot->delivery_count > (uint64_t)q->settings.delivery_limit;
+    bool limited = q->settings.delivery_limit >= 0 && !q->suspended;
+    bool too_often = limited && slot->delivery_count > (uint64_t)q->settings.delivery_limit;
     uint64_t delay_ms = too_often ? 0 : retry_delay(q, slot, failed);
     if (too_often) {
         bury(m, q, item->level, item->number, slot, DEAD_DELIVERY_LIMIT, effects);
@@ -107,9 +108,7 @@ static void settle_message(struct queue_machine *m, struct queue *q, const struc
         bury(m, q, item->level, item->number, slot, DEAD_REJECTED, effects);
     } else {
         q->counts.acked++;
-        q->expiring -= slot->expires_ms != 0;
-        queue_forget(q, item->level, item->number);
-        level_remove(q->levels[item->level], item->number, slot, m->store);
+        message_remove(m, q, queue_take(q, item->level, item->number, slot), REMOVED_ACKED);
     }
 }
 

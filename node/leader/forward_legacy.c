@@ -1,19 +1,9 @@
-/* Dead lettering, at least once: the leader of the source group publishes each waiting dead letter to its targets
- * through ports of the group itself (the dead letter's number is the command's number, so a new leader repeats
- * nothing), and removes the message when all target groups have applied it. Headers: death.c. */
-#include "base/hash.h"
+/* Forwarding below feature level 5, and for the messages that were pending when the group reached it. The leader routes
+ * each message and publishes it through a port of the group itself, with the message's number as the command's number,
+ * so that a new leader repeats nothing. docs/forwarding.md says what this protocol lacks. */
+#include "node/leader/forward_message.h"
 #include "node/leader/leader_internal.h"
-#include "node/leader/death.h"
 #include "node/port/publish.h"
-#include "router/route.h"
-
-enum {
-    DEAD_LETTER_WINDOW = 256,      /* taken up and not yet removed, per source group ... */
-    DEAD_LETTER_BYTES_MAX = 4 << 20, /* ... while their contents are no more than this; one may always go */
-    DEAD_LETTER_AGAIN_MS = 1000,   /* a letter that a target has refused waits so long, at least ... */
-    DEAD_LETTER_AGAIN_EACH_MS = 4, /* ... and the longer the more of them wait */
-    DEAD_LETTER_AGAIN_MAX_MS = 60000
-};
 
 /* A queue that a letter was sent to which may be tried again. */
 struct dead_letter_target {
@@ -30,6 +20,7 @@ struct dead_letter {
     uint8_t reason;
     struct buf names; /* from DEAD_DUE on: vhost and exchange; then le64 ids of the only queues it goes to */
     uint64_t target;  /* effect.a */
+    uint64_t owner;   /* effect.b */
     struct dead_letter_target *targets; /* if it may be tried again */
     size_t target_count, target_capacity;
     bool again;
@@ -60,8 +51,7 @@ void dead_letter_start(struct host *h)
 
 void dead_letter_stop(struct host *h)
 {
-    LIST_FOR_SAFE(&h->dead_letters, link)
-    {
+    LIST_FOR_SAFE(&h->dead_letters, link) {
         struct dead_letter *d = LIST_ITEM(link, struct dead_letter, link);
         if (!d->reading) {
             drop(d);
@@ -93,7 +83,7 @@ static void read_done(void *arg, struct part content, const struct err *err)
         drop(d);
         return;
     }
-    d->ready = true;
+    d->ready = content.blob != NULL; /* An unreadable message stays; the store stops the node. */
     if (content.blob) d->content = (struct part){blob_ref(content.blob), content.offset, content.size};
     else
         broker_note(d->host->broker, 0, "store content_unreadable group=%u queue=%llu error=\"%s\"", d->host->id,
@@ -109,6 +99,7 @@ static void take_up(struct host *h, const struct effect *e)
     d->reason = e->code;
     buf_put_slice(&d->names, e->text);
     d->target = e->a;
+    d->owner = e->b;
     list_append(&h->dead_letters, &d->link);
     d->size = e->content.blob ? e->content.size : e->location.size;
     h->dead_letter_count++;
@@ -124,20 +115,31 @@ static void take_up(struct host *h, const struct effect *e)
     store_fetch(h->store, e->location, read_done, d);
 }
 
+/* A target remembers only its newest refusals, and the next leader asks for all that this group has not committed. So
+ * the window begins at the oldest message in the machine, not at the oldest that this leader is still sending. */
+static uint64_t window_end(const struct host *h)
+{
+    uint64_t first = queue_machine_first_unrouted(h->queues), last = queue_machine_legacy_number(h->queues);
+    if (first > last || first == UINT64_MAX) return 0;
+    return last - first < forward_window(h) ? last : first + forward_window(h) - 1;
+}
+
 static bool may_take_up(const struct host *h)
 {
-    return h->dead_letter_wake && h->dead_letter_count < DEAD_LETTER_WINDOW &&
-           h->dead_letter_bytes < DEAD_LETTER_BYTES_MAX;
+    return h->dead_letter_wake && h->dead_letter_cursor < window_end(h) && h->dead_letter_bytes < forward_bytes_max(h);
 }
 
 static void take_up_more(struct host *h)
 {
+    if (!window_end(h)) h->dead_letter_wake = false;
     if (!may_take_up(h)) return;
     effects_clear(&h->answers);
-    queue_machine_dead_letters(h->queues, h->dead_letter_cursor, DEAD_LETTER_WINDOW - h->dead_letter_count,
-                               &h->answers);
+    queue_machine_dead_letters(h->queues, h->dead_letter_cursor, forward_window(h), &h->answers);
     if (!h->answers.count) h->dead_letter_wake = false;
-    for (size_t i = 0; i < h->answers.count && may_take_up(h); i++) take_up(h, &h->answers.items[i]);
+    for (size_t i = 0; i < h->answers.count && may_take_up(h); i++) {
+        if (h->answers.items[i].number <= window_end(h)) take_up(h, &h->answers.items[i]);
+        else h->dead_letter_cursor = window_end(h);
+    }
     effects_clear(&h->answers);
 }
 
@@ -153,8 +155,7 @@ static void refused_by(struct dead_letter *d, uint32_t group)
 static void confirmed(void *arg, uint32_t group, uint64_t number, bool ok)
 {
     struct host *h = arg;
-    LIST_FOR(&h->dead_letters, link)
-    {
+    LIST_FOR(&h->dead_letters, link) {
         struct dead_letter *d = LIST_ITEM(link, struct dead_letter, link);
         if (d->number > number) return;
         if (d->number == number && d->pending) d->pending--;
@@ -174,8 +175,7 @@ static bool targets_known(struct host *h, const struct route *route)
 {
     bool known = true;
     for (size_t i = 0; i < route->count; i++) known &= port_is_synced(target_port(h, route->targets[i].group));
-    for (size_t i = 0; i < route->store_count; i++)
-        known &= port_is_synced(target_port(h, route->stores[i].group));
+    for (size_t i = 0; i < route->store_count; i++) known &= port_is_synced(target_port(h, route->stores[i].group));
     return known;
 }
 
@@ -203,113 +203,45 @@ static void send_share(void *arg, const struct publish *m, const struct publish_
     d->pending++;
 }
 
-static void leave_out_cycles(struct topology *t, const struct death *death, struct route *route)
+static void send_to_targets(struct dead_letter *d, const struct route *route, struct forward_message *message)
 {
-    size_t kept = 0;
-    for (size_t i = 0; i < route->count; i++)
-        if (!death_is_cycle(t, death, route->targets[i].queue)) route->targets[kept++] = route->targets[i];
-    route->count = kept;
-}
-
-static void send_to_targets(struct dead_letter *d, struct route *route, const struct death *death)
-{
-    struct publish m = {.vhost = death->vhost,
-                        .content = death->content,
-                        .flags =
-                            (death->persistent ? ENQUEUE_PERSISTENT : 0) | (death->at_least_once ? ENQUEUE_WHOLE : 0),
-                        .priority = death->priority,
-                        .ttl_ms = death->ttl_ms,
-                        .marks = death->marked ? &death->marks : NULL};
-    if (d->reason < DEAD_LETTER_REASONS) leave_out_cycles(d->host->broker->params.topology, death, route);
+    struct publish m;
+    forward_message_publish(message, &m);
+    if (m.flags & ENQUEUE_JUDGED) message->death.marks.key.size = 0; /* Older programs do not know the flag. */
+    m.flags &= ENQUEUE_PERSISTENT | ENQUEUE_WHOLE;
     publish_shares(route, &m, false, send_share, d);
-}
-
-static bool compose(struct broker *b, const struct dead_letter *d, struct death *death)
-{
-    if (!d->content.blob) return false;
-    if (d->reason == DEAD_MOVED) return death_compose_moved(death, part_slice(d->content));
-    if (d->reason >= DEAD_COMMITTED)
-        return death_compose_half(death, buf_slice(&d->names), part_slice(d->content), d->reason, d->target);
-    if (d->reason >= DEAD_DUE)
-        return death_compose_kept(death, buf_slice(&d->names), part_slice(d->content), d->reason == DEAD_DUE);
-    const struct queue_record *record = topology_queue_by_id(b->params.topology, d->queue);
-    return record && death_compose(death, b->params.topology, record, part_slice(d->content), d->reason,
-                                   b->io->clock_ms(b->io->self));
-}
-
-/* The queues that have refused it, if it was sent before. */
-static struct slice refusers(const struct dead_letter *d)
-{
-    struct reader r = reader_of(buf_slice(&d->names));
-    if (d->reason >= DEAD_DUE) {
-        reader_counted(&r);
-        reader_counted(&r);
-    }
-    return reader_bytes(&r, reader_left(&r));
-}
-
-static bool find_refusers(struct broker *b, const struct dead_letter *d, struct route *route)
-{
-    struct reader r = reader_of(refusers(d));
-    while (reader_left(&r)) {
-        const struct queue_record *queue = topology_queue_by_id(b->params.topology, reader_le64(&r));
-        if (queue) route_add_queue(route, queue);
-    }
-    const struct queue_record *source =
-        d->reason == DEAD_MOVED && !route->count ? topology_queue_by_id(b->params.topology, d->queue) : NULL;
-    if (source) route_add(route, source->group, source->id); /* where it should have gone is gone: it comes back */
-    return route->count > 0;
-}
-
-static bool find_route(struct broker *b, const struct dead_letter *d, const struct death *death, struct route *route)
-{
-    if (refusers(d).size) return find_refusers(b, d, route);
-    if (d->reason != DEAD_HISTORY || !d->target) return death_route(b->params.topology, death, route);
-    const struct queue_record *queue = topology_queue_by_id(b->params.topology, d->target);
-    if (queue) route_add_queue(route, queue);
-    return queue != NULL;
-}
-
-/* It had no way: one that waits for a queue tries again, a half message only if its exchange is gone: another one may
- * come. */
-static bool waits_for_a_way(const struct broker *b, const struct dead_letter *d, const struct death *death)
-{
-    const struct topology *t = b->params.topology;
-    if (!death->at_least_once || refusers(d).size) return false;
-    return d->reason < DEAD_DUE || (death->exchange.size && topology_has_vhost(t, death->vhost) &&
-                                    !topology_exchange(t, death->vhost, death->exchange));
 }
 
 /* False: the targets are not known yet; come back. */
 static bool send_one(struct host *h, struct dead_letter *d)
 {
-    struct broker *b = h->broker;
+    struct effect record = {.code = d->reason,
+                            .number = d->number,
+                            .queue = d->queue,
+                            .a = d->target,
+                            .b = d->owner,
+                            .text = buf_slice(&d->names)};
+    struct forward_message message;
     struct route route = {0};
-    struct death death = {.random = hash_u64((uint64_t)h->id << 48 ^ d->number)};
-    bool sent = true;
-    if (compose(b, d, &death)) {
-        bool found = find_route(b, d, &death, &route) && (route.count || route.store_count);
-        sent = !found || targets_known(h, &route);
-        if (sent && found) send_to_targets(d, &route, &death);
-        d->again |= !found && waits_for_a_way(b, d, &death);
-    }
-    death_close(&death);
+    enum removal_reason reason;
+    forward_message_open(&message, h, &record, part_slice(d->content));
+    enum forward_way way = forward_message_route(&message, h, &route, &reason);
+    d->sent = way != FORWARD_WAY_FOUND || targets_known(h, &route);
+    if (d->sent && way == FORWARD_WAY_FOUND) send_to_targets(d, &route, &message);
+    d->again |= way == FORWARD_WAY_LATER;
+    forward_message_close(&message);
     route_close(&route);
-    d->sent = sent;
-    return sent;
+    return d->sent;
 }
 
 /* It waits in the machine, and is taken up anew with another number. */
 static void try_again(struct host *h, const struct dead_letter *d)
 {
     struct buf targets = {0};
-    uint64_t after_ms = DEAD_LETTER_AGAIN_MS + queue_machine_postponed(h->queues) * DEAD_LETTER_AGAIN_EACH_MS;
     for (size_t i = 0; i < d->target_count; i++)
         if (d->targets[i].refused) buf_put_le64(&targets, d->targets[i].queue);
     struct command_dead_letter_again again = {
-        .number = d->number,
-        .after_ms = (uint32_t)(after_ms < DEAD_LETTER_AGAIN_MAX_MS ? after_ms : DEAD_LETTER_AGAIN_MAX_MS),
-        .targets = buf_slice(&targets)};
+        .number = d->number, .after_ms = forward_retry_ms(h), .targets = buf_slice(&targets)};
     command_dead_letter_again_encode(&h->system, &again);
     buf_close(&targets);
 }
@@ -342,8 +274,7 @@ void dead_letter_turn(struct host *h)
     take_up_more(h);
     remove_done(h); /* which takes no judgement */
     if (list_empty(&h->dead_letters) || !may_judge(h->broker)) return;
-    LIST_FOR(&h->dead_letters, link)
-    {
+    LIST_FOR(&h->dead_letters, link) {
         struct dead_letter *d = LIST_ITEM(link, struct dead_letter, link);
         if (d->sent) continue;
         if (!d->ready || !send_one(h, d)) break; /* in order, so that numbers rise */

@@ -1,0 +1,52 @@
+/* The ledger: how many messages a queue or a Raft group has accepted, and why each of them has left.
+ *
+ *     accepted = stored + removed
+ *
+ * holds after every entry, for each queue and for the whole group; machine_check() verifies it. A message that is being
+ * forwarded stays in the ledger of its queue until its targets have it. Delayed messages, half messages and replayed
+ * copies belong to no queue, so only the group's ledger has them. The ledger is replicated from feature level 5 on.
+ *
+ * Thread: the machine's. */
+#ifndef WARREN_NODE_QUEUE_LEDGER_H
+#define WARREN_NODE_QUEUE_LEDGER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The values are stored in manifests and commands. Add new ones at the end. */
+enum removal_reason {
+    REMOVED_ACKED,
+    REMOVED_MOVED,         /* the target of move_messages has it */
+    REMOVED_DEAD_LETTERED, /* the queues behind the dead-letter exchange have it */
+    REMOVED_FORWARDED,     /* a delayed message, a committed half message or a copy has reached its queues */
+    /* From here on the message is discarded: no consumer has acked it, and no other queue has it. */
+    REMOVED_REJECTED,
+    REMOVED_EXPIRED,
+    REMOVED_LENGTH_LIMIT,
+    REMOVED_DELIVERY_LIMIT,
+    REMOVED_PURGED,
+    REMOVED_QUEUE_DELETED,
+    REMOVED_DUPLICATE,
+    REMOVED_RETENTION,
+    REMOVED_UNROUTABLE,       /* a dead letter, delayed message or committed half message matched no queue */
+    REMOVED_CYCLE,            /* a dead letter would have circled for ever */
+    REMOVED_ROLLED_BACK,      /* a half message was rolled back, or none of its status checks was answered */
+    REMOVED_EXCHANGE_DELETED, /* the exchange or vhost that held a delayed or half message was deleted */
+    REMOVAL_REASONS
+};
+
+struct ledger_counts { /* nothing but uint64_t: these are added up as arrays */
+    uint64_t accepted;
+    uint64_t removed[REMOVAL_REASONS];
+};
+
+/* Returns the name that the API and the metrics use for `reason`, such as "length_limit". */
+const char *removal_reason_name(enum removal_reason reason);
+
+/* Returns true if a message that leaves for this reason was neither acked nor passed on. */
+static inline bool removal_discards(enum removal_reason reason)
+{
+    return reason >= REMOVED_REJECTED;
+}
+
+#endif

@@ -1,0 +1,85 @@
+#include "node/queue/topology_sync.h"
+
+#include "node/queue/machine_internal.h"
+
+void machine_begin_accounting(struct queue_machine *m)
+{
+    if (m->accounting) return;
+    m->accounting = true;
+    m->legacy_number = m->dead_number;
+    ledger_reset(m); /* Until now each replica has counted from its own start. */
+}
+
+bool machine_is_accounting(const struct queue_machine *m)
+{
+    return m->accounting;
+}
+
+uint64_t queue_machine_topology_index(const struct queue_machine *m)
+{
+    return m->topology_index;
+}
+
+void leases_restart(struct queue_machine *m)
+{
+    for (size_t i = 0; i < m->queue_count; i++) m->order[i]->used_ms = m->now_ms;
+    halves_restart_last_checks(m);
+}
+
+void sync_note_term(struct queue_machine *m, uint64_t term)
+{
+    bool new_leader = term != m->term;
+    m->term = term;
+    if (!new_leader || !m->accounting) return;
+    for (size_t i = 0; i < m->queue_count; i++) m->order[i]->suspended = true;
+    leases_restart(m);
+}
+
+/* Catches up with the removals that were suspended. Expired messages follow with the timers of the same entry. */
+static void resume(struct queue_machine *m, struct queue *q, struct effects *effects)
+{
+    q->suspended = false;
+    q->used_ms = m->now_ms;
+    drop_heads(m, q, effects);
+    log_retain(m, q);
+    timer_set(m, q);
+}
+
+void command_sync_encode(struct chunk_writer *w, const struct command_sync *c)
+{
+    chunk_writer_begin_command(w, 0, COMMAND_SYNC, 9);
+    buf_put_le64(&w->bytes, c->topology_index);
+    buf_put_u8(&w->bytes, c->resume);
+}
+
+void sync_apply(struct queue_machine *m, const struct command *command, struct effects *effects)
+{
+    struct reader r = reader_of(command->payload);
+    struct command_sync c = {.topology_index = reader_le64(&r)};
+    c.resume = reader_u8(&r);
+    if (r.failed || reader_left(&r) || c.topology_index < m->topology_index) return;
+    m->topology_index = c.topology_index;
+    for (size_t i = 0; c.resume && i < m->queue_count; i++)
+        if (m->order[i]->suspended) resume(m, m->order[i], effects);
+}
+
+void command_forget_encode(struct chunk_writer *w, const struct command_forget *c)
+{
+    chunk_writer_begin_command(w, 0, COMMAND_FORGET, 10 + c->vhost.size + c->exchange.size);
+    buf_put_short(&w->bytes, c->vhost);
+    buf_put_short(&w->bytes, c->exchange);
+    buf_put_le64(&w->bytes, c->below);
+}
+
+void forget_apply(struct queue_machine *m, const struct command *command)
+{
+    struct reader r = reader_of(command->payload);
+    struct command_forget c;
+    c.vhost = reader_bytes(&r, reader_u8(&r));
+    c.exchange = reader_bytes(&r, reader_u8(&r));
+    c.below = reader_le64(&r);
+    if (r.failed || reader_left(&r)) return;
+    if (!c.exchange.size) halves_forget(m, c.vhost, c.below);
+    postponed_forget(m, &c);
+    history_forget_older(m, &c);
+}
