@@ -13,12 +13,16 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 sys.path[:0] = [str(ROOT / "tests" / "releases")]
 import contents  # noqa: E402
 import later_contents  # noqa: E402
+import pending_contents  # noqa: E402
 import places  # noqa: E402
+from cluster import Cluster  # noqa: E402
 from cluster_node import Node  # noqa: E402
 from drill_ledger import Ledger  # noqa: E402
 from drill_traffic import Traffic  # noqa: E402
+from forwarding_load import ForwardingLoad  # noqa: E402
 
 FIRST_RELEASE = "caa49d8"
+LAST_RELEASE, LAST_RELEASE_LEVEL = "df0d79b", 4
 BUILD_PATIENCE = 600
 PROMISES = ("duplicated_unflagged", "redelivered_on_open_channel", "reordered", "resurrected", "returned", "foreign")
 
@@ -61,8 +65,11 @@ def kept_archives() -> list[pathlib.Path]:
 
 def check(node: Node, archive: pathlib.Path) -> None:
     contents.check(node)
-    if archive.name != "1.tar.xz":
+    release = int(archive.name.partition(".")[0])
+    if release >= 2:
         later_contents.check(node)
+    if release >= 3:
+        pending_contents.check(node)
 
 
 def test_kept_folders() -> None:
@@ -85,6 +92,40 @@ def test_kept_folders_with_other_shards() -> None:
             check(node, archive)
 
 
+@contextlib.contextmanager
+def checked_traffic(cluster: Cluster) -> Iterator[Traffic]:
+    """Publishers and consumers on four queues; at the end nothing confirmed is lost, and nothing has come back."""
+    ledger = Ledger()
+    addresses = [(node.host, node.amqp_port) for node in cluster.nodes]
+    traffic = Traffic(ledger, addresses, [f"upgraded.{at}" for at in range(4)], rate=400, size=200)
+    traffic.start()
+    try:
+        kit.check(traffic.wait_steady(kit.PATIENCE), f"no traffic: {traffic.problems()}")
+        yield traffic
+        unconfirmed = traffic.finish_publishing(kit.PATIENCE)
+        traffic.finish_consuming(kit.PATIENCE)
+    finally:
+        traffic.finish_publishing(1)
+        traffic.stop_consumers()
+    kit.check_equal(unconfirmed, 0, "messages that nobody confirmed")
+    kit.check_equal(len(ledger.missing()), 0, "confirmed messages that were lost")
+    figures = ledger.figures()
+    kit.check_equal({name: figures[name] for name in PROMISES}, dict.fromkeys(PROMISES, 0), "broken promises")
+    kit.check(figures["confirmed"] > 200, f"hardly any load: {figures}")
+
+
+def restart(node: Node, program: str, traffic: Traffic) -> None:
+    kit.wait_for(f"{node.name} can be spared", lambda: node.get("/api/health/checks/node-is-quorum-critical", kit.PATIENCE)[0] == 200)
+    kit.terminate(node)
+    node.cluster.binary = program
+    kit.start(node.cluster, node)
+    kit.check(traffic.wait_steady(kit.PATIENCE), f"no traffic after {node.name}: {traffic.problems()}")
+
+
+def level_of(cluster: Cluster) -> int:
+    return int(cluster.nodes[0].get_json("/api/cluster/members")["level"])
+
+
 @kit.limit(600)
 @kit.heavy
 def test_rolling_upgrade() -> None:
@@ -92,24 +133,34 @@ def test_rolling_upgrade() -> None:
     old, new = str(released_program(FIRST_RELEASE)), str(kit.binary())
     with places.prepared_cluster(binary=old, settings={"cluster.groups": 4}) as cluster, kit.explained(cluster):
         kit.start(cluster, *cluster.nodes)
-        ledger = Ledger()
-        addresses = [(node.host, node.amqp_port) for node in cluster.nodes]
-        traffic = Traffic(ledger, addresses, [f"upgraded.{at}" for at in range(4)], rate=400, size=200)
-        traffic.start()
-        try:
-            kit.check(traffic.wait_steady(kit.PATIENCE), f"no traffic: {traffic.problems()}")
+        with checked_traffic(cluster) as traffic:
             for node in cluster.nodes:
-                kit.terminate(node)
-                cluster.binary = new
-                kit.start(cluster, node)
-                kit.check(traffic.wait_steady(kit.PATIENCE), f"no traffic after {node.name}: {traffic.problems()}")
-            unconfirmed = traffic.finish_publishing(kit.PATIENCE)
-            traffic.finish_consuming(kit.PATIENCE)
+                restart(node, new, traffic)
+
+
+@kit.limit(600)
+@kit.heavy
+def test_rolling_upgrade_from_the_last_release() -> None:
+    """The same with refused dead letters, moves, delayed and half messages and a stream; one node is downgraded on the way"""
+    old, new = str(released_program(LAST_RELEASE)), str(kit.binary())
+    with places.prepared_cluster(binary=old, settings=contents.SETTINGS) as cluster, kit.explained(cluster):
+        kit.start(cluster, *cluster.nodes)
+        kit.wait_for("the release's feature level", lambda: level_of(cluster) == LAST_RELEASE_LEVEL)
+        first, second, third = cluster.nodes
+        load = ForwardingLoad(cluster)
+        load.start()
+        try:
+            with checked_traffic(cluster) as traffic:
+                for node, program in ((first, new), (second, new), (first, old), (third, new), (first, new)):
+                    load.wait_for_progress()
+                    restart(node, program, traffic)
+                kit.wait_for("the next feature level", lambda: level_of(cluster) > LAST_RELEASE_LEVEL)
+                load.wait_for_progress()
+                restart(second, new, traffic)   # replays a log with entries of both levels
+                load.wait_for_progress()
         finally:
-            traffic.finish_publishing(1)
-            traffic.stop_consumers()
-        kit.check_equal(unconfirmed, 0, "messages that nobody confirmed")
-        kit.check_equal(len(ledger.missing()), 0, "confirmed messages that were lost")
-        figures = ledger.figures()
-        kit.check_equal({name: figures[name] for name in PROMISES}, dict.fromkeys(PROMISES, 0), "broken promises")
-        kit.check(figures["confirmed"] > 200, f"hardly any load: {figures}")
+            load.stop()
+        load.collect_the_rest()
+        print({target: len(bodies) for target, bodies in load.confirmed.items()})
+        kit.check_equal(load.missing(), {}, "confirmed messages that did not arrive")
+        kit.check(all(len(bodies) > 50 for bodies in load.confirmed.values()), "hardly any forwarding load")

@@ -1,14 +1,15 @@
 """Rolling upgrades to a program of the next level, which is built here (decision 0011)."""
 
 import pathlib
+import re
 import subprocess
 import tempfile
 
 import kit
 
-LEVEL = 3        # of this program
-NEXT_LEVEL = LEVEL + 1
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
+LEVEL = int(re.search(r"#define WARREN_LEVEL (\d+)", (ROOT / "router" / "members.h").read_text())[1])   # of this program
+NEXT_LEVEL = LEVEL + 1
 
 
 def build_next(folder):
