@@ -10,7 +10,7 @@ void file_path(const struct log *l, uint64_t sequence, bool is_free, char *path,
 }
 
 /* le32 version | le64 sequence | le64 where the file before ends | le32 groups | per group le64 term, vote, snapshot
- * index, term, first index */
+ * index, term, first index | per group le64 last index */
 void file_header_payload(const struct log *l, struct buf *b, uint64_t sequence, uint64_t previous_end)
 {
     buf_put_le32(b, FILE_VERSION);
@@ -25,6 +25,7 @@ void file_header_payload(const struct log *l, struct buf *b, uint64_t sequence, 
         buf_put_le64(b, s->snapshot_term);
         buf_put_le64(b, s->first_index);
     }
+    for (uint32_t g = 0; g < l->params.group_count; g++) buf_put_le64(b, l->trails[g].state.last_index);
 }
 
 uint64_t file_data_start(uint32_t header_payload)

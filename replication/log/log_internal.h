@@ -191,7 +191,8 @@ bool mark_is_reached(const struct log *l, uint64_t end_lsn);       /* by the fil
 
 /* replay.c: what the records say, in their order. Files at the start may be gone, with entries that nobody needs. */
 struct replay;                                                    /* one per group */
-struct replay *replay_create(struct log *l, struct slice states); /* of the oldest file's header; NULL: not possible */
+/* From the oldest file's header; NULL: its states are not possible. */
+struct replay *replay_create(struct log *l, struct slice states, struct slice last_indexes);
 /* Do the states of a later file's header follow from all records before it? */
 bool replay_agrees(const struct log *l, const struct replay *r, struct slice states);
 void replay_destroy(struct replay *r); /* NULL is fine */

@@ -42,6 +42,7 @@ struct loaded {
     uint8_t *bytes;
     size_t size;
     struct slice states; /* per group, from the header */
+    struct slice last_indexes; /* per group; empty if an older version wrote the header */
     bool valid;
 };
 
@@ -64,6 +65,7 @@ static int read_header(struct log *l, struct loaded *f, struct err *err)
         return (int)err_set(err, ERR_INVALID, "file %016" PRIx64 ".wal was written for %u groups, but there are %u",
                             f->sequence, groups, l->params.group_count);
     f->states = reader_bytes(&in, (size_t)groups * FILE_HEADER_GROUP_SIZE);
+    if (reader_left(&in)) f->last_indexes = reader_bytes(&in, (size_t)groups * sizeof(uint64_t));
     f->first_lsn = r.lsn;
     f->data_start = file_data_start(r.size);
     f->valid = !in.failed;
@@ -187,7 +189,7 @@ static int take_file(struct scan *s, const struct loaded *f, struct err *err)
     bool headless = torn->file_count > 0; /* a file without a header came before */
     if (!s->replays) {
         if (headless) return hole(s, torn->files[0], 0, f->first_lsn, err);
-        s->replays = replay_create(s->log, f->states);
+        s->replays = replay_create(s->log, f->states, f->last_indexes);
         if (!s->replays) return wrong_states(f, err);
     } else if (f->previous_end > s->want) {
         return hole(s, headless ? torn->files[0] : s->end_sequence, headless ? 0 : s->end_offset, f->previous_end, err);

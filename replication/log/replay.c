@@ -7,6 +7,7 @@
 
 struct replay {
     uint64_t base; /* entries from here on are wanted; those from here to the trail's first are missing */
+    uint64_t last_before; /* the last entry in the files that are gone; 0: none, or the header does not say */
     bool known;    /* the trail's last entry is the group's; else some may have been in a file that is gone */
 };
 
@@ -22,10 +23,10 @@ static bool read_state(struct reader *in, struct log_group_state *s)
     return s->first_index >= 1 && s->last_index <= s->snapshot_index && s->snapshot_index < LOG_INDEX_MAX;
 }
 
-struct replay *replay_create(struct log *l, struct slice states)
+struct replay *replay_create(struct log *l, struct slice states, struct slice last_indexes)
 {
     struct replay *replays = mem_zalloc(l->params.group_count * sizeof *replays);
-    struct reader in = reader_of(states);
+    struct reader in = reader_of(states), lasts = reader_of(last_indexes);
     for (uint32_t g = 0; g < l->params.group_count; g++) {
         struct log_group_state s;
         if (!read_state(&in, &s)) {
@@ -34,6 +35,7 @@ struct replay *replay_create(struct log *l, struct slice states)
         }
         l->trails[g].state = s;
         replays[g].base = s.first_index;
+        replays[g].last_before = last_indexes.size ? reader_le64(&lasts) : 0;
     }
     return replays;
 }
@@ -128,7 +130,8 @@ bool replay_take(struct log *l, struct replay *replays, const struct record *r, 
 int replay_finish(const struct log *l, const struct replay *replays, struct err *err)
 {
     for (uint32_t g = 0; g < l->params.group_count; g++) {
-        uint64_t first = l->trails[g].state.first_index;
+        /* An idle group may have all its entries in files that are gone. Then only the header tells of them. */
+        uint64_t first = replays[g].known ? l->trails[g].state.first_index : replays[g].last_before + 1;
         if (replays[g].base < first)
             return (int)err_set(err, ERR_CORRUPT,
                                 "group %u: entries %llu to %llu are missing, and nothing says that they may be: a file "

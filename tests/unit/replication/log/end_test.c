@@ -62,6 +62,27 @@ static void a_newest_file_with_a_damaged_header_is_noticed_and_kept(void **state
     bench_end(&b);
 }
 
+/* Nothing in the newer file speaks of the idle group, whose entries were all in the older one. */
+static void a_deleted_oldest_file_is_noticed(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_start(&b);
+    bench_open(&b);
+    bench_append_range(&b, 1, 1, 5, 1, SIZE);
+    log_trim(b.log, 1, 3, 1, 4);
+    bench_flush(&b);
+    bench_close(&b);
+    bench_open(&b);
+    bench_append(&b, 0, 1, 1, SIZE);
+    bench_flush(&b);
+    bench_close(&b);
+    assert_int_equal(disk_fs(b.disk)->unlink(disk_fs(b.disk), bench_file(&b, ".wal", 0), NULL), 0);
+    assert_int_equal(bench_try_open(&b), ERR_CORRUPT);
+    assert_non_null(strstr(b.err.text, "group 1: entries 4 to 5 are missing"));
+    bench_end(&b);
+}
+
 /* Another program has taken every byte, and the files that were made ahead are used up. */
 static void open_on_a_full_disk(struct bench *b)
 {
@@ -134,6 +155,7 @@ int main(void)
         cmocka_unit_test(a_deleted_newest_file_is_noticed),
         cmocka_unit_test(a_newest_file_that_was_cut_short_is_noticed),
         cmocka_unit_test(a_newest_file_with_a_damaged_header_is_noticed_and_kept),
+        cmocka_unit_test(a_deleted_oldest_file_is_noticed),
         cmocka_unit_test(any_number_of_starts_needs_no_space),
         cmocka_unit_test(records_behind_a_torn_one_do_not_come_back),
     };

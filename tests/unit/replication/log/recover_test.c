@@ -6,6 +6,7 @@
 
 enum {
     HEADER = FILE_HEADER_ALIGN,
+    HEADER_PAYLOAD = 24 + BENCH_GROUPS * (FILE_HEADER_GROUP_SIZE + 8),
     SIZE = 800 /* of entries: a multiple of RECORD_ALIGN, so records have no padding */
 };
 
@@ -366,7 +367,7 @@ static void a_flip_before_a_durable_position_is_refused(void **state)
     struct disk *kept = power_off(&b);
     const char *path = BENCH_FOLDER "/0000000000000001.wal";
     for (uint64_t at = 0; at < end; at++) {
-        if (at == record_span(24 + BENCH_GROUPS * FILE_HEADER_GROUP_SIZE)) at = HEADER; /* nothing is in between */
+        if (at == record_span(HEADER_PAYLOAD)) at = HEADER; /* nothing is in between */
         use_copy(&b, kept);
         assert_true(disk_flip(b.disk, path, at));
         refuses(&b, ERR_CORRUPT, "file 0000000000000001.wal, offset ");
@@ -486,7 +487,7 @@ static void a_log_of_another_shape_is_refused_and_left_alone(void **state)
     size_t size;
     assert_int_equal(fs_read_file(disk_fs(b.disk), path, &bytes, &size, NULL), 0);
     bytes[RECORD_HEADER_SIZE] = FILE_VERSION + 1;
-    record_seal(bytes, 24 + BENCH_GROUPS * FILE_HEADER_GROUP_SIZE);
+    record_seal(bytes, HEADER_PAYLOAD);
     write_at(&b, path, 0, bytes, HEADER);
     mem_free(bytes);
     refuses(&b, ERR_VERSION, "has format version 2");
@@ -501,7 +502,7 @@ static void say(struct bench *b, const char *path, size_t offset, uint64_t numbe
     size_t size;
     assert_int_equal(fs_read_file(disk_fs(b->disk), path, &bytes, &size, NULL), 0);
     memcpy(bytes + offset, &number, sizeof number);
-    record_seal(bytes, 24 + BENCH_GROUPS * FILE_HEADER_GROUP_SIZE);
+    record_seal(bytes, HEADER_PAYLOAD);
     write_at(b, path, 0, bytes, HEADER);
     mem_free(bytes);
 }
