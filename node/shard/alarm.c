@@ -6,6 +6,7 @@
 
 #include "base/moments.h"
 #include "node/engine/disk_room.h"
+#include "node/shard/audit.h"
 #include "node/shard/shard_internal.h"
 #include "replication/sys/fs.h"
 #include "router/members.h"
@@ -182,5 +183,6 @@ void alarm_look(struct shard *s)
                   now ? "publishers of the whole cluster wait; free some, or let consumers drain queues"
                       : "publishers go on");
     alarm_set(s, own, now);
+    shard_report_alarms(s, before, now);
     tell_all(s);
 }

@@ -41,10 +41,16 @@ void shard_audit_start(struct shard *s)
     broker_events_start(shard_broker(s), &settings);
 }
 
-void shard_report_event(struct shard *s, struct audit_event *e)
+void shard_report_alarms(struct shard *s, uint8_t before, uint8_t now)
 {
-    on_event(s, e);
-    audit_event_destroy(e);
+    static const enum alarm alarms[] = {ALARM_DISK, ALARM_MEMORY};
+    for (size_t i = 0; i < sizeof alarms / sizeof alarms[0]; i++) {
+        if (!((before ^ now) & alarms[i])) continue;
+        struct audit_event *e = audit_event_create(now & alarms[i] ? "alarm.set" : "alarm.cleared", NULL, false);
+        audit_event_put(e, "source", slice_str(alarms[i] == ALARM_DISK ? "disk" : "memory"));
+        publish(s, e);
+        audit_event_destroy(e);
+    }
 }
 
 static void publish_on_shard(struct shard *s, void *arg)

@@ -8,8 +8,8 @@
 /* Makes the shard's broker report its events. Call once, before the shard's thread starts. */
 void shard_audit_start(struct shard *s);
 
-/* Reports an event from the shard's own thread, and frees it. */
-void shard_report_event(struct shard *s, struct audit_event *e);
+/* Reports each of this node's alarms (bits of enum alarm) that was set or cleared. The shard's thread. */
+void shard_report_alarms(struct shard *s, uint8_t before, uint8_t now);
 
 /* Reports an event from a thread that is no shard's, and frees it. Waits for one call on shard 0. */
 void node_report_event(struct node *n, struct audit_event *e);

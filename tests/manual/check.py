@@ -86,6 +86,13 @@ def names_in_source() -> frozenset[str]:
     return frozenset(code.split())
 
 
+@functools.cache
+def audit_actions() -> frozenset[str]:
+    """Actions of the audit trail, some of which look like keys."""
+    code = "".join((ROOT / "node/http" / name).read_text(encoding="utf-8") for name in ("route_table.c", "api/runtime.c"))
+    return frozenset(re.findall(r'"([a-z_]+\.[a-z_.]+)"', code))
+
+
 def strange_names(page: pathlib.Path) -> Iterator[str]:
     """Functions and constants that a page names, as `group_propose()` and `LINK_QUEUE_MAX`, and that are not there."""
     for name in re.findall(r"`([a-z]+_[a-z0-9_]+(?=\(\)`)|[A-Z][A-Z0-9]*_[A-Z0-9_]+(?=`))", page.read_text(encoding="utf-8")):
@@ -97,7 +104,7 @@ def strange_words(page: pathlib.Path, keys_of_program: str, commands_of_tool: fr
     """Keys of the configuration and commands of warrenctl that a page names and that do not exist."""
     text = re.sub(rf"<!-- tables: .*?{TABLES_END}", "", page.read_text(encoding="utf-8"), flags=re.DOTALL)
     for key in re.findall(r"`([a-z_]+\.[\w.*-]+)(?: = [^`]*)?`", text):
-        if not keys.is_known(key, keys_of_program) and key not in NOT_HERE:
+        if not keys.is_known(key, keys_of_program) and key not in NOT_HERE and key not in audit_actions():
             yield f"{page.relative_to(ROOT)}: there is no key {key}"
     for words in re.findall(r"\b(?:warrenctl|rabbitmqctl)((?: [^\s`|]+)+)", text):
         command = next((word for word in words.split() if re.fullmatch(r"[a-z]+(?:_[a-z]+)+", word)), "help")

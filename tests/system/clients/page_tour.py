@@ -265,6 +265,8 @@ def step_admin(tour):
     assert "Saved" in tour.fill("Add or change a policy", name="short", pattern="^tour$", definition="max-length=50")
     tour.go("queue/%2F/tour", "Queue tour")
     tour.shows("policy short")
+    tour.go("admin/audit", "Audit trail")
+    tour.shows("user.created", "tourist", "policy.set", "127.0.0.1")
 
 
 def step_drills(tour):
