@@ -8,6 +8,7 @@
 
 #define CHANGED_BY .changed_by
 #define OR_READ_BY .or_read_by
+#define GUARD .guard
 #define FIGURES .figures = true
 
 #define GET .handlers[HTTP_GET]
@@ -45,8 +46,7 @@ const struct route_entry route_table[] = {
     /* --- Clients --- */
     {"/api/connections", TAG_MANAGEMENT, FIGURES, GET = api_connections_list},
     {"/api/connections/username/{}", TAG_MANAGEMENT, FIGURES, GET = api_connections_of_user,
-     DELETE = api_connections_of_user_delete,
-     AUDITED(DELETE, "connection.terminated", "user")},
+     DELETE = api_connections_of_user_delete, AUDITED(DELETE, "connection.terminated", "user")},
     {"/api/connections/{}", TAG_MANAGEMENT, FIGURES, GET = api_connection_get, DELETE = api_connection_delete,
      AUDITED(DELETE, "connection.terminated", "name")},
     {"/api/connections/{}/channels", TAG_MANAGEMENT, FIGURES, GET = api_channels_of_connection},
@@ -60,9 +60,9 @@ const struct route_entry route_table[] = {
     /* --- Exchanges, queues, bindings --- */
     {"/api/exchanges", TAG_MANAGEMENT, GET = api_exchanges_list},
     {"/api/exchanges/{}", TAG_MANAGEMENT, GET = api_exchanges_list},
-    {"/api/exchanges/{}/{}", TAG_MANAGEMENT, GET = api_exchange_get, PUT = api_exchange_put,
+    {"/api/exchanges/{}/{}", TAG_MANAGEMENT, GUARD = guard_exchange, GET = api_exchange_get, PUT = api_exchange_put,
      DELETE = api_exchange_delete},
-    {"/api/exchanges/{}/{}/publish", TAG_MANAGEMENT, POST = api_exchange_publish},
+    {"/api/exchanges/{}/{}/publish", TAG_MANAGEMENT, GUARD = guard_exchange_write, POST = api_exchange_publish},
     {"/api/exchanges/{}/{}/route", TAG_MANAGEMENT, POST = api_exchange_route},
     {"/api/exchanges/{}/{}/bindings/source", TAG_MANAGEMENT, GET = api_exchange_bindings_source},
     {"/api/exchanges/{}/{}/bindings/destination", TAG_MANAGEMENT, GET = api_exchange_bindings_destination},
@@ -80,22 +80,24 @@ const struct route_entry route_table[] = {
     {"/api/queues/quorum/replicas/on/{}/shrink", TAG_ADMINISTRATOR, DELETE = api_replicas_shrink,
      AUDITED(DELETE, "member.replicas.shrunk", "name")},
     {"/api/queues/{}", TAG_MANAGEMENT, GET = api_queues_list},
-    {"/api/queues/{}/{}", TAG_MANAGEMENT, GET = api_queue_get, PUT = api_queue_put, DELETE = api_queue_delete},
+    {"/api/queues/{}/{}", TAG_MANAGEMENT, GUARD = guard_queue, GET = api_queue_get, PUT = api_queue_put,
+     DELETE = api_queue_delete},
     {"/api/queues/{}/{}/bindings", TAG_MANAGEMENT, GET = api_queue_bindings},
-    {"/api/queues/{}/{}/contents", TAG_MANAGEMENT, DELETE = api_queue_purge},
-    {"/api/queues/{}/{}/get", TAG_MANAGEMENT, POST = api_queue_messages_get},
-    {"/api/queues/{}/{}/actions", TAG_MANAGEMENT, POST = api_queue_actions},
+    {"/api/queues/{}/{}/contents", TAG_MANAGEMENT, GUARD = guard_queue_read, DELETE = api_queue_purge},
+    {"/api/queues/{}/{}/get", TAG_MANAGEMENT, GUARD = guard_queue_read, POST = api_queue_messages_get},
+    {"/api/queues/{}/{}/actions", TAG_MANAGEMENT, GUARD = guard_queue_action, POST = api_queue_actions},
     {"/api/bindings", TAG_MANAGEMENT, GET = api_bindings_list},
     {"/api/bindings/{}", TAG_MANAGEMENT, GET = api_bindings_list},
-    {"/api/bindings/{}/e/{}/{}/{}", TAG_MANAGEMENT, GET = api_bindings_between_list, POST = api_binding_post},
-    {"/api/bindings/{}/e/{}/{}/{}/{}", TAG_MANAGEMENT, GET = api_binding_get, DELETE = api_binding_delete},
+    {"/api/bindings/{}/e/{}/{}/{}", TAG_MANAGEMENT, GUARD = guard_binding, GET = api_bindings_between_list,
+     POST = api_binding_post},
+    {"/api/bindings/{}/e/{}/{}/{}/{}", TAG_MANAGEMENT, GUARD = guard_binding, GET = api_binding_get,
+     DELETE = api_binding_delete},
 
     /* --- Streams --- */
     {"/api/stream/connections", TAG_MANAGEMENT, FIGURES, GET = api_stream_connections_list},
     {"/api/stream/connections/{}", TAG_MANAGEMENT, FIGURES, GET = api_stream_connections_list},
     {"/api/stream/connections/{}/{}", TAG_MANAGEMENT, FIGURES, GET = api_stream_connection_get,
-     DELETE = api_stream_connection_delete,
-     AUDITED(DELETE, "connection.terminated", "vhost", "name")},
+     DELETE = api_stream_connection_delete, AUDITED(DELETE, "connection.terminated", "vhost", "name")},
     {"/api/stream/connections/{}/{}/publishers", TAG_MANAGEMENT, FIGURES, GET = api_stream_connection_publishers},
     {"/api/stream/connections/{}/{}/consumers", TAG_MANAGEMENT, FIGURES, GET = api_stream_connection_consumers},
     {"/api/stream/publishers", TAG_MANAGEMENT, FIGURES, GET = api_stream_publishers_list},
@@ -103,9 +105,11 @@ const struct route_entry route_table[] = {
     {"/api/stream/publishers/{}/{}", TAG_MANAGEMENT, FIGURES, GET = api_stream_publishers_of_stream},
     {"/api/stream/consumers", TAG_MANAGEMENT, FIGURES, GET = api_stream_consumers_list},
     {"/api/stream/consumers/{}", TAG_MANAGEMENT, FIGURES, GET = api_stream_consumers_list},
-    {"/api/stream/super-streams/{}/{}", TAG_MANAGEMENT, PUT = api_super_stream_put, DELETE = api_super_stream_delete},
-    {"/api/stream/{}/{}/tracking", TAG_MANAGEMENT, GET = api_stream_tracking_get},
-    {"/api/stream/{}/{}/tracking/offsets/{}", TAG_ADMINISTRATOR, PUT = api_stream_offset_put,
+    {"/api/stream/super-streams/{}/{}", TAG_MANAGEMENT, GUARD = guard_exchange, PUT = api_super_stream_put,
+     DELETE = api_super_stream_delete},
+    {"/api/stream/{}/{}/tracking", TAG_MANAGEMENT, GUARD = guard_tracking, GET = api_stream_tracking_get},
+    {"/api/stream/{}/{}/tracking/offsets/{}", TAG_ADMINISTRATOR, GUARD = guard_queue_read_write,
+     PUT = api_stream_offset_put,
      AUDITED(PUT, "stream.offset.set", "vhost", "name", "reference", "offset")}, /* of our own */
 
     {"/api/half-messages", TAG_MANAGEMENT, GET = api_half_messages_list}, /* of our own */
@@ -196,7 +200,7 @@ const struct route_entry route_table[] = {
     {"/api/shovels/{}", TAG_MONITORING, GET = api_shovels_list},
     {"/api/shovels/vhost/{}/{}", TAG_MONITORING, CHANGED_BY = TAG_POLICYMAKER, GET = api_shovel_get,
      DELETE = api_shovel_delete},
-    {"/api/shovels/vhost/{}/{}/restart", TAG_POLICYMAKER, DELETE = api_shovel_restart,
+    {"/api/shovels/vhost/{}/{}/restart", TAG_POLICYMAKER, GUARD = guard_link, DELETE = api_shovel_restart,
      AUDITED(DELETE, "shovel.restarted", "vhost", "name")},
     {"/api/federation-links", TAG_MONITORING, GET = api_federation_links_list},
     {"/api/federation-links/state/down", TAG_MONITORING, GET = api_federation_links_down},
@@ -204,8 +208,8 @@ const struct route_entry route_table[] = {
     {"/api/federation-links/{}/state/down", TAG_MONITORING, GET = api_federation_links_down},
     {"/api/federation-downstreams", TAG_MONITORING, GET = api_federation_downstreams_list},
     {"/api/federation-downstreams/{}", TAG_MONITORING, GET = api_federation_downstreams_list},
-    {"/api/federation-links/vhost/{}/{}/{}/restart", TAG_POLICYMAKER, DELETE = api_federation_link_restart,
-     AUDITED(DELETE, "federation.link.restarted", "vhost", "id", "link_node")},
+    {"/api/federation-links/vhost/{}/{}/{}/restart", TAG_POLICYMAKER, GUARD = guard_link,
+     DELETE = api_federation_link_restart, AUDITED(DELETE, "federation.link.restarted", "vhost", "id", "link_node")},
 
     /* --- Members, and what changes this node --- */
     {"/api/cluster/members", TAG_MONITORING, GET = api_members_list},
@@ -223,8 +227,7 @@ const struct route_entry route_table[] = {
      AUDITED(POST, "member.drained", "name")},
     {"/api/cluster/members/{}/revive", TAG_ADMINISTRATOR, POST = api_member_revive,
      AUDITED(POST, "member.revived", "name")},
-    {"/api/cluster/members/{}/leave", TAG_ADMINISTRATOR, POST = api_member_leave,
-     AUDITED(POST, "member.left", "name")},
+    {"/api/cluster/members/{}/leave", TAG_ADMINISTRATOR, POST = api_member_leave, AUDITED(POST, "member.left", "name")},
     {"/api/this-node/log", TAG_ADMINISTRATOR, GET = api_log_get},
     {"/api/this-node/log/levels", TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_log_levels_get,
      PUT = api_log_levels_put},
@@ -235,22 +238,17 @@ const struct route_entry route_table[] = {
     {"/api/this-node/stop", TAG_ADMINISTRATOR, POST = api_stop},
     {"/api/this-node/reset", TAG_ADMINISTRATOR, POST = api_node_reset},
     {"/api/config/effective", TAG_ADMINISTRATOR, GET = api_effective_config},
-    {"/api/rebalance/queues", TAG_ADMINISTRATOR, POST = api_rebalance,
-     AUDITED(POST, "cluster.rebalanced", NULL)},
-    {"/api/reset", TAG_ADMINISTRATOR, DELETE = api_reset,
-     AUDITED(DELETE, "statistics.reset", NULL)},
-    {"/api/reset/{}", TAG_ADMINISTRATOR, DELETE = api_reset,
-     AUDITED(DELETE, "statistics.reset", "name")},
+    {"/api/rebalance/queues", TAG_ADMINISTRATOR, POST = api_rebalance, AUDITED(POST, "cluster.rebalanced", NULL)},
+    {"/api/reset", TAG_ADMINISTRATOR, DELETE = api_reset, AUDITED(DELETE, "statistics.reset", NULL)},
+    {"/api/reset/{}", TAG_ADMINISTRATOR, DELETE = api_reset, AUDITED(DELETE, "statistics.reset", "name")},
 
     /* --- Logins, feature flags --- */
     {"/api/login", TAG_NONE, POST = api_login},
     {"/api/auth", TAG_NONE, GET = api_auth_get},
     {"/api/auth/attempts/{}", TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_auth_attempts,
-     DELETE = api_auth_attempts_reset,
-     AUDITED(DELETE, "login.counters.reset", "name")},
+     DELETE = api_auth_attempts_reset, AUDITED(DELETE, "login.counters.reset", "name")},
     {"/api/auth/attempts/{}/source", TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_auth_attempts_by_source,
-     DELETE = api_auth_attempts_reset,
-     AUDITED(DELETE, "login.counters.reset", "name")},
+     DELETE = api_auth_attempts_reset, AUDITED(DELETE, "login.counters.reset", "name")},
     {"/api/feature-flags", TAG_MANAGEMENT, GET = api_feature_flags_list},
     {"/api/feature-flags/{}/enable", TAG_ADMINISTRATOR, PUT = api_feature_flag_enable},
     {"/api/deprecated-features", TAG_MANAGEMENT, GET = api_deprecated_features_list},

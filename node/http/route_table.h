@@ -3,6 +3,7 @@
 #ifndef WARREN_NODE_HTTP_ROUTE_TABLE_H
 #define WARREN_NODE_HTTP_ROUTE_TABLE_H
 
+#include "node/http/api/guards.h"
 #include "node/http/request/request.h"
 
 enum { ROUTE_AUDIT_FIELDS_MAX = 5 };
@@ -22,6 +23,7 @@ struct route_entry {
     enum http_tag or_read_by; /* another tag that is enough for GET */
     bool figures;             /* GET shows nothing but figures: refused where they are switched off */
     request_handler *handlers[HTTP_METHODS];
+    request_guard *guard; /* NULL: the tag is enough, or the handler checks permissions itself */
     struct route_audit audit;
 };
 

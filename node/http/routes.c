@@ -140,7 +140,7 @@ static void call(struct request *r, const struct route_entry *e, struct answer *
     } else if (view_of_request(r, &r->view, a)) {
         if (e->figures && r->method == HTTP_GET && !r->view.stats)
             answer_bad(a, "Stats in management UI are disabled on this node");
-        else handler(r, a);
+        else if (!e->guard || e->guard(r, a)) handler(r, a);
         audit(r, &e->audit, a);
     }
 }

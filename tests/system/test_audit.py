@@ -121,6 +121,11 @@ def test_event_exchange() -> None:
             api.put("/users/ann", {"password": "s3cret", "tags": "monitoring"})
             api.put("/permissions/%2F/ann", ALL)
             seen |= events_until(watcher, "permission.created")
+            for limit, key in (1, "alarm.set"), (1 << 40, "alarm.cleared"):
+                api.put("/this-node/limits", {"vm_memory_high_watermark": {"absolute": limit}}, expect=204)
+                seen |= events_until(watcher, key)
+            api.put("/parameters/shovel/%2F/copy", {"value": {**SHOVEL, "dest-uri": "amqp://", "dest-queue": "copy", "paused": False}})
+            seen = events_until(watcher, "shovel.worker.status") | seen     # the shovel declares queues of its own
         by_guest = {"user_who_performed_action": "guest", "node": second.name}
         for key, headers in {
             "user.authentication.success": {"name": "guest", "peer_host": "127.0.0.1"},
@@ -135,6 +140,9 @@ def test_event_exchange() -> None:
             "channel.closed": {"number": 1},
             "connection.closed": {"name": seen["connection.created"]["name"]},
             "queue.deleted": {"name": "box", "user_who_performed_action": "rmq-internal"},
+            "alarm.set": {"source": "memory", "node": second.name},
+            "parameter.set": {"component": "shovel", "name": "copy", "owner": "guest"},
+            "shovel.worker.status": {"name": "copy", "status": "running"},
             "user.created": {"name": "ann", **by_guest},
             "user.tags.set": {"name": "ann", "tags": ["monitoring"]},
             "permission.created": {"user": "ann", "vhost": "/", **ALL, **by_guest},

@@ -5,6 +5,7 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/caller.h"
+#include "node/http/state/operations.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 
@@ -63,10 +64,36 @@ json_t *halves_here(struct http *h)
     return w.array;
 }
 
+/* Monitors see all half messages, as they see all connections. Other users see their own, and those of exchanges that they
+ * may read. */
+static json_t *readable(struct request *r, json_t *halves)
+{
+    if (caller_monitors(r)) return halves;
+    json_t *shown = json_array(), *half, *checked = NULL;
+    bool allowed = false;
+    size_t i;
+    halves = listing_sort(halves, "vhost,exchange"); /* one check for each exchange */
+    json_array_foreach(halves, i, half)
+    {
+        struct refusal why;
+        json_t *vhost = json_object_get(half, "vhost"), *exchange = json_object_get(half, "exchange");
+        if (!json_equal(vhost, json_object_get(checked, "vhost")) ||
+            !json_equal(exchange, json_object_get(checked, "exchange")))
+            allowed = operation_check_permission(r, slice_json(vhost), AUTH_READ, RESOURCE_EXCHANGE,
+                                                 slice_json(exchange), &why);
+        checked = half;
+        if (allowed || slice_is(slice_json(json_object_get(half, "user")), r->caller.user))
+            json_array_append(shown, half);
+    }
+    json_decref(halves);
+    return shown;
+}
+
 void api_half_messages_list(struct request *r, struct answer *a)
 {
     struct slice vhost = r->captures[0];
     if (vhost.data && !vhost_answer(r, vhost, a)) return;
     json_t *all = peers_list(r->http->peers, halves_here(r->http), "half messages");
-    listing_answer_all(r, caller_filter(r, listing_keep(all, NULL, "vhost", vhost)), "vhost,user,id", a);
+    all = caller_filter(r, listing_keep(all, NULL, "vhost", vhost));
+    listing_answer_all(r, readable(r, all), "vhost,user,id", a);
 }

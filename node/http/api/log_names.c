@@ -7,6 +7,7 @@
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"
+#include "node/http/state/operations.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/leader/offset.h"
@@ -131,6 +132,9 @@ void api_stream_tracking_get(struct request *r, struct answer *a)
     uint64_t queue = log_answer(r, a);
     json_t *names = queue ? names_of(r, queue, a) : NULL;
     if (!names) return;
+    struct refusal why;
+    if (!operation_check_permission(r, r->captures[0], AUTH_WRITE, RESOURCE_QUEUE, r->captures[1], &why))
+        json_put(names, "writers", json_object());
     if (type && !strcmp(type, "offset")) json_object_del(names, "writers");
     if (type && !strcmp(type, "writer")) json_object_del(names, "offsets");
     answer_json(a, names);

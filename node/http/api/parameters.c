@@ -1,6 +1,7 @@
 /* /api/parameters, /api/global-parameters, /api/policies, /api/operator-policies */
 #include <stdlib.h>
 
+#include "node/http/api/delegation.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/secrets.h"
@@ -9,8 +10,10 @@
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
+#include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
 #include "router/json.h"
+#include "router/link_owner.h"
 
 static void answer_one(struct request *r, struct item_name n, struct answer *a)
 {
@@ -61,8 +64,12 @@ static struct item_name policy_of(const struct request *r, enum registry_kind ki
 static void put_policy(struct request *r, enum registry_kind kind, struct answer *a)
 {
     static const char *const needed[] = {"pattern", "definition", NULL};
-    if (vhost_answer(r, r->captures[0], a) && name_fits(r->captures[1], a) && body_requires(r, needed, a))
-        item_put(r, policy_of(r, kind), policy_value(r->body), a);
+    struct refusal why;
+    if (!vhost_answer(r, r->captures[0], a) || !name_fits(r->captures[1], a) || !body_requires(r, needed, a)) return;
+    json_t *value = policy_value(r->body);
+    if (delegation_check_policy(r, r->captures[0], value, &why)) item_put(r, policy_of(r, kind), json_incref(value), a);
+    else answer_refusal(a, &why);
+    json_decref(value);
 }
 
 void api_policies_list(struct request *r, struct answer *a)
@@ -146,9 +153,7 @@ void api_parameter_get(struct request *r, struct answer *a)
 /* What nobody reads is a misspelling. Definitions may bring others: files of other brokers come in as they are. */
 static bool component_answer(struct slice component, struct answer *a)
 {
-    static const char *const known[] = {"shovel", "federation-upstream", "federation-upstream-set"};
-    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
-        if (slice_is(component, known[i])) return true;
+    if (link_is_component(component)) return true;
     answer_bad(a, "component %.*s not found", (int)component.size, (const char *)component.data);
     return false;
 }
@@ -166,9 +171,19 @@ static bool restored_answer(struct request *r, struct answer *a)
 void api_parameter_put(struct request *r, struct answer *a)
 {
     static const char *const needed[] = {"value", NULL};
-    if (vhost_answer(r, r->captures[1], a) && component_answer(r->captures[0], a) && name_fits(r->captures[2], a) &&
-        body_requires(r, needed, a) && restored_answer(r, a))
-        item_put(r, parameter_of(r), parameter_value(r->captures[0], json_object_get(r->body, "value")), a);
+    struct item_name name = parameter_of(r);
+    struct refusal why;
+    if (!vhost_answer(r, name.vhost, a) || !component_answer(name.name, a) || !name_fits(name.detail, a) ||
+        !body_requires(r, needed, a) || !restored_answer(r, a))
+        return;
+    const json_t *given = json_object_get(r->body, "value");
+    if (!delegation_check_link(r, name, given, &why)) {
+        if (why.code == REFUSED_OUTCOME_UNKNOWN) answer_refusal(a, &why);
+        else answer_bad(a, "%s", why.text);
+        return;
+    }
+    struct slice owner = slice_str(r->trusted ? "" : r->caller.user);
+    item_put(r, name, delegation_own_link(r->http, name, parameter_value(name.name, given), owner), a);
 }
 
 void api_parameter_delete(struct request *r, struct answer *a)

@@ -4,7 +4,6 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
-#include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/shards.h"
 #include "router/members.h"
@@ -24,10 +23,6 @@ static uint8_t parts_of(struct request *r, uint8_t otherwise, struct answer *a)
 /* An older node would not understand the change. */
 static bool level_answer(struct request *r, struct answer *a)
 {
-    if (!caller_has(r, TAG_POLICYMAKER)) {
-        answer_error(a, 401, "not_authorised", "Not policymaker user");
-        return false;
-    }
     if (cluster_level(r->http) >= LEVEL_OF_PAUSES) return true;
     answer_error(a, 503, "service_unavailable",
                  "this is possible once all nodes have said that they know this release");

@@ -10,6 +10,7 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/shards.h"
+#include "router/link_owner.h"
 
 static bool is_systems(struct slice name)
 {
@@ -112,11 +113,27 @@ static json_t *walk(struct http *h, void (*slice)(struct shard *s, void *arg), s
     return listing_sort(w.array, order);
 }
 
+/* The owner of a link stands beside its value, where RabbitMQ ignores it. */
+static json_t *parameters_with_owners(struct http *h, struct slice vhost)
+{
+    json_t *items = items_list(h, REGISTRY_PARAMETER, vhost), *shown = json_array();
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        const json_t *item = json_array_get(items, i);
+        json_t *o = item_json(REGISTRY_PARAMETER, item);
+        struct slice owner = link_owner(json_object_get(item, "value"));
+        if (owner.size && link_is_component(slice_json(json_object_get(item, "name"))))
+            json_put(o, "owner", json_slice(owner));
+        json_array_append_new(shown, o);
+    }
+    json_decref(items);
+    return shown;
+}
+
 /* RabbitMQ keeps limits of vhosts and operator policies among the parameters. */
 static json_t *parameters(struct http *h, struct slice vhost)
 {
-    static const char *const members[] = {"value", "vhost", "component", "name", NULL};
-    json_t *array = items_shown(h, REGISTRY_PARAMETER, vhost);
+    static const char *const members[] = {"value", "vhost", "component", "name", "owner", NULL};
+    json_t *array = parameters_with_owners(h, vhost);
     json_t *limits = limits_grouped(h, REGISTRY_VHOST_LIMIT, vhost);
     json_t *operators = items_shown(h, REGISTRY_OPERATOR_POLICY, vhost);
     for (size_t i = 0; i < json_array_size(limits); i++) {

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "node/http/api/delegation.h"
 #include "node/http/api/families.h"
 #include "node/http/definitions/definitions.h"
 #include "node/http/definitions/entries.h"
@@ -17,6 +18,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "router/json.h"
+#include "router/link_owner.h"
 
 enum { REPORTED_MAX = 10000 /* refusals that are told one by one */ };
 
@@ -49,11 +51,31 @@ static void report(struct import *i, const char *what, struct slice name, const 
                name.data ? (const char *)name.data : "", why);
 }
 
+static bool is_stored(struct import *i, struct item_name name, const json_t *value)
+{
+    json_t *stored = item_get(i->request->http, name);
+    bool same = json_equal(stored, value);
+    json_decref(stored);
+    return same;
+}
+
+/* A policymaker may import what it could set one by one, and what is there already. */
+static bool may_set(struct import *i, struct item_name name, const json_t *value, struct refusal *why)
+{
+    if (i->request->trusted || is_stored(i, name, value)) return true;
+    if (name.kind == REGISTRY_PARAMETER) return delegation_check_link(i->request, name, value, why);
+    if (name.kind == REGISTRY_POLICY) return delegation_check_policy(i->request, name.vhost, value, why);
+    *why = (struct refusal){.code = 403, .text = "only an administrator may set it"};
+    return false;
+}
+
 static void set(struct import *i, const char *what, struct item_name name, json_t *value)
 {
     struct refusal why;
-    bool ok = i->rehearsal ? rehearsal_set(i->rehearsal, name, value, &why)
-                           : item_set_quietly(i->request, name, value, &why);
+    bool ok = may_set(i, name, value, &why);
+    if (!ok) json_decref(value);
+    else if (i->rehearsal) ok = rehearsal_set(i->rehearsal, name, value, &why);
+    else ok = item_set_quietly(i->request, name, value, &why);
     if (ok) i->done++;
     else report(i, what, name.name, why.text);
 }
@@ -130,6 +152,20 @@ static void import_vhost_limits(struct import *i, struct slice vhost, const json
             json_incref(value));
 }
 
+/* Only an administrator's file can name the owner of a link. Otherwise a link that is unchanged keeps its owner, and any
+ * other belongs to the policymaker who imports it, or to the node if an administrator does. */
+static void set_parameter(struct import *i, struct item_name name, json_t *value, struct slice named_owner)
+{
+    struct request *r = i->request;
+    json_t *stored = item_get(r->http, name), *unchanged = link_with_owner(value, link_owner(stored));
+    struct slice owner = slice_str(r->trusted ? "" : r->caller.user);
+    if (r->trusted && named_owner.size) owner = named_owner;
+    else if (json_equal(stored, unchanged)) owner = link_owner(stored);
+    set(i, "parameter", name, delegation_own_link(r->http, name, value, owner));
+    json_decref(unchanged);
+    json_decref(stored);
+}
+
 static void import_parameter(struct import *i, const json_t *o)
 {
     struct slice component = text_of(o, "component"), name = text_of(o, "name"), vhost = vhost_of(i, o);
@@ -140,8 +176,8 @@ static void import_parameter(struct import *i, const json_t *o)
     else if (slice_is(component, "policy"))
         set(i, "policy", (struct item_name){REGISTRY_POLICY, vhost, name, {0}}, policy_value(value));
     else
-        set(i, "parameter", (struct item_name){REGISTRY_PARAMETER, vhost, component, name},
-            parameter_value(component, value));
+        set_parameter(i, (struct item_name){REGISTRY_PARAMETER, vhost, component, name},
+                      parameter_value(component, value), text_of(o, "owner"));
 }
 
 static void import_global_parameter(struct import *i, const json_t *o)

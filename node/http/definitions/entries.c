@@ -21,7 +21,7 @@ static const struct {
     {"password", TEXT},   {"password_hash", TEXT}, {"hashing_algorithm", TEXT},
     {"durable", TRUTH},   {"auto_delete", TRUTH},  {"internal", TRUTH},
     {"arguments", TABLE}, {"definition", TABLE},   {"priority", WHOLE_NUMBER},
-    {"tags", WORDS},      {"metadata", TABLE},
+    {"tags", WORDS},      {"metadata", TABLE},     {"owner", TEXT},
 };
 
 static bool is_text(const json_t *object, const char *name, const char *wanted)

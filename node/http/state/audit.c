@@ -7,6 +7,7 @@
 #include "node/http/request/secrets.h"
 #include "node/http/state/items.h"
 #include "node/shard/audit.h"
+#include "router/link_owner.h"
 
 static void learn_address(struct request *r)
 {
@@ -96,6 +97,14 @@ struct item_report {
     bool unconfirmed;
 };
 
+static void put_link(struct audit_event *e, const json_t *value)
+{
+    json_t *shown = link_with_owner(value, (struct slice){0});
+    audit_event_put(e, "owner", link_owner(value));
+    audit_put_json(e, "value", shown);
+    json_decref(shown);
+}
+
 /* `value` is NULL if the event has no fields besides the item's names. */
 static void report_item(const struct item_report *report, const char *event, const json_t *value)
 {
@@ -106,7 +115,8 @@ static void report_item(const struct item_report *report, const char *event, con
     if (report->name.kind == REGISTRY_GLOBAL_PARAMETER) audit_event_put(e, "component", slice_str("global"));
     audit_event_put(e, kind->name, report->name.name);
     if (kind->detail) audit_event_put(e, kind->detail, report->name.detail);
-    if (!kind->members[0]) audit_put_json(e, "value", value);
+    if (value && report->name.kind == REGISTRY_PARAMETER && link_is_component(report->name.name)) put_link(e, value);
+    else if (!kind->members[0]) audit_put_json(e, "value", value);
     for (size_t i = 0; i < MEMBERS_MAX && kind->members[i]; i++)
         audit_put_json(e, kind->members[i], json_object_get(value, kind->members[i]));
     audit_report(report->request, e);

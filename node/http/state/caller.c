@@ -13,6 +13,7 @@
 #include "node/http/state/api_session.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
+#include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
 
 static const struct sockaddr *address_of(const struct request *r)
@@ -141,6 +142,17 @@ static void learn_vhosts(struct request *r)
     json_decref(permissions);
 }
 
+/* The HTTP auth backend is asked once for each vhost that the request meets. */
+static bool backend_lets_in(struct request *r, struct slice vhost)
+{
+    struct refusal why;
+    const char *name = vhost.size ? (const char *)vhost.data : "";
+    if (!r->caller.vhosts) r->caller.vhosts = json_object();
+    if (!json_object_getn(r->caller.vhosts, name, vhost.size))
+        json_object_setn_new(r->caller.vhosts, name, vhost.size, json_boolean(operation_check_vhost(r, vhost, &why)));
+    return json_is_true(json_object_getn(r->caller.vhosts, name, vhost.size));
+}
+
 /* Definitions and parameters, with their passwords, are a policymaker's, and so is what queues do. */
 static bool only_looks(const struct request *r)
 {
@@ -150,6 +162,7 @@ static bool only_looks(const struct request *r)
 bool caller_sees(struct request *r, struct slice vhost)
 {
     if (caller_has(r, only_looks(r) ? TAG_MONITORING : TAG_ADMINISTRATOR)) return true;
+    if (r->caller.identity.external_authz) return backend_lets_in(r, vhost);
     if (!r->caller.vhosts) learn_vhosts(r);
     return json_object_getn(r->caller.vhosts, (const char *)vhost.data, vhost.size) != NULL;
 }
@@ -164,13 +177,12 @@ json_t *caller_filter(struct request *r, json_t *items)
 
 bool vhost_answer(struct request *r, struct slice vhost, struct answer *a)
 {
-    bool exists = vhost_exists(r->http, vhost);
-    if (!exists && (r->method == HTTP_PUT || r->method == HTTP_POST))
-        answer_error(a, 404, "not_found", "vhost_not_found");
-    else if (!exists) answer_not_found(a);
-    else if (!caller_sees(r, vhost))
-        answer_error(a, 401, "not_authorised", "User not authorised to access virtual host");
-    return a->status < 400;
+    /* The refusal comes first: it must not tell which vhosts exist. */
+    if (!caller_sees(r, vhost)) answer_error(a, 401, "not_authorised", "User not authorised to access virtual host");
+    else if (vhost_exists(r->http, vhost)) return a->status < 400;
+    else if (r->method == HTTP_PUT || r->method == HTTP_POST) answer_error(a, 404, "not_found", "vhost_not_found");
+    else answer_not_found(a);
+    return false;
 }
 
 json_t *find_or_answer(struct request *r, json_t *(*find)(struct request *r), struct answer *a)

@@ -8,6 +8,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/shards.h"
+#include "router/link_owner.h"
 
 /* --- reading --- */
 
@@ -226,7 +227,9 @@ json_t *item_json(enum registry_kind kind, const json_t *item)
     json_t *o = json_object(), *value = json_object_get(item, "value");
     for (size_t i = 0; i < 3; i++)
         if (targets[i]) json_object_set(o, targets[i], json_object_get(item, sources[i]));
-    if (shape->nested) json_object_set(o, "value", value);
+    if (kind == REGISTRY_PARAMETER && link_is_component(slice_json(json_object_get(item, "name"))))
+        json_put(o, "value", link_with_owner(value, (struct slice){0}));
+    else if (shape->nested) json_object_set(o, "value", value);
     else json_object_update_missing(o, value);
     if ((kind == REGISTRY_POLICY || kind == REGISTRY_OPERATOR_POLICY)) {
         if (!json_object_get(o, "priority")) json_put(o, "priority", json_integer(0));

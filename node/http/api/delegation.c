@@ -1,0 +1,175 @@
+#include "node/http/api/delegation.h"
+
+#include <stdio.h>
+
+#include "node/http/request/json_amqp.h"
+#include "node/http/state/caller.h"
+#include "node/http/state/operations.h"
+#include "node/http/state/shards.h"
+#include "node/links/client/uri.h"
+#include "router/json.h"
+#include "router/link_owner.h"
+#include "router/members.h"
+#include "router/pattern.h"
+
+/* --- links --- */
+
+/* One end of a link. A name's data is NULL if the definition does not give it. */
+struct link_end {
+    const json_t *uris; /* one, or a list */
+    enum auth_permission permission;
+    struct slice queue, exchange;
+    struct slice default_vhost; /* of a URI without a path */
+};
+
+static bool may_use(struct request *r, struct slice vhost, enum auth_permission permission, enum resource_kind kind,
+                    struct slice name, struct refusal *why)
+{
+    return !name.data || operation_check_permission(r, vhost, permission, kind, name, why);
+}
+
+static bool check_local_end(struct request *r, const struct link_end *end, struct slice vhost, struct refusal *why)
+{
+    if (!operation_check_vhost(r, vhost, why)) {
+        if (why->code == REFUSED_OUTCOME_UNKNOWN) return false;
+        /* RabbitMQ's words, and the same whether the vhost exists or not. */
+        snprintf(why->text, sizeof why->text, "Validation failed\n\nuser \"%s\" may not connect to vhost \"%.*s\"\n",
+                 r->caller.user, (int)vhost.size, (const char *)vhost.data);
+        why->code = 400;
+        return false;
+    }
+    return may_use(r, vhost, end->permission, RESOURCE_QUEUE, end->queue, why) &&
+           may_use(r, vhost, end->permission, RESOURCE_EXCHANGE, end->exchange, why);
+}
+
+static bool check_end(struct request *r, const struct link_end *end, struct refusal *why)
+{
+    size_t count = json_is_array(end->uris) ? json_array_size(end->uris) : 1;
+    bool allowed = true;
+    for (size_t i = 0; i < count && allowed; i++) {
+        struct client_uri uri;
+        struct err err;
+        const json_t *text = json_is_array(end->uris) ? json_array_get(end->uris, i) : end->uris;
+        if (client_uri_parse(slice_json(text), &uri, &err)) continue;
+        if (uri.local)
+            allowed = check_local_end(r, end, uri.vhost_given ? slice_str(uri.vhost) : end->default_vhost, why);
+        client_uri_close(&uri);
+    }
+    return allowed;
+}
+
+/* A shovel publishes to a queue through the default exchange, as a client does. */
+static bool check_shovel(struct request *r, const json_t *value, struct refusal *why)
+{
+    struct link_end source = {json_object_get(value, "src-uri"), AUTH_READ, json_text(value, "src-queue"),
+                              json_text(value, "src-exchange"), slice_str("/")};
+    struct link_end destination = {.uris = json_object_get(value, "dest-uri"),
+                                   .permission = AUTH_WRITE,
+                                   .exchange = json_text(value, "dest-exchange"),
+                                   .default_vhost = slice_str("/")};
+    if (json_text(value, "dest-queue").data) destination.exchange = slice_str("");
+    return check_end(r, &source, why) && check_end(r, &destination, why);
+}
+
+static bool check_upstream(struct request *r, struct slice vhost, const json_t *value, struct refusal *why)
+{
+    struct link_end source = {json_object_get(value, "uri"), AUTH_READ, json_text(value, "queue"),
+                              json_text(value, "exchange"), vhost};
+    if (!source.queue.size) source.queue = (struct slice){0}; /* empty: the federated object's own name */
+    if (!source.exchange.size) source.exchange = (struct slice){0};
+    return check_end(r, &source, why);
+}
+
+bool delegation_check_link(struct request *r, struct item_name name, const json_t *value, struct refusal *why)
+{
+    if (r->trusted || !link_is_component(name.name)) return true;
+    if (slice_is(name.name, "shovel")) return check_shovel(r, value, why);
+    for (size_t i = 0; i < json_array_size(value); i++)
+        if (!check_upstream(r, name.vhost, json_array_get(value, i), why)) return false;
+    return check_upstream(r, name.vhost, value, why);
+}
+
+json_t *delegation_own_link(struct http *h, struct item_name name, json_t *value, struct slice owner)
+{
+    if (!link_is_component(name.name)) return value;
+    uint16_t level = cluster_level(h); /* 0: a new cluster, which has no older node */
+    json_t *owned = link_with_owner(value, level && level < LEVEL_OF_ACCOUNTING ? (struct slice){0} : owner);
+    json_decref(value);
+    return owned;
+}
+
+/* --- policies --- */
+
+/* What a key of a policy makes the broker do with each object that the policy applies to. */
+static const struct policy_flow {
+    const char *key;
+    bool of_queues, of_exchanges;
+    bool brings_in;            /* messages are written to the object; else they are read from it ... */
+    enum resource_kind target; /* ... and written to what the key's value names */
+} flows[] = {
+    {"dead-letter-exchange", true, false, false, RESOURCE_EXCHANGE},
+    {"alternate-exchange", false, true, false, RESOURCE_EXCHANGE},
+    {"half-dead-letter-exchange", false, true, false, RESOURCE_EXCHANGE},
+    {"half-check-queue", false, true, false, RESOURCE_QUEUE},
+    {"federation-upstream", true, true, true},
+    {"federation-upstream-set", true, true, true},
+    {"federation-upstream-pattern", true, true, true},
+};
+
+struct matching {
+    struct slice vhost;
+    enum resource_kind kind;
+    struct pattern *pattern;
+    uint64_t cursor;
+    bool more;
+    struct buf names; /* counted */
+};
+
+static void find_matches(struct shard *s, void *arg)
+{
+    struct matching *m = arg;
+    const struct topology *t = broker_topology(shard_broker(s));
+    for (unsigned i = 0; i < HTTP_SLICE && m->more; i++) {
+        const struct queue_record *q = m->kind == RESOURCE_QUEUE ? topology_next_queue(t, &m->cursor) : NULL;
+        const struct exchange *x = m->kind == RESOURCE_EXCHANGE ? topology_next_exchange(t, &m->cursor) : NULL;
+        m->more = q || x;
+        if (!m->more || !slice_equal(q ? q->vhost : x->vhost, m->vhost)) continue;
+        struct slice name = q ? q->name : x->name;
+        if (name.size && !topology_is_reply_queue(name) && pattern_matches(m->pattern, name))
+            buf_put_counted(&m->names, name);
+    }
+}
+
+static bool check_matches(struct request *r, struct slice vhost, const json_t *policy, enum resource_kind kind,
+                          enum auth_permission permission, struct refusal *why)
+{
+    struct matching m = {vhost, kind, pattern_create(json_text(policy, "pattern"), NULL), .more = true};
+    if (!m.pattern) return true; /* the registry refuses it, with the reason */
+    while (m.more) shard_call_any(node_shard(r->http->params.node, 0), find_matches, &m);
+    bool allowed = true;
+    for (struct reader names = reader_of(buf_slice(&m.names)); allowed && reader_left(&names);)
+        allowed = operation_check_permission(r, vhost, permission, kind, reader_counted(&names), why);
+    pattern_destroy(m.pattern);
+    buf_close(&m.names);
+    return allowed;
+}
+
+bool delegation_check_policy(struct request *r, struct slice vhost, const json_t *policy, struct refusal *why)
+{
+    if (r->trusted || caller_has(r, TAG_ADMINISTRATOR)) return true;
+    struct slice applies_to = json_text(policy, "apply-to");
+    bool to_queues = !slice_is(applies_to, "exchanges"), to_exchanges = !to_queues || slice_is(applies_to, "all");
+    for (size_t i = 0; i < sizeof flows / sizeof flows[0]; i++) {
+        const struct policy_flow *flow = &flows[i];
+        struct slice target = json_text(json_object_get(policy, "definition"), flow->key);
+        enum auth_permission permission = flow->brings_in ? AUTH_WRITE : AUTH_READ;
+        if (!target.data) continue;
+        if (!flow->brings_in && !operation_check_permission(r, vhost, AUTH_WRITE, flow->target, target, why))
+            return false;
+        if (to_queues && flow->of_queues && !check_matches(r, vhost, policy, RESOURCE_QUEUE, permission, why))
+            return false;
+        if (to_exchanges && flow->of_exchanges && !check_matches(r, vhost, policy, RESOURCE_EXCHANGE, permission, why))
+            return false;
+    }
+    return true;
+}

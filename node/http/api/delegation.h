@@ -1,0 +1,27 @@
+/* Links and some policies move messages on behalf of whoever defines them. These functions check that this user could
+ * move the same messages as a client.
+ *
+ * Thread: the request's. The node's own requests (r->trusted) pass every check. */
+#ifndef WARREN_NODE_HTTP_API_DELEGATION_H
+#define WARREN_NODE_HTTP_API_DELEGATION_H
+
+#include "node/http/state/items.h"
+
+struct refusal;
+
+/* Checks the local ends that a parameter's value names: access to their vhosts, read permission on the source and write
+ * permission on the destination. Other components and invalid values pass. Returns false and fills `why` otherwise.
+ * While the link runs, the session of each local end checks every operation again. */
+bool delegation_check_link(struct request *r, struct item_name name, const json_t *value, struct refusal *why);
+
+/* Returns what to store for a parameter: `value` with its owner (router/link_owner.h) if it defines a link and the
+ * cluster's feature level allows owners. Takes over `value`. */
+json_t *delegation_own_link(struct http *h, struct item_name name, json_t *value, struct slice owner);
+
+/* Checks a policy that sends messages elsewhere (dead letters, an alternate exchange, status checks of half messages) or
+ * brings them in (federation). The caller needs write permission where the messages go, and read permission where they
+ * come from, on all queues and exchanges that the policy's pattern matches now. Administrators pass: their policies
+ * span all tenants. Returns false and fills `why` otherwise. */
+bool delegation_check_policy(struct request *r, struct slice vhost, const json_t *policy, struct refusal *why);
+
+#endif

@@ -1,0 +1,99 @@
+"""The local end of a shovel or federation link has the permissions of the user who defined it."""
+
+import typing
+
+import kit
+from cluster_node import Node
+from http_api import Api
+from kit import check, check_equal
+
+ALL = {"configure": ".*", "write": ".*", "read": ".*"}
+SHOVEL = {"src-uri": "amqp:///shop", "src-queue": "in", "dest-uri": "amqp:///shop", "dest-queue": "out", "reconnect-delay": 1}
+
+
+def add_tenant(node: Node) -> Api:
+    admin = Api(node)
+    admin.put("/vhosts/shop")
+    admin.put("/users/ann", {"password": "secret", "tags": "policymaker"})
+    admin.put("/permissions/shop/ann", ALL)
+    for queue in "in", "out", "payroll":
+        admin.put(f"/queues/shop/{queue}")
+    return Api(node, "ann", "secret")
+
+
+def send(node: Node, queue: str) -> None:
+    with kit.connected(node, vhost="shop") as connection:
+        kit.publish(connection, queue, [b"x"])
+
+
+def ready(node: Node, queue: str) -> int:
+    with kit.connected(node, vhost="shop") as connection:
+        return int(kit.declare(connection, queue, passive=True).fields["message_count"])
+
+
+def wait_for_failure(api: Api, path: str, text: str) -> None:
+    kit.wait_for(f"the link fails with {text!r}", lambda: any(text in link.get("reason", link.get("error", "")) for link in api.get(path)))
+
+
+def owners(definitions: dict[str, typing.Any]) -> dict[str, str | None]:
+    return {parameter["name"]: parameter.get("owner") for parameter in definitions["parameters"]}
+
+
+def test_permissions_hold_while_it_runs() -> None:
+    """A running shovel stops when its owner loses the read permission or is deleted, and continues when the permission is back"""
+    with kit.cluster(nodes=1) as cluster:
+        node, admin = cluster.nodes[0], Api(cluster.nodes[0])
+        add_tenant(node).put("/parameters/shovel/shop/copy", {"value": {**SHOVEL, "src-uri": "amqp://guest:guest@/shop"}})
+        send(node, "in")
+        kit.wait_for("the message has moved", lambda: ready(node, "out") == 1)
+        admin.put("/permissions/shop/ann", {**ALL, "read": "^out$"}, expect=204)
+        wait_for_failure(admin, "/shovels", "read access to queue 'in' in vhost 'shop' refused for user 'ann'")
+        send(node, "in")
+        check_equal((ready(node, "in"), admin.get("/shovels")[0]["owner"]), (1, "ann"), "what stays in the source, and the owner")
+        admin.put("/permissions/shop/ann", ALL, expect=204)
+        kit.wait_for("the second message has moved", lambda: ready(node, "out") == 2)
+        admin.delete("/users/ann")
+        wait_for_failure(admin, "/shovels", "vhost 'shop' refused for user 'ann'")
+
+
+def test_federation() -> None:
+    """A federation link reads a local upstream as its owner, also through an administrator's set or a set of its own"""
+    with kit.cluster(nodes=1) as cluster:
+        node, admin = cluster.nodes[0], Api(cluster.nodes[0])
+        ann = add_tenant(node)
+        admin.put("/permissions/shop/ann", {**ALL, "read": "^(in|out)$"}, expect=204)
+        ann.put("/parameters/federation-upstream/shop/anns", {"value": {"uri": "amqp://"}})
+        admin.put("/parameters/federation-upstream/shop/admins", {"value": {"uri": "amqp://"}})
+        admin.put("/parameters/federation-upstream-set/shop/one", {"value": [{"upstream": "anns", "queue": "payroll"}]})
+        ann.put("/parameters/federation-upstream-set/shop/two", {"value": [{"upstream": "admins", "queue": "payroll"}]})
+        for queue, upstreams in ("in", "one"), ("out", "two"):
+            ann.put(f"/policies/shop/{queue}", {"pattern": f"^{queue}$", "definition": {"federation-upstream-set": upstreams}})
+        with kit.connected(node, vhost="shop") as connection:
+            for queue in "in", "out":
+                connection.call(1, "basic.consume", queue=queue)
+            kit.wait_for("both links are refused", lambda: [
+                "read access to queue 'payroll'" in link.get("error", "") for link in admin.get("/federation-links")] == [True, True])
+
+
+def test_definitions() -> None:
+    """The owner survives export and import, and only an administrator can name it; a link without one has the node's permissions"""
+    with kit.cluster(nodes=1) as cluster:
+        node, admin = cluster.nodes[0], Api(cluster.nodes[0])
+        ann = add_tenant(node)
+        paused = {**SHOVEL, "paused": True}
+        ann.put("/parameters/shovel/shop/put", {"value": {**paused, "x-owner": "guest"}, "owner": "guest"})
+        ann.post("/definitions/shop", {"parameters": [
+            {"component": "shovel", "name": "imported", "owner": "guest", "value": {**paused, "x-owner": "guest"}}]}, expect=204)
+        admin.post("/definitions/shop", {"parameters": [{"component": "shovel", "name": "unowned", "value": SHOVEL}]}, expect=204)
+        exported = admin.get("/definitions")
+        check_equal(owners(exported), {"put": "ann", "imported": "ann", "unowned": None}, "the owners")
+        check_equal(ann.get("/parameters/shovel/shop/put")["value"], paused, "the value that clients see")
+        check(all("x-owner" not in parameter["value"] for parameter in exported["parameters"]), "RabbitMQ would refuse the export")
+        ann.post("/definitions/shop", ann.get("/definitions/shop"), expect=204)
+        check_equal(admin.get("/definitions"), exported, "definitions after the tenant imported its own export")
+        admin.delete("/vhosts/shop")
+        admin.post("/definitions", exported, expect=204)
+        check_equal(owners(admin.get("/definitions")), owners(exported), "the owners after a restore")
+        admin.delete("/users/ann")
+        send(node, "in")
+        kit.wait_for("the shovel without an owner has moved the message", lambda: ready(node, "out") == 1)
