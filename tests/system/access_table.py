@@ -1,0 +1,198 @@
+"""Who may do what: the one table of access cases. test_access.py runs it against every listener.
+
+A case is a user of USERS and a row of TABLE. The row names the users who are allowed; all others must be refused. A row has one
+form of its operation for each protocol that can express it. Every route of node/http/route_table.c needs a row.
+
+Over HTTP a user without a tag is always refused. Names in braces are filled in from NAMES.
+"""
+
+import typing
+
+TEAM, OTHER, NOTHING = r"^(team|amq\.default$)", "^other", "^$"
+
+
+class User(typing.NamedTuple):
+    tags: str
+    permissions: tuple[str, str, str] | None    # configure, write, read in the vhost "shop"
+
+
+USERS = {
+    "client": User("", (TEAM, TEAM, TEAM)),
+    "manager": User("management", (TEAM, TEAM, TEAM)),
+    "watcher": User("monitoring", (TEAM, TEAM, TEAM)),
+    "maker": User("policymaker", (TEAM, TEAM, TEAM)),
+    "admin": User("administrator", (TEAM, TEAM, TEAM)),
+    "configurer": User("policymaker", (TEAM, NOTHING, NOTHING)),
+    "writer": User("policymaker", (NOTHING, TEAM, NOTHING)),
+    "reader": User("policymaker", (NOTHING, NOTHING, TEAM)),
+    "neighbour": User("administrator", (OTHER, OTHER, OTHER)),
+    "outsider": User("policymaker", None),
+}
+
+# By tag.
+EVERYBODY = frozenset(USERS)
+ADMINISTRATORS = frozenset({"admin", "neighbour"})
+MONITORS = ADMINISTRATORS | {"watcher"}
+POLICYMAKERS = ADMINISTRATORS | {"maker", "configurer", "writer", "reader", "outsider"}
+# By permission on the objects of the team.
+MEMBERS = EVERYBODY - {"outsider"}
+FULL = frozenset({"client", "manager", "watcher", "maker", "admin"})
+CONFIGURE, WRITE, READ = FULL | {"configurer"}, FULL | {"writer"}, FULL | {"reader"}
+
+NAMES = {"v": "shop", "q": "team.queue", "s": "team.stream", "x": "team.exchange", "super": "team.super"}
+DEFINITIONS = {
+    "queues": [{"name": "team.queue"}, {"name": "team.target"}, {"name": "other.queue"},
+               {"name": "team.stream", "arguments": {"x-queue-type": "stream"}}],
+    "exchanges": [{"name": "team.exchange", "type": "direct"}],
+    "bindings": [{"source": "team.exchange", "destination": "team.queue", "destination_type": "queue", "routing_key": "k"}],
+}
+
+
+class Row(typing.NamedTuple):
+    allowed: frozenset[str]
+    http: str = ""                                      # method and path
+    body: typing.Any = None
+    amqp: tuple[str, dict[str, typing.Any]] | None = None      # method and fields
+    stream: tuple[str, str] | None = None               # command and stream
+    succeeds: bool = True       # False: the request names nothing that exists, so that it changes nothing; it only must not be refused
+    public: bool = False        # no login is needed
+
+
+def routes(allowed: frozenset[str], text: str, public: bool = False) -> list[Row]:
+    """Rows for routes that only look at tags and vhosts. `text` has paths, each list behind its methods."""
+    rows, methods = [], [""]
+    for word in text.split():
+        if word[0] != "/":
+            methods = word.split(",")
+        else:
+            rows += [Row(allowed, f"{method} {word}", succeeds=False, public=public) for method in methods]
+    return rows
+
+
+def shovel(source: dict[str, str], destination: dict[str, str]) -> dict[str, typing.Any]:
+    remote = "amqp://127.0.0.1:1"
+    return {"value": {"src-uri": remote, "src-queue": "any", "dest-uri": remote, "paused": True, **source, **destination}}
+
+
+def policy(pattern: str, definition: dict[str, typing.Any]) -> dict[str, typing.Any]:
+    return {"pattern": pattern, "apply-to": "queues", "definition": definition}
+
+
+ACTIONS = "POST /api/queues/{v}/{q}/actions"
+STREAM_ACTIONS = "POST /api/queues/{v}/{s}/actions"
+GET = {"count": 1, "ackmode": "ack_requeue_true", "encoding": "auto"}
+MESSAGE = {"routing_key": "k", "properties": {}, "payload": "x", "payload_encoding": "string"}
+BINDING = {"queue": "{q}", "exchange": "{x}", "routing_key": "k"}
+LOCAL = "amqp:///{v}"
+
+TABLE = [
+    # Vhosts, queues, exchanges and messages: permissions decide, whatever the tag and the protocol.
+    Row(MEMBERS, "GET /api/queues/{v}", amqp=("basic.qos", {}), stream=("open", "")),
+    Row(CONFIGURE, "PUT /api/queues/{v}/{q}", {"durable": True}, ("queue.declare", {"queue": "{q}", "durable": True})),
+    Row(CONFIGURE, "PUT /api/queues/{v}/{s}", {"durable": True, "arguments": {"x-queue-type": "stream"}},
+        ("queue.declare", {"queue": "{s}", "durable": True, "arguments": {"x-queue-type": "stream"}}), ("create", "{s}")),
+    Row(CONFIGURE, "DELETE /api/queues/{v}/{s}", amqp=("queue.delete", {"queue": "{s}"}), stream=("delete", "{s}")),
+    Row(READ, "DELETE /api/queues/{v}/{q}/contents", amqp=("queue.purge", {"queue": "{q}"})),
+    Row(READ, "POST /api/queues/{v}/{q}/get", GET, ("basic.get", {"queue": "{q}"})),
+    Row(READ, "POST /api/queues/{v}/{s}/get", {**GET, "offset": "first"}, ("basic.consume", {"queue": "{s}"}), ("subscribe", "{s}")),
+    Row(WRITE, "POST /api/exchanges/{v}/{x}/publish", MESSAGE, ("basic.publish", {"exchange": "{x}"}), ("declare publisher", "{s}")),
+    Row(CONFIGURE, "PUT /api/exchanges/{v}/{x}", {"type": "direct", "durable": True},
+        ("exchange.declare", {"exchange": "{x}", "type": "direct", "durable": True})),
+    Row(CONFIGURE, "DELETE /api/exchanges/{v}/{x}", amqp=("exchange.delete", {"exchange": "{x}"})),
+    Row(READ & WRITE, "POST /api/bindings/{v}/e/{x}/q/{q}", {"routing_key": "k"}, ("queue.bind", BINDING)),
+    Row(READ & WRITE, "DELETE /api/bindings/{v}/e/{x}/q/{q}/k", amqp=("queue.unbind", BINDING)),
+    Row(READ, "GET /api/stream/{v}/{s}/tracking", stream=("query offset", "{s}")),
+    Row(WRITE, "GET /api/stream/{v}/{s}/tracking?type=writer", stream=("query sequence", "{s}")),
+    Row(READ & WRITE & ADMINISTRATORS, "PUT /api/stream/{v}/{s}/tracking/offsets/nobody", {"offset": 0}, succeeds=False),
+    Row(FULL, "PUT /api/stream/super-streams/{v}/{super}", {"partitions": 1}, stream=("create super stream", "{super}")),
+    Row(CONFIGURE, "DELETE /api/stream/super-streams/{v}/{super}", stream=("delete super stream", "{super}"), succeeds=False),
+
+    # A tag and permissions are both needed.
+    Row(POLICYMAKERS & CONFIGURE, ACTIONS, {"action": "pause"}),
+    Row(POLICYMAKERS & CONFIGURE, ACTIONS, {"action": "resume"}),
+    Row(POLICYMAKERS & READ & WRITE, ACTIONS, {"action": "move", "to": "team.target"}),
+    Row(frozenset(), ACTIONS, {"action": "move", "to": "other.queue"}),
+    Row(POLICYMAKERS & READ & WRITE, STREAM_ACTIONS, {"action": "replay", "to": "team.target", "id": "test"}),
+    Row(frozenset(), STREAM_ACTIONS, {"action": "replay", "to": "other.queue", "id": "test"}),
+    Row(POLICYMAKERS & READ, STREAM_ACTIONS, {"action": "replay", "dry_run": True}),
+    Row(POLICYMAKERS & READ, "PUT /api/parameters/shovel/{v}/copy", shovel({"src-uri": LOCAL, "src-queue": "{q}"}, {})),
+    Row(POLICYMAKERS & WRITE, "PUT /api/parameters/shovel/{v}/copy", shovel({}, {"dest-uri": LOCAL, "dest-exchange": "{x}"})),
+    Row(POLICYMAKERS & WRITE, "PUT /api/parameters/shovel/{v}/copy", shovel({}, {"dest-uri": LOCAL, "dest-queue": "{q}"})),
+    Row(frozenset(), "PUT /api/parameters/shovel/{v}/copy", shovel({}, {"dest-uri": "amqp://guest:guest@"})),
+    Row(POLICYMAKERS & READ, "PUT /api/parameters/federation-upstream/{v}/up", {"value": {"uri": "amqp://", "queue": "{q}"}}),
+    Row(frozenset(), "PUT /api/parameters/federation-upstream/{v}/up", {"value": {"uri": [LOCAL, "amqp:///%2F"]}}),
+    Row(frozenset(), "PUT /api/parameters/federation-upstream-set/{v}/set", {"value": [{"upstream": "up", "uri": "amqp:///%2F"}]}),
+    Row(POLICYMAKERS & MEMBERS, "PUT /api/policies/{v}/short", policy("^team", {"max-length": 9})),
+    Row(ADMINISTRATORS | {"maker"}, "PUT /api/policies/{v}/dead", policy("^team", {"dead-letter-exchange": "{x}"})),
+    Row(ADMINISTRATORS, "PUT /api/policies/{v}/dead", policy("^other", {"dead-letter-exchange": "{x}"})),
+    Row(ADMINISTRATORS, "PUT /api/policies/{v}/dead", policy("^other", {"federation-upstream": "none"})),
+    Row(ADMINISTRATORS, "POST /api/definitions/{v}",
+        {"parameters": [{"component": "shovel", "name": "imported", **shovel({"src-uri": "amqp://"}, {})}]}),
+    Row(ADMINISTRATORS, "POST /api/definitions/{v}",
+        {"parameters": [{"component": "operator_policy", "name": "cap", "value": policy("^team", {"max-length": 9})}]}),
+    Row(ADMINISTRATORS, "POST /api/definitions/{v}",
+        {"parameters": [{"component": "vhost-limits", "name": "limits", "value": {"max-queues": 999}}]}),
+    Row(ADMINISTRATORS, "POST /api/cluster/drills", {"date": "2026-01-01T00:00:00Z", "broken_promises": []}),
+    Row(ADMINISTRATORS, "PUT /api/global-parameters/drill-report%202026", {"value": {}}),
+    Row(ADMINISTRATORS, "PUT /api/global-parameters/cluster_name", {"value": "renamed"}),
+    Row(ADMINISTRATORS, "POST /api/this-node/stop", {"force": "not a boolean"}, succeeds=False),
+
+    # The tag decides.
+    *routes(EVERYBODY, "GET / /page/app.js /cli /cli/index.html /cli/rabbitmqadmin /health/live /api/auth", public=True),
+    Row(EVERYBODY - {"client"}, "POST /api/login", "username={user}&password={user}", succeeds=False, public=True),
+    *routes(EVERYBODY, """
+        GET /api/overview /api/whoami /api/version /api/extensions /api/cluster-name /api/connections /api/channels /api/channels/none
+        /api/connections/none/channels /api/consumers /api/exchanges /api/queues /api/queues/detailed /api/bindings
+        /api/stream/connections /api/stream/publishers /api/stream/consumers /api/half-messages /api/vhosts /api/vhost-limits
+        /api/user-limits /api/user-limits/{user} /api/policies /api/operator-policies /api/feature-flags /api/deprecated-features
+        /api/deprecated-features/used /api/health/checks/alarms /api/health/checks/local-alarms /api/health/checks/port-listener/1
+        /api/health/checks/protocol-listener/amqp /api/health/checks/certificate-expiration/1/days /api/health/checks/virtual-hosts
+        /api/health/checks/node-is-quorum-critical /api/health/checks/node-is-mirror-sync-critical /api/health/checks/is-in-service
+        /api/health/checks/ready-to-serve-clients /api/health/checks/below-node-connection-limit
+        /api/health/checks/reached-target-cluster-size /api/health/checks/metadata-store/initialized
+        /api/health/checks/metadata-store/initialized/with-data /api/health/checks/quorum-queues-without-elected-leaders/all-vhosts
+        /api/health/checks/quorum-queues-without-elected-leaders/all-vhosts/pattern/x
+        GET,DELETE /api/connections/none /api/connections/username/none"""),
+    *routes(MEMBERS, """
+        GET /api/vhosts/{v} /api/vhosts/{v}/connections /api/vhosts/{v}/channels /api/consumers/{v} /api/exchanges/{v}
+        /api/exchanges/{v}/{x} /api/exchanges/{v}/{x}/bindings/source /api/exchanges/{v}/{x}/bindings/destination /api/queues/{v}/{q}
+        /api/queues/{v}/{q}/bindings /api/queues/quorum/{v}/{q}/status /api/bindings/{v} /api/bindings/{v}/e/{x}/q/{q}
+        /api/bindings/{v}/e/{x}/q/{q}/k /api/stream/connections/{v} /api/stream/connections/{v}/none/publishers
+        /api/stream/connections/{v}/none/consumers /api/stream/publishers/{v} /api/stream/publishers/{v}/{s} /api/stream/consumers/{v}
+        /api/half-messages/{v} /api/vhost-limits/{v} /api/policies/{v} /api/operator-policies/{v}
+        /api/health/checks/quorum-queues-without-elected-leaders/vhost/{v}
+        /api/health/checks/quorum-queues-without-elected-leaders/vhost/{v}/pattern/x
+        POST /api/exchanges/{v}/{x}/route
+        GET,DELETE /api/stream/connections/{v}/none"""),
+    *routes(frozenset(), "GET /api/aliveness-test/{v}"),     # it needs permissions on the queue aliveness-test
+    *routes(POLICYMAKERS, """
+        GET /api/parameters /api/parameters/shovel /api/global-parameters
+        GET,PUT,DELETE /api/global-parameters/none"""),
+    *routes(POLICYMAKERS & MEMBERS, """
+        GET /api/parameters/shovel/{v} /api/definitions/{v}
+        GET,DELETE /api/policies/{v}/none /api/parameters/shovel/{v}/none
+        DELETE /api/shovels/vhost/{v}/none /api/shovels/vhost/{v}/none/restart /api/federation-links/vhost/{v}/none/none/restart"""),
+    *routes(POLICYMAKERS | MONITORS, "GET /api/cluster/drills"),
+    *routes(MONITORS, """
+        GET /metrics /metrics/per-object /metrics/detailed /metrics/memory-breakdown /api/nodes /api/nodes/none /api/nodes/none/memory
+        /api/nodes/none/memory/relative /api/healthchecks/node /api/healthchecks/node/none /api/shovels /api/shovels/{v}
+        /api/shovels/vhost/{v}/none /api/federation-links /api/federation-links/state/down /api/federation-links/{v}
+        /api/federation-links/{v}/state/down /api/federation-downstreams /api/federation-downstreams/{v} /api/cluster/members
+        /api/cluster/events /api/cluster/event-exchange /api/cluster/groups /api/this-node/log/levels /api/this-node/limits
+        /api/auth/attempts/none /api/auth/attempts/none/source"""),
+    *routes(ADMINISTRATORS, """
+        GET /api/nodes/none/log /api/definitions /api/vhosts/{v}/permissions /api/vhosts/{v}/topic-permissions /api/users
+        /api/users/without-permissions /api/users/none/permissions /api/users/none/topic-permissions /api/auth/hash_password/x
+        /api/permissions /api/topic-permissions /api/cluster/audit /api/this-node/log /api/config/effective
+        GET,PUT,DELETE /api/users/none /api/permissions/{v}/none /api/topic-permissions/{v}/none /api/operator-policies/{v}/none
+        PUT,DELETE /api/vhosts/spare /api/vhost-limits/{v}/none /api/user-limits/none/none /api/cluster/event-exchange
+        PUT /api/cluster-name /api/this-node/log/levels /api/this-node/limits /api/feature-flags/none/enable
+        POST,DELETE /api/vhosts/none/deletion/protection
+        POST /api/queues/quorum/{v}/none/replicas/add /api/queues/quorum/{v}/none/leader /api/queues/quorum/replicas/on/none/grow
+        /api/definitions /api/cluster/definitions/check /api/vhosts/{v}/start/none /api/users/bulk-delete /api/cluster/members/none/drain
+        /api/cluster/members/none/revive /api/cluster/members/none/leave /api/this-node/log/rotate /api/this-node/listeners/none
+        /api/this-node/reset /api/rebalance/queues
+        DELETE /api/queues/quorum/{v}/none/replicas/delete /api/queues/quorum/replicas/on/none/shrink /api/topic-permissions/{v}/none/none
+        /api/cluster/members/none /api/reset /api/reset/none /api/auth/attempts/none /api/auth/attempts/none/source
+        /api/global-parameters/drill-report%20none"""),
+]

@@ -1,0 +1,189 @@
+"""Runs the table of access_table.py against every listener: AMQP, the stream protocol and HTTP, each plain and over TLS."""
+
+import base64
+import contextlib
+import http.client
+import json
+import os
+import pathlib
+import re
+import ssl
+import struct
+import typing
+
+import amqp
+import kit
+import stream_client as wire
+from access_table import DEFINITIONS, NAMES, TABLE, USERS, Row
+from certificates import Authority
+from cluster_node import Node
+from http_api import Api
+from ports import free_base_port
+
+ROUTE_TABLE = pathlib.Path(__file__).resolve().parents[2] / "node/http/route_table.c"
+ABSENT = {key: name + "-absent" for key, name in NAMES.items()}
+STREAM_EXISTS, STREAM_VHOST_REFUSED, STREAM_NO_OFFSET = 5, 12, 19
+
+
+class Outcome(typing.NamedTuple):
+    refused: bool
+    succeeded: bool
+    said: str
+
+
+class Listener(typing.NamedTuple):
+    host: str
+    port: int
+    tls: ssl.SSLContext | None
+
+
+Attempt = typing.Callable[[Listener, str, Row, dict[str, str]], Outcome]
+
+
+def fill(value: typing.Any, names: dict[str, str]) -> typing.Any:
+    return json.loads(re.sub(r"\{(\w+)\}", lambda found: names[found[1]], json.dumps(value)))
+
+
+def over_amqp(listener: Listener, user: str, row: Row, names: dict[str, str]) -> Outcome:
+    method, fields = fill(row.amqp, names)
+    try:
+        with kit.connected(listener[:2], user=user, password=user, vhost=names["v"], tls=listener.tls) as connection:
+            connection.call(1, "basic.qos", prefetch_count=1)
+            if method == "basic.publish":
+                kit.publish(connection, "k", [b"x"], **fields)
+            else:
+                connection.call(1, method, method + "-ok", "basic.get-empty", **fields)
+    except (amqp.Closed, amqp.ChannelClosed) as error:
+        return Outcome(error.code in (403, 530), False, str(error))
+    return Outcome(False, True, "")
+
+
+def stream_request(command: str, stream: str) -> tuple[int, bytes]:
+    name, none, one = wire.text(stream), struct.pack(">i", 0), struct.pack(">i", 1)
+    return {
+        "create": (wire.CREATE, name + none),
+        "delete": (wire.DELETE, name),
+        "subscribe": (wire.SUBSCRIBE, b"\1" + name + struct.pack(">HH", 1, 1) + none),
+        "declare publisher": (wire.DECLARE_PUBLISHER, b"\1" + wire.text("") + name),
+        "query offset": (wire.QUERY_OFFSET, wire.text("name") + name),
+        "query sequence": (wire.SEQUENCE, wire.text("name") + name),
+        "create super stream": (wire.CREATE_SUPER_STREAM, name + one + wire.text(stream + "-0") + one + wire.text("0") + none),
+        "delete super stream": (wire.DELETE_SUPER_STREAM, name),
+    }[command]
+
+
+def over_stream(listener: Listener, user: str, row: Row, names: dict[str, str]) -> Outcome:
+    command, stream = fill(row.stream, names)
+    with contextlib.closing(wire.Client(listener.host, listener.port, user=user, password=user, vhost=None, tls=listener.tls)) as client:
+        code = client.ask(wire.OPEN, wire.text(names["v"]), None)[0]
+        if code == wire.OK and command != "open":
+            code = client.ask(*stream_request(command, stream), None)[0]
+    return Outcome(code in (wire.ACCESS_REFUSED, STREAM_VHOST_REFUSED), code in (wire.OK, STREAM_EXISTS, STREAM_NO_OFFSET), str(code))
+
+
+class OverHttp:
+    """Keeps its connection, as the table has thousands of cases for it."""
+
+    def __init__(self) -> None:
+        self.connections: dict[Listener, http.client.HTTPConnection] = {}
+
+    def __call__(self, listener: Listener, user: str, row: Row, names: dict[str, str]) -> Outcome:
+        if listener not in self.connections:
+            self.connections[listener] = (http.client.HTTPSConnection(*listener[:2], context=listener.tls, timeout=kit.PATIENCE)
+                                          if listener.tls else http.client.HTTPConnection(*listener[:2], timeout=kit.PATIENCE))
+        request, body = fill([row.http, row.body], {**names, "user": user})
+        login = {} if row.public else {"Authorization": "Basic " + base64.b64encode(f"{user}:{user}".encode()).decode()}
+        self.connections[listener].request(*request.split(), json.dumps(body) if isinstance(body, dict) else body, login)
+        response = self.connections[listener].getresponse()
+        said = response.read().decode(errors="replace")
+        # Links and definitions that go too far fail their validation, and the aliveness test fails as a check.
+        invalid = response.status in (400, 503) and re.search("refused for user|may not connect|only an administrator", said)
+        return Outcome(response.status == 401 or bool(invalid), response.status < 300, f"{response.status} {said[:300]}")
+
+
+def add_users(api: Api) -> None:
+    api.put("/vhosts/shop")
+    api.post("/definitions", {
+        "users": [{"name": name, "password": name, "tags": user.tags} for name, user in USERS.items()],
+        "permissions": [{"user": name, "vhost": "shop", **dict(zip(("configure", "write", "read"), user.permissions))}
+                        for name, user in USERS.items() if user.permissions]}, expect=204)
+
+
+def restore(api: Api, row: Row) -> None:
+    """Undoes what an allowed request may have done to the objects of the table."""
+    if "super" in row.http:
+        api("DELETE", "/stream/super-streams/shop/team.super")
+    elif row.http.startswith("DELETE") and row.succeeds:
+        api.post("/definitions/shop", DEFINITIONS, expect=204)
+
+
+def play(protocol: str, attempt: Attempt, node: Node, listener: Listener) -> list[str]:
+    """The cases that went wrong. Users who must be refused come first, so that they meet nothing that others have left."""
+    api, wrong = Api(node), []
+    for row in TABLE:
+        if not getattr(row, protocol):
+            continue
+        for user in [*sorted(USERS.keys() - row.allowed), *sorted(row.allowed)]:
+            allowed = user in row.allowed and (protocol != "http" or row.public or bool(USERS[user].tags))
+            if listener.tls and not row.succeeds and user not in ("manager", "admin"):
+                continue    # the plain listener has shown how the tags differ
+            case = f"{user}: {getattr(row, protocol)} {row.body or '' if protocol == 'http' else ''}"
+            outcome = attempt(listener, user, row, NAMES)
+            if outcome.refused == allowed or (allowed and row.succeeds and not outcome.succeeded):
+                wrong.append(f"{case} should be {'allowed' if allowed else 'refused'}: {outcome.said}")
+            if not outcome.refused:
+                restore(api, row)
+            elif "{v}" in row.http:
+                hides_vhost = not USERS[user].permissions and protocol != "amqp"    # AMQP has RabbitMQ's "vhost not found"
+                absent = attempt(listener, user, row, ABSENT if hides_vhost else {**ABSENT, "v": NAMES["v"]})
+                if absent.said.replace("-absent", "") != outcome.said:
+                    wrong.append(f"{case} shows what exists: {outcome.said} / {absent.said}")
+    return wrong
+
+
+def run_table(protocol: str, attempt: Attempt) -> None:
+    authority = Authority(os.environ["TMPDIR"])
+    certificate, key = map(str, authority.issue("server"))
+    secure, stream = free_base_port(), free_base_port()
+    settings = {"cluster.groups": 1, "ssl_options.certfile": certificate, "ssl_options.keyfile": key, **{
+        "amqp": {"listeners.ssl.default": f"127.0.0.1:{secure}"},
+        "stream": {"stream.listeners.tcp.default": f"127.0.0.1:{stream}", "stream.listeners.ssl.default": f"127.0.0.1:{secure}"},
+        "http": {"management.ssl.port": secure, "management.ssl.ip": "127.0.0.1", "management.ssl.certfile": certificate,
+                 "management.ssl.keyfile": key}}[protocol]}
+    with kit.cluster(nodes=1, settings=settings) as cluster:
+        node, api = cluster.nodes[0], Api(cluster.nodes[0])
+        plain = {"amqp": node.amqp_port, "stream": stream, "http": node.http_port}[protocol]
+        for listener in Listener(node.host, plain, None), Listener("127.0.0.1", secure, authority.context()):
+            add_users(api)
+            api.post("/definitions/shop", DEFINITIONS, expect=204)
+            wrong = play(protocol, attempt, node, listener)
+            kit.check(not wrong, f"{len(wrong)} cases on port {listener.port}:\n" + "\n".join(wrong[:40]))
+            api.delete("/vhosts/shop")
+
+
+def test_amqp() -> None:
+    """The table of access cases holds over AMQP 0-9-1, plain and over TLS"""
+    run_table("amqp", over_amqp)
+
+
+def test_stream() -> None:
+    """The table of access cases holds over the stream protocol, plain and over TLS"""
+    run_table("stream", over_stream)
+
+
+def test_http() -> None:
+    """The table of access cases holds over HTTP and HTTPS"""
+    run_table("http", OverHttp())
+
+
+def test_every_route_has_a_row() -> None:
+    """Each method of each HTTP route is in the table of access cases"""
+    entries = re.split(r'\{"(?=/)', ROUTE_TABLE.read_text())[1:]
+    routes = [(entry.partition('"')[0], re.findall(r"\b(GET|PUT|POST|DELETE) =", entry)) for entry in entries]
+    kit.check(len(routes) > 100 and all(methods for _, methods in routes), f"{ROUTE_TABLE} was not understood")
+    missing = {f"{method} {pattern}" for pattern, methods in routes for method in methods}
+    for row in TABLE:
+        method, path = fill(row.http, {**NAMES, "user": "user"}).partition("?")[0].split()
+        pattern = next(pattern for pattern, _ in routes if re.fullmatch(re.escape(pattern).replace(r"\{\}", "[^/]*"), path))
+        missing.discard(f"{method} {pattern}")
+    kit.check(not missing, f"add rows to access_table.py for: {sorted(missing)}")
