@@ -14,6 +14,7 @@ static void encode_former_route(const struct former_route *route, struct buf *b)
 /* All but the outbox, whose messages need the checkpoint, and the former routes, which have no fixed order. */
 static void encode_plain(const struct queue_machine *m, struct buf *b, struct fiber *f)
 {
+    machine_clock_encode(&m->clock, b);
     buf_put_le64(b, m->term);
     buf_put_le64(b, m->topology_index);
     buf_put_le64(b, m->legacy_number);
@@ -51,6 +52,7 @@ static void restore_former_route(struct queue_machine *m, struct reader *r)
 
 void accounting_restore(struct queue_machine *m, struct reader *r)
 {
+    machine_clock_decode(&m->clock, r);
     m->term = reader_le64(r);
     m->topology_index = reader_le64(r);
     m->legacy_number = reader_le64(r);

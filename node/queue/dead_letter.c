@@ -29,8 +29,10 @@ void dead_letter_emit(const struct dead_letter_record *d, struct effects *effect
 void dead_letter_append(struct queue_machine *m, struct dead_letter_record *d, struct effects *effects)
 {
     /* A target skips the numbers that it has taken. Numbers follow the clock, so that a group which an operator has
-     * recovered from an older replica does not use them again. */
-    uint64_t floor = m->accounting && m->now_ms < NUMBERED_MS_MAX ? m->now_ms << NUMBERS_PER_MS_BITS : 0;
+     * recovered from an older replica does not use them again. That takes the wall time, because the elapsed time of
+     * such a group continues from its last entry. */
+    uint64_t wall_ms = machine_clock_wall_ms(&m->clock, m->now_ms), at_ms = wall_ms > m->now_ms ? wall_ms : m->now_ms;
+    uint64_t floor = m->accounting && at_ms < NUMBERED_MS_MAX ? at_ms << NUMBERS_PER_MS_BITS : 0;
     if (m->dead_number < floor) m->dead_number = floor;
     d->number = ++m->dead_number;
     list_append(&m->dead, &d->link);

@@ -88,7 +88,7 @@ static void make_room(struct recall *w, uint64_t size, uint64_t now_ms)
 }
 
 static void remember_key(struct dedup *d, struct slice name, struct slice key, uint64_t size, uint64_t ttl_ms,
-                         uint64_t now_ms)
+                         uint64_t now_ms, struct machine_clock *clock)
 {
     struct dedup_exchange *x = find_exchange(d, name);
     if (!x) x = add_exchange(d, name);
@@ -97,7 +97,7 @@ static void remember_key(struct dedup *d, struct slice name, struct slice key, u
     struct recall_entry *e = recall_find(&x->window, key);
     if (e) recall_remove(&x->window, e); /* its time was over */
     make_room(&x->window, size && size < DEDUP_WINDOW_MAX ? size : DEDUP_WINDOW_MAX, now_ms);
-    recall_add(&x->window, key, ttl_ms ? now_ms + ttl_ms : UINT64_MAX);
+    recall_add(&x->window, key, ttl_ms ? machine_clock_start_ms(clock, now_ms, ttl_ms) + ttl_ms : UINT64_MAX);
 }
 
 static void remember_producer(struct dedup *d, struct slice producer, uint64_t sequence)
@@ -118,15 +118,16 @@ static uint64_t limit(int64_t setting)
 }
 
 void dedup_note(struct dedup *d, const struct queue_settings *s, const struct enqueue_marks *m, bool windowed,
-                uint64_t place, uint64_t now_ms)
+                uint64_t place, uint64_t now_ms, struct machine_clock *clock)
 {
     if (m->producer.data) remember_producer(d, m->producer, m->sequence);
     if (!m->key.data) return;
     if (windowed)
-        remember_key(d, m->window, m->key, m->window_size, m->key_ttl_ms ? m->key_ttl_ms : m->window_ttl_ms, now_ms);
+        remember_key(d, m->window, m->key, m->window_size, m->key_ttl_ms ? m->key_ttl_ms : m->window_ttl_ms, now_ms,
+                     clock);
     if (has_own_window(s))
         remember_key(d, slice_str(""), m->key, limit(s->window_size),
-                     m->key_ttl_ms ? m->key_ttl_ms : limit(s->window_ttl_ms), now_ms);
+                     m->key_ttl_ms ? m->key_ttl_ms : limit(s->window_ttl_ms), now_ms, clock);
     if (s->deduplicates) map_u64_set(&d->places, place, recall_add(&d->held, m->key, place));
 }
 

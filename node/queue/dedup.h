@@ -6,6 +6,7 @@
 #ifndef WARREN_NODE_QUEUE_DEDUP_H
 #define WARREN_NODE_QUEUE_DEDUP_H
 
+#include "node/queue/clock.h"
 #include "node/queue/command.h"
 #include "node/queue/recall.h"
 
@@ -37,7 +38,7 @@ bool dedup_knows(const struct dedup *d, const struct queue_settings *s, const st
                  uint64_t now_ms);
 /* The queue took it, at this place. */
 void dedup_note(struct dedup *d, const struct queue_settings *s, const struct enqueue_marks *m, bool windowed,
-                uint64_t place, uint64_t now_ms);
+                uint64_t place, uint64_t now_ms, struct machine_clock *clock);
 /* A forwarded message with this key lies at `place`. It holds the key unless another message does. */
 void dedup_hold(struct dedup *d, struct slice key, uint64_t place);
 void dedup_gone(struct dedup *d, uint64_t place); /* the message there leaves the queue */

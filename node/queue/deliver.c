@@ -77,7 +77,7 @@ uint64_t hand_out(struct queue_machine *m, struct queue *q, struct machine_port 
     struct unacked_item *item = unacked_add(port, dseq);
     *item = (struct unacked_item){.queue = q->id,
                                   .number = number,
-                                  .delivered_ms = m->now_ms,
+                                  .delivered_ms = consumer ? consumer_timeout_start_ms(m, consumer) : m->now_ms,
                                   .consumer = consumer ? consumer->id : 0,
                                   .level = level,
                                   .live = true};

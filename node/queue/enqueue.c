@@ -4,11 +4,13 @@
 
 enum { SMALL_MESSAGE_MAX = 64 << 10 /* bytes; who sends more does not count milliseconds */ };
 
-static uint64_t expiry(const struct queue_machine *m, const struct queue *q, uint64_t ttl_ms)
+static uint64_t expiry(struct queue_machine *m, const struct queue *q, uint64_t ttl_ms)
 {
     uint64_t ttl = q->settings.message_ttl_ms >= 0 ? (uint64_t)q->settings.message_ttl_ms : UINT64_MAX;
     if (ttl_ms < ttl) ttl = ttl_ms;
-    return ttl >= UINT64_MAX - m->now_ms ? 0 : m->now_ms + ttl;
+    if (ttl == UINT64_MAX) return 0;
+    uint64_t start_ms = timer_start_ms(m, ttl);
+    return ttl >= UINT64_MAX - start_ms ? 0 : start_ms + ttl;
 }
 
 static bool is_full(const struct queue *q, uint32_t body)
@@ -60,7 +62,7 @@ static void note_marks(struct queue_machine *m, struct queue *q, const struct co
     if (!keyed && !marks->producer.data) return;
     if (!q->dedup) q->dedup = dedup_create();
     uint64_t place = dedup_place(level, number);
-    if (!(c->flags & ENQUEUE_JUDGED)) dedup_note(q->dedup, &q->settings, marks, windowed, place, m->now_ms);
+    if (!(c->flags & ENQUEUE_JUDGED)) dedup_note(q->dedup, &q->settings, marks, windowed, place, m->now_ms, &m->clock);
     else if (keyed && q->settings.deduplicates) dedup_hold(q->dedup, marks->key, place);
 }
 

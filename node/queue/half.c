@@ -198,9 +198,9 @@ static bool open_half(struct queue_machine *m, struct slice key, uint64_t vhost_
     struct half *h = half_make(&(struct half_names){key, present(parsed->exchange), present(parsed->routing_key),
                                                     wish->check_queue, wish->dead_letter_exchange});
     h->serial = ++all->serial;
-    h->since_ms = m->now_ms;
+    h->since_ms = timer_start_ms(m, wish->check_after_ms);
     h->check_after_ms = wish->check_after_ms;
-    h->due_ms = m->now_ms + h->check_after_ms;
+    h->due_ms = timer_end_ms(m, h->check_after_ms);
     h->checks = wish->checks;
     h->likeness = likeness;
     h->letter = mem_zalloc(sizeof *h->letter);
@@ -220,7 +220,7 @@ static uint8_t answer(struct queue_machine *m, struct slice key, uint8_t verb, s
         return settled ? (uint8_t)settled->value : HALF_UNKNOWN;
     }
     if (verb == HALF_WAIT) {
-        h->due_ms = m->now_ms + h->check_after_ms;
+        h->due_ms = timer_end_ms(m, h->check_after_ms);
         settle_place(&m->halves, h);
         return HALF_OPEN;
     }
@@ -285,7 +285,7 @@ static void ask(struct queue_machine *m, struct half *h, struct effects *effects
 {
     struct slice user, vhost, id;
     h->asked++;
-    h->due_ms = m->now_ms + h->check_after_ms;
+    h->due_ms = timer_end_ms(m, h->check_after_ms);
     settle_place(&m->halves, h);
     if (!h->names.check_queue.data) return; /* the time passes all the same */
     struct dead_letter_record *d = mem_zalloc(sizeof *d);
@@ -317,7 +317,7 @@ void halves_restart_last_checks(struct queue_machine *m)
         struct half *h = all->heap[i];
         if (h->asked < h->checks) continue;
         if (h->asked && h->due_ms <= m->now_ms) h->asked--;
-        else h->due_ms = m->now_ms + h->check_after_ms;
+        else h->due_ms = timer_end_ms(m, h->check_after_ms);
     }
     heap_build(&half_order, all->heap, all->count);
 }

@@ -61,8 +61,8 @@ bool queue_machine_log_ends(const struct queue_machine *m, uint64_t id, struct q
     if (!l) return false;
     *ends = (struct queue_log_ends){.first = log_first(l), .newest = l->newest, .next = l->next};
     if (!l->count) return true;
-    ends->first_ms = l->runs[0].first_ms;
-    ends->last_ms = l->runs[l->count - 1].last_ms;
+    ends->first_ms = l->runs[0].first_stamp_ms;
+    ends->last_ms = l->runs[l->count - 1].last_stamp_ms;
     return true;
 }
 

@@ -48,21 +48,43 @@ static uint64_t run_bytes_max(const struct queue_settings *s)
     return max > LOG_RUN_BYTES_MIN ? max : LOG_RUN_BYTES_MIN;
 }
 
-static bool is_full(const struct queue_machine *m, const struct queue *q, const struct log_run *r, uint64_t more)
+static uint64_t later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t wall_ms(const struct queue_machine *m)
+{
+    return machine_clock_wall_ms(&m->clock, m->now_ms);
+}
+
+/* Readers search a run by timestamp, so a wall clock that has stepped back ends the run. */
+static bool is_full(const struct queue_machine *m, const struct queue *q, const struct log_run *r, uint64_t more,
+                    uint64_t at_ms)
 {
     int64_t age = q->settings.log_age_ms;
     return run_size(r->run) + more > run_bytes_max(&q->settings) || run_lines(r->run) >= RUN_LINES_MAX ||
-           (age >= 0 && m->now_ms - r->first_ms > (uint64_t)age / LOG_RUN_SHARE);
+           (age >= 0 && at_ms - r->first_ms > (uint64_t)age / LOG_RUN_SHARE) ||
+           wall_ms(m) + ENTRY_CLOCK_STEP_MS < r->last_stamp_ms;
 }
 
+/* Returns the run that takes the next batch, with the batch's times as its last ones. */
 static struct log_run *run_for(struct queue_machine *m, struct queue *q, uint64_t size)
 {
     struct queue_log *l = q->log;
-    if (l->count && !is_full(m, q, &l->runs[l->count - 1], size)) return &l->runs[l->count - 1];
-    l->runs = mem_grow(l->runs, &l->capacity, l->count + 1, sizeof *l->runs);
-    struct log_run *r = &l->runs[l->count++];
-    *r = (struct log_run){.number = ++m->run_number, .first = l->next, .first_ms = m->now_ms};
-    r->run = run_begin(m->store, r->number, q->id, l->next);
+    struct log_run *r = l->count ? &l->runs[l->count - 1] : NULL;
+    uint64_t at_ms = later(timer_start_ms(m, UINT64_MAX), r ? r->last_ms : 0);
+    if (!r || is_full(m, q, r, size, at_ms)) {
+        l->runs = mem_grow(l->runs, &l->capacity, l->count + 1, sizeof *l->runs);
+        r = &l->runs[l->count++];
+        *r = (struct log_run){
+            .number = ++m->run_number, .first = l->next, .first_ms = at_ms, .first_stamp_ms = wall_ms(m)};
+        r->run = run_begin(m->store, r->number, q->id, l->next);
+    }
+    r->last_ms = at_ms;
+    r->last_stamp_ms = later(wall_ms(m), r->last_stamp_ms);
+    CHECK(r->first_ms <= r->last_ms);
+    CHECK(r->first_stamp_ms <= r->last_stamp_ms);
     return r;
 }
 
@@ -76,7 +98,7 @@ static void drop_oldest(struct queue_log *l)
 static bool is_too_old(const struct queue_machine *m, const struct queue *q)
 {
     int64_t age = q->settings.log_age_ms;
-    return q->log->count && age >= 0 && m->now_ms - q->log->runs[0].last_ms >= (uint64_t)age;
+    return q->log->count && age >= 0 && m->now_ms >= q->log->runs[0].last_ms + (uint64_t)age;
 }
 
 /* By size the newest run stays, as with others' brokers; by age everything goes. */
@@ -91,6 +113,19 @@ void log_retain(struct queue_machine *m, struct queue *q)
     while (is_too_old(m, q)) drop_oldest(l);
     ledger_remove(m, q, REMOVED_RETENTION, stored - queue_stream_messages(q));
     if (q->settings.log_age_ms >= 0) timer_set(m, q);
+}
+
+void logs_correct_ages(struct queue_machine *m)
+{
+    for (size_t i = 0; m->log_count && i < m->queue_count; i++) {
+        struct queue_log *l = m->order[i]->log;
+        for (size_t n = l ? l->count : 0; n && l->runs[n - 1].last_ms > m->now_ms; n--) {
+            struct log_run *r = &l->runs[n - 1];
+            r->last_ms = m->now_ms;
+            if (r->first_ms > m->now_ms) r->first_ms = m->now_ms;
+        }
+        if (l) timer_set(m, m->order[i]);
+    }
 }
 
 uint64_t log_time(const struct queue *q)
@@ -121,9 +156,8 @@ struct stretch {
     bool packed;
 };
 
-static void count(struct queue_log *l, struct log_run *r, uint64_t ms, uint32_t messages, uint64_t size)
+static void count(struct queue_log *l, uint32_t messages, uint64_t size)
 {
-    r->last_ms = ms;
     l->newest = l->next;
     l->next += messages;
     l->bytes += size;
@@ -139,7 +173,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_a
     uint16_t flags = (uint16_t)((c->flags & (APPEND_VALUED | APPEND_UNVALUED) ? RUN_FILTERED : 0) |
                                 (c->flags & APPEND_UNVALUED ? RUN_UNVALUED : 0) | (s->packed ? RUN_PACKED : 0));
     struct run_line line = {.first = l->next,
-                            .ms = m->now_ms,
+                            .ms = r->last_stamp_ms,
                             .size = (uint32_t)s->bytes.size,
                             .extra = (uint32_t)originals,
                             .messages = s->messages,
@@ -148,7 +182,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_a
                             .filter = {c->filter[0], c->filter[1]}};
     uint32_t offset = (uint32_t)(s->bytes.data - chunk.blob->data);
     run_append(r->run, &line, (struct part){chunk.blob, offset, (uint32_t)size});
-    count(l, r, m->now_ms, s->messages, size);
+    count(l, s->messages, size);
     q->counts.enqueued += s->messages;
     ledger_accept(m, q, s->messages);
     *s = (struct stretch){0};
@@ -168,7 +202,7 @@ static bool is_repeated(struct queue_machine *m, struct queue *q, struct slice p
 {
     struct enqueue_marks marks = {.producer = producer, .sequence = sequence};
     if (dedup_knows(q->dedup, &q->settings, &marks, false, m->now_ms)) return true;
-    dedup_note(q->dedup, &q->settings, &marks, false, 0, m->now_ms);
+    dedup_note(q->dedup, &q->settings, &marks, false, 0, m->now_ms, &m->clock);
     return false;
 }
 
@@ -240,9 +274,9 @@ void log_keep(struct queue_machine *m, struct queue *q, const struct stored *con
     uint32_t size = content->size + RUN_ENTRY_HEAD;
     struct log_run *r = run_for(m, q, size);
     struct run_line line = {
-        .first = l->next, .ms = m->now_ms, .size = size, .messages = 1, .entries = 1, .flags = RUN_CONTENTS};
+        .first = l->next, .ms = r->last_stamp_ms, .size = size, .messages = 1, .entries = 1, .flags = RUN_CONTENTS};
     run_append_message(r->run, &line, stored_part(content));
-    count(l, r, m->now_ms, 1, size);
+    count(l, 1, size);
     log_retain(m, q);
 }
 
@@ -251,7 +285,7 @@ void log_keep(struct queue_machine *m, struct queue *q, const struct stored *con
 static uint64_t place_at(const struct queue_log *l, uint64_t *ms)
 {
     size_t i = 0;
-    while (i < l->count && l->runs[i].last_ms < *ms) i++;
+    while (i < l->count && l->runs[i].last_stamp_ms < *ms) i++;
     if (i < l->count) return l->runs[i].first;
     *ms = 0; /* all that comes is wanted */
     return l->next;
@@ -280,7 +314,7 @@ static uint64_t place_of(const struct queue_machine *m, const struct queue_log *
         *ms = c->value;
         return place_at(l, ms);
     case LOG_AGE:
-        *ms = c->value < m->now_ms ? m->now_ms - c->value : 0;
+        *ms = c->value < wall_ms(m) ? wall_ms(m) - c->value : 0;
         return place_at(l, ms);
     default:
         return l->next;

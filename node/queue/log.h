@@ -29,7 +29,8 @@ struct log_run {
     struct run *run;
     uint64_t number;
     uint64_t first; /* offset */
-    uint64_t first_ms, last_ms;
+    uint64_t first_ms, last_ms;             /* elapsed time of its first and last batch, for retention */
+    uint64_t first_stamp_ms, last_stamp_ms; /* their timestamps, which may step back from one run to the next */
 };
 
 struct queue_log {
@@ -60,6 +61,9 @@ void log_recall(struct queue_machine *m, struct machine_port *port, const struct
 /* A message that an ordinary queue has taken; if that keeps what comes (decision 0018). */
 void log_keep(struct queue_machine *m, struct queue *q, const struct stored *content);
 void log_retain(struct queue_machine *m, struct queue *q); /* drops what is too much or too old now */
+/* Call it when the wall clock is trusted again after an outage. If that clock was ahead, runs have times in the future,
+ * and would be kept too long. */
+void logs_correct_ages(struct queue_machine *m);
 uint64_t log_time(const struct queue *q);                  /* when something gets too old; UINT64_MAX: nothing will */
 /* The run that has this offset, or else the next one; NULL: none. */
 const struct log_run *log_run_at(const struct queue_log *l, uint64_t offset);

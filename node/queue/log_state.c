@@ -3,7 +3,7 @@
 #include "node/queue/machine_internal.h"
 #include "node/queue/team.h"
 
-enum { LOGS_VERSION = 1, COST_LOG = 200, COST_RUN = 50 };
+enum { LOGS_VERSION = 1, LOGS_VERSION_STAMPED = 2 /* from feature level 5 */, COST_LOG = 200, COST_RUN = 50 };
 
 static size_t count_logs(const struct queue_machine *m)
 {
@@ -17,7 +17,7 @@ bool logs_exist(const struct queue_machine *m)
     return m->run_number || count_logs(m);
 }
 
-static void encode(const struct queue *q, struct buf *b, struct fiber *f)
+static void encode(const struct queue *q, bool stamped, struct buf *b, struct fiber *f)
 {
     const struct queue_log *l = q->log;
     buf_put_le64(b, q->id);
@@ -29,28 +29,33 @@ static void encode(const struct queue *q, struct buf *b, struct fiber *f)
         buf_put_le64(b, l->runs[i].first);
         buf_put_le64(b, l->runs[i].first_ms);
         buf_put_le64(b, l->runs[i].last_ms);
+        if (!stamped) continue;
+        buf_put_le64(b, l->runs[i].first_stamp_ms);
+        buf_put_le64(b, l->runs[i].last_stamp_ms);
     }
     recall_encode(&l->offsets, b, f);
 }
 
 void logs_encode(const struct queue_machine *m, struct buf *b, struct fiber *f)
 {
-    buf_put_u8(b, LOGS_VERSION);
+    buf_put_u8(b, m->accounting ? LOGS_VERSION_STAMPED : LOGS_VERSION);
     buf_put_le64(b, m->run_number);
     buf_put_varint(b, count_logs(m));
     for (size_t i = 0; i < m->queue_count; i++) {
         if (!m->order[i]->log) continue;
-        encode(m->order[i], b, f);
+        encode(m->order[i], m->accounting, b, f);
         fiber_worked(f, COST_LOG + m->order[i]->log->count * COST_RUN);
     }
 }
 
-static void restore_run(struct queue_machine *m, struct reader *r, struct queue_log *l)
+static void restore_run(struct queue_machine *m, struct reader *r, bool stamped, struct queue_log *l)
 {
     struct log_run run = {.number = reader_le64(r)};
     run.first = reader_le64(r);
     run.first_ms = reader_le64(r);
     run.last_ms = reader_le64(r);
+    run.first_stamp_ms = stamped ? reader_le64(r) : run.first_ms;
+    run.last_stamp_ms = stamped ? reader_le64(r) : run.last_ms;
     if (!r->failed && run.number <= m->run_number) run.run = run_restore(m->store, run.number);
     if (!run.run) {
         reader_fail(r);
@@ -61,7 +66,7 @@ static void restore_run(struct queue_machine *m, struct reader *r, struct queue_
     l->bytes += run_size(run.run);
 }
 
-static void restore(struct queue_machine *m, struct reader *r, uint64_t *last)
+static void restore(struct queue_machine *m, struct reader *r, bool stamped, uint64_t *last)
 {
     uint64_t id = reader_le64(r);
     struct queue *q = !r->failed && id > *last ? queue_find(m, id) : NULL;
@@ -73,16 +78,17 @@ static void restore(struct queue_machine *m, struct reader *r, uint64_t *last)
     *last = id;
     q->log->next = reader_le64(r);
     q->log->newest = reader_le64(r);
-    for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore_run(m, r, q->log);
+    for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore_run(m, r, stamped, q->log);
     recall_decode(&q->log->offsets, r);
 }
 
 void logs_restore(struct queue_machine *m, struct reader *r)
 {
     uint64_t last = 0;
-    if (reader_u8(r) != LOGS_VERSION) reader_fail(r);
+    uint8_t version = reader_u8(r);
+    if (version != LOGS_VERSION && version != LOGS_VERSION_STAMPED) reader_fail(r);
     m->run_number = reader_le64(r);
-    for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore(m, r, &last);
+    for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore(m, r, version == LOGS_VERSION_STAMPED, &last);
 }
 
 void log_digest(const struct queue_log *l, struct buf *b)
@@ -107,6 +113,7 @@ static bool runs_follow(const struct queue_log *l)
         uint64_t end = i + 1 < l->count ? r[1].first : l->next;
         bool ordered = i + 1 == l->count || (r->number < r[1].number && r->last_ms <= r[1].first_ms);
         if (run_next(r->run) != end || r->first >= end || r->first_ms > r->last_ms || !ordered) return false;
+        if (r->first_stamp_ms > r->last_stamp_ms) return false;
         bytes += run_size(r->run);
     }
     return bytes == l->bytes && l->newest <= l->next;

@@ -6,6 +6,7 @@
 #include "base/heap.h"
 #include "base/mem.h"
 #include "base/pile.h"
+#include "node/queue/clock.h"
 #include "node/queue/dedup.h"
 #include "node/queue/groups.h"
 #include "node/queue/half.h"
@@ -182,7 +183,8 @@ struct queue_machine {
     struct queue **order; /* by id */
     size_t queue_count, order_capacity;
     struct queue *last; /* found last */
-    uint64_t now_ms;
+    uint64_t now_ms; /* elapsed time */
+    struct machine_clock clock;
     uint64_t dead_number;
     struct list dead;
     struct dead_letter_record **postponed; /* heap, the next one that is due on top */
@@ -249,6 +251,17 @@ void former_routes_clear(struct queue_machine *m);
 void accounting_encode(struct queue_machine *m, struct checkpoint *c);
 void accounting_restore(struct queue_machine *m, struct reader *r);
 void accounting_digest(const struct queue_machine *m, struct buf *b);
+
+/* The time from which a duration that starts now is counted; see machine_clock_start_ms(). */
+static inline uint64_t timer_start_ms(struct queue_machine *m, uint64_t duration_ms)
+{
+    return m->clock.after_outage ? machine_clock_start_ms(&m->clock, m->now_ms, duration_ms) : m->now_ms;
+}
+
+static inline uint64_t timer_end_ms(struct queue_machine *m, uint64_t duration_ms)
+{
+    return timer_start_ms(m, duration_ms) + duration_ms;
+}
 
 /* queue.c */
 struct queue *queue_find(struct queue_machine *m, uint64_t id);
@@ -347,6 +360,7 @@ void retry_due(struct queue_machine *m, struct queue *q); /* stirs the queue if 
 void retry_all(struct queue_machine *m, struct queue *q); /* due or not */
 
 /* timeout.c */
+uint64_t consumer_timeout_start_ms(struct queue_machine *m, const struct consumer *c); /* of a delivery that goes out now */
 void consumer_took(struct queue_machine *m, struct consumer *c); /* a delivery, counted already */
 void consumers_watch(struct queue_machine *m, struct queue *q);  /* the timeouts may have changed */
 void consumers_time_out(struct queue_machine *m, struct queue *q, struct effects *effects);

@@ -103,7 +103,7 @@ void postpone(struct queue_machine *m, struct slice vhost, const struct enqueue_
     ledger_accept(m, NULL, 1);
     d->reason = DEAD_DUE;
     d->owner = store->owner;
-    d->due_ms = m->now_ms + store->value;
+    d->due_ms = timer_end_ms(m, store->value);
     d->serial = ++m->postponed_serial;
     d->content = *content;
     blob_ref(content->blob);
@@ -158,7 +158,7 @@ void postponed_forget(struct queue_machine *m, const struct command_forget *c)
 void postpone_again(struct queue_machine *m, struct dead_letter_record *d, uint64_t after_ms)
 {
     d->number = 0;
-    d->due_ms = m->now_ms + after_ms;
+    d->due_ms = timer_end_ms(m, after_ms);
     d->serial = ++m->postponed_serial;
     push(m, d);
 }

@@ -63,13 +63,25 @@ static const struct port_table_ops port_ops = {.create = machine_port_create,
 
 /* --- the machine --- */
 
+/* Downtime counts for messages, but not as time in which nobody used a queue. */
+static void advance_time(struct queue_machine *m, const struct entry *entry, uint64_t time_ms)
+{
+    if (time_ms > m->now_ms) m->now_ms = time_ms;
+    if (!m->accounting) return;
+    bool was_after_outage = m->clock.after_outage;
+    uint64_t downtime_ms = machine_clock_take(&m->clock, m->now_ms, entry_wall(entry));
+    m->now_ms += downtime_ms;
+    if (downtime_ms) leases_restart(m);
+    if (was_after_outage && !m->clock.after_outage) logs_correct_ages(m);
+}
+
 static void machine_apply(void *self, const struct entry *entry, struct effects *effects)
 {
     struct queue_machine *m = self;
     struct entry_cursor cursor;
     struct part chunk;
     if (!port_table_entry(&m->ports, &cursor, entry)) return;
-    if (cursor.time_ms > m->now_ms) m->now_ms = cursor.time_ms;
+    advance_time(m, entry, cursor.time_ms);
     runs_next_entry(m->store);
     sync_note_term(m, entry->term);
     timers_run(m, effects);
@@ -82,6 +94,7 @@ static uint64_t machine_deadline(void *self)
     struct queue_machine *m = self;
     uint64_t at_ms = postponed_time(m), half_ms = halves_time(&m->halves);
     if (half_ms < at_ms) at_ms = half_ms;
+    if (machine_clock_deadline_ms(&m->clock) < at_ms) at_ms = machine_clock_deadline_ms(&m->clock);
     return m->timer_count && m->timers[0].at_ms < at_ms ? m->timers[0].at_ms : at_ms;
 }
 
@@ -137,6 +150,7 @@ void machine_clear(struct queue_machine *m, bool release)
     former_routes_clear(m);
     m->ledger = (struct ledger_counts){0};
     m->accounting = false;
+    m->clock = (struct machine_clock){0};
     m->term = m->topology_index = m->legacy_number = 0;
     if (!release) store_forget_counts(m->store);
     m->timer_count = 0;
@@ -172,6 +186,11 @@ static uint64_t machine_time(void *self)
     return ((struct queue_machine *)self)->now_ms;
 }
 
+static bool machine_uses_wall_clock(void *self)
+{
+    return ((struct queue_machine *)self)->accounting;
+}
+
 /* One ack may stand for tens of thousands of messages. */
 static uint64_t machine_replay_work(void *self)
 {
@@ -199,6 +218,7 @@ struct machine queue_machine_as_machine(struct queue_machine *m)
                                            .deadline_ms = machine_deadline,
                                            .unknown = machine_unknown,
                                            .time_ms = machine_time,
+                                           .uses_wall_clock = machine_uses_wall_clock,
                                            .replay_work = machine_replay_work,
                                            .small_bytes = machine_small_bytes,
                                            .has_readers = machine_has_readers};

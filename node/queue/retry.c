@@ -37,7 +37,7 @@ uint64_t retry_delay(const struct queue *q, const struct slot *slot, bool failed
 void retry_later(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t number, struct slot *slot,
                  uint64_t delay_ms)
 {
-    uint64_t at = m->now_ms + delay_ms;
+    uint64_t at = timer_end_ms(m, delay_ms);
     if (slot->expires_ms && slot->expires_ms < at) at = slot->expires_ms;
     level_set_delayed(q->levels[level], number, slot);
     q->delayed_bytes += slot->content.body;

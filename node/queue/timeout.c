@@ -25,10 +25,15 @@ static void lower(struct queue_machine *m, struct queue *q, uint64_t at)
     timer_set(m, q);
 }
 
+uint64_t consumer_timeout_start_ms(struct queue_machine *m, const struct consumer *c)
+{
+    return m->clock.after_outage ? timer_start_ms(m, timeout_of(c)) : m->now_ms;
+}
+
 void consumer_took(struct queue_machine *m, struct consumer *c)
 {
     if (c->unacked > 1) return;
-    c->oldest_ms = m->now_ms;
+    c->oldest_ms = consumer_timeout_start_ms(m, c);
     lower(m, c->queue, time_of(c));
 }
 

@@ -78,6 +78,12 @@ static uint64_t watched_time(void *self)
     return g->inner.ops->time_ms ? g->inner.ops->time_ms(g->inner.self) : 0;
 }
 
+static bool watched_uses_wall_clock(void *self)
+{
+    struct sim_group *g = self;
+    return g->inner.ops->uses_wall_clock && g->inner.ops->uses_wall_clock(g->inner.self);
+}
+
 static uint64_t watched_small_bytes(void *self)
 {
     struct sim_group *g = self;
@@ -93,6 +99,7 @@ static const struct machine_ops watched = {.apply = watched_apply,
                                            .deadline_ms = watched_deadline,
                                            .unknown = watched_unknown,
                                            .time_ms = watched_time,
+                                           .uses_wall_clock = watched_uses_wall_clock,
                                            .small_bytes = watched_small_bytes};
 
 void watch_machine(struct sim_group *g, struct machine *machine)
