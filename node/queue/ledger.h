@@ -49,4 +49,12 @@ static inline bool removal_discards(enum removal_reason reason)
     return reason >= REMOVED_REJECTED;
 }
 
+struct queue;
+struct queue_machine;
+
+/* For the machine itself: every message enters through ledger_accept() and leaves through ledger_remove(). `q` is NULL
+ * for messages that belong to no queue. */
+void ledger_accept(struct queue_machine *m, struct queue *q, uint64_t count);
+void ledger_remove(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count);
+
 #endif

@@ -266,13 +266,6 @@ struct stored level_take(struct level *l, uint64_t number, struct slot *slot)
     return content;
 }
 
-void level_remove(struct level *l, uint64_t number, struct slot *slot, struct store *store)
-{
-    struct stored content = level_take(l, number, slot);
-    stored_drop(&content, store);
-    level_trim(l);
-}
-
 bool page_may_go_unread(const struct page *p)
 {
     return p->paged_out && !p->pending && p->number * PAGE_SLOTS >= p->level->scanned;

@@ -101,12 +101,11 @@ const struct slot *level_peek(const struct level *l);
 bool level_front(struct level *l, struct store *store, uint64_t *number, struct slot **slot);
 /* The same from *number on, which moves to it, or to where it looked. */
 bool level_seek(struct level *l, struct store *store, uint64_t *number, struct slot **slot);
-/* State changes keep the counts. `remove` drops the content. */
+/* State changes keep the counts. */
 void level_set_unacked(struct level *l, uint64_t number, struct slot *slot);
 void level_set_delayed(struct level *l, uint64_t number, struct slot *slot); /* from unacked */
 void level_set_ready(struct level *l, uint64_t number, struct slot *slot);   /* from unacked or delayed */
-void level_remove(struct level *l, uint64_t number, struct slot *slot, struct store *store);
-/* Takes the content out of the slot instead of dropping it. */
+/* Takes the content out of the slot. */
 struct stored level_take(struct level *l, uint64_t number, struct slot *slot);
 /* A page that is out goes with all its messages, and nothing is read: a deep queue has a hundred thousand of them. */
 bool page_may_go_unread(const struct page *p);

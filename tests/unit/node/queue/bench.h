@@ -38,6 +38,7 @@ struct bench {
     struct effects effects;
     struct chunk_writer writer;
     uint64_t index, now_ms;
+    uint64_t term; /* of the next entry, less one */
     uint64_t sent[BENCH_PORTS]; /* last command number per port */
     bool checkpoint_failed;
     bool unchecked; /* no machine_check() after each entry: it looks at every message */
@@ -126,7 +127,7 @@ static inline void bench_check(struct bench *b)
 static inline void bench_apply(struct bench *b, struct blob *chunk)
 {
     struct part parts[2] = {entry_header(b->now_ms), {chunk, 0, chunk ? chunk->size : 0}};
-    struct entry *e = entry_create(ENTRY_COMMAND, ++b->index, 1, parts, chunk ? 2 : 1);
+    struct entry *e = entry_create(ENTRY_COMMAND, ++b->index, b->term + 1, parts, chunk ? 2 : 1);
     effects_clear(&b->effects);
     b->machine.ops->apply(b->machine.self, e, &b->effects);
     entry_unref(e);

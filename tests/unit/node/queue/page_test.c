@@ -69,7 +69,9 @@ static void remove_number(struct shelf *s, uint64_t number)
 {
     struct slot *slot = level_slot(&s->level, number, s->store);
     assert_non_null(slot);
-    level_remove(&s->level, number, slot, s->store);
+    struct stored content = level_take(&s->level, number, slot);
+    stored_drop(&content, s->store);
+    level_trim(&s->level);
 }
 
 static uint64_t front(struct shelf *s)
