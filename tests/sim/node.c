@@ -512,7 +512,8 @@ static void run_jobs(struct sim_shard *s)
             continue;
         }
         bool slow = s->node->slow_until_ms > w->now_ms || random_percent(&w->random, slow_percent);
-        if (!s->job_due_ms[i]) s->job_due_ms[i] = w->now_ms + random_below(&w->random, slow ? SLOW_SYNC_MS : SYNC_MS);
+        uint64_t usual_ms = i == SIM_CHECKPOINT_EXECUTOR && s->node->checkpoint_ms ? s->node->checkpoint_ms : SYNC_MS;
+        if (!s->job_due_ms[i]) s->job_due_ms[i] = w->now_ms + random_below(&w->random, slow ? SLOW_SYNC_MS : usual_ms);
         if (s->job_due_ms[i] > w->now_ms) continue;
         s->job_due_ms[i] = 0;
         jobs_step(s->executors[i]);

@@ -137,7 +137,7 @@ struct sim_group {
 void watch_machine(struct sim_group *g, struct machine *machine); /* of a group that is about to open */
 
 /* --- node.c --- */
-enum { SIM_EXECUTORS = 4 }; /* of a shard: log, checkpoints, reads, runs */
+enum { SIM_CHECKPOINT_EXECUTOR = 1, SIM_EXECUTORS = 4 }; /* of a shard: log, checkpoints, reads, runs */
 
 struct sim_shard {
     struct sim_node *node;
@@ -161,6 +161,7 @@ struct sim_node {
     int64_t clock_off_ms; /* its wall clock */
     uint64_t paused_until_ms, slow_until_ms, full_until_ms, start_at_ms, started_ms;
     uint64_t hang_until_ms; /* its disk finishes no work before this time */
+    uint64_t checkpoint_ms; /* each write of a checkpoint takes up to this time; 0: as long as other writes */
     uint64_t stop_at_ms;    /* it is stopping gracefully and exits by this time; 0: it is not */
     struct disk *disk;
     uint64_t disk_bytes; /* 0: without end */

@@ -9,11 +9,13 @@ enum {
     AMBUSH_MS = 3000,       /* how long a fault waits for forwarding to be under way */
     CLOCK_ERROR_MS = 2 * 3600 * 1000,
     WRONG_CLOCK_MAX_MS = 4000,
+    WRONG_CLOCKS_BUDGET_MS = 16000, /* decision 24: a clock that stays wrong for 20 s after an outage is believed */
 };
 
 struct node_faults {
     uint64_t down_ms;                    /* how long it stays down after its orderly stop */
     uint64_t clock_right_ms;             /* when its wall clock is corrected; 0: it is right */
+    uint64_t restart_ms;                 /* when it is restarted, to see whether its checkpoint is sound; 0: never */
     uint64_t writes_work_ms;             /* when its checkpoints can be written again; 0: they can */
 };
 
@@ -25,6 +27,7 @@ struct faults {
     uint64_t outage_ms;       /* passes as soon as all nodes are down */
     uint8_t rolling_next;     /* the next node of a rolling restart; 0: none is under way */
     uint64_t rolling_ms;
+    uint64_t wrong_clocks_ms; /* for how long any clock has been wrong in this run */
     struct node_faults nodes[SIM_NODES_MAX + 1];
 };
 
@@ -180,6 +183,7 @@ static void fail_checkpoints(struct faults *f)
         if (one && n != one) continue;
         disk_refuse_growth_of(n->disk, file);
         f->nodes[n->id].writes_work_ms = end_ms;
+        if (random_percent(f->s->random, 50)) f->nodes[n->id].restart_ms = end_ms + random_below(f->s->random, 3000);
     }
 }
 
@@ -199,7 +203,7 @@ static void fail_sync(struct faults *f)
 
 static void set_clock_wrong(struct faults *f, struct sim_node *n)
 {
-    if (f->nodes[n->id].clock_right_ms) return;
+    if (f->nodes[n->id].clock_right_ms || f->wrong_clocks_ms + WRONG_CLOCK_MAX_MS > WRONG_CLOCKS_BUDGET_MS) return;
     n->clock_off_ms = DRAW(f->s->random, CLOCK_ERROR_MS, CLOCK_ERROR_MS, -CLOCK_ERROR_MS);
     f->nodes[n->id].clock_right_ms = f->w->now_ms + 1 + random_below(f->s->random, WRONG_CLOCK_MAX_MS);
     world_say(f->w, "the clock of node %u is %" PRId64 " ms off until %" PRIu64, n->id, n->clock_off_ms,
@@ -310,6 +314,11 @@ static void tick_node(struct faults *f, struct sim_node *n)
 {
     struct node_faults *state = &f->nodes[n->id];
     uint64_t now_ms = f->w->now_ms;
+    if (state->restart_ms && now_ms >= state->restart_ms) {
+        state->restart_ms = 0;
+        record(f, FAULT_RESTART);
+        stop_gracefully(f, n);
+    }
     continue_stop(f, n);
     if (state->clock_right_ms && now_ms >= state->clock_right_ms) state->clock_right_ms = 0, n->clock_off_ms = 0;
     if (state->writes_work_ms && now_ms >= state->writes_work_ms) state->writes_work_ms = 0, disk_refuse_growth_of(n->disk, NULL);
@@ -336,14 +345,19 @@ void faults_tick(struct faults *f)
     if (f->heal_ms && f->w->now_ms >= f->heal_ms) f->heal_ms = 0, world_heal(f->w);
     continue_ambush(f);
     continue_rolling_restart(f);
-    FOR_NODES (n, f) tick_node(f, n);
+    bool clocks_wrong = false;
+    FOR_NODES (n, f) {
+        tick_node(f, n);
+        clocks_wrong |= n->clock_off_ms != 0;
+    }
+    f->wrong_clocks_ms += clocks_wrong;
     continue_outage(f);
 }
 
 bool faults_are_over(const struct faults *f)
 {
     FOR_NODES (n, f)
-        if (f->nodes[n->id].clock_right_ms || f->nodes[n->id].writes_work_ms) return false;
+        if (f->nodes[n->id].clock_right_ms || f->nodes[n->id].writes_work_ms || f->nodes[n->id].restart_ms) return false;
     return f->upgrade_ms == NEVER && !f->rolling_next && !f->outage_ms && !f->ambush_until_ms && !f->heal_ms &&
            f->s->history.healthy;
 }

@@ -72,8 +72,10 @@ static void draw_command(struct mover_client *m)
 {
     struct swarm *s = m->s;
     m->next_ms = swarm_soon_ms(s, s->plan.operation_gap_ms);
-    m->source = plan_draw_queue(&s->plan, m->vhost, s->random);
-    m->target = plan_draw_queue(&s->plan, m->vhost, s->random);
+    if (!s->plan.one_move_route || m->source == m->target) {
+        m->source = plan_draw_queue(&s->plan, m->vhost, s->random);
+        m->target = plan_draw_queue(&s->plan, m->vhost, s->random);
+    }
     bool is_stream = s->plan.queues[m->source].is_stream;
     bool has_log = is_stream || operator_keeps_for_replay(s->operators[m->vhost], m->source);
     m->is_replay = is_stream || (has_log && random_percent(s->random, 50));

@@ -351,7 +351,8 @@ static void change_policy(struct vhost_operator *o, unsigned queue)
     struct settings none = settings_none();
     bool lifts = memcmp(&o->queues[queue].policy->policy, &none, sizeof none) && random_percent(o->s->random, 70);
     if (lifts) want_policy(o, queue, none, false);
-    else if (random_percent(o->s->random, 40)) want_policy(o, queue, plan_draw_policy(&o->s->plan, queue, o->s->random), false);
+    else if (!o->s->plan.only_lifts_policies && random_percent(o->s->random, 40))
+        want_policy(o, queue, plan_draw_policy(&o->s->plan, queue, o->s->random), false);
 }
 
 static void pause_queue(struct vhost_operator *o, unsigned queue)

@@ -66,6 +66,23 @@ static const char *const fault_names[FAULT_COUNT] = {
     [FAULT_REPLICA_MOVE] = "replica-move",
 };
 
+#define BIT(number) (UINT64_C(1) << (number))
+
+static const struct {
+    const char *name;
+    uint64_t features, faults;
+} focuses[FOCUS_COUNT] = {
+    [FOCUS_NONE] = {"none", 0, 0},
+    [FOCUS_POLICIES] = {"policies", BIT(USE_POLICIES) | BIT(USE_DROP_HEAD) | BIT(USE_REPLAY),
+                        BIT(FAULT_CLUSTER_RESTART) | BIT(FAULT_ROLLING_RESTART) | BIT(FAULT_POWER_CUT)},
+    [FOCUS_FORWARDING] = {"forwarding", BIT(USE_MOVES) | BIT(USE_REJECT_PUBLISH) | BIT(USE_DEAD_LETTERS) | BIT(USE_REJECTS),
+                          BIT(FAULT_STALE_LEADER)},
+    [FOCUS_CHECKPOINTS] = {"checkpoints", BIT(USE_MOVES) | BIT(USE_REJECT_PUBLISH) | BIT(USE_DEAD_LETTERS) | BIT(USE_QUEUE_TTL),
+                           BIT(FAULT_FAILED_CHECKPOINT) | BIT(FAULT_CLUSTER_RESTART)},
+    [FOCUS_TIME] = {"time", BIT(USE_QUEUE_TTL) | BIT(USE_EXPIRES) | BIT(USE_STREAMS),
+                    BIT(FAULT_LONG_OUTAGE) | BIT(FAULT_CLUSTER_RESTART) | BIT(FAULT_WRONG_CLOCK_AT_START)},
+};
+
 const char *plan_vhost_name(unsigned vhost)
 {
     static const char *const names[PLAN_VHOSTS_MAX] = {"v0", "v1"};
@@ -169,7 +186,7 @@ static struct settings draw_settings(const struct plan *plan, unsigned queue, bo
     }
     if (draw_use(plan, USE_QUEUE_TTL, 45, random)) s.ttl_ms = DRAW(random, 0, 50, 400, 2500, PLAN_LONG_MS, PLAN_LONG_MS);
     if (draw_use(plan, USE_EXPIRES, 45, random)) s.expires_ms = DRAW(random, 1500, 12000, PLAN_LONG_MS);
-    draw_length_limit(plan, &s, is_policy ? 70 : 25, random);
+    draw_length_limit(plan, &s, is_policy ? 70 : plan->focus == FOCUS_POLICIES ? 5 : 25, random);
     if (draw_use(plan, USE_DELIVERY_LIMIT, 45, random)) s.delivery_limit = DRAW(random, 0, 1, 3, 20);
     if (draw_use(plan, USE_CONSUMER_TIMEOUT, 45, random)) s.consumer_timeout_ms = 1000;
     if (draw_use(plan, USE_DELAYED_RETRY, 45, random)) s.retry_ms = DRAW(random, 20, 300);
@@ -190,7 +207,7 @@ static void draw_queue(struct plan *plan, unsigned queue, struct random *random)
     q->is_stream = draw_use(plan, USE_STREAMS, 35, random);
     q->arguments = draw_settings(plan, queue, false, random);
     q->replicas = draw_use(plan, USE_REPLICA_COUNTS, 50, random) ? (unsigned)DRAW(random, 1, 1, 5) : 0;
-    q->consumers = (unsigned)DRAW(random, 0, 1, 1, PLAN_CONSUMERS_PER_QUEUE_MAX);
+    q->consumers = (unsigned)DRAW(random, 0, 0, 1, 1, PLAN_CONSUMERS_PER_QUEUE_MAX);
     q->weight = (unsigned)DRAW(random, 1, 4, 16);
     q->cache_size = q->cache_ttl_ms = NONE;
     if (q->is_stream) return;
@@ -223,7 +240,24 @@ static void draw_bounds(struct bounds_plan *b, struct random *random)
     b->idle_after_ms = (uint32_t)DRAW(random, 0, 100);
     b->disconnected_timeout_ms = (uint32_t)DRAW(random, 0, 1500);
     b->publish_timeout_ms = (uint32_t)DRAW(random, 2500, 15000);
+    b->checkpoint_ms = (uint32_t)DRAW(random, 0, 60, 400);
     b->table_size = (uint32_t)DRAW(random, 0, 2, 4, 16);
+}
+
+static void draw_features_and_faults(struct plan *plan, struct random *random)
+{
+    enum { FOCUSED_PERCENT = 85 };
+    if (random_percent(random, 50)) plan->focus = (enum focus)(1 + random_below(random, FOCUS_COUNT - 1));
+    unsigned density = (unsigned)(plan->focus ? DRAW(random, 30, 60, 100) : DRAW(random, 60, 100, 160));
+    unsigned fault_percent = (unsigned)(plan->focus ? DRAW(random, 3, 8, 25) : DRAW(random, 8, 15, 30, 60));
+    for (int f = 0; f < FEATURE_COUNT; f++) {
+        bool focused = focuses[plan->focus].features & BIT(f);
+        plan->uses[f] = random_percent(random, focused ? FOCUSED_PERCENT : features[f].percent * density / 100);
+    }
+    for (int f = 0; f < FAULT_COUNT; f++)
+        plan->faults[f] = random_percent(random, focuses[plan->focus].faults & BIT(f) ? FOCUSED_PERCENT : fault_percent);
+    plan->only_lifts_policies = random_percent(random, plan->focus == FOCUS_POLICIES ? 70 : 20);
+    plan->one_move_route = random_percent(random, 50);
 }
 
 void plan_draw(struct plan *plan, uint64_t seed)
@@ -232,9 +266,7 @@ void plan_draw(struct plan *plan, uint64_t seed)
     random.state = random_u64(&random); /* consecutive seeds must not share a sequence */
     *plan = (struct plan){.seed = seed};
 
-    unsigned density = (unsigned)DRAW(&random, 60, 100, 100, 160), fault_percent = (unsigned)DRAW(&random, 8, 15, 30, 60);
-    for (int f = 0; f < FEATURE_COUNT; f++) plan->uses[f] = random_percent(&random, features[f].percent * density / 100);
-    for (int f = 0; f < FAULT_COUNT; f++) plan->faults[f] = random_percent(&random, fault_percent);
+    draw_features_and_faults(plan, &random);
 
     plan->nodes = (unsigned)DRAW(&random, 1, 3, 3, 5);
     plan->replicas = plan->nodes == 1 || random_percent(&random, 10) ? 1 : 3;
@@ -251,6 +283,11 @@ void plan_draw(struct plan *plan, uint64_t seed)
     draw_queues(plan, &random);
     plan->publishers = plan->vhosts + (unsigned)random_below(&random, PLAN_PUBLISHERS_MAX - plan->vhosts);
     draw_bounds(&plan->bounds, &random);
+    if (plan->focus == FOCUS_CHECKPOINTS && random_percent(&random, 70)) {
+        plan->bounds.checkpoint_bytes = 2 << 10;
+        plan->bounds.checkpoint_ms = 400;
+        plan->operation_gap_ms = 300;
+    }
 }
 
 /* --- printing --- */
@@ -300,8 +337,8 @@ void plan_print(const struct plan *plan, FILE *out)
             plan->groups, plan->shards, plan->levels_behind);
     fprintf(out, "  bounds: wal-file=%" PRIu64 " wal=%" PRIu64 " checkpoint=%" PRIu64 " piece=%u tables=%u publish-timeout=%u\n",
             b->wal_file_bytes, b->wal_bytes, b->checkpoint_bytes, b->piece_bytes, b->table_size, b->publish_timeout_ms);
-    fprintf(out, "  load: publishers=%u gap=%u body=%u burst=%u\n  features:", plan->publishers, plan->publish_gap_ms,
-            plan->body_bytes, plan->burst);
+    fprintf(out, "  load: focus=%s publishers=%u gap=%u body=%u burst=%u\n  features:", focuses[plan->focus].name,
+            plan->publishers, plan->publish_gap_ms, plan->body_bytes, plan->burst);
     for (int f = 0; f < FEATURE_COUNT; f++)
         if (plan->uses[f]) fprintf(out, " %s", features[f].name);
     fprintf(out, "\n  faults:");

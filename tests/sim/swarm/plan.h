@@ -115,11 +115,16 @@ struct queue_plan {
 struct bounds_plan {
     uint64_t wal_file_bytes, wal_bytes, checkpoint_bytes;
     uint32_t piece_bytes, trailing_entries, idle_after_ms, disconnected_timeout_ms, publish_timeout_ms;
+    uint32_t checkpoint_ms; /* a slow checkpoint meets more changes while it is under way */
     uint32_t table_size; /* windows and tables of the queue machine */
 };
 
+/* Half of the seeds make a few related features and faults likely. Everything else is still drawn as usual. */
+enum focus { FOCUS_NONE, FOCUS_POLICIES, FOCUS_FORWARDING, FOCUS_CHECKPOINTS, FOCUS_TIME, FOCUS_COUNT };
+
 struct plan {
     uint64_t seed;
+    enum focus focus;
     bool uses[FEATURE_COUNT], faults[FAULT_COUNT];
     unsigned nodes, replicas, groups;
     unsigned shards;       /* 0: each node chooses at every start */
@@ -129,6 +134,8 @@ struct plan {
     unsigned fanout[PLAN_VHOSTS_MAX]; /* one bit for each queue behind the vhost's fanout-like exchanges */
     unsigned publish_gap_ms, body_bytes, burst;
     unsigned operation_gap_ms, fault_gap_ms;
+    bool only_lifts_policies; /* all policies are set before the load begins */
+    bool one_move_route;      /* all moves in a vhost have the same source and target */
     struct bounds_plan bounds;
 };
 

@@ -75,6 +75,7 @@ static void create_cluster(struct swarm *s)
         w->nodes[node] = node_create(w, node);
         w->nodes[node]->level = (uint16_t)(LEVEL_NOW - plan->levels_behind);
         w->nodes[node]->upgrade_ms = NEVER;
+        w->nodes[node]->checkpoint_ms = plan->bounds.checkpoint_ms;
     }
 }
 
