@@ -134,10 +134,10 @@ static bool passes_exchange(struct search *s, enum exchange_kind exchange, enum 
     for (place.queue = 0; place.queue < s->h->plan->queue_count; place.queue++) {
         if (!(targets >> place.queue & 1)) continue;
         if (!needs_route && may_lack_route(s, exchange, place.queue, place.at_ms, until_ms)) continue;
-        if (how <= RELEASED && may_be_duplicate(s, exchange, place.queue, until_ms)) continue;
         if (how == AT_MOST_ONCE && may_refuse(s->h, place.queue, place.at_ms, until_ms)) continue;
         if (how >= AT_MOST_ONCE && place.died_in >> place.queue & 1) continue; /* a cycle without a rejection */
-        if (!leaves_queue(s, place)) return false;
+        if (leaves_queue(s, place)) continue;
+        if (how > RELEASED || !may_be_duplicate(s, exchange, place.queue, until_ms)) return false;
     }
     return true;
 }

@@ -276,8 +276,8 @@ void plan_draw(struct plan *plan, uint64_t seed)
 
     plan->publish_gap_ms = (unsigned)DRAW(&random, 40, 80, 200);
     plan->body_bytes = (unsigned)DRAW(&random, 20, 300, 300, 3000);
-    plan->burst = random_percent(&random, 3) ? 2500 : (unsigned)DRAW(&random, 0, 30, 120);
-    if (plan->burst > 1000) plan->body_bytes = 20;
+    plan->burst = random_percent(&random, 2) ? PLAN_FLOOD : (unsigned)DRAW(&random, 0, 30, 120);
+    if (plan->burst == PLAN_FLOOD) plan->body_bytes = 20;
     plan->operation_gap_ms = (unsigned)DRAW(&random, 300, 1000, 2500);
     plan->fault_gap_ms = (unsigned)DRAW(&random, 1000, 3000, 5000);
     draw_queues(plan, &random);

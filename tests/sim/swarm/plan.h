@@ -18,6 +18,7 @@ enum {
     PLAN_PUBLISHERS_MAX = 4,
     PLAN_CONSUMERS_PER_QUEUE_MAX = 2,
     PLAN_PRIORITIES = 3,
+    PLAN_FLOOD = 7500, /* a burst that fills enough pages of a queue for some to leave memory */
     PLAN_LONG_MS = 600000, /* a TTL, lease or retention that only a long outage outlasts */
 };
 

@@ -2,7 +2,7 @@
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/wire.h"
 
-enum { WINDOW = 3000, BURST_GAP_MS = 5000, BURST_PER_MS = 50, RECONNECT_GAP_MS = 6000, REUSED_KEYS = 8 };
+enum { WINDOW = 3000, BURST_GAP_MS = 5000, BURST_PER_MS = 500, RECONNECT_GAP_MS = 6000, REUSED_KEYS = 8 };
 
 struct pending {
     struct message *message;
@@ -137,7 +137,7 @@ static void publish_burst(struct publisher *p)
 {
     struct swarm *s = p->s;
     if (!p->burst_left && swarm_now_ms(s) >= p->burst_ms) {
-        bool is_flood = s->plan.burst > 1000; /* fills whole pages of a queue, once */
+        bool is_flood = s->plan.burst == PLAN_FLOOD; /* one publisher floods, once */
         p->burst_left = is_flood && p->number ? 0 : s->plan.burst;
         p->burst_queue = draw_queue(p);
         p->burst_ms = is_flood ? NEVER : swarm_soon_ms(s, BURST_GAP_MS);
