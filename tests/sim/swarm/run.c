@@ -24,6 +24,7 @@ void swarm_engine_params(const struct swarm *s, struct engine_params *params)
     params->checkpoint_log_bytes = b->checkpoint_bytes;
     params->idle_after_ms = b->idle_after_ms;
     params->disconnected_timeout_ms = b->disconnected_timeout_ms;
+    params->queue_bounds = &s->queue_bounds;
 }
 
 void swarm_group_params(const struct swarm *s, struct group_params *params)
@@ -68,6 +69,13 @@ static void create_cluster(struct swarm *s)
                                       .replicas = plan->replicas};
     w->session = world_session_settings();
     w->session.publish_timeout_ms = plan->bounds.publish_timeout_ms;
+    s->queue_bounds = (struct queue_bounds){.forward_window = plan->bounds.table_size,
+                                                 .forward_bytes = plan->bounds.table_size * 1024,
+                                                 .half_open = plan->bounds.table_size * 4,
+                                                 .half_outcomes = plan->bounds.table_size,
+                                                 .due_per_entry = plan->bounds.table_size,
+                                                 .expire_pages = plan->bounds.table_size / 2,
+                                                 .group_refusals = 2 * plan->bounds.table_size};
     w->agreement = agreement_create(w);
     net_open(w);
     for (uint8_t node = 1; node <= w->node_count; node++) {

@@ -19,6 +19,7 @@ struct swarm {
     struct world *w;
     struct random *random;
     struct plan plan;
+    struct queue_bounds queue_bounds;
     struct history history;
     enum swarm_phase phase;
     struct list connections; /* open ones */
