@@ -177,7 +177,8 @@ static enum rule_result prepare_routed(struct publisher *publisher, const struct
     if (!publisher->cache) publisher->cache = mem_zalloc(sizeof *publisher->cache);
     enum rule_result result = check_permissions(publisher, request, now_ms, refusal);
     if (result == RULE_DONE) result = find_route(publisher, request, marks, refusal);
-    if (result == RULE_DONE) result = publish_check_properties(publisher->principal, request, &ttl_ms, refusal);
+    if (result == RULE_DONE && (brief->flags & PUBLISH_INSPECTED_PROPERTIES))
+        result = publish_check_properties(publisher->principal, request, &ttl_ms, refusal);
     if (result == RULE_DONE) result = check_delay(&publisher->cache->route, marks, refusal);
     if (result != RULE_DONE) return result;
     plan->message = (struct outgoing){
@@ -219,7 +220,8 @@ enum rule_result publish_prepare(struct publisher *publisher, const struct publi
     result = plan->half.verb > AMQP_HALF_KEEP ? prepare_half_decision(p, request, plan, refusal)
                                               : prepare_routed(publisher, request, marks, now_ms, plan, refusal);
     if (result != RULE_DONE) return result;
-    publish_rewrite_properties(request, plan);
+    plan->properties = (struct buf){0};
+    if (request->brief->flags & PUBLISH_INSPECTED_PROPERTIES) publish_rewrite_properties(request, plan);
     /* A mandatory half message without a route is returned at once, and is not held. */
     if (plan->half.verb && !publish_is_returned(&plan->message)) publish_half_route(p, request, plan);
     return RULE_DONE;
@@ -227,7 +229,7 @@ enum rule_result publish_prepare(struct publisher *publisher, const struct publi
 
 void publish_plan_close(struct publish_plan *plan)
 {
-    buf_close(&plan->properties);
+    if (plan->properties.data) buf_close(&plan->properties);
 }
 
 /* --- Sending --- */

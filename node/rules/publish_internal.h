@@ -6,6 +6,9 @@
 
 /* --- publish_properties.c --- */
 
+/* A message with none of these properties has nothing to be checked or rewritten. */
+enum { PUBLISH_INSPECTED_PROPERTIES = AMQP_HAS_HEADERS | AMQP_HAS_REPLY_TO | AMQP_HAS_EXPIRATION | AMQP_HAS_USER_ID };
+
 /* Returns the items of the array in the header CC or BCC; empty if there is no such array. */
 struct slice publish_copy_keys(struct slice headers, const char *header);
 

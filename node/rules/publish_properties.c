@@ -78,7 +78,6 @@ void publish_rewrite_properties(const struct publish_request *request, struct pu
     struct amqp_value value;
     bool has_bcc = brief->headers.size && amqp_table_find(brief->headers, "BCC", &value);
     bool wants_reply = slice_is(brief->reply_to, PUBLISH_DIRECT_REPLY_TO);
-    plan->properties = (struct buf){0};
     if (!has_bcc && !wants_reply) return;
 
     struct amqp_properties properties;

@@ -16,6 +16,7 @@ static void read_client_properties(struct amqp_session *s, struct slice properti
 void session_login_refuse(struct amqp_session *s)
 {
     const struct session_tls *tls = s->principal.tls;
+    bool by_certificate = tls && slice_is(buf_slice(&s->mechanism), "EXTERNAL");
     char text[SESSION_TEXT_SIZE];
     int size = snprintf(
         text, sizeof text,
@@ -26,7 +27,7 @@ void session_login_refuse(struct amqp_session *s)
         m.close = (struct amqp_close){AMQP_ACCESS_REFUSED, slice_str(text), 0, 0};
         session_handshake_send(s, &m);
     }
-    if (slice_is(buf_slice(&s->mechanism), "EXTERNAL") && tls && *tls->no_user)
+    if (by_certificate && *tls->no_user)
         snprintf(text + size, sizeof text - (size_t)size, " (%s)", tls->no_user); /* Only the log gets this. */
     session_close_silently(s, text);
 }

@@ -86,9 +86,9 @@ static void message_groups_are_refused_where_they_have_no_effect(void **state)
 {
     (void)state;
     struct harness h;
-    for (uint16_t level = 0; level < LEVEL_OF_MESSAGE_GROUPS; level++) {
+    for (int level = 0; level < LEVEL_OF_MESSAGE_GROUPS; level++) {
         harness_open(&h);
-        if (level) raise_level(&h, level);
+        if (level) raise_level(&h, (uint16_t)level);
         if (level == 1) harness_queue(&h, "q"); /* Declaring an existing queue must not succeed either. */
         assert_non_null(strstr(declare_grouped(&h, "quorum"), "message groups require feature level 3"));
         harness_close(&h);
