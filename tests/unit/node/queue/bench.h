@@ -39,6 +39,7 @@ struct bench {
     struct chunk_writer writer;
     uint64_t index, now_ms;
     uint64_t term; /* of the next entry, less one */
+    struct entry_wall wall; /* of the next entries; ms 0: they have none */
     uint64_t sent[BENCH_PORTS]; /* last command number per port */
     bool checkpoint_failed;
     bool unchecked; /* no machine_check() after each entry: it looks at every message */
@@ -126,7 +127,8 @@ static inline void bench_check(struct bench *b)
 /* Applies an entry; takes over `chunk`, which may be NULL for one in which only time passes. */
 static inline void bench_apply(struct bench *b, struct blob *chunk)
 {
-    struct part parts[2] = {entry_header(b->now_ms), {chunk, 0, chunk ? chunk->size : 0}};
+    struct part header = b->wall.ms ? entry_header_with_wall(b->now_ms, b->wall) : entry_header(b->now_ms);
+    struct part parts[2] = {header, {chunk, 0, chunk ? chunk->size : 0}};
     struct entry *e = entry_create(ENTRY_COMMAND, ++b->index, b->term + 1, parts, chunk ? 2 : 1);
     effects_clear(&b->effects);
     b->machine.ops->apply(b->machine.self, e, &b->effects);
