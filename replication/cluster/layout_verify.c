@@ -2,6 +2,7 @@
  * or written by hand, and a start that believed it would delete the only logs of the node. */
 #include <string.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "replication/cluster/layout.h"
 #include "replication/cluster/reached.h"
@@ -54,14 +55,16 @@ static int open_log(const struct verification *v, uint8_t side, uint16_t shard, 
 static int check_list(struct verification *v, uint16_t shard, bool required, struct err *err)
 {
     char path[LAYOUT_PATH_MAX];
+    uint16_t shards = v->layout->shards;
+    CHECK(shards > 0);
     struct replica *own = mem_zalloc(v->data->group_count * sizeof *own);
     layout_path(path, v->data->data_dir, v->layout->side, shard, "replicas");
     int code = replicas_read(v->data->fs, path, own, v->data->group_count, err);
     if (code == ERR_NOT_FOUND) code = required ? mismatch(v, path, "is missing", err) : 0;
-    else if (!code && shard >= v->layout->shards) code = mismatch(v, path, "exists", err);
+    else if (!code && shard >= shards) code = mismatch(v, path, "exists", err);
     for (uint32_t g = 0; g < v->data->group_count && !code; g++) {
         if (own[g].kind == REPLICA_NONE) continue;
-        if (g % v->layout->shards != shard) code = mismatch(v, path, "lists a group of another shard", err);
+        if (g % shards != shard) code = mismatch(v, path, "lists a group of another shard", err);
         v->replicas[g] = own[g];
     }
     mem_free(own);

@@ -61,8 +61,9 @@ int checked_file_read(struct fs *fs, const char *path, struct checked_text *foun
 
 void checked_file_upgrade(struct fs *fs, const char *path)
 {
-    struct checked_text found;
+    struct checked_text found = {0};
     if (checked_file_read(fs, path, &found, NULL)) return;
+    CHECK(found.text);
     if (!found.has_checksum) checked_file_write(fs, path, slice_str(found.text), NULL);
     mem_free(found.text);
 }
