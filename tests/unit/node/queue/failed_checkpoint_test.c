@@ -4,8 +4,10 @@
 #include "node/queue/half.h"
 #include "node/queue/log_command.h"
 #include "node/queue/move.h"
+#include "node/queue/outbox.h"
 #include "node/queue/page.h"
 #include "node/queue/replay.h"
+#include "node/queue/topology_sync.h"
 #include "replication/store/run.h"
 #include "tests/unit/node/queue/bench.h"
 #include "tests/unit/replication/store/counting_fs.h"
@@ -25,6 +27,7 @@ enum {
 struct story {
     struct bench *b;
     struct counting_fs files;
+    bool has_lanes; /* feature level 5 */
     unsigned bodies;
     uint64_t dseq[READER]; /* of each port's last delivery */
     uint64_t replayed;
@@ -158,6 +161,33 @@ static void answer_forwarded(struct bench *b)
     effects_close(&listed);
 }
 
+/* The same at feature level 5: a third waits for a route, and the others join two lanes, which move on by one. */
+static void route_forwarded(struct bench *b)
+{
+    struct buf destinations = {0};
+    struct effects listed;
+    effects_init(&listed);
+    for (uint64_t target = TARGET; target <= TARGET + 1; target++)
+        forward_destination_put(&destinations, &(struct forward_destination){.target = target, .group = 1});
+    queue_machine_dead_letters(b->queues, 0, SIZE_MAX, &listed);
+    assert_true(listed.count >= 6);
+    for (size_t i = 0; i < listed.count - 2; i++) {
+        struct command_route route = {1, listed.items[i].number, VERDICT_SEND, 0, buf_slice(&destinations)};
+        if (i % 3 == 0 && listed.items[i].code < DEAD_DUE)
+            route = (struct command_route){1, route.number, VERDICT_RETRY, i % 2 ? SOON_MS : LATE_MS};
+        command_route_encode(system_chunk(b), &route);
+        apply_system_chunk(b);
+    }
+    for (uint64_t target = TARGET; target <= TARGET + 1; target++) {
+        uint64_t taken = queue_machine_lane_after(b->queues, target, 0);
+        assert_int_not_equal(taken, 0);
+        command_forwarded_encode(system_chunk(b), &(struct command_forwarded){target, taken, false});
+        apply_system_chunk(b);
+    }
+    effects_close(&listed);
+    buf_close(&destinations);
+}
+
 static void write_streams(struct bench *b)
 {
     runs_turn(b->store, b->now_ms);
@@ -196,7 +226,8 @@ static void change_states(struct story *s, unsigned step)
     append_to_stream(s);
     pass(b, SOON_MS);
     requeue(b, RETRIER, take(s, RETRIER, RETRYING));
-    answer_forwarded(b);
+    if (s->has_lanes) route_forwarded(b);
+    else answer_forwarded(b);
     ack(b, RETRIER, take(s, RETRIER, DEEP));
     bench_check(b);
 }
@@ -246,6 +277,9 @@ static uint64_t drain(struct story *s)
     pass(b, LATE_MS);
     effects_clear(&b->effects);
     queue_machine_dead_letters(b->queues, 0, SIZE_MAX, &b->effects);
+    struct slice details;
+    for (uint64_t after = 0; queue_machine_lane_next(b->queues, TARGET, after, &b->effects, &details);)
+        after = b->effects.items[b->effects.count - 1].number;
     note_effects(b, &transcript);
     struct queue_stat stat;
     for (uint64_t queue = DEEP; queue < QUEUE_END; queue++) {
@@ -261,10 +295,10 @@ static uint64_t drain(struct story *s)
 
 /* --- the story --- */
 
-static void story_open(struct story *s)
+static void story_open(struct story *s, bool has_lanes)
 {
     struct bench *b = bench_create();
-    *s = (struct story){.b = b};
+    *s = (struct story){.b = b, .has_lanes = has_lanes};
     bench_close(b);
     counting_fs_init(&s->files, b->disk);
     struct store_params params = {
@@ -274,6 +308,9 @@ static void story_open(struct story *s)
     b->machine = queue_machine_as_machine(b->queues);
     b->unchecked = true;
     declare_all(b);
+    if (!has_lanes) return;
+    command_sync_encode(system_chunk(b), &(struct command_sync){.topology_index = 1});
+    apply_system_chunk(b);
 }
 
 /* Leaves one set of everything in a segment that is mostly dead, so that the next checkpoint moves it, and one in memory. */
@@ -312,10 +349,10 @@ static void survives_a_power_cut(const struct disk *disk, uint64_t seed)
 }
 
 /* Returns false once `step` lies behind the checkpoint's last operation. */
-static bool fail_at(unsigned step, uint64_t wanted_digest, uint64_t wanted_contents)
+static bool fail_at(unsigned step, bool has_lanes, uint64_t wanted_digest, uint64_t wanted_contents)
 {
     struct story s;
-    story_open(&s);
+    story_open(&s, has_lanes);
     fill(&s, true);
     checkpoint_begin(s.b);
     change_meanwhile(&s);
@@ -338,24 +375,38 @@ static bool fail_at(unsigned step, uint64_t wanted_digest, uint64_t wanted_conte
     return failed;
 }
 
-static void no_failed_step_spoils_the_next_checkpoint(void **state)
+static void fail_every_step(bool has_lanes)
 {
-    (void)state;
     struct story twin;
-    story_open(&twin);
+    story_open(&twin, has_lanes);
     fill(&twin, false);
     change_meanwhile(&twin);
     change_states(&twin, 4);
     uint64_t wanted_digest = digest(twin.b), wanted_contents = drain(&twin);
     bench_destroy(twin.b);
     unsigned step = 0;
-    while (fail_at(step, wanted_digest, wanted_contents)) step++;
+    while (fail_at(step, has_lanes, wanted_digest, wanted_contents)) step++;
     print_message("%u steps failed in turn\n", step);
     assert_true(step >= STEPS_MIN);
 }
 
+static void no_failed_step_spoils_the_next_checkpoint(void **state)
+{
+    (void)state;
+    fail_every_step(true);
+}
+
+static void nor_does_it_during_a_rolling_upgrade(void **state)
+{
+    (void)state;
+    fail_every_step(false);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(no_failed_step_spoils_the_next_checkpoint)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(no_failed_step_spoils_the_next_checkpoint),
+        cmocka_unit_test(nor_does_it_during_a_rolling_upgrade),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
