@@ -1,5 +1,5 @@
 /* Messages that leave their queue without an ack. With a dead-letter exchange they wait in the group's list until the
- * targets have them (at least once); the leader's shell publishes them (node/leader/dead_letter.c). */
+ * targets have them (at least once); the leader's shell publishes them (node/leader/forward.h). */
 #include "node/queue/machine_internal.h"
 
 enum { NUMBERS_PER_MS_BITS = 16 };

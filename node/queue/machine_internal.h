@@ -223,10 +223,7 @@ struct queue_machine {
     struct recall delay_producers; /* the highest sequence of each producer of delayed messages */
 };
 
-/* ledger.c. Every message enters through ledger_accept() and leaves through ledger_remove(). `q` is NULL for a message
- * that belongs to no queue. */
-void ledger_accept(struct queue_machine *m, struct queue *q, uint64_t count);
-void ledger_remove(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count);
+/* ledger.c */
 /* Counts messages that are confirmed to their sender but never stored. */
 void ledger_discard_arrival(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count);
 /* Releases the content of a message that has left its slot, and counts the removal. */
