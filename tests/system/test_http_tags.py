@@ -3,6 +3,8 @@
 import kit
 from cluster_node import Node
 from http_api import Api
+from ports import free_base_port
+from stream_client import Client
 
 LIST_AS_OTHERS = ("/queues", "/exchanges", "/bindings", "/vhosts")
 SHOVEL = {"value": {"src-uri": "amqp://", "src-queue": "box", "dest-uri": "amqp://ann:secret@127.0.0.1", "dest-queue": "box"}}
@@ -46,3 +48,26 @@ def test_policymaker_sets_global_parameters() -> None:
         kit.check_equal(admin.get("/global-parameters/colour"), {"name": "colour", "value": "red"}, "what ann set")
         ann.delete("/global-parameters/colour")
         make_user(cluster.nodes[0], "bob", "monitoring")("PUT", "/global-parameters/colour", {"value": "red"}, expect=401)
+
+
+def test_listings_follow_permissions() -> None:
+    """Half messages are listed for who may read their exchange, and a stream's publishers for who may write it"""
+    port = free_base_port()
+    with kit.cluster(nodes=1, settings={"stream.listeners.tcp.default": f"127.0.0.1:{port}"}) as cluster:
+        node, admin = cluster.nodes[0], Api(cluster.nodes[0])
+        ann = make_user(node, "ann", "management")
+        admin.put("/permissions/%2F/ann", {"configure": "", "write": "", "read": "^team"}, expect=204)
+        with kit.connected(node) as connection:
+            kit.declare(connection, "checks")
+            for exchange in "team", "payroll":
+                connection.call(1, "exchange.declare", exchange=exchange, type="fanout")
+                connection.call(1, "queue.bind", queue="checks", exchange=exchange)
+                kit.publish(connection, "", [b"x"], exchange, headers={"x-half-message": exchange}, reply_to="checks")
+            kit.check_equal(len(admin.get("/half-messages")), 2, "half messages")
+            kit.check_equal([half["exchange"] for half in ann.get("/half-messages")], ["team"], "those that ann sees")
+        client = Client("127.0.0.1", port)
+        client.create("team.log")
+        client.declare(1, "team.log", "till")
+        client.publish(1, 7, [b"x"])
+        client.close()
+        kit.check_equal([api.get("/stream/%2F/team.log/tracking")["writers"] for api in (admin, ann)], [{"till": 7}, {}], "publishers")
