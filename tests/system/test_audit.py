@@ -96,7 +96,7 @@ def events_until(connection: amqp.Connection, key: str) -> dict[str, dict[str, t
 
 def test_event_exchange() -> None:
     """rabbitmq-plugins switches amq.rabbitmq.event on; it then gets RabbitMQ's routing keys and headers from every node"""
-    with kit.cluster(settings={"cluster.groups": 2}) as cluster:
+    with kit.cluster(settings={"cluster.groups": 2, "shards": 2}) as cluster:
         first, second, _ = cluster.nodes
         api, tools = Api(second), Tools(cluster)
         api("GET", "/exchanges/%2F/amq.rabbitmq.event", expect=404)

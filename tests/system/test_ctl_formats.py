@@ -113,7 +113,7 @@ def rendered(formatter, headers=True, rows=ROWS):
 
 def test_table_formats():
     """tables as RabbitMQ's tools print them: tabs, csv, borders"""
-    first = 'a\tb\t[{"x-max-length",5},{"x-s","q\\""},{"x-t",[{"n",true}]}]\t[n@a, n@b]\trunning'
+    first = 'a\\tb\t[{"x-max-length",5},{"x-s","q\\""},{"x-t",[{"n",true}]}]\t[n@a, n@b]\trunning'
     check_equal(rendered(None), f"name\targuments\tmembers\tstate\n{first}\nü\t[]\t\t", "table")
     check_equal(rendered("table", headers=False), f"{first}\nü\t[]\t\t", "table without heads")
     check_equal(rendered("csv").splitlines()[0], '"name","arguments","members","state"', "csv's heads")
