@@ -119,6 +119,11 @@ bool history_has(const struct history *h, enum event_kind kind, unsigned subject
     return history_next(h, NULL, kind, subject, from_ms, until_ms) != NULL;
 }
 
+bool history_at_old_level(const struct history *h, uint64_t at_ms)
+{
+    return history_has(h, EVENT_OLD_LEVEL, 0, at_ms, NEVER);
+}
+
 unsigned history_count_faults(const struct history *h, uint64_t from_ms, uint64_t until_ms)
 {
     unsigned count = 0;

@@ -28,6 +28,7 @@ enum handover {
     RELEASED,      /* after a delay or a commit: a full queue is retried, but a missing route drops the message */
     AT_MOST_ONCE,  /* as a dead letter */
     AT_LEAST_ONCE, /* as a dead letter that waits for a route and for room */
+    ORPHANED,      /* the same, but its queue may have been deleted, and then it does not wait for a route */
 };
 
 struct search {
@@ -61,6 +62,8 @@ static bool may_lack_route(const struct search *s, enum exchange_kind exchange, 
 
 static bool may_be_deleted(const struct search *s, unsigned queue, uint64_t from_ms)
 {
+    FOR_EVENTS (e, s->h, EVENT_DELETE_IF_EMPTY, queue, from_ms, NEVER)
+        if (history_at_old_level(s->h, e->from_ms)) return true;
     return history_has(s->h, EVENT_DELETE, queue, from_ms, NEVER);
 }
 
@@ -122,6 +125,21 @@ static bool may_be_duplicate(const struct search *s, enum exchange_kind exchange
 
 /* --- steps --- */
 
+static bool is_dead_lettered(struct search *s, struct place place, bool rejected, uint64_t until_ms);
+
+/* The table of docs/forwarding.md: what happens to a delayed message whose queue is full. */
+static bool delayed_message_overflows(struct search *s, struct place place)
+{
+    if (history_at_old_level(s->h, place.at_ms)) return may_refuse(s->h, place.queue, place.at_ms, NEVER);
+    FOR_EVENTS (e, s->h, EVENT_POLICY, place.queue, place.at_ms, NEVER) {
+        struct settings settings = history_effective(s->h, e);
+        if (model_has_length_limit(&settings) && settings.overflow == REJECT_PUBLISH_DLX &&
+            settings.dead_letter_exchange != NONE)
+            return is_dead_lettered(s, place, false, NEVER);
+    }
+    return false;
+}
+
 /* The exchange routes the message between `place.at_ms` and `until_ms`. Every target must account for its copy. */
 static bool passes_exchange(struct search *s, enum exchange_kind exchange, enum handover how, struct place place,
                             uint64_t until_ms)
@@ -129,14 +147,15 @@ static bool passes_exchange(struct search *s, enum exchange_kind exchange, enum 
     unsigned targets = plan_route(s->h->plan, exchange, place.key);
     bool one_target = !(targets & (targets - 1));
     bool needs_route = one_target && (how == AT_LEAST_ONCE || (how == PUBLISHED && s->message->mandatory));
-    if (exchange == X_DELAYED && s->message->delay_ms != NONE) needs_route = false, until_ms = NEVER;
-    if (exchange == X_HISTORY) needs_route = false;
+    bool delayed = exchange == X_DELAYED && s->message->delay_ms != NONE;
+    if (delayed) until_ms = NEVER;
+    if (delayed || exchange == X_HISTORY || (how != PUBLISHED && history_at_old_level(s->h, place.at_ms))) needs_route = false;
     for (place.queue = 0; place.queue < s->h->plan->queue_count; place.queue++) {
         if (!(targets >> place.queue & 1)) continue;
         if (!needs_route && may_lack_route(s, exchange, place.queue, place.at_ms, until_ms)) continue;
         if (how == AT_MOST_ONCE && may_refuse(s->h, place.queue, place.at_ms, until_ms)) continue;
         if (how >= AT_MOST_ONCE && place.died_in >> place.queue & 1) continue; /* a cycle without a rejection */
-        if (leaves_queue(s, place)) continue;
+        if (leaves_queue(s, place) || (delayed && delayed_message_overflows(s, place))) continue;
         if (how > RELEASED || !may_be_duplicate(s, exchange, place.queue, until_ms)) return false;
     }
     return true;
@@ -149,7 +168,9 @@ static bool is_dead_lettered(struct search *s, struct place place, bool rejected
     place.died_in = rejected ? 0 : place.died_in | 1u << source;
     place.has_ttl = false;
     place.returns = 0;
-    if (may_be_deleted(s, source, place.at_ms)) return true;
+    if (history_has(s->h, EVENT_DELETE, source, place.at_ms, until_ms)) return true;
+    if (history_at_old_level(s->h, place.at_ms) && may_be_deleted(s, source, place.at_ms)) return true;
+    bool orphaned = may_be_deleted(s, source, place.at_ms) || history_has(s->h, EVENT_DELETE_IF_EMPTY, source, place.at_ms, NEVER);
     FOR_EVENTS (e, s->h, EVENT_POLICY, source, place.at_ms, until_ms) {
         struct settings settings = history_effective(s->h, e);
         struct place next = place;
@@ -157,9 +178,8 @@ static bool is_dead_lettered(struct search *s, struct place place, bool rejected
         if (settings.dead_letter_key != NONE) next.key = (unsigned)settings.dead_letter_key;
         if (settings.at_least_once != NONE) until_ms = NEVER; /* it may wait, and meet later settings */
         next.at_ms = later(place.at_ms, e->from_ms);
-        if (passes_exchange(s, (enum exchange_kind)settings.dead_letter_exchange,
-                            settings.at_least_once != NONE ? AT_LEAST_ONCE : AT_MOST_ONCE, next, until_ms))
-            return true;
+        enum handover how = settings.at_least_once == NONE ? AT_MOST_ONCE : orphaned ? ORPHANED : AT_LEAST_ONCE;
+        if (passes_exchange(s, (enum exchange_kind)settings.dead_letter_exchange, how, next, until_ms)) return true;
     }
     return false;
 }

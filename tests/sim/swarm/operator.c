@@ -4,6 +4,7 @@
  * an event in the history ends only with a repair that began after the cluster had settled. */
 #include "router/registry.h"
 #include "tests/sim/swarm/connection.h"
+#include "tests/sim/swarm/model.h"
 #include "tests/sim/swarm/wire.h"
 
 enum { REPLY_TIMEOUT_MS = 20000, RENEW_GAP_MS = 500, LEASE_CHECK_MS = 50, LEASE_MARGIN_MS = 400, RETRY_MS = 100 };
@@ -426,10 +427,10 @@ static void change_something(struct vhost_operator *o)
 
 static int64_t shortest_lease_ms(const struct vhost_operator *o, unsigned queue)
 {
-    int64_t shortest_ms = INT64_MAX;
+    int64_t shortest_ms = NONE;
     FOR_EVENTS (e, &o->s->history, EVENT_POLICY, queue, swarm_now_ms(o->s), NEVER) {
         int64_t expires_ms = history_effective(&o->s->history, e).expires_ms;
-        if (expires_ms != NONE && expires_ms < shortest_ms) shortest_ms = expires_ms;
+        if (expires_ms != NONE && (shortest_ms == NONE || expires_ms < shortest_ms)) shortest_ms = expires_ms;
     }
     return shortest_ms;
 }
@@ -448,8 +449,9 @@ static void watch_leases(struct vhost_operator *o)
         for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++)
             if (consumer_holds_lease(s->consumers[q][c]) && calm_ms + LEASE_MARGIN_MS > now_ms && calm_ms > state->used_ms)
                 state->used_ms = calm_ms;
-        if (outage) state->used_ms = now_ms;
-        if ((int64_t)(now_ms + LEASE_MARGIN_MS - state->used_ms) < shortest_lease_ms(o, q)) continue;
+        if (outage && !history_at_old_level(&s->history, now_ms)) state->used_ms = now_ms;
+        int64_t lease_ms = shortest_lease_ms(o, q);
+        if (lease_ms == NONE || model_due_ms(&s->history, state->used_ms, lease_ms) > now_ms + LEASE_MARGIN_MS) continue;
         const struct event *deleted = history_next(&s->history, NULL, EVENT_DELETE, q, NEVER, NEVER);
         while (deleted && deleted->ended_ms != NEVER) deleted = history_next(&s->history, deleted, EVENT_DELETE, q, NEVER, NEVER);
         if (deleted && deleted != o->event) state->existence.doubt_ms = now_ms;
