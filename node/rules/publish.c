@@ -222,8 +222,7 @@ enum rule_result publish_prepare(struct publisher *publisher, const struct publi
     if (result != RULE_DONE) return result;
     plan->properties = (struct buf){0};
     if (request->brief->flags & PUBLISH_INSPECTED_PROPERTIES) publish_rewrite_properties(request, plan);
-    /* A mandatory half message without a route is returned at once, and is not held. */
-    if (plan->half.verb && !publish_is_returned(&plan->message)) publish_half_route(p, request, plan);
+    if (plan->half.verb) publish_half_route(p, request, plan);
     return RULE_DONE;
 }
 

@@ -103,6 +103,12 @@ static struct enqueue_half hold_command(const struct principal *p, struct slice 
 void publish_half_route(const struct principal *p, const struct publish_request *request, struct publish_plan *plan)
 {
     struct enqueue_half *command = &plan->half_command;
+    if (publish_is_returned(&plan->message)) {
+        /* It will never be committed, so not even the history of an x-recent-history exchange may keep it. */
+        plan->half_route = (struct route){0};
+        plan->message.route = &plan->half_route;
+        return;
+    }
     if (plan->half.verb == AMQP_HALF_KEEP) *command = hold_command(p, request->exchange, plan->half.terms);
     else *command = (struct enqueue_half){.tell = request->brief->reply_to.size > 0};
     command->verb = plan->half.verb;

@@ -28,7 +28,8 @@ void publish_rewrite_properties(const struct publish_request *request, struct pu
 enum rule_result publish_half_check(struct principal *p, const struct publish_request *request, struct amqp_half *half,
                                     struct refusal *refusal);
 
-/* Redirects the planned message to the Raft group that holds the transaction `plan->half`. */
+/* Redirects the planned message to the Raft group that holds the transaction `plan->half`. A mandatory half
+ * message without a route is returned at once, and goes nowhere. */
 void publish_half_route(const struct principal *p, const struct publish_request *request, struct publish_plan *plan);
 
 /* --- trace.c --- */

@@ -1,4 +1,4 @@
-/* Arguments and headers that need a feature level, and replies whose outcome is unknown. */
+/* Arguments and headers that need a feature level, and the outcomes of half messages. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,13 +21,13 @@ static void raise_level(struct harness *h, uint16_t level)
     assert_int_equal(topology_level(h->topology), level);
 }
 
-static void publish_half(struct harness *h, const char *header)
+static void publish_half(struct harness *h, const char *exchange, const char *header)
 {
     struct buf headers = {0}, properties = {0};
     amqp_table_put_string(&headers, header, slice_str("order 1"));
     amqp_properties_encode(&properties,
                            &(struct amqp_properties){.flags = AMQP_HAS_HEADERS, .headers = buf_slice(&headers)});
-    say_publish_bytes(h, 1, "", "q", false, buf_slice(&properties), slice_str("x"));
+    say_publish_bytes(h, 1, exchange, "q", true, buf_slice(&properties), slice_str("x"));
     buf_close(&headers);
     buf_close(&properties);
 }
@@ -48,7 +48,7 @@ static void a_half_message_that_times_out_is_not_nacked(void **state)
     for (size_t i = 0; i < sizeof headers / sizeof *headers; i++) {
         struct harness h;
         open_confirming(&h);
-        publish_half(&h, headers[i]);
+        publish_half(&h, "", headers[i]);
         session_tick(h.session, h.now_ms + h.settings.publish_timeout_ms);
         session_turn_end(h.session, h.now_ms + h.settings.publish_timeout_ms);
         assert_non_null(strstr(harness_line(&h), "0 connection.close reply_code=541"));
@@ -62,10 +62,28 @@ static void a_commit_that_the_group_refuses_is_nacked(void **state)
     (void)state;
     struct harness h;
     open_confirming(&h);
-    publish_half(&h, "x-half-commit");
+    publish_half(&h, "", "x-half-commit");
     session_confirm(h.session, 1, 1, false);
     session_turn_end(h.session, h.now_ms);
     hears(&h, "1 basic.nack delivery_tag=1 multiple=false requeue=false");
+    harness_close(&h);
+}
+
+static void a_returned_half_message_is_kept_nowhere(void **state)
+{
+    (void)state;
+    struct harness h;
+    struct topology_result result;
+    open_confirming(&h);
+    harness_apply(&h,
+                  &(struct topology_command){.type = TOPOLOGY_EXCHANGE_DECLARE,
+                                             .vhost = slice_str("/"),
+                                             .name = slice_str("history"),
+                                             .kind = slice_str("x-recent-history")},
+                  &result);
+    publish_half(&h, "history", "x-half-message");
+    assert_non_null(strstr(harness_line(&h), "basic.return"));
+    asked_nothing(&h);
     harness_close(&h);
 }
 
@@ -123,6 +141,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_half_message_that_times_out_is_not_nacked),
         cmocka_unit_test(a_commit_that_the_group_refuses_is_nacked),
+        cmocka_unit_test(a_returned_half_message_is_kept_nowhere),
         cmocka_unit_test(message_groups_are_refused_where_they_have_no_effect),
         cmocka_unit_test(policy_keys_are_refused_while_the_level_is_unknown),
     };
