@@ -62,3 +62,24 @@ def test_super_streams_need_permissions_on_every_partition():
         admin.put("/vhost-limits/%2F/max-queues", {"value": 1}, expect=204)
         admin.put(path, {"partitions": 2}, expect=400)
         kit.check_equal(queues(), [], "partitions after a creation that reached the queue limit")
+
+
+def test_fetched_messages_have_the_headers_that_consumers_see():
+    """A stream is read from an offset, with x-stream-offset; a redelivered message has x-delivery-count"""
+    with kit.cluster(1) as made:
+        api = Api(made.nodes[0])
+
+        def headers(queue, name, **options):
+            got = api.post(f"/queues/%2F/{queue}/get", {"count": 2, "encoding": "auto", "ackmode": "ack_requeue_true", **options})
+            return [one["properties"].get("headers", {}).get(name) for one in got.json]
+
+        for queue, kind in ("s", "stream"), ("q", "quorum"):
+            api.put(f"/queues/%2F/{queue}", {"durable": True, "arguments": {"x-queue-type": kind}})
+            for _ in range(4):
+                api.post("/exchanges/%2F/amq.default/publish", message(queue))
+        for offset, wanted in ("first", [0, 1]), (1, [1, 2]), (3, [3]), (9, []), ("next", []):
+            kit.check_equal(headers("s", "x-stream-offset", offset=offset), wanted, f"offsets from {offset}")
+        for queue, offset in ("s", "soon"), ("q", "first"):
+            body = {"count": 1, "encoding": "auto", "ackmode": "ack_requeue_true", "offset": offset}
+            api.post(f"/queues/%2F/{queue}/get", body, expect=400)
+        kit.check_equal([headers("q", "x-delivery-count") for _ in range(2)], [[None, None], [1, 1]], "delivery counts")
