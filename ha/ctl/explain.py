@@ -185,7 +185,7 @@ def sentences_of_node(call, member, data):
     elif data["critical_for"]:
         yield f"{len(data['critical_for'])} groups have no majority without it."
     elif member["running"] and len(data["keeps"]):
-        yield "It may stop: the others go on."
+        yield "It may stop once the other replicas are up to date; await_online_quorum_plus_one on it waits for that."
 
 
 # --- a message ---

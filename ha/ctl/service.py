@@ -57,7 +57,7 @@ def way_out(call):
         return ("Two nodes are a majority only together, so this is so each time: --force accepts that queues serve nobody "
                 "until both are up again; with a third node each of them could be spared")
     return ("All nodes are up, but some replicas are still catching up or being moved, or a group has fewer than three "
-            "(warrenctl placement show). Wait with await_online_quorum_plus_one, or say --force")
+            "replicas (warrenctl placement show). Wait with await_online_quorum_plus_one, or say --force")
 
 
 def check_spare(call):
