@@ -1,5 +1,5 @@
-# Alert rules for Prometheus: name this file under rule_files. Each fires for a node, or for one of its links,
-# and says what to do.
+# Alert rules for Prometheus: name this file under rule_files. Each fires for a node, for one of its links or for a
+# cluster, and says what to do.
 groups:
   - name: warren
     rules:
@@ -47,6 +47,32 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} does not respond'
           description: 'Queues with a majority of replicas on other nodes continue. Check the disk: docs/recovery.md#a-hanging-disk'
+      # These reasons usually mean a missing binding, a poison message or consumers that are too slow. The other reasons
+      # are routine: a client, an operator, a TTL or a retention setting asked for exactly that removal.
+      # A Raft group's counter moves to another instance with its leader. increase() would miss what was discarded during
+      # the move, so both rules subtract the lowest value on any instance from the highest.
+      - alert: WarrenMessagesDiscarded
+        expr: >-
+          sum by (cluster_id, reason) (
+          max by (cluster_id, group, reason) (max_over_time(warren_messages_discarded_total{reason=~"unroutable|cycle|delivery_limit|length_limit"}[10m]))
+          - min by (cluster_id, group, reason) (min_over_time(warren_messages_discarded_total[10m]))
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} messages were discarded in the last 10 minutes, for the reason {{ $labels.reason }}'
+          description: 'warrenctl list_queues name discarded_by_reason names the queues, and warrenctl message_totals also covers delayed and half messages. What each reason means: docs/monitoring.md#discarded-messages'
+      # A burst of duplicates after a reconnect is deduplication at work. A steady flow may be new messages being lost.
+      - alert: WarrenDuplicatesPersist
+        expr: >-
+          sum by (cluster_id) (
+          max by (cluster_id, group) (max_over_time(warren_messages_discarded_total{reason="duplicate"}[5m]))
+          - min by (cluster_id, group) (min_over_time(warren_messages_discarded_total{reason="duplicate"}[5m]))
+          ) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Confirmed publishes have been dropped as duplicates for 30 minutes'
+          description: 'warrenctl list_queues name discarded_by_reason names the queues. Check whether a producer has restarted its sequence or reuses keys: docs/exactly-once.md#by-producer-and-sequence'
       - alert: WarrenCertificateEnds
         expr: warren_certificate_not_after_seconds - time() < 14 * 86400
         labels: {severity: warning}

@@ -74,6 +74,11 @@ def exclusive(row, _):
     return bool(row.get("exclusive") or (row.get("owner_pid_details") or {}).get("name"))
 
 
+def ledger(name):
+    """A column from a queue's ledger. It is empty below feature level 5."""
+    return lambda row, _: row.get("ledger", {}).get(name)
+
+
 _same = field()
 
 
@@ -103,6 +108,9 @@ QUEUE = {
     "online": nodes("online"), "single_active_consumer_tag": field(), "single_active_consumer_pid": lambda row, _: None,
     "messages_dlx": field(), "delivery_limit": field(), "vhost": _same, "node": field("node", Atom),
     "idle_since": field(), "paused": field(""),
+    "messages_accepted": ledger("accepted"), "messages_stored": ledger("stored"), "messages_removed": ledger("removed"),
+    "messages_discarded": ledger("discarded"), "removed_by_reason": ledger("removed_by_reason"),
+    "discarded_by_reason": ledger("discarded_by_reason"),
 }
 EXCHANGE = {
     "name": field(""), "type": field("type", Atom), "durable": _same, "auto_delete": _same, "internal": _same,

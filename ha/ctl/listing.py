@@ -82,6 +82,7 @@ listing("list_queues", "Lists queues and their properties", "[--online] [--offli
                  ("--local", "only queues that the asked node leads")],
         examples=[("list_queues name messages consumers", "how much waits, and for whom"),
                   ("list_queues -p shop name leader members online", "where the replicas are, and which are up"),
+                  ("list_queues name messages_discarded discarded_by_reason", "which queues discard messages, and why"),
                   ("list_queues -q --formatter json name arguments", "for a program")])
 listing("list_exchanges", "Lists exchanges", "", columns.EXCHANGE, ("name", "type"), "exchanges",
         lambda call: f"Listing exchanges for vhost {call.vhost} ...")

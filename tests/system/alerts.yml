@@ -72,3 +72,40 @@ tests:
       - eval_time: 15m
         alertname: WarrenPublishersBlocked
         exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a is short of disk or memory: publishers of the whole cluster wait', description: 'Consumers go on and make room, so see that they run: warrenctl list_queues name messages consumers. More ways: docs/recovery.md#a-full-disk'}}]
+  - name: old discards, a leader that moves and returns, routine reasons and a second cluster raise no alert
+    interval: 1m
+    input_series:
+      - {series: 'warren_messages_discarded_total{instance="a",cluster_id="north",group="1",reason="unroutable"}', values: '500x4 stale _x4 500x20'}
+      - {series: 'warren_messages_discarded_total{instance="b",cluster_id="north",group="1",reason="unroutable"}', values: '_x6 500x3 stale'}
+      - {series: 'warren_messages_discarded_total{instance="c",cluster_id="south",group="1",reason="unroutable"}', values: '7x30'}
+      - {series: 'warren_messages_discarded_total{instance="a",cluster_id="north",group="2",reason="expired"}', values: '0+100x30'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: WarrenMessagesDiscarded}
+      - {eval_time: 7m, alertname: WarrenMessagesDiscarded}
+      - {eval_time: 12m, alertname: WarrenMessagesDiscarded}
+      - {eval_time: 20m, alertname: WarrenMessagesDiscarded}
+  - name: discards under one leader, and discards between the last scrape of one leader and the first of the next
+    interval: 1m
+    input_series:
+      - {series: 'warren_messages_discarded_total{instance="a",cluster_id="north",group="1",reason="length_limit"}', values: '0x4 3x40'}
+      - {series: 'warren_messages_discarded_total{instance="a",cluster_id="north",group="2",reason="unroutable"}', values: '500x19 stale'}
+      - {series: 'warren_messages_discarded_total{instance="b",cluster_id="north",group="2",reason="unroutable"}', values: '_x21 502x20'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: WarrenMessagesDiscarded
+        exp_alerts: [{exp_labels: {cluster_id: north, reason: length_limit, severity: warning}, exp_annotations: {summary: '3 messages were discarded in the last 10 minutes, for the reason length_limit', description: 'warrenctl list_queues name discarded_by_reason names the queues, and warrenctl message_totals also covers delayed and half messages. What each reason means: docs/monitoring.md#discarded-messages'}}]
+      - {eval_time: 18m, alertname: WarrenMessagesDiscarded}
+      - eval_time: 22m
+        alertname: WarrenMessagesDiscarded
+        exp_alerts: [{exp_labels: {cluster_id: north, reason: unroutable, severity: warning}, exp_annotations: {summary: '2 messages were discarded in the last 10 minutes, for the reason unroutable', description: 'warrenctl list_queues name discarded_by_reason names the queues, and warrenctl message_totals also covers delayed and half messages. What each reason means: docs/monitoring.md#discarded-messages'}}]
+      - {eval_time: 35m, alertname: WarrenMessagesDiscarded}
+  - name: a steady flow of duplicates, and a burst in another cluster
+    interval: 1m
+    input_series:
+      - {series: 'warren_messages_discarded_total{instance="a",cluster_id="north",group="1",reason="duplicate"}', values: '0+5x40'}
+      - {series: 'warren_messages_discarded_total{instance="c",cluster_id="south",group="1",reason="duplicate"}', values: '0x2 900x38'}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: WarrenDuplicatesPersist}
+      - eval_time: 35m
+        alertname: WarrenDuplicatesPersist
+        exp_alerts: [{exp_labels: {cluster_id: north, severity: warning}, exp_annotations: {summary: 'Confirmed publishes have been dropped as duplicates for 30 minutes', description: 'warrenctl list_queues name discarded_by_reason names the queues. Check whether a producer has restarted its sequence or reuses keys: docs/exactly-once.md#by-producer-and-sequence'}}]

@@ -8,6 +8,7 @@
 #include "config/config.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
+#include "node/http/api/ledger_json.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
@@ -179,6 +180,7 @@ json_t *node_here(struct http *h, const struct view *v)
     moves_put(o, h);
     put_without_counterpart(o);
     put_stats(o, h, &totals, v);
+    if (v->stats) json_put(o, "group_ledgers", ledger_json_of_replicas(h));
     attempts_put(o, h, &totals);
     shard_call_any(node_shard(h->params.node, 0), put_alarms, o);
     json_put(o, "rates_mode", json_string(h->params.management->rates_mode));

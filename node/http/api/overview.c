@@ -4,6 +4,7 @@
 #include "config/config.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
+#include "node/http/api/ledger_json.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
@@ -106,6 +107,8 @@ void api_overview_get(struct request *r, struct answer *a)
     if (r->view.stats) put_churn(o, nodes);
     if (r->view.stats) json_put(o, "message_stats", sum_of(nodes, "message_stats"));
     if (r->view.stats || r->view.totals) json_put(o, "queue_totals", sum_of(nodes, "queue_totals"));
+    json_t *ledger = ledger_json_of_cluster(r->http, nodes);
+    if (ledger) json_put(o, "ledger", ledger);
     json_put(o, "listeners", all_of(nodes, "listeners"));
     json_put(o, "contexts", all_of(nodes, "contexts"));
     answer_json(a, columns_of(o, request_query(r, "columns")));

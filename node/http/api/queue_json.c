@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "node/http/api/ledger_json.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/view.h"
 #include "node/http/state/queue_facts.h"
@@ -187,6 +188,7 @@ json_t *queue_json(struct http *h, const struct view *v, const struct members *m
     if (v->stats || v->totals) put_lengths(o, &q->stat);
     if (!v->stats) return o;
     put_counts(o, &q->stat);
+    if (q->has_ledger) json_put(o, "ledger", ledger_json_of_queue(&q->stat));
     put_stats(o, h, v, q);
     put_memory(o, &q->stat);
     put_consumption(o, &q->stat);

@@ -74,6 +74,8 @@ scrape_part scrape_streams, scrape_refusals;
 scrape_part scrape_raft, scrape_own;
 /* metrics_cluster.c: the cluster's objects, the same on each node */
 scrape_part scrape_vhosts, scrape_exchange_names, scrape_exchange_bindings;
+/* metrics_ledger.c, metrics_queues.c: accepted, removed and discarded messages of Raft groups and of queues */
+scrape_part scrape_group_ledgers, scrape_queue_ledgers;
 /* metrics_safety.c: what may end the service soon */
 scrape_part scrape_safety;
 /* metrics_links.c: shovels and federation links of this node */

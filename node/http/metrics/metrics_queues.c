@@ -3,6 +3,7 @@
 #include "node/http/metrics/metrics.h"
 #include "node/http/state/queue_facts.h"
 #include "node/http/state/shards.h"
+#include "node/http/stats/ledgers.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
 
@@ -15,7 +16,17 @@ struct queue_figure {
     uint8_t special;
     uint8_t clients; /* the sum is what clients of this node did: place in struct session_stats + 1; 0: it is not */
 };
-enum { SPECIAL_NONE, SPECIAL_CAPACITY, SPECIAL_TIMESTAMP, SPECIAL_ZERO, SPECIAL_LOG /* of queues with a log */ };
+enum {
+    SPECIAL_NONE,
+    SPECIAL_CAPACITY,
+    SPECIAL_TIMESTAMP,
+    SPECIAL_ZERO,
+    SPECIAL_LOG, /* of queues with a log */
+    /* From here on the value comes from the queue's ledger. */
+    SPECIAL_ACCEPTED,
+    SPECIAL_REMOVED,
+    SPECIAL_DISCARDED
+};
 
 #define AT(field) (offsetof(struct queue_stat, field) / sizeof(uint64_t))
 #define COUNT(field) AT(counts.field)
@@ -115,11 +126,24 @@ static const struct queue_figure figures[] = {
 };
 enum { FIGURES = sizeof figures / sizeof figures[0] };
 
+static const struct queue_figure ledger_figures[] = {
+    {{"queue_ledger", "queue_messages_accepted_total", "counter", "Messages that a queue has accepted"},
+     .special = SPECIAL_ACCEPTED},
+    {{"queue_ledger", "queue_messages_removed_total", "counter", "Messages that have left a queue, for any reason"},
+     .special = SPECIAL_REMOVED},
+    {{"queue_ledger", "queue_messages_discarded_total", "counter",
+      "Messages that have left a queue and were neither acked nor passed on"},
+     .special = SPECIAL_DISCARDED},
+};
+enum { LEDGER_FIGURES = sizeof ledger_figures / sizeof ledger_figures[0] };
+
 static double value_of(const struct queue_figure *f, const struct queue_stat *stat)
 {
     const uint64_t *fields = (const uint64_t *)stat;
     uint64_t sum = 0;
     if (f->special == SPECIAL_CAPACITY) return (double)stat->capacity_permille / 1000;
+    if (f->special == SPECIAL_ACCEPTED) return (double)stat->ledger.accepted;
+    if (f->special == SPECIAL_REMOVED) return (double)ledger_counts_removed(&stat->ledger);
     for (unsigned i = 0; i <= VALUES_MAX; i++)
         if (f->plus[i]) sum += fields[f->plus[i]];
     /* Consumers' deliveries are what gets did not take. */
@@ -144,12 +168,21 @@ struct rows {
     struct buf texts;
 };
 
+/* A node that has won an election may still be applying older entries, and its counters would seem to fall. */
+static bool ledger_is_current(struct broker *b, uint32_t group)
+{
+    struct group_status status;
+    group_status(broker_group(b, group), &status);
+    return status.leads && machine_is_accounting(broker_queues(b, group));
+}
+
 static void look(struct shard *s, void *arg)
 {
     struct rows *r = arg;
     struct broker *b = shard_broker(s);
     struct queue_machine *m = broker_queues(b, r->group);
     r->more = m && broker_leader(b, r->group) == shard_settings(s)->node;
+    if (r->more && r->figure->special >= SPECIAL_ACCEPTED) r->more = ledger_is_current(b, r->group);
     for (unsigned i = 0; i < SLICE && r->more; i++) {
         struct row *row = &r->rows[r->count];
         const struct queue_record *q;
@@ -163,6 +196,18 @@ static void look(struct shard *s, void *arg)
         buf_put_slice(&r->texts, q->name);
         row->end = r->texts.size;
         r->count++;
+    }
+}
+
+/* Writes one line for each reason that has occurred. `labels` holds the queue's labels, without the closing brace. */
+static void put_discards(struct exposition *e, const char *name, const struct ledger_counts *ledger, struct buf *labels)
+{
+    size_t queue_labels_size = labels->size;
+    for (unsigned reason = 0; reason < REMOVAL_REASONS; reason++) {
+        if (!removal_discards(reason) || !ledger->removed[reason]) continue;
+        labels->size = queue_labels_size;
+        buf_printf(labels, ",reason=\"%s\"}", removal_reason_name(reason));
+        expose_count(e, name, buf_slice(labels), ledger->removed[reason]);
     }
 }
 
@@ -180,6 +225,10 @@ static void put_row(struct scrape *s, struct exposition *e, const struct rows *r
     label_put(labels, "vhost", vhost);
     buf_put_u8(labels, ',');
     label_put(labels, "queue", name);
+    if (f->special == SPECIAL_DISCARDED) {
+        put_discards(e, f->figure.name, &row->stat.ledger, labels);
+        return;
+    }
     buf_put_u8(labels, '}');
     expose_value(e, f->figure.name, buf_slice(labels),
                  f->special == SPECIAL_TIMESTAMP ? (double)row->timestamp : value_of(f, &row->stat));
@@ -221,5 +270,15 @@ bool scrape_queues(struct scrape *s, struct exposition *e)
     bool more = s->kind != SCRAPE_SUMS && put_slice(s, e, f);
     if (s->kind == SCRAPE_SUMS) put_sum(s, e, f);
     if (!more) s->at = (struct scrape_at){.figure = s->at.figure + 1};
+    return true;
+}
+
+/* These have no sum per node, which would fall when a queue is deleted; metrics_ledger.c has the totals. */
+bool scrape_queue_ledgers(struct scrape *s, struct exposition *e)
+{
+    struct exposition own = {e->out, s->kind == SCRAPE_DETAILED ? "warren_detailed_" : "warren_"};
+    if (s->kind == SCRAPE_SUMS) return false;
+    if (!scrape_figure(s, &own, ledger_figures, sizeof ledger_figures[0], LEDGER_FIGURES)) return false;
+    if (!put_slice(s, &own, &ledger_figures[s->at.figure])) s->at = (struct scrape_at){.figure = s->at.figure + 1};
     return true;
 }

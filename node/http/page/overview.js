@@ -5,6 +5,7 @@ import {connectionsToBlame, queuesToBlame} from "./blame.js";
 import {timeChart} from "./chart.js";
 import {bytes, card, count, duration, form, h, rate, table} from "./dom.js";
 import {events, gapOf, happenings, history, perSecond, rangePicker, steadied, sum} from "./history.js";
+import {removals} from "./ledger.js";
 import {nodeLink} from "./node.js";
 
 const LAG_TO_WORRY = 1000; // entries
@@ -40,6 +41,7 @@ const FLOWS = [
     ["message_stats.ack", "ack"],
     ["message_stats.redeliver", "redelivered"],
     ["message_stats.return_unroutable", "returned"],
+    ["message_stats.drop_unroutable", "unroutable, dropped"],
 ];
 const perSecondText = value => (typeof value === "number" ? rate({rate: value}) : "–");
 
@@ -173,6 +175,7 @@ export async function overview(parts, context) {
         ),
         h("h2", {}, "Nodes"),
         table(addLag(nodes), NODE_COLUMNS),
+        removals(context.overview.ledger),
         churn(context.overview),
         ports(context.overview),
         form("Export definitions", [], "Download", save),

@@ -17,6 +17,7 @@ import {
 import {bindingTable, features, publishForm, queueLink, vhostNames} from "./exchanges.js";
 import {timeChart} from "./chart.js";
 import {events, perSecond, rangePicker, withHistory} from "./history.js";
+import {discardedCard, removals} from "./ledger.js";
 import {behind, isLog, logCards, logReaders, readForm} from "./log.js";
 import {messageView} from "./message.js";
 import {nodeLink} from "./node.js";
@@ -257,6 +258,7 @@ export async function queue([vhost, name], context) {
                       card("bytes", bytes(q.message_bytes)),
                       card("consumers", count(q.consumers)),
                   ],
+            discardedCard(q.ledger),
         ),
         charts(past, await events(past.span)),
         h("h2", {}, "Details"),
@@ -278,6 +280,7 @@ export async function queue([vhost, name], context) {
             "Kept for replays": q.kept_messages && `${count(q.kept_messages)} messages, ${bytes(q.kept_message_bytes)}`,
             "Idle since": q.idle_since ? when(Date.parse(q.idle_since)) : undefined,
         }),
+        removals(q.ledger),
         replicas(q),
         isLog(q) ? await logReaders(q) : consumers(q),
         h("h2", {}, "Bindings"),

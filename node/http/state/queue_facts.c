@@ -43,6 +43,7 @@ static void learn_messages(struct queue_facts *q, const struct queue_machine *m)
 {
     uint64_t ready[QUEUE_PRIORITIES_MAX];
     queue_machine_stat(m, q->id, &q->stat);
+    q->has_ledger = machine_is_accounting(m);
     if (q->is_log) queue_machine_log_ends(m, q->id, &q->ends);
     q->head_timestamp = queue_head_timestamp(m, q->id);
     unsigned count = queue_machine_priorities(m, q->id, ready);

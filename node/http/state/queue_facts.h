@@ -14,6 +14,7 @@ struct queue_facts {
     uint8_t paused; /* enum queue_pause */
     bool here;      /* the group has a replica on this node: `stat` is known */
     struct queue_stat stat;
+    bool has_ledger; /* `stat.ledger` is the same on all replicas: from feature level 5 on */
     bool is_log;
     struct queue_log_ends ends; /* of a log, if it is here */
     uint64_t head_timestamp; /* of the oldest message that is ready; 0: it has none, or is in segments only */

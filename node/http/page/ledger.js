@@ -1,0 +1,47 @@
+// What became of the messages of a queue or of the cluster: the API's "ledger". It is absent below feature level 5.
+import {card, count, h, table} from "./dom.js";
+
+const MEANINGS = {
+    acked: "Acknowledged by a consumer",
+    moved: "Moved to another queue",
+    dead_lettered: "Delivered to the queues behind the dead-letter exchange",
+    forwarded: "Delayed messages, half messages and copies that reached their queues",
+    rejected: "Rejected by a consumer, with no dead-letter exchange",
+    expired: "TTL ran out, with no dead-letter exchange",
+    length_limit: "Dropped because the queue was full",
+    delivery_limit: "Redelivered too often, with no dead-letter exchange",
+    purged: "Purged",
+    queue_deleted: "Deleted with their queue, or on their way to a deleted queue",
+    duplicate: "Confirmed to the publisher, and dropped as duplicates",
+    retention: "Deleted by a stream's retention",
+    unroutable: "Dead letters, delayed messages and half messages that matched no queue",
+    cycle: "Dead letters that would have circled forever",
+    rolled_back: "Half messages that were rolled back, or never committed",
+    exchange_deleted: "Delayed and half messages whose exchange or virtual host was deleted",
+};
+
+export const discardedCard = ledger => (ledger ? card("discarded", count(ledger.discarded)) : "");
+
+/** The balance, and a table of the reasons for which messages have left; discards come first. */
+export function removals(ledger) {
+    if (!ledger) return "";
+    const rows = Object.entries(ledger.removed_by_reason)
+        .map(([reason, messages]) => ({reason, messages, discarded: reason in ledger.discarded_by_reason}))
+        .sort((a, b) => b.discarded - a.discarded || b.messages - a.messages);
+    const balance = `${count(ledger.accepted)} accepted = ${count(ledger.stored)} stored + ${count(ledger.removed)} removed`;
+    return [
+        h("h2", {}, "Removed messages"),
+        h("p", {}, `${balance}, of which ${count(ledger.discarded)} discarded.`),
+        table(
+            rows,
+            [
+                {title: "Reason", cell: row => row.reason},
+                {title: "Messages", number: true, cell: row => count(row.messages)},
+                {title: "Outcome", cell: row => (row.discarded ? h("span", {className: "warn"}, "discarded") : "passed on")},
+                {title: "Meaning", wide: true, cell: row => MEANINGS[row.reason] ?? ""},
+            ],
+            undefined,
+            "No message has left yet.",
+        ),
+    ];
+}
