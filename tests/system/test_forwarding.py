@@ -1,0 +1,183 @@
+"""Messages that the broker passes on by itself arrive once and in order: dead letters, moves, delayed and half messages."""
+
+import signal
+
+import kit
+from http_api import Api
+from test_discards import reject
+
+
+def dead_letters_to(queue):
+    return {"x-queue-type": "quorum", "x-overflow": "reject-publish", "x-dead-letter-strategy": "at-least-once",
+            "x-dead-letter-exchange": "", "x-dead-letter-routing-key": queue}
+
+
+def ready(connection, queue):
+    return kit.declare(connection, queue, passive=True).fields["message_count"]
+
+
+def wait_for_messages(connection, queue, count):
+    kit.wait_for(f"{count} messages in {queue}", lambda: ready(connection, queue) == count, 10)
+
+
+def declare_delayed_exchange(connection, exchange, queue):
+    connection.call(1, "exchange.declare", exchange=exchange, type="x-delayed-message", durable=True,
+                    arguments={"x-delayed-type": "fanout"})
+    kit.declare(connection, queue)
+    connection.call(1, "queue.bind", queue=queue, exchange=exchange)
+
+
+def publish_in_sequence(connection, queue, headers_of=lambda number: {}, exchange=""):
+    """Publishes five messages of one producer, which a queue accepts only in ascending order."""
+    for number, body in enumerate(kit.numbered(5)):
+        headers = {"x-producer-id": "shop", "x-producer-sequence": number, **headers_of(number)}
+        kit.publish(connection, queue, [body], exchange, headers=headers)
+
+
+def test_producer_sequences_are_judged_once():
+    """Messages with x-producer-id survive a move and back, dead-lettering, a retry, a delay and a commit in any order"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        api = Api(cluster.nodes[0])
+        for queue in ("orders", "parked", "failed", "paid"):
+            kit.declare(connection, queue)
+        publish_in_sequence(connection, "orders")
+        for source, target in (("orders", "parked"), ("parked", "orders")):
+            api.post(f"/queues/%2F/{source}/actions", {"action": "move", "to": target})
+            wait_for_messages(connection, target, 5)
+
+        kit.declare(connection, "work", arguments=dead_letters_to("failed"))
+        publish_in_sequence(connection, "work")
+        for held in reversed([kit.get(connection, "work", no_ack=False) for _ in range(5)]):
+            connection.send(1, "basic.reject", delivery_tag=held.fields["delivery_tag"], requeue=False)
+        wait_for_messages(connection, "failed", 5)
+
+        kit.declare(connection, "jobs", arguments=dead_letters_to("backoff"))
+        kit.declare(connection, "backoff", arguments={**dead_letters_to("jobs"), "x-message-ttl": 50})
+        publish_in_sequence(connection, "jobs")
+        reject(connection, "jobs", 5)
+        wait_for_messages(connection, "jobs", 5)
+
+        declare_delayed_exchange(connection, "later", "due")
+        publish_in_sequence(connection, "", lambda number: {"x-delay": 300 - 50 * number}, "later")
+        wait_for_messages(connection, "due", 5)
+
+        publish_in_sequence(connection, "paid", lambda number: {"x-half-message": f"t{number}"})
+        for number in reversed(range(5)):
+            kit.publish(connection, "", [b""], headers={"x-half-commit": f"t{number}"})
+        wait_for_messages(connection, "paid", 5)
+
+
+def test_a_retry_passes_the_deduplication_window():
+    """A rejected message returns through a delay queue although its key is in the window; a client's duplicate is still dropped"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, "jobs", arguments={**dead_letters_to("backoff"), "x-message-deduplication": True, "x-cache-size": 100})
+        kit.declare(connection, "backoff", arguments={**dead_letters_to("jobs"), "x-message-ttl": 50})
+        kit.publish(connection, "jobs", [b"job"], headers={"x-deduplication-header": "key"})
+        for _ in range(2):
+            reject(connection, "jobs", 1)
+            wait_for_messages(connection, "jobs", 1)
+        kit.publish(connection, "jobs", [b"duplicate"], headers={"x-deduplication-header": "key"})
+        kit.check_equal((kit.get(connection, "jobs").body, kit.get(connection, "jobs")), (b"job", None), "what the queue holds")
+
+
+def test_a_deleted_vhost_takes_its_delayed_and_half_messages():
+    """They are freed with their vhost, and do not arrive in a new vhost of the same name"""
+    with kit.cluster(nodes=1) as cluster:
+        node, api = cluster.nodes[0], Api(cluster.nodes[0])
+
+        def create_tenant():
+            api.put("/vhosts/tenant")
+            api("PUT", "/permissions/tenant/guest", {"configure": ".*", "write": ".*", "read": ".*"})
+            return kit.connected(node, vhost="tenant")
+
+        with create_tenant() as old:
+            declare_delayed_exchange(old, "later", "mail")
+            kit.publish(old, "mail", [b"half"], headers={"x-half-message": "t1"})
+            for delay_ms in (3600000, 1000):
+                kit.publish(old, "", [b"old"], "later", headers={"x-delay": delay_ms})
+        api.delete("/vhosts/tenant")
+        with create_tenant() as new:
+            declare_delayed_exchange(new, "later", "mail")
+            publisher = kit.Publisher(new)
+            publisher.send("", b"", headers={"x-half-commit": "t1"})
+            publisher.send("", b"new", "later", headers={"x-delay": 1000})  # It is due after the old vhost's message.
+            publisher.settle()
+            kit.wait_for("a message", lambda: ready(new, "mail"))
+            kit.check_equal(kit.get(new, "mail").body, b"new", "the first message in the new vhost")
+            kit.wait_for("the old messages are freed",
+                         lambda: kit.metric(node, "warren_messages_postponed") + kit.metric(node, "warren_messages_half") == 0, 10)
+            kit.check_equal(kit.get(new, "mail"), None, "another message")
+
+
+def test_a_move_keeps_the_order_when_the_target_is_sometimes_full():
+    """move_messages into a short reject-publish queue that a consumer drains: every message arrives once and in order"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        bodies = kit.numbered(400)
+        kit.declare(connection, "source")
+        kit.declare(connection, "target", arguments={"x-max-length": 50, "x-overflow": "reject-publish"})
+        kit.publish(connection, "source", bodies)
+        Api(cluster.nodes[0]).post("/queues/%2F/source/actions", {"action": "move", "to": "target"})
+        kit.wait_for("the target is full", lambda: ready(connection, "target") >= 50)
+        kit.check_equal(kit.bodies_of(kit.consume(connection, "target", len(bodies), prefetch=10)), bodies, "the order")
+        kit.check_equal((kit.get(connection, "source"), kit.get(connection, "target")), (None, None), "what is left")
+
+
+def queues_that_share_only_a_leader(cluster, connection):
+    """Returns the API's objects of two queues whose only common node leads the first one."""
+    cluster.wait_settled(60)
+    for number in range(16):
+        kit.declare(connection, f"q{number}")
+
+    def find():
+        queues = cluster.nodes[0].get_json("/api/queues")
+        return next(((source, target) for source in queues for target in queues
+                     if set(source["members"]) & set(target["members"]) == {source["leader"]}), None)
+    return kit.wait_for("two queues that share one node", find)
+
+
+def send_signal(nodes, number):
+    for node in nodes:
+        node.process.send(number)
+
+
+def test_refused_dead_letters_survive_a_stale_leader():
+    """A leader that is cut off from its followers still reaches a full target; the next leader delivers all that was refused"""
+    bodies = kit.numbered(2000)
+    with kit.cluster(nodes=5) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            facts = queues_that_share_only_a_leader(cluster, connection)
+        source, target = (queue["name"] for queue in facts)
+        leader = next(node for node in cluster.nodes if node.name == facts[0]["leader"])
+        followers, target_side = ([node for node in kit.others(cluster, leader) if node.name in queue["members"]] for queue in facts)
+        api = Api(leader)
+        api.put("/policies/%2F/full", {"pattern": f"^{target}$", "definition": {"max-length": 10, "overflow": "reject-publish"}})
+        api.put("/policies/%2F/source", {"pattern": f"^{source}$", "definition": {
+            "overflow": "reject-publish", "dead-letter-strategy": "at-least-once", "dead-letter-exchange": "",
+            "dead-letter-routing-key": target}})
+        with kit.connected(leader) as connection:
+            kit.publish(connection, source, bodies)
+            reject(connection, source, 1)
+            wait_for_messages(connection, target, 1)
+            held = kit.consume(connection, source, len(bodies) - 1, ack=False)
+            try:
+                # The target's side pauses until the rejections are committed, so that it refuses them during the partition.
+                send_signal(target_side, signal.SIGSTOP)
+                connection.send(1, "basic.nack", delivery_tag=held[-1].fields["delivery_tag"], multiple=True, requeue=False)
+                ready(connection, source)
+                send_signal(followers, signal.SIGSTOP)
+            finally:
+                send_signal(target_side, signal.SIGCONT)
+            try:
+                # A listing needs no answer from the stopped nodes, unlike the queue's own path.
+                listing = f"/queues/%2F?name=^{source}$&use_regex=true&page=1"
+                kit.wait_for("the leader steps down", lambda: api.get(listing)["items"][0]["leader"] != leader.name)
+            finally:
+                kit.kill(leader, *followers)
+        for node in followers:
+            node.start()
+        kit.wait_for("a new leader", lambda: kit.queue_facts(followers[0], source)["leader"] in [node.name for node in followers])
+        kit.start(cluster, leader, *followers)
+        api.delete("/policies/%2F/full")
+        with kit.connected(leader) as connection:
+            kit.check_equal(kit.bodies_of(kit.consume(connection, target, len(bodies))), bodies, "the dead letters")
+            kit.check_equal(kit.get(connection, target), None, "one more dead letter")

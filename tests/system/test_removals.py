@@ -1,0 +1,136 @@
+"""A confirmed message is removed only for a reason that a user asked for, under the settings in force at that time."""
+
+import contextlib
+import signal
+import time
+
+import kit
+import places
+from http_api import Api
+from test_forwarding import dead_letters_to, ready, wait_for_messages
+
+
+def restart(cluster):
+    kit.terminate(*cluster.nodes)
+    kit.start(cluster, *cluster.nodes)
+
+
+def checkpoint_the_meta_group(cluster, text):
+    """Fills the small write-ahead log until the meta group's checkpoint on every node contains `text`."""
+    manifests = [node.dir / "data" / "groups" / "0" / "manifest" for node in cluster.nodes]
+    with kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, "filler", arguments={"x-max-length": 1})
+
+        def fill():
+            kit.publish(connection, "filler", [bytes(100000)] * 10)
+            return all(text in manifest.read_bytes() for manifest in manifests)
+        kit.wait_for("a checkpoint of the meta group", fill)
+
+
+def check_old_policies_stay_lifted(nodes):
+    limited, kept = [f"limited{number}" for number in range(4)], [f"kept{number}" for number in range(4)]
+    with kit.cluster(nodes=nodes, settings={"cluster.groups": 4, "wal.file_size": "1MiB", "wal.size": "4MiB"}) as cluster:
+        node, api = cluster.nodes[0], Api(cluster.nodes[0])
+        with kit.connected(node) as connection:
+            for queue in limited + kept:
+                kit.declare(connection, queue)
+        api.put("/policies/%2F/limit", {"pattern": "^limited", "definition": {"max-length": 5}})
+        checkpoint_the_meta_group(cluster, b"^limited")
+        del cluster.settings["wal.file_size"], cluster.settings["wal.size"]  # With the default log, that checkpoint stays the last.
+        restart(cluster)
+
+        api.delete("/policies/%2F/limit")
+        api.put("/policies/%2F/keep", {"pattern": "^kept", "definition": {"replay-age": "1D"}})
+        for published in (20, 40, 60):
+            if published > 20:
+                restart(cluster)
+            with kit.connected(node) as connection:
+                for queue in limited + kept:
+                    kit.publish(connection, queue, kit.numbered(20))
+                kit.check_equal([ready(connection, queue) for queue in limited], [published] * 4, "messages without a limit")
+            replayable = [api.post(f"/queues/%2F/{queue}/actions", {"action": "replay", "dry_run": True}).json["messages"]
+                          for queue in kept]
+            kit.check_equal(replayable, [published] * 4, "messages kept for replay")
+
+
+def test_a_restart_applies_no_old_policy_on_one_node():
+    """After a graceful restart, the policies of the meta group's last checkpoint do not cut a backlog or a replay log"""
+    check_old_policies_stay_lifted(1)
+
+
+def test_a_restart_applies_no_old_policy_on_three_nodes():
+    """The same in a cluster, where a queue's group can have a leader before the meta group has"""
+    check_old_policies_stay_lifted(3)
+
+
+def test_an_outage_does_not_expire_a_delay_queue():
+    """A queue with a TTL, a dead-letter exchange and x-expires delivers all its messages after an outage longer than x-expires"""
+    expires_ms, count = 2500, 2000
+    with kit.cluster(nodes=1) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "work")
+            kit.declare(connection, "delay", arguments={**dead_letters_to("work"), "x-message-ttl": 2000, "x-expires": expires_ms})
+            kit.publish(connection, "delay", kit.numbered(count))
+        kit.terminate(*cluster.nodes)
+        time.sleep(expires_ms / 1000)  # The outage itself: there is no condition to wait for.
+        kit.start(cluster, *cluster.nodes)
+        with kit.connected(cluster.nodes[0]) as connection:
+            wait_for_messages(connection, "work", count)
+
+
+def test_an_acked_key_can_be_published_again_at_once():
+    """With x-message-deduplication, an ack frees its key before the next publish on another channel, whatever the prefetch"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as consumer, kit.connected(cluster.nodes[0]) as producer:
+        kit.declare(consumer, "refresh", arguments={"x-message-deduplication": True})
+        consumer.call(1, "basic.qos", prefetch_count=10)
+        consumer.call(1, "basic.consume", queue="refresh")
+        for body in kit.numbered(30):
+            kit.publish(producer, "refresh", [body], headers={"x-deduplication-header": "same key"})
+            delivery = consumer.poll(10)
+            kit.check(delivery and delivery.body == body, f"{body} was confirmed and not delivered")
+            consumer.ack(1, delivery.fields["delivery_tag"])
+            # The reply proves that the node has read the ack. It does not involve the queue, so it flushes nothing.
+            consumer.call(1, "exchange.declare", exchange="amq.direct", passive=True)
+
+
+@contextlib.contextmanager
+def paused(node):
+    node.process.send(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        node.process.send(signal.SIGCONT)
+
+
+def test_a_conditional_delete_takes_no_confirmed_message():
+    """A queue is declared and published to while queue.delete if-empty is half done; the confirmed message is there afterwards"""
+    with kit.cluster(settings={"cluster.groups": 4}) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "tidy")
+        leader = cluster.leader("tidy")
+        follower = next(node for node in kit.others(cluster, leader) if node.get("/health/leader")[0] != 200)
+        with kit.connected(follower) as cleaner, kit.connected(leader) as producer, contextlib.ExitStack() as until_published:
+            kit.declare(cleaner, "tidy")
+            cleaner.open_channel(2)
+            # The queue's leader gets the delete, but the cleaner's node does not see the result until after the publish.
+            with paused(leader):
+                cleaner.send(1, "queue.delete", queue="tidy", if_empty=True)
+                cleaner.call(2, "exchange.declare", exchange="amq.direct", passive=True)
+                until_published.enter_context(paused(follower))
+            kit.declare(producer, "tidy")
+            kit.publish(producer, "tidy", [b"precious"])
+            until_published.close()
+            kit.check(cleaner.poll(kit.PATIENCE).name in ("queue.delete-ok", "channel.close"), "the reply to the delete")
+            kit.check_equal(ready(producer, "tidy"), 1, "confirmed messages")
+
+
+def test_a_new_cluster_groups_messages_as_soon_as_it_is_ready():
+    """x-message-group takes effect from the first publish on, even while the third founder has never started"""
+    with places.prepared_cluster(3, False, "balance", kit.binary(), None) as cluster, kit.explained(cluster):
+        kit.start(cluster, *cluster.nodes[:2])
+        with kit.connected(cluster.nodes[0]) as first, kit.connected(cluster.nodes[1]) as second:
+            kit.declare(first, "changes", arguments={"x-message-group": "customer"})
+            for customer, body in (("ann", b"ann 1"), ("ann", b"ann 2"), ("bob", b"bob 1")):
+                kit.publish(first, "changes", [body], headers={"customer": customer})
+            held = [kit.get(connection, "changes", no_ack=False).body for connection in (first, second)]
+            kit.check_equal(held, [b"ann 1", b"bob 1"], "what two clients hold at once")
