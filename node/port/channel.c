@@ -1,6 +1,7 @@
 /* The broker's side of connections and channels: implements node/protocol/backend.h. */
 #include "node/port/port_internal.h"
 #include "replication/sys/bulk_memory.h"
+#include "router/lives.h"
 #include "router/members.h"
 
 #include "base/check.h"
@@ -359,6 +360,12 @@ static bool backend_topology_is_fresh(void *self)
     return broker_topology_is_fresh(broker_of(self));
 }
 
+static bool backend_topology_predates_start(void *self)
+{
+    const struct broker *b = broker_of(self);
+    return topology_life(b->params.topology, b->params.node, b->epoch) == LIFE_UNKNOWN;
+}
+
 static bool backend_leads(void *self, uint32_t group)
 {
     struct broker *b = broker_of(self);
@@ -421,6 +428,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .declare_ahead = backend_declare_ahead,
         .refresh = backend_refresh,
         .topology_is_fresh = backend_topology_is_fresh,
+        .topology_predates_start = backend_topology_predates_start,
         .leads = backend_leads,
         .led = backend_led,
         .append = backend_append,

@@ -136,6 +136,8 @@ struct backend {
     /* True while refresh would teach nothing: the meta leader is in touch, and was asked once since. Lets an
      * unroutable message be judged at once. */
     bool (*topology_is_fresh)(void *self);
+    /* True while the topology does not name this process yet, so it may be as old as the last checkpoint. NULL: never. */
+    bool (*topology_predates_start)(void *self);
     /* As far as this shard knows, this node leads the group. */
     bool (*leads)(void *self, uint32_t group);
     /* The same of any node. NULL: all groups are led. */

@@ -1,7 +1,6 @@
 /* The principal's lifecycle, and how a request waits. */
-#include "node/rules/access.h"
-
 #include "base/mem.h"
+#include "node/rules/access_internal.h"
 
 enum { WAIT_CHANNEL = 0 };
 
@@ -127,4 +126,12 @@ enum rule_result access_when_current(struct principal *p, enum rule_result resul
     if (p->refreshed || p->backend->topology_is_fresh(p->backend->self)) return result;
     p->needs_backend = false;
     return RULE_WAIT;
+}
+
+bool access_waits_after_start(struct principal *p)
+{
+    const struct backend *backend = p->backend;
+    if (!backend->topology_predates_start || !backend->topology_predates_start(backend->self)) return false;
+    p->needs_backend = false;
+    return !backend->topology_is_fresh(backend->self);
 }

@@ -3,9 +3,11 @@
  * Thread:   the shard of the client's connection.
  * Lifetime: access_init() .. access_close(). The principal owns copies of what it keeps; all arguments are borrowed.
  *
- * A check returns RULE_WAIT in two cases: the HTTP auth backend has not been asked yet, or the check would refuse and
- * this shard's topology may be out of date. Permissions are checked before an object is looked up, so a refusal does
- * not reveal whether the object exists. */
+ * A check returns RULE_WAIT if the HTTP auth backend has not been asked yet, or if it would refuse and this shard's
+ * topology may be out of date. After a restart, access_login() and access_check() also wait until the topology has
+ * caught up; every publish, declare and consume begins with one of them.
+ *
+ * Permissions are checked before an object is looked up, so a refusal does not reveal whether the object exists. */
 #ifndef WARREN_NODE_RULES_ACCESS_H
 #define WARREN_NODE_RULES_ACCESS_H
 

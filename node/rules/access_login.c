@@ -144,8 +144,9 @@ static uint32_t count_attempt(const struct principal *p, struct slice user, bool
 enum rule_result access_login(struct principal *p, const struct credentials *credentials, uint32_t *delay_ms,
                               struct refusal *refusal)
 {
-    enum rule_result result = access_authenticate(p, credentials, refusal);
     *delay_ms = 0;
+    if (access_waits_after_start(p)) return RULE_WAIT;
+    enum rule_result result = access_authenticate(p, credentials, refusal);
     if (result == RULE_DONE) count_attempt(p, access_user(p), true);
     if (result == RULE_REFUSED) *delay_ms = count_attempt(p, credentials->user, false);
     return result;

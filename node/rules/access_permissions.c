@@ -24,6 +24,7 @@ static enum auth_word may_use(struct principal *p, enum auth_permission permissi
 enum rule_result access_check(struct principal *p, enum auth_permission permission, enum resource_kind kind,
                               struct slice name, struct refusal *refusal)
 {
+    if (access_waits_after_start(p)) return RULE_WAIT;
     enum auth_word reply = may_use(p, permission, kind, name);
     if (reply != AUTH_NO) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
     if (!name.size) name = slice_str("amq.default");
