@@ -110,10 +110,11 @@ static uint64_t next_random(struct publisher *publisher)
     return ++*random;
 }
 
-/* A binding may be missing only because this shard has not heard of it yet. */
+/* A binding may be missing only because this shard has not heard of it yet. A store cannot tell that its exchange or
+ * vhost has been deleted, as a queue can, so it would confirm a message that is never delivered. */
 static enum rule_result accept_route(struct principal *p, const struct route *route)
 {
-    return route_goes_nowhere(route) ? access_when_current(p, RULE_DONE) : RULE_DONE;
+    return route_goes_nowhere(route) || route->store_count ? access_when_current(p, RULE_DONE) : RULE_DONE;
 }
 
 /* Fills `publisher->cache->route`. */
@@ -216,6 +217,7 @@ enum rule_result publish_prepare(struct publisher *publisher, const struct publi
     enum rule_result result = RULE_DONE;
     plan->half.verb = AMQP_HALF_NONE;
     if (marks && marks->half) result = publish_half_check(p, request, &plan->half, refusal);
+    if (result == RULE_DONE && plan->half.verb) result = access_when_current(p, RULE_DONE); /* It goes to a store. */
     if (result != RULE_DONE) return result;
     result = plan->half.verb > AMQP_HALF_KEEP ? prepare_half_decision(p, request, plan, refusal)
                                               : prepare_routed(publisher, request, marks, now_ms, plan, refusal);

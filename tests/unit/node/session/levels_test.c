@@ -87,6 +87,32 @@ static void a_returned_half_message_is_kept_nowhere(void **state)
     harness_close(&h);
 }
 
+static void a_message_for_a_store_waits_for_a_current_topology(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {{"", "x-half-message"}, {"", "x-half-commit"}, {"history", "plain"}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct harness h;
+        struct topology_result result;
+        struct topology_command c = {.type = TOPOLOGY_EXCHANGE_DECLARE,
+                                     .vhost = slice_str("/"),
+                                     .name = slice_str("history"),
+                                     .kind = slice_str("x-recent-history")};
+        open_confirming(&h);
+        harness_apply(&h, &c, &result);
+        c = (struct topology_command){
+            .type = TOPOLOGY_BIND, .vhost = c.vhost, .name = slice_str("q"), .source = c.name};
+        harness_apply(&h, &c, &result);
+        h.stale = h.slow = true;
+        publish_half(&h, cases[i][0], cases[i][1]);
+        asked(&h, "refresh");
+        asked_nothing(&h);
+        harness_reply(&h, &(struct backend_reply){0});
+        assert_non_null(strstr(harness_asked(&h), "keep kind="));
+        harness_close(&h);
+    }
+}
+
 static const char *declare_grouped(struct harness *h, const char *type)
 {
     struct buf arguments = {0};
@@ -142,6 +168,7 @@ int main(void)
         cmocka_unit_test(a_half_message_that_times_out_is_not_nacked),
         cmocka_unit_test(a_commit_that_the_group_refuses_is_nacked),
         cmocka_unit_test(a_returned_half_message_is_kept_nowhere),
+        cmocka_unit_test(a_message_for_a_store_waits_for_a_current_topology),
         cmocka_unit_test(message_groups_are_refused_where_they_have_no_effect),
         cmocka_unit_test(policy_keys_are_refused_while_the_level_is_unknown),
     };
