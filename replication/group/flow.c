@@ -162,9 +162,18 @@ static void beat(struct group *g, struct core_message m, struct flow *f)
     send_plain(g, &m);
 }
 
+static bool needs_feeding(const struct group *g, uint8_t node)
+{
+    return g->leading && !g->params.commits_ride && stall_peer_is_suspect(g, node);
+}
+
+/* A follower that was stalled before this term has acknowledged nothing in it, so the core sends it only heartbeats. They
+ * name the core's guess of where its log ends, which is where feed_stalled_followers() begins. */
 void flow_heartbeat(struct group *g, const struct core_message *m)
 {
-    beat(g, *m, flow_of(g, m->peer));
+    struct flow *f = flow_of(g, m->peer);
+    if (!f && m->prev_term && needs_feeding(g, m->peer) && !core_match_index(g->core, m->peer)) f = flow_begin(g, m);
+    beat(g, *m, f);
 }
 
 void flow_send(struct group *g, const struct core_message *m)
@@ -206,7 +215,7 @@ static void feed_stalled_followers(struct group *g)
 {
     for (uint32_t i = 0; i < g->member_count; i++) {
         uint8_t node = g->members[i].node;
-        if (!stall_peer_is_suspect(g, node)) continue;
+        if (!needs_feeding(g, node)) continue;
         struct flow *f = flow_of(g, node);
         if (!f) { /* Its link was lost. Continue after what it is known to have. */
             struct core_message m = {.peer = node, .term = core_term(g->core), .prev_index = core_match_index(g->core, node)};
@@ -220,7 +229,7 @@ static void feed_stalled_followers(struct group *g)
 
 void flow_turn(struct group *g)
 {
-    if (g->leading && !g->params.commits_ride) feed_stalled_followers(g);
+    feed_stalled_followers(g);
     for (unsigned i = 0; i < GROUP_MEMBERS_MAX; i++) {
         struct flow *f = &g->flows[i];
         if (!f->term) continue;

@@ -63,6 +63,19 @@ def test_clients_continue_on_every_node():
             kit.check_equal(kit.get(near, "first").body, b"new", "the first message")
 
 
+def test_declares_continue_after_a_long_history():
+    """A new leader of the meta group feeds the stalled node, however many entries came before its term"""
+    with faults.cluster(settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        wait_for_level(cluster)
+        for number in range(DECLARES):
+            kit.declare(connection, f"queue-{number}")
+        victim = cluster.nodes[leaders(cluster.nodes[0])[0] - 1]
+        with kit.connected(victim) as near:
+            faults.of(victim).hang(faults.SYNCS)
+            for number in range(3):
+                within_pause("a declare and publish", lambda: declare_and_publish(near, f"new-{number}"))
+
+
 def test_deliveries_from_segments_continue():
     """A leader that cannot read its segments hands over, and the consumer gets every message"""
     with faults.cluster(settings={**SETTINGS, "checkpoint.log_bytes": 1 << 20}) as cluster:
