@@ -71,9 +71,21 @@ static int check_list(struct verification *v, uint16_t shard, bool required, str
     return code;
 }
 
+/* True if the shard has no log and a list that names no replica. */
+static bool is_unused(const struct verification *v, uint16_t shard)
+{
+    char path[LAYOUT_PATH_MAX];
+    for (uint32_t g = shard; g < v->data->group_count; g += v->layout->shards)
+        if (v->replicas[g].kind != REPLICA_NONE) return false;
+    layout_path(path, v->data->data_dir, v->layout->side, shard, "replicas");
+    return fs_exists(v->data->fs, path) && !has_log(v, v->layout->side, shard);
+}
+
+/* An older version that changes the number of shards writes no such file for a shard that stays unused. */
 static int check_reached_exists(const struct verification *v, uint16_t shard, struct err *err)
 {
     char path[LAYOUT_PATH_MAX];
+    if (is_unused(v, shard)) return 0;
     layout_reached_path(path, v->data->data_dir, v->layout->side, shard);
     return fs_exists(v->data->fs, path) ? 0 : mismatch(v, path, "is missing", err);
 }

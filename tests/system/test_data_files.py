@@ -93,6 +93,20 @@ def test_a_refused_start_deletes_nothing():
             kit.check(kit.bodies_of(kit.consume(connection, "kept", COUNT)) == BODIES, "the messages are not those that were sent")
 
 
+def test_an_unused_shard_needs_no_position():
+    """An older version that changed the number of shards leaves no file `reached-S` for a shard without replicas"""
+    with kit.cluster(nodes=1, settings={"shards": 8, "cluster.groups": 1}) as cluster:
+        node = cluster.nodes[0]
+        with kit.connected(node) as connection:
+            kit.declare(connection, "kept")
+            kit.publish(connection, "kept", [b"kept"])
+        kit.terminate(node)
+        (node.dir / "data" / "reached-7").unlink()
+        kit.start(cluster, node)
+        with kit.connected(node) as connection:
+            kit.check_equal(kit.get(connection, "kept").body, b"kept", "the message")
+
+
 def test_starts_on_a_disk_that_stays_full():
     """Another program takes the reserve and every byte that comes free: the node starts again and again, and consumers go on"""
     starts = 4
