@@ -114,7 +114,7 @@ static void carry_one(struct host *h, struct effect *e)
         forward_effect(h, e);
         return;
     case EFFECT_QUEUE_UNUSED:
-        doomed_delete(h, e->queue);
+        if (!lease_renew_if_unwatched(h, e->queue)) doomed_delete(h, e->queue);
         return;
     case EFFECT_TOPOLOGY:
         return; /* the meta machine called already */

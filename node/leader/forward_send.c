@@ -59,12 +59,24 @@ static struct forward_peer *peer_of(const struct host *h, const struct sending_l
     return &h->forwarding.sending.peers[lane->group];
 }
 
-/* Nothing is sent while the topology is older than the one that routed the messages, so a missing queue is deleted. */
+static bool topology_is_behind(const struct host *h)
+{
+    return topology_index(h->broker->params.topology) < queue_machine_topology_index(h->queues);
+}
+
+/* The topology that routed the messages had the queue, so one that is no older lacks it only if it is deleted. */
 static bool target_is_deleted(const struct host *h, const struct sending_lane *lane)
 {
+    if ((lane->target & FORWARD_TO_EXCHANGES) || topology_is_behind(h)) return false;
+    const struct queue_record *queue = topology_queue_by_id(h->broker->params.topology, lane->target);
+    return !queue || queue->group != lane->group;
+}
+
+/* A forced recovery of the meta group has lost the queue's declaration, so its group may never delete it. */
+static bool target_is_undeclared(const struct host *h, const struct sending_lane *lane)
+{
     const struct topology *t = h->broker->params.topology;
-    if (lane->target & FORWARD_TO_EXCHANGES) return false;
-    return lane->target <= topology_last_queue_id(t) && !topology_queue_by_id(t, lane->target);
+    return lane->target > topology_last_queue_id(t) || topology_queue_by_id(t, lane->target);
 }
 
 /* --- states --- */
@@ -154,7 +166,7 @@ void forward_send_replied(struct host *h, const struct effect *e)
     if (lane->state != LANE_IN_FLIGHT || (e->a != lane->batch_end && lane->taken < lane->batch_end)) return;
     peer_of(h, lane)->heard_ms = h->broker->now_ms;
     peer_of(h, lane)->silences = 0;
-    if (e->code == FORWARD_MISSING && target_is_deleted(h, lane)) {
+    if (target_is_deleted(h, lane) && (e->code == FORWARD_MISSING || target_is_undeclared(h, lane))) {
         propose_forwarded(h, lane, true);
         make_idle(h, lane);
     } else if (lane->batch_end && lane->taken >= lane->batch_end) {
@@ -278,7 +290,7 @@ void forward_send_turn(struct host *h)
         heap_remove(&waiting_order, s->waiting, &s->waiting_count, 0);
         make_ready(h, lane);
     }
-    if (topology_index(b->params.topology) < queue_machine_topology_index(h->queues)) return;
+    if (topology_is_behind(h)) return;
     for (uint32_t group = 1; group < b->params.group_count; group++) send_to_group(h, group);
 }
 

@@ -61,6 +61,7 @@ struct host {
     struct effects answers;  /* filled by a hello */
     bool leads;
     uint64_t term;
+    uint64_t leading_since_ms;
     struct list waiting;         /* struct mail: chunks the group had no room for */
     struct backpressure backpressure;
     uint64_t large_port;         /* whose chunk goes in pieces ... */
@@ -84,6 +85,8 @@ struct host {
     uint64_t settings_again_ms; /* when to walk once more; 0: it was done */
     struct map_u64 settings_proposed; /* queues whose settings were proposed since the last such walk */
     bool sync_wanted, resume_wanted;  /* COMMAND_SYNC is to follow the walk */
+    uint64_t inherited_index;         /* the newest topology index that earlier leaders have used; 0 once it is reached */
+    uint64_t inherited_ticket;        /* broker_topology_ticket() for that; 0: none is taken */
     struct list early;                /* struct mail: chunks from nodes that know a newer policy */
     uint64_t registry_seen;           /* registry_version() that half messages were last checked with */
     uint64_t reconcile_at_ms;
@@ -186,6 +189,9 @@ bool settings_hold(struct host *h, struct mail *chunk);
 void settings_release(struct host *h); /* proposes the held chunks that may go now */
 bool settings_has_work(const struct host *h);
 bool settings_rest(const struct host *h); /* nor is there any to come, unless a policy changes */
+
+/* lease.c: returns true if the queue, which the machine has reported unused, gets a new lease and is not to be deleted */
+bool lease_renew_if_unwatched(struct host *h, uint64_t queue);
 
 /* forget.c: proposes COMMAND_FORGET for messages whose exchange or vhost is deleted; from feature level 5 on */
 void forget_deleted_owners(struct host *h);

@@ -92,6 +92,24 @@ static bool may_resume(struct host *h)
     return false;
 }
 
+/* A topology that the meta group confirms is never older than one that any node has used, unless an operator has
+ * recovered the meta group from a replica that was behind. Waiting would then stop the group. */
+static void rewind_if_meta_group_lost_changes(struct host *h)
+{
+    uint64_t index = topology_index(h->broker->params.topology);
+    if (index >= h->inherited_index) h->inherited_index = 0;
+    if (!h->inherited_index) return;
+    if (!h->inherited_ticket) h->inherited_ticket = broker_topology_ticket(h->broker);
+    if (!broker_topology_confirmed(h->broker, h->inherited_ticket)) return;
+    broker_note(h->broker, 1,
+                "queue topology_rewound group=%u from=%llu to=%llu action=\"the meta group was recovered from an "
+                "older replica; check queues, bindings and policies\"",
+                h->id, (unsigned long long)h->inherited_index, (unsigned long long)index);
+    command_sync_encode(host_system_writer(h), &(struct command_sync){.topology_index = index, .rewind = true});
+    h->inherited_index = 0;
+    h->settings_version = 0;
+}
+
 /* Walks a slice at a time, so that a policy over many queues does not hold the shard up. Walks once more later: below
  * feature level 5, a declare that was under way may have brought settings from before the change. */
 void settings_turn(struct host *h)
@@ -99,6 +117,7 @@ void settings_turn(struct host *h)
     struct topology *t = h->broker->params.topology;
     uint64_t now_ms = h->broker->now_ms;
     const struct queue_record *record;
+    rewind_if_meta_group_lost_changes(h);
     if (topology_is_behind(h)) return;
     if (h->settings_version != policy_version(t)) {
         begin_walk(h, now_ms + SETTINGS_AGAIN_MS);
@@ -152,6 +171,8 @@ void settings_start(struct host *h)
     h->settings_version = 0;
     h->settings_unsent = h->sync_wanted = false;
     h->resume_wanted = true;
+    h->inherited_index = h->queues ? queue_machine_newest_index(h->queues) : 0;
+    h->inherited_ticket = 0;
 }
 
 void settings_stop(struct host *h)
@@ -168,7 +189,7 @@ bool settings_has_work(const struct host *h)
 
 bool settings_rest(const struct host *h)
 {
-    if (h->resume_wanted && level_has_sync(h)) return false;
+    if (h->inherited_index || (h->resume_wanted && level_has_sync(h))) return false;
     return !h->settings_again_ms && !walk_is_due(h) && list_empty(&h->early);
 }
 

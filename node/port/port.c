@@ -54,6 +54,15 @@ struct port *port_open_for_group(struct broker *b, uint32_t source, uint32_t gro
     return p;
 }
 
+void port_attach_briefly(struct broker *b, uint32_t group, uint64_t queue)
+{
+    struct port *p = port_open(b, group, PORT_OF_CHANNEL);
+    command_attach_encode(port_write(p), &(struct command_attach){.queue = queue, .consumer = 1, .prefetch = 1});
+    command_detach_encode(port_write(p), 1);
+    command_settle_encode(port_write(p), SETTLE_UNSEEN, 1, 1);
+    port_close(p);
+}
+
 bool port_is_synced(const struct port *p)
 {
     return p->state == PORT_SYNCED;

@@ -153,11 +153,12 @@ static void configure(struct queue_machine *m, struct machine_port *port, const 
     if (c.topology_index) machine_begin_accounting(m);
     struct queue *q = queue_find(m, c.queue);
     bool outdated = c.topology_index < m->topology_index || (q && c.topology_index < q->topology_index);
-    if (!q && (outdated || tombstone_exists(m, c.queue))) {
+    if (!q && (outdated || tombstone_is_open(m, c.queue))) {
         reply_missing(m, port, command, c.queue, effects);
         return;
     }
     if (!q) {
+        tombstone_remove(m, c.queue); /* An ID comes again only after a forced recovery of the meta group. */
         q = queue_make(m, c.queue);
         q->dead_pending = dead_letters_from(m, c.queue);
         q->ledger.accepted = q->dead_pending;

@@ -46,6 +46,8 @@ const struct queue_bounds *queue_machine_bounds(const struct queue_machine *m);
 bool machine_is_accounting(const struct queue_machine *m);
 /* The newest topology index that the group has acted on (topology_sync.h). */
 uint64_t queue_machine_topology_index(const struct queue_machine *m);
+/* The same, or the index of any queue's settings if that is newer. Looks at all queues. */
+uint64_t queue_machine_newest_index(const struct queue_machine *m);
 /* Copies the ledger of the whole group, which includes deleted queues, delayed messages and half messages. */
 void queue_machine_ledger(const struct queue_machine *m, struct ledger_counts *ledger);
 

@@ -71,6 +71,12 @@ void tombstone_confirm(struct queue_machine *m, uint64_t queue)
         destroy(all, LIST_ITEM(all->confirmed.next, struct tombstone, link));
 }
 
+void tombstone_remove(struct queue_machine *m, uint64_t queue)
+{
+    struct tombstone *t = map_u64_get(&m->tombstones.by_queue, queue);
+    if (t) destroy(&m->tombstones, t);
+}
+
 bool tombstone_exists(const struct queue_machine *m, uint64_t queue)
 {
     return map_u64_get(&m->tombstones.by_queue, queue) != NULL;

@@ -30,6 +30,7 @@ void tombstones_clear(struct tombstones *all);
 void tombstone_create(struct queue_machine *m, uint64_t queue, struct inbox *inbox);
 /* The topology no longer has the queue. Does nothing if there is no open tombstone for it. */
 void tombstone_confirm(struct queue_machine *m, uint64_t queue);
+void tombstone_remove(struct queue_machine *m, uint64_t queue); /* if there is one */
 
 bool tombstone_exists(const struct queue_machine *m, uint64_t queue);
 bool tombstone_is_open(const struct queue_machine *m, uint64_t queue);

@@ -2,12 +2,22 @@
 
 #include "node/queue/machine_internal.h"
 
+enum { SYNC_RESUME = 1, SYNC_REWIND = 2 };
+
 void machine_begin_accounting(struct queue_machine *m)
 {
     if (m->accounting) return;
     m->accounting = true;
     m->legacy_number = m->dead_number;
     ledger_reset(m); /* Until now each replica has counted from its own start. */
+    /* A lease may have run out in the outage of the upgrade, and lease.c of the leader can no longer renew it. */
+    for (size_t i = 0; i < m->queue_count; i++) {
+        struct queue *q = m->order[i];
+        if (!q->unused_told || (q->settings.auto_delete && q->had_consumers)) continue;
+        q->unused_told = false;
+        q->used_ms = m->now_ms;
+        timer_set(m, q);
+    }
 }
 
 bool machine_is_accounting(const struct queue_machine *m)
@@ -18,6 +28,14 @@ bool machine_is_accounting(const struct queue_machine *m)
 uint64_t queue_machine_topology_index(const struct queue_machine *m)
 {
     return m->topology_index;
+}
+
+uint64_t queue_machine_newest_index(const struct queue_machine *m)
+{
+    uint64_t newest = m->topology_index;
+    for (size_t i = 0; i < m->queue_count; i++)
+        if (m->order[i]->topology_index > newest) newest = m->order[i]->topology_index;
+    return newest;
 }
 
 void leases_restart(struct queue_machine *m)
@@ -45,19 +63,30 @@ static void resume(struct queue_machine *m, struct queue *q, struct effects *eff
     timer_set(m, q);
 }
 
+/* The meta group has lost changes, so it will use their indexes and queue IDs again. */
+static void rewind_to(struct queue_machine *m, uint64_t topology_index)
+{
+    m->topology_index = topology_index;
+    for (size_t i = 0; i < m->queue_count; i++) m->order[i]->topology_index = 0;
+    tombstones_clear(&m->tombstones);
+}
+
 void command_sync_encode(struct chunk_writer *w, const struct command_sync *c)
 {
     chunk_writer_begin_command(w, 0, COMMAND_SYNC, 9);
     buf_put_le64(&w->bytes, c->topology_index);
-    buf_put_u8(&w->bytes, c->resume);
+    buf_put_u8(&w->bytes, (c->resume ? SYNC_RESUME : 0) | (c->rewind ? SYNC_REWIND : 0));
 }
 
 void sync_apply(struct queue_machine *m, const struct command *command, struct effects *effects)
 {
     struct reader r = reader_of(command->payload);
     struct command_sync c = {.topology_index = reader_le64(&r)};
-    c.resume = reader_u8(&r);
-    if (r.failed || reader_left(&r) || c.topology_index < m->topology_index) return;
+    uint8_t flags = reader_u8(&r);
+    c.resume = flags & SYNC_RESUME;
+    if (r.failed || reader_left(&r)) return;
+    if (flags & SYNC_REWIND) rewind_to(m, c.topology_index);
+    if (c.topology_index < m->topology_index) return;
     m->topology_index = c.topology_index;
     for (size_t i = 0; c.resume && i < m->queue_count; i++)
         if (m->order[i]->suspended) resume(m, m->order[i], effects);

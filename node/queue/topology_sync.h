@@ -17,6 +17,7 @@ struct queue_machine;
 struct command_sync {
     uint64_t topology_index;
     bool resume; /* the meta group has confirmed that this topology is current */
+    bool rewind; /* it is current, but older than one the group has acted on: the meta group was recovered by force */
 };
 void command_sync_encode(struct chunk_writer *w, const struct command_sync *c);
 

@@ -61,6 +61,39 @@ static void a_conditional_delete_that_overtakes_the_creation_wins(void **state)
     assert_int_equal(queue_machine_count(b->queues), 0);
 }
 
+static void a_group_follows_a_topology_that_was_rewound(void **state)
+{
+    struct bench *b = *state;
+    configure_at(b, 50, QUEUE, limited(1));
+    configure_at(b, 51, QUEUE + 1, plain_settings());
+    remove_queue(b, QUEUE + 1, DELETE_IF_EMPTY);
+    sync_to(b, 40, false);
+    assert_int_equal(queue_machine_newest_index(b->queues), 50);
+    command_sync_encode(begin_system(b), &(struct command_sync){.topology_index = 10, .rewind = true});
+    end_system(b);
+    configure_at(b, 11, QUEUE, plain_settings());
+    configure_at(b, 12, QUEUE + 1, plain_settings());
+    fill(b, 2);
+    counts(b, QUEUE, 2, 0);
+    counts(b, QUEUE + 1, 0, 0);
+}
+
+static void a_lease_that_ran_out_during_the_upgrade_restarts(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings s = plain_settings();
+    s.expires_ms = 100;
+    configure(b, QUEUE, s);
+    pass(b, 5000);
+    hears(b, "unused q1");
+    sync_to(b, 1, true);
+    queue_machine_unused(b->queues, &b->effects);
+    pass(b, 99);
+    hears(b, "");
+    pass(b, 1);
+    hears(b, "unused q1");
+}
+
 static void a_lease_restarts_after_an_outage(void **state)
 {
     struct bench *b = *state;
@@ -158,6 +191,8 @@ int main(void)
         BENCH_TEST(older_settings_change_nothing),
         BENCH_TEST(a_declare_does_not_revive_a_conditionally_deleted_queue),
         BENCH_TEST(a_conditional_delete_that_overtakes_the_creation_wins),
+        BENCH_TEST(a_group_follows_a_topology_that_was_rewound),
+        BENCH_TEST(a_lease_that_ran_out_during_the_upgrade_restarts),
         BENCH_TEST(a_lease_restarts_after_an_outage),
         BENCH_TEST(nothing_is_removed_until_the_new_leader_has_confirmed_the_settings),
         BENCH_TEST(a_last_status_check_that_falls_into_an_outage_is_repeated),
