@@ -4,7 +4,6 @@
 #include "base/field_table.h"
 #include "router/exchange_type.h"
 #include "router/members.h"
-#include "router/members.h"
 
 struct exchange_record *exchange_create(struct topology *t, struct vhost *v, const struct exchange *what)
 {

@@ -3,8 +3,8 @@
 #include "node/leader/leader_internal.h"
 
 struct content_read {
-    struct host *host; /* NULL: the reader was closed while the disk was at work */
-    uint64_t number;
+    struct content_reader *reader; /* NULL: it was closed while the disk was at work */
+    struct host *host;
     bool done;
     struct part content; /* a reference; blob is NULL if the read failed */
 };
@@ -15,47 +15,59 @@ static void destroy(struct content_read *read)
     mem_free(read);
 }
 
-/* A failed read is tried again with a later turn: a message is never dropped because it is unreadable. */
+/* A failed read is tried again with a later batch: a message is never dropped because it is unreadable. */
 static void read_done(void *arg, struct part content, const struct err *err)
 {
     struct content_read *read = arg;
-    struct host *h = read->host;
-    read->done = true;
-    if (!h) {
+    if (!read->reader) {
         destroy(read);
-    } else if (content.blob) {
-        read->content = (struct part){blob_ref(content.blob), content.offset, content.size};
-        forward_wake(h);
-    } else {
-        broker_note(h->broker, 0, "store content_unreadable group=%u error=\"%s\"", h->id, err ? err->text : "");
+        return;
     }
+    CHECK(read->reader->running > 0);
+    read->reader->running--;
+    read->done = true;
+    if (!content.blob) {
+        broker_note(read->host->broker, 0, "store content_unreadable group=%u error=\"%s\"", read->host->id,
+                    err ? err->text : "");
+        return;
+    }
+    read->content = (struct part){blob_ref(content.blob), content.offset, content.size};
+    if (!read->reader->running) forward_wake(read->host);
 }
 
-bool content_reader_is_busy(const struct content_reader *r)
+bool content_reader_request(struct content_reader *r, struct host *h, const struct effect *record)
 {
-    return r->read && !r->read->done;
+    if (record->content.blob || map_u64_get(&r->reads, record->number)) return true;
+    if (r->bytes >= forward_bytes_max(h)) return false;
+    struct content_read *read = mem_zalloc(sizeof *read);
+    struct part cached = store_cached(h->store, record->location);
+    *read = (struct content_read){.reader = r, .host = h, .done = cached.blob != NULL};
+    map_u64_set(&r->reads, record->number, read);
+    r->bytes += record->location.size;
+    if (cached.blob) {
+        read->content = (struct part){blob_ref(cached.blob), cached.offset, cached.size};
+        return true;
+    }
+    r->running++;
+    store_fetch(h->store, record->location, read_done, read);
+    return true;
+}
+
+bool content_reader_get(const struct content_reader *r, const struct effect *record, struct slice *content)
+{
+    const struct content_read *read = record->content.blob ? NULL : map_u64_get(&r->reads, record->number);
+    struct part part = read ? read->content : record->content;
+    if (part.blob) *content = part_slice(part);
+    return part.blob != NULL;
 }
 
 void content_reader_close(struct content_reader *r)
 {
-    if (content_reader_is_busy(r)) r->read->host = NULL;
-    else if (r->read) destroy(r->read);
-    r->read = NULL;
-}
-
-bool content_reader_get(struct content_reader *r, struct host *h, const struct effect *record, struct slice *content)
-{
-    struct part part = record->content;
-    if (!part.blob && r->read && r->read->number == record->number) part = r->read->content;
-    if (!part.blob) part = store_cached(h->store, record->location);
-    if (part.blob) {
-        *content = part_slice(part);
-        return true;
+    struct content_read *read;
+    for (size_t at = 0; (read = map_u64_next(&r->reads, &at, &(uint64_t){0}));) {
+        if (read->done) destroy(read);
+        else read->reader = NULL;
     }
-    if (content_reader_is_busy(r)) return false;
-    content_reader_close(r);
-    r->read = mem_zalloc(sizeof *r->read);
-    *r->read = (struct content_read){.host = h, .number = record->number};
-    store_fetch(h->store, record->location, read_done, r->read);
-    return false;
+    map_u64_close(&r->reads);
+    *r = (struct content_reader){0};
 }

@@ -1,20 +1,32 @@
-/* Gets the contents of forwarded messages, which may lie in segments. Thread: the group's shard. */
+/* Reads the contents of a batch of forwarded messages from segments, all at the same time, and holds them.
+ *
+ * Thread: the group's shard. A zeroed reader is empty; content_reader_close() empties it again. */
 #ifndef WARREN_NODE_LEADER_CONTENT_READER_H
 #define WARREN_NODE_LEADER_CONTENT_READER_H
 
+#include "base/map.h"
 #include "node/queue/effect.h"
 
 struct host;
 
-/* Reads one content at a time from a segment. A zeroed struct is idle. */
 struct content_reader {
-    struct content_read *read;
+    struct map_u64 reads; /* by the number of the message */
+    uint64_t bytes;
+    unsigned running;
 };
 
-/* Returns true and sets `content`, borrowed until the next call, if the record's content is in memory. Otherwise begins
- * to read it; the host gets a turn when that is done. */
-bool content_reader_get(struct content_reader *r, struct host *h, const struct effect *record, struct slice *content);
-bool content_reader_is_busy(const struct content_reader *r);
+/* Begins to read the content of the message that `record`, an EFFECT_DEAD_LETTER, describes, unless it is in memory. The
+ * host gets a turn when all reads are done. Returns false, and does nothing, if the reader holds too much already. */
+bool content_reader_request(struct content_reader *r, struct host *h, const struct effect *record);
+
+/* Returns true and sets `content`, which is valid until the reader is closed, if the content is in memory. */
+bool content_reader_get(const struct content_reader *r, const struct effect *record, struct slice *content);
+
+static inline bool content_reader_is_busy(const struct content_reader *r)
+{
+    return r->running > 0;
+}
+
 void content_reader_close(struct content_reader *r);
 
 #endif

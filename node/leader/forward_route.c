@@ -136,14 +136,16 @@ void forward_route_turn(struct host *h)
     effects_clear(records);
     queue_machine_dead_letters(h->queues, 0, forward_window(h), records);
     CHECK(records->count > 0);
-    for (size_t i = 0; i < records->count; i++) {
+    size_t count = 0;
+    while (count < records->count && content_reader_request(&r->reader, h, &records->items[count])) count++;
+    for (size_t i = 0; i < count && !content_reader_is_busy(&r->reader); i++) {
         const struct effect *record = &records->items[i];
-        if (!content_reader_get(&r->reader, h, record, &content)) break;
+        if (!content_reader_get(&r->reader, record, &content)) break;
         if (!decide(h, record, content, records->items[records->count - 1].number)) break;
         r->proposed = record->number;
         r->proposed_ms = h->broker->now_ms;
-        if (i + 1 == records->count) content_reader_close(&r->reader);
         if (h->system.bytes.size >= FORWARD_BYTES_MAX) break;
     }
+    if (!content_reader_is_busy(&r->reader)) content_reader_close(&r->reader);
     effects_clear(records);
 }

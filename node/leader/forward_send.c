@@ -17,6 +17,7 @@ enum {
     BACKOFF_BYTES_PER_MS = 1024, /* A refused batch is written to the target's log, so a large one waits longer. */
     SILENCES_MAX = 3,            /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
     ABANDON_MS = 60000,          /* a deleted queue whose group has had no leader for this long is not asked any more */
+    SHARE_MISSES_MAX = 32,       /* other lanes that are compared in vain before a batch goes without the rest */
     BATCH_OVERHEAD = 256         /* bytes that a batch counts for besides its contents */
 };
 
@@ -209,26 +210,77 @@ static void add_message(struct host *h, const struct sending_lane *lane, const s
     forward_message_close(&message);
 }
 
-/* Ends the batch early at a content that has to be read first. */
-static void fill_batch(struct host *h, const struct sending_lane *lane, struct batch *batch)
+/* Begins to read what the lane's next batch needs from segments. */
+static void request_contents(struct host *h, const struct sending_lane *lane)
 {
-    struct forward_peer *peer = peer_of(h, lane);
-    struct slice details, content;
-    for (uint64_t after = lane->taken; batch->commands.count < lane->batch_max; after = batch->number) {
-        if (peer->bytes + batch->commands.bytes.size >= forward_bytes_max(h)) break;
+    struct slice details;
+    uint64_t after = lane->taken;
+    for (uint32_t count = 0; count < lane->batch_max; count++) {
         effects_clear(&h->answers);
         if (!queue_machine_lane_next(h->queues, lane->target, after, &h->answers, &details)) break;
-        if (!content_reader_get(&peer->reader, h, &h->answers.items[0], &content)) break;
-        add_message(h, lane, &h->answers.items[0], details, content, batch);
+        if (!content_reader_request(&peer_of(h, lane)->reader, h, &h->answers.items[0])) break;
+        after = h->answers.items[0].number;
     }
     effects_clear(&h->answers);
 }
 
-/* Returns false if the lane's first content is being read. A deleted target gets an empty batch: it is only asked what
+/* The batch stays empty while contents are being read. */
+static void fill_batch(struct host *h, const struct sending_lane *lane, struct batch *batch)
+{
+    struct forward_peer *peer = peer_of(h, lane);
+    struct slice details, content;
+    if (!content_reader_is_busy(&peer->reader)) request_contents(h, lane);
+    if (content_reader_is_busy(&peer->reader)) return;
+    for (uint64_t after = lane->taken; batch->commands.count < lane->batch_max; after = batch->number) {
+        if (peer->bytes + batch->commands.bytes.size >= forward_bytes_max(h)) break;
+        effects_clear(&h->answers);
+        if (!queue_machine_lane_next(h->queues, lane->target, after, &h->answers, &details)) break;
+        if (!content_reader_get(&peer->reader, &h->answers.items[0], &content)) break;
+        add_message(h, lane, &h->answers.items[0], details, content, batch);
+    }
+    effects_clear(&h->answers);
+    content_reader_close(&peer->reader);
+}
+
+static void launch(struct host *h, struct sending_lane *lane, uint64_t batch_end, uint64_t bytes, struct buf *targets)
+{
+    struct forward_peer *peer = peer_of(h, lane);
+    CHECK(lane->state == LANE_READY);
+    if (list_empty(&peer->in_flight) && !peer->silences) peer->heard_ms = h->broker->now_ms;
+    lane->state = LANE_IN_FLIGHT;
+    lane->batch_end = batch_end;
+    lane->batch_bytes = bytes + BATCH_OVERHEAD;
+    peer->bytes += lane->batch_bytes;
+    list_remove(&lane->peer_link);
+    list_append(&peer->in_flight, &lane->peer_link);
+    buf_put_le64(targets, lane->target);
+}
+
+/* The queues behind a fanout have equal lanes. One batch serves them all, and the target's group stores it once. */
+static bool may_share(const struct host *h, const struct sending_lane *sent, const struct sending_lane *other)
+{
+    const struct topology *t = h->broker->params.topology;
+    const struct queue_record *a = topology_queue_by_id(t, sent->target), *b = topology_queue_by_id(t, other->target);
+    uint64_t first = queue_machine_lane_after(h->queues, sent->target, sent->taken);
+    if (!sent->batch_end || !a || !b || a->is_log != b->is_log || b->group != other->group) return false;
+    return first == queue_machine_lane_after(h->queues, other->target, other->taken) &&
+           queue_machine_lanes_agree(h->queues, sent->target, other->target, first - 1, sent->batch_end);
+}
+
+static void launch_equal_lanes(struct host *h, const struct sending_lane *sent, struct buf *targets)
+{
+    unsigned misses = 0;
+    LIST_FOR_SAFE(&peer_of(h, sent)->ready, link) {
+        struct sending_lane *other = LIST_ITEM(link, struct sending_lane, peer_link);
+        if (may_share(h, sent, other)) launch(h, other, sent->batch_end, 0, targets);
+        else if (++misses == SHARE_MISSES_MAX) return;
+    }
+}
+
+/* Returns false if the lane's contents are being read. A deleted target gets an empty batch: it is only asked what
  * it had taken. */
 static bool send_batch(struct host *h, struct sending_lane *lane, struct chunk_writer *chunk)
 {
-    struct forward_peer *peer = peer_of(h, lane);
     struct batch batch = {.commands.flags = CHUNK_SPARSE};
     CHECK(lane->state == LANE_READY);
     if (!queue_machine_lane_after(h->queues, lane->target, lane->taken)) {
@@ -238,17 +290,14 @@ static bool send_batch(struct host *h, struct sending_lane *lane, struct chunk_w
     if (!target_is_deleted(h, lane)) {
         fill_batch(h, lane, &batch);
         if (!batch.number) return false;
-        if (!content_reader_is_busy(&peer->reader)) content_reader_close(&peer->reader);
     }
+    struct buf targets = {0};
+    launch(h, lane, batch.number, batch.commands.bytes.size, &targets);
+    launch_equal_lanes(h, lane, &targets);
     if (chunk_writer_empty(chunk)) chunk_writer_begin(chunk, 0, 0, 0);
-    command_forward_encode(chunk, &(struct command_forward){h->id, lane->target, buf_slice(&batch.commands.bytes)});
-    if (list_empty(&peer->in_flight) && !peer->silences) peer->heard_ms = h->broker->now_ms;
-    lane->state = LANE_IN_FLIGHT;
-    lane->batch_end = batch.number;
-    lane->batch_bytes = batch.commands.bytes.size + BATCH_OVERHEAD;
-    peer->bytes += lane->batch_bytes;
-    list_remove(&lane->peer_link);
-    list_append(&peer->in_flight, &lane->peer_link);
+    command_forward_encode(chunk,
+                           &(struct command_forward){h->id, buf_slice(&targets), buf_slice(&batch.commands.bytes)});
+    buf_close(&targets);
     chunk_writer_close(&batch.commands);
     return true;
 }
@@ -355,8 +404,11 @@ uint64_t forward_send_first_open(const struct host *h)
 {
     const struct forward_sending *s = &h->forwarding.sending;
     uint64_t first = UINT64_MAX;
-    for (uint32_t group = 1; s->lanes.count && group < h->broker->params.group_count; group++)
-        first = first_open_in(&s->peers[group].in_flight, first_open_in(&s->peers[group].ready, first));
+    for (uint32_t group = 1; s->lanes.count && group < h->broker->params.group_count; group++) {
+        const struct forward_peer *peer = &s->peers[group];
+        if (!broker_group_is_led(h->broker, group) || peer->silences) continue;
+        first = first_open_in(&peer->in_flight, first_open_in(&peer->ready, first));
+    }
     return first;
 }
 

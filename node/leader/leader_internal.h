@@ -179,6 +179,7 @@ void meta_wait_abandon(struct host *h);
 
 /* settings.c */
 void settings_start(struct host *h);
+void settings_tick(struct host *h);
 void settings_stop(struct host *h);
 void settings_turn(struct host *h);
 /* True if the topology is as new as any that the group has acted on, and its settings are written for all queues. */

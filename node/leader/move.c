@@ -1,6 +1,7 @@
 #include "node/leader/move.h"
 
 #include "node/leader/leader_internal.h"
+#include "node/queue/outbox.h"
 
 enum { MOVE_PENDING_MAX = 2048 /* messages on their way out of a queue; more wait in it */ };
 
@@ -44,7 +45,10 @@ enum mover_state broker_move(struct broker *b, struct mover *mover)
     if (!count_moved(h, mover)) return MOVER_WAITS;
     mover->safe_place = mover->place;
     if (mover->place == MOVE_PLACE_END || mover->stops) return MOVER_DONE;
-    if (stat.dead_letters_pending >= MOVE_PENDING_MAX) return MOVER_WAITS;
+    uint64_t pending = machine_is_accounting(h->queues)
+                           ? queue_machine_backlog_to(h->queues, mover->target, false, MOVE_PENDING_MAX)
+                           : stat.dead_letters_pending;
+    if (pending >= MOVE_PENDING_MAX) return MOVER_WAITS;
     uint64_t next = mover->place;
     size_t count = queue_machine_waiting(h->queues, mover->queue, &next, messages, MOVE_PLACES_MAX), looked = 0;
     mover->proposed.queue = mover->queue;

@@ -138,6 +138,7 @@ void host_tick(struct host *h)
     dead_letter_tick(h);
     if (!h->queues) return;
     forward_tick(h);
+    settings_tick(h);
     if (!h->reconcile_wanted || h->broker->now_ms < h->reconcile_at_ms || !settings_are_current(h)) return;
     h->reconcile_wanted = false;
     delete_gone(h);

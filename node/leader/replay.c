@@ -2,6 +2,7 @@
 
 #include "node/leader/leader_internal.h"
 #include "node/protocol/log_line.h"
+#include "node/queue/outbox.h"
 #include "replication/store/run.h"
 
 enum {
@@ -161,6 +162,12 @@ static enum replayer_state go_on(struct host *h, struct replayer *r)
     return REPLAYER_ON;
 }
 
+static uint64_t copies_pending(const struct host *h, const struct replayer *r)
+{
+    if (!machine_is_accounting(h->queues)) return queue_machine_replays(h->queues);
+    return queue_machine_backlog_to(h->queues, r->target, true, REPLAY_PENDING_MAX);
+}
+
 enum replayer_state broker_replay(struct broker *b, struct replayer *r)
 {
     struct host *h = r->group < b->params.group_count ? b->hosts[r->group] : NULL;
@@ -172,7 +179,7 @@ enum replayer_state broker_replay(struct broker *b, struct replayer *r)
         r->copied = r->end.offset - r->next.offset;
         r->next = r->end;
     }
-    uint64_t pending = r->counts ? 0 : queue_machine_replays(h->queues);
+    uint64_t pending = r->counts ? 0 : copies_pending(h, r);
     if (r->next.offset >= r->end.offset) return pending ? REPLAYER_WAITS : REPLAYER_DONE;
     if (r->stops) return REPLAYER_DONE;
     if (pending >= REPLAY_PENDING_MAX) return REPLAYER_WAITS;

@@ -11,6 +11,7 @@
 
 enum {
     SETTINGS_SLICE = 1024,   /* queues of the topology that a group looks at in one go */
+    META_LOST_MS = 300,      /* longer than the failover after a crash */
     SETTINGS_AGAIN_MS = 3000 /* longer than a change waits for nodes (BROKER_TOPOLOGY_WAIT_MS) */
 };
 
@@ -173,6 +174,16 @@ void settings_start(struct host *h)
     h->resume_wanted = true;
     h->inherited_index = h->queues ? queue_machine_newest_index(h->queues) : 0;
     h->inherited_ticket = 0;
+}
+
+/* A group can keep its leader through an outage of the meta group, in which clients cannot declare its queues. */
+void settings_tick(struct host *h)
+{
+    const struct leader *meta = &h->broker->leaders[0];
+    if (h->resume_wanted || !machine_is_accounting(h->queues) || meta->node) return;
+    if (h->broker->now_ms - meta->lost_ms < META_LOST_MS) return;
+    command_sync_encode(host_system_writer(h), &(struct command_sync){.suspend = true});
+    h->resume_wanted = true;
 }
 
 void settings_stop(struct host *h)

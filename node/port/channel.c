@@ -218,10 +218,26 @@ static void publish_share(void *arg, const struct publish *m, const struct publi
     port_written(p);
 }
 
+static unsigned publish_exempt(struct publishing *publishing, const struct route *route, const struct publish *original)
+{
+    const struct broker_connection *connection = publishing->channel->connection;
+    bool knows_flag = topology_level(connection->broker->params.topology) >= LEVEL_OF_ACCOUNTING;
+    struct amqp_marks marks = *original->marks;
+    struct publish m = *original;
+    m.marks = &marks;
+    if (connection->exemptions & EXEMPT_FROM_SEQUENCES) marks.producer.size = 0;
+    if (connection->exemptions & EXEMPT_FROM_KEYS) {
+        if (knows_flag) m.flags |= ENQUEUE_JUDGED;
+        else marks.key.size = 0;
+    }
+    return publish_shares(route, &m, true, publish_share, publishing);
+}
+
 static unsigned backend_publish(void *self, struct backend_channel *c, const struct route *route,
                                 const struct publish *m, uint64_t tag)
 {
     struct publishing publishing = {c, tag};
+    if (m->marks && !m->half && c->connection->exemptions) return publish_exempt(&publishing, route, m);
     if (!m->half) return publish_shares(route, m, true, publish_share, &publishing);
     CHECK(route->store_count == 1);
     struct route_store store = route->stores[0];
@@ -479,6 +495,11 @@ uint64_t broker_channel_port(const struct broker_connection *c, uint16_t number,
         return p ? p->id : 0;
     }
     return 0;
+}
+
+void broker_connection_exempt(struct broker_connection *c, unsigned exemptions)
+{
+    c->exemptions = (uint8_t)exemptions;
 }
 
 void broker_connection_hide(struct broker_connection *c)

@@ -15,6 +15,9 @@ struct broker_connection *broker_connection_open(struct broker *b);
 /* A hidden connection for one HTTP request. All of them share a token, so they must not declare exclusive queues. */
 struct broker_connection *broker_connection_open_local(struct broker *b);
 void broker_connection_hide(struct broker_connection *c); /* a conversation of this process: its login is not counted */
+/* What a connection's publishes are exempt from, because they only pass on messages that a client has published. */
+enum dedup_exemption { EXEMPT_FROM_SEQUENCES = 1, EXEMPT_FROM_KEYS = 2 };
+void broker_connection_exempt(struct broker_connection *c, unsigned exemptions);
 const struct backend *broker_connection_backend(struct broker_connection *c);
 void broker_connection_attach(struct broker_connection *c, struct session *session, void (*touched)(void *arg),
                               void *arg);                  /* touched: the session got an event */

@@ -16,7 +16,8 @@ void port_settle(struct port *p, uint8_t outcome, uint64_t first, uint64_t last,
     p->settles_waiting += last - first + 1;
     p->patient =
         alone && outcome == SETTLE_ACK && p->settles_waiting <= spare && p->settles_waiting <= PATIENT_SETTLES_MAX;
-    if (first <= p->prompt_up_to) port_send_now(p); /* The next publish may need the deduplication key. */
+    /* The next publish may need the deduplication key. A chunk with other commands may be a transaction's. */
+    if (alone && first <= p->prompt_up_to) port_send_now(p);
     else port_written(p);
 }
 

@@ -90,7 +90,9 @@ enum {
     ENQUEUE_MANY = 8,         /* as many queues as there are; a program of level 1 refuses it */
     /* Only in COMMAND_FORWARD, where ENQUEUE_WHOLE means that the message waits while its queue is full. */
     ENQUEUE_WAITS = 16,       /* as ENQUEUE_WHOLE, unless the queue dead-letters what it rejects */
+    /* From level 5 on */
     ENQUEUE_JUDGED = 32,      /* it has been in a queue before, so its key does not make it a duplicate */
+    ENQUEUE_WITH_ACKS = 64,   /* of a transaction whose acks follow: a key that its port holds unacked is free */
     ENQUEUE_QUEUES_MAX = 4096 /* queues of one group in one command, without that flag */
 };
 

@@ -198,6 +198,19 @@ static bool is_closed(const struct queue *q, const struct machine_port *port)
     return q->settings.publishes_paused && port && port_id_node(port->base.id) != PORT_NODE_GROUP;
 }
 
+/* A transaction publishes before it acks, so the message that it replaces still holds the key. */
+static void release_own_key(struct queue *q, struct machine_port *port, const struct command_enqueue *c)
+{
+    bool keyed = q->dedup && (c->flags & ENQUEUE_MARKED) && c->marks.key.data;
+    const struct recall_entry *holder = keyed ? recall_find(&q->dedup->held, c->marks.key) : NULL;
+    const struct unacked_item *item;
+    for (uint64_t dseq = 0; holder && (item = unacked_next(port, &dseq));) {
+        if (item->queue != q->id || dedup_place(item->level, item->number) != holder->value) continue;
+        dedup_gone(q->dedup, holder->value);
+        return;
+    }
+}
+
 void enqueue(struct queue_machine *m, struct machine_port *port, const struct command *command, struct part chunk,
              struct effects *effects)
 {
@@ -208,7 +221,7 @@ void enqueue(struct queue_machine *m, struct machine_port *port, const struct co
         return;
     }
     struct stored content = content_in(chunk, &c, &parsed);
-    c.flags &= (uint8_t)~ENQUEUE_JUDGED;
+    if (!m->accounting) c.flags &= (uint8_t) ~(ENQUEUE_JUDGED | ENQUEUE_WITH_ACKS); /* as older replicas do */
     bool refused = false;
     if (command->payload.size <= SMALL_MESSAGE_MAX) m->small_bytes += command->payload.size;
     if ((c.flags & ENQUEUE_WHOLE) && !all_would_take(m, &c, content.body)) {
@@ -220,6 +233,7 @@ void enqueue(struct queue_machine *m, struct machine_port *port, const struct co
     struct reader ids = reader_of(c.queue_ids);
     for (uint32_t i = 0; i < c.queue_count; i++) {
         struct queue *q = queue_find(m, reader_le64(&ids));
+        if (q && port && (c.flags & ENQUEUE_WITH_ACKS)) release_own_key(q, port, &c);
         refused |= !q || is_closed(q, port) || !put_or_refuse(m, q, &c, &content, is_windowed(&c, i), effects);
     }
     if (refused && port) port_table_refuse(&port->base, command->number, effects);

@@ -5,6 +5,8 @@
 
 #include "node/queue/machine_internal.h"
 
+enum { LEASE_LATE_MS = 100, LEASE_GRACE_FACTOR = 4 };
+
 /* Equal times in the order of queues: the same on every replica, whatever its heap went through. */
 static bool before(const void *left, const void *right)
 {
@@ -88,7 +90,14 @@ static void expire_messages(struct queue_machine *m, struct queue *q, size_t *bu
 
 static void expire_queue(struct queue_machine *m, struct queue *q, struct effects *effects)
 {
-    if (unused_until(q) > m->now_ms) return;
+    uint64_t until = unused_until(q);
+    if (until > m->now_ms) return;
+    if (m->accounting && !q->claimed && m->now_ms - until > LEASE_LATE_MS) {
+        /* The group was not running, so a client's renewal may be waiting. The longer the pause, the more it gets. */
+        uint64_t grace_ms = least(LEASE_GRACE_FACTOR * (m->now_ms - until), (uint64_t)q->settings.expires_ms);
+        q->used_ms += m->now_ms + grace_ms - until;
+        if (grace_ms) return;
+    }
     q->unused_told = true;
     if (effects) effects_add(effects, EFFECT_QUEUE_UNUSED, 0)->queue = q->id;
 }

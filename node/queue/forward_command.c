@@ -57,9 +57,10 @@ bool forward_destination_next(struct reader *r, struct forward_destination *d)
 
 void command_forward_encode(struct chunk_writer *w, const struct command_forward *c)
 {
-    chunk_writer_begin_command(w, 0, COMMAND_FORWARD, 12 + c->batch.size);
+    chunk_writer_begin_command(w, 0, COMMAND_FORWARD,
+                               4 + buf_varint_size(c->targets.size) + c->targets.size + c->batch.size);
     buf_put_le32(&w->bytes, c->source);
-    buf_put_le64(&w->bytes, c->target);
+    buf_put_counted(&w->bytes, c->targets);
     buf_put_slice(&w->bytes, c->batch);
 }
 
@@ -67,9 +68,9 @@ bool command_forward_decode(struct slice payload, struct command_forward *c)
 {
     struct reader r = reader_of(payload);
     c->source = reader_le32(&r);
-    c->target = reader_le64(&r);
+    c->targets = reader_counted(&r);
     c->batch = reader_bytes(&r, reader_left(&r));
-    return !r.failed && c->target;
+    return !r.failed && c->targets.size && c->targets.size % sizeof(uint64_t) == 0;
 }
 
 bool forward_batch_next(struct reader *r, struct command *command)

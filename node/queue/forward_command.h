@@ -33,11 +33,11 @@ void forward_destination_put(struct buf *destinations, const struct forward_dest
 /* Returns false at the end, and if `r` fails. */
 bool forward_destination_next(struct reader *r, struct forward_destination *d);
 
-/* --- COMMAND_FORWARD: consecutive messages of one lane arrive in the target's group --- */
+/* --- COMMAND_FORWARD: consecutive messages of one lane, or of several equal ones, arrive in the target's group --- */
 
 struct command_forward {
-    uint32_t source; /* Raft group */
-    uint64_t target;
+    uint32_t source;      /* Raft group */
+    struct slice targets; /* le64 each; at least one */
     /* ENQUEUE commands as in a sparse chunk, with rising numbers. An empty batch only asks for the target's state. */
     struct slice batch;
 };

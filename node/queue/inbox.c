@@ -49,20 +49,27 @@ static uint64_t last_number(struct slice batch)
     return number;
 }
 
+static void receive(struct queue_machine *m, uint64_t target, const struct command_forward *c, struct part chunk,
+                    struct effects *effects)
+{
+    bool to_exchanges = target & FORWARD_TO_EXCHANGES;
+    struct queue *q = to_exchanges ? NULL : queue_find(m, target);
+    struct inbox *inbox = to_exchanges ? &m->exchange_inbox : q ? &q->inbox : tombstone_inbox(m, target);
+    enum forward_status status = to_exchanges || q ? take_batch(m, q, inbox, c, chunk, effects) : FORWARD_MISSING;
+    if (!effects) return;
+    struct effect *e = effects_add(effects, EFFECT_FORWARDED, port_id_of_group(c->source));
+    e->code = (uint8_t)status;
+    e->queue = target;
+    e->number = taken_from(inbox, c->source);
+    e->a = last_number(c->batch);
+}
+
 void inbox_receive(struct queue_machine *m, const struct command *command, struct part chunk, struct effects *effects)
 {
     struct command_forward c;
     if (!command_forward_decode(command->payload, &c)) return;
-    bool to_exchanges = c.target & FORWARD_TO_EXCHANGES;
-    struct queue *q = to_exchanges ? NULL : queue_find(m, c.target);
-    struct inbox *inbox = to_exchanges ? &m->exchange_inbox : q ? &q->inbox : tombstone_inbox(m, c.target);
-    enum forward_status status = to_exchanges || q ? take_batch(m, q, inbox, &c, chunk, effects) : FORWARD_MISSING;
-    if (!effects) return;
-    struct effect *e = effects_add(effects, EFFECT_FORWARDED, port_id_of_group(c.source));
-    e->code = (uint8_t)status;
-    e->queue = c.target;
-    e->number = taken_from(inbox, c.source);
-    e->a = last_number(c.batch);
+    struct reader targets = reader_of(c.targets);
+    while (reader_left(&targets)) receive(m, reader_le64(&targets), &c, chunk, effects);
 }
 
 void inbox_encode(const struct inbox *inbox, struct buf *b)

@@ -20,7 +20,8 @@ struct inbox {
 
 void inbox_close(struct inbox *inbox);
 
-/* Applies COMMAND_FORWARD and replies with EFFECT_FORWARDED. The messages borrow their contents from `chunk`. */
+/* Applies COMMAND_FORWARD and replies with an EFFECT_FORWARDED for each target.
+ * The messages borrow their contents from `chunk`. */
 void inbox_receive(struct queue_machine *m, const struct command *command, struct part chunk, struct effects *effects);
 
 void inbox_encode(const struct inbox *inbox, struct buf *b);

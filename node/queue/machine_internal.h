@@ -141,6 +141,11 @@ static inline bool record_is_message(const struct dead_letter_record *d)
     return d->reason != DEAD_QUESTION && d->reason != DEAD_OUTCOME;
 }
 
+static inline bool record_is_copy(const struct dead_letter_record *d) /* made by a replay */
+{
+    return d->reason == DEAD_MOVED && !d->queue;
+}
+
 /* The last dead-letter settings of a queue that has lost them while messages were pending (former_route.c). */
 struct former_route {
     uint64_t queue;

@@ -45,6 +45,7 @@ static void lane_append(struct outbox *o, const struct forward_destination *to, 
     details.data = details.size ? (const uint8_t *)mem_strndup((const char *)details.data, details.size) : NULL;
     lane->end++;
     *item_at(lane, lane->end - 1) = (struct lane_item){d, details};
+    lane->copies += record_is_copy(d);
     d->lanes++;
 }
 
@@ -53,6 +54,7 @@ static struct dead_letter_record *lane_pop(struct lane *lane)
     struct lane_item *item = item_at(lane, lane->head);
     CHECK(item->record->lanes > 0);
     mem_free((void *)item->details.data);
+    lane->copies -= record_is_copy(item->record);
     item->record->lanes--;
     lane->head++;
     return item->record;
@@ -171,6 +173,28 @@ uint64_t queue_machine_lane_after(const struct queue_machine *m, uint64_t target
 {
     const struct lane_item *item = item_after(m, target, after);
     return item ? item->record->number : 0;
+}
+
+bool queue_machine_lanes_agree(const struct queue_machine *m, uint64_t target, uint64_t other, uint64_t after,
+                               uint64_t last)
+{
+    while (after < last) {
+        const struct lane_item *a = item_after(m, target, after), *b = item_after(m, other, after);
+        if (!a || !b || a->record != b->record || !slice_equal(a->details, b->details)) return false;
+        after = a->record->number;
+    }
+    return true;
+}
+
+uint64_t queue_machine_backlog_to(const struct queue_machine *m, uint64_t target, bool copies, uint64_t enough)
+{
+    const struct lane *lane = map_u64_get(&m->outbox.lanes, target);
+    uint64_t count = !lane ? 0 : copies ? lane->copies : lane->end - lane->head, looked = 0;
+    LIST_FOR(&m->dead, link) {
+        if (++looked >= enough) return enough; /* Routing has to catch up first. */
+        count += !copies || record_is_copy(LIST_ITEM(link, struct dead_letter_record, link));
+    }
+    return count;
 }
 
 bool queue_machine_lane_next(const struct queue_machine *m, uint64_t target, uint64_t after, struct effects *effects,

@@ -26,6 +26,7 @@ struct lane {
     struct lane_item *items; /* circular */
     size_t capacity;
     uint64_t head, end;
+    uint64_t copies;  /* items that a replay has made */
     struct list link; /* outbox.lane_order */
 };
 
@@ -54,6 +55,14 @@ void queue_machine_lanes(const struct queue_machine *m, struct effects *effects)
 
 /* Returns the number of the first message in the target's lane that is above `after`, or 0 if there is none. */
 uint64_t queue_machine_lane_after(const struct queue_machine *m, uint64_t target, uint64_t after);
+
+/* Returns true if two lanes have the same messages, with the same details, above `after` and up to `last`. */
+bool queue_machine_lanes_agree(const struct queue_machine *m, uint64_t target, uint64_t other, uint64_t after,
+                               uint64_t last);
+
+/* Counts the messages that are on their way to `target` or may yet be routed there. With `copies`, only replayed ones.
+ * Returns `enough` while that many messages are unrouted. */
+uint64_t queue_machine_backlog_to(const struct queue_machine *m, uint64_t target, bool copies, uint64_t enough);
 
 /* Adds an EFFECT_DEAD_LETTER for the first message in the target's lane whose number is above `after`, and sets
  * `details`, which is valid until the next apply. Returns false if there is no such message. */

@@ -67,21 +67,7 @@ uint64_t queue_machine_replayed(const struct queue_machine *m, uint64_t queue, s
     return e ? e->value + 1 : 0;
 }
 
-static bool is_copy(const struct dead_letter_record *d)
-{
-    return d->reason == DEAD_MOVED && !d->queue;
-}
-
-static uint64_t copies_in(const struct list *records)
-{
-    uint64_t count = 0;
-    LIST_FOR(records, link) count += is_copy(LIST_ITEM(link, struct dead_letter_record, link));
-    return count;
-}
-
 uint64_t queue_machine_replays(const struct queue_machine *m)
 {
-    uint64_t count = copies_in(&m->dead) + copies_in(&m->outbox.routed);
-    for (size_t i = 0; i < m->postponed_count; i++) count += is_copy(m->postponed[i]);
-    return count;
+    return dead_letters_from(m, 0);
 }

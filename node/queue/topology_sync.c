@@ -2,7 +2,7 @@
 
 #include "node/queue/machine_internal.h"
 
-enum { SYNC_RESUME = 1, SYNC_REWIND = 2 };
+enum { SYNC_RESUME = 1, SYNC_REWIND = 2, SYNC_SUSPEND = 4 };
 
 void machine_begin_accounting(struct queue_machine *m)
 {
@@ -44,13 +44,17 @@ void leases_restart(struct queue_machine *m)
     halves_restart_last_checks(m);
 }
 
+static void suspend(struct queue_machine *m)
+{
+    for (size_t i = 0; i < m->queue_count; i++) m->order[i]->suspended = true;
+    leases_restart(m);
+}
+
 void sync_note_term(struct queue_machine *m, uint64_t term)
 {
     bool new_leader = term != m->term;
     m->term = term;
-    if (!new_leader || !m->accounting) return;
-    for (size_t i = 0; i < m->queue_count; i++) m->order[i]->suspended = true;
-    leases_restart(m);
+    if (new_leader && m->accounting) suspend(m);
 }
 
 /* Catches up with the removals that were suspended. Expired messages follow with the timers of the same entry. */
@@ -75,7 +79,8 @@ void command_sync_encode(struct chunk_writer *w, const struct command_sync *c)
 {
     chunk_writer_begin_command(w, 0, COMMAND_SYNC, 9);
     buf_put_le64(&w->bytes, c->topology_index);
-    buf_put_u8(&w->bytes, (c->resume ? SYNC_RESUME : 0) | (c->rewind ? SYNC_REWIND : 0));
+    buf_put_u8(&w->bytes,
+               (c->resume ? SYNC_RESUME : 0) | (c->rewind ? SYNC_REWIND : 0) | (c->suspend ? SYNC_SUSPEND : 0));
 }
 
 void sync_apply(struct queue_machine *m, const struct command *command, struct effects *effects)
@@ -85,6 +90,7 @@ void sync_apply(struct queue_machine *m, const struct command *command, struct e
     uint8_t flags = reader_u8(&r);
     c.resume = flags & SYNC_RESUME;
     if (r.failed || reader_left(&r)) return;
+    if (flags & SYNC_SUSPEND) suspend(m);
     if (flags & SYNC_REWIND) rewind_to(m, c.topology_index);
     if (c.topology_index < m->topology_index) return;
     m->topology_index = c.topology_index;

@@ -16,8 +16,9 @@ struct queue_machine;
 /* COMMAND_SYNC: the settings of all queues are those of the topology at `topology_index`. */
 struct command_sync {
     uint64_t topology_index;
-    bool resume; /* the meta group has confirmed that this topology is current */
-    bool rewind; /* it is current, but older than one the group has acted on: the meta group was recovered by force */
+    bool resume;  /* the meta group has confirmed that this topology is current */
+    bool suspend; /* the leader has lost the meta group */
+    bool rewind;  /* it is current, but older than one the group has acted on: the meta group was recovered by force */
 };
 void command_sync_encode(struct chunk_writer *w, const struct command_sync *c);
 

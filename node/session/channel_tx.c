@@ -204,6 +204,7 @@ static void send_publishes(struct channel *ch, struct map_u64 *groups)
         forget_deleted_queues(ch, &p->route);
         for (size_t i = 0; i < p->route.count; i++) map_u64_set(groups, p->route.targets[i].group, ch);
         for (size_t i = 0; i < p->route.store_count; i++) map_u64_set(groups, p->route.stores[i].group, ch);
+        if (ch->tx.settle_count && p->message.publish.marks) p->message.publish.flags |= ENQUEUE_WITH_ACKS;
         channel_publish_send(ch, &p->message);
         drop_publish(p);
     }

@@ -28,6 +28,7 @@ struct connection {
     bool over_high_water;
     uint8_t speaks; /* enum shard_speaks */
     bool hidden;    /* a conversation of this process: neither listed nor counted */
+    uint8_t exemptions; /* of that link: enum dedup_exemption */
     bool trusted;   /* the local end of a link between clusters */
     bool ended;     /* the socket broke or was told to close */
     bool closing;   /* net_socket_close() was called */
@@ -220,6 +221,7 @@ static void on_opened(void *self)
     snprintf(peer, sizeof peer, "%s -> %s", net_socket_peer(c->socket), net_socket_local(c->socket));
     c->broker = broker_connection_open(shard_broker(s));
     if (c->hidden) broker_connection_hide(c->broker);
+    broker_connection_exempt(c->broker, c->exemptions);
     if (c->actor) broker_connection_set_actor(c->broker, &c->actor->actor);
     c->session = create_session(c, peer);
     if (net_socket_is_secure(c->socket)) connection_secure(s, c->session, net_socket_tls(c->socket));
@@ -260,12 +262,13 @@ void connection_open(struct shard *s, int fd, unsigned listener)
     open_connection(s, fd, &s->settings->entrances[listener], false);
 }
 
-void shard_open_link(struct shard *s, int fd, struct slice owner)
+void shard_open_link(struct shard *s, int fd, struct slice owner, unsigned exemptions)
 {
     static const struct net_entrance plain;
     struct connection *c = open_connection(s, fd, &plain, true);
     if (c) {
         c->trusted = true;
+        c->exemptions = (uint8_t)exemptions;
         buf_set(&c->owner, owner);
         c->actor = audit_event_create("", &(struct audit_actor){.user = owner, .protocol = "link"}, false);
     }

@@ -69,7 +69,7 @@ class Streams:
         arguments = " ".join(f"{name}={self.pick(WRONG if self.chance(10) else STREAM_ARGUMENTS[name])}" for name in chosen)
         name = "" if self.chance(4) else self.pick(STREAMS)
         if is_new:
-            self.send(f'queue.delete queue="{name or STREAMS[0]}"' + self.bits(if_unused=20, if_empty=20))
+            self.send(f'queue.delete queue="{name or STREAMS[0]}"' + self.bits(if_unused=20, nowait=0))
         self.send(f'queue.declare queue="{name}" arguments={{{KIND} {arguments}}}'
                   + ("" if self.chance(7) else " durable") + self.bits(passive=10, exclusive=4, auto_delete=4, nowait=4))
 
@@ -121,7 +121,7 @@ class Streams:
         name = self.stream()
         self.send(self.pick([f'basic.get queue="{name}"', f'basic.get queue="{name}" no-ack', f'queue.purge queue="{name}"',
                              f'queue.declare queue="{name}" passive', f'queue.declare queue="{name}" passive durable arguments={{{KIND}}}',
-                             f'queue.delete queue="{name}"', f'queue.delete queue="{name}" if-empty',
+                             f'queue.delete queue="{name}"', f'queue.delete queue="{name}" if-unused',
                              f'queue.unbind queue="{name}" exchange="~x1" routing-key="a"',
                              f'queue.bind queue="{name}" exchange="~x1" routing-key="a"']))
 

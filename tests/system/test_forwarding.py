@@ -181,3 +181,59 @@ def test_refused_dead_letters_survive_a_stale_leader():
         with kit.connected(leader) as connection:
             kit.check_equal(kit.bodies_of(kit.consume(connection, target, len(bodies))), bodies, "the dead letters")
             kit.check_equal(kit.get(connection, target), None, "one more dead letter")
+
+
+def test_a_shovel_within_a_vhost_is_a_move():
+    """A local shovel brings messages back to a queue that has seen their producer sequences and keys"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, "failed")
+        kit.declare(connection, "work",
+                    arguments={**dead_letters_to("failed"), "x-message-deduplication": True, "x-cache-size": 100})
+        publish_in_sequence(connection, "work", lambda number: {"x-deduplication-header": number})
+        reject(connection, "work", 5)
+        wait_for_messages(connection, "failed", 5)
+        shovel = {"src-uri": "amqp://", "src-queue": "failed", "dest-uri": "amqp://", "dest-queue": "work"}
+        Api(cluster.nodes[0]).put("/parameters/shovel/%2F/retry", {"value": shovel})
+        wait_for_messages(connection, "work", 5)
+
+
+def test_a_transaction_replaces_a_key():
+    """A transaction that acks a message and publishes its deduplication key again leaves the new message"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        key = {"x-deduplication-header": "refresh"}
+        kit.declare(connection, "work", arguments={"x-message-deduplication": True})
+        kit.publish(connection, "work", [b"old"], headers=key)
+        with kit.connected(cluster.nodes[0]) as worker:
+            worker.call(1, "tx.select")
+            worker.send(1, "basic.ack", delivery_tag=kit.get(worker, "work", no_ack=False).fields["delivery_tag"])
+            worker.publish(1, "", "work", b"new", headers=key)
+            worker.call(1, "tx.commit")
+        kit.check_equal(kit.bodies_of(kit.consume(connection, "work", 1)), [b"new"], "the queue after the commit")
+
+
+def test_a_full_target_delays_no_other_move():
+    """While thousands of dead letters wait for a full queue, messages of the same source move to another queue"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, "full", arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+        kit.declare(connection, "source", arguments=dead_letters_to("full"))
+        kit.declare(connection, "parked")
+        kit.publish(connection, "source", kit.numbered(2500), expiration="0")
+        kit.publish(connection, "source", kit.numbered(5))
+        Api(cluster.nodes[0]).post("/queues/%2F/source/actions", {"action": "move", "to": "parked"})
+        wait_for_messages(connection, "parked", 5)
+
+
+def test_a_forwarded_fanout_is_written_once():
+    """A delayed message for 200 queues of one group takes the disk space of a few copies"""
+    with kit.cluster(nodes=1, settings={"cluster.groups": 1}) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        def written():
+            with open(f"/proc/{cluster.nodes[0].process.pid()}/io") as counters:
+                return next(int(line.split()[1]) for line in counters if line.startswith("wchar"))
+
+        for number in range(200):
+            declare_delayed_exchange(connection, "later", f"q{number}")
+        before = written()
+        kit.publish(connection, "", [bytes(1 << 20)], "later", headers={"x-delay": 1})
+        for number in range(200):
+            wait_for_messages(connection, f"q{number}", 1)
+        kit.check(written() - before < 100 << 20, f"{written() - before} bytes were written")

@@ -5,6 +5,7 @@ import pathlib
 import subprocess
 import sys
 import tarfile
+import time
 from collections.abc import Iterator
 
 import kit
@@ -164,3 +165,23 @@ def test_rolling_upgrade_from_the_last_release() -> None:
         print({target: len(bodies) for target, bodies in load.confirmed.items()})
         kit.check_equal(load.missing(), {}, "confirmed messages that did not arrive")
         kit.check(all(len(bodies) > 50 for bodies in load.confirmed.values()), "hardly any forwarding load")
+
+
+@kit.limit(600)
+@kit.heavy
+def test_the_outage_of_an_upgrade_expires_no_queue() -> None:
+    """A single node is down for longer than x-expires while it is upgraded: the queue and its messages stay"""
+    with places.prepared_cluster(nodes=1, binary=str(released_program(LAST_RELEASE))) as cluster, kit.explained(cluster):
+        node = cluster.nodes[0]
+        kit.start(cluster, node)
+        with kit.connected(node) as connection:
+            kit.declare(connection, "leased", arguments={"x-expires": 4000})
+            kit.publish(connection, "leased", kit.numbered(20))
+        kit.terminate(node)
+        time.sleep(4)  # The outage itself: there is no condition to wait for.
+        cluster.binary = str(kit.binary())
+        kit.start(cluster, node)
+        with kit.connected(node) as connection:
+            got = kit.consume(connection, "leased", 20)
+        kit.check_equal(kit.bodies_of(got), kit.numbered(20), "the messages")
+        kit.check(not any(event.fields["redelivered"] for event in got), "renewing the lease counted as a delivery")

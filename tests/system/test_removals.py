@@ -2,6 +2,7 @@
 
 import contextlib
 import signal
+import subprocess
 import time
 
 import kit
@@ -134,3 +135,31 @@ def test_a_new_cluster_groups_messages_as_soon_as_it_is_ready():
                 kit.publish(first, "changes", [body], headers={"customer": customer})
             held = [kit.get(connection, "changes", no_ack=False).body for connection in (first, second)]
             kit.check_equal(held, [b"ann 1", b"bob 1"], "what two clients hold at once")
+
+
+def force(cluster, node, group):
+    subprocess.run([cluster.binary, "--config", str(node.dir / "warren.conf"), "--force-lost-majority",
+                    "confirmed messages may be lost", "--groups", str(group)], capture_output=True, check=True)
+
+
+def test_a_queue_group_follows_a_meta_group_that_lost_changes():
+    """The meta group is recovered by force from a replica that is behind the queue group's: dead letters flow again"""
+    with kit.cluster(settings={"cluster.groups": 1}) as cluster:
+        ahead, lost, behind = cluster.nodes
+        with kit.connected(ahead) as connection:
+            kit.declare(connection, "failed")
+            kit.declare(connection, "work", arguments=dead_letters_to("failed"))
+            kit.terminate(behind)
+            kit.declare(connection, "full", arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+            for number in range(30):
+                kit.declare(connection, f"forgotten{number}", arguments=dead_letters_to("full"))
+            kit.publish(connection, "forgotten0", kit.numbered(3), expiration="0")
+            wait_for_messages(connection, "full", 1)
+        kit.kill(ahead, lost)
+        force(cluster, behind, 0)
+        force(cluster, ahead, 1)
+        kit.start(cluster, behind, ahead)
+        with kit.connected(behind) as connection:
+            kit.publish(connection, "work", [b"dead"], expiration="0")
+            wait_for_messages(connection, "failed", 1)
+        kit.check("topology_rewound" in kit.read_log(ahead), "the log does not mention the lost changes")

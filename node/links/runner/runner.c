@@ -19,20 +19,21 @@
 struct local_end {
     int fd;
     const char *owner;
+    unsigned exemptions;
 };
 
 static void open_fd(struct shard *s, void *arg)
 {
     const struct local_end *end = arg;
-    shard_open_link(s, end->fd, slice_str(end->owner));
+    shard_open_link(s, end->fd, slice_str(end->owner), end->exemptions);
 }
 
-static void on_local(void *self, int fd, const char *owner)
+static void on_local(void *self, int fd, const char *owner, unsigned exemptions)
 {
     struct runner *r = self;
     uint16_t to = r->next_shard;
     r->next_shard = (uint16_t)((to + 1) % r->settings->shard_count);
-    shard_call_any(node_shard(r->node, to), open_fd, &(struct local_end){fd, owner});
+    shard_call_any(node_shard(r->node, to), open_fd, &(struct local_end){fd, owner, exemptions});
 }
 
 static void report_state(struct runner *r, const struct plan_item *item, const char *state, const char *reason)

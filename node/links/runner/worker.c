@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "node/links/shovel/shovel.h"
+#include "node/port/connections.h"
 #include "replication/sys/loop.h"
 #include "router/json.h"
 #include "router/link_owner.h"
@@ -44,10 +45,28 @@ static void on_moved(void *self)
     turn(self);
 }
 
+static bool all_are_local(const struct json_uris *uris, const char *vhost)
+{
+    for (size_t i = 0; i < uris->count; i++)
+        if (!uris->uris[i].local || strcmp(uris->uris[i].vhost, vhost) != 0) return false;
+    return true;
+}
+
+/* A shovel out of a queue that stays within one vhost is a move, and deduplication has applied to its messages before.
+ * Keys still count where the shovel asks for that. */
+static unsigned exemptions_of(const struct worker *w)
+{
+    const struct shovel_definition *d = w->shovel ? shovel_definition(w->shovel) : NULL;
+    if (!d || !d->src_queue || !d->src_uris.count) return 0;
+    const char *vhost = d->src_uris.uris[0].vhost;
+    if (!all_are_local(&d->src_uris, vhost) || !all_are_local(&d->dest_uris, vhost)) return 0;
+    return d->add_deduplication ? EXEMPT_FROM_SEQUENCES : EXEMPT_FROM_SEQUENCES | EXEMPT_FROM_KEYS;
+}
+
 static void on_local(void *self, int fd)
 {
     struct worker *w = self;
-    w->host->local(w->host->self, fd, w->owner);
+    w->host->local(w->host->self, fd, w->owner, exemptions_of(w));
 }
 
 static void on_connect(void *self, enum bridge_side side, struct client *client, const struct client_uri *uri)

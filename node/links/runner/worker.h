@@ -18,8 +18,9 @@ struct worker_host {
     struct uv_loop_s *loop;
     const char *cluster_name;
     void *self;
-    /* As transport_host.local. The connection has the permissions of `owner`; empty: those of the node. */
-    void (*local)(void *self, int fd, const char *owner);
+    /* As transport_host.local. The connection has the permissions of `owner`; empty: those of the node.
+     * `exemptions` has bits of enum dedup_exemption. */
+    void (*local)(void *self, int fd, const char *owner, unsigned exemptions);
     /* A change of state, for the log. `reason` is NULL if there is none. */
     void (*note)(void *self, const struct worker *w, bool bad, const char *state, const char *reason);
 };

@@ -12,6 +12,7 @@ struct reply {
 static struct reply forward(struct bench *b, uint64_t first, uint64_t last, uint8_t flags)
 {
     struct chunk_writer batch = {.flags = CHUNK_SPARSE};
+    uint64_t target = TARGET;
     for (uint64_t number = first; number <= last; number++) {
         char body[24];
         snprintf(body, sizeof body, "%llu", (unsigned long long)number);
@@ -19,7 +20,8 @@ static struct reply forward(struct bench *b, uint64_t first, uint64_t last, uint
         command_enqueue_marked_encode(&batch, number, flags, 0, UINT64_MAX, &(uint64_t){TARGET}, 1,
                                       &(struct enqueue_marks){.key = slice_str("key")}, &content);
     }
-    command_forward_encode(begin_system(b), &(struct command_forward){SOURCE_GROUP, TARGET, buf_slice(&batch.bytes)});
+    command_forward_encode(begin_system(b), &(struct command_forward){SOURCE_GROUP, slice_of(&target, sizeof target),
+                                                                      buf_slice(&batch.bytes)});
     chunk_writer_close(&batch);
     end_system(b);
     const struct effect *e = &b->effects.items[b->effects.count - 1];

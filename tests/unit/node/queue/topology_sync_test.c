@@ -113,6 +113,33 @@ static void a_lease_restarts_after_an_outage(void **state)
     hears(b, "1:not-found");
 }
 
+static void a_lease_that_ends_while_the_process_is_frozen_is_extended(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings s = plain_settings();
+    s.expires_ms = 1000;
+    configure_at(b, 1, QUEUE, s);
+    pass(b, 1500);
+    hears(b, "");
+    pass(b, 1000);
+    hears(b, "unused q1");
+}
+
+static void a_lease_does_not_run_while_the_meta_group_is_lost(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings s = plain_settings();
+    s.expires_ms = 1000;
+    configure_at(b, 1, QUEUE, s);
+    command_sync_encode(begin_system(b), &(struct command_sync){.suspend = true});
+    end_system(b);
+    pass(b, 1000);
+    hears(b, "");
+    sync_to(b, 1, true);
+    pass(b, 1000);
+    hears(b, "unused q1");
+}
+
 static void nothing_is_removed_until_the_new_leader_has_confirmed_the_settings(void **state)
 {
     struct bench *b = *state;
@@ -194,6 +221,8 @@ int main(void)
         BENCH_TEST(a_group_follows_a_topology_that_was_rewound),
         BENCH_TEST(a_lease_that_ran_out_during_the_upgrade_restarts),
         BENCH_TEST(a_lease_restarts_after_an_outage),
+        BENCH_TEST(a_lease_that_ends_while_the_process_is_frozen_is_extended),
+        BENCH_TEST(a_lease_does_not_run_while_the_meta_group_is_lost),
         BENCH_TEST(nothing_is_removed_until_the_new_leader_has_confirmed_the_settings),
         BENCH_TEST(a_last_status_check_that_falls_into_an_outage_is_repeated),
         BENCH_TEST(delayed_messages_are_deleted_with_their_exchange),
