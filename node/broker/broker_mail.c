@@ -17,7 +17,9 @@ void broker_take_read(struct broker *b, struct mail *m)
     bool here = m->group < b->params.group_count && shard_of_group(b, m->group) == b->params.shard;
     uint8_t leader = here ? b->leaders[m->group].node : 0;
     bool may_forward = leader && leader != b->params.node && port_id_node(m->port) == b->params.node;
-    if (here && b->hosts[m->group] && !(may_forward && b->disk_stalled)) host_read(b->hosts[m->group], m);
+    bool stalled = b->disk_stalled || m->term; /* see broker_post_read() */
+    m->term = 0;
+    if (here && b->hosts[m->group] && !(may_forward && stalled)) host_read(b->hosts[m->group], m);
     else if (may_forward) broker_send_mail(b, leader, m);
     else mail_destroy(m); /* it asks again */
 }

@@ -114,7 +114,8 @@ static inline uint16_t port_shard(uint64_t id)
 
 /* Towards the leader of the mail's group, from any shard; moves. Dropped when no leader is known. */
 void broker_post_to_group(struct broker *b, struct mail *m);
-/* MAIL_READ, towards a replica of the mail's group: this node's, or else the leader; moves. */
+/* MAIL_READ, towards a replica of the mail's group: this node's, or else the leader; moves. Between the shards of a node,
+ * the mail's term is 1 if the sender knows that the disk is stalled. */
 void broker_post_read(struct broker *b, struct mail *m);
 void broker_send_mail(struct broker *b, uint8_t node, struct mail *m); /* on the link; frees the mail */
 

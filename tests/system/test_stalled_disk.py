@@ -76,6 +76,27 @@ def test_declares_continue_after_a_long_history():
                 within_pause("a declare and publish", lambda: declare_and_publish(near, f"new-{number}"))
 
 
+def test_stream_readers_of_every_shard_continue():
+    """Readers move to the leader also when their shard notices the stall before the shard that has the stream"""
+    with faults.cluster(settings={**SETTINGS, "cluster.groups": 1}) as cluster, kit.connected(cluster.nodes[0]) as writer:
+        wait_for_level(cluster)
+        kit.declare(writer, "queue")                        # in group 1, on shard 1
+        kit.declare(writer, "stream", arguments=STREAM)     # in group 2, on shard 0
+        kit.publish(writer, "stream", [b"before"])
+        victim = kit.others(cluster, cluster.leader("stream"))[0]
+        with kit.connected(victim) as first, kit.connected(victim) as second:   # one on each shard
+            for reader in (first, second):
+                reader.call(1, "basic.qos", prefetch_count=10)
+                reader.call(1, "basic.consume", queue="stream", arguments={"x-stream-offset": "first"})
+                kit.check_equal(reader.poll(kit.PATIENCE).body, b"before", "body")
+            faults.of(victim).hang(faults.SYNCS)
+            kit.publish(writer, "queue", [b"hangs"])
+            kit.wait_for("the stall", lambda: kit.metric(victim, "warren_disk_stalls_total"))
+            kit.publish(writer, "stream", [b"after"])
+            for reader in (first, second):
+                kit.check_equal(within_pause("a delivery", lambda: reader.poll(kit.PATIENCE)).body, b"after", "body")
+
+
 def test_deliveries_from_segments_continue():
     """A leader that cannot read its segments hands over, and the consumer gets every message"""
     with faults.cluster(settings={**SETTINGS, "checkpoint.log_bytes": 1 << 20}) as cluster:
