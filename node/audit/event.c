@@ -46,6 +46,9 @@ void audit_event_destroy(struct audit_event *e)
 
 void audit_event_put(struct audit_event *e, const char *key, struct slice text)
 {
+    char description[FIELD_SIZE_MIN];
+    if (text.size > AUDIT_VALUE_SIZE_MAX)
+        text = slice_of(description, log_format(description, sizeof description, "(%zu bytes)", text.size));
     amqp_table_put_string(&e->fields, key, text);
 }
 

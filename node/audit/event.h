@@ -9,6 +9,8 @@
 
 #include "base/buf.h"
 
+enum { AUDIT_VALUE_SIZE_MAX = 4096 /* bytes of a value in an event; a larger one is described by its size */ };
+
 #define AUDIT_EXCHANGE "amq.rabbitmq.event"
 /* RabbitMQ's name for the broker itself as an actor. */
 #define AUDIT_INTERNAL_USER "rmq-internal"

@@ -111,8 +111,9 @@ static bool has_tag(const struct request *r, const struct route_entry *e)
 
 static void audit(struct request *r, const struct route_audit *audited, const struct answer *a)
 {
-    if (!audited->events[r->method] || a->status >= 400) return;
+    if (!audited->events[r->method] || (a->status >= 400 && a->status != 503)) return;
     struct audit_event *e = audit_begin(r, audited->events[r->method]);
+    e->unconfirmed = a->status == 503; /* it may have taken effect */
     for (size_t i = 0; i < ROUTE_AUDIT_FIELDS_MAX && audited->fields[i]; i++) {
         if (r->captures[i].data) audit_event_put(e, audited->fields[i], r->captures[i]);
         else audit_put_json(e, audited->fields[i], json_object_get(r->body, audited->fields[i]));

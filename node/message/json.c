@@ -21,7 +21,7 @@ static bool put_array(struct buf *b, const json_t *array, unsigned depth)
 
 static bool put_nested(struct buf *b, uint8_t type, const json_t *value, unsigned depth)
 {
-    if (depth >= AMQP_TABLE_DEPTH_MAX) return false;
+    if (depth + 1 >= AMQP_TABLE_DEPTH_MAX) return false;
     buf_put_u8(b, type);
     buf_put_be32(b, 0);
     size_t at = b->size;

@@ -22,9 +22,19 @@ static void report_end(struct broker *b, struct audit_event *e, const char *name
     report(b, e);
 }
 
+/* A client's table must not make an event that others cannot receive: one that exceeds a frame, or that is nested too
+ * deeply now that the table is inside the headers. */
 static void put_table(struct audit_event *e, const char *key, struct slice table)
 {
-    amqp_table_put_value(&e->fields, slice_str(key), &(struct amqp_value){.type = 'F', .bytes = table});
+    size_t start = e->fields.size;
+    if (table.size <= AUDIT_VALUE_SIZE_MAX) {
+        amqp_table_put_value(&e->fields, slice_str(key), &(struct amqp_value){.type = 'F', .bytes = table});
+        if (amqp_table_validate(slice_of(e->fields.data + start, e->fields.size - start)) == 0) return;
+        e->fields.size = start;
+    }
+    size_t at = amqp_table_open_table(&e->fields, key);
+    amqp_table_put_integer(&e->fields, "omitted_bytes", (int64_t)table.size);
+    amqp_nested_close(&e->fields, at);
 }
 
 /* --- actors --- */

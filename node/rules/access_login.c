@@ -174,12 +174,20 @@ static enum auth_word may_use_vhost(struct principal *p, struct slice vhost)
     return access_cached_reply(p, NULL);
 }
 
+/* Other users get the same refusal for a vhost that does not exist as for one that is not theirs. */
+static bool may_list_vhosts(const struct principal *p)
+{
+    return p->kind == PRINCIPAL_NODE || auth_is_open(access_auth(p)) ||
+           (access_tags(p) & (AUTH_TAG_MONITORING | AUTH_TAG_ADMINISTRATOR));
+}
+
 enum rule_result access_check_vhost(struct principal *p, struct slice vhost, struct refusal *refusal)
 {
-    if (!topology_has_vhost(access_topology(p), vhost))
+    bool exists = topology_has_vhost(access_topology(p), vhost);
+    if (!exists && may_list_vhosts(p))
         return access_when_current(p,
                                    rule_refuse(refusal, REFUSED_NOT_ALLOWED, "vhost %.*s not found", SLICE_ARG(vhost)));
-    enum auth_word reply = may_use_vhost(p, vhost);
+    enum auth_word reply = exists ? may_use_vhost(p, vhost) : AUTH_NO;
     if (reply != AUTH_NO) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
     rule_refuse(refusal, REFUSED_NOT_ALLOWED, "access to vhost '%.*s' refused for user '%.*s'", SLICE_ARG(vhost),
                 SLICE_ARG(p->identity.user));

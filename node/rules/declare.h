@@ -106,4 +106,7 @@ enum rule_result declare_delete_exchange(struct principal *p, struct slice name,
 enum rule_result declare_binding(struct principal *p, const struct binding *request, bool unbind,
                                  struct declare_plan *plan, struct refusal *refusal);
 
+/* Checks the permissions for a binding between stripped names, whether or not its ends exist. */
+enum rule_result declare_check_binding(struct principal *p, const struct binding *binding, struct refusal *refusal);
+
 #endif

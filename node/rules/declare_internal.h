@@ -21,7 +21,4 @@ enum rule_result declare_examine(const struct principal *p, const struct topolog
 enum rule_result declare_check_forwarding(struct principal *p, enum resource_kind kind, struct slice name,
                                           struct slice arguments, const char *key, struct refusal *refusal);
 
-/* Checks the permissions for a binding between stripped names, whether or not its ends exist. */
-enum rule_result declare_check_binding(struct principal *p, const struct binding *binding, struct refusal *refusal);
-
 #endif

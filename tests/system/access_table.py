@@ -125,7 +125,12 @@ TABLE = [
     Row(POLICYMAKERS & MEMBERS, "PUT /api/policies/{v}/short", policy("^team", {"max-length": 9})),
     Row(ADMINISTRATORS | {"maker"}, "PUT /api/policies/{v}/dead", policy("^team", {"dead-letter-exchange": "{x}"})),
     Row(ADMINISTRATORS, "PUT /api/policies/{v}/dead", policy("^other", {"dead-letter-exchange": "{x}"})),
+    Row(ADMINISTRATORS, "PUT /api/policies/{v}/dead", policy("^other", {"dead-letter-routing-key": "{q}"})),
     Row(ADMINISTRATORS, "PUT /api/policies/{v}/dead", policy("^other", {"federation-upstream": "none"})),
+    Row(ADMINISTRATORS, "PUT /api/policies/{v}/dead", policy("^team|^declared-later$", {"dead-letter-exchange": "{x}"})),
+    Row(ADMINISTRATORS | {"maker"}, "PUT /api/policies/{v}/dead", policy("^(team-a|team-b)$", {"dead-letter-exchange": "{x}"})),
+    Row(frozenset(), "PUT /api/parameters/shovel/{v}/copy", shovel({}, {
+        "dest-uri": LOCAL, "dest-queue": "{q}", "dest-publish-properties": {"user_id": "guest"}})),
     Row(ADMINISTRATORS, "POST /api/definitions/{v}",
         {"parameters": [{"component": "shovel", "name": "imported", **shovel({"src-uri": "amqp://"}, {})}]}),
     Row(ADMINISTRATORS, "POST /api/definitions/{v}",

@@ -97,7 +97,8 @@ class OverHttp:
         response = self.connections[listener].getresponse()
         said = response.read().decode(errors="replace")
         # Links and definitions that go too far fail their validation, and the aliveness test fails as a check.
-        invalid = response.status in (400, 503) and re.search("refused for user|may not connect|only an administrator", said)
+        refusals = "refused for user|may not connect|only an administrator|authenticated user"
+        invalid = response.status in (400, 503) and re.search(refusals, said)
         return Outcome(response.status == 401 or bool(invalid), response.status < 300, f"{response.status} {said[:300]}")
 
 
@@ -134,7 +135,7 @@ def play(protocol: str, attempt: Attempt, node: Node, listener: Listener) -> lis
             if not outcome.refused:
                 restore(api, row)
             elif "{v}" in row.http:
-                hides_vhost = not USERS[user].permissions and protocol != "amqp"    # AMQP has RabbitMQ's "vhost not found"
+                hides_vhost = not USERS[user].permissions
                 absent = attempt(listener, user, row, ABSENT if hides_vhost else {**ABSENT, "v": NAMES["v"]})
                 if absent.said.replace("-absent", "") != outcome.said:
                     wrong.append(f"{case} shows what exists: {outcome.said} / {absent.said}")

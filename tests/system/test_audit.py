@@ -165,3 +165,36 @@ def test_event_exchange_from_configuration() -> None:
         kit.wait_for("the exchange exists", lambda: api.get("/cluster/event-exchange")["enabled"])
         api.get("/exchanges/watch/amq.rabbitmq.event")
         api("GET", "/exchanges/%2F/amq.rabbitmq.event", expect=404)
+
+
+def watch(api: Api, key: str) -> None:
+    api.put("/cluster/event-exchange", expect=204)
+    api.put("/queues/%2F/events")
+    api.post("/bindings/%2F/e/amq.rabbitmq.event/q/events", {"routing_key": key}, expect=201)
+
+
+def test_events_of_odd_arguments() -> None:
+    """Arguments that fill a frame, or are nested as deeply as allowed, make events that every client can receive"""
+    deep: dict[str, typing.Any] = {}
+    for _ in range(31):
+        deep = {"k": deep}
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        watch(Api(cluster.nodes[0]), "queue.created")
+        for queue, arguments in ("large", {"note": "x" * 130_950}), ("deep", deep):
+            kit.declare(connection, queue, arguments=arguments)
+        for event in kit.consume(connection, "events", 2):
+            check_equal(list(event.properties["headers"]["arguments"]), ["omitted_bytes"], "the arguments in the event")
+
+
+def test_event_bindings_in_definitions() -> None:
+    """An export with bindings of the event exchange can be imported again, also where the exchange is not enabled yet"""
+    with kit.cluster(nodes=1) as cluster:
+        api = Api(cluster.nodes[0])
+        watch(api, "user.#")
+        exported = api.get("/definitions")
+        api.post("/definitions", exported, expect=204)
+        api.delete("/cluster/event-exchange")
+        api.post("/cluster/definitions/check", exported, expect=204)
+        check(not api.get("/cluster/event-exchange")["enabled"], "the dry run has enabled the exchange")
+        api.post("/definitions", exported, expect=204)
+        check_equal(api.get("/definitions"), exported, "the definitions after the restore")

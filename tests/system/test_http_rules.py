@@ -83,3 +83,43 @@ def test_fetched_messages_have_the_headers_that_consumers_see():
             body = {"count": 1, "encoding": "auto", "ackmode": "ack_requeue_true", "offset": offset}
             api.post(f"/queues/%2F/{queue}/get", body, expect=400)
         kit.check_equal([headers("q", "x-delivery-count") for _ in range(2)], [[None, None], [1, 1]], "delivery counts")
+
+
+def test_what_amqp_cannot_carry() -> None:
+    """Headers and arguments that exceed a frame, or are nested too deeply, are refused as they are over AMQP"""
+    deep: dict[str, object] = {}
+    for _ in range(32):
+        deep = {"k": deep}
+    with kit.cluster(nodes=1) as cluster:
+        api = Api(cluster.nodes[0])
+        api.put("/queues/%2F/box", {"arguments": {"note": "x" * 130_000}})
+        for table in deep, {"note": "x" * 132_000}:
+            api.put("/queues/%2F/odd", {"arguments": table}, expect=400)
+            api.put("/exchanges/%2F/odd", {"type": "direct", "arguments": table}, expect=400)
+            api.post("/bindings/%2F/e/amq.direct/q/box", {"arguments": table}, expect=400)
+            api.post("/definitions/%2F", {"queues": [{"name": "odd", "arguments": table}]}, expect=400)
+            api.post("/exchanges/%2F/amq.default/publish", {
+                "routing_key": "box", "properties": {"headers": table}, "payload": "", "payload_encoding": "string"}, expect=400)
+
+
+def test_import_without_permissions() -> None:
+    """A policymaker's import that lacks a permission changes nothing, and does not show whether the exchange exists"""
+    with kit.cluster(nodes=1) as cluster:
+        admin, ann = Api(cluster.nodes[0]), Api(cluster.nodes[0], "ann", "secret")
+        admin.put("/users/ann", {"password": "secret", "tags": "policymaker"})
+        admin.put("/permissions/%2F/ann", {"configure": "^mine", "write": "^mine", "read": "^mine"})
+        refusals = {ann.post("/definitions/%2F", {"queues": [{"name": "mine"}], "bindings": [
+            {"source": source, "destination": "mine", "destination_type": "queue"}]}, expect=400).json["reason"].replace(source, "")
+            for source in ("amq.direct", "absent")}
+        kit.check_equal((len(refusals), admin.get("/queues")), (1, []), f"the refusals {refusals}, and the queues")
+
+
+def test_policy_within_permissions() -> None:
+    """A policymaker may dead-letter by the pattern of its own permission, but not from a queue that the permission excludes"""
+    with kit.cluster(nodes=1) as cluster:
+        admin, ann = Api(cluster.nodes[0]), Api(cluster.nodes[0], "ann", "secret")
+        admin.put("/users/ann", {"password": "secret", "tags": "policymaker"})
+        admin.put("/queues/%2F/payroll")
+        for read, pattern, status in ("^[a-c]+$", "^[a-c]+$", 201), ("", "", 401), ("^(?!payroll)", "^pay", 401):
+            admin("PUT", "/permissions/%2F/ann", {"configure": "", "write": ".*", "read": read})
+            ann.put("/policies/%2F/dead", {"pattern": pattern, "definition": {"dead-letter-exchange": "amq.fanout"}}, expect=status)

@@ -11,6 +11,7 @@
 #include "router/link_owner.h"
 #include "router/members.h"
 #include "router/pattern.h"
+#include "router/pattern_prefixes.h"
 
 /* --- links --- */
 
@@ -20,6 +21,7 @@ struct link_end {
     enum auth_permission permission;
     struct slice queue, exchange;
     struct slice default_vhost; /* of a URI without a path */
+    struct slice user_id;       /* the property that a shovel sets on what it publishes there */
 };
 
 static bool may_use(struct request *r, struct slice vhost, enum auth_permission permission, enum resource_kind kind,
@@ -38,6 +40,7 @@ static bool check_local_end(struct request *r, const struct link_end *end, struc
         why->code = 400;
         return false;
     }
+    if (end->user_id.data && !operation_check_user_id(r, vhost, end->user_id, why)) return false;
     return may_use(r, vhost, end->permission, RESOURCE_QUEUE, end->queue, why) &&
            may_use(r, vhost, end->permission, RESOURCE_EXCHANGE, end->exchange, why);
 }
@@ -67,6 +70,9 @@ static bool check_shovel(struct request *r, const json_t *value, struct refusal 
                                    .permission = AUTH_WRITE,
                                    .exchange = json_text(value, "dest-exchange"),
                                    .default_vhost = slice_str("/")};
+    const json_t *properties = json_object_get(value, "dest-publish-properties");
+    if (!json_is_object(properties)) properties = json_object_get(value, "publish-properties");
+    destination.user_id = json_text(properties, "user_id");
     if (json_text(value, "dest-queue").data) destination.exchange = slice_str("");
     return check_end(r, &source, why) && check_end(r, &destination, why);
 }
@@ -104,16 +110,18 @@ json_t *delegation_own_link(struct http *h, struct item_name name, json_t *value
 static const struct policy_flow {
     const char *key;
     bool of_queues, of_exchanges;
-    bool brings_in;            /* messages are written to the object; else they are read from it ... */
-    enum resource_kind target; /* ... and written to what the key's value names */
+    enum auth_permission permission; /* on the object */
+    bool names_target;               /* messages are written to what the key's value names */
+    enum resource_kind target;
 } flows[] = {
-    {"dead-letter-exchange", true, false, false, RESOURCE_EXCHANGE},
-    {"alternate-exchange", false, true, false, RESOURCE_EXCHANGE},
-    {"half-dead-letter-exchange", false, true, false, RESOURCE_EXCHANGE},
-    {"half-check-queue", false, true, false, RESOURCE_QUEUE},
-    {"federation-upstream", true, true, true},
-    {"federation-upstream-set", true, true, true},
-    {"federation-upstream-pattern", true, true, true},
+    {"dead-letter-exchange", true, false, AUTH_READ, true, RESOURCE_EXCHANGE},
+    {"dead-letter-routing-key", true, false, AUTH_READ}, /* it redirects what a queue's own argument dead-letters */
+    {"alternate-exchange", false, true, AUTH_READ, true, RESOURCE_EXCHANGE},
+    {"half-dead-letter-exchange", false, true, AUTH_READ, true, RESOURCE_EXCHANGE},
+    {"half-check-queue", false, true, AUTH_READ, true, RESOURCE_QUEUE},
+    {"federation-upstream", true, true, AUTH_WRITE},
+    {"federation-upstream-set", true, true, AUTH_WRITE},
+    {"federation-upstream-pattern", true, true, AUTH_WRITE},
 };
 
 struct matching {
@@ -140,13 +148,49 @@ static void find_matches(struct shard *s, void *arg)
     }
 }
 
+struct prefix_check {
+    struct request *request;
+    struct slice vhost;
+    enum resource_kind kind;
+    enum auth_permission permission;
+    struct refusal *why;
+};
+
+/* The name `prefix*` stands for all names that begin with the prefix. */
+static bool check_prefix(void *arg, struct slice prefix, bool whole)
+{
+    const struct prefix_check *c = arg;
+    struct buf name = {0};
+    buf_put_slice(&name, prefix);
+    if (!whole) buf_put_u8(&name, '*');
+    bool allowed = !name.size ||
+                   operation_check_permission(c->request, c->vhost, c->permission, c->kind, buf_slice(&name), c->why);
+    buf_close(&name);
+    return allowed;
+}
+
+static bool is_own_permission(const struct prefix_check *c, struct slice pattern)
+{
+    const struct caller *caller = &c->request->caller;
+    if (caller->identity.external_authz || !pattern.size) return false; /* an empty permission matches nothing */
+    json_t *value =
+        item_get(c->request->http, (struct item_name){REGISTRY_PERMISSION, c->vhost, slice_str(caller->user)});
+    bool same = slice_equal(json_text(value, c->permission == AUTH_READ ? "read" : "write"), pattern);
+    json_decref(value);
+    return same;
+}
+
+/* A policy also applies to objects that are declared later, so the prefixes of its pattern are checked. The objects that
+ * exist are checked too, for a permission that excludes some names with an allowed prefix. */
 static bool check_matches(struct request *r, struct slice vhost, const json_t *policy, enum resource_kind kind,
                           enum auth_permission permission, struct refusal *why)
 {
     struct matching m = {vhost, kind, pattern_create(json_text(policy, "pattern"), NULL), .more = true};
     if (!m.pattern) return true; /* the registry refuses it, with the reason */
-    while (m.more) shard_call_any(node_shard(r->http->params.node, 0), find_matches, &m);
-    bool allowed = true;
+    struct slice pattern = json_text(policy, "pattern");
+    struct prefix_check check = {r, vhost, kind, permission, why};
+    bool allowed = is_own_permission(&check, pattern) || pattern_visit_prefixes(pattern, check_prefix, &check);
+    while (allowed && m.more) shard_call_any(node_shard(r->http->params.node, 0), find_matches, &m);
     for (struct reader names = reader_of(buf_slice(&m.names)); allowed && reader_left(&names);)
         allowed = operation_check_permission(r, vhost, permission, kind, reader_counted(&names), why);
     pattern_destroy(m.pattern);
@@ -162,9 +206,9 @@ bool delegation_check_policy(struct request *r, struct slice vhost, const json_t
     for (size_t i = 0; i < sizeof flows / sizeof flows[0]; i++) {
         const struct policy_flow *flow = &flows[i];
         struct slice target = json_text(json_object_get(policy, "definition"), flow->key);
-        enum auth_permission permission = flow->brings_in ? AUTH_WRITE : AUTH_READ;
+        enum auth_permission permission = flow->permission;
         if (!target.data) continue;
-        if (!flow->brings_in && !operation_check_permission(r, vhost, AUTH_WRITE, flow->target, target, why))
+        if (flow->names_target && !operation_check_permission(r, vhost, AUTH_WRITE, flow->target, target, why))
             return false;
         if (to_queues && flow->of_queues && !check_matches(r, vhost, policy, RESOURCE_QUEUE, permission, why))
             return false;

@@ -12,13 +12,16 @@
 #include "node/http/definitions/upload.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
+#include "node/http/state/audit.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/lanes.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
+#include "node/port/events.h"
 #include "router/json.h"
 #include "router/link_owner.h"
+#include "router/members.h"
 
 enum { REPORTED_MAX = 10000 /* refusals that are told one by one */ };
 
@@ -205,7 +208,8 @@ static void submit(struct import *i, const char *what, struct slice name, struct
         lanes_submit(i->lanes, what, name, vhost, change, arguments);
         return;
     }
-    told(i, what, name, rehearsal_change(i->rehearsal, vhost, change, &why) ? NULL : &why);
+    bool allowed = i->request->trusted || operation_check_declare(i->request, vhost, change, &why);
+    told(i, what, name, allowed && rehearsal_change(i->rehearsal, vhost, change, &why) ? NULL : &why);
     buf_close(&arguments);
 }
 
@@ -307,6 +311,20 @@ static bool is_gone(const struct import *i, const json_t *o, const char *member)
     return gone;
 }
 
+/* Definitions have the bindings of the event exchange, but not the exchange. If it cannot be enabled, they are refused. */
+static void enable_event_exchange(struct import *i, struct slice vhost)
+{
+    struct request *r = i->request;
+    const char *event_vhost = node_settings(r->http->params.node)->event_vhost;
+    if (!r->trusted || !slice_is(vhost, event_vhost) || is_there(i, vhost, slice_str(AUDIT_EXCHANGE), false)) return;
+    if (cluster_level(r->http) < LEVEL_OF_ACCOUNTING) return;
+    struct topology_command command = events_exchange_command(event_vhost, true);
+    struct node_change_result result;
+    if (i->rehearsal) rehearsal_apply(i->rehearsal, &command);
+    else if (!node_change(r->http->params.node, &command, &result))
+        audit_report(r, audit_begin(r, "event_exchange.enabled"));
+}
+
 static void import_binding(struct import *i, const json_t *o)
 {
     if (is_gone(i, o, "source") || is_gone(i, o, "destination")) return;
@@ -318,6 +336,7 @@ static void import_binding(struct import *i, const json_t *o)
         !short_enough(i, "binding", key))
         return; /* bindings to the default exchange are there by themselves */
     if (!read_arguments(i, "binding of", source, o, &arguments)) return;
+    if (slice_is(source, AUDIT_EXCHANGE)) enable_event_exchange(i, vhost_of(i, o));
     struct change change = {.kind = CHANGE_BIND,
                             .binding = {.source = source,
                                         .destination = destination,

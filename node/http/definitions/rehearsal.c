@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "node/audit/event.h"
 #include "node/http/state/items.h"
 #include "router/members.h"
 
@@ -128,6 +129,7 @@ static void look_up(struct shard *s, void *arg)
                                       .kind = x->type,
                                       .durable = x->durable,
                                       .auto_delete = x->auto_delete,
+                                      .exclusive = slice_is(x->name, AUDIT_EXCHANGE), /* its name is reserved */
                                       .internal = x->internal,
                                       .arguments = x->arguments};
     else if (item) c = registry_set_command(n.kind, n.vhost, n.name, n.detail, item->value);
@@ -195,6 +197,12 @@ bool rehearsal_set(struct rehearsal *r, struct item_name name, json_t *value, st
               may_be_proposed(r->topology, name, buf_slice(&canonical), why) && apply(r, &c, why);
     buf_close(&canonical);
     return ok;
+}
+
+void rehearsal_apply(struct rehearsal *r, const struct topology_command *command)
+{
+    struct refusal ignored;
+    apply(r, command, &ignored);
 }
 
 bool rehearsal_change(struct rehearsal *r, struct slice vhost, struct change *change, struct refusal *why)

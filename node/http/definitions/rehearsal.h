@@ -18,6 +18,9 @@ void rehearsal_close(struct rehearsal *r);
 bool rehearsal_set(struct rehearsal *r, struct item_name name, json_t *value /* moves */, struct refusal *why);
 bool rehearsal_change(struct rehearsal *r, struct slice vhost, struct change *change, struct refusal *why);
 
+/* Applies a command of the broker's own. If it is refused, so are the changes that need it. */
+void rehearsal_apply(struct rehearsal *r, const struct topology_command *command);
+
 bool rehearsal_has_queue(struct rehearsal *r, struct slice vhost, struct slice name);
 bool rehearsal_has_exchange(struct rehearsal *r, struct slice vhost, struct slice name);
 

@@ -36,14 +36,12 @@ struct audit_event *audit_begin(struct request *r, const char *name)
     return audit_event_create(name, &actor, true);
 }
 
-enum { VALUE_SIZE_MAX = 4096 /* bytes of a value in an event; a larger one is described by its size */ };
-
 void audit_put_json(struct audit_event *e, const char *key, const json_t *value)
 {
     if (!value) return;
     json_t *member = json_pack("{s:o}", key, secrets_hide(value));
     struct buf field = {0};
-    if (table_of_json(&field, member) && field.size <= VALUE_SIZE_MAX) {
+    if (table_of_json(&field, member) && field.size <= AUDIT_VALUE_SIZE_MAX) {
         buf_put_slice(&e->fields, buf_slice(&field));
     } else {
         buf_clear(&field);
@@ -140,7 +138,7 @@ void audit_item_change(struct request *r, struct item_name name, const json_t *b
                        bool unconfirmed)
 {
     struct item_report report = {r, name, unconfirmed};
-    if (json_equal(before, after)) return;
+    if (after && json_equal(before, after)) return; /* This node may not know yet of an item that was deleted. */
     if (!after) report_item(&report, item_events[name.kind].cleared, NULL);
     else if (name.kind == REGISTRY_USER) report_user(&report, before, after);
     else if (name.kind == REGISTRY_VHOST && before) report_item(&report, "vhost.updated", after);

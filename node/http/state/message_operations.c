@@ -1,5 +1,6 @@
 #include "node/http/state/message_operations.h"
 
+#include "node/http/state/operations.h"
 #include "node/protocol/log_line.h"
 #include "node/rules/arguments.h"
 #include "node/rules/declare.h"
@@ -44,6 +45,7 @@ static enum rule_result start_publish(struct api_client *c, void *arg, struct re
     if (amqp_properties_brief(message->properties, &brief))
         return rule_refuse(refusal, REFUSED_PRECONDITION, "cannot decode the properties of the message");
     enum rule_result result = publish_check_size(&c->principal, message->body.size, refusal);
+    if (result == RULE_DONE) result = operation_check_frame(&c->principal, "properties", message->properties, refusal);
     if (result == RULE_DONE) result = publish_prepare(&c->publisher, &request, now_ms, &plan, refusal);
     if (result != RULE_DONE) return result;
     publishing->targets = plan.message.route->count + plan.message.route->store_count;

@@ -26,6 +26,19 @@ static enum rule_result check_topic(struct api_client *c, void *arg, struct refu
     return access_check_topic(&c->principal, check->permission, check->name, check->routing_key, refusal);
 }
 
+static enum rule_result check_user_id(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    const struct slice *user_id = arg;
+    if (access_may_claim_user(&c->principal, *user_id)) return RULE_DONE;
+    return rule_refuse(refusal, REFUSED_ACCESS, "user_id property set to '%.*s' but authenticated user was '%.*s'",
+                       SLICE_ARG(*user_id), SLICE_ARG(c->principal.identity.user));
+}
+
+static enum rule_result check_binding(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    return declare_check_binding(&c->principal, arg, refusal);
+}
+
 bool operation_check_vhost(struct request *r, struct slice vhost, struct refusal *refusal)
 {
     static const struct api_operation operation = {.start = check_vhost};
@@ -48,11 +61,47 @@ bool operation_check_topic(struct request *r, struct slice vhost, enum auth_perm
     return api_session_once(r, vhost, &operation, &check, refusal);
 }
 
+bool operation_check_user_id(struct request *r, struct slice vhost, struct slice user_id, struct refusal *refusal)
+{
+    static const struct api_operation operation = {.start = check_user_id};
+    return api_session_once(r, vhost, &operation, &user_id, refusal);
+}
+
+bool operation_check_declare(struct request *r, struct slice vhost, struct change *change, struct refusal *refusal)
+{
+    static const struct api_operation bind = {.start = check_binding};
+    if (change->kind == CHANGE_BIND) return api_session_once(r, vhost, &bind, &change->binding, refusal);
+    if (change->kind == CHANGE_DECLARE_QUEUE)
+        return operation_check_permission(r, vhost, AUTH_CONFIGURE, RESOURCE_QUEUE, change->queue.name, refusal);
+    CHECK(change->kind == CHANGE_DECLARE_EXCHANGE);
+    return operation_check_permission(r, vhost, AUTH_CONFIGURE, RESOURCE_EXCHANGE, change->exchange.name, refusal);
+}
+
 /* --- Changes --- */
+
+enum rule_result operation_check_frame(const struct principal *p, const char *what, struct slice encoded,
+                                       struct refusal *refusal)
+{
+    enum { FRAME_EXTRA = 20 /* bytes of a content header frame besides the properties */ };
+    uint32_t frame_max = p->settings->frame_max;
+    if (!frame_max || encoded.size + FRAME_EXTRA <= frame_max) return RULE_DONE;
+    return rule_refuse(refusal, REFUSED_PRECONDITION, "frame_too_large: the %s have %zu bytes, and frame_max is %u",
+                       what, encoded.size, frame_max);
+}
+
+static struct slice arguments_of(const struct change *change)
+{
+    if (change->kind == CHANGE_DECLARE_QUEUE) return change->queue.arguments;
+    if (change->kind == CHANGE_DECLARE_EXCHANGE) return change->exchange.arguments;
+    if (change->kind == CHANGE_CREATE_SUPER_STREAM) return change->super_stream.arguments;
+    return change->kind == CHANGE_BIND ? change->binding.arguments : (struct slice){0};
+}
 
 enum rule_result operation_plan(struct principal *p, struct change *change, struct declare_plan *plan,
                                 struct refusal *refusal)
 {
+    *plan = (struct declare_plan){0};
+    if (operation_check_frame(p, "arguments", arguments_of(change), refusal) != RULE_DONE) return RULE_REFUSED;
     switch (change->kind) {
     case CHANGE_DECLARE_QUEUE:
         return declare_queue(p, &change->queue, plan, refusal);

@@ -18,6 +18,14 @@ bool operation_check_permission(struct request *r, struct slice vhost, enum auth
 bool operation_check_topic(struct request *r, struct slice vhost, enum auth_permission permission,
                            struct slice exchange, struct slice routing_key, struct refusal *refusal);
 
+/* Checks access to the vhost, and that the caller may publish messages with this user_id property. */
+bool operation_check_user_id(struct request *r, struct slice vhost, struct slice user_id, struct refusal *refusal);
+
+/* Refuses properties or arguments that an AMQP client could not have sent, because they do not fit into one frame.
+ * Clients could not receive them either. Runs on the principal's thread. `what` names them in the refusal. */
+enum rule_result operation_check_frame(const struct principal *p, const char *what, struct slice encoded,
+                                       struct refusal *refusal);
+
 enum change_kind {
     CHANGE_DECLARE_QUEUE,
     CHANGE_DELETE_QUEUE,
@@ -42,6 +50,9 @@ struct change {
     size_t step;          /* Of a super stream. operation_change() counts the steps itself. */
     bool has_more_steps;  /* Set when a step has been planned. */
 };
+
+/* Checks the caller's permissions on the objects that a declare or a bind names, which need not exist. */
+bool operation_check_declare(struct request *r, struct slice vhost, struct change *change, struct refusal *refusal);
 
 /* Plans the change, or its current step, on the principal's thread. The caller always closes `plan`. */
 enum rule_result operation_plan(struct principal *p, struct change *change, struct declare_plan *plan,

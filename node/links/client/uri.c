@@ -70,7 +70,8 @@ static bool is_ambiguous(struct slice rest)
     size_t authority = 0;
     while (authority < rest.size && !strchr("/?#", rest.data[authority])) authority++;
     if (!authority || rest.data[0] == '[') return false;
-    return memchr(rest.data, ':', authority) && memchr(rest.data + authority, '@', rest.size - authority);
+    const uint8_t *sign = memrchr(rest.data + authority, '@', rest.size - authority);
+    return sign && memchr(rest.data, ':', (size_t)(sign - rest.data));
 }
 
 static int take(struct slice s, char **text, struct err *err)

@@ -7,7 +7,9 @@
 
 #include <cmocka.h>
 
+#include "base/buf.h"
 #include "router/pattern.h"
+#include "router/pattern_prefixes.h"
 
 static bool matches(const char *expression, const char *text)
 {
@@ -46,10 +48,49 @@ static void an_expression_without_end_is_given_up(void **state)
     }
 }
 
+static bool print_prefix(void *text, struct slice prefix, bool whole)
+{
+    buf_put_slice(text, prefix);
+    buf_put_slice(text, slice_str(whole ? " " : "* "));
+    return true;
+}
+
+static void every_match_begins_with_a_prefix(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {"", "* "},
+        {"orders", "* "},
+        {"^orders$", "orders "},
+        {"^a\\.b.*", "a.b* "},
+        {"^a\\d", "a* "},
+        {"^ab?", "a* "},
+        {"^ab{0}", "a* "},
+        {"^ab+$", "ab* "},
+        {"^ab\\E*", "a* "},
+        {"^ab(?#comment)*", "a* "},
+        {"^a|b", "a* * "},
+        {"^a$|^b\\|c", "a b|c* "},
+        {"^a(b|c(d|e))f$", "abf acdf acef "},
+        {"^a(b|c)?", "a* "},
+        {"^a[(]|b", "* "},
+        {"^a\\Q(\\E|b", "* "},
+        {"(?i)^a", "* "},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct buf text = {0};
+        assert_true(pattern_visit_prefixes(slice_str(cases[i][0]), print_prefix, &text));
+        buf_put_u8(&text, 0);
+        assert_string_equal((const char *)text.data, cases[i][1]);
+        buf_close(&text);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(expressions_are_found_anywhere),
+        cmocka_unit_test(every_match_begins_with_a_prefix),
         cmocka_unit_test(an_expression_without_end_is_given_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

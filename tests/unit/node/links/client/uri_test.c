@@ -154,13 +154,19 @@ static void nonsense_is_refused_in_words(void **state)
     refused("amqps:///v", "amqps needs a host");
 }
 
+static void a_slash_in_the_user_shows_no_password(void **state)
+{
+    (void)state;
+    shows("amqp://team/ann:secret@north", "amqp://***");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_part_is_read),           cmocka_unit_test(what_is_missing_has_a_default),
         cmocka_unit_test(tls_has_its_own_parameters),   cmocka_unit_test(without_a_host_it_is_the_local_broker),
         cmocka_unit_test(addresses_may_be_ipv6),        cmocka_unit_test(secrets_are_not_shown),
-        cmocka_unit_test(nonsense_is_refused_in_words),
+        cmocka_unit_test(nonsense_is_refused_in_words), cmocka_unit_test(a_slash_in_the_user_shows_no_password),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
