@@ -127,13 +127,21 @@ static void by_keys(struct walk *w, struct exchange_record *x)
     }
 }
 
+/* An exchange that can vanish without a delete, by a restart or with its last binding, leaves its delayed messages to
+ * the next exchange of its name. They belong to the vhost. */
+static uint64_t owner_of(const struct walk *w, const struct exchange_record *x, uint8_t kind)
+{
+    bool lasting = x->base.durable && !x->base.auto_delete;
+    return lasting || kind != ROUTE_STORE_DELAY ? x->id : topology_vhost_id(w->topology, x->vhost->name);
+}
+
 static void keep(struct walk *w, struct exchange_record *x, uint8_t kind)
 {
     add_store(w->route, (struct route_store){.group = topology_home_group(w->topology, x->vhost->name, x->base.name),
                                              .kind = kind,
                                              .length = x->traits.history_length,
                                              .exchange = x->base.name,
-                                             .owner = x->id});
+                                             .owner = owner_of(w, x, kind)});
 }
 
 /* What the types of exchanges do that keep messages or remember them. False: it goes no further for now. */

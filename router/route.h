@@ -27,7 +27,7 @@ struct route_store {
     uint8_t kind;
     uint32_t length;       /* HISTORY: messages kept */
     struct slice exchange; /* borrows from the topology */
-    uint64_t owner;        /* topology_exchange_id() */
+    uint64_t owner;        /* the ID of the exchange, or of its vhost */
 };
 
 /* The first exchange on the way that deduplicates. A message that meets two of them passes only its window. */

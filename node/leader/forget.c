@@ -7,18 +7,19 @@
 #include "router/registry.h"
 
 /* Returns true if the owner is deleted. */
-static bool forget_if_deleted(struct host *h, struct slice vhost, struct slice exchange, uint64_t id)
+static bool forget_if_deleted(struct host *h, struct slice vhost, struct slice exchange, uint64_t id, bool delayed)
 {
     struct command_forget c = {.vhost = vhost, .exchange = exchange};
     topology_exchange_id(h->broker->params.topology, vhost, exchange, &c.below);
-    if (id >= c.below) return false;
+    topology_exchange_id(h->broker->params.topology, vhost, slice_str(""), &c.vhost_id);
+    if (id >= c.below || (delayed && id == c.vhost_id)) return false;
     command_forget_encode(host_system_writer(h), &c);
     return true;
 }
 
-static void look_at_exchange(void *arg, struct slice vhost, struct slice exchange, uint64_t id)
+static void look_at_exchange(void *arg, struct slice vhost, struct slice exchange, uint64_t id, bool delayed)
 {
-    forget_if_deleted(arg, vhost, exchange, id);
+    forget_if_deleted(arg, vhost, exchange, id, delayed);
 }
 
 static void look_at_half_messages(struct host *h)
@@ -27,7 +28,8 @@ static void look_at_half_messages(struct host *h)
     struct half_stat half;
     for (size_t cursor = 0; queue_machine_next_half(h->queues, &cursor, &half);) {
         if (map_str_get(&forgotten, half.vhost)) continue;
-        if (forget_if_deleted(h, half.vhost, slice_str(""), half.vhost_id)) map_str_set(&forgotten, half.vhost, h);
+        if (forget_if_deleted(h, half.vhost, slice_str(""), half.vhost_id, false))
+            map_str_set(&forgotten, half.vhost, h);
     }
     map_str_close(&forgotten);
 }

@@ -23,7 +23,7 @@ static bool compose_dead_letter(struct forward_message *m, struct host *h, struc
         settings = &of_topology;
         m->former = false;
     }
-    m->vhost_id = settings->origin.vhost_id;
+    m->owner = settings->origin.vhost_id;
     return death_compose(&m->death, settings, content, m->record->code, b->io->clock_ms(b->io->self));
 }
 
@@ -38,7 +38,7 @@ static bool compose(struct forward_message *m, struct host *h, struct slice cont
 
 void forward_message_open(struct forward_message *m, struct host *h, const struct effect *record, struct slice content)
 {
-    *m = (struct forward_message){.record = record, .vhost_id = record->b};
+    *m = (struct forward_message){.record = record, .owner = record->b};
     m->death.random = hash_u64((uint64_t)h->id << 48 ^ record->number);
     m->composed = compose(m, h, content);
     if (m->composed) return;
@@ -102,8 +102,11 @@ static bool owner_exists(const struct topology *t, const struct forward_message 
 {
     uint64_t id;
     if (m->record->code == DEAD_HISTORY) return true;
-    struct slice exchange = m->record->code == DEAD_DUE ? m->death.exchange : slice_str("");
-    return topology_exchange_id(t, m->death.vhost, exchange, &id) && id == m->vhost_id;
+    if (m->record->code == DEAD_DUE) {
+        if (!topology_exchange_id(t, m->death.vhost, m->death.exchange, &id)) return false;
+        if (id == m->owner) return true;
+    }
+    return topology_exchange_id(t, m->death.vhost, slice_str(""), &id) && id == m->owner;
 }
 
 /* An at-least-once dead letter waits for a binding. A committed half message waits only for a missing exchange. */

@@ -14,9 +14,9 @@ struct host;
 struct forward_message {
     const struct effect *record;
     struct death death;
-    bool composed; /* false: its headers do not parse, or the dead-letter settings of its queue are unknown */
-    bool former;   /* a dead letter whose queue, or the queue's dead-letter exchange, has been removed */
-    uint64_t vhost_id;
+    bool composed;  /* false: its headers do not parse, or the dead-letter settings of its queue are unknown */
+    bool former;    /* a dead letter whose queue, or the queue's dead-letter exchange, has been removed */
+    uint64_t owner; /* the ID of its vhost; for a delayed message, perhaps of its exchange */
 };
 
 /* Composes the message. `record` and `content` are borrowed until forward_message_close(). */

@@ -116,7 +116,10 @@ static bool put_if_room(struct queue_machine *m, struct queue *q, const struct c
         put(m, q, c, content, windowed, effects);
         return true;
     }
-    if (q->settings.overflow == OVERFLOW_REJECT_PUBLISH_DLX) {
+    if (q->settings.overflow != OVERFLOW_REJECT_PUBLISH_DLX) return false;
+    if (!q->settings.has_dead_letter_exchange) {
+        m->figures.dead[false][DEAD_MAXLEN] += effects != NULL; /* It is only refused, so it is not in the ledger. */
+    } else {
         blob_ref(content->blob);
         ledger_accept(m, q, 1);
         bury_content(m, q, *content, DEAD_MAXLEN, effects);

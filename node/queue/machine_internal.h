@@ -125,7 +125,7 @@ struct dead_letter_record {
     uint64_t target;              /* from DEAD_HISTORY on: what effect.a says */
     struct slice vhost, exchange; /* from DEAD_DUE on: where it goes on; owned, one block */
     struct slice targets;         /* le64 ids of the queues that have refused it; owned; empty: by its route */
-    uint64_t owner; /* DEAD_DUE: the ID of its exchange. Of a half message: the ID of its vhost */
+    uint64_t owner; /* DEAD_DUE: the ID of its exchange or vhost. Of a half message: the ID of its vhost */
     uint32_t lanes; /* that still hold it (outbox.h) */
     bool taken;     /* at least one target has it */
     uint8_t reason;

@@ -19,7 +19,10 @@ enum { KEEPER_SIZE_MAX = 2 * (UINT8_MAX + 1) };
 
 struct keeper {
     uint64_t messages;
-    uint64_t owner_min; /* none of them has a lower owner */
+    struct owner_count {
+        uint64_t owner, messages;
+    } * owners; /* seldom more than one */
+    size_t owner_count;
     uint8_t names[]; /* u8 size, vhost, exchange */
 };
 
@@ -31,6 +34,15 @@ static struct slice keeper_name(uint8_t space[KEEPER_SIZE_MAX], struct slice vho
     return slice_of(space, 1 + vhost.size + exchange.size);
 }
 
+static struct owner_count *count_of(struct keeper *k, uint64_t owner)
+{
+    for (size_t i = 0; i < k->owner_count; i++)
+        if (k->owners[i].owner == owner) return &k->owners[i];
+    k->owners = mem_realloc(k->owners, (k->owner_count + 1) * sizeof *k->owners);
+    k->owners[k->owner_count] = (struct owner_count){.owner = owner};
+    return &k->owners[k->owner_count++];
+}
+
 static void count_kept(struct queue_machine *m, const struct dead_letter_record *d)
 {
     uint8_t space[KEEPER_SIZE_MAX];
@@ -39,11 +51,10 @@ static void count_kept(struct queue_machine *m, const struct dead_letter_record 
     struct keeper *k = map_str_get(&m->keepers, name);
     if (!k) {
         k = mem_zalloc(sizeof *k + name.size);
-        k->owner_min = d->owner;
         memcpy(k->names, name.data, name.size);
         map_str_set(&m->keepers, slice_of(k->names, name.size), k);
     }
-    if (d->owner < k->owner_min) k->owner_min = d->owner;
+    count_of(k, d->owner)->messages++;
     k->messages++;
 }
 
@@ -53,7 +64,11 @@ static void uncount_kept(struct queue_machine *m, const struct dead_letter_recor
     if (d->reason != DEAD_DUE) return;
     struct slice name = keeper_name(space, d->vhost, d->exchange);
     struct keeper *k = map_str_get(&m->keepers, name);
+    struct owner_count *count = count_of(k, d->owner);
+    CHECK(count->messages > 0);
+    if (!--count->messages) *count = k->owners[--k->owner_count];
     if (--k->messages) return;
+    mem_free(k->owners);
     map_str_remove(&m->keepers, name);
     mem_free(k);
 }
@@ -71,12 +86,13 @@ void queue_machine_owners(const struct queue_machine *m, queue_owner_cb *each, v
     struct slice name;
     for (size_t at = 0; (k = map_str_next(&m->keepers, &at, &name));) {
         size_t vhost_size = k->names[0];
-        each(arg, slice_of(k->names + 1, vhost_size), slice_of(k->names + 1 + vhost_size, name.size - 1 - vhost_size),
-             k->owner_min);
+        struct slice exchange = slice_of(k->names + 1 + vhost_size, name.size - 1 - vhost_size);
+        for (size_t i = 0; i < k->owner_count; i++)
+            each(arg, slice_of(k->names + 1, vhost_size), exchange, k->owners[i].owner, true);
     }
     LIST_FOR(&m->histories, link) {
         const struct history *h = LIST_ITEM(link, struct history, link);
-        each(arg, h->vhost, h->exchange, h->owner);
+        each(arg, h->vhost, h->exchange, h->owner, false);
     }
 }
 
@@ -134,17 +150,23 @@ bool postponed_is_duplicate(struct queue_machine *m, const struct enqueue_marks 
     return duplicate;
 }
 
+static bool is_forgotten(uint64_t owner, const struct command_forget *c)
+{
+    return owner < c->below && owner != c->vhost_id;
+}
+
 void postponed_forget(struct queue_machine *m, const struct command_forget *c)
 {
     uint8_t space[KEEPER_SIZE_MAX];
     struct keeper *k = map_str_get(&m->keepers, keeper_name(space, c->vhost, c->exchange));
     size_t kept = 0;
-    if (!k || k->owner_min >= c->below) return;
-    k->owner_min = c->below;
+    bool any = false;
+    for (size_t i = 0; k && i < k->owner_count; i++) any |= is_forgotten(k->owners[i].owner, c);
+    if (!any) return;
     for (size_t i = 0; i < m->postponed_count; i++) {
         struct dead_letter_record *d = m->postponed[i];
         bool named = d->reason == DEAD_DUE && slice_equal(d->vhost, c->vhost) && slice_equal(d->exchange, c->exchange);
-        if (!named || d->owner >= c->below) {
+        if (!named || !is_forgotten(d->owner, c)) {
             m->postponed[kept++] = d;
             continue;
         }

@@ -74,8 +74,8 @@ const struct queue_settings *queue_machine_dead_letter_settings(const struct que
                                                                 bool *former);
 /* Calls back each queue that the group has deleted and that the topology may still have. */
 void queue_machine_tombstones(const struct queue_machine *m, void (*each)(void *arg, uint64_t queue), void *arg);
-/* Calls back each exchange that stores delayed messages or a history here, with the lowest ID that it may have. */
-typedef void queue_owner_cb(void *arg, struct slice vhost, struct slice exchange, uint64_t id);
+/* Calls back each owner of delayed messages or (`delayed` false) of a history, with the exchange that stores them. */
+typedef void queue_owner_cb(void *arg, struct slice vhost, struct slice exchange, uint64_t id, bool delayed);
 void queue_machine_owners(const struct queue_machine *m, queue_owner_cb *each, void *arg);
 
 /* Repeats EFFECT_QUEUE_UNUSED for the queues that are still there (a new leader asks: the old one may have died

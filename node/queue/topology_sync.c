@@ -100,10 +100,11 @@ void sync_apply(struct queue_machine *m, const struct command *command, struct e
 
 void command_forget_encode(struct chunk_writer *w, const struct command_forget *c)
 {
-    chunk_writer_begin_command(w, 0, COMMAND_FORGET, 10 + c->vhost.size + c->exchange.size);
+    chunk_writer_begin_command(w, 0, COMMAND_FORGET, 18 + c->vhost.size + c->exchange.size);
     buf_put_short(&w->bytes, c->vhost);
     buf_put_short(&w->bytes, c->exchange);
     buf_put_le64(&w->bytes, c->below);
+    buf_put_le64(&w->bytes, c->vhost_id);
 }
 
 void forget_apply(struct queue_machine *m, const struct command *command)
@@ -113,6 +114,7 @@ void forget_apply(struct queue_machine *m, const struct command *command)
     c.vhost = reader_bytes(&r, reader_u8(&r));
     c.exchange = reader_bytes(&r, reader_u8(&r));
     c.below = reader_le64(&r);
+    c.vhost_id = reader_le64(&r);
     if (r.failed || reader_left(&r)) return;
     if (!c.exchange.size) halves_forget(m, c.vhost, c.below);
     postponed_forget(m, &c);

@@ -26,7 +26,8 @@ void command_sync_encode(struct chunk_writer *w, const struct command_sync *c);
  * empty, stands for its vhost and owns the half messages. */
 struct command_forget {
     struct slice vhost, exchange;
-    uint64_t below; /* exchanges of this name with a lower ID are deleted */
+    uint64_t below;    /* exchanges of this name with a lower ID are deleted */
+    uint64_t vhost_id; /* delayed messages with this owner stay: they belong to the vhost */
 };
 void command_forget_encode(struct chunk_writer *w, const struct command_forget *c);
 

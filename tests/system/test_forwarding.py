@@ -237,3 +237,21 @@ def test_a_forwarded_fanout_is_written_once():
         for number in range(200):
             wait_for_messages(connection, f"q{number}", 1)
         kit.check(written() - before < 100 << 20, f"{written() - before} bytes were written")
+
+
+def test_delayed_messages_outlive_a_transient_exchange():
+    """A restart removes a non-durable delayed exchange; its messages arrive through the one that the client declares again"""
+    def declare(connection):
+        connection.call(1, "exchange.declare", exchange="later", type="x-delayed-message", arguments={"x-delayed-type": "fanout"})
+        connection.call(1, "queue.bind", queue="due", exchange="later")
+
+    with kit.cluster(nodes=1) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "due")
+            declare(connection)
+            kit.publish(connection, "", kit.numbered(5), "later", headers={"x-delay": 5000})
+        kit.terminate(*cluster.nodes)
+        kit.start(cluster, *cluster.nodes)
+        with kit.connected(cluster.nodes[0]) as connection:
+            declare(connection)
+            kit.check_equal(kit.bodies_of(kit.consume(connection, "due", 5)), kit.numbered(5), "the delayed messages")
