@@ -177,13 +177,19 @@ void settings_start(struct host *h)
 }
 
 /* A group can keep its leader through an outage of the meta group, in which clients cannot declare its queues. */
-void settings_tick(struct host *h)
+static void suspend_if_meta_group_is_lost(struct host *h)
 {
     const struct leader *meta = &h->broker->leaders[0];
     if (h->resume_wanted || !machine_is_accounting(h->queues) || meta->node) return;
     if (h->broker->now_ms - meta->lost_ms < META_LOST_MS) return;
     command_sync_encode(host_system_writer(h), &(struct command_sync){.suspend = true});
     h->resume_wanted = true;
+}
+
+void settings_tick(struct host *h)
+{
+    if (h->settings_again_ms && h->broker->now_ms >= h->settings_again_ms) host_wake(h);
+    suspend_if_meta_group_is_lost(h);
 }
 
 void settings_stop(struct host *h)
@@ -201,7 +207,7 @@ bool settings_has_work(const struct host *h)
 bool settings_rest(const struct host *h)
 {
     if (h->inherited_index || (h->resume_wanted && level_has_sync(h))) return false;
-    return !h->settings_again_ms && !walk_is_due(h) && list_empty(&h->early);
+    return !walk_is_due(h) && list_empty(&h->early);
 }
 
 bool leaders_settled(const struct broker *b)
