@@ -7,6 +7,10 @@ add_executable(warren-sim main.c world.c node.c shards.c data.c watch.c net.c cl
     swarm/operator.c swarm/mover.c swarm/history.c swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c)
 target_link_libraries(warren-sim sim_disk node_stream node_engine replication_link node_session node_amqp node_meta node_queue replication_group replication_cluster router base)
 
+add_test(NAME sim/swarm COMMAND warren-sim --swarm --seeds 1-200)
+add_test(NAME sim/reverts-apply COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/reverts --check)
+set_tests_properties(sim/swarm sim/reverts-apply PROPERTIES LABELS sim TIMEOUT 900)
+
 add_test(NAME sim/seeds COMMAND warren-sim --seeds 1-250)
 set_tests_properties(sim/seeds PROPERTIES LABELS sim TIMEOUT 900)
 add_test(NAME sim/shards COMMAND warren-sim --seeds 1-100 --shards 3)
