@@ -51,7 +51,7 @@ void halves_due(struct queue_machine *m, struct effects *effects);
 uint64_t halves_time(const struct halves *all); /* UINT64_MAX: nothing waits */
 
 /* half_checkpoint.c */
-bool halves_empty(const struct halves *all); /* nothing open, nothing remembered: a manifest says nothing of them */
+bool halves_empty(const struct halves *all); /* there has never been one, so a manifest omits them */
 struct checkpoint;
 void halves_encode(struct queue_machine *m, struct checkpoint *c);
 void halves_restore(struct queue_machine *m, struct reader *r);

@@ -10,7 +10,7 @@ enum { HALF_HAS_CHECK_QUEUE = 1, HALF_HAS_DEAD_LETTER_EXCHANGE = 2 };
 
 bool halves_empty(const struct halves *all)
 {
-    return !all->count && !recall_count(&all->settled);
+    return !all->serial && !all->count && !recall_count(&all->settled);
 }
 
 static void encode(const struct half *h, struct buf *b)
