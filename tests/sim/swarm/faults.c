@@ -230,7 +230,7 @@ static void move_replica(struct faults *f, struct sim_node *n)
 
 /* --- the schedule --- */
 
-static void inject(struct faults *f, enum fault fault)
+void faults_inject(struct faults *f, enum fault fault)
 {
     struct sim_node *n = any_node(f), *other = any_node(f);
     if (fault != FAULT_STALE_LEADER && fault != FAULT_ROLLING_RESTART) record(f, fault);
@@ -300,14 +300,12 @@ static void inject(struct faults *f, enum fault fault)
 
 static void inject_any(struct faults *f)
 {
-    unsigned first = (unsigned)random_below(f->s->random, FAULT_COUNT), count = 0;
+    unsigned count = 0;
     enum fault drawn[FAULT_COUNT];
-    for (unsigned i = 0; i < FAULT_COUNT; i++) {
-        enum fault fault = (enum fault)((first + i) % FAULT_COUNT);
+    for (enum fault fault = 0; fault < FAULT_COUNT; fault++)
         if (f->s->plan.faults[fault] && fault != FAULT_WRONG_CLOCK_AT_START) drawn[count++] = fault;
-    }
     f->next_ms = swarm_soon_ms(f->s, random_percent(f->s->random, 30) ? 200 : f->s->plan.fault_gap_ms);
-    if (count) inject(f, drawn[random_below(f->s->random, count)]);
+    if (count) faults_inject(f, drawn[random_below(f->s->random, count)]);
 }
 
 static void tick_node(struct faults *f, struct sim_node *n)

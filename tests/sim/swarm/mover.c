@@ -42,7 +42,7 @@ static void end_attempt(struct mover_client *m, bool completed)
     history_end(&m->s->history, m->event);
     m->event = NULL;
     m->attempts_left = completed ? 0 : m->attempts_left - 1;
-    m->next_ms = swarm_soon_ms(m->s, m->attempts_left ? RETRY_MS : 2 * m->s->plan.operation_gap_ms);
+    m->next_ms = swarm_soon_ms(m->s, m->attempts_left ? RETRY_MS : m->s->plan.move_gap_ms);
 }
 
 void mover_destroy(struct mover_client *m)
@@ -71,10 +71,12 @@ static bool has_odd_id(void *arg, struct slice encoded)
 static void draw_command(struct mover_client *m)
 {
     struct swarm *s = m->s;
-    m->next_ms = swarm_soon_ms(s, s->plan.operation_gap_ms);
+    m->next_ms = swarm_soon_ms(s, s->plan.move_gap_ms);
     if (!s->plan.one_move_route || m->source == m->target) {
         m->source = plan_draw_queue(&s->plan, m->vhost, s->random);
         m->target = plan_draw_queue(&s->plan, m->vhost, s->random);
+        if (s->plan.queues[m->target].arguments.overflow <= DROP_HEAD) /* targets that can refuse are preferred */
+            m->target = plan_draw_queue(&s->plan, m->vhost, s->random);
     }
     bool is_stream = s->plan.queues[m->source].is_stream;
     bool has_log = is_stream || operator_keeps_for_replay(s->operators[m->vhost], m->source);

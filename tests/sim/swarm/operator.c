@@ -313,7 +313,7 @@ static bool renew_leases(struct vhost_operator *o)
     unsigned queues = 0;
     FOR_OWN_QUEUES (q, o) {
         struct queue_state *state = &o->queues[q];
-        bool wanted = o->s->plan.uses[USE_EXPIRES] && (o->s->plan.queues[q].renewed || o->s->phase != PHASE_LOAD);
+        bool wanted = o->s->plan.uses[USE_EXPIRES] && (o->s->plan.queues[q].renewed || o->s->phase == PHASE_SETUP || o->s->phase >= PHASE_DRAIN);
         if (!wanted || state->existence.needed || swarm_now_ms(o->s) < state->renew_ms) continue;
         state->renew_ms = swarm_now_ms(o->s) + RENEW_GAP_MS;
         queues |= 1u << q;
@@ -330,14 +330,14 @@ static bool repair(struct vhost_operator *o)
         return true;
     }
     if (o->vhost_repair.needed && !o->vhost_repair.tried) return false;
-    if (o->connection.ready && (repair_topology(o) || renew_leases(o))) return true;
+    if (o->connection.ready && renew_leases(o)) return true;
     FOR_OWN_QUEUES (q, o) {
         if (is_due(o, &o->queues[q].policy_repair)) set_policy(o, q);
         else if (is_due(o, &o->queues[q].pause_repair)) send_pause(o, q, 0);
         else continue;
         return true;
     }
-    return false;
+    return o->connection.ready && repair_topology(o);
 }
 
 /* --- changes --- */

@@ -185,7 +185,7 @@ static struct settings draw_settings(const struct plan *plan, unsigned queue, bo
         return s;
     }
     if (draw_use(plan, USE_QUEUE_TTL, 45, random)) s.ttl_ms = DRAW(random, 0, 50, 400, 2500, PLAN_LONG_MS, PLAN_LONG_MS);
-    if (draw_use(plan, USE_EXPIRES, 45, random)) s.expires_ms = DRAW(random, 1500, 12000, PLAN_LONG_MS);
+    if (draw_use(plan, USE_EXPIRES, 45, random)) s.expires_ms = DRAW(random, 1500, 12000, 50000, PLAN_LONG_MS);
     draw_length_limit(plan, &s, is_policy ? 70 : plan->focus == FOCUS_POLICIES ? 5 : 25, random);
     if (draw_use(plan, USE_DELIVERY_LIMIT, 45, random)) s.delivery_limit = DRAW(random, 0, 1, 3, 20);
     if (draw_use(plan, USE_CONSUMER_TIMEOUT, 45, random)) s.consumer_timeout_ms = 1000;
@@ -211,7 +211,7 @@ static void draw_queue(struct plan *plan, unsigned queue, struct random *random)
     q->weight = (unsigned)DRAW(random, 1, 4, 16);
     q->cache_size = q->cache_ttl_ms = NONE;
     if (q->is_stream) return;
-    q->renewed = random_percent(random, 70);
+    q->renewed = random_percent(random, 50);
     q->auto_delete = draw_use(plan, USE_AUTO_DELETE, 40, random);
     q->single_consumer = draw_use(plan, USE_SINGLE_CONSUMER, 50, random);
     q->has_priorities = draw_use(plan, USE_PRIORITIES, 50, random);
@@ -279,6 +279,7 @@ void plan_draw(struct plan *plan, uint64_t seed)
     plan->burst = random_percent(&random, 2) ? PLAN_FLOOD : (unsigned)DRAW(&random, 0, 30, 120);
     if (plan->burst == PLAN_FLOOD) plan->body_bytes = 20;
     plan->operation_gap_ms = (unsigned)DRAW(&random, 300, 1000, 2500);
+    plan->move_gap_ms = (unsigned)DRAW(&random, 300, 1500, 5000);
     plan->fault_gap_ms = (unsigned)DRAW(&random, 1000, 3000, 5000);
     draw_queues(plan, &random);
     plan->publishers = plan->vhosts + (unsigned)random_below(&random, PLAN_PUBLISHERS_MAX - plan->vhosts);
@@ -286,7 +287,11 @@ void plan_draw(struct plan *plan, uint64_t seed)
     if (plan->focus == FOCUS_CHECKPOINTS && random_percent(&random, 70)) {
         plan->bounds.checkpoint_bytes = 2 << 10;
         plan->bounds.checkpoint_ms = 400;
-        plan->operation_gap_ms = 300;
+        plan->move_gap_ms = 100;
+    }
+    if (plan->focus == FOCUS_POLICIES && random_percent(&random, 70)) { /* the meta group's last checkpoint grows old */
+        plan->bounds.checkpoint_bytes = 2 << 10;
+        plan->bounds.wal_bytes = 4 << 20;
     }
 }
 

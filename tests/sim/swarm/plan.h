@@ -134,7 +134,7 @@ struct plan {
     struct queue_plan queues[PLAN_QUEUES_MAX];
     unsigned fanout[PLAN_VHOSTS_MAX]; /* one bit for each queue behind the vhost's fanout-like exchanges */
     unsigned publish_gap_ms, body_bytes, burst;
-    unsigned operation_gap_ms, fault_gap_ms;
+    unsigned operation_gap_ms, move_gap_ms, fault_gap_ms;
     bool only_lifts_policies; /* all policies are set before the load begins */
     bool one_move_route;      /* all moves in a vhost have the same source and target */
     struct bounds_plan bounds;

@@ -11,6 +11,7 @@ enum {
     HEALTH_CHECK_MS = 100,
     QUIET_CHECKS = 5,   /* a phase is over when it has looked finished so many times in a row */
     STALL_MS = 150000,  /* longer than any retry of the broker */
+    LONG_IDLE_MS = 24000,
     DRAIN_MAX_MS = 1500000,
 };
 
@@ -217,6 +218,18 @@ static void apply_load(struct swarm *s)
     for (unsigned i = 0; i < w->log_client_count; i++) log_client_finish(w->log_clients[i]);
 }
 
+/* The backlog is largest now, so a restart has most to lose. Downtime is counted only some time after it. */
+static void idle(struct swarm *s)
+{
+    s->phase = PHASE_IDLE;
+    if (s->plan.faults[FAULT_CLUSTER_RESTART] && random_percent(s->random, 60)) {
+        for (uint64_t ms = random_below(s->random, 3000); ms && !s->w->failed; ms--) tick(s);
+        faults_inject(s->faults, FAULT_CLUSTER_RESTART);
+    }
+    if (!s->plan.faults[FAULT_LONG_OUTAGE] || random_percent(s->random, 40)) return;
+    for (unsigned ms = 0; ms < LONG_IDLE_MS && !s->w->failed; ms++) tick(s);
+}
+
 static void judge(struct swarm *s, struct tally *tally, struct finding *finding)
 {
     for (unsigned i = 0; i < SIM_LOGS && s->w->log_client_count; i++) log_book_judge(s->w->log_books[i]);
@@ -261,6 +274,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     struct tally tally = {0};
     finish_phase(s, PHASE_SETUP);
     apply_load(s);
+    idle(s);
     finish_phase(s, PHASE_DRAIN);
     finish_phase(s, PHASE_READ);
     if (!w->failed) judge(s, &tally, &finding);

@@ -11,6 +11,7 @@
 enum swarm_phase {
     PHASE_SETUP, /* the operators create the topology */
     PHASE_LOAD,  /* traffic, changes and faults */
+    PHASE_IDLE,  /* the backlog stays where it is while timers run and the cluster may restart */
     PHASE_DRAIN, /* everything is repaired and resumed, and consumers ack all messages */
     PHASE_READ,  /* streams and replay logs are read from their first message */
 };
@@ -79,6 +80,7 @@ bool mover_is_done(const struct mover_client *m);
 struct faults *faults_create(struct swarm *s);
 void faults_destroy(struct faults *f);
 void faults_tick(struct faults *f);
+void faults_inject(struct faults *f, enum fault fault);
 bool faults_are_over(const struct faults *f);
 
 /* --- health.c: the only place that looks into the brokers --- */
