@@ -449,7 +449,7 @@ static void watch_leases(struct vhost_operator *o)
         for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++)
             if (consumer_holds_lease(s->consumers[q][c]) && calm_ms + LEASE_MARGIN_MS > now_ms && calm_ms > state->used_ms)
                 state->used_ms = calm_ms;
-        if (outage && !history_at_old_level(&s->history, now_ms)) state->used_ms = now_ms;
+        if (outage) state->used_ms = now_ms;
         int64_t lease_ms = shortest_lease_ms(o, q);
         if (lease_ms == NONE || model_due_ms(&s->history, state->used_ms, lease_ms) > now_ms + LEASE_MARGIN_MS) continue;
         const struct event *deleted = history_next(&s->history, NULL, EVENT_DELETE, q, NEVER, NEVER);
