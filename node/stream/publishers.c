@@ -54,6 +54,10 @@ bool stream_query_sequence(struct stream_session *s, const struct stream_frame *
     bool handled;
     const struct queue_record *q = stream_use(s, f, AUTH_WRITE, &handled);
     if (!q) return handled;
+    if (f->text.size > STREAM_NAME_MAX) {
+        stream_answer(s, f, STREAM_PRECONDITION_FAILED);
+        return true;
+    }
     uint32_t group = q->group;
     uint64_t id = q->id;
     stream_ask(s, f, f->stream);

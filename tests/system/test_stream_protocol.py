@@ -11,7 +11,7 @@ import kit
 import places
 from cluster import Cluster
 from ports import free_base_port
-from stream_client import ACCESS_REFUSED, CLOSE, METADATA, OK, Client, Message, text
+from stream_client import ACCESS_REFUSED, CLOSE, METADATA, NO_OFFSET, OK, PRECONDITION_FAILED, QUERY_OFFSET, SEQUENCE, Client, Message, text
 from test_auth_http import Judge, usual
 
 
@@ -219,3 +219,16 @@ def test_partitions_are_shared_out() -> None:
         kit.check_equal(second.turn(), (1, True), "the partition is back")
         for client in (first, second, third):
             client.close()
+
+
+def test_long_references() -> None:
+    """A query for the offset or the sequence of a reference of more than 255 bytes is refused, and the connection goes on"""
+    base, set_up = settings()
+    with kit.cluster(nodes=1, settings=set_up) as cluster:
+        knows_logs(cluster)
+        client = Client("127.0.0.1", base + 1)
+        create(client, "log")
+        for query, unknown in (QUERY_OFFSET, NO_OFFSET), (SEQUENCE, OK):
+            client.ask(query, text("r" * 256) + text("log"), PRECONDITION_FAILED)
+            client.ask(query, text("r" * 255) + text("log"), unknown)
+        client.close()
