@@ -21,7 +21,7 @@ def test_a_request_is_no_connection():
 
 
 def test_routed_false_means_that_no_queue_has_it():
-    """A partial rejection and a timeout are errors, because a queue may have the message"""
+    """A partial rejection is marked and a timeout is an error, because a queue may have the message"""
     with kit.cluster(3, settings={"publish_timeout_ms": 1500}) as made:
         api = Api(made.nodes[0])
         api.put("/queues/%2F/full", {"durable": True, "arguments": {"x-max-length": 0, "x-overflow": "reject-publish"}})
@@ -29,7 +29,8 @@ def test_routed_false_means_that_no_queue_has_it():
         for queue in "full", "q":
             api.post(f"/bindings/%2F/e/amq.fanout/q/{queue}", expect=201)
         kit.check_equal(api.post("/exchanges/%2F/amq.default/publish", message("full")).json, {"routed": False}, "a rejection")
-        api.post("/exchanges/%2F/amq.fanout/publish", message(""), expect=400)
+        kit.check_equal(api.post("/exchanges/%2F/amq.fanout/publish", message("")).json, {"routed": False, "maybe_partial": True},
+                        "a rejection by one of two queues")
         api.post("/exchanges/%2F/amq.default/publish", message("q", headers={"x-half-message": "1"}))
         kit.kill(*made.nodes[1:])
         api.post("/exchanges/%2F/amq.default/publish", message("", headers={"x-half-commit": "1"}), expect=503)

@@ -196,9 +196,10 @@ static bool try_it(struct api_session *s, struct refusal *why)
     struct slice queue = slice_str("aliveness-test");
     struct change declare = {.kind = CHANGE_DECLARE_QUEUE, .queue.name = queue};
     struct content message = {slice_str(""), queue, slice_of("\0\0", 2), slice_str("test_message")};
-    bool routed, arrived = false;
+    enum routing_outcome outcome;
+    bool arrived = false;
     struct fetch_request get = {.queue = queue, .count = 1, .each = note_arrival, .arg = &arrived};
-    return operation_change(s, &declare, why) && operation_publish(s, &message, &routed, why) &&
+    return operation_change(s, &declare, why) && operation_publish(s, &message, &outcome, why) &&
            operation_get(s, &get, SETTLE_ACK, why) && arrived;
 }
 

@@ -120,13 +120,20 @@ static bool read_payload(const struct request *r, struct buf *out, struct answer
     return false;
 }
 
+static json_t *outcome_json(enum routing_outcome outcome)
+{
+    json_t *o = json_pack("{s:b}", "routed", outcome == ROUTED_TO_ALL);
+    if (outcome == ROUTED_NOT_TO_ALL) json_put(o, "maybe_partial", json_true());
+    return o;
+}
+
 static void publish(struct request *r, struct slice properties, struct slice payload, struct answer *a)
 {
     struct content message = {exchange_name_of(r->captures[1]), body_text(r, "routing_key", ""), properties, payload};
     struct api_session *s = api_session_open(r, r->captures[0]);
     struct refusal why;
-    bool routed;
-    if (operation_publish(s, &message, &routed, &why)) answer_json(a, json_pack("{s:b}", "routed", routed));
+    enum routing_outcome outcome;
+    if (operation_publish(s, &message, &outcome, &why)) answer_json(a, outcome_json(outcome));
     else if (why.code == REFUSED_NOT_FOUND) answer_bad(a, "%u %s", why.code, why.text);
     else answer_refusal(a, &why);
     api_session_close(s);

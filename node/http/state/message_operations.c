@@ -56,16 +56,15 @@ static enum rule_result start_publish(struct api_client *c, void *arg, struct re
     return RULE_DONE;
 }
 
-bool operation_publish(struct api_session *s, const struct content *message, bool *routed, struct refusal *refusal)
+bool operation_publish(struct api_session *s, const struct content *message, enum routing_outcome *outcome,
+                       struct refusal *refusal)
 {
     static const struct api_operation operation = {.start = start_publish, .confirm = end_publish};
     struct publishing publishing = {.message = message};
     if (!api_session_run(s, &operation, &publishing, refusal)) return false;
-    *routed = publishing.stored && !publishing.returned;
-    if (publishing.stored || publishing.targets == 1) return true;
-    rule_refuse(refusal, REFUSED_PRECONDITION,
-                "at least one queue rejected the message; the other queues that it was routed to may have it");
-    return false;
+    if (publishing.stored) *outcome = publishing.returned ? ROUTED_TO_NONE : ROUTED_TO_ALL;
+    else *outcome = publishing.targets > 1 ? ROUTED_NOT_TO_ALL : ROUTED_TO_NONE;
+    return true;
 }
 
 /* --- Fetching. The shard only copies messages; the request's thread passes them on. --- */

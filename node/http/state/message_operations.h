@@ -6,9 +6,16 @@
 
 #include "node/http/state/api_session.h"
 
-/* Publishes a message and waits for its confirm. Exchange and routing key are at most 255 bytes long. Sets *routed to
- * true if every target has the message, and to false if it is certain that none has. Any other outcome is a refusal. */
-bool operation_publish(struct api_session *s, const struct content *message, bool *routed, struct refusal *refusal);
+enum routing_outcome {
+    ROUTED_TO_ALL,     /* Every target has the message. */
+    ROUTED_TO_NONE,    /* It has no target, or its only target rejected it. */
+    ROUTED_NOT_TO_ALL, /* At least one of several targets rejected it. The others may have it. */
+};
+
+/* Publishes a message and waits for its confirm. Exchange and routing key are at most 255 bytes long. A timeout is a
+ * refusal. */
+bool operation_publish(struct api_session *s, const struct content *message, enum routing_outcome *outcome,
+                       struct refusal *refusal);
 
 struct fetched_message {
     struct content content;
