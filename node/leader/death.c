@@ -53,7 +53,8 @@ bool death_compose(struct death *d, const struct queue_settings *queue, struct s
     struct amqp_properties p;
     CHECK(queue->origin.queue.data);
     if (!content_decode(bytes, &original) || amqp_properties_decode(original.properties, &p)) return false;
-    bool new_key = queue->dead_letter_routing_key.data != NULL;
+    /* Older queues and imported policies can have a key that is too long for a message. It is ignored. */
+    bool new_key = queue->dead_letter_routing_key.data && queue->dead_letter_routing_key.size <= UINT8_MAX;
     d->vhost = queue->origin.vhost;
     d->at_least_once = queue->origin.at_least_once;
     d->uses_cc = !new_key;

@@ -147,7 +147,8 @@ static const char *check_value(const struct amqp_value *v, enum check check, cha
     case CHECK_EXPIRES:
         return check_integer(v, 1, QUEUE_TIME_MS_MAX, why);
     case CHECK_DEAD_KEY:
-        return v->type == 'S' ? NULL : wrong_type(v, why);
+        if (v->type != 'S') return wrong_type(v, why);
+        return v->bytes.size <= UINT8_MAX ? NULL : "\"a routing key has at most 255 bytes\"";
     case CHECK_INTEGER:
         return check_integer(v, INT64_MIN, INT64_MAX, why);
     case CHECK_BOOL:

@@ -60,10 +60,12 @@ enum rule_result publish_half_check(struct principal *p, const struct publish_re
     return result == RULE_DONE ? check_targets(p, request, half, refusal) : result;
 }
 
+/* An imported policy can have a name that is too long for any queue or exchange. It is ignored. */
 static struct slice policy_name(const struct policy_match *match, const char *key)
 {
     const json_t *value = policy_key_value(match, key);
-    return json_is_string(value) ? slice_str(json_string_value(value)) : (struct slice){0};
+    bool is_name = json_is_string(value) && json_string_length(value) <= TOPOLOGY_NAME_MAX;
+    return is_name ? slice_str(json_string_value(value)) : (struct slice){0};
 }
 
 /* Returns -1 if the policy does not have the key. */
