@@ -55,46 +55,59 @@ static struct queue_machine *leading_machine(const struct swarm *s, uint32_t gro
     return leader ? node_queues(s->w->nodes[leader], group) : NULL;
 }
 
-static uint64_t count_forwarded(struct queue_machine *machine)
+static uint64_t count_stored(const struct queue_machine *machine)
 {
-    struct effects letters = {0};
-    queue_machine_dead_letters(machine, 0, SIZE_MAX, &letters);
-    uint64_t count = letters.count;
-    effects_close(&letters);
-    return count;
+    struct ledger_counts ledger;
+    queue_machine_ledger(machine, &ledger);
+    for (enum removal_reason reason = 0; reason < REMOVAL_REASONS; reason++) ledger.accepted -= ledger.removed[reason];
+    return ledger.accepted;
 }
 
 bool health_is_forwarding(const struct swarm *s, uint32_t group)
 {
-    struct queue_machine *machine = leading_machine(s, group);
-    return machine && count_forwarded(machine) > 1;
+    const struct queue_machine *machine = leading_machine(s, group);
+    struct queue_stat q;
+    for (uint64_t cursor = 0; machine && queue_machine_next(machine, &cursor, &q);)
+        if (q.dead_letters_pending > 1) return true;
+    return false;
 }
 
 uint64_t health_backlog(const struct swarm *s)
 {
     uint64_t backlog = 0;
     for (uint32_t group = 1; group < s->w->placement.group_count; group++) {
-        struct queue_machine *machine = leading_machine(s, group);
+        const struct queue_machine *machine = leading_machine(s, group);
         struct queue_stat q;
         if (!machine) continue;
-        backlog += count_forwarded(machine) + queue_machine_postponed(machine) + queue_machine_halves(machine);
+        backlog += count_stored(machine);
         for (uint64_t cursor = 0; queue_machine_next(machine, &cursor, &q);)
-            if (!queue_machine_settings(machine, q.id)->is_log) backlog += q.ready + q.unacked + q.delayed;
+            if (queue_machine_settings(machine, q.id)->is_log) backlog -= q.log_messages;
     }
     return backlog;
+}
+
+static void print_removals(const struct ledger_counts *ledger, FILE *out)
+{
+    fprintf(out, "; accepted=%" PRIu64, ledger->accepted);
+    for (enum removal_reason reason = 0; reason < REMOVAL_REASONS; reason++)
+        if (ledger->removed[reason]) fprintf(out, " %s=%" PRIu64, removal_reason_name(reason), ledger->removed[reason]);
+    fprintf(out, "\n");
 }
 
 static void print_machine(const struct sim_node *n, struct queue_machine *machine, FILE *out)
 {
     struct queue_stat q;
-    fprintf(out, "      forwarding=%" PRIu64 " postponed=%" PRIu64 " half-messages=%zu\n", count_forwarded(machine),
+    fprintf(out, "      stored=%" PRIu64 " postponed=%" PRIu64 " half-messages=%zu", count_stored(machine),
             queue_machine_postponed(machine), queue_machine_halves(machine));
+    queue_machine_ledger(machine, &q.ledger);
+    print_removals(&q.ledger, out);
     for (uint64_t cursor = 0; queue_machine_next(machine, &cursor, &q);) {
         const struct queue_record *record = topology_queue_by_id(node_topology(n), q.id);
         struct slice name = record ? record->name : slice_str("(deleted)");
         fprintf(out, "      %.*s: id=%" PRIu64 " ready=%" PRIu64 " unacked=%" PRIu64 " delayed=%" PRIu64 " dead-letters=%" PRIu64
-                " consumers=%" PRIu64 "\n", (int)name.size, (const char *)name.data, q.id, q.ready, q.unacked, q.delayed,
+                " consumers=%" PRIu64, (int)name.size, (const char *)name.data, q.id, q.ready, q.unacked, q.delayed,
                 q.dead_letters_pending, q.consumers);
+        print_removals(&q.ledger, out);
     }
 }
 

@@ -81,6 +81,7 @@ static const struct {
                            BIT(FAULT_FAILED_CHECKPOINT) | BIT(FAULT_CLUSTER_RESTART)},
     [FOCUS_TIME] = {"time", BIT(USE_QUEUE_TTL) | BIT(USE_EXPIRES) | BIT(USE_STREAMS),
                     BIT(FAULT_LONG_OUTAGE) | BIT(FAULT_CLUSTER_RESTART) | BIT(FAULT_WRONG_CLOCK_AT_START)},
+    [FOCUS_DELETION] = {"deletion", BIT(USE_DELETE_IF_EMPTY) | BIT(USE_EXCHANGE_DELETE) | BIT(USE_DELAYS) | BIT(USE_KEYS), 0},
 };
 
 const char *plan_vhost_name(unsigned vhost)
@@ -209,6 +210,7 @@ static void draw_queue(struct plan *plan, unsigned queue, struct random *random)
     q->replicas = draw_use(plan, USE_REPLICA_COUNTS, 50, random) ? (unsigned)DRAW(random, 1, 1, 5) : 0;
     q->consumers = (unsigned)DRAW(random, 0, 0, 1, 1, PLAN_CONSUMERS_PER_QUEUE_MAX);
     q->weight = (unsigned)DRAW(random, 1, 4, 16);
+    if (queue >= plan->vhosts && draw_use(plan, USE_DELETE_IF_EMPTY, 40, random)) q->weight = 0; /* it is often empty */
     q->cache_size = q->cache_ttl_ms = NONE;
     if (q->is_stream) return;
     q->renewed = random_percent(random, 50);
@@ -247,7 +249,7 @@ static void draw_bounds(struct bounds_plan *b, struct random *random)
 static void draw_features_and_faults(struct plan *plan, struct random *random)
 {
     enum { FOCUSED_PERCENT = 85 };
-    if (random_percent(random, 50)) plan->focus = (enum focus)(1 + random_below(random, FOCUS_COUNT - 1));
+    if (random_percent(random, 60)) plan->focus = (enum focus)(1 + random_below(random, FOCUS_COUNT - 1));
     unsigned density = (unsigned)(plan->focus ? DRAW(random, 30, 60, 100) : DRAW(random, 60, 100, 160));
     unsigned fault_percent = (unsigned)(plan->focus ? DRAW(random, 3, 8, 25) : DRAW(random, 8, 15, 30, 60));
     for (int f = 0; f < FEATURE_COUNT; f++) {
@@ -279,6 +281,7 @@ void plan_draw(struct plan *plan, uint64_t seed)
     plan->burst = random_percent(&random, 2) ? PLAN_FLOOD : (unsigned)DRAW(&random, 0, 30, 120);
     if (plan->burst == PLAN_FLOOD) plan->body_bytes = 20;
     plan->operation_gap_ms = (unsigned)DRAW(&random, 300, 1000, 2500);
+    if (plan->focus == FOCUS_DELETION) plan->operation_gap_ms = 300;
     plan->move_gap_ms = (unsigned)DRAW(&random, 300, 1500, 5000);
     plan->fault_gap_ms = (unsigned)DRAW(&random, 1000, 3000, 5000);
     draw_queues(plan, &random);

@@ -120,8 +120,8 @@ struct bounds_plan {
     uint32_t table_size; /* windows and tables of the queue machine */
 };
 
-/* Half of the seeds make a few related features and faults likely. Everything else is still drawn as usual. */
-enum focus { FOCUS_NONE, FOCUS_POLICIES, FOCUS_FORWARDING, FOCUS_CHECKPOINTS, FOCUS_TIME, FOCUS_COUNT };
+/* Most seeds make a few related features and faults likely. Everything else is still drawn as usual. */
+enum focus { FOCUS_NONE, FOCUS_POLICIES, FOCUS_FORWARDING, FOCUS_CHECKPOINTS, FOCUS_TIME, FOCUS_DELETION, FOCUS_COUNT };
 
 struct plan {
     uint64_t seed;

@@ -202,10 +202,7 @@ static void finish_phase(struct swarm *s, enum swarm_phase phase)
         const char *reason = unfinished(s);
         quiet = reason ? 0 : quiet + 1;
         if (deliveries != s->history.delivery_count) deliveries = s->history.delivery_count, progress_ms = ms, quiet = 0;
-        if (reason && (ms > progress_ms + STALL_MS || ms > DRAIN_MAX_MS)) {
-            world_fail(s->w, "%s", reason);
-            health_print(s, stdout);
-        }
+        if (reason && (ms > progress_ms + STALL_MS || ms > DRAIN_MAX_MS)) world_fail(s->w, "%s", reason);
     }
 }
 
@@ -284,6 +281,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
         snprintf(text, text_size, "%u nodes, %u faults, %u messages confirmed, %u received, %u excused", s->plan.nodes,
                  history_count_faults(&s->history, 0, NEVER), tally.confirmed, tally.received, tally.excused);
     else snprintf(text, text_size, "%s", w->why);
+    if (!passed) health_print(s, stdout);
     if (finding.other) history_print_message(finding.other, stdout);
     if (!passed) history_print(&s->history, finding.message, stdout);
     destroy(s);
