@@ -123,7 +123,7 @@ def limits_of(queue):
             yield f"By its argument {argument}: {sentence.format(arguments[argument])}."
         elif key in policy:
             names = [name for name in (queue.get("policy"), queue.get("operator_policy")) if name]
-            yield f"By the policy {' and '.join(names)}: {sentence.format(policy[key])}."
+            yield f"By the policy {' and '.join(map(format, names))}: {sentence.format(policy[key])}."
 
 
 def bound_to(call, queue):

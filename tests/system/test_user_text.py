@@ -51,6 +51,7 @@ def test_tools() -> None:
         api.post(f"/bindings/%2F/e/{name(hostile)}/q/%40sum", expect=201)
         outputs = [tools.ctl("list_queues", "name", "--formatter", kind) for kind in ("table", "pretty_table", "csv", "json", "erlang")]
         outputs += [tools.ctl("list_policies"), tools.run("warrenctl", "explain", "queue", "@sum"),
+                    tools.run("warrenctl", "explain", "queue", "=1+1"),
                     Admin(cluster.nodes[0], str(RABBITMQADMIN))("-f", "tsv", "list", "queues", "name")]
         for output in outputs:
             check("forged" in output and not re.search("[\x00-\x08\x0b-\x1f\x7f-\x9f]|^forged", output, re.MULTILINE), repr(output))
