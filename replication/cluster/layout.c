@@ -76,6 +76,9 @@ static void clean_shard(struct fs *fs, const char *data_dir, uint8_t side, uint1
     replica_remove_files(fs, path, NULL);
     layout_path(path, data_dir, side, shard, "replicas");
     fs->unlink(fs, path, NULL);
+    /* If a power cut brought the list back after this side is in use again, with fewer shards, the node would not start. */
+    layout_path(path, data_dir, side, shard, "");
+    fs->sync_dir(fs, path, NULL);
     layout_reached_path(path, data_dir, side, shard);
     fs->unlink(fs, path, NULL);
 }

@@ -229,6 +229,20 @@ static void a_power_cut_at_any_moment_loses_nothing(void **state)
     crash_everywhere(3, 1, true);
 }
 
+static void a_power_cut_brings_back_no_shard_of_an_earlier_layout(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < 20; seed++) {
+        struct disk *d = create_node(3);
+        change_well(d, 3, 2);
+        change_well(d, 3, 1);
+        struct disk *left = disk_after_crash(d, seed);
+        change_well(left, 3, 2);
+        disk_destroy(left);
+        disk_destroy(d);
+    }
+}
+
 static void a_kill_at_any_moment_loses_nothing(void **state)
 {
     (void)state;
@@ -361,6 +375,7 @@ int main(void)
         cmocka_unit_test(any_number_becomes_any_other),
         cmocka_unit_test(what_does_not_count_any_more_goes),
         cmocka_unit_test(a_power_cut_at_any_moment_loses_nothing),
+        cmocka_unit_test(a_power_cut_brings_back_no_shard_of_an_earlier_layout),
         cmocka_unit_test(a_kill_at_any_moment_loses_nothing),
         cmocka_unit_test(without_room_all_stays_as_it_was),
         cmocka_unit_test(a_log_that_has_lost_its_files_is_not_copied),
