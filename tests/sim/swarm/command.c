@@ -50,8 +50,8 @@ int swarm_command(const struct sim_options *options, uint64_t first, uint64_t la
         code = 1;
         if (keep_going) continue;
         swarm_print_plan(one.seed);
-        printf("repeat it with: warren-sim --swarm --seeds %" PRIu64 "-%" PRIu64 " --run %" PRIu64 " -v\n", one.seed, one.seed,
-               one.run_ms);
+        printf("repeat it with: warren-sim --swarm --seeds %" PRIu64 "-%" PRIu64 " --run %" PRIu64 " -v\n", one.seed,
+               one.seed, one.run_ms);
         break;
     }
     return code;

@@ -110,7 +110,8 @@ size_t connection_unconfirmed(const struct connection *c)
 static void record_answer(struct connection *c, struct unconfirmed publish, bool acked)
 {
     struct message *m = publish.message;
-    world_say(c->s->w, "%smessage %u is %s", publish.is_decision ? "the decision for " : "", m->id, acked ? "confirmed" : "nacked");
+    world_say(c->s->w, "%smessage %u is %s", publish.is_decision ? "the decision for " : "", m->id,
+              acked ? "confirmed" : "nacked");
     if (publish.is_decision && acked) m->half.acked_ms = swarm_now_ms(c->s);
     else if (publish.is_decision) m->half.nacked = true;
     else if (acked) m->confirmed_ms = swarm_now_ms(c->s);
@@ -129,7 +130,8 @@ static void on_confirm(struct connection *c, uint64_t tag, bool multiple, bool a
         c->publishes[i].message = NULL;
         if (publish.message) record_answer(c, publish, acked);
     }
-    while (c->first_unconfirmed < c->publish_count && !c->publishes[c->first_unconfirmed].message) c->first_unconfirmed++;
+    while (c->first_unconfirmed < c->publish_count && !c->publishes[c->first_unconfirmed].message)
+        c->first_unconfirmed++;
 }
 
 /* --- receiving --- */
@@ -156,7 +158,8 @@ static void on_tune(struct connection *c, const struct amqp_method *tune)
 
 static void begin_content(struct connection *c, uint64_t tag, bool redelivered, struct slice routing_key)
 {
-    c->incoming = (struct received){.tag = tag, .seen = {.redelivered = redelivered, .key = wire_queue_of(routing_key)}};
+    c->incoming =
+        (struct received){.tag = tag, .seen = {.redelivered = redelivered, .key = wire_queue_of(routing_key)}};
     c->incoming_is_return = !tag;
 }
 

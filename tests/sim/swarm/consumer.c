@@ -72,7 +72,8 @@ static struct delivery *record_delivery(struct consumer *c, const struct receive
     d->subscription = c->subscription;
     if (c->mode >= READ_SOME) d->outcome = c->mode == READ_ALL ? READ_AT_END : READ;
     if (c->mode == CONSUME_WITHOUT_ACKS) d->outcome = ACKED, d->settled_ms = d->at_ms;
-    world_say(c->s->w, "connection %u receives message %u from %s", d->connection, r->message->id, plan_queue_name(c->queue));
+    world_say(c->s->w, "connection %u receives message %u from %s", d->connection, r->message->id,
+              plan_queue_name(c->queue));
     return d;
 }
 
@@ -103,7 +104,8 @@ static void on_closed(void *owner)
 
 struct consumer *consumer_create(struct swarm *s, unsigned queue, unsigned number)
 {
-    static const struct connection_handlers handlers = {.method = on_method, .message = on_message, .closed = on_closed};
+    static const struct connection_handlers handlers = {
+        .method = on_method, .message = on_message, .closed = on_closed};
     struct consumer *c = mem_zalloc(sizeof *c);
     c->s = s;
     c->queue = queue;
@@ -170,14 +172,16 @@ static void subscribe(struct consumer *c)
     c->phase = c->s->phase;
     c->subscription = history_begin(&c->s->history, EVENT_SUBSCRIPTION, c->queue);
     c->subscription->cancelled = c->mode >= READ_SOME; /* a reader takes nothing from the queue */
-    world_say(c->s->w, "connection %u subscribes to %s, mode %d", c->connection.number, plan_queue_name(c->queue), c->mode);
+    world_say(c->s->w, "connection %u subscribes to %s, mode %d", c->connection.number, plan_queue_name(c->queue),
+              c->mode);
     if (c->mode == POLL) return;
 
     qos.basic_qos.prefetch_count = c->phase == PHASE_LOAD ? (uint16_t)DRAW(c->s->random, 1, 5, 50) : DRAIN_PREFETCH;
     qos.basic_qos.global = c->phase == PHASE_LOAD && c->mode == CONSUME && random_percent(c->s->random, 10);
     connection_send(&c->connection, OWNER_CHANNEL, &qos);
     if (c->mode >= READ_SOME) put_read_position(c, &arguments);
-    else if (c->phase == PHASE_LOAD && random_percent(c->s->random, 15)) amqp_table_put_integer(&arguments, "x-priority", 5);
+    else if (c->phase == PHASE_LOAD && random_percent(c->s->random, 15))
+        amqp_table_put_integer(&arguments, "x-priority", 5);
     consume.basic_consume = (struct amqp_basic_consume){.queue = slice_str(plan_queue_name(c->queue)),
                                                         .consumer_tag = slice_str("swarm"),
                                                         .no_ack = c->mode == CONSUME_WITHOUT_ACKS,

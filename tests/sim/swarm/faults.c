@@ -13,10 +13,10 @@ enum {
 };
 
 struct node_faults {
-    uint64_t down_ms;                    /* how long it stays down after its orderly stop */
-    uint64_t clock_right_ms;             /* when its wall clock is corrected; 0: it is right */
-    uint64_t restart_ms;                 /* when it is restarted, to see whether its checkpoint is sound; 0: never */
-    uint64_t writes_work_ms;             /* when its checkpoints can be written again; 0: they can */
+    uint64_t down_ms;        /* how long it stays down after its orderly stop */
+    uint64_t clock_right_ms; /* when its wall clock is corrected; 0: it is right */
+    uint64_t restart_ms;     /* when it is restarted, to see whether its checkpoint is sound; 0: never */
+    uint64_t writes_work_ms; /* when its checkpoints can be written again; 0: they can */
 };
 
 struct faults {
@@ -31,8 +31,12 @@ struct faults {
     struct node_faults nodes[SIM_NODES_MAX + 1];
 };
 
-#define FOR_NODES(n, f) \
-    for (struct sim_node *n = (f)->w->nodes[1]; n; n = n->id < (f)->w->node_count ? (f)->w->nodes[n->id + 1] : NULL)
+static struct sim_node *node_after(const struct sim_node *n)
+{
+    return n->id < n->w->node_count ? n->w->nodes[n->id + 1] : NULL;
+}
+
+#define FOR_NODES(n, f) for (struct sim_node * (n) = (f)->w->nodes[1]; (n); (n) = node_after(n))
 
 struct faults *faults_create(struct swarm *s)
 {
@@ -55,7 +59,8 @@ static struct sim_node *any_node(struct faults *f)
 
 static uint64_t draw_end_ms(struct faults *f)
 {
-    return swarm_soon_ms(f->s, (uint64_t)DRAW(f->s->random, 100, 700, 700, 2000, random_percent(f->s->random, 30) ? 6000 : 300));
+    return swarm_soon_ms(
+        f->s, (uint64_t)DRAW(f->s->random, 100, 700, 700, 2000, random_percent(f->s->random, 30) ? 6000 : 300));
 }
 
 static void record(struct faults *f, enum fault fault)
@@ -95,7 +100,7 @@ static void continue_stop(struct faults *f, struct sim_node *n)
 
 static bool all_running(const struct faults *f)
 {
-    FOR_NODES (n, f)
+    FOR_NODES(n, f)
         if (!n->running || n->stop_at_ms) return false;
     return true;
 }
@@ -114,7 +119,7 @@ static void continue_outage(struct faults *f)
 {
     if (!f->outage_ms) return;
     bool all_down = true;
-    FOR_NODES (n, f) {
+    FOR_NODES(n, f) {
         stop_gracefully(f, n);
         n->start_at_ms = NEVER;
         all_down &= !n->running;
@@ -125,7 +130,7 @@ static void continue_outage(struct faults *f)
     f->s->history.now_ms = f->w->now_ms;
     f->outage_ms = 0;
     f->next_ms = swarm_soon_ms(f->s, f->s->plan.fault_gap_ms);
-    FOR_NODES (n, f) n->start_at_ms = 2 + swarm_soon_ms(f->s, (uint64_t)DRAW(f->s->random, 0, 0, 300));
+    FOR_NODES(n, f) n->start_at_ms = 2 + swarm_soon_ms(f->s, (uint64_t)DRAW(f->s->random, 0, 0, 300));
 }
 
 /* The nodes get the current version in a rolling restart. */
@@ -133,7 +138,7 @@ static void upgrade(struct faults *f)
 {
     f->upgrade_ms = NEVER;
     f->rolling_next = 1;
-    FOR_NODES (n, f) n->upgrade_ms = NEVER - 1;
+    FOR_NODES(n, f) n->upgrade_ms = NEVER - 1;
 }
 
 /* --- the network --- */
@@ -142,8 +147,8 @@ static void partition(struct faults *f)
 {
     uint64_t side = random_u64(f->s->random);
     bool one_way = random_percent(f->s->random, 25), partial = random_percent(f->s->random, 25);
-    FOR_NODES (a, f)
-        FOR_NODES (b, f)
+    FOR_NODES(a, f)
+        FOR_NODES(b, f)
             if (side >> a->id & 1 && !(side >> b->id & 1) && (!partial || random_percent(f->s->random, 60)))
                 net_cut(f->w, a->id, b->id, one_way, true);
     f->heal_ms = draw_end_ms(f);
@@ -179,7 +184,7 @@ static void fail_checkpoints(struct faults *f)
     const char *file = files[random_below(f->s->random, sizeof files / sizeof *files)];
     const struct sim_node *one = random_percent(f->s->random, 50) ? any_node(f) : NULL;
     uint64_t end_ms = draw_end_ms(f) + 1000;
-    FOR_NODES (n, f) {
+    FOR_NODES(n, f) {
         if (one && n != one) continue;
         disk_refuse_growth_of(n->disk, file);
         f->nodes[n->id].writes_work_ms = end_ms;
@@ -191,7 +196,7 @@ static void fill_disks(struct faults *f)
 {
     const struct sim_node *one = random_percent(f->s->random, 50) ? any_node(f) : NULL;
     uint64_t left = (uint64_t)DRAW(f->s->random, 0, 4 << 10, 48 << 10), for_ms = draw_end_ms(f) - f->w->now_ms;
-    FOR_NODES (n, f)
+    FOR_NODES(n, f)
         if (!one || n == one) world_fill_disk(f->w, n->id, left, for_ms);
 }
 
@@ -223,8 +228,9 @@ static void move_replica(struct faults *f, struct sim_node *n)
     uint32_t group = 1 + (uint32_t)random_below(f->s->random, f->w->placement.group_count - 1);
     uint8_t node = any_node(f)->id;
     if (!node_alive(n) || !topology_group_is_there(node_topology(n), group)) return;
-    struct topology_command orders[] = {members_add_replica_command(group, node), members_remove_replica_command(group, node),
-                                        members_lead_command(group, node), members_count_replicas_command(group, node % 4)};
+    struct topology_command orders[] = {members_add_replica_command(group, node),
+                                        members_remove_replica_command(group, node), members_lead_command(group, node),
+                                        members_count_replicas_command(group, node % 4)};
     broker_change(node_broker(n), &orders[random_below(f->s->random, 4)], NULL, NULL);
 }
 
@@ -239,7 +245,7 @@ void faults_inject(struct faults *f, enum fault fault)
         crash(f, n, DEATH_OF_ANY);
         break;
     case FAULT_POWER_CUT:
-        FOR_NODES (each, f) crash(f, each, DEATH_OF_MACHINE);
+        FOR_NODES(each, f) crash(f, each, DEATH_OF_MACHINE);
         break;
     case FAULT_RESTART:
         stop_gracefully(f, n);
@@ -319,7 +325,8 @@ static void tick_node(struct faults *f, struct sim_node *n)
     }
     continue_stop(f, n);
     if (state->clock_right_ms && now_ms >= state->clock_right_ms) state->clock_right_ms = 0, n->clock_off_ms = 0;
-    if (state->writes_work_ms && now_ms >= state->writes_work_ms) state->writes_work_ms = 0, disk_refuse_growth_of(n->disk, NULL);
+    if (state->writes_work_ms && now_ms >= state->writes_work_ms)
+        state->writes_work_ms = 0, disk_refuse_growth_of(n->disk, NULL);
     if (n->full_until_ms && now_ms >= n->full_until_ms) n->full_until_ms = 0, disk_set_size(n->disk, n->disk_bytes);
     if (f->s->phase != PHASE_LOAD) disk_fail_next_sync_of(n->disk, NULL);
     if (n->running || f->outage_ms || now_ms < n->start_at_ms) return;
@@ -344,7 +351,7 @@ void faults_tick(struct faults *f)
     continue_ambush(f);
     continue_rolling_restart(f);
     bool clocks_wrong = false;
-    FOR_NODES (n, f) {
+    FOR_NODES(n, f) {
         tick_node(f, n);
         clocks_wrong |= n->clock_off_ms != 0;
     }
@@ -354,8 +361,9 @@ void faults_tick(struct faults *f)
 
 bool faults_are_over(const struct faults *f)
 {
-    FOR_NODES (n, f)
-        if (f->nodes[n->id].clock_right_ms || f->nodes[n->id].writes_work_ms || f->nodes[n->id].restart_ms) return false;
+    FOR_NODES(n, f)
+        if (f->nodes[n->id].clock_right_ms || f->nodes[n->id].writes_work_ms || f->nodes[n->id].restart_ms)
+            return false;
     return f->upgrade_ms == NEVER && !f->rolling_next && !f->outage_ms && !f->ambush_until_ms && !f->heal_ms &&
            f->s->history.healthy;
 }

@@ -8,8 +8,8 @@
 static bool has_fault(const struct sim_node *n)
 {
     uint64_t now_ms = n->w->now_ms;
-    return !node_alive(n) || n->stop_at_ms || n->slow_until_ms > now_ms || n->hang_until_ms > now_ms || n->full_until_ms ||
-           n->room.low;
+    return !node_alive(n) || n->stop_at_ms || n->slow_until_ms > now_ms || n->hang_until_ms > now_ms ||
+           n->full_until_ms || n->room.low;
 }
 
 static bool is_connected(const struct world *w)
@@ -104,9 +104,11 @@ static void print_machine(const struct sim_node *n, struct queue_machine *machin
     for (uint64_t cursor = 0; queue_machine_next(machine, &cursor, &q);) {
         const struct queue_record *record = topology_queue_by_id(node_topology(n), q.id);
         struct slice name = record ? record->name : slice_str("(deleted)");
-        fprintf(out, "      %.*s: id=%" PRIu64 " ready=%" PRIu64 " unacked=%" PRIu64 " delayed=%" PRIu64 " dead-letters=%" PRIu64
-                " consumers=%" PRIu64, (int)name.size, (const char *)name.data, q.id, q.ready, q.unacked, q.delayed,
-                q.dead_letters_pending, q.consumers);
+        fprintf(out,
+                "      %.*s: id=%" PRIu64 " ready=%" PRIu64 " unacked=%" PRIu64 " delayed=%" PRIu64
+                " dead-letters=%" PRIu64 " consumers=%" PRIu64,
+                (int)name.size, (const char *)name.data, q.id, q.ready, q.unacked, q.delayed, q.dead_letters_pending,
+                q.consumers);
         print_removals(&q.ledger, out);
     }
 }
@@ -120,8 +122,8 @@ void health_print(const struct swarm *s, FILE *out)
             struct group_status g;
             if (!node_group(n, group)) continue;
             group_status(node_group(n, group), &g);
-            fprintf(out, "    group %u node %u: leader=%u term=%" PRIu64 " applied=%" PRIu64 " last=%" PRIu64 "\n", group, node,
-                    g.leader, g.term, g.applied_index, g.last_index);
+            fprintf(out, "    group %u node %u: leader=%u term=%" PRIu64 " applied=%" PRIu64 " last=%" PRIu64 "\n",
+                    group, node, g.leader, g.term, g.applied_index, g.last_index);
             if (group && g.leads) print_machine(n, node_queues(n, group), out);
         }
 }

@@ -71,7 +71,8 @@ struct delivery *history_add_delivery(struct history *h, struct message *message
 
 static bool concerns_queue(enum event_kind kind)
 {
-    return kind != EVENT_EXCHANGE_MISSING && kind != EVENT_VHOST_DELETE && kind != EVENT_FAULT && kind != EVENT_OLD_LEVEL;
+    return kind != EVENT_EXCHANGE_MISSING && kind != EVENT_VHOST_DELETE && kind != EVENT_FAULT &&
+           kind != EVENT_OLD_LEVEL;
 }
 
 static struct event *first_event(const struct history *h, enum event_kind kind, unsigned subject)
@@ -99,17 +100,19 @@ void history_end(struct history *h, struct event *event)
     if (event->ended_ms == NEVER) event->ended_ms = h->now_ms;
 }
 
-void history_end_all(struct history *h, enum event_kind kind, unsigned subject, uint64_t before_ms, const struct event *keep)
+void history_end_all(struct history *h, enum event_kind kind, unsigned subject, uint64_t before_ms,
+                     const struct event *keep)
 {
     for (struct event *e = first_event(h, kind, subject); e; e = e->next)
         if (e->kind == kind && e->subject == subject && e->from_ms <= before_ms && e != keep) history_end(h, e);
 }
 
-const struct event *history_next(const struct history *h, const struct event *after, enum event_kind kind, unsigned subject,
-                                 uint64_t from_ms, uint64_t until_ms)
+const struct event *history_next(const struct history *h, const struct event *after, enum event_kind kind,
+                                 unsigned subject, uint64_t from_ms, uint64_t until_ms)
 {
     for (const struct event *e = after ? after->next : first_event(h, kind, subject); e; e = e->next)
-        if (e->kind == kind && e->subject == subject && !e->cancelled && e->from_ms <= until_ms && e->until_ms >= from_ms)
+        if (e->kind == kind && e->subject == subject && !e->cancelled && e->from_ms <= until_ms &&
+            e->until_ms >= from_ms)
             return e;
     return NULL;
 }
@@ -179,7 +182,8 @@ uint64_t history_settled_ms(const struct history *h, uint64_t at_ms)
 bool history_was_calm(const struct history *h, uint64_t from_ms, uint64_t until_ms)
 {
     for (size_t i = 0; i < h->period_count && until_ms != NEVER; i++)
-        if (h->periods[i].from_ms + RECOVERY_MS <= from_ms && until_ms + TAKES_EFFECT_MS <= h->periods[i].until_ms) return true;
+        if (h->periods[i].from_ms + RECOVERY_MS <= from_ms && until_ms + TAKES_EFFECT_MS <= h->periods[i].until_ms)
+            return true;
     return false;
 }
 

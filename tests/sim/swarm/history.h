@@ -13,9 +13,9 @@
 #define NEVER UINT64_MAX
 
 enum event_kind {
-    EVENT_POLICY,           /* the queue has this policy, which may be empty */
+    EVENT_POLICY, /* the queue has this policy, which may be empty */
     EVENT_PURGE,
-    EVENT_DELETE,           /* the queue is deleted with its messages: by request, x-expires or auto-delete */
+    EVENT_DELETE, /* the queue is deleted with its messages: by request, x-expires or auto-delete */
     EVENT_DELETE_IF_EMPTY,
     EVENT_QUEUE_MISSING,    /* the queue, or one of its bindings, may not exist */
     EVENT_EXCHANGE_MISSING, /* likewise for an exchange */
@@ -23,9 +23,9 @@ enum event_kind {
     EVENT_PAUSE,
     EVENT_MOVE,
     EVENT_REPLAY,
-    EVENT_SUBSCRIPTION,     /* a client consumes from the queue, or polls it */
+    EVENT_SUBSCRIPTION, /* a client consumes from the queue, or polls it */
     EVENT_FAULT,
-    EVENT_OLD_LEVEL,        /* the cluster works at the feature level of an earlier release */
+    EVENT_OLD_LEVEL, /* the cluster works at the feature level of an earlier release */
 };
 
 struct event {
@@ -97,7 +97,7 @@ struct history {
     struct message **messages; /* by ID - 1 */
     size_t message_count, message_capacity;
     uint64_t delivery_count;
-    struct event *events, **last_event;     /* about vhosts, exchanges and the cluster; oldest first */
+    struct event *events, **last_event; /* about vhosts, exchanges and the cluster; oldest first */
     struct event *queue_events[PLAN_QUEUES_MAX], **last_queue_event[PLAN_QUEUES_MAX];
     struct healthy_period *periods;
     size_t period_count, period_capacity;
@@ -116,7 +116,8 @@ struct event *history_begin(struct history *h, enum event_kind kind, unsigned su
 /* The event stays in force until the cluster has settled. */
 void history_end(struct history *h, struct event *event);
 /* Ends the open events of a kind and subject that began at or before `before_ms`, except `keep`. */
-void history_end_all(struct history *h, enum event_kind kind, unsigned subject, uint64_t before_ms, const struct event *keep);
+void history_end_all(struct history *h, enum event_kind kind, unsigned subject, uint64_t before_ms,
+                     const struct event *keep);
 void history_note_health(struct history *h, bool healthy);
 
 /* --- queries --- */
@@ -124,8 +125,8 @@ void history_note_health(struct history *h, bool healthy);
 struct message *history_message(const struct history *h, uint64_t id); /* NULL: no client published it */
 
 /* Returns the next event after `after` (NULL: the first) that may have been in force between the two times, or NULL. */
-const struct event *history_next(const struct history *h, const struct event *after, enum event_kind kind, unsigned subject,
-                                 uint64_t from_ms, uint64_t until_ms);
+const struct event *history_next(const struct history *h, const struct event *after, enum event_kind kind,
+                                 unsigned subject, uint64_t from_ms, uint64_t until_ms);
 #define FOR_EVENTS(e, h, kind, subject, from_ms, until_ms) \
     for (const struct event *e = NULL; (e = history_next(h, e, kind, subject, from_ms, until_ms));)
 bool history_has(const struct history *h, enum event_kind kind, unsigned subject, uint64_t from_ms, uint64_t until_ms);

@@ -22,10 +22,11 @@ static void print_half(const struct message *m, FILE *out)
 
 static void print_deliveries(const struct message *m, FILE *out)
 {
-    static const char *const outcomes[] = {"not settled", "acked", "rejected", "requeued", "read", "read after the run"};
+    static const char *const outcomes[] = {"not settled", "acked", "rejected",
+                                           "requeued",    "read",  "read after the run"};
     for (const struct delivery *d = m->deliveries; d; d = d->next) {
-        fprintf(out, "    delivered from %s at %" PRIu64 " on connection %u%s%s: %s", plan_queue_name(d->queue), d->at_ms,
-                d->connection, d->redelivered ? ", redelivered" : "", d->has_died ? ", with x-death" : "",
+        fprintf(out, "    delivered from %s at %" PRIu64 " on connection %u%s%s: %s", plan_queue_name(d->queue),
+                d->at_ms, d->connection, d->redelivered ? ", redelivered" : "", d->has_died ? ", with x-death" : "",
                 outcomes[d->outcome]);
         print_time(out, " at ", d->settled_ms);
         fprintf(out, "\n");
@@ -34,8 +35,8 @@ static void print_deliveries(const struct message *m, FILE *out)
 
 void history_print_message(const struct message *m, FILE *out)
 {
-    fprintf(out, "  message %u: exchange='%s' key=%s%s", m->id, plan_exchange_name(m->exchange), plan_queue_name(m->key),
-            m->mandatory ? " mandatory" : "");
+    fprintf(out, "  message %u: exchange='%s' key=%s%s", m->id, plan_exchange_name(m->exchange),
+            plan_queue_name(m->key), m->mandatory ? " mandatory" : "");
     if (m->ttl_ms != NONE) fprintf(out, " expiration=%" PRId64, m->ttl_ms);
     if (m->delay_ms != NONE) fprintf(out, " x-delay=%" PRId64, m->delay_ms);
     if (m->dedup_key) fprintf(out, " deduplication-key=%u", m->dedup_key);
@@ -69,7 +70,8 @@ static void print_event(const struct event *e, FILE *out)
                 plan_exchange_name((enum exchange_kind)e->object));
     else fprintf(out, " %s: %s", plan_queue_name(e->subject), names[e->kind]);
     if (e->kind == EVENT_MOVE || e->kind == EVENT_REPLAY)
-        fprintf(out, " %s%s%s", plan_queue_name(e->object), e->odd_only ? ", odd IDs" : "", e->completed ? ", completed" : "");
+        fprintf(out, " %s%s%s", plan_queue_name(e->object), e->odd_only ? ", odd IDs" : "",
+                e->completed ? ", completed" : "");
     settings_print(&e->policy, out);
     fprintf(out, "\n");
 }

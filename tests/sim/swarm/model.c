@@ -33,7 +33,7 @@ bool model_settlement_is_certain(const struct history *h, const struct delivery 
 {
     if (!history_was_calm(h, d->at_ms, d->settled_ms)) return false;
     if (d->subscription->ended_ms < history_settled_ms(h, d->settled_ms)) return false;
-    FOR_EVENTS (e, h, EVENT_POLICY, d->queue, d->at_ms, d->settled_ms)
+    FOR_EVENTS(e, h, EVENT_POLICY, d->queue, d->at_ms, d->settled_ms)
         if (history_effective(h, e).consumer_timeout_ms != NONE) return false;
     return true;
 }
@@ -43,7 +43,7 @@ bool model_may_have_copies(const struct history *h, const struct message *m)
     if (m->attempts > 1 || m->exchange >= X_FANOUT || m->half.dead_letter_exchange >= X_FANOUT) return true;
     for (unsigned q = 0; q < h->plan->queue_count; q++) {
         if (history_has(h, EVENT_REPLAY, q, m->sent_ms, NEVER)) return true;
-        FOR_EVENTS (e, h, EVENT_POLICY, q, m->sent_ms, NEVER)
+        FOR_EVENTS(e, h, EVENT_POLICY, q, m->sent_ms, NEVER)
             if (history_effective(h, e).dead_letter_exchange >= X_FANOUT) return true;
     }
     return false;

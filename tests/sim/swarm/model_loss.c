@@ -45,7 +45,7 @@ static bool leaves_queue(struct search *s, struct place place);
 
 static bool may_refuse(const struct history *h, unsigned queue, uint64_t from_ms, uint64_t until_ms)
 {
-    FOR_EVENTS (e, h, EVENT_POLICY, queue, from_ms, until_ms) {
+    FOR_EVENTS(e, h, EVENT_POLICY, queue, from_ms, until_ms) {
         struct settings settings = history_effective(h, e);
         if (model_has_length_limit(&settings) && settings.overflow != DROP_HEAD) return true;
     }
@@ -55,14 +55,14 @@ static bool may_refuse(const struct history *h, unsigned queue, uint64_t from_ms
 static bool may_lack_route(const struct search *s, enum exchange_kind exchange, unsigned queue, uint64_t from_ms,
                            uint64_t until_ms)
 {
-    FOR_EVENTS (e, s->h, EVENT_EXCHANGE_MISSING, s->vhost, from_ms, until_ms)
+    FOR_EVENTS(e, s->h, EVENT_EXCHANGE_MISSING, s->vhost, from_ms, until_ms)
         if (e->object == exchange) return true;
     return history_has(s->h, EVENT_QUEUE_MISSING, queue, from_ms, until_ms);
 }
 
 static bool may_be_deleted(const struct search *s, unsigned queue, uint64_t from_ms)
 {
-    FOR_EVENTS (e, s->h, EVENT_DELETE_IF_EMPTY, queue, from_ms, NEVER)
+    FOR_EVENTS(e, s->h, EVENT_DELETE_IF_EMPTY, queue, from_ms, NEVER)
         if (history_at_old_level(s->h, e->from_ms)) return true;
     return history_has(s->h, EVENT_DELETE, queue, from_ms, NEVER);
 }
@@ -70,7 +70,7 @@ static bool may_be_deleted(const struct search *s, unsigned queue, uint64_t from
 /* As in RabbitMQ, a queue whose messages are all unacked counts as empty. */
 static bool may_be_deleted_while_unacked(const struct history *h, struct place place)
 {
-    FOR_EVENTS (e, h, EVENT_DELETE_IF_EMPTY, place.queue, place.at_ms, NEVER)
+    FOR_EVENTS(e, h, EVENT_DELETE_IF_EMPTY, place.queue, place.at_ms, NEVER)
         if (history_has(h, EVENT_SUBSCRIPTION, place.queue, later(e->from_ms, place.at_ms), e->until_ms)) return true;
     return false;
 }
@@ -79,7 +79,7 @@ static bool may_be_deleted_while_unacked(const struct history *h, struct place p
 static unsigned most_returns(const struct history *h, struct place place)
 {
     unsigned returns = place.returns + history_count_faults(h, place.at_ms, NEVER);
-    FOR_EVENTS (e, h, EVENT_SUBSCRIPTION, place.queue, place.at_ms, NEVER) returns += e->ended_ms != NEVER;
+    FOR_EVENTS(e, h, EVENT_SUBSCRIPTION, place.queue, place.at_ms, NEVER) returns += e->ended_ms != NEVER;
     return returns;
 }
 
@@ -131,7 +131,7 @@ static bool is_dead_lettered(struct search *s, struct place place, bool rejected
 static bool delayed_message_overflows(struct search *s, struct place place)
 {
     if (history_at_old_level(s->h, place.at_ms)) return may_refuse(s->h, place.queue, place.at_ms, NEVER);
-    FOR_EVENTS (e, s->h, EVENT_POLICY, place.queue, place.at_ms, NEVER) {
+    FOR_EVENTS(e, s->h, EVENT_POLICY, place.queue, place.at_ms, NEVER) {
         struct settings settings = history_effective(s->h, e);
         if (model_has_length_limit(&settings) && settings.overflow == REJECT_PUBLISH_DLX &&
             settings.dead_letter_exchange != NONE)
@@ -149,7 +149,8 @@ static bool passes_exchange(struct search *s, enum exchange_kind exchange, enum 
     bool needs_route = one_target && (how == AT_LEAST_ONCE || (how == PUBLISHED && s->message->mandatory));
     bool delayed = exchange == X_DELAYED && s->message->delay_ms != NONE;
     if (delayed) until_ms = NEVER;
-    if (delayed || exchange == X_HISTORY || (how != PUBLISHED && history_at_old_level(s->h, place.at_ms))) needs_route = false;
+    if (delayed || exchange == X_HISTORY || (how != PUBLISHED && history_at_old_level(s->h, place.at_ms)))
+        needs_route = false;
     for (place.queue = 0; place.queue < s->h->plan->queue_count; place.queue++) {
         if (!(targets >> place.queue & 1)) continue;
         if (!needs_route && may_lack_route(s, exchange, place.queue, place.at_ms, until_ms)) continue;
@@ -170,8 +171,9 @@ static bool is_dead_lettered(struct search *s, struct place place, bool rejected
     place.returns = 0;
     if (history_has(s->h, EVENT_DELETE, source, place.at_ms, until_ms)) return true;
     if (history_at_old_level(s->h, place.at_ms) && may_be_deleted(s, source, place.at_ms)) return true;
-    bool orphaned = may_be_deleted(s, source, place.at_ms) || history_has(s->h, EVENT_DELETE_IF_EMPTY, source, place.at_ms, NEVER);
-    FOR_EVENTS (e, s->h, EVENT_POLICY, source, place.at_ms, until_ms) {
+    bool orphaned =
+        may_be_deleted(s, source, place.at_ms) || history_has(s->h, EVENT_DELETE_IF_EMPTY, source, place.at_ms, NEVER);
+    FOR_EVENTS(e, s->h, EVENT_POLICY, source, place.at_ms, until_ms) {
         struct settings settings = history_effective(s->h, e);
         struct place next = place;
         if (settings.dead_letter_exchange == NONE) return true;
@@ -195,9 +197,10 @@ static bool expires(struct search *s, struct place place, uint64_t entered_ms)
 {
     const struct message *m = s->message;
     if (place.has_ttl && dies_at(s, place, later(place.at_ms, model_due_ms(s->h, entered_ms, m->ttl_ms)))) return true;
-    FOR_EVENTS (e, s->h, EVENT_POLICY, place.queue, entered_ms, NEVER) {
+    FOR_EVENTS(e, s->h, EVENT_POLICY, place.queue, entered_ms, NEVER) {
         int64_t ttl_ms = history_effective(s->h, e).ttl_ms;
-        if (ttl_ms != NONE && dies_at(s, place, later(place.at_ms, model_due_ms(s->h, later(entered_ms, e->from_ms), ttl_ms))))
+        if (ttl_ms != NONE &&
+            dies_at(s, place, later(place.at_ms, model_due_ms(s->h, later(entered_ms, e->from_ms), ttl_ms))))
             return true;
     }
     return false;
@@ -205,7 +208,7 @@ static bool expires(struct search *s, struct place place, uint64_t entered_ms)
 
 static bool exceeds_limit(struct search *s, struct place place)
 {
-    FOR_EVENTS (e, s->h, EVENT_POLICY, place.queue, place.at_ms, NEVER) {
+    FOR_EVENTS(e, s->h, EVENT_POLICY, place.queue, place.at_ms, NEVER) {
         struct settings settings = history_effective(s->h, e);
         bool dropped = model_has_length_limit(&settings) && settings.overflow == DROP_HEAD;
         bool returned = settings.delivery_limit != NONE && most_returns(s->h, place) > settings.delivery_limit;
@@ -216,7 +219,7 @@ static bool exceeds_limit(struct search *s, struct place place)
 
 static bool is_moved(struct search *s, struct place place)
 {
-    FOR_EVENTS (e, s->h, EVENT_MOVE, place.queue, place.at_ms, NEVER) {
+    FOR_EVENTS(e, s->h, EVENT_MOVE, place.queue, place.at_ms, NEVER) {
         struct place next = place;
         next.queue = e->object;
         next.returns = 0;
@@ -252,7 +255,7 @@ static bool may_be_trimmed(const struct search *s, struct place place, uint64_t 
     bool is_stream = s->h->plan->queues[place.queue].is_stream;
     if (may_be_deleted(s, place.queue, place.at_ms)) return true;
     if (history_has(s->h, EVENT_DELETE_IF_EMPTY, place.queue, place.at_ms, until_ms) && !is_stream) return true;
-    FOR_EVENTS (e, s->h, EVENT_POLICY, place.queue, place.at_ms, until_ms) {
+    FOR_EVENTS(e, s->h, EVENT_POLICY, place.queue, place.at_ms, until_ms) {
         struct settings settings = history_effective(s->h, e);
         int64_t age_ms = is_stream ? settings.max_age_ms : settings.replay_age_ms;
         uint64_t in_force_ms = e->until_ms < until_ms ? e->until_ms : until_ms;
@@ -282,8 +285,8 @@ static bool was_tried(const struct search *s, struct place place)
 {
     for (size_t i = 0; i < s->tried_count; i++) {
         const struct place *t = &s->tried[i];
-        if (t->queue == place.queue && t->key == place.key && t->died_in == place.died_in && t->has_ttl == place.has_ttl &&
-            t->returns >= place.returns && t->at_ms <= place.at_ms)
+        if (t->queue == place.queue && t->key == place.key && t->died_in == place.died_in &&
+            t->has_ttl == place.has_ttl && t->returns >= place.returns && t->at_ms <= place.at_ms)
             return true;
     }
     return false;
@@ -370,7 +373,8 @@ static bool explain_publish(struct search *s)
     if (m->half.intent == WILL_STAY_SILENT)
         return passes_exchange(s, (enum exchange_kind)m->half.dead_letter_exchange, RELEASED, place, NEVER);
     if (m->half.intent == WILL_COMMIT) place.at_ms = m->half.sent_ms;
-    if (m->half.intent == WILL_COMMIT || m->delay_ms != NONE) return passes_exchange(s, m->exchange, RELEASED, place, NEVER);
+    if (m->half.intent == WILL_COMMIT || m->delay_ms != NONE)
+        return passes_exchange(s, m->exchange, RELEASED, place, NEVER);
     return passes_exchange(s, m->exchange, PUBLISHED, place, m->confirmed_ms);
 }
 
@@ -378,7 +382,8 @@ static bool explain_publish(struct search *s)
 static bool certainly_entered(const struct search *s)
 {
     const struct message *m = s->message;
-    return m->exchange <= X_DIRECT && m->half.intent == NOT_HALF && !may_be_duplicate(s, m->exchange, m->key, m->confirmed_ms) &&
+    return m->exchange <= X_DIRECT && m->half.intent == NOT_HALF &&
+           !may_be_duplicate(s, m->exchange, m->key, m->confirmed_ms) &&
            (m->mandatory || !may_lack_route(s, m->exchange, m->key, m->sent_ms, m->confirmed_ms));
 }
 
@@ -388,16 +393,18 @@ static bool check_replays(struct search *s, struct finding *finding)
     struct place place = place_of_publish(m);
     if (!s->h->plan->uses[USE_REPLAY] || !certainly_entered(s)) return true;
     if (s->h->read_at_end[m->key] && !is_kept(s, place))
-        return model_report(finding, m, "message %u is missing from what %s keeps for replay", m->id, plan_queue_name(m->key));
-    FOR_EVENTS (e, s->h, EVENT_REPLAY, m->key, m->sent_ms, NEVER) {
-        if (!e->completed || e->from_ms < history_settled_ms(s->h, m->confirmed_ms) || (e->odd_only && m->id % 2 == 0)) continue;
+        return model_report(finding, m, "message %u is missing from what %s keeps for replay", m->id,
+                            plan_queue_name(m->key));
+    FOR_EVENTS(e, s->h, EVENT_REPLAY, m->key, m->sent_ms, NEVER) {
+        if (!e->completed || e->from_ms < history_settled_ms(s->h, m->confirmed_ms) || (e->odd_only && m->id % 2 == 0))
+            continue;
         struct place copy = place;
         copy.queue = e->object;
         copy.at_ms = e->from_ms;
         s->tried_count = 0;
         if (!may_be_trimmed(s, place, e->until_ms) && !leaves_queue(s, copy))
-            return model_report(finding, m, "the copy of message %u that was replayed into %s at %" PRIu64 " is lost", m->id,
-                                plan_queue_name(e->object), e->from_ms);
+            return model_report(finding, m, "the copy of message %u that was replayed into %s at %" PRIu64 " is lost",
+                                m->id, plan_queue_name(e->object), e->from_ms);
     }
     return true;
 }

@@ -17,7 +17,7 @@ static bool came_by_move(const struct history *h, const struct delivery *d)
     if (d->queue == m->key || d->has_died || d->redelivered) return false;
     for (unsigned queue = 0; queue < h->plan->queue_count; queue++) {
         if (history_has(h, EVENT_REPLAY, queue, m->sent_ms, d->at_ms)) return false;
-        FOR_EVENTS (e, h, EVENT_MOVE, queue, m->sent_ms, d->at_ms) {
+        FOR_EVENTS(e, h, EVENT_MOVE, queue, m->sent_ms, d->at_ms) {
             if (queue != m->key && queue != d->queue && e->object != d->queue) continue;
             if (queue != m->key || e->object != d->queue) return false;
             moves++;
@@ -52,8 +52,9 @@ bool model_check_order(const struct history *h, struct finding *finding)
         for (size_t r = 0; r < RECENT && recent[r]; r++) {
             if (recent[r]->sequence < d->sequence || !are_comparable(h, recent[r], d)) continue;
             finding->other = recent[r]->message;
-            return model_report(finding, d->message, "message %u overtook message %u in a move from %s to %s", d->message->id,
-                                finding->other->id, plan_queue_name(d->message->key), plan_queue_name(d->queue));
+            return model_report(finding, d->message, "message %u overtook message %u in a move from %s to %s",
+                                d->message->id, finding->other->id, plan_queue_name(d->message->key),
+                                plan_queue_name(d->queue));
         }
         recent[count++ % RECENT] = d;
     }

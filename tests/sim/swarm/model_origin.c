@@ -43,7 +43,7 @@ static uint64_t earliest_death_ms(const struct reach *r, unsigned queue)
     uint64_t death_ms = m->ttl_ms != NONE ? model_due_ms(r->h, entered_ms, m->ttl_ms) : NEVER;
     for (const struct delivery *d = m->deliveries; d; d = d->next)
         if (d->queue == queue && d->outcome == REJECTED) death_ms = earlier(death_ms, d->settled_ms);
-    FOR_EVENTS (e, r->h, EVENT_POLICY, queue, entered_ms, NEVER) {
+    FOR_EVENTS(e, r->h, EVENT_POLICY, queue, entered_ms, NEVER) {
         struct settings settings = history_effective(r->h, e);
         uint64_t from_ms = later(entered_ms, e->from_ms);
         bool overflows = model_has_length_limit(&settings) && settings.overflow != REJECT_PUBLISH;
@@ -56,14 +56,14 @@ static uint64_t earliest_death_ms(const struct reach *r, unsigned queue)
 static void reach_from(struct reach *r, unsigned queue)
 {
     uint64_t entered_ms = r->earliest_ms[queue];
-    FOR_EVENTS (e, r->h, EVENT_MOVE, queue, entered_ms, NEVER)
+    FOR_EVENTS(e, r->h, EVENT_MOVE, queue, entered_ms, NEVER)
         if (!e->odd_only || r->message->id % 2) reach_queue(r, e->object, later(entered_ms, e->from_ms));
-    FOR_EVENTS (e, r->h, EVENT_REPLAY, queue, entered_ms, NEVER)
+    FOR_EVENTS(e, r->h, EVENT_REPLAY, queue, entered_ms, NEVER)
         if (!e->odd_only || r->message->id % 2) reach_queue(r, e->object, later(entered_ms, e->from_ms));
 
     uint64_t death_ms = r->h->plan->queues[queue].is_stream ? NEVER : earliest_death_ms(r, queue);
     if (death_ms == NEVER) return;
-    FOR_EVENTS (e, r->h, EVENT_POLICY, queue, death_ms, NEVER) {
+    FOR_EVENTS(e, r->h, EVENT_POLICY, queue, death_ms, NEVER) {
         struct settings settings = history_effective(r->h, e);
         unsigned keys = settings.dead_letter_key != NONE ? 1u << settings.dead_letter_key : r->keys;
         if (settings.dead_letter_exchange != NONE)
@@ -83,7 +83,8 @@ static void find_reach(struct reach *r)
     for (unsigned queue = 0; queue < PLAN_QUEUES_MAX; queue++) r->earliest_ms[queue] = NEVER;
     if (m->half.intent == NOT_HALF || may_be_committed(m)) {
         uint64_t at_ms = m->half.intent == NOT_HALF ? m->sent_ms : m->half.sent_ms;
-        reach_exchange(r, m->exchange, 1u << m->key, m->delay_ms != NONE ? model_due_ms(r->h, at_ms, m->delay_ms) : at_ms);
+        reach_exchange(r, m->exchange, 1u << m->key,
+                       m->delay_ms != NONE ? model_due_ms(r->h, at_ms, m->delay_ms) : at_ms);
     }
     if (m->half.dead_letter_exchange != NONE)
         reach_exchange(r, (enum exchange_kind)m->half.dead_letter_exchange, 1u << m->key,
@@ -99,7 +100,7 @@ static bool outlived_its_vhost(const struct history *h, const struct delivery *d
 {
     const struct message *m = d->message;
     if (history_at_old_level(h, m->sent_ms)) return false;
-    FOR_EVENTS (e, h, EVENT_VHOST_DELETE, h->plan->queues[m->key].vhost, m->confirmed_ms, d->at_ms)
+    FOR_EVENTS(e, h, EVENT_VHOST_DELETE, h->plan->queues[m->key].vhost, m->confirmed_ms, d->at_ms)
         if (e->completed && m->attempts == 1 && e->from_ms > m->confirmed_ms && e->until_ms < d->at_ms) return true;
     return false;
 }
@@ -108,7 +109,8 @@ static bool is_duplicate(const struct history *h, const struct delivery *d)
 {
     if (d->outcome >= READ) return false;
     for (const struct delivery *before = d->next; before; before = before->next)
-        if (before->outcome == ACKED && model_settlement_is_certain(h, before)) return !model_may_have_copies(h, d->message);
+        if (before->outcome == ACKED && model_settlement_is_certain(h, before))
+            return !model_may_have_copies(h, d->message);
     return false;
 }
 
@@ -117,7 +119,8 @@ static bool check_delivery(const struct reach *r, const struct delivery *d, stru
     const struct message *m = d->message;
     const char *problem = NULL;
     if (r->earliest_ms[d->queue] == NEVER)
-        problem = m->half.intent != NOT_HALF && !may_be_committed(m) ? "was not committed" : "had no way into that queue";
+        problem =
+            m->half.intent != NOT_HALF && !may_be_committed(m) ? "was not committed" : "had no way into that queue";
     else if (r->earliest_ms[d->queue] > d->at_ms) problem = "was not due there yet";
     else if (outlived_its_vhost(r->h, d)) problem = "was deleted with its vhost";
     else if (is_duplicate(r->h, d)) problem = "had already been acked";

@@ -9,7 +9,18 @@
 
 enum { REPLY_TIMEOUT_MS = 20000, RENEW_GAP_MS = 500, LEASE_CHECK_MS = 50, LEASE_MARGIN_MS = 400, RETRY_MS = 100 };
 
-enum request { IDLE, SET_VHOST, DELETE_VHOST, SET_POLICY, PAUSE, RESUME, DECLARE, PURGE, DELETE_QUEUE, DELETE_EXCHANGE };
+enum request {
+    IDLE,
+    SET_VHOST,
+    DELETE_VHOST,
+    SET_POLICY,
+    PAUSE,
+    RESUME,
+    DECLARE,
+    PURGE,
+    DELETE_QUEUE,
+    DELETE_EXCHANGE
+};
 
 /* Something that may not be as the operator wants it. */
 struct repair {
@@ -50,7 +61,7 @@ struct vhost_operator {
     struct ticket *tickets;
 };
 
-#define FOR_OWN_QUEUES(q, o) for (unsigned q = (o)->vhost; q < (o)->s->plan.queue_count; q += (o)->s->plan.vhosts)
+#define FOR_OWN_QUEUES(q, o) for (unsigned(q) = (o)->vhost; (q) < (o)->s->plan.queue_count; (q) += (o)->s->plan.vhosts)
 
 /* --- repairs --- */
 
@@ -111,7 +122,7 @@ static void everything_may_be_missing(struct vhost_operator *o, uint64_t delay_m
     need_repair(o, &o->vhost_repair, delay_ms, true);
     for (enum exchange_kind x = X_DIRECT; x < EXCHANGE_KINDS; x++)
         if (plan_has_exchange(&o->s->plan, x)) exchange_may_be_missing(o, x, delay_ms);
-    FOR_OWN_QUEUES (q, o) {
+    FOR_OWN_QUEUES(q, o) {
         queue_may_be_missing(o, q, swarm_now_ms(o->s), delay_ms);
         want_policy(o, q, settings_none(), true);
     }
@@ -122,7 +133,7 @@ static void everything_may_be_missing(struct vhost_operator *o, uint64_t delay_m
 static void on_declared(struct vhost_operator *o)
 {
     struct history *h = &o->s->history;
-    FOR_OWN_QUEUES (q, o) {
+    FOR_OWN_QUEUES(q, o) {
         if (!(o->declared_queues >> q & 1)) continue;
         if (o->sent_ms > o->queues[q].used_ms) o->queues[q].used_ms = o->sent_ms;
         if (!o->queues[q].existence.needed || !repaired(o, &o->queues[q].existence)) continue;
@@ -145,7 +156,8 @@ static void on_success(struct vhost_operator *o)
     if (o->request == DECLARE) on_declared(o);
     if (o->request == SET_POLICY && repaired(o, &q->policy_repair))
         history_end_all(&o->s->history, EVENT_POLICY, o->subject, NEVER, q->policy);
-    if (o->request == RESUME && repaired(o, &q->pause_repair)) history_end_all(&o->s->history, EVENT_PAUSE, o->subject, NEVER, NULL);
+    if (o->request == RESUME && repaired(o, &q->pause_repair))
+        history_end_all(&o->s->history, EVENT_PAUSE, o->subject, NEVER, NULL);
     if (o->request == PURGE) o->event->until_ms = swarm_now_ms(o->s);
 }
 
@@ -160,7 +172,7 @@ static void renew_doubts(struct vhost_operator *o, bool succeeded)
     if (o->request != DELETE_VHOST) return;
     o->vhost_repair.doubt_ms = now_ms;
     for (enum exchange_kind x = X_DIRECT; x < EXCHANGE_KINDS; x++) o->exchanges[x].doubt_ms = now_ms;
-    FOR_OWN_QUEUES (own, o) o->queues[own].existence.doubt_ms = o->queues[own].policy_repair.doubt_ms = now_ms;
+    FOR_OWN_QUEUES(own, o) o->queues[own].existence.doubt_ms = o->queues[own].policy_repair.doubt_ms = now_ms;
 }
 
 static void finish_request(struct vhost_operator *o, bool succeeded)
@@ -184,7 +196,8 @@ static void on_method(void *owner, const struct amqp_method *m)
     if (number == AMQP_CHANNEL_CLOSE) {
         if (o->request == DELETE_QUEUE && m->close.reply_code == 406) o->event->cancelled = true;
         if (o->request == DECLARE && m->close.reply_code == 406)
-            world_fail(o->s->w, "a declare was refused: %.*s", (int)m->close.reply_text.size, (const char *)m->close.reply_text.data);
+            world_fail(o->s->w, "a declare was refused: %.*s", (int)m->close.reply_text.size,
+                       (const char *)m->close.reply_text.data);
         return;
     }
     if (number == AMQP_QUEUE_PURGE_OK && !m->queue_purge_ok.message_count) o->event->cancelled = true;
@@ -260,8 +273,9 @@ static void set_policy(struct vhost_operator *o, unsigned queue)
     struct buf value = {0};
     struct slice name = slice_str(plan_queue_name(queue)), none = {0};
     bool is_set = wire_put_policy(&value, queue, &o->queues[queue].policy->policy);
-    struct topology_command c = is_set ? registry_set_command(REGISTRY_POLICY, vhost_name(o), name, none, buf_slice(&value))
-                                       : registry_clear_command(REGISTRY_POLICY, vhost_name(o), name, none);
+    struct topology_command c =
+        is_set ? registry_set_command(REGISTRY_POLICY, vhost_name(o), name, none, buf_slice(&value))
+               : registry_clear_command(REGISTRY_POLICY, vhost_name(o), name, none);
     begin_request(o, SET_POLICY, queue, NULL);
     send_change(o, &c, !is_set);
     buf_close(&value);
@@ -287,13 +301,13 @@ static void declare(struct vhost_operator *o, unsigned queues, unsigned exchange
     o->declared_queues = queues;
     o->declared_exchanges = exchanges;
     o->replies_left = 0;
-    FOR_OWN_QUEUES (q, o)
+    FOR_OWN_QUEUES(q, o)
         if (exchanges || queues >> q & 1) wire_put_queue_declare(out, OWNER_CHANNEL, plan, q), o->replies_left++;
     for (enum exchange_kind x = X_DIRECT; x < EXCHANGE_KINDS && with_bindings; x++) {
         if (!plan_has_exchange(plan, x)) continue;
         wire_put_exchange_declare(out, OWNER_CHANNEL, x);
         o->replies_left++;
-        FOR_OWN_QUEUES (q, o)
+        FOR_OWN_QUEUES(q, o)
             if ((exchanges >> x & 1 || queues >> q & 1) && plan_route(plan, x, q) >> q & 1)
                 wire_put_bind(out, OWNER_CHANNEL, x, q), o->replies_left++;
     }
@@ -302,8 +316,9 @@ static void declare(struct vhost_operator *o, unsigned queues, unsigned exchange
 static bool repair_topology(struct vhost_operator *o)
 {
     unsigned queues = 0, exchanges = 0;
-    FOR_OWN_QUEUES (q, o) queues |= (unsigned)is_due(o, &o->queues[q].existence) << q;
-    for (enum exchange_kind x = X_DIRECT; x < EXCHANGE_KINDS; x++) exchanges |= (unsigned)is_due(o, &o->exchanges[x]) << x;
+    FOR_OWN_QUEUES(q, o) queues |= (unsigned)is_due(o, &o->queues[q].existence) << q;
+    for (enum exchange_kind x = X_DIRECT; x < EXCHANGE_KINDS; x++)
+        exchanges |= (unsigned)is_due(o, &o->exchanges[x]) << x;
     if (queues || exchanges) declare(o, queues, exchanges, true);
     return queues || exchanges;
 }
@@ -311,9 +326,10 @@ static bool repair_topology(struct vhost_operator *o)
 static bool renew_leases(struct vhost_operator *o)
 {
     unsigned queues = 0;
-    FOR_OWN_QUEUES (q, o) {
+    FOR_OWN_QUEUES(q, o) {
         struct queue_state *state = &o->queues[q];
-        bool wanted = o->s->plan.uses[USE_EXPIRES] && (o->s->plan.queues[q].renewed || o->s->phase == PHASE_SETUP || o->s->phase >= PHASE_DRAIN);
+        bool wanted = o->s->plan.uses[USE_EXPIRES] &&
+                      (o->s->plan.queues[q].renewed || o->s->phase == PHASE_SETUP || o->s->phase >= PHASE_DRAIN);
         if (!wanted || state->existence.needed || swarm_now_ms(o->s) < state->renew_ms) continue;
         state->renew_ms = swarm_now_ms(o->s) + RENEW_GAP_MS;
         queues |= 1u << q;
@@ -331,7 +347,7 @@ static bool repair(struct vhost_operator *o)
     }
     if (o->vhost_repair.needed && !o->vhost_repair.tried) return false;
     if (o->connection.ready && renew_leases(o)) return true;
-    FOR_OWN_QUEUES (q, o) {
+    FOR_OWN_QUEUES(q, o) {
         if (is_due(o, &o->queues[q].policy_repair)) set_policy(o, q);
         else if (is_due(o, &o->queues[q].pause_repair)) send_pause(o, q, 0);
         else continue;
@@ -379,7 +395,8 @@ static void delete_queue(struct vhost_operator *o, unsigned queue, bool if_empty
     struct amqp_method m = amqp_method_of(AMQP_QUEUE_DELETE);
     m.queue_delete = (struct amqp_queue_delete){
         .queue = slice_str(plan_queue_name(queue)), .if_empty = if_empty, .if_unused = random_percent(s->random, 20)};
-    begin_request(o, DELETE_QUEUE, queue, history_begin(&s->history, if_empty ? EVENT_DELETE_IF_EMPTY : EVENT_DELETE, queue));
+    begin_request(o, DELETE_QUEUE, queue,
+                  history_begin(&s->history, if_empty ? EVENT_DELETE_IF_EMPTY : EVENT_DELETE, queue));
     queue_may_be_missing(o, queue, swarm_now_ms(s), draw_absence_ms(o));
     connection_send(&o->connection, OWNER_CHANNEL, &m);
     for (unsigned p = 0; p < s->plan.publishers; p++) publisher_race_delete(s->publishers[p], queue);
@@ -388,7 +405,8 @@ static void delete_queue(struct vhost_operator *o, unsigned queue, bool if_empty
 static void delete_exchange(struct vhost_operator *o)
 {
     struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DELETE);
-    enum exchange_kind exchange = (enum exchange_kind)(X_DIRECT + random_below(o->s->random, EXCHANGE_KINDS - X_DIRECT));
+    enum exchange_kind exchange =
+        (enum exchange_kind)(X_DIRECT + random_below(o->s->random, EXCHANGE_KINDS - X_DIRECT));
     if (!plan_has_exchange(&o->s->plan, exchange)) return;
     m.exchange_delete.exchange = slice_str(plan_exchange_name(exchange));
     begin_request(o, DELETE_EXCHANGE, exchange, NULL);
@@ -428,7 +446,7 @@ static void change_something(struct vhost_operator *o)
 static int64_t shortest_lease_ms(const struct vhost_operator *o, unsigned queue)
 {
     int64_t shortest_ms = NONE;
-    FOR_EVENTS (e, &o->s->history, EVENT_POLICY, queue, swarm_now_ms(o->s), NEVER) {
+    FOR_EVENTS(e, &o->s->history, EVENT_POLICY, queue, swarm_now_ms(o->s), NEVER) {
         int64_t expires_ms = history_effective(&o->s->history, e).expires_ms;
         if (expires_ms != NONE && (shortest_ms == NONE || expires_ms < shortest_ms)) shortest_ms = expires_ms;
     }
@@ -443,17 +461,20 @@ static void watch_leases(struct vhost_operator *o)
     bool outage = true;
     for (uint8_t node = 1; node <= s->w->node_count; node++) outage &= !s->w->nodes[node]->running;
     if (!outage && now_ms % LEASE_CHECK_MS) return;
-    FOR_OWN_QUEUES (q, o) {
+    FOR_OWN_QUEUES(q, o) {
         struct queue_state *state = &o->queues[q];
         uint64_t calm_ms = history_sent_after_ms(&s->history, now_ms);
         for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++)
-            if (consumer_holds_lease(s->consumers[q][c]) && calm_ms + LEASE_MARGIN_MS > now_ms && calm_ms > state->used_ms)
+            if (consumer_holds_lease(s->consumers[q][c]) && calm_ms + LEASE_MARGIN_MS > now_ms &&
+                calm_ms > state->used_ms)
                 state->used_ms = calm_ms;
         if (outage) state->used_ms = now_ms;
         int64_t lease_ms = shortest_lease_ms(o, q);
-        if (lease_ms == NONE || model_due_ms(&s->history, state->used_ms, lease_ms) > now_ms + LEASE_MARGIN_MS) continue;
+        if (lease_ms == NONE || model_due_ms(&s->history, state->used_ms, lease_ms) > now_ms + LEASE_MARGIN_MS)
+            continue;
         const struct event *deleted = history_next(&s->history, NULL, EVENT_DELETE, q, NEVER, NEVER);
-        while (deleted && deleted->ended_ms != NEVER) deleted = history_next(&s->history, deleted, EVENT_DELETE, q, NEVER, NEVER);
+        while (deleted && deleted->ended_ms != NEVER)
+            deleted = history_next(&s->history, deleted, EVENT_DELETE, q, NEVER, NEVER);
         if (deleted && deleted != o->event) state->existence.doubt_ms = now_ms;
         else operator_queue_may_be_gone(o, q, now_ms);
         if (state->existence.tried) need_repair(o, &state->existence, 0, true);
@@ -470,7 +491,7 @@ struct vhost_operator *operator_create(struct swarm *s, unsigned vhost)
     o->vhost = vhost;
     connection_init(&o->connection, s, vhost, &handlers, o);
     everything_may_be_missing(o, 0);
-    FOR_OWN_QUEUES (q, o)
+    FOR_OWN_QUEUES(q, o)
         if (s->plan.uses[USE_POLICIES] && random_percent(s->random, 60))
             want_policy(o, q, plan_draw_policy(&s->plan, q, s->random), false);
     return o;
@@ -498,7 +519,7 @@ static void watch_request(struct vhost_operator *o)
 static void check_at_end(struct vhost_operator *o)
 {
     o->checked_at_end = true;
-    FOR_OWN_QUEUES (q, o) need_repair(o, &o->queues[q].existence, 0, true);
+    FOR_OWN_QUEUES(q, o) need_repair(o, &o->queues[q].existence, 0, true);
 }
 
 void operator_tick(struct vhost_operator *o)
@@ -517,8 +538,9 @@ bool operator_is_done(const struct vhost_operator *o)
 {
     bool needed = o->vhost_repair.needed || (o->s->phase == PHASE_DRAIN && !o->checked_at_end);
     for (enum exchange_kind x = X_DIRECT; x < EXCHANGE_KINDS; x++) needed |= o->exchanges[x].needed;
-    FOR_OWN_QUEUES (q, o)
-        needed |= o->queues[q].existence.needed || o->queues[q].policy_repair.needed || o->queues[q].pause_repair.needed;
+    FOR_OWN_QUEUES(q, o)
+        needed |=
+            o->queues[q].existence.needed || o->queues[q].policy_repair.needed || o->queues[q].pause_repair.needed;
     return !needed;
 }
 

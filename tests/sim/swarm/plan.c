@@ -75,13 +75,16 @@ static const struct {
     [FOCUS_NONE] = {"none", 0, 0},
     [FOCUS_POLICIES] = {"policies", BIT(USE_POLICIES) | BIT(USE_DROP_HEAD) | BIT(USE_REPLAY),
                         BIT(FAULT_CLUSTER_RESTART) | BIT(FAULT_ROLLING_RESTART) | BIT(FAULT_POWER_CUT)},
-    [FOCUS_FORWARDING] = {"forwarding", BIT(USE_MOVES) | BIT(USE_REJECT_PUBLISH) | BIT(USE_DEAD_LETTERS) | BIT(USE_REJECTS),
+    [FOCUS_FORWARDING] = {"forwarding",
+                          BIT(USE_MOVES) | BIT(USE_REJECT_PUBLISH) | BIT(USE_DEAD_LETTERS) | BIT(USE_REJECTS),
                           BIT(FAULT_STALE_LEADER)},
-    [FOCUS_CHECKPOINTS] = {"checkpoints", BIT(USE_MOVES) | BIT(USE_REJECT_PUBLISH) | BIT(USE_DEAD_LETTERS) | BIT(USE_QUEUE_TTL),
+    [FOCUS_CHECKPOINTS] = {"checkpoints",
+                           BIT(USE_MOVES) | BIT(USE_REJECT_PUBLISH) | BIT(USE_DEAD_LETTERS) | BIT(USE_QUEUE_TTL),
                            BIT(FAULT_FAILED_CHECKPOINT) | BIT(FAULT_CLUSTER_RESTART)},
     [FOCUS_TIME] = {"time", BIT(USE_QUEUE_TTL) | BIT(USE_EXPIRES) | BIT(USE_STREAMS),
                     BIT(FAULT_LONG_OUTAGE) | BIT(FAULT_CLUSTER_RESTART) | BIT(FAULT_WRONG_CLOCK_AT_START)},
-    [FOCUS_DELETION] = {"deletion", BIT(USE_DELETE_IF_EMPTY) | BIT(USE_EXCHANGE_DELETE) | BIT(USE_DELAYS) | BIT(USE_KEYS), 0},
+    [FOCUS_DELETION] = {"deletion",
+                        BIT(USE_DELETE_IF_EMPTY) | BIT(USE_EXCHANGE_DELETE) | BIT(USE_DELAYS) | BIT(USE_KEYS), 0},
 };
 
 const char *plan_vhost_name(unsigned vhost)
@@ -169,7 +172,8 @@ static void draw_length_limit(const struct plan *plan, struct settings *s, unsig
 /* The target is any queue of the vhost, so chains and cycles arise by chance. */
 static void draw_dead_letters(const struct plan *plan, unsigned queue, struct settings *s, struct random *random)
 {
-    s->dead_letter_exchange = DRAW(random, X_DEFAULT, X_DEFAULT, X_DIRECT, (int64_t)random_below(random, EXCHANGE_KINDS));
+    s->dead_letter_exchange =
+        DRAW(random, X_DEFAULT, X_DEFAULT, X_DIRECT, (int64_t)random_below(random, EXCHANGE_KINDS));
     if (!plan_has_exchange(plan, (enum exchange_kind)s->dead_letter_exchange)) s->dead_letter_exchange = X_DEFAULT;
     unsigned target = plan_draw_queue(plan, plan->queues[queue].vhost, random);
     if (target == queue) target = plan_draw_queue(plan, plan->queues[queue].vhost, random);
@@ -185,7 +189,8 @@ static struct settings draw_settings(const struct plan *plan, unsigned queue, bo
         if (random_percent(random, 25)) s.max_bytes = DRAW(random, 8000, 60000);
         return s;
     }
-    if (draw_use(plan, USE_QUEUE_TTL, 45, random)) s.ttl_ms = DRAW(random, 0, 50, 400, 2500, PLAN_LONG_MS, PLAN_LONG_MS);
+    if (draw_use(plan, USE_QUEUE_TTL, 45, random))
+        s.ttl_ms = DRAW(random, 0, 50, 400, 2500, PLAN_LONG_MS, PLAN_LONG_MS);
     if (draw_use(plan, USE_EXPIRES, 45, random)) s.expires_ms = DRAW(random, 1500, 12000, 50000, PLAN_LONG_MS);
     draw_length_limit(plan, &s, is_policy ? 70 : plan->focus == FOCUS_POLICIES ? 5 : 25, random);
     if (draw_use(plan, USE_DELIVERY_LIMIT, 45, random)) s.delivery_limit = DRAW(random, 0, 1, 3, 20);
@@ -193,7 +198,8 @@ static struct settings draw_settings(const struct plan *plan, unsigned queue, bo
     if (draw_use(plan, USE_DELAYED_RETRY, 45, random)) s.retry_ms = DRAW(random, 20, 300);
     if (draw_use(plan, USE_MESSAGE_GROUPS, 45, random)) s.message_groups = 1;
     if (draw_use(plan, USE_DEAD_LETTERS, is_policy ? 40 : 70, random)) draw_dead_letters(plan, queue, &s, random);
-    if (is_policy && draw_use(plan, USE_REPLAY, 70, random)) s.replay_age_ms = DRAW(random, 2000, PLAN_LONG_MS, PLAN_LONG_MS);
+    if (is_policy && draw_use(plan, USE_REPLAY, 70, random))
+        s.replay_age_ms = DRAW(random, 2000, PLAN_LONG_MS, PLAN_LONG_MS);
     return s;
 }
 
@@ -257,7 +263,8 @@ static void draw_features_and_faults(struct plan *plan, struct random *random)
         plan->uses[f] = random_percent(random, focused ? FOCUSED_PERCENT : features[f].percent * density / 100);
     }
     for (int f = 0; f < FAULT_COUNT; f++)
-        plan->faults[f] = random_percent(random, focuses[plan->focus].faults & BIT(f) ? FOCUSED_PERCENT : fault_percent);
+        plan->faults[f] =
+            random_percent(random, focuses[plan->focus].faults & BIT(f) ? FOCUSED_PERCENT : fault_percent);
     plan->only_lifts_policies = random_percent(random, plan->focus == FOCUS_POLICIES ? 70 : 20);
     plan->one_move_route = random_percent(random, 50);
 }
@@ -343,7 +350,9 @@ void plan_print(const struct plan *plan, FILE *out)
     const struct bounds_plan *b = &plan->bounds;
     fprintf(out, "  cluster: nodes=%u replicas=%u groups=%u shards=%u levels-behind=%u\n", plan->nodes, plan->replicas,
             plan->groups, plan->shards, plan->levels_behind);
-    fprintf(out, "  bounds: wal-file=%" PRIu64 " wal=%" PRIu64 " checkpoint=%" PRIu64 " piece=%u tables=%u publish-timeout=%u\n",
+    fprintf(out,
+            "  bounds: wal-file=%" PRIu64 " wal=%" PRIu64 " checkpoint=%" PRIu64
+            " piece=%u tables=%u publish-timeout=%u\n",
             b->wal_file_bytes, b->wal_bytes, b->checkpoint_bytes, b->piece_bytes, b->table_size, b->publish_timeout_ms);
     fprintf(out, "  load: focus=%s publishers=%u gap=%u body=%u burst=%u\n  features:", focuses[plan->focus].name,
             plan->publishers, plan->publish_gap_ms, plan->body_bytes, plan->burst);

@@ -18,7 +18,7 @@ enum {
     PLAN_PUBLISHERS_MAX = 4,
     PLAN_CONSUMERS_PER_QUEUE_MAX = 2,
     PLAN_PRIORITIES = 3,
-    PLAN_FLOOD = 7500, /* a burst that fills enough pages of a queue for some to leave memory */
+    PLAN_FLOOD = 7500,     /* a burst that fills enough pages of a queue for some to leave memory */
     PLAN_LONG_MS = 600000, /* a TTL, lease or retention that only a long outage outlasts */
 };
 
@@ -117,7 +117,7 @@ struct bounds_plan {
     uint64_t wal_file_bytes, wal_bytes, checkpoint_bytes;
     uint32_t piece_bytes, trailing_entries, idle_after_ms, disconnected_timeout_ms, publish_timeout_ms;
     uint32_t checkpoint_ms; /* a slow checkpoint meets more changes while it is under way */
-    uint32_t table_size; /* windows and tables of the queue machine */
+    uint32_t table_size;    /* windows and tables of the queue machine */
 };
 
 /* Most seeds make a few related features and faults likely. Everything else is still drawn as usual. */
@@ -128,7 +128,7 @@ struct plan {
     enum focus focus;
     bool uses[FEATURE_COUNT], faults[FAULT_COUNT];
     unsigned nodes, replicas, groups;
-    unsigned shards;       /* 0: each node chooses at every start */
+    unsigned shards;        /* 0: each node chooses at every start */
     unsigned levels_behind; /* the nodes begin so many feature levels back and are upgraded during the run */
     unsigned vhosts, queue_count, publishers;
     struct queue_plan queues[PLAN_QUEUES_MAX];

@@ -91,7 +91,8 @@ static enum exchange_kind draw_exchange(struct publisher *p)
 static void draw_half(struct publisher *p, struct message *m)
 {
     struct random *random = p->s->random;
-    m->half.intent = (enum half_intent)DRAW(random, WILL_COMMIT, WILL_COMMIT, WILL_COMMIT, WILL_ROLL_BACK, WILL_STAY_SILENT);
+    m->half.intent =
+        (enum half_intent)DRAW(random, WILL_COMMIT, WILL_COMMIT, WILL_COMMIT, WILL_ROLL_BACK, WILL_STAY_SILENT);
     m->half.check_after_ms = (uint32_t)DRAW(random, 300, 2000);
     m->half.checks = (uint32_t)DRAW(random, 1, 2);
     if (random_percent(random, 20)) m->half.check_queue = draw_queue(p);
@@ -193,7 +194,8 @@ void publisher_tick(struct publisher *p)
 {
     if (p->s->phase == PHASE_SETUP) return;
     if (p->connection.ready) send_pending(p);
-    if (p->connection.ready && p->s->phase == PHASE_LOAD && connection_unconfirmed(&p->connection) < WINDOW) send_new(p);
+    if (p->connection.ready && p->s->phase == PHASE_LOAD && connection_unconfirmed(&p->connection) < WINDOW)
+        send_new(p);
     connection_tick(&p->connection);
 }
 

@@ -9,8 +9,8 @@
 
 enum {
     HEALTH_CHECK_MS = 100,
-    QUIET_CHECKS = 5,   /* a phase is over when it has looked finished so many times in a row */
-    STALL_MS = 150000,  /* longer than any retry of the broker */
+    QUIET_CHECKS = 5,  /* a phase is over when it has looked finished so many times in a row */
+    STALL_MS = 150000, /* longer than any retry of the broker */
     LONG_IDLE_MS = 24000,
     DRAIN_MAX_MS = 1500000,
 };
@@ -37,8 +37,7 @@ void swarm_group_params(const struct swarm *s, struct group_params *params)
 
 void swarm_turn_end(struct swarm *s, const struct sim_shard *shard)
 {
-    LIST_FOR(&s->connections, link)
-    {
+    LIST_FOR(&s->connections, link) {
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->node == shard->node->id && c->shard == shard->id) session_turn_end(c->session, swarm_now_ms(s));
     }
@@ -48,8 +47,7 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
 {
     history_note_health(&s->history, false);
     for (unsigned v = 0; v < s->plan.vhosts; v++) mover_node_gone(s->movers[v], node);
-    LIST_FOR_SAFE(&s->connections, link)
-    {
+    LIST_FOR_SAFE(&s->connections, link) {
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->node == node) connection_drop(c);
     }
@@ -71,12 +69,12 @@ static void create_cluster(struct swarm *s)
     w->session = world_session_settings();
     w->session.publish_timeout_ms = plan->bounds.publish_timeout_ms;
     s->queue_bounds = (struct queue_bounds){.forward_window = plan->bounds.table_size,
-                                                 .forward_bytes = plan->bounds.table_size * 1024,
-                                                 .half_open = plan->bounds.table_size * 4,
-                                                 .half_outcomes = plan->bounds.table_size,
-                                                 .due_per_entry = plan->bounds.table_size,
-                                                 .expire_pages = plan->bounds.table_size / 2,
-                                                 .group_refusals = 2 * plan->bounds.table_size};
+                                            .forward_bytes = plan->bounds.table_size * 1024,
+                                            .half_open = plan->bounds.table_size * 4,
+                                            .half_outcomes = plan->bounds.table_size,
+                                            .due_per_entry = plan->bounds.table_size,
+                                            .expire_pages = plan->bounds.table_size / 2,
+                                            .group_refusals = 2 * plan->bounds.table_size};
     w->agreement = agreement_create(w);
     net_open(w);
     for (uint8_t node = 1; node <= w->node_count; node++) {
@@ -120,7 +118,8 @@ static void destroy(struct swarm *s)
     for (unsigned v = 0; v < plan->vhosts; v++) mover_destroy(s->movers[v]);
     while (!list_empty(&s->connections)) connection_drop(LIST_ITEM(s->connections.next, struct connection, link));
     for (uint8_t node = 1; node <= w->node_count; node++) node_destroy(w->nodes[node]);
-    for (unsigned v = 0; v < plan->vhosts; v++) operator_destroy(s->operators[v]); /* a broker may call them until its end */
+    for (unsigned v = 0; v < plan->vhosts; v++)
+        operator_destroy(s->operators[v]); /* a broker may call them until its end */
     faults_destroy(s->faults);
     net_close(w);
     agreement_destroy(w->agreement);
@@ -176,7 +175,8 @@ static const char *unfinished(const struct swarm *s)
     const struct plan *plan = &s->plan;
     if (!s->history.healthy) return "the cluster does not become healthy";
     for (unsigned v = 0; v < plan->vhosts; v++)
-        if (!operator_is_done(s->operators[v]) || !mover_is_done(s->movers[v])) return "an operator's request does not succeed";
+        if (!operator_is_done(s->operators[v]) || !mover_is_done(s->movers[v]))
+            return "an operator's request does not succeed";
     if (s->phase == PHASE_SETUP) return NULL;
     if (!faults_are_over(s->faults) || cluster_level(s) != LEVEL_NOW) return "the feature level does not rise";
     for (unsigned p = 0; p < plan->publishers; p++)
@@ -201,7 +201,8 @@ static void finish_phase(struct swarm *s, enum swarm_phase phase)
         if (s->w->now_ms % HEALTH_CHECK_MS || s->w->failed) continue;
         const char *reason = unfinished(s);
         quiet = reason ? 0 : quiet + 1;
-        if (deliveries != s->history.delivery_count) deliveries = s->history.delivery_count, progress_ms = ms, quiet = 0;
+        if (deliveries != s->history.delivery_count)
+            deliveries = s->history.delivery_count, progress_ms = ms, quiet = 0;
         if (reason && (ms > progress_ms + STALL_MS || ms > DRAIN_MAX_MS)) world_fail(s->w, "%s", reason);
     }
 }

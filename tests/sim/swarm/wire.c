@@ -50,7 +50,8 @@ static void put_settings(struct writer *w, const struct settings *s)
     if (s->overflow != NONE) put_text(w, "x-overflow", plan_overflow_name((enum overflow_mode)s->overflow));
     if (s->dead_letter_exchange != NONE)
         put_text(w, "x-dead-letter-exchange", plan_exchange_name((enum exchange_kind)s->dead_letter_exchange));
-    if (s->dead_letter_key != NONE) put_text(w, "x-dead-letter-routing-key", plan_queue_name((unsigned)s->dead_letter_key));
+    if (s->dead_letter_key != NONE)
+        put_text(w, "x-dead-letter-routing-key", plan_queue_name((unsigned)s->dead_letter_key));
     if (s->at_least_once != NONE) put_text(w, "x-dead-letter-strategy", "at-least-once");
     if (s->retry_ms != NONE) {
         put_text(w, "x-delayed-retry-type", "all");
@@ -67,8 +68,8 @@ bool wire_put_policy(struct buf *out, unsigned queue, const struct settings *pol
     struct writer w = {.definition = json_object()};
     put_settings(&w, policy);
     bool has_keys = json_object_size(w.definition) > 0;
-    json_t *value = json_pack("{s:s, s:s, s:i, s:o}", "pattern", plan_queue_name(queue), "apply-to", "queues", "priority", 0,
-                              "definition", w.definition);
+    json_t *value = json_pack("{s:s, s:s, s:i, s:o}", "pattern", plan_queue_name(queue), "apply-to", "queues",
+                              "priority", 0, "definition", w.definition);
     char text[1024];
     size_t size = json_dumpb(value, text, sizeof text, 0);
     CHECK(size <= sizeof text);
@@ -87,7 +88,8 @@ static void put_queue_arguments(struct buf *table, const struct queue_plan *q)
         put_text(&w, "x-queue-type", "stream");
         put_number(&w, "x-stream-max-segment-size-bytes", STREAM_SEGMENT_BYTES);
     }
-    if (q->replicas) put_number(&w, q->is_stream ? "x-initial-cluster-size" : "x-quorum-initial-group-size", q->replicas);
+    if (q->replicas)
+        put_number(&w, q->is_stream ? "x-initial-cluster-size" : "x-quorum-initial-group-size", q->replicas);
     if (q->has_priorities) put_number(&w, "x-max-priority", PLAN_PRIORITIES - 1);
     if (q->single_consumer) amqp_table_put_bool(table, "x-single-active-consumer", true);
     if (q->deduplicates) amqp_table_put_bool(table, "x-message-deduplication", true);
@@ -166,7 +168,8 @@ static void put_headers(struct buf *table, const struct message *m)
     put_number(&w, "x-half-checks", m->half.checks);
     if (m->half.check_queue != NONE) put_text(&w, "x-half-check-queue", plan_queue_name((unsigned)m->half.check_queue));
     if (m->half.dead_letter_exchange != NONE)
-        put_text(&w, "x-half-dead-letter-exchange", plan_exchange_name((enum exchange_kind)m->half.dead_letter_exchange));
+        put_text(&w, "x-half-dead-letter-exchange",
+                 plan_exchange_name((enum exchange_kind)m->half.dead_letter_exchange));
 }
 
 static void put_content_header(struct buf *out, uint16_t channel, struct amqp_properties *p, size_t body_size)
@@ -249,6 +252,7 @@ bool wire_read_properties(struct slice properties, struct delivery *d)
     CHECK(amqp_properties_decode(properties, &p) == 0);
     if (amqp_table_find_integer(p.headers, "x-delivery-count", &returns)) d->returns = (unsigned)returns;
     d->has_died = amqp_table_find(p.headers, "x-last-death-queue", &value);
-    if (amqp_table_find(p.headers, "x-death", &value) && value.type == 'A') d->died_in = deaths_since_rejection(value.bytes);
+    if (amqp_table_find(p.headers, "x-death", &value) && value.type == 'A')
+        d->died_in = deaths_since_rejection(value.bytes);
     return amqp_table_find(p.headers, "x-half-question", &value);
 }
