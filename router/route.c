@@ -127,21 +127,27 @@ static void by_keys(struct walk *w, struct exchange_record *x)
     }
 }
 
-/* An exchange that can vanish without a delete, by a restart or with its last binding, leaves its delayed messages to
- * the next exchange of its name. They belong to the vhost. */
+/* An exchange that can vanish without a delete, by a restart or with its last binding, leaves its delayed messages and
+ * its deduplication window to the next exchange of its name. */
+static bool is_lasting(const struct exchange_record *x)
+{
+    return x->base.durable && !x->base.auto_delete;
+}
+
 static uint64_t owner_of(const struct walk *w, const struct exchange_record *x, uint8_t kind)
 {
-    bool lasting = x->base.durable && !x->base.auto_delete;
-    return lasting || kind != ROUTE_STORE_DELAY ? x->id : topology_vhost_id(w->topology, x->vhost->name);
+    return is_lasting(x) || kind != ROUTE_STORE_DELAY ? x->id : topology_vhost_id(w->topology, x->vhost->name);
 }
 
 static void keep(struct walk *w, struct exchange_record *x, uint8_t kind)
 {
+    uint64_t owner = owner_of(w, x, kind);
     add_store(w->route, (struct route_store){.group = topology_home_group(w->topology, x->vhost->name, x->base.name),
                                              .kind = kind,
                                              .length = x->traits.history_length,
                                              .exchange = x->base.name,
-                                             .owner = owner_of(w, x, kind)});
+                                             .owner = owner,
+                                             .exchange_id = owner == x->id ? 0 : x->id});
 }
 
 /* What the types of exchanges do that keep messages or remember them. False: it goes no further for now. */
@@ -150,7 +156,7 @@ static bool pass(struct walk *w, struct exchange_record *x)
     const struct exchange_traits *traits = &x->traits;
     w->windowed = x->windowed || traits->deduplicates;
     if (traits->deduplicates && !w->route->window.exchange.data) {
-        struct slice name = x->id ? slice_of(x->window_name, sizeof x->window_name) : x->base.name;
+        struct slice name = x->id && is_lasting(x) ? slice_of(x->window_name, sizeof x->window_name) : x->base.name;
         w->route->window = (struct route_window){name, traits->window_size, traits->window_ttl_ms};
     }
     w->route->depends_on_headers |= traits->delays || traits->history_length;

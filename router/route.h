@@ -28,6 +28,7 @@ struct route_store {
     uint32_t length;       /* HISTORY: messages kept */
     struct slice exchange; /* borrows from the topology */
     uint64_t owner;        /* the ID of the exchange, or of its vhost */
+    uint64_t exchange_id;  /* the ID of the exchange, if that is not the owner */
 };
 
 /* The first exchange on the way that deduplicates. A message that meets two of them passes only its window. */

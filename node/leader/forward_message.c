@@ -57,7 +57,8 @@ void forward_message_publish(struct forward_message *m, struct publish *publish)
 {
     struct death *d = &m->death;
     uint8_t reason = m->record->code;
-    bool was_queued = reason < DEAD_DUE || reason == DEAD_MOVED || deaths_recent(d->content.bcc);
+    bool was_queued =
+        reason < DEAD_DUE || reason == DEAD_MOVED || m->record->redelivered || deaths_recent(d->content.bcc);
     d->marks.producer.size = 0;
     *publish =
         (struct publish){.vhost = d->vhost,

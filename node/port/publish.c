@@ -31,7 +31,8 @@ static uint32_t collect_stores(struct sharing *s, uint32_t group)
     for (size_t i = 0; i < s->route->store_count; i++) {
         const struct route_store *store = &s->route->stores[i];
         if (store->group != group) continue;
-        enqueue_store_put(&s->stores, &(struct enqueue_store){store->kind, value_of(s, store), store->exchange, store->owner});
+        enqueue_store_put(&s->stores, &(struct enqueue_store){store->kind, value_of(s, store), store->exchange,
+                                                              store->owner, store->exchange_id});
         count++;
     }
     return count;

@@ -240,6 +240,12 @@ static void encode_names(struct buf *b, const struct dead_letter_record *d)
     buf_put_counted(b, d->exchange);
 }
 
+static void encode_accounting(struct buf *b, const struct dead_letter_record *d)
+{
+    buf_put_varint(b, d->owner);
+    buf_put_u8(b, (d->taken ? RECORD_TAKEN : 0) | (d->judged ? RECORD_JUDGED : 0));
+}
+
 void checkpoint_encode_records(struct queue_machine *m, struct checkpoint *c, struct list *records)
 {
     struct buf *b = checkpoint_manifest(c);
@@ -255,8 +261,7 @@ void checkpoint_encode_records(struct queue_machine *m, struct checkpoint *c, st
         buf_put_le64(b, d->queue);
         buf_put_u8(b, d->targets.size ? d->reason | DEAD_AIMED : d->reason);
         checkpoint_encode_content(m, c, d);
-        if (m->accounting) buf_put_varint(b, d->owner);
-        if (m->accounting) buf_put_u8(b, d->taken);
+        if (m->accounting) encode_accounting(b, d);
         if (d->targets.size) buf_put_counted(b, d->targets);
         if (d->reason < DEAD_DUE) continue;
         encode_names(b, d);
@@ -277,7 +282,7 @@ static void encode_postponed(struct queue_machine *m, struct checkpoint *c)
         buf_put_le64(b, d->due_ms);
         buf_put_le64(b, again ? d->serial | POSTPONED_AGAIN : d->serial);
         checkpoint_encode_content(m, c, d);
-        if (m->accounting) buf_put_varint(b, d->owner);
+        if (m->accounting) encode_accounting(b, d);
         if (!again) {
             encode_names(b, d);
             continue;

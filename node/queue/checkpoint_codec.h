@@ -18,6 +18,7 @@ enum {
     SLOT_FLAG_KEYED = 16
 };
 enum { QUEUE_FLAG_HAD_CONSUMERS = 1, QUEUE_FLAG_UNUSED_TOLD = 2, QUEUE_FLAG_CLAIMED = 4 };
+enum { RECORD_TAKEN = 1, RECORD_JUDGED = 2 };
 enum { CONSUMER_ACTIVE = 1, CONSUMER_EXCLUSIVE = 2 };
 
 static inline void location_encode(struct buf *b, struct location l)

@@ -142,6 +142,7 @@ struct enqueue_store {
     uint64_t value;
     struct slice exchange;
     uint64_t owner; /* the ID of the exchange; for a half message, of its vhost. 0 if that predates level 5 */
+    uint64_t exchange_id; /* if the vhost owns a delayed message: the ID of its exchange; otherwise 0 */
 };
 void enqueue_marks_put(struct buf *b, const struct enqueue_marks *m);
 bool enqueue_marks_read(struct reader *r, struct enqueue_marks *m);

@@ -12,6 +12,7 @@ void dead_letter_emit(const struct dead_letter_record *d, struct effects *effect
     e->queue = d->queue;
     e->code = d->reason;
     e->b = d->owner;
+    e->redelivered = d->judged;
     e->content = stored_part(&d->content);
     e->location = d->content.where;
     if (e->content.blob) effects_hold(effects, e->content.blob);

@@ -72,7 +72,7 @@ static inline uint64_t half_question(uint32_t asked, uint64_t after_ms)
 struct effect {
     uint8_t type; /* enum effect_type */
     uint8_t code; /* enum reply_code or enum dead_letter_reason */
-    bool redelivered;
+    bool redelivered; /* dead letter: dead_letter_record.judged */
     uint32_t consumer;
     uint64_t port;
     uint64_t number; /* command number, dead-letter number, topology index; deliver: the message's place in its queue */

@@ -179,10 +179,10 @@ static void keep(struct queue_machine *m, const struct command_enqueue *c, const
     struct reader r = reader_of(c->marks.stores);
     struct enqueue_store store;
     while (enqueue_store_next(&r, &store)) {
-        if (store.owner) machine_begin_accounting(m);
+        if (store.owner || store.exchange_id) machine_begin_accounting(m);
         if (store.kind != ENQUEUE_STORE_DELAY) history_keep(m, c->marks.vhost, &store, content);
         else if (!postponed_is_duplicate(m, &c->marks, &store, parsed->routing_key))
-            postpone(m, c->marks.vhost, &store, content);
+            postpone(m, c->marks.vhost, &store, content, c->flags & ENQUEUE_JUDGED);
         else ledger_discard_arrival(m, NULL, REMOVED_DUPLICATE, 1);
     }
 }

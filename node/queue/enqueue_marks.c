@@ -3,24 +3,26 @@
 
 enum { MARK_KEY = 1, MARK_WINDOW = 2, MARK_PRODUCER = 4, MARK_STORES = 8, MARK_HALF = 16, MARK_ENTRY = 32 };
 enum { HALF_HAS_CHECK_QUEUE = 1, HALF_HAS_DEAD_LETTER_EXCHANGE = 2, HALF_TELLS = 4 };
-enum { STORE_HAS_OWNER = 0x80 /* in the kind; from level 5 on */ };
+enum { STORE_HAS_OWNER = 0x80, STORE_HAS_EXCHANGE_ID = 0x40 /* in the kind; from level 5 on */ };
 
 void enqueue_store_put(struct buf *stores, const struct enqueue_store *s)
 {
-    buf_put_u8(stores, s->owner ? s->kind | STORE_HAS_OWNER : s->kind);
+    buf_put_u8(stores, s->kind | (s->owner ? STORE_HAS_OWNER : 0) | (s->exchange_id ? STORE_HAS_EXCHANGE_ID : 0));
     buf_put_varint(stores, s->value);
     buf_put_counted(stores, s->exchange);
     if (s->owner) buf_put_varint(stores, s->owner);
+    if (s->exchange_id) buf_put_varint(stores, s->exchange_id);
 }
 
 bool enqueue_store_next(struct reader *r, struct enqueue_store *s)
 {
     if (r->failed || !reader_left(r)) return false;
     uint8_t kind = reader_u8(r);
-    s->kind = kind & (uint8_t)~STORE_HAS_OWNER;
+    s->kind = kind & (uint8_t) ~(STORE_HAS_OWNER | STORE_HAS_EXCHANGE_ID);
     s->value = reader_varint(r);
     s->exchange = reader_counted(r);
     s->owner = kind & STORE_HAS_OWNER ? reader_varint(r) : 0;
+    s->exchange_id = kind & STORE_HAS_EXCHANGE_ID ? reader_varint(r) : 0;
     bool known = s->kind >= ENQUEUE_STORE_DELAY && s->kind <= ENQUEUE_STORE_HALF;
     if (!known || s->value > COMMAND_TIME_MS_MAX || s->exchange.size > UINT8_MAX) reader_fail(r);
     return !r->failed;

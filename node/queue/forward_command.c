@@ -78,8 +78,11 @@ bool forward_batch_next(struct reader *r, struct command *command)
     if (r->failed || !reader_left(r)) return false;
     command->number = reader_le64(r);
     command->type = reader_u8(r);
+    if (command->type != COMMAND_ENQUEUE || r->failed) {
+        reader_fail(r);
+        return false;
+    }
     command->payload = reader_counted(r);
-    if (command->type != COMMAND_ENQUEUE) reader_fail(r);
     return !r->failed;
 }
 

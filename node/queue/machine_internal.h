@@ -128,6 +128,7 @@ struct dead_letter_record {
     uint64_t owner; /* DEAD_DUE: the ID of its exchange or vhost. Of a half message: the ID of its vhost */
     uint32_t lanes; /* that still hold it (outbox.h) */
     bool taken;     /* at least one target has it */
+    bool judged;    /* DEAD_DUE: it came with ENQUEUE_JUDGED */
     uint8_t reason;
     bool gone; /* only a running checkpoint still holds it */
     struct stored content;
@@ -415,7 +416,7 @@ void replay_messages(struct queue_machine *m, const struct command *command, str
 /* postponed.c */
 enum { POSTPONED_DUE_MAX = 4096 /* that one run of the timers sends on */ };
 void postpone(struct queue_machine *m, struct slice vhost, const struct enqueue_store *store,
-              const struct stored *content);
+              const struct stored *content, bool judged);
 /* Returns true if the producer has published this sequence to the exchange before. Otherwise remembers it. */
 bool postponed_is_duplicate(struct queue_machine *m, const struct enqueue_marks *marks,
                             const struct enqueue_store *store, struct slice routing_key);

@@ -113,12 +113,13 @@ static struct dead_letter_record *pop(struct queue_machine *m)
 }
 
 void postpone(struct queue_machine *m, struct slice vhost, const struct enqueue_store *store,
-              const struct stored *content)
+              const struct stored *content, bool judged)
 {
     struct dead_letter_record *d = mem_zalloc(sizeof *d);
     ledger_accept(m, NULL, 1);
     d->reason = DEAD_DUE;
     d->owner = store->owner;
+    d->judged = judged;
     d->due_ms = timer_end_ms(m, store->value);
     d->serial = ++m->postponed_serial;
     d->content = *content;
@@ -133,7 +134,7 @@ bool postponed_is_duplicate(struct queue_machine *m, const struct enqueue_marks 
 {
     if (!marks->producer.data || !m->accounting) return false;
     struct buf key = {0};
-    buf_put_varint(&key, store->owner);
+    buf_put_varint(&key, store->exchange_id ? store->exchange_id : store->owner);
     buf_put_counted(&key, marks->vhost);
     buf_put_counted(&key, store->exchange);
     buf_put_counted(&key, routing_key);

@@ -281,6 +281,14 @@ static void restore_targets(struct reader *r, struct dead_letter_record *d)
     if (!r->failed) dead_letter_aim(d, targets);
 }
 
+static void restore_accounting(struct reader *r, struct dead_letter_record *d)
+{
+    d->owner = reader_varint(r);
+    uint8_t flags = reader_u8(r);
+    d->taken = flags & RECORD_TAKEN;
+    d->judged = flags & RECORD_JUDGED;
+}
+
 static void restore_record(struct queue_machine *m, struct reader *r, struct list *records)
 {
     struct dead_letter_record *d = mem_zalloc(sizeof *d);
@@ -293,8 +301,7 @@ static void restore_record(struct queue_machine *m, struct reader *r, struct lis
     d->reason = reason & (uint8_t)~DEAD_AIMED;
     d->content.where = restore_location(m, r);
     d->content.size = d->content.where.size;
-    if (m->accounting) d->owner = reader_varint(r);
-    if (m->accounting) d->taken = reader_u8(r);
+    if (m->accounting) restore_accounting(r, d);
     if (reason & DEAD_AIMED) restore_targets(r, d);
     if (d->reason >= DEAD_DUE) {
         restore_names(r, d);
@@ -320,7 +327,7 @@ static void restore_postponed(struct queue_machine *m, struct reader *r)
     if (d->serial > m->postponed_serial) reader_fail(r);
     d->content.where = restore_location(m, r);
     d->content.size = d->content.where.size;
-    if (m->accounting) d->owner = reader_varint(r);
+    if (m->accounting) restore_accounting(r, d);
     if (again) {
         d->queue = reader_le64(r);
         d->reason = reader_u8(r);

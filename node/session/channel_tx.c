@@ -195,16 +195,24 @@ static void forget_deleted_queues(struct channel *ch, struct route *route)
     route->count = kept;
 }
 
+static bool removes_messages(const struct tx *tx)
+{
+    for (size_t i = 0; i < tx->settle_count; i++)
+        if (tx->settles[i].outcome == SETTLE_ACK || tx->settles[i].outcome == SETTLE_REJECT) return true;
+    return false;
+}
+
 /* Each is freed as it leaves, so that a commit does not hold everything twice. */
 static void send_publishes(struct channel *ch, struct map_u64 *groups)
 {
+    bool removes = removes_messages(&ch->tx);
     LIST_FOR_SAFE(&ch->tx.publishes, link)
     {
         struct tx_publish *p = LIST_ITEM(link, struct tx_publish, link);
         forget_deleted_queues(ch, &p->route);
         for (size_t i = 0; i < p->route.count; i++) map_u64_set(groups, p->route.targets[i].group, ch);
         for (size_t i = 0; i < p->route.store_count; i++) map_u64_set(groups, p->route.stores[i].group, ch);
-        if (ch->tx.settle_count && p->message.publish.marks) p->message.publish.flags |= ENQUEUE_WITH_ACKS;
+        if (removes && p->message.publish.marks) p->message.publish.flags |= ENQUEUE_WITH_ACKS;
         channel_publish_send(ch, &p->message);
         drop_publish(p);
     }

@@ -196,6 +196,14 @@ def test_a_shovel_within_a_vhost_is_a_move():
         Api(cluster.nodes[0]).put("/parameters/shovel/%2F/retry", {"value": shovel})
         wait_for_messages(connection, "work", 5)
 
+        connection.call(1, "exchange.declare", exchange="later", type="x-delayed-message", arguments={"x-delayed-type": "fanout"})
+        connection.call(1, "queue.bind", queue="work", exchange="later")
+        kit.declare(connection, "parked")
+        publish_in_sequence(connection, "parked", lambda number: {"x-deduplication-header": number, "x-delay": 1})
+        shovel = {"src-uri": "amqp://", "src-queue": "parked", "dest-uri": "amqp://", "dest-exchange": "later"}
+        Api(cluster.nodes[0]).put("/parameters/shovel/%2F/delay", {"value": shovel})
+        wait_for_messages(connection, "work", 10)
+
 
 def test_a_transaction_replaces_a_key():
     """A transaction that acks a message and publishes its deduplication key again leaves the new message"""
@@ -255,3 +263,34 @@ def test_delayed_messages_outlive_a_transient_exchange():
         with kit.connected(cluster.nodes[0]) as connection:
             declare(connection)
             kit.check_equal(kit.bodies_of(kit.consume(connection, "due", 5)), kit.numbered(5), "the delayed messages")
+
+
+def test_a_new_transient_exchange_knows_no_producer():
+    """After a non-durable delayed exchange is deleted and declared again, a producer may begin with sequence 0"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, "due")
+        for count in (5, 10):
+            connection.call(1, "exchange.declare", exchange="later", type="x-delayed-message",
+                            arguments={"x-delayed-type": "fanout"})
+            connection.call(1, "queue.bind", queue="due", exchange="later")
+            publish_in_sequence(connection, "", lambda number: {"x-delay": 1}, "later")
+            wait_for_messages(connection, "due", count)
+            connection.call(1, "exchange.delete", exchange="later")
+
+
+def test_the_window_of_a_transient_exchange_survives_a_restart():
+    """A non-durable deduplicating exchange that is declared again after a restart still knows its keys"""
+    def publish(keys):
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "work")
+            connection.call(1, "exchange.declare", exchange="once", type="x-message-deduplication", arguments={"x-cache-size": 10})
+            connection.call(1, "queue.bind", queue="work", exchange="once")
+            for key in keys:
+                kit.publish(connection, "", [b"job"], "once", headers={"x-deduplication-header": key})
+            return ready(connection, "work")
+
+    with kit.cluster(nodes=1) as cluster:
+        publish([1, 2])
+        kit.terminate(*cluster.nodes)
+        kit.start(cluster, *cluster.nodes)
+        kit.check_equal(publish([1, 2, 3]), 3, "messages in the queue")
