@@ -25,13 +25,20 @@ static void note_taken(struct inbox *inbox, uint32_t group, uint64_t number)
     inbox->sources[i] = (struct inbox_source){group, number};
 }
 
+/* Not while the queue is about to be deleted, or has a length limit that may have been lifted. */
+static bool may_take(const struct queue *q)
+{
+    bool limited = q->settings.max_length >= 0 || q->settings.max_length_bytes >= 0;
+    return !q->unused_told && !(q->suspended && limited);
+}
+
 /* Takes the new messages of the batch in order, and stops at the first that does not fit. `q` is NULL for exchanges. */
 static enum forward_status take_batch(struct queue_machine *m, struct queue *q, struct inbox *inbox,
                                       const struct command_forward *c, struct part chunk, struct effects *effects)
 {
     struct reader r = reader_of(c->batch);
     struct command message;
-    if (q && q->unused_told) return FORWARD_REFUSED; /* It is about to be deleted. */
+    if (q && !may_take(q)) return FORWARD_REFUSED;
     while (forward_batch_next(&r, &message)) {
         if (message.number <= taken_from(inbox, c->source)) continue;
         if (!enqueue_forwarded(m, q, &message, chunk, effects)) return FORWARD_REFUSED;

@@ -70,6 +70,17 @@ static void a_message_that_does_not_wait_is_counted_by_the_full_target(void **st
     expect(forward(b, 6, 6, ENQUEUE_WAITS), FORWARD_REFUSED, 5);
 }
 
+static void a_limit_that_may_be_outdated_discards_nothing(void **state)
+{
+    struct bench *b = *state;
+    configure_at(b, 1, TARGET, rejecting(2));
+    b->term++;
+    expect(forward(b, 1, 5, 0), FORWARD_REFUSED, 0);
+    configure_at(b, 2, TARGET, plain_settings());
+    expect(forward(b, 1, 5, 0), FORWARD_TAKEN, 5);
+    counts(b, TARGET, 5, 0);
+}
+
 static void a_message_above_the_byte_limit_enters_an_empty_queue(void **state)
 {
     struct bench *b = *state;
@@ -206,6 +217,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         BENCH_TEST(a_target_takes_each_message_once_and_in_order_however_often_it_refuses),
         BENCH_TEST(a_message_that_does_not_wait_is_counted_by_the_full_target),
+        BENCH_TEST(a_limit_that_may_be_outdated_discards_nothing),
         BENCH_TEST(a_message_above_the_byte_limit_enters_an_empty_queue),
         BENCH_TEST(a_key_is_judged_only_on_the_first_arrival_in_a_queue),
         BENCH_TEST(a_deleted_target_still_says_what_it_took),
