@@ -1,19 +1,50 @@
 #include "base/uri_secrets.h"
 
+#include <arpa/inet.h>
 #include <string.h>
 
 static const char scheme_end[] = "://", key[] = "password=";
 
-static void put_without_key_password(struct buf *out, struct slice text)
+bool uri_begins_with_ipv6_host(struct slice rest)
 {
-    size_t key_size = sizeof key - 1;
-    for (size_t at = 0; at < text.size;) {
-        uint8_t c = text.data[at++];
-        buf_put_u8(out, c);
-        if ((c != '?' && c != '&') || text.size - at < key_size || memcmp(text.data + at, key, key_size) != 0) continue;
-        buf_put_slice(out, slice_str(key));
-        buf_put_slice(out, slice_str(SECRET_HIDDEN));
-        while (at < text.size && text.data[at] != '&') at++;
+    char text[INET6_ADDRSTRLEN] = "";
+    struct in6_addr address;
+    size_t authority = 0;
+    while (authority < rest.size && !strchr("/?#", rest.data[authority])) authority++;
+    if (!authority || rest.data[0] != '[' || memchr(rest.data, '@', authority)) return false;
+    const uint8_t *start = rest.data + 1, *end = memchr(start, ']', authority - 1);
+    if (!end || (size_t)(end - start) >= sizeof text) return false;
+    memcpy(text, start, (size_t)(end - start));
+    return inet_pton(AF_INET6, text, &address) == 1;
+}
+
+/* Returns true if `text` ends with "?password=" or "&password=". */
+static bool ends_with_key(struct slice text)
+{
+    size_t size = sizeof key - 1;
+    if (text.size <= size) return false;
+    const uint8_t *start = text.data + text.size - size;
+    return (start[-1] == '?' || start[-1] == '&') && memcmp(start, key, size) == 0;
+}
+
+/* `rest` follows the scheme. Either password may look like the start of the other, so a byte is hidden if it could
+ * belong to either. */
+static void put_without_passwords(struct buf *out, struct slice rest)
+{
+    const uint8_t *sign = uri_begins_with_ipv6_host(rest) ? NULL : memrchr(rest.data, '@', rest.size);
+    const uint8_t *colon = sign ? memchr(rest.data, ':', (size_t)(sign - rest.data)) : NULL;
+    bool in_parameter = false;
+    for (size_t i = 0; i < rest.size; i++) {
+        const uint8_t *at = rest.data + i;
+        bool in_password = colon && at > colon && at < sign;
+        if (*at == '&') in_parameter = false;
+        if (!in_password && !in_parameter) buf_put_u8(out, *at);
+        if (in_parameter) {
+            if (colon && at == sign) buf_put_slice(out, slice_str("@" SECRET_HIDDEN));
+            continue;
+        }
+        in_parameter = ends_with_key(slice_of(rest.data, i + 1));
+        if (at == colon || (in_parameter && !in_password)) buf_put_slice(out, slice_str(SECRET_HIDDEN));
     }
 }
 
@@ -25,17 +56,6 @@ void uri_hide_secrets(struct buf *out, struct slice text)
         return;
     }
     size_t start = (size_t)(scheme - text.data) + sizeof scheme_end - 1;
-    struct buf rest = {0};
     buf_put(out, text.data, start);
-    put_without_key_password(&rest, slice_of(text.data + start, text.size - start));
-    const uint8_t *sign = rest.size ? memrchr(rest.data, '@', rest.size) : NULL;
-    const uint8_t *colon = sign ? memchr(rest.data, ':', (size_t)(sign - rest.data)) : NULL;
-    if (colon && rest.data[0] != '[') { /* an IPv6 address has colons, and no user in front of it */
-        buf_put(out, rest.data, (size_t)(colon + 1 - rest.data));
-        buf_put_slice(out, slice_str(SECRET_HIDDEN));
-        buf_put(out, sign, rest.size - (size_t)(sign - rest.data));
-    } else {
-        buf_put_slice(out, buf_slice(&rest));
-    }
-    buf_close(&rest);
+    put_without_passwords(out, slice_of(text.data + start, text.size - start));
 }

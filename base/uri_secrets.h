@@ -12,4 +12,8 @@
  * first colon after the scheme to the last `@` counts as the password. Text without "://" is appended unchanged. */
 void uri_hide_secrets(struct buf *out, struct slice text);
 
+/* Returns true if `rest`, which follows "://", begins with an IPv6 address in brackets and has no user. Its colons then
+ * start no password. */
+bool uri_begins_with_ipv6_host(struct slice rest);
+
 #endif

@@ -20,7 +20,15 @@ static void passwords_are_hidden(void **state)
         {"amqp://ann:se@cret@host", "amqp://ann:***@host"},
         {"amqp://ann:se/cret@host/v", "amqp://ann:***@host/v"},
         {"amqp://ann:s@e/c?r#e:t@host", "amqp://ann:***@host"},
-        {"amqps://host:1?keyfile=k&password=se@cret&depth=1", "amqps://host:1?keyfile=k&password=***&depth=1"},
+        {"amqps://host:1?keyfile=k&password=se@cret&depth=1", "amqps://host:***@***&depth=1"},
+        {"amqps://host:1?keyfile=k&password=secret&depth=1", "amqps://host:1?keyfile=k&password=***&depth=1"},
+        {"amqps://host?password=s:e@cret&depth=1", "amqps://host?password=***@***&depth=1"},
+        {"amqp://ann:12?password=34@host", "amqp://ann:***@***"},
+        {"amqp://ann:s@e?password=c&r@host", "amqp://ann:***@host"},
+        {"amqp://[ann]:secret@host", "amqp://[ann]:***@host"},
+        {"amqp://ann:secret@[::1]:5672", "amqp://ann:***@[::1]:5672"},
+        {"amqp://[::1]:5672/a@b", "amqp://[::1]:5672/a@b"},
+        {"amqp://[ann]:se/cret@host", "amqp://[ann]:***@host"},
         {"amqps://ann:secret@host?password=secret", "amqps://ann:***@host?password=***"},
     };
     (void)state;
