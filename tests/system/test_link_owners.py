@@ -97,3 +97,14 @@ def test_definitions() -> None:
         admin.delete("/users/ann")
         send(node, "in")
         kit.wait_for("the shovel without an owner has moved the message", lambda: ready(node, "out") == 1)
+
+
+def test_long_vhost_in_uri() -> None:
+    """A URI whose vhost does not fit into connection.open is refused"""
+    with kit.cluster(nodes=1) as cluster:
+        ann = add_tenant(cluster.nodes[0])
+        for size, status in (256, 400), (255, 201):
+            uri = f"amqp://ann:secret@127.0.0.1:{cluster.nodes[0].amqp_port}/{'v' * size}"
+            ann.put("/parameters/shovel/shop/copy", {"value": {**SHOVEL, "dest-uri": uri}}, expect=status)
+            ann.put("/parameters/federation-upstream/shop/up", {"value": {"uri": uri}}, expect=status)
+        wait_for_failure(Api(cluster.nodes[0]), "/shovels", "NOT_ALLOWED")

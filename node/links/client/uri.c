@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "base/uri_secrets.h"
+#include "node/amqp/spec.h"
 
 enum { PORT_AMQP = 5672, PORT_AMQPS = 5671, TIMEOUT_MS = 60000, DEPTH = 10 };
 
@@ -69,7 +70,7 @@ static bool is_ambiguous(struct slice rest)
 {
     size_t authority = 0;
     while (authority < rest.size && !strchr("/?#", rest.data[authority])) authority++;
-    if (!authority || rest.data[0] == '[') return false;
+    if (!authority || uri_begins_with_ipv6_host(rest)) return false;
     const uint8_t *sign = memrchr(rest.data + authority, '@', rest.size - authority);
     return sign && memchr(rest.data, ':', (size_t)(sign - rest.data));
 }
@@ -205,6 +206,7 @@ static int check(struct client_uri *uri, struct err *err)
 {
     if (uri->channel_max > UINT16_MAX) return bad(err, "channel_max is more than 65535");
     if (uri->heartbeat_s > UINT16_MAX) return bad(err, "heartbeat is more than 65535 seconds");
+    if (strlen(uri->vhost) > AMQP_SHORTSTR_MAX) return bad(err, "the vhost is longer than 255 bytes");
     if (uri->local && uri->tls) return bad(err, "amqps needs a host");
     if (!uri->mechanisms) uri->mechanisms = CLIENT_PLAIN | CLIENT_AMQPLAIN;
     if (!uri->timeout_ms) uri->timeout_ms = TIMEOUT_MS;

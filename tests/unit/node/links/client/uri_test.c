@@ -158,6 +158,7 @@ static void a_slash_in_the_user_shows_no_password(void **state)
 {
     (void)state;
     shows("amqp://team/ann:secret@north", "amqp://***");
+    shows("amqp://[ab]:12/secret@north", "amqp://***");
 }
 
 int main(void)
