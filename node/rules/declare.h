@@ -63,6 +63,7 @@ struct queue_request {
     struct slice name;      /* Empty: the broker generates one. */
     struct slice arguments; /* A valid field table. */
     bool durable, exclusive, auto_delete;
+    bool keep_line_breaks; /* For a protocol whose other commands do not strip CR and LF from the name. */
 };
 
 /* Plans a new queue, or checks that the existing one is equivalent. */

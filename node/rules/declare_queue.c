@@ -199,6 +199,7 @@ enum rule_result declare_queue(struct principal *p, const struct queue_request *
                                struct refusal *refusal)
 {
     enum rule_result result = declare_plan_init(p, TOPOLOGY_QUEUE_DECLARE, request->name, plan, refusal);
+    if (result == RULE_DONE && request->keep_line_breaks) plan->command.name = request->name;
     bool server_named = !plan->command.name.size;
     if (result == RULE_DONE) result = choose_name(p, request, plan, refusal);
     if (result == RULE_DONE) result = plan_named(p, request, plan, refusal);
@@ -214,7 +215,7 @@ enum rule_result declare_delete_queue(struct principal *p, struct slice name, ui
     struct topology_command *c = &plan->command;
     struct topology_result examined;
     if (declare_plan_init(p, TOPOLOGY_QUEUE_DELETE, name, plan, refusal) != RULE_DONE) return RULE_REFUSED;
-    /* Older versions created streams whose names contain line breaks. */
+    /* The stream protocol creates streams whose names contain line breaks. */
     if (c->name.size < name.size && look_up(p, name))
         c->name = slice_of(memcpy(plan->name, name.data, name.size), name.size);
     enum rule_result result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, c->name, refusal);

@@ -102,6 +102,8 @@ struct stream_question {
 struct stream_progress {
     uint32_t step; /* The next one. */
     uint16_t code; /* The response, once the last step has been submitted or one has failed; 0 until then. */
+    uint16_t undo_code; /* While a failed creation is being undone: its response. */
+    bool created;       /* This request created the exchange, so it may undo the creation. */
 };
 
 /* An offset that a reader wants kept, until the end of the turn. */

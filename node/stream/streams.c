@@ -57,7 +57,8 @@ bool stream_create(struct stream_session *s, const struct stream_frame *f)
     struct refusal refusal;
     bool handled = true;
     stream_arguments_put(&arguments, &f->properties);
-    struct queue_request request = {.name = f->stream, .arguments = buf_slice(&arguments), .durable = true};
+    struct queue_request request = {
+        .name = f->stream, .arguments = buf_slice(&arguments), .durable = true, .keep_line_breaks = true};
     enum rule_result result = declare_queue(&s->principal, &request, &plan, &refusal);
     if (result != RULE_DONE) handled = stream_refuse(s, f, result, &refusal);
     else if (plan.action == DECLARE_COUNT) stream_answer(s, f, STREAM_EXISTS);

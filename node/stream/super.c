@@ -74,8 +74,15 @@ bool stream_partitions(struct stream_session *s, const struct stream_frame *f)
 /* Creating and deleting take one step each time that the frame is handled. The frame stays in the input until the
  * last step has a reply, or one has failed. */
 
+/* A limit may stop a creation halfway. The incomplete super stream is then deleted before the client gets its answer. */
 static bool finish(struct stream_session *s, const struct stream_frame *f, uint16_t code)
 {
+    bool outcome_unknown = code == STREAM_INTERNAL_ERROR || code == STREAM_NOT_AVAILABLE;
+    if (s->super_stream.created && code != STREAM_OK && !outcome_unknown) {
+        s->super_stream = (struct stream_progress){.undo_code = code};
+        return stream_repeat(s);
+    }
+    if (s->super_stream.undo_code) code = s->super_stream.undo_code;
     s->super_stream = (struct stream_progress){0};
     stream_answer(s, f, code);
     return true;
@@ -98,13 +105,15 @@ static bool take_step(struct stream_session *s, const struct stream_frame *f, en
 void stream_super_changed(struct stream_session *s, const struct stream_question *q, const struct backend_reply *reply)
 {
     struct refusal refusal;
-    bool deleting = q->key == STREAM_DELETE_SUPER_STREAM;
+    bool deleting = q->key == STREAM_DELETE_SUPER_STREAM || s->super_stream.undo_code;
     if (declare_read_reply(&s->principal, buf_slice(&q->name), deleting, reply, &refusal) != RULE_DONE)
         s->super_stream.code = stream_code_of(&refusal);
+    else if (!deleting && s->super_stream.step == 1) s->super_stream.created = reply->created;
 }
 
 bool stream_create_super(struct stream_session *s, const struct stream_frame *f)
 {
+    if (s->super_stream.undo_code) return stream_delete_super(s, f);
     if (s->super_stream.code) return finish(s, f, s->super_stream.code);
     if (f->list.count != f->more.count || f->list.count > SUPER_STREAM_PARTITIONS_MAX)
         return finish(s, f, STREAM_PRECONDITION_FAILED);

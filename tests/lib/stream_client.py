@@ -11,7 +11,7 @@ CREATE, DELETE, DECLARE_PUBLISHER, SEQUENCE, SUBSCRIBE, STORE_OFFSET, QUERY_OFFS
 UNSUBSCRIBE = 12
 PEER_PROPERTIES, SASL_AUTHENTICATE, OPEN, CONSUMER_UPDATE, CREATE_SUPER_STREAM = 17, 19, 21, 26, 29
 CLOSE, DELETE_SUPER_STREAM = 22, 30
-OK, ACCESS_REFUSED, PRECONDITION_FAILED, NO_OFFSET = 1, 16, 17, 19
+OK, EXISTS, ACCESS_REFUSED, PRECONDITION_FAILED, NO_OFFSET = 1, 5, 16, 17, 19
 ANSWER = 0x8000
 CHUNK_HEAD = 48
 
@@ -136,12 +136,12 @@ class Client:
         """Answers the last `turn`."""
         self.send(CONSUMER_UPDATE | ANSWER, struct.pack(">IHHQ", self.correlation_of_turn, OK, 4, offset))
 
-    def create_super_stream(self, name: str, partitions: int) -> None:
+    def create_super_stream(self, name: str, partitions: int, code: int = OK) -> None:
         """Streams NAME-0, NAME-1 ..., with the keys 0, 1 ..."""
         streams = b"".join(text(f"{name}-{n}") for n in range(partitions))
         keys = b"".join(text(str(n)) for n in range(partitions))
         count = struct.pack(">i", partitions)
-        self.ask(CREATE_SUPER_STREAM, text(name) + count + streams + count + keys + struct.pack(">i", 0))
+        self.ask(CREATE_SUPER_STREAM, text(name) + count + streams + count + keys + struct.pack(">i", 0), code)
 
     def messages(self) -> list[Message]:
         """Those of the next chunk, whose place is free again."""

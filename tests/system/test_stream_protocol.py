@@ -10,8 +10,10 @@ from collections.abc import Iterator
 import kit
 import places
 from cluster import Cluster
+from http_api import Api
 from ports import free_base_port
-from stream_client import ACCESS_REFUSED, CLOSE, METADATA, NO_OFFSET, OK, PRECONDITION_FAILED, QUERY_OFFSET, SEQUENCE, Client, Message, text
+from stream_client import (ACCESS_REFUSED, CLOSE, EXISTS, METADATA, NO_OFFSET, OK, PRECONDITION_FAILED, QUERY_OFFSET, SEQUENCE, Client,
+                           Message, text)
 from test_auth_http import Judge, usual
 
 
@@ -231,4 +233,34 @@ def test_long_references() -> None:
         for query, unknown in (QUERY_OFFSET, NO_OFFSET), (SEQUENCE, OK):
             client.ask(query, text("r" * 256) + text("log"), PRECONDITION_FAILED)
             client.ask(query, text("r" * 255) + text("log"), unknown)
+        client.close()
+
+
+def test_line_breaks_in_names() -> None:
+    """A stream keeps the name that Create gave it, so that the other commands find it"""
+    base, set_up = settings()
+    with kit.cluster(nodes=1, settings=set_up) as cluster:
+        knows_logs(cluster)
+        client = Client("127.0.0.1", base + 1)
+        for stream in "ab", "a\r\nb", "\n":
+            create(client, stream)
+        client.declare(1, "a\r\nb")
+        client.delete("a\r\nb")
+        kit.check_equal(sorted(queue["name"] for queue in Api(cluster.nodes[0]).get("/queues")), ["\n", "ab"], "the streams")
+        client.close()
+
+
+def test_incomplete_super_stream() -> None:
+    """A super stream that reaches the queue limit halfway is removed; a refused second creation removes nothing"""
+    base, set_up = settings()
+    with kit.cluster(nodes=1, settings=set_up) as cluster:
+        knows_logs(cluster)
+        api = Api(cluster.nodes[0])
+        api.put("/vhost-limits/%2F/max-queues", {"value": 2}, expect=204)
+        client = Client("127.0.0.1", base + 1)
+        client.create_super_stream("visits", 3, PRECONDITION_FAILED)
+        kit.check_equal(api.get("/queues"), [], "partitions after the refusal")
+        client.create_super_stream("visits", 2)
+        client.create_super_stream("visits", 2, EXISTS)
+        kit.check_equal(sorted(queue["name"] for queue in api.get("/queues")), ["visits-0", "visits-1"], "the partitions")
         client.close()
