@@ -143,3 +143,12 @@ def test_long_dead_letter_key() -> None:
         api.post("/queues/%2F/source/get", get)
         letters = kit.wait_for("the dead letter", lambda: api.post("/queues/%2F/grave/get", get).json)
         kit.check_equal(letters[0]["routing_key"], "source", "its routing key")
+
+
+def test_import_without_a_majority() -> None:
+    """An import that times out may still take effect, so it is answered with 503"""
+    with kit.cluster(3, settings={"publish_timeout_ms": 1500}) as cluster:
+        api = Api(cluster.nodes[0])
+        api.put("/queues/%2F/before")
+        kit.kill(*cluster.nodes[1:])
+        api.post("/definitions/%2F", {"queues": [{"name": "after"}]}, expect=503)

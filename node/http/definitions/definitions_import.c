@@ -33,6 +33,7 @@ struct import {
     struct lanes *lanes;         /* NULL: it is rehearsed */
     struct buf report;
     size_t done, refused;
+    bool outcome_unknown; /* A change timed out, and may still take effect. */
     json_t *left_out; /* rehearsed: what is not there, by definitions_not_there(). Carried out, it is in `refused` */
     json_t *gone;     /* "vhost/name" of queues and exchanges that were left out: nothing can be bound to them */
 };
@@ -52,6 +53,15 @@ static void report(struct import *i, const char *what, struct slice name, const 
     if (i->refused++ >= REPORTED_MAX) return;
     buf_printf(&i->report, "%s%s %.*s: %s", i->report.size ? "\n" : "", what, (int)name.size,
                name.data ? (const char *)name.data : "", why);
+}
+
+/* Records the result of one change. `why` is NULL on success. */
+static void told(void *arg, const char *what, struct slice name, const struct refusal *why)
+{
+    struct import *i = arg;
+    if (why) report(i, what, name, why->text);
+    else i->done++;
+    if (why && why->code == REFUSED_OUTCOME_UNKNOWN) i->outcome_unknown = true;
 }
 
 static bool is_stored(struct import *i, struct item_name name, const json_t *value)
@@ -79,8 +89,7 @@ static void set(struct import *i, const char *what, struct item_name name, json_
     if (!ok) json_decref(value);
     else if (i->rehearsal) ok = rehearsal_set(i->rehearsal, name, value, &why);
     else ok = item_set_quietly(i->request, name, value, &why);
-    if (ok) i->done++;
-    else report(i, what, name.name, why.text);
+    told(i, what, name.name, ok ? NULL : &why);
 }
 
 /* --- the registry --- */
@@ -191,13 +200,6 @@ static void import_global_parameter(struct import *i, const json_t *o)
 }
 
 /* --- exchanges, queues, bindings --- */
-
-static void told(void *arg, const char *what, struct slice name, const struct refusal *why)
-{
-    struct import *i = arg;
-    if (why) report(i, what, name, why->text);
-    else i->done++;
-}
 
 /* Takes over `arguments`, which the change borrows from. */
 static void submit(struct import *i, const char *what, struct slice name, struct slice vhost, struct change *change,
@@ -426,35 +428,47 @@ static size_t go_through(struct import *i, const json_t *file, struct buf *reaso
     return i->refused;
 }
 
+static size_t rehearse(struct import *i, const json_t *file, struct buf *reasons)
+{
+    i->rehearsal = rehearsal_open(i->request->http);
+    size_t refused = go_through(i, file, reasons);
+    rehearsal_close(i->rehearsal);
+    return refused;
+}
+
+static size_t apply(struct import *i, const json_t *file, struct buf *reasons)
+{
+    i->lanes = lanes_open(i->request, told, i);
+    size_t refused = go_through(i, file, reasons);
+    lanes_close(i->lanes);
+    return refused;
+}
+
 size_t definitions_check(struct request *r, const json_t *file, struct slice vhost, struct buf *reasons,
                          json_t *left_out)
 {
-    struct import i = {.request = r, .vhost = vhost, .rehearsal = rehearsal_open(r->http), .left_out = left_out};
-    size_t refused = go_through(&i, file, reasons);
-    rehearsal_close(i.rehearsal);
-    return refused;
+    return rehearse(&(struct import){.request = r, .vhost = vhost, .left_out = left_out}, file, reasons);
 }
 
 size_t definitions_import(struct request *r, const json_t *file, struct slice vhost, struct buf *reasons)
 {
-    struct import i = {.request = r, .vhost = vhost};
-    i.lanes = lanes_open(r, told, &i);
-    size_t refused = go_through(&i, file, reasons);
-    lanes_close(i.lanes);
-    return refused;
+    return apply(&(struct import){.request = r, .vhost = vhost}, file, reasons);
 }
 
 static void carry_out(struct request *r, struct answer *a, const json_t *file, struct slice vhost, bool rehearsed_only)
 {
     struct buf reasons = {0};
     json_t *left_out = json_array();
+    struct import trial = {.request = r, .vhost = vhost, .left_out = left_out}, real = {.request = r, .vhost = vhost};
     bool check = rehearsed_only || !request_flag(r, "skip_refused");
-    size_t refused = check ? definitions_check(r, file, vhost, &reasons, left_out) : 0;
+    size_t refused = check ? rehearse(&trial, file, &reasons) : 0;
     bool nothing_done = refused > 0 || rehearsed_only;
-    if (!nothing_done) refused = definitions_import(r, file, vhost, &reasons);
+    if (!nothing_done) refused = apply(&real, file, &reasons);
     if (refused && check && !nothing_done) buf_printf(&reasons, "\nThe rest of the file was brought in.");
     buf_put_u8(&reasons, 0);
-    if (refused) answer_error(a, 400, "bad_request", (const char *)reasons.data);
+    if (trial.outcome_unknown || real.outcome_unknown)
+        answer_error(a, 503, "service_unavailable", (const char *)reasons.data);
+    else if (refused) answer_error(a, 400, "bad_request", (const char *)reasons.data);
     else if (rehearsed_only && json_array_size(left_out)) answer_json(a, json_pack("{s:O}", "left_out", left_out));
     else answer_done(a, false);
     json_decref(left_out);
