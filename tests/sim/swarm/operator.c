@@ -366,7 +366,7 @@ static uint64_t draw_absence_ms(struct vhost_operator *o)
 static void change_policy(struct vhost_operator *o, unsigned queue)
 {
     struct settings none = settings_none();
-    bool lifts = memcmp(&o->queues[queue].policy->policy, &none, sizeof none) && random_percent(o->s->random, 70);
+    bool lifts = memcmp(&o->queues[queue].policy->policy, &none, sizeof none) != 0 && random_percent(o->s->random, 70);
     if (lifts) want_policy(o, queue, none, false);
     else if (!o->s->plan.only_lifts_policies && random_percent(o->s->random, 40))
         want_policy(o, queue, plan_draw_policy(&o->s->plan, queue, o->s->random), false);
