@@ -257,7 +257,7 @@ void faults_inject(struct faults *f, enum fault fault)
         f->outage_ms = 1;
         break;
     case FAULT_LONG_OUTAGE:
-        f->outage_ms = (uint64_t)DRAW(f->s->random, 15000, 60000, 6 * PLAN_LONG_MS);
+        f->outage_ms = (uint64_t)DRAW(f->s->random, 15000, 55000, 55000, 6 * PLAN_LONG_MS);
         break;
     case FAULT_FREEZE:
         n->paused_until_ms = draw_end_ms(f);

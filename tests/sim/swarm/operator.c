@@ -51,6 +51,7 @@ struct vhost_operator {
     struct queue_state queues[PLAN_QUEUES_MAX];
     uint64_t next_change_ms, retry_ms;
     bool checked_at_end;
+    unsigned deletes_left; /* The conditional delete is repeated while publishers create the queue again. */
 
     enum request request;
     uint64_t request_number, sent_ms;
@@ -181,6 +182,7 @@ static void finish_request(struct vhost_operator *o, bool succeeded)
     world_say(o->s->w, "operator of %s: request %s", plan_vhost_name(o->vhost), succeeded ? "succeeded" : "failed");
     if (succeeded) on_success(o);
     else o->retry_ms = swarm_soon_ms(o->s, RETRY_MS);
+    if (!succeeded) o->deletes_left = 0;
     renew_doubts(o, succeeded);
     if (o->event) history_end(&o->s->history, o->event);
     o->request = IDLE;
@@ -207,6 +209,7 @@ static void on_method(void *owner, const struct amqp_method *m)
 static void on_closed(void *owner)
 {
     struct vhost_operator *o = owner;
+    o->deletes_left = 0;
     if (!o->node) finish_request(o, false);
 }
 
@@ -402,6 +405,12 @@ static void delete_queue(struct vhost_operator *o, unsigned queue, bool if_empty
     for (unsigned p = 0; p < s->plan.publishers; p++) publisher_race_delete(s->publishers[p], queue);
 }
 
+static void delete_while_empty(struct vhost_operator *o, unsigned queue, unsigned times)
+{
+    o->deletes_left = times - 1;
+    delete_queue(o, queue, true);
+}
+
 static void delete_exchange(struct vhost_operator *o)
 {
     struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DELETE);
@@ -433,7 +442,7 @@ static void change_something(struct vhost_operator *o)
     if (!s->plan.uses[feature]) return;
     if (feature == USE_POLICIES) change_policy(o, queue);
     else if (feature == USE_PAUSE) pause_queue(o, queue);
-    else if (feature == USE_DELETE_IF_EMPTY) delete_queue(o, queue, true);
+    else if (feature == USE_DELETE_IF_EMPTY) delete_while_empty(o, queue, (unsigned)DRAW(s->random, 1, 12));
     else if (feature == USE_EXCHANGE_DELETE) delete_exchange(o);
     else if (!random_percent(s->random, 40)) return; /* the rest excuses many messages, so it is rarer */
     else if (feature == USE_PURGE) purge_queue(o, queue);
@@ -528,6 +537,7 @@ void operator_tick(struct vhost_operator *o)
     if (s->plan.uses[USE_EXPIRES]) watch_leases(o);
     if (s->phase == PHASE_DRAIN && !o->checked_at_end && faults_are_over(s->faults)) check_at_end(o);
     if (o->request != IDLE) watch_request(o);
+    else if (o->deletes_left && o->connection.ready) delete_while_empty(o, o->subject, o->deletes_left);
     else if (swarm_now_ms(s) >= o->retry_ms && !repair(o) && s->phase == PHASE_LOAD && o->connection.ready &&
              swarm_now_ms(s) >= o->next_change_ms)
         change_something(o);

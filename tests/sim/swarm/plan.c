@@ -191,7 +191,7 @@ static struct settings draw_settings(const struct plan *plan, unsigned queue, bo
     }
     if (draw_use(plan, USE_QUEUE_TTL, 45, random))
         s.ttl_ms = DRAW(random, 0, 50, 400, 2500, PLAN_LONG_MS, PLAN_LONG_MS);
-    if (draw_use(plan, USE_EXPIRES, 45, random)) s.expires_ms = DRAW(random, 1500, 12000, 50000, PLAN_LONG_MS);
+    if (draw_use(plan, USE_EXPIRES, 45, random)) s.expires_ms = DRAW(random, 1500, 12000, 50000, 50000, PLAN_LONG_MS);
     draw_length_limit(plan, &s, is_policy ? 70 : plan->focus == FOCUS_POLICIES ? 5 : 25, random);
     if (draw_use(plan, USE_DELIVERY_LIMIT, 45, random)) s.delivery_limit = DRAW(random, 0, 1, 3, 20);
     if (draw_use(plan, USE_CONSUMER_TIMEOUT, 45, random)) s.consumer_timeout_ms = 1000;
@@ -219,7 +219,7 @@ static void draw_queue(struct plan *plan, unsigned queue, struct random *random)
     if (queue >= plan->vhosts && draw_use(plan, USE_DELETE_IF_EMPTY, 40, random)) q->weight = 0; /* it is often empty */
     q->cache_size = q->cache_ttl_ms = NONE;
     if (q->is_stream) return;
-    q->renewed = random_percent(random, 50);
+    q->renewed = random_percent(random, q->arguments.expires_ms > 12000 ? 10 : 60);
     q->auto_delete = draw_use(plan, USE_AUTO_DELETE, 40, random);
     q->single_consumer = draw_use(plan, USE_SINGLE_CONSUMER, 50, random);
     q->has_priorities = draw_use(plan, USE_PRIORITIES, 50, random);

@@ -149,9 +149,9 @@ static void publish_burst(struct publisher *p)
 
 void publisher_race_delete(struct publisher *p, unsigned queue)
 {
-    if (p->connection.vhost != p->s->plan.queues[queue].vhost) return;
+    if (p->connection.vhost != p->s->plan.queues[queue].vhost || p->race_ms != NEVER) return;
     p->race_queue = queue;
-    p->race_ms = swarm_soon_ms(p->s, 8);
+    p->race_ms = swarm_soon_ms(p->s, (uint64_t)DRAW(p->s->random, 1, 2, 8));
 }
 
 static void declare_and_publish(struct publisher *p)
