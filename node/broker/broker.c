@@ -6,7 +6,10 @@
 #include "router/members.h"
 
 enum {
-    BROKER_TICK_MS = 300, /* at moments that all shards share, with looks at connections and most heartbeats: one waking up */
+    BROKER_TICK_MS =
+        300, /* at moments that all shards share, with looks at connections and most heartbeats: one waking up */
+    BROKER_FROZEN_MS =
+        1800, /* without a turn; a change of the topology waits 2 s for a node, and then goes on without it */
     BROKER_FIRST_TICKS_MS = 25 /* while clients of a new cluster wait */
 };
 
@@ -137,7 +140,12 @@ static void tick(struct broker *b)
 
 void broker_turn(struct broker *b, uint64_t now_ms)
 {
+    bool was_frozen = b->now_ms && now_ms - b->now_ms >= BROKER_FROZEN_MS;
     b->now_ms = now_ms;
+    if (was_frozen) {
+        ports_topology_left(b);
+        leaders_suspend(b);
+    }
     if (now_ms >= b->tick_at_ms) tick(b);
     census_turn(b);
     hosts_turn(b);

@@ -176,14 +176,25 @@ void settings_start(struct host *h)
     h->inherited_ticket = 0;
 }
 
+static void suspend(struct host *h)
+{
+    if (!h->leads || !h->queues || h->resume_wanted || !machine_is_accounting(h->queues)) return;
+    command_sync_encode(host_system_writer(h), &(struct command_sync){.suspend = true});
+    host_system_flush(h);
+    h->resume_wanted = true;
+}
+
+void leaders_suspend(struct broker *b)
+{
+    for (uint32_t group = 1; group < b->params.group_count; group++)
+        if (b->hosts[group]) suspend(b->hosts[group]);
+}
+
 /* A group can keep its leader through an outage of the meta group, in which clients cannot declare its queues. */
 static void suspend_if_meta_group_is_lost(struct host *h)
 {
     const struct leader *meta = &h->broker->leaders[0];
-    if (h->resume_wanted || !machine_is_accounting(h->queues) || meta->node) return;
-    if (h->broker->now_ms - meta->lost_ms < META_LOST_MS) return;
-    command_sync_encode(host_system_writer(h), &(struct command_sync){.suspend = true});
-    h->resume_wanted = true;
+    if (!meta->node && h->broker->now_ms - meta->lost_ms >= META_LOST_MS) suspend(h);
 }
 
 void settings_tick(struct host *h)

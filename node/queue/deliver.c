@@ -145,7 +145,7 @@ void trim_stirred(struct queue_machine *m, struct effects *effects)
 {
     for (size_t i = 0; i < m->stirred_count; i++) {
         struct queue *q = queue_find(m, m->stirred[i]);
-        if (q && !q->suspended) drop_heads(m, q, effects);
+        if (q) drop_heads(m, q, effects);
     }
 }
 

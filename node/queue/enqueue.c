@@ -39,6 +39,7 @@ static void drop_head_pages(struct queue_machine *m, struct queue *q, uint8_t le
 void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effects)
 {
     if (q->settings.overflow != OVERFLOW_DROP_HEAD) return; /* what is there stays */
+    if (q->suspended) return;                               /* The limit may have been lifted. */
     uint8_t level;
     uint64_t number;
     struct slot *slot;

@@ -3,16 +3,13 @@
  * Elapsed time is what the machine counts durations by. The leader adds the time that has passed to that of the last
  * entry, so a wall clock that steps changes nothing. Every replica knows when the last entry arrived, and continues
  * from there if it leads next. A replica that has received no entry since its start does not know that, so a leader
- * writes an entry when a member has come back.
+ * writes an entry as soon as a member has come back: in a rolling restart that member may be the next to lead.
  *
  * If a new leader has received no entry since its start, it continues from the time of the last applied entry and
  * marks its first entry as following an outage. The machine then derives the downtime from the wall time. */
 #include "replication/group/group_internal.h"
 
-enum {
-    TELL_AFTER_MS = 1000, /* An entry that clients cause in the meantime tells the time as well. */
-    ROUNDING_MS = 2,      /* Both clocks count whole milliseconds, so their difference varies by this much. */
-};
+enum { ROUNDING_MS = 2 /* Both clocks count whole milliseconds, so their difference varies by this much. */ };
 
 static bool uses_wall_clock(const struct group *g)
 {
@@ -78,5 +75,5 @@ uint64_t group_machine_ms(const struct group *g)
 
 void clock_member_answers(struct group *g)
 {
-    if (g->params.machine.ops->time_ms) g->clock.tell_at_ms = g->now_ms + TELL_AFTER_MS;
+    if (g->params.machine.ops->time_ms) g->clock.tell_at_ms = g->now_ms + 1;
 }

@@ -163,3 +163,23 @@ def test_a_queue_group_follows_a_meta_group_that_lost_changes():
             kit.publish(connection, "work", [b"dead"], expiration="0")
             wait_for_messages(connection, "failed", 1)
         kit.check("topology_rewound" in kit.read_log(ahead), "the log does not mention the lost changes")
+
+
+def test_a_frozen_node_applies_no_limit_that_was_lifted_meanwhile():
+    """A policy is deleted while the only replica of a queue is frozen; what a consumer then gives back is not trimmed"""
+    with kit.cluster(settings={"cluster.replicas": 1}) as cluster:
+        meta_leader = cluster.nodes[0].get_json("/api/cluster/groups")[0]["leader"]
+        awake = cluster.node(meta_leader)
+        with kit.connected(awake) as connection:
+            queue, frozen = kit.queue_led_by(cluster, connection, "jobs", kit.others(cluster, awake))
+        Api(awake).put("/policies/%2F/short", {"pattern": "^jobs", "definition": {"max-length": 2}})
+        with kit.connected(frozen) as consumer:
+            for body in kit.numbered(20):
+                kit.publish(consumer, queue, [body])
+                kit.get(consumer, queue, no_ack=False)
+            with paused(frozen):
+                Api(awake).delete("/policies/%2F/short")
+                consumer.send(1, "basic.nack", delivery_tag=20, multiple=True, requeue=True)
+                consumer.flush()
+        with kit.connected(awake) as connection:
+            wait_for_messages(connection, queue, 20)

@@ -153,8 +153,9 @@ static void nothing_is_removed_until_the_new_leader_has_confirmed_the_settings(v
     b->term++;
     pass(b, 5000);
     lose_port(b, 1);
+    fill(b, 1);
     restart(b);
-    counts(b, QUEUE, 3, 0);
+    counts(b, QUEUE, 4, 0);
     configure_at(b, 2, QUEUE, with_dead_letter_exchange());
     sync_to(b, 2, true);
     assert_int_equal(stat_of(b, QUEUE).dead_letters_pending, 3);

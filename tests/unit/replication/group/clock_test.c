@@ -127,7 +127,8 @@ static void a_member_that_comes_back_to_an_idle_group_hears_the_time(void **stat
     assert_int_equal(status(b).last_index, index); /* nobody needs it */
     acknowledge(b, 3);
     acknowledge(b, 2);
-    assert_int_equal(status(b).last_index, index);
+    turn(b);
+    assert_int_equal(status(b).last_index, index + 1); /* At once, because that member may be the next to lead. */
     wait_idle(b, 1000);
     assert_int_equal(status(b).last_index, index + 1);
 }
@@ -191,7 +192,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_next_leader_goes_on_with_the_last_ones_time, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_member_that_comes_back_to_an_idle_group_hears_the_time, set_up, tear_down),
         cmocka_unit_test_setup_teardown(after_an_outage_the_time_continues_from_the_last_entry, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(the_time_continues_from_the_downtime_that_the_machine_has_added, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_time_continues_from_the_downtime_that_the_machine_has_added, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(an_idle_leader_writes_an_entry_when_its_wall_clock_steps, set_up, tear_down),
     };
     group_library_init();
