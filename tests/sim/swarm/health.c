@@ -48,6 +48,27 @@ void health_check(struct swarm *s)
     history_note_health(&s->history, healthy);
 }
 
+bool health_replica_lags(const struct swarm *s)
+{
+    struct group_status leader, replica;
+    for (uint32_t group = 0; group < s->w->placement.group_count; group++) {
+        if (!world_leader_of(s->w, group, &leader)) continue;
+        for (uint8_t node = 1; node <= s->w->node_count; node++) {
+            if (!node_group(s->w->nodes[node], group)) continue;
+            group_status(node_group(s->w->nodes[node], group), &replica);
+            if (replica.applied_index < s->caught_up_index[group]) return true;
+        }
+    }
+    return false;
+}
+
+void health_mark_logs(struct swarm *s)
+{
+    struct group_status leader;
+    for (uint32_t group = 0; group < s->w->placement.group_count; group++)
+        s->caught_up_index[group] = world_leader_of(s->w, group, &leader) ? leader.applied_index : 0;
+}
+
 static struct queue_machine *leading_machine(const struct swarm *s, uint32_t group)
 {
     struct group_status status;

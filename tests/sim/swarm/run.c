@@ -178,6 +178,7 @@ static const char *unfinished(const struct swarm *s)
         if (!operator_is_done(s->operators[v]) || !mover_is_done(s->movers[v]))
             return "an operator's request does not succeed";
     if (s->phase == PHASE_SETUP) return NULL;
+    if (health_replica_lags(s)) return "a replica does not catch up";
     if (!faults_are_over(s->faults) || cluster_level(s) != LEVEL_NOW) return "the feature level does not rise";
     for (unsigned p = 0; p < plan->publishers; p++)
         if (!publisher_is_done(s->publishers[p])) return "a publisher gets no confirm";
@@ -274,6 +275,8 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     apply_load(s);
     idle(s);
     finish_phase(s, PHASE_DRAIN);
+    health_mark_logs(s); /* A stream is read from the replica on the reader's node, so each must be complete. */
+    if (health_replica_lags(s)) finish_phase(s, PHASE_DRAIN);
     finish_phase(s, PHASE_READ);
     if (!w->failed) judge(s, &tally, &finding);
 

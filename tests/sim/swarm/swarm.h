@@ -32,6 +32,7 @@ struct swarm {
     struct mover_client *movers[PLAN_VHOSTS_MAX];
     struct faults *faults;
     uint64_t last_index[SIM_GROUPS], term[SIM_GROUPS]; /* of each leader at the last health check */
+    uint64_t caught_up_index[SIM_GROUPS];              /* what every replica must apply before the logs are read */
 };
 
 static inline uint64_t swarm_now_ms(const struct swarm *s)
@@ -85,6 +86,9 @@ bool faults_are_over(const struct faults *f);
 
 /* --- health.c: the only place that looks into the brokers --- */
 void health_check(struct swarm *s); /* notes in the history whether the cluster is healthy */
+/* Records how far each leader has applied its log. health_replica_lags() tells whether a replica is still behind that. */
+void health_mark_logs(struct swarm *s);
+bool health_replica_lags(const struct swarm *s);
 bool health_is_forwarding(const struct swarm *s, uint32_t group);
 /* Messages that are still queued, delayed, open or being forwarded, outside streams. */
 uint64_t health_backlog(const struct swarm *s);
