@@ -4,7 +4,7 @@
 #include "base/err.h"
 #include "base/mem.h"
 
-enum { FLAG_AFTER_OUTAGE = 1, WALL_AT = 2, WALL_SIZE = 6 };
+enum { FLAG_AFTER_OUTAGE = 1, FLAG_AFTER_FREEZE = 2, WALL_AT = 2, WALL_SIZE = 6 };
 
 struct entry *entry_create(uint8_t type, uint64_t index, uint64_t term, const struct part *parts, uint32_t part_count)
 {
@@ -52,7 +52,7 @@ struct part entry_header_with_wall(uint64_t time_ms, struct entry_wall wall)
 {
     struct part header = entry_header(time_ms);
     uint64_t wall_ms = wall.ms ? wall.ms : 1; /* A clock may really show 0, which would mean "none". */
-    header.blob->data[1] = wall.after_outage ? FLAG_AFTER_OUTAGE : 0;
+    header.blob->data[1] = (wall.after_outage ? FLAG_AFTER_OUTAGE : 0) | (wall.after_freeze ? FLAG_AFTER_FREEZE : 0);
     memcpy(header.blob->data + WALL_AT, &wall_ms, WALL_SIZE);
     return header;
 }
@@ -100,6 +100,7 @@ struct entry_wall entry_wall(const struct entry *e)
     if (!has_header(e) || entry_version(e) != ENTRY_VERSION) return wall;
     const uint8_t *header = part_slice(e->parts[0]).data;
     wall.after_outage = header[1] & FLAG_AFTER_OUTAGE;
+    wall.after_freeze = header[1] & FLAG_AFTER_FREEZE;
     memcpy(&wall.ms, header + WALL_AT, WALL_SIZE);
     return wall;
 }

@@ -38,6 +38,7 @@ struct part entry_header(uint64_t time_ms);
 struct entry_wall {
     uint64_t ms;       /* since 1970; 0: the entry has none */
     bool after_outage; /* the leader does not know how much time has passed since the entry before */
+    bool after_freeze; /* the leader's process has been frozen since the entry before */
 };
 enum { ENTRY_CLOCK_STEP_MS = 1000 }; /* A wall clock that moves further against the elapsed time has stepped. */
 struct part entry_header_with_wall(uint64_t time_ms, struct entry_wall wall);

@@ -86,6 +86,7 @@ struct host {
     struct map_u64 settings_proposed; /* queues whose settings were proposed since the last such walk */
     bool sync_wanted, resume_wanted;  /* COMMAND_SYNC is to follow the walk */
     uint64_t inherited_index;         /* the newest topology index that earlier leaders have used; 0 once it is reached */
+    uint64_t resume_ticket;           /* broker_topology_ticket() from after the suspension; 0: none is taken */
     uint64_t inherited_ticket;        /* broker_topology_ticket() for that; 0: none is taken */
     struct list early;                /* struct mail: chunks from nodes that know a newer policy */
     uint64_t registry_seen;           /* registry_version() that half messages were last checked with */

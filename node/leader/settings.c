@@ -84,13 +84,12 @@ void settings_sync(struct host *h, bool resume)
     h->settings_unsent = true;
 }
 
-/* The queues are suspended since this leader's first entry. */
+/* Only a commit of the meta group proves the topology current: a node that believes it leads that group may be wrong. */
 static bool may_resume(struct host *h)
 {
     if (!h->resume_wanted || !level_has_sync(h)) return false;
-    if (broker_topology_is_fresh(h->broker)) return true;
-    broker_topology_refresh(h->broker);
-    return false;
+    if (!h->resume_ticket) h->resume_ticket = broker_topology_ticket(h->broker);
+    return broker_topology_confirmed(h->broker, h->resume_ticket);
 }
 
 /* A topology that the meta group confirms is never older than one that any node has used, unless an operator has
@@ -173,7 +172,7 @@ void settings_start(struct host *h)
     h->settings_unsent = h->sync_wanted = false;
     h->resume_wanted = true;
     h->inherited_index = h->queues ? queue_machine_newest_index(h->queues) : 0;
-    h->inherited_ticket = 0;
+    h->inherited_ticket = h->resume_ticket = 0;
 }
 
 static void suspend(struct host *h)
@@ -182,12 +181,19 @@ static void suspend(struct host *h)
     command_sync_encode(host_system_writer(h), &(struct command_sync){.suspend = true});
     host_system_flush(h);
     h->resume_wanted = true;
+    h->resume_ticket = 0;
 }
 
+/* The command alone would come too late for the timers of its entry, and for chunks that are proposed already. */
 void leaders_suspend(struct broker *b)
 {
-    for (uint32_t group = 1; group < b->params.group_count; group++)
-        if (b->hosts[group]) suspend(b->hosts[group]);
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
+        struct host *h = b->hosts[group];
+        if (!h || !h->leads || !h->queues || !machine_is_accounting(h->queues)) continue;
+        group_note_freeze(h->group);
+        h->resume_wanted = false;
+        suspend(h);
+    }
 }
 
 /* A group can keep its leader through an outage of the meta group, in which clients cannot declare its queues. */

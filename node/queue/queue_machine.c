@@ -69,8 +69,10 @@ static void advance_time(struct queue_machine *m, const struct entry *entry, uin
     if (time_ms > m->now_ms) m->now_ms = time_ms;
     if (!m->accounting) return;
     bool was_after_outage = m->clock.after_outage;
-    uint64_t downtime_ms = machine_clock_take(&m->clock, m->now_ms, entry_wall(entry));
+    struct entry_wall wall = entry_wall(entry);
+    uint64_t downtime_ms = machine_clock_take(&m->clock, m->now_ms, wall);
     m->now_ms += downtime_ms;
+    if (wall.after_freeze) sync_suspend(m);
     if (downtime_ms) leases_restart(m);
     if (was_after_outage && !m->clock.after_outage) logs_correct_ages(m);
 }

@@ -44,7 +44,7 @@ void leases_restart(struct queue_machine *m)
     halves_restart_last_checks(m);
 }
 
-static void suspend(struct queue_machine *m)
+void sync_suspend(struct queue_machine *m)
 {
     for (size_t i = 0; i < m->queue_count; i++) m->order[i]->suspended = true;
     leases_restart(m);
@@ -54,7 +54,7 @@ void sync_note_term(struct queue_machine *m, uint64_t term)
 {
     bool new_leader = term != m->term;
     m->term = term;
-    if (new_leader && m->accounting) suspend(m);
+    if (new_leader && m->accounting) sync_suspend(m);
 }
 
 /* Catches up with the removals that were suspended. Expired messages follow with the timers of the same entry. */
@@ -90,7 +90,7 @@ void sync_apply(struct queue_machine *m, const struct command *command, struct e
     uint8_t flags = reader_u8(&r);
     c.resume = flags & SYNC_RESUME;
     if (r.failed || reader_left(&r)) return;
-    if (flags & SYNC_SUSPEND) suspend(m);
+    if (flags & SYNC_SUSPEND) sync_suspend(m);
     if (flags & SYNC_REWIND) rewind_to(m, c.topology_index);
     if (c.topology_index < m->topology_index) return;
     m->topology_index = c.topology_index;

@@ -39,6 +39,9 @@ void forget_apply(struct queue_machine *m, const struct command *command);
  * only level 5 can produce calls this, so all replicas switch at the same entry. */
 void machine_begin_accounting(struct queue_machine *m);
 
+/* Suspends all queues until a SYNC command resumes them. */
+void sync_suspend(struct queue_machine *m);
+
 /* Call before an entry's timers and commands. Suspends all queues if the entry is the first of a new leader. */
 void sync_note_term(struct queue_machine *m, uint64_t term);
 

@@ -61,11 +61,18 @@ uint64_t clock_deadline_ms(const struct group *g)
     return g->clock.tell_at_ms ? g->clock.tell_at_ms : UINT64_MAX;
 }
 
-struct part clock_entry_header(const struct group *g)
+struct part clock_entry_header(struct group *g)
 {
+    struct group_clock *c = &g->clock;
     if (!uses_wall_clock(g)) return entry_header(g->machine_ms);
-    return entry_header_with_wall(g->machine_ms,
-                                  (struct entry_wall){.ms = g->clock.wall_ms, .after_outage = !g->clock.runs});
+    struct entry_wall wall = {.ms = c->wall_ms, .after_outage = !c->runs, .after_freeze = c->was_frozen};
+    c->was_frozen = false;
+    return entry_header_with_wall(g->machine_ms, wall);
+}
+
+void group_note_freeze(struct group *g)
+{
+    g->clock.was_frozen = true;
 }
 
 uint64_t group_machine_ms(const struct group *g)

@@ -172,6 +172,8 @@ void group_wake(struct group *g); /* what it asks its io about has changed: a li
 /* The log's durable position grew (call for each group of the shard; cheap if nothing of this group was waiting). */
 void group_durable(struct group *g, uint64_t now_ms);
 uint64_t group_machine_ms(const struct group *g); /* the time that its machine counts by, at the last turn */
+/* Marks the next entry as following a freeze, so that the machine knows it before it runs any timer or command. */
+void group_note_freeze(struct group *g);
 uint64_t group_deadline_ms(const struct group *g); /* when group_turn() is wanted next at the latest; monotonic */
 
 /* A node's process is known dead (link closed and connect refused): if it led this group, elect without waiting. */

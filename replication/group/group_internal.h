@@ -83,6 +83,7 @@ struct joined { /* the pieces of a chunk that were applied */
 struct group_clock {
     uint64_t last_ms, at_ms; /* the newest entry's time, and when it came */
     bool runs;               /* one has come since the start */
+    bool was_frozen;         /* since the last entry that this leader sealed */
     uint64_t wall_ms;        /* at the last turn */
     int64_t offset_ms;       /* wall time minus elapsed time, in the newest entry that had both */
     uint64_t tell_at_ms;     /* when a leader that has written nothing else tells the time; 0: nobody waits for it */
@@ -223,7 +224,7 @@ void rest_begin(struct group *g); /* at the end of a turn, if there is nothing l
 void clock_entry(struct group *g, const struct entry *e); /* one is appended, whoever leads */
 void clock_turn(struct group *g, uint64_t wall_ms);       /* sets g->machine_ms */
 uint64_t clock_deadline_ms(const struct group *g);        /* when a leader must write the time; UINT64_MAX: no need */
-struct part clock_entry_header(const struct group *g);    /* for an entry that is sealed in this turn */
+struct part clock_entry_header(struct group *g);    /* for an entry that is sealed in this turn */
 void clock_member_answers(struct group *g);               /* for the first time in its life */
 
 /* figures.c */

@@ -165,6 +165,26 @@ def test_a_queue_group_follows_a_meta_group_that_lost_changes():
         kit.check("topology_rewound" in kit.read_log(ahead), "the log does not mention the lost changes")
 
 
+def test_a_frozen_node_expires_messages_by_the_policy_that_was_set_meanwhile():
+    """A dead-letter policy is set while the only replica of a queue is frozen, and the TTL passes during the freeze"""
+    ttl_s = 5
+    with kit.cluster(settings={"cluster.replicas": 1}) as cluster:
+        meta_leader = cluster.nodes[0].get_json("/api/cluster/groups")[0]["leader"]
+        awake = cluster.node(meta_leader)
+        with kit.connected(awake) as connection:
+            kit.declare(connection, "expired")
+            queue, frozen = kit.queue_led_by(cluster, connection, "jobs", kit.others(cluster, awake))
+            Api(awake).put("/policies/%2F/jobs", {"pattern": "^jobs", "definition": {"message-ttl": ttl_s * 1000}})
+            kit.publish(connection, queue, kit.numbered(20))
+        expired_at = time.monotonic() + ttl_s
+        with paused(frozen):
+            Api(awake).put("/policies/%2F/jobs", {"pattern": "^jobs", "definition": {
+                "dead-letter-exchange": "", "dead-letter-routing-key": "expired"}}, expect=204)
+            kit.wait_for("the TTL to pass", lambda: time.monotonic() > expired_at, ttl_s + 5)
+        with kit.connected(awake) as connection:
+            wait_for_messages(connection, "expired", 20)
+
+
 def test_a_frozen_node_applies_no_limit_that_was_lifted_meanwhile():
     """A policy is deleted while the only replica of a queue is frozen; what a consumer then gives back is not trimmed"""
     with kit.cluster(settings={"cluster.replicas": 1}) as cluster:
