@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <string.h>
+#include <strings.h>
 
 static const char scheme_end[] = "://", key[] = "password=";
 
@@ -18,13 +19,13 @@ bool uri_begins_with_ipv6_host(struct slice rest)
     return inet_pton(AF_INET6, text, &address) == 1;
 }
 
-/* Returns true if `text` ends with "?password=" or "&password=". */
+/* Returns true if `text` ends with "?password=" or "&password=", in any letter case. */
 static bool ends_with_key(struct slice text)
 {
     size_t size = sizeof key - 1;
     if (text.size <= size) return false;
     const uint8_t *start = text.data + text.size - size;
-    return (start[-1] == '?' || start[-1] == '&') && memcmp(start, key, size) == 0;
+    return (start[-1] == '?' || start[-1] == '&') && strncasecmp((const char *)start, key, size) == 0;
 }
 
 /* `rest` follows the scheme. Either password may look like the start of the other, so a byte is hidden if it could

@@ -35,42 +35,59 @@ json_t *secrets_hide(const json_t *value)
 static bool is_hidden(const json_t *text)
 {
     const char *s = json_string_value(text);
-    return s && strstr(s, "://") && (strstr(s, ":" SECRET_HIDDEN "@") || strstr(s, "password=" SECRET_HIDDEN));
+    return s && strstr(s, "://") && (strstr(s, ":" SECRET_HIDDEN "@") || strcasestr(s, "password=" SECRET_HIDDEN));
 }
 
-/* The stored text that a listing shows like this; borrowed, NULL: none. */
-static json_t *find_shown(const json_t *stored, const json_t *shown)
+struct match {
+    const json_t *text; /* borrowed; NULL: none */
+    bool ambiguous;     /* different texts look the same in a listing */
+};
+
+/* Looks for the stored text that a listing shows like this. */
+static void find_shown(const json_t *stored, const json_t *shown, struct match *match)
 {
     const char *key;
-    json_t *item, *found = NULL;
+    json_t *item;
     size_t i;
     if (json_is_string(stored)) {
         json_t *hidden = secrets_hide(stored);
-        found = json_equal(hidden, shown) ? (json_t *)(uintptr_t)stored : NULL;
+        if (json_equal(hidden, shown)) {
+            match->ambiguous |= match->text && !json_equal(match->text, stored);
+            match->text = stored;
+        }
         json_decref(hidden);
     } else if (json_is_array(stored)) {
-        json_array_foreach(stored, i, item) if (!found) found = find_shown(item, shown);
+        json_array_foreach(stored, i, item) find_shown(item, shown, match);
     } else if (json_is_object(stored)) {
-        json_object_foreach((json_t *)(uintptr_t)stored, key, item) if (!found) found = find_shown(item, shown);
+        json_object_foreach((json_t *)(uintptr_t)stored, key, item) find_shown(item, shown, match);
     }
-    return found;
+}
+
+/* `same_place` is the part of `stored` that has the position of `value`, or NULL. It is searched first. */
+static bool restore(json_t *value, const json_t *same_place, const json_t *stored)
+{
+    const char *key;
+    json_t *item;
+    size_t i;
+    if (json_is_string(value)) {
+        struct match match = {0};
+        if (!is_hidden(value)) return true;
+        find_shown(same_place, value, &match);
+        if (!match.text) find_shown(stored, value, &match);
+        return match.text && !match.ambiguous && !json_string_set(value, json_string_value(match.text));
+    }
+    bool all = true;
+    if (json_is_array(value)) {
+        bool aligned = json_array_size(same_place) == json_array_size(value);
+        json_array_foreach(value, i, item) all =
+            restore(item, aligned ? json_array_get(same_place, i) : same_place, stored) && all;
+    } else if (json_is_object(value)) {
+        json_object_foreach(value, key, item) all = restore(item, json_object_get(same_place, key), stored) && all;
+    }
+    return all;
 }
 
 bool secrets_restore(json_t *value, const json_t *stored)
 {
-    const char *key;
-    json_t *item, *known;
-    size_t i;
-    if (json_is_string(value)) {
-        if (!is_hidden(value)) return true;
-        known = find_shown(stored, value);
-        return known && !json_string_set(value, json_string_value(known));
-    }
-    bool all = true;
-    if (json_is_array(value)) {
-        json_array_foreach(value, i, item) all = secrets_restore(item, stored) && all;
-    } else if (json_is_object(value)) {
-        json_object_foreach(value, key, item) all = secrets_restore(item, stored) && all;
-    }
-    return all;
+    return restore(value, stored, stored);
 }

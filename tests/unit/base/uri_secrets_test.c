@@ -23,6 +23,7 @@ static void passwords_are_hidden(void **state)
         {"amqps://host:1?keyfile=k&password=se@cret&depth=1", "amqps://host:***@***&depth=1"},
         {"amqps://host:1?keyfile=k&password=secret&depth=1", "amqps://host:1?keyfile=k&password=***&depth=1"},
         {"amqps://host?password=s:e@cret&depth=1", "amqps://host?password=***@***&depth=1"},
+        {"amqps://host?PassWord=secret", "amqps://host?PassWord=***"},
         {"amqp://ann:12?password=34@host", "amqp://ann:***@***"},
         {"amqp://ann:s@e?password=c&r@host", "amqp://ann:***@host"},
         {"amqp://[ann]:secret@host", "amqp://[ann]:***@host"},

@@ -57,6 +57,10 @@ static void what_was_listed_may_be_written_back(void **state)
     assert_true(restores("{\"uri\":\"amqp://x:new@e\"}", stored, "{\"uri\":\"amqp://x:new@e\"}"));
     assert_false(restores("{\"uri\":\"amqp://a:***@elsewhere\"}", stored, NULL));
     assert_false(restores("{\"uri\":\"amqp://a:***@c\"}", NULL, NULL));
+
+    static const char alike[] = "{\"src\":\"amqp://a:b@north/v@corp\",\"dest\":\"amqp://a:c@south/v@corp\"}";
+    assert_true(restores("{\"src\":\"amqp://a:***@corp\",\"dest\":\"amqp://a:***@corp\"}", alike, alike));
+    assert_false(restores("{\"other\":\"amqp://a:***@corp\"}", alike, NULL));
 }
 
 int main(void)
