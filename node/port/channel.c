@@ -103,12 +103,17 @@ static void count_here(struct broker_connection *c, uint8_t what, int difference
     if (limit && !c->hidden) census_add(c->broker, what, slice_str(settings->node_name), difference);
 }
 
+static void count_for_user(struct broker_connection *c, enum backend_census what, int difference)
+{
+    if (!c->hidden) census_add(c->broker, what, buf_slice(&c->user), difference);
+}
+
 static void backend_entered(void *self, struct slice user, struct slice vhost)
 {
     struct broker_connection *c = self;
     buf_set(&c->user, user);
     buf_set(&c->vhost, vhost);
-    census_add(c->broker, BACKEND_CONNECTIONS_OF_USER, user, 1);
+    count_for_user(c, BACKEND_CONNECTIONS_OF_USER, 1);
     census_add(c->broker, BACKEND_CONNECTIONS_OF_VHOST, vhost, 1);
     count_here(c, BACKEND_CONNECTIONS_OF_NODE, 1);
     events_connection(c, true);
@@ -117,7 +122,7 @@ static void backend_entered(void *self, struct slice user, struct slice vhost)
 static void leave(struct broker_connection *c)
 {
     if (c->vhost.size) {
-        census_add(c->broker, BACKEND_CONNECTIONS_OF_USER, buf_slice(&c->user), -1);
+        count_for_user(c, BACKEND_CONNECTIONS_OF_USER, -1);
         census_add(c->broker, BACKEND_CONNECTIONS_OF_VHOST, buf_slice(&c->vhost), -1);
         count_here(c, BACKEND_CONNECTIONS_OF_NODE, -1);
     }
@@ -136,7 +141,7 @@ static struct backend_channel *backend_channel_open(void *self, uint16_t number)
     list_init(&c->ahead);
     list_append(&connection->channels, &c->link);
     if (number && connection->user.size) {
-        census_add(connection->broker, BACKEND_CHANNELS_OF_USER, buf_slice(&connection->user), 1);
+        count_for_user(connection, BACKEND_CHANNELS_OF_USER, 1);
         count_here(connection, BACKEND_CHANNELS_OF_NODE, 1);
     }
     events_channel(c, true);
@@ -161,7 +166,7 @@ static bool backend_channel_close(void *self, struct backend_channel *c)
     list_remove(&c->link);
     list_remove(&c->outside_link);
     if (c->number && c->connection->user.size) {
-        census_add(b, BACKEND_CHANNELS_OF_USER, buf_slice(&c->connection->user), -1);
+        count_for_user(c->connection, BACKEND_CHANNELS_OF_USER, -1);
         count_here(c->connection, BACKEND_CHANNELS_OF_NODE, -1);
     }
     mem_free(c->ports);
