@@ -135,7 +135,7 @@ warren_room(node/http/request LINK node_shard PkgConfig::MICROHTTPD PkgConfig::J
 warren_room(node/http/server LINK node_http_request)
 warren_room(node/http/state LINK node_http_server)
 warren_room(node/http/stats LINK node_http_state)
-warren_room(node/http/api LINK node_http_stats node_links_client PkgConfig::CRYPTO)
+warren_room(node/http/api LINK node_http_stats node_links_federation PkgConfig::CRYPTO)
 warren_room(node/http/definitions LINK node_http_api node_fetch PkgConfig::CRYPTO)
 warren_room(node/http/metrics LINK node_http_api)
 warren_room(node/http LINK node_http_definitions node_http_metrics)

@@ -19,12 +19,7 @@ json_t *link_with_owner(const json_t *value, struct slice owner)
     json_t *copy = json_deep_copy(value), *entry;
     size_t i;
     if (json_is_object(copy)) set_owner(copy, owner);
-    json_array_foreach(copy, i, entry)
-    {
-        bool redirects =
-            json_object_get(entry, "uri") || json_object_get(entry, "queue") || json_object_get(entry, "exchange");
-        if (json_is_object(entry)) set_owner(entry, redirects ? owner : (struct slice){0});
-    }
+    json_array_foreach(copy, i, entry) if (json_is_object(entry)) set_owner(entry, owner);
     return copy;
 }
 

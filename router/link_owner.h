@@ -18,7 +18,7 @@
 bool link_is_component(struct slice component);
 
 /* Returns a new copy of a link's value with this owner, or without one if `owner` is empty. An upstream set is a list:
- * there, each entry that changes the URI, the queue or the exchange of its upstream gets the owner. */
+ * there, each entry gets the owner. */
 json_t *link_with_owner(const json_t *value, struct slice owner);
 
 /* Returns the owner, borrowed from `value`. It is empty if there is none. */

@@ -75,6 +75,38 @@ def test_federation() -> None:
                 "read access to queue 'payroll'" in link.get("error", "") for link in admin.get("/federation-links")] == [True, True])
 
 
+def test_another_users_upstream() -> None:
+    """A policymaker cannot read another vhost through an administrator's upstream, by a policy or by a set of its own"""
+    with kit.cluster(nodes=1) as cluster:
+        node, admin = cluster.nodes[0], Api(cluster.nodes[0])
+        ann = add_tenant(node)
+        admin.put("/queues/%2F/payroll")
+        admin.put("/parameters/federation-upstream/shop/news", {"value": {"uri": "amqp:///%2F", "exchange": "news"}})
+        for key, name in ("federation-upstream", "news"), ("federation-upstream-set", "all"), ("federation-upstream-pattern", "^n"):
+            ann.put("/policies/shop/p", {"pattern": "^payroll$", "definition": {key: name}}, expect=400)
+        ann.put("/policies/shop/p", {"pattern": "^payroll$", "definition": {"federation-upstream-set": "later"}})
+        ann.put("/parameters/federation-upstream-set/shop/later", {"value": [{"upstream": "news"}]})
+        wait_for_failure(admin, "/federation-links", "vhost '/' refused for user 'ann'")
+        policy = {"pattern": "^in$", "apply-to": "queues", "definition": {"federation-upstream": "news"}}
+        admin.put("/permissions/%2F/ann", {**ALL, "read": "^out$"})
+        ann.put("/policies/shop/in", policy, expect=401)
+        admin.put("/permissions/%2F/ann", {**ALL, "read": "^in$"}, expect=204)
+        ann.put("/policies/shop/in", policy)
+
+
+def test_limits_of_the_owner() -> None:
+    """A shovel uses none of its owner's connections and channels"""
+    with kit.cluster(nodes=1) as cluster:
+        node, admin = cluster.nodes[0], Api(cluster.nodes[0])
+        add_tenant(node).put("/parameters/shovel/shop/copy", {"value": SHOVEL})
+        for limit in "max-connections", "max-channels":
+            admin.put(f"/user-limits/ann/{limit}", {"value": 1}, expect=204)
+        send(node, "in")
+        kit.wait_for("the message has moved", lambda: ready(node, "out") == 1)
+        with kit.connected(node, vhost="shop", user="ann", password="secret") as connection:
+            check_equal(kit.declare(connection, "out", passive=True).fields["message_count"], 1, "messages that the owner sees")
+
+
 def test_definitions() -> None:
     """The owner survives export and import, and only an administrator can name it; a link without one has the node's permissions"""
     with kit.cluster(nodes=1) as cluster:

@@ -169,12 +169,15 @@ static bool is_administrator(const struct topology *t, struct slice user)
     return found;
 }
 
-/* Who redirects an upstream in a set owns the link. An administrator's set is the exception: it must not lend its
- * permissions to an upstream that somebody else defines. */
+/* The owner of a set owns its links. An administrator's set is the exception: it must not lend its permissions to an
+ * upstream that somebody else defines, and it takes over an upstream without an owner only if it redirects it. */
 static void override(const struct topology *t, json_t *value, const json_t *overrides)
 {
     json_t *changes = json_deep_copy(overrides);
-    if (link_owner(value).size && is_administrator(t, link_owner(changes))) json_object_del(changes, LINK_OWNER_KEY);
+    bool redirects =
+        json_object_get(changes, "uri") || json_object_get(changes, "queue") || json_object_get(changes, "exchange");
+    if ((link_owner(value).size || !redirects) && is_administrator(t, link_owner(changes)))
+        json_object_del(changes, LINK_OWNER_KEY);
     json_object_update(value, changes);
     json_decref(changes);
 }
