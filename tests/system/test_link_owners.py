@@ -84,6 +84,8 @@ def test_another_users_upstream() -> None:
         admin.put("/parameters/federation-upstream/shop/news", {"value": {"uri": "amqp:///%2F", "exchange": "news"}})
         for key, name in ("federation-upstream", "news"), ("federation-upstream-set", "all"), ("federation-upstream-pattern", "^n"):
             ann.put("/policies/shop/p", {"pattern": "^payroll$", "definition": {key: name}}, expect=400)
+        ann.put("/parameters/federation-upstream-set/shop/all", {"value": []})
+        ann.put("/policies/shop/p", {"pattern": "^payroll$", "definition": {"federation-upstream-set": "all"}}, expect=400)
         ann.put("/policies/shop/p", {"pattern": "^payroll$", "definition": {"federation-upstream-set": "later"}})
         ann.put("/parameters/federation-upstream-set/shop/later", {"value": [{"upstream": "news"}]})
         wait_for_failure(admin, "/federation-links", "vhost '/' refused for user 'ann'")

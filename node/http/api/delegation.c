@@ -234,7 +234,13 @@ static void collect_upstream(void *arg, const char *name, const json_t *value)
 static void find_upstreams(struct shard *s, void *arg)
 {
     struct upstream_search *search = arg;
-    upstream_find(broker_topology(shard_broker(s)), search->vhost, search->definition, collect_upstream, search->found);
+    const struct topology *t = broker_topology(shard_broker(s));
+    upstream_find(t, search->vhost, search->definition, collect_upstream, search->found);
+    if (!slice_is(json_text(search->definition, "federation-upstream-set"), "all")) return;
+    /* A stored set named "all" hides the built-in one only until somebody deletes it. */
+    json_t *every = json_pack("{ss}", "federation-upstream-pattern", ".*");
+    upstream_find(t, search->vhost, every, collect_upstream, search->found);
+    json_decref(every);
 }
 
 /* A link has the permissions of its upstream's owner, so whoever uses another's upstream must be able to read there. */

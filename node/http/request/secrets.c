@@ -78,7 +78,9 @@ static bool restore(json_t *value, const json_t *same_place, const json_t *store
     }
     bool all = true;
     if (json_is_array(value)) {
-        bool aligned = json_array_size(same_place) == json_array_size(value);
+        json_t *listed = secrets_hide(same_place);
+        bool aligned = json_equal(listed, value); /* In a changed list, positions prove nothing. */
+        json_decref(listed);
         json_array_foreach(value, i, item) all =
             restore(item, aligned ? json_array_get(same_place, i) : same_place, stored) && all;
     } else if (json_is_object(value)) {

@@ -61,6 +61,14 @@ static void what_was_listed_may_be_written_back(void **state)
     static const char alike[] = "{\"src\":\"amqp://a:b@north/v@corp\",\"dest\":\"amqp://a:c@south/v@corp\"}";
     assert_true(restores("{\"src\":\"amqp://a:***@corp\",\"dest\":\"amqp://a:***@corp\"}", alike, alike));
     assert_false(restores("{\"other\":\"amqp://a:***@corp\"}", alike, NULL));
+
+    static const char set[] =
+        "[{\"upstream\":\"x\",\"uri\":\"amqp://a:b@c\"},{\"upstream\":\"y\",\"uri\":\"amqp://a:d@c\"}]";
+    assert_true(restores(
+        "[{\"upstream\":\"x\",\"uri\":\"amqp://a:***@c\"},{\"upstream\":\"y\",\"uri\":\"amqp://a:***@c\"}]", set, set));
+    assert_false(
+        restores("[{\"upstream\":\"y\",\"uri\":\"amqp://a:***@c\"},{\"upstream\":\"x\",\"uri\":\"amqp://a:***@c\"}]",
+                 set, NULL));
 }
 
 int main(void)
