@@ -40,7 +40,7 @@ void connection_drop(struct connection *c)
     broker_connection_close(c->broker);
     list_remove(&c->link);
     c->node = 0;
-    c->ready = c->closing = c->blocked = false;
+    c->ready = c->closing = c->blocked = c->without_acks = false;
     c->retry_ms = swarm_soon_ms(c->s, RECONNECT_MS);
     buf_clear(&c->input);
     if (c->handlers->closed) c->handlers->closed(c->owner);
@@ -245,19 +245,33 @@ static bool on_frame(struct connection *c, const struct amqp_frame *frame)
     }
 }
 
-static void read_output(struct connection *c)
+/* Returns how many bytes of the session's output were whole frames. Clears `open` if one of them ends the connection. */
+static size_t read_frames(struct connection *c, bool *open)
 {
-    struct buf *output = session_output(c->session);
+    const struct buf *output = session_output(c->session);
     struct amqp_frame frame;
     size_t used = 0;
-    bool open = true;
-    while (open && used < output->size &&
+    while (*open && used < output->size &&
            amqp_frame_parse(slice_of(output->data + used, output->size - used), 0, &frame) == AMQP_PARSE_DONE) {
         used += AMQP_FRAME_OVERHEAD + frame.payload.size;
-        open = on_frame(c, &frame);
+        *open = on_frame(c, &frame);
     }
+    return used;
+}
+
+void connection_node_gone(struct connection *c)
+{
+    bool open = true;
+    if (c->without_acks) read_frames(c, &open);
+    connection_drop(c);
+}
+
+static void read_output(struct connection *c)
+{
+    bool open = true;
+    size_t used = read_frames(c, &open);
     if (used) {
-        buf_consume(output, used);
+        buf_consume(session_output(c->session), used);
         session_written(c->session, swarm_now_ms(c->s));
         session_drained(c->session, swarm_now_ms(c->s));
         broker_connection_drained(c->broker);

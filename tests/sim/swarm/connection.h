@@ -41,6 +41,7 @@ struct connection {
     uint8_t node;    /* 0: not connected */
     uint16_t shard;
     bool ready, closing, blocked;
+    bool without_acks; /* it has a no-ack consumer */
     uint64_t retry_ms, opened_ms;
     struct broker_connection *broker;
     struct session *session;
@@ -61,6 +62,8 @@ void connection_close(struct connection *c);
 
 /* Connects if necessary, and exchanges bytes with the session. */
 void connection_tick(struct connection *c);
+/* Drops the connection. A consumer without acks first receives the node's last output, which counts as acked. */
+void connection_node_gone(struct connection *c);
 void connection_drop(struct connection *c);    /* as if the socket broke */
 void connection_goodbye(struct connection *c); /* with connection.close */
 

@@ -169,6 +169,7 @@ static void subscribe(struct consumer *c)
     struct buf arguments = {0};
     struct amqp_method qos = amqp_method_of(AMQP_BASIC_QOS), consume = amqp_method_of(AMQP_BASIC_CONSUME);
     draw_behaviour(c);
+    c->connection.without_acks = c->mode == CONSUME_WITHOUT_ACKS;
     c->phase = c->s->phase;
     c->subscription = history_begin(&c->s->history, EVENT_SUBSCRIPTION, c->queue);
     c->subscription->cancelled = c->mode >= READ_SOME; /* a reader takes nothing from the queue */

@@ -49,7 +49,7 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
     for (unsigned v = 0; v < s->plan.vhosts; v++) mover_node_gone(s->movers[v], node);
     LIST_FOR_SAFE(&s->connections, link) {
         struct connection *c = LIST_ITEM(link, struct connection, link);
-        if (c->node == node) connection_drop(c);
+        if (c->node == node) connection_node_gone(c);
     }
 }
 
