@@ -185,6 +185,8 @@ void settings_stop(struct host *h);
 void settings_turn(struct host *h);
 /* True if the topology is as new as any that the group has acted on, and its settings are written for all queues. */
 bool settings_are_current(const struct host *h);
+/* False while the queues are suspended: the topology may still have queues that were deleted long ago. */
+bool settings_are_confirmed(const struct host *h);
 void settings_sync(struct host *h, bool resume); /* writes COMMAND_SYNC; the settings must be current */
 /* Returns true, and takes the chunk, if its sender knows a policy that this leader has not proposed yet. */
 bool settings_hold(struct host *h, struct mail *chunk);

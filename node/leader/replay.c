@@ -168,11 +168,20 @@ static uint64_t copies_pending(const struct host *h, const struct replayer *r)
     return queue_machine_backlog_to(h->queues, r->target, true, REPLAY_PENDING_MAX);
 }
 
+static bool target_is_deleted(const struct host *h, const struct replayer *r)
+{
+    const struct topology *t = h->broker->params.topology;
+    return r->target <= topology_last_queue_id(t) && !topology_queue_by_id(t, r->target);
+}
+
 enum replayer_state broker_replay(struct broker *b, struct replayer *r)
 {
     struct host *h = r->group < b->params.group_count ? b->hosts[r->group] : NULL;
     uint64_t first, next;
     if (!h || !h->leads || !h->queues || !queue_machine_log(h->queues, r->queue, &first, &next)) return REPLAYER_STRANGE;
+    /* After a restart the caller may have found an earlier queue of the target's name, whose copies would be discarded. */
+    if (!r->counts && !settings_are_confirmed(h)) return REPLAYER_WAITS;
+    if (!r->counts && target_is_deleted(h, r)) return REPLAYER_STRANGE;
     if (!find(h, r, &r->next) || !find(h, r, &r->end) || !is_settled(h, r)) return REPLAYER_WAITS;
     if (r->next.offset < first) r->next.offset = first; /* the rest is too old by now */
     if (r->counts && !r->wants && r->next.offset < r->end.offset) { /* offsets have no gaps */

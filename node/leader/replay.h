@@ -35,10 +35,10 @@ struct replayer {
 };
 
 enum replayer_state {
-    REPLAYER_ON,     /* come again at once */
-    REPLAYER_WAITS,  /* ... after a moment: for a disk, a majority, or the target */
+    REPLAYER_ON,    /* come again at once */
+    REPLAYER_WAITS, /* ... after a moment: for a disk, a majority, or the target */
     REPLAYER_DONE,
-    REPLAYER_STRANGE /* this node does not lead the group, or the queue keeps nothing */
+    REPLAYER_STRANGE /* this node does not lead the group, the queue keeps nothing, or the target is deleted */
 };
 enum replayer_state broker_replay(struct broker *b, struct replayer *r);
 void broker_replay_end(struct replayer *r);

@@ -40,6 +40,11 @@ bool settings_are_current(const struct host *h)
     return !walk_is_due(h) && !topology_is_behind(h);
 }
 
+bool settings_are_confirmed(const struct host *h)
+{
+    return !topology_is_behind(h) && !(h->resume_wanted && machine_is_accounting(h->queues));
+}
+
 /* --- the walk over all queues --- */
 
 static bool same(const struct queue_settings *a, const struct queue_settings *b)
