@@ -89,11 +89,23 @@ def test_another_users_upstream() -> None:
         ann.put("/policies/shop/p", {"pattern": "^payroll$", "definition": {"federation-upstream-set": "later"}})
         ann.put("/parameters/federation-upstream-set/shop/later", {"value": [{"upstream": "news"}]})
         wait_for_failure(admin, "/federation-links", "vhost '/' refused for user 'ann'")
-        policy = {"pattern": "^in$", "apply-to": "queues", "definition": {"federation-upstream": "news"}}
-        admin.put("/permissions/%2F/ann", {**ALL, "read": "^out$"})
-        ann.put("/policies/shop/in", policy, expect=401)
-        admin.put("/permissions/%2F/ann", {**ALL, "read": "^in$"}, expect=204)
-        ann.put("/policies/shop/in", policy)
+        admin.put("/permissions/%2F/ann", {**ALL, "configure": "^$"})
+        ann.put("/policies/shop/in", {"pattern": "^in$", "definition": {"federation-upstream": "news"}}, expect=400)
+
+
+def test_another_users_set() -> None:
+    """A link ends when another policymaker redefines the upstream that a policymaker's set names"""
+    with kit.cluster(nodes=1) as cluster:
+        node, admin = cluster.nodes[0], Api(cluster.nodes[0])
+        ann, bob = add_tenant(node), Api(node, "bob", "secret")
+        admin.put("/users/bob", {"password": "secret", "tags": "policymaker"})
+        admin.put("/permissions/shop/bob", dict.fromkeys(ALL, "^out$"))
+        ann.put("/parameters/federation-upstream/shop/source", {"value": {"uri": "amqp://", "queue": "in"}})
+        ann.put("/parameters/federation-upstream-set/shop/anns", {"value": [{"upstream": "source"}]})
+        ann.put("/policies/shop/p", {"pattern": "^payroll$", "definition": {"federation-upstream-set": "anns"}})
+        kit.wait_for("the link exists", lambda: admin.get("/federation-links"))
+        bob.put("/parameters/federation-upstream/shop/source", {"value": {"uri": "amqp://", "queue": "out"}}, expect=204)
+        kit.wait_for("the link has ended", lambda: not admin.get("/federation-links"))
 
 
 def test_limits_of_the_owner() -> None:

@@ -21,27 +21,14 @@ struct link_end {
     const json_t *uris; /* one, or a list */
     enum auth_permission permission;
     struct slice queue, exchange;
-    struct slice default_vhost;   /* of a URI without a path */
-    struct slice user_id;         /* the property that a shovel sets on what it publishes there */
-    const json_t *policy;         /* not NULL: the end is an upstream that this policy names, */
-    enum resource_kind federated; /* for objects of this kind */
+    struct slice default_vhost; /* of a URI without a path */
+    struct slice user_id;       /* the property that a shovel sets on what it publishes there */
 };
 
 static bool may_use(struct request *r, struct slice vhost, enum auth_permission permission, enum resource_kind kind,
                     struct slice name, struct refusal *why)
 {
     return !name.data || operation_check_permission(r, vhost, permission, kind, name, why);
-}
-
-static bool check_matches(struct request *r, struct slice vhost, const json_t *policy, enum resource_kind kind,
-                          enum auth_permission permission, struct refusal *why);
-
-/* A federated object reads from the upstream's queue or exchange, or else from the one that has its own name. */
-static bool may_federate(struct request *r, const struct link_end *end, struct slice vhost, struct refusal *why)
-{
-    struct slice name = end->federated == RESOURCE_QUEUE ? end->queue : end->exchange;
-    if (name.data) return may_use(r, vhost, AUTH_READ, end->federated, name, why);
-    return check_matches(r, vhost, end->policy, end->federated, AUTH_READ, why);
 }
 
 static bool check_local_end(struct request *r, const struct link_end *end, struct slice vhost, struct refusal *why)
@@ -54,7 +41,6 @@ static bool check_local_end(struct request *r, const struct link_end *end, struc
         why->code = 400;
         return false;
     }
-    if (end->policy) return may_federate(r, end, vhost, why);
     if (end->user_id.data && !operation_check_user_id(r, vhost, end->user_id, why)) return false;
     return may_use(r, vhost, end->permission, RESOURCE_QUEUE, end->queue, why) &&
            may_use(r, vhost, end->permission, RESOURCE_EXCHANGE, end->exchange, why);
@@ -92,18 +78,12 @@ static bool check_shovel(struct request *r, const json_t *value, struct refusal 
     return check_end(r, &source, why) && check_end(r, &destination, why);
 }
 
-static struct link_end upstream_end(struct slice vhost, const json_t *value)
+static bool check_upstream(struct request *r, struct slice vhost, const json_t *value, struct refusal *why)
 {
     struct link_end source = {json_object_get(value, "uri"), AUTH_READ, json_text(value, "queue"),
                               json_text(value, "exchange"), vhost};
     if (!source.queue.size) source.queue = (struct slice){0}; /* empty: the federated object's own name */
     if (!source.exchange.size) source.exchange = (struct slice){0};
-    return source;
-}
-
-static bool check_upstream(struct request *r, struct slice vhost, const json_t *value, struct refusal *why)
-{
-    struct link_end source = upstream_end(vhost, value);
     return check_end(r, &source, why);
 }
 
@@ -222,43 +202,55 @@ static bool check_matches(struct request *r, struct slice vhost, const json_t *p
 struct upstream_search {
     struct slice vhost;
     const json_t *definition;
-    json_t *found; /* an array of upstreams */
+    const char *user;
+    struct refusal *why;
+    bool refused;
 };
 
-static void collect_upstream(void *arg, const char *name, const json_t *value)
+static bool is_local(const json_t *uris)
 {
-    (void)name;
-    json_array_append_new(arg, json_deep_copy(value));
+    size_t count = json_is_array(uris) ? json_array_size(uris) : 1;
+    bool local = false;
+    for (size_t i = 0; i < count; i++) {
+        struct client_uri uri;
+        struct err err;
+        if (client_uri_parse(slice_json(json_is_array(uris) ? json_array_get(uris, i) : uris), &uri, &err)) continue;
+        local |= uri.local;
+        client_uri_close(&uri);
+    }
+    return local;
 }
 
-static void find_upstreams(struct shard *s, void *arg)
+static void refuse_if_foreign(void *arg, const char *name, const json_t *value)
+{
+    struct upstream_search *search = arg;
+    if (slice_is(link_owner(value), search->user) || !is_local(json_object_get(value, "uri"))) return;
+    snprintf(search->why->text, sizeof search->why->text,
+             "Validation failed\n\nupstream \"%s\" has a local address and does not belong to user \"%s\"\n", name,
+             search->user);
+    search->why->code = 400;
+    search->refused = true;
+}
+
+static void find_foreign_upstreams(struct shard *s, void *arg)
 {
     struct upstream_search *search = arg;
     const struct topology *t = broker_topology(shard_broker(s));
-    upstream_find(t, search->vhost, search->definition, collect_upstream, search->found);
+    upstream_find(t, search->vhost, search->definition, refuse_if_foreign, search);
     if (!slice_is(json_text(search->definition, "federation-upstream-set"), "all")) return;
     /* A stored set named "all" hides the built-in one only until somebody deletes it. */
     json_t *every = json_pack("{ss}", "federation-upstream-pattern", ".*");
-    upstream_find(t, search->vhost, every, collect_upstream, search->found);
+    upstream_find(t, search->vhost, every, refuse_if_foreign, search);
     json_decref(every);
 }
 
-/* A link has the permissions of its upstream's owner, so whoever uses another's upstream must be able to read there. */
-static bool check_named_upstreams(struct request *r, struct slice vhost, const json_t *policy, enum resource_kind kind,
-                                  struct refusal *why)
+/* A link reads, declares and binds at a local upstream with the permissions of the upstream's owner, and the federated
+ * object decides the names, arguments and keys. Whoever could federate from it would therefore have those permissions. */
+static bool check_named_upstreams(struct request *r, struct slice vhost, const json_t *policy, struct refusal *why)
 {
-    struct upstream_search search = {vhost, json_object_get(policy, "definition"), json_array()};
-    shard_call_any(node_shard(r->http->params.node, 0), find_upstreams, &search);
-    bool allowed = true;
-    for (size_t i = 0; i < json_array_size(search.found) && allowed; i++) {
-        const json_t *upstream = json_array_get(search.found, i);
-        struct link_end source = upstream_end(vhost, upstream);
-        source.policy = policy;
-        source.federated = kind;
-        allowed = slice_is(link_owner(upstream), r->caller.user) || check_end(r, &source, why);
-    }
-    json_decref(search.found);
-    return allowed;
+    struct upstream_search search = {vhost, json_object_get(policy, "definition"), r->caller.user, why};
+    shard_call_any(node_shard(r->http->params.node, 0), find_foreign_upstreams, &search);
+    return !search.refused;
 }
 
 bool delegation_check_policy(struct request *r, struct slice vhost, const json_t *policy, struct refusal *why)
@@ -278,6 +270,5 @@ bool delegation_check_policy(struct request *r, struct slice vhost, const json_t
         if (to_exchanges && flow->of_exchanges && !check_matches(r, vhost, policy, RESOURCE_EXCHANGE, permission, why))
             return false;
     }
-    return (!to_queues || check_named_upstreams(r, vhost, policy, RESOURCE_QUEUE, why)) &&
-           (!to_exchanges || check_named_upstreams(r, vhost, policy, RESOURCE_EXCHANGE, why));
+    return check_named_upstreams(r, vhost, policy, why);
 }

@@ -182,12 +182,21 @@ static void override(const struct topology *t, json_t *value, const json_t *over
     json_decref(changes);
 }
 
+/* One user's set and another's upstream make no link: whichever of them owned it would lend permissions to the other. */
+static bool owners_conflict(const struct topology *t, const json_t *value, const json_t *overrides)
+{
+    struct slice of_upstream = link_owner(value), of_set = link_owner(overrides);
+    return of_upstream.size && of_set.size && !slice_equal(of_upstream, of_set) && !is_administrator(t, of_upstream) &&
+           !is_administrator(t, of_set);
+}
+
 static void find_one(const struct search *s, struct slice name, const json_t *overrides)
 {
     json_t *value = parameter(s, "federation-upstream", name);
     if (!value) return;
+    bool usable = !overrides || !owners_conflict(s->topology, value, overrides);
     if (overrides) override(s->topology, value, overrides);
-    report(s, name, value);
+    if (usable) report(s, name, value);
     json_decref(value);
 }
 
