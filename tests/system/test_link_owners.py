@@ -94,7 +94,7 @@ def test_another_users_upstream() -> None:
 
 
 def test_another_users_set() -> None:
-    """A link ends when another policymaker redefines the upstream that a policymaker's set names"""
+    """A link fails when another policymaker redefines the upstream that a policymaker's set names"""
     with kit.cluster(nodes=1) as cluster:
         node, admin = cluster.nodes[0], Api(cluster.nodes[0])
         ann, bob = add_tenant(node), Api(node, "bob", "secret")
@@ -105,7 +105,8 @@ def test_another_users_set() -> None:
         ann.put("/policies/shop/p", {"pattern": "^payroll$", "definition": {"federation-upstream-set": "anns"}})
         kit.wait_for("the link exists", lambda: admin.get("/federation-links"))
         bob.put("/parameters/federation-upstream/shop/source", {"value": {"uri": "amqp://", "queue": "out"}}, expect=204)
-        kit.wait_for("the link has ended", lambda: not admin.get("/federation-links"))
+        wait_for_failure(admin, "/federation-links", "ACCESS_REFUSED")
+        check("different owners" in admin.get("/federation-links")[0]["owner"], "the status does not say why")
 
 
 def test_limits_of_the_owner() -> None:

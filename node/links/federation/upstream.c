@@ -182,7 +182,10 @@ static void override(const struct topology *t, json_t *value, const json_t *over
     json_decref(changes);
 }
 
-/* One user's set and another's upstream make no link: whichever of them owned it would lend permissions to the other. */
+/* Has no permissions, so its link fails, and the status shows this name. A link that vanished would delete its queue at the upstream. */
+static const char conflicting_owners[] = "nobody: the set and its upstream have different owners";
+
+/* Whichever of two users owned such a link would lend permissions to the other. */
 static bool owners_conflict(const struct topology *t, const json_t *value, const json_t *overrides)
 {
     struct slice of_upstream = link_owner(value), of_set = link_owner(overrides);
@@ -194,9 +197,10 @@ static void find_one(const struct search *s, struct slice name, const json_t *ov
 {
     json_t *value = parameter(s, "federation-upstream", name);
     if (!value) return;
-    bool usable = !overrides || !owners_conflict(s->topology, value, overrides);
+    bool conflict = overrides && owners_conflict(s->topology, value, overrides);
     if (overrides) override(s->topology, value, overrides);
-    if (usable) report(s, name, value);
+    if (conflict) json_object_set_new(value, LINK_OWNER_KEY, json_string(conflicting_owners));
+    report(s, name, value);
     json_decref(value);
 }
 
