@@ -15,7 +15,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(uri.host && uri.vhost && uri.port && uri.mechanisms);
     client_uri_public(&b, &uri);
     bool fits = b.size <= CLIENT_URI_SIZE_MAX; /* bytes that had to be escaped have become three */
-    if (fits && !strchr(uri.host, '%') && !strpbrk(uri.host, "/?#@[]:")) {
+    if (uri.ambiguous) { /* Any part of it may be a password. */
+        CHECK(slice_is(buf_slice(&b), uri.tls ? "amqps://***" : "amqp://***"));
+    } else if (fits && !strchr(uri.host, '%') && !strpbrk(uri.host, "/?#@[]:")) {
         CHECK(client_uri_parse(buf_slice(&b), &again, &err) == 0);
         CHECK(!again.user && !again.password && again.tls == uri.tls && again.local == uri.local);
         CHECK(!strcmp(again.vhost, uri.vhost));
