@@ -655,6 +655,13 @@ bool jobs_pending(const struct executor *e)
     return ((const struct jobs *)e)->first != NULL;
 }
 
+size_t jobs_count(const struct executor *e)
+{
+    size_t count = 0;
+    for (const struct job *j = ((const struct jobs *)e)->first; j; j = j->next) count++;
+    return count;
+}
+
 void jobs_step(struct executor *e)
 {
     struct jobs *q = (struct jobs *)e;

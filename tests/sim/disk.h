@@ -49,6 +49,7 @@ const char *disk_name(const struct disk *d, const char *prefix, size_t n);
 struct executor *jobs_create(void);
 void jobs_destroy(struct executor *e);
 bool jobs_pending(const struct executor *e);
+size_t jobs_count(const struct executor *e);
 void jobs_step(struct executor *e); /* runs one and reports it */
 
 #endif

@@ -5,6 +5,8 @@
 #include "router/members.h"
 #include "tests/sim/swarm/swarm.h"
 
+enum { LONG_DISK_QUEUE = 100 }; /* jobs */
+
 static bool has_fault(const struct sim_node *n)
 {
     uint64_t now_ms = n->w->now_ms;
@@ -67,6 +69,16 @@ void health_mark_logs(struct swarm *s)
     struct group_status leader;
     for (uint32_t group = 0; group < s->w->placement.group_count; group++)
         s->caught_up_index[group] = world_leader_of(s->w, group, &leader) ? leader.applied_index : 0;
+}
+
+bool health_disk_is_behind(const struct swarm *s)
+{
+    for (uint8_t node = 1; node <= s->w->node_count; node++) {
+        const struct sim_node *n = s->w->nodes[node];
+        for (uint16_t shard = 0; n->running && shard < n->shard_count; shard++)
+            if (jobs_count(n->shards[shard].executors[SIM_CHECKPOINT_EXECUTOR]) >= LONG_DISK_QUEUE) return true;
+    }
+    return false;
 }
 
 static struct queue_machine *leading_machine(const struct swarm *s, uint32_t group)

@@ -190,7 +190,7 @@ static const char *unfinished(const struct swarm *s)
     return health_backlog(s) ? "messages are never delivered or forwarded" : NULL;
 }
 
-/* A phase may take long, as long as deliveries show progress. */
+/* A phase may take long, as long as deliveries show progress or a slow disk works off its queue. */
 static void finish_phase(struct swarm *s, enum swarm_phase phase)
 {
     uint64_t deliveries = s->history.delivery_count;
@@ -204,6 +204,7 @@ static void finish_phase(struct swarm *s, enum swarm_phase phase)
         quiet = reason ? 0 : quiet + 1;
         if (deliveries != s->history.delivery_count)
             deliveries = s->history.delivery_count, progress_ms = ms, quiet = 0;
+        if (health_disk_is_behind(s)) progress_ms = ms;
         if (reason && (ms > progress_ms + STALL_MS || ms > DRAIN_MAX_MS)) world_fail(s->w, "%s", reason);
     }
 }

@@ -89,6 +89,8 @@ void health_check(struct swarm *s); /* notes in the history whether the cluster 
 /* Records how far each leader has applied its log. health_replica_lags() tells whether a replica is still behind that. */
 void health_mark_logs(struct swarm *s);
 bool health_replica_lags(const struct swarm *s);
+/* Tells whether a disk has a long queue. The slowest one needs minutes to delete a thousand segments. */
+bool health_disk_is_behind(const struct swarm *s);
 bool health_is_forwarding(const struct swarm *s, uint32_t group);
 /* Messages that are still queued, delayed, open or being forwarded, outside streams. */
 uint64_t health_backlog(const struct swarm *s);
