@@ -31,7 +31,7 @@ struct held {
     uint64_t act_ms;
 };
 
-struct client {
+struct course_client {
     struct world *w;
     unsigned number;
     bool consumer;
@@ -75,9 +75,9 @@ static uint64_t channel_numbers(struct world *w)
     return random_u64(&w->random) | 1;
 }
 
-struct client *client_create(struct world *w, unsigned number)
+struct course_client *course_client_create(struct world *w, unsigned number)
 {
-    struct client *c = mem_zalloc(sizeof *c);
+    struct course_client *c = mem_zalloc(sizeof *c);
     c->w = w;
     c->number = number;
     c->consumer = number >= SIM_PUBLISHERS;
@@ -86,14 +86,14 @@ struct client *client_create(struct world *w, unsigned number)
     return c;
 }
 
-static void say(struct client *c, uint16_t channel, const struct amqp_method *m)
+static void say(struct course_client *c, uint16_t channel, const struct amqp_method *m)
 {
     amqp_method_put(&c->input, channel, m);
 }
 
 /* --- connections --- */
 
-static void release_everything(struct client *c)
+static void release_everything(struct course_client *c)
 {
     for (unsigned i = 0; i < c->held_count; i++) ledger_released(c->w->ledger, c->held[i].id, c->queue, RELEASE_LOST);
     c->held_count = c->acked_count = c->proving = 0;
@@ -104,7 +104,7 @@ static void release_everything(struct client *c)
     c->next_tag = 0;
 }
 
-static void hang_up(struct client *c)
+static void hang_up(struct course_client *c)
 {
     if (!c->node) return;
     world_say(c->w, "client %u leaves node %u", c->number, c->node);
@@ -120,7 +120,7 @@ static void hang_up(struct client *c)
     release_everything(c);
 }
 
-void client_node_gone(struct client *c, uint8_t node)
+void course_client_node_gone(struct course_client *c, uint8_t node)
 {
     if (c->node == node) hang_up(c);
 }
@@ -137,7 +137,7 @@ static void forget_some_acks(void *self, struct backend_channel *channel, uint32
     if (first % 7) broker_connection_backend(self)->settle(self, channel, group, first, last, outcome, spare);
 }
 
-static void dial(struct client *c)
+static void dial(struct course_client *c)
 {
     uint8_t node = (uint8_t)(1 + random_below(&c->w->random, c->w->node_count));
     struct group *meta = node_alive(c->w->nodes[node]) ? node_group(c->w->nodes[node], 0) : NULL;
@@ -165,7 +165,7 @@ static void queue_name(unsigned queue, char name[16])
     snprintf(name, 16, "q%u", queue);
 }
 
-static void declare(struct client *c, unsigned queue, bool passive)
+static void declare(struct course_client *c, unsigned queue, bool passive)
 {
     char name[16];
     struct buf arguments = {0};
@@ -183,7 +183,7 @@ static void declare(struct client *c, unsigned queue, bool passive)
 }
 
 /* A publisher's: the exchange that delays, and its binding. */
-static void declare_exchange(struct client *c)
+static void declare_exchange(struct course_client *c)
 {
     struct buf arguments = {0};
     struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DECLARE);
@@ -206,7 +206,7 @@ static void declare_exchange(struct client *c)
 }
 
 /* With --pressure sizes of all orders: mostly small ones, and now and then one that a link is busy with for a while. */
-static size_t padding(struct client *c)
+static size_t padding(struct course_client *c)
 {
     static const unsigned sizes[] = {PADDING, 16 << 10, 128 << 10, 768 << 10};
     if (c->w->options.full_disks) return random_below(&c->w->random, FILLING);
@@ -215,7 +215,7 @@ static size_t padding(struct client *c)
     return random_below(&c->w->random, most);
 }
 
-static void publish(struct client *c, uint64_t id, unsigned queue)
+static void publish(struct course_client *c, uint64_t id, unsigned queue)
 {
     char name[16], number[24];
     queue_name(queue, name);
@@ -238,7 +238,7 @@ static void publish(struct client *c, uint64_t id, unsigned queue)
 }
 
 /* How the transaction of a half message ended; said until the broker has confirmed it. */
-static void publish_end(struct client *c, uint64_t id)
+static void publish_end(struct course_client *c, uint64_t id)
 {
     struct buf properties = {0};
     struct amqp_method m = amqp_method_of(AMQP_BASIC_PUBLISH);
@@ -251,7 +251,7 @@ static void publish_end(struct client *c, uint64_t id)
     c->open_count++;
 }
 
-static void half_answered(struct client *c, uint64_t id, bool ok)
+static void half_answered(struct course_client *c, uint64_t id, bool ok)
 {
     bool commits = !kind_rolls_back(c->w, kind_queue_of(c->w, id & ~HALF_ENDS), id & ~HALF_ENDS);
     if (!(id & HALF_ENDS) && kind_falls_silent(c->w, kind_queue_of(c->w, id), id)) return;
@@ -261,7 +261,7 @@ static void half_answered(struct client *c, uint64_t id, bool ok)
     else if (commits) ledger_confirmed(c->w->ledger, id & ~HALF_ENDS);
 }
 
-static void publish_some(struct client *c)
+static void publish_some(struct course_client *c)
 {
     while (c->open_count < c->window && !c->open[(c->next_tag + 1) % c->window]) {
         if (c->again_count) {
@@ -282,7 +282,7 @@ static void publish_some(struct client *c)
     }
 }
 
-static void settle(struct client *c, struct held h)
+static void settle(struct course_client *c, struct held h)
 {
     bool rejects = kind_rejects(c->w, c->queue, h.id);
     bool requeues = random_percent(&c->w->random, 10) && !c->finishing;
@@ -295,7 +295,7 @@ static void settle(struct client *c, struct held h)
     ledger_released(c->w->ledger, h.id, c->queue, how);
 }
 
-static void settle_some(struct client *c)
+static void settle_some(struct course_client *c)
 {
     if (c->w->options.full_disks && !c->blocked && !c->finishing) return;
     for (unsigned i = 0; i < c->held_count;) {
@@ -316,7 +316,7 @@ static void settle_some(struct client *c)
 
 /* --- what it hears --- */
 
-static void confirmed(struct client *c, uint64_t tag, bool multiple, bool ok)
+static void confirmed(struct course_client *c, uint64_t tag, bool multiple, bool ok)
 {
     uint64_t oldest = c->next_tag >= c->window ? c->next_tag - c->window + 1 : 1;
     if (tag > c->next_tag) world_fail(c->w, "client %u gets a confirm for a publish that it has not made", c->number);
@@ -333,7 +333,7 @@ static void confirmed(struct client *c, uint64_t tag, bool multiple, bool ok)
     }
 }
 
-static void delivery_whole(struct client *c)
+static void delivery_whole(struct course_client *c)
 {
     buf_put_u8(&c->body, 0);
     uint64_t id = strtoull((const char *)c->body.data, NULL, 10);
@@ -346,7 +346,7 @@ static void delivery_whole(struct client *c)
     else world_fail(c->w, "client %u got more than its prefetch", c->number);
 }
 
-static void declared(struct client *c)
+static void declared(struct course_client *c)
 {
     if (c->stage == RUNNING) {
         for (unsigned i = 0; i < c->proving; i++) ledger_settled(c->w->ledger, c->acked[i], c->queue);
@@ -367,7 +367,7 @@ static void declared(struct client *c)
     c->stage = SELECTING;
 }
 
-static void selected(struct client *c)
+static void selected(struct course_client *c)
 {
     char name[16];
     queue_name(c->queue, name);
@@ -378,7 +378,7 @@ static void selected(struct client *c)
     say(c, 1, &m);
 }
 
-static void hear_start(struct client *c)
+static void hear_start(struct course_client *c)
 {
     struct amqp_method m = amqp_method_of(AMQP_CONNECTION_START_OK);
     m.connection_start_ok.mechanism = slice_str("PLAIN");
@@ -388,7 +388,7 @@ static void hear_start(struct client *c)
     c->stage = TUNING;
 }
 
-static void hear_tune(struct client *c, const struct amqp_method *tune)
+static void hear_tune(struct course_client *c, const struct amqp_method *tune)
 {
     struct amqp_method m = amqp_method_of(AMQP_CONNECTION_TUNE_OK);
     m.connection_tune = tune->connection_tune;
@@ -401,7 +401,7 @@ static void hear_tune(struct client *c, const struct amqp_method *tune)
 }
 
 /* False: the connection is over. */
-static bool hear(struct client *c, const struct amqp_method *m)
+static bool hear(struct course_client *c, const struct amqp_method *m)
 {
     struct amqp_method next;
     c->progress_ms = c->w->now_ms;
@@ -464,7 +464,7 @@ static bool hear(struct client *c, const struct amqp_method *m)
 }
 
 /* False: the connection is over. */
-static bool hear_frame(struct client *c, const struct amqp_frame *f)
+static bool hear_frame(struct course_client *c, const struct amqp_frame *f)
 {
     struct amqp_method m;
     struct amqp_content_header header;
@@ -492,7 +492,7 @@ static bool hear_frame(struct client *c, const struct amqp_frame *f)
     }
 }
 
-static void listen(struct client *c)
+static void listen(struct course_client *c)
 {
     struct buf *out = session_output(c->session);
     size_t used = 0;
@@ -511,7 +511,7 @@ static void listen(struct client *c)
     if (!goes_on || session_state(c->session) != SESSION_OPEN) hang_up(c);
 }
 
-void client_tick(struct client *c)
+void course_client_tick(struct course_client *c)
 {
     if (!c->node) {
         if (c->w->now_ms >= c->retry_ms) dial(c);
@@ -542,22 +542,22 @@ void client_tick(struct client *c)
     if (impatient || stuck) hang_up(c);
 }
 
-void client_turn_end(struct client *c, const struct sim_shard *s)
+void course_client_turn_end(struct course_client *c, const struct sim_shard *s)
 {
     if (c->node == s->node->id && c->shard == s->id) session_turn_end(c->session, c->w->now_ms);
 }
 
-void client_finish(struct client *c)
+void course_client_finish(struct course_client *c)
 {
     c->finishing = true;
 }
 
-bool client_content(const struct client *c)
+bool course_client_content(const struct course_client *c)
 {
     return c->node && c->stage == RUNNING && !c->open_count && !c->again_count && !c->held_count;
 }
 
-void client_destroy(struct client *c)
+void course_client_destroy(struct course_client *c)
 {
     if (c->node) hang_up(c);
     buf_close(&c->input);

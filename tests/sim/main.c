@@ -224,6 +224,7 @@ int main(int argc, char **argv)
         }
     }
     group_library_init();
-    if (c.options.swarm) return swarm_command(&c.options, c.first, c.forever ? UINT64_MAX : c.last, c.keep_going);
+    if (c.options.swarm)
+        return swarm_command("warren-sim --swarm", &c.options, c.first, c.forever ? UINT64_MAX : c.last, c.keep_going);
     return run(&c);
 }

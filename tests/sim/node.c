@@ -198,7 +198,7 @@ static void io_second(void *self)
 static void io_sessions(void *self)
 {
     struct sim_shard *s = self;
-    for (unsigned i = 0; i < s->node->w->client_count; i++) client_turn_end(s->node->w->clients[i], s);
+    for (unsigned i = 0; i < s->node->w->client_count; i++) course_client_turn_end(s->node->w->clients[i], s);
     for (unsigned i = 0; i < s->node->w->log_client_count; i++) log_client_turn_end(s->node->w->log_clients[i], s);
     if (s->node->w->swarm) swarm_turn_end(s->node->w->swarm, s);
 }
@@ -445,7 +445,7 @@ void node_die(struct sim_node *n, enum death how)
     n->stop_at_ms = 0;
     set_clocks(n->w);
     for (unsigned i = 0; i < n->w->client_count; i++)
-        if (n->w->clients[i]) client_node_gone(n->w->clients[i], n->id);
+        if (n->w->clients[i]) course_client_node_gone(n->w->clients[i], n->id);
     for (unsigned i = 0; i < n->w->log_client_count; i++) log_client_node_gone(n->w->log_clients[i], n->id);
     if (n->w->swarm) swarm_node_gone(n->w->swarm, n->id);
     tear_down(n);

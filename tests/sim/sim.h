@@ -284,14 +284,14 @@ void upgrade_tick(struct world *w);
 bool upgrade_at_rest(const struct world *w); /* the cluster works at today's level */
 
 /* --- client.c --- */
-struct client;
-struct client *client_create(struct world *w, unsigned number);
-void client_destroy(struct client *c);
-void client_tick(struct client *c);
-void client_turn_end(struct client *c, const struct sim_shard *s); /* if it is connected there */
-void client_node_gone(struct client *c, uint8_t node); /* its connection breaks */
-bool client_content(const struct client *c);           /* nothing is open or unconfirmed */
-void client_finish(struct client *c);                  /* publishes nothing new from here */
+struct course_client;
+struct course_client *course_client_create(struct world *w, unsigned number);
+void course_client_destroy(struct course_client *c);
+void course_client_tick(struct course_client *c);
+void course_client_turn_end(struct course_client *c, const struct sim_shard *s); /* if it is connected there */
+void course_client_node_gone(struct course_client *c, uint8_t node); /* its connection breaks */
+bool course_client_content(const struct course_client *c);           /* nothing is open or unconfirmed */
+void course_client_finish(struct course_client *c);                  /* publishes nothing new from here */
 
 /* --- log_client.c --- */
 struct log_client;
@@ -405,7 +405,7 @@ struct world {
     uint8_t node_count;
     struct net_pair pairs[SIM_LINES_MAX * SIM_NODES_MAX * (SIM_NODES_MAX - 1) / 2];
     unsigned pair_count;
-    struct client *clients[SIM_CLIENTS_MAX];
+    struct course_client *clients[SIM_CLIENTS_MAX];
     unsigned client_count;
     uint8_t kinds[SIM_QUEUES_MAX]; /* enum sim_kind, by queue */
     unsigned queue_count;

@@ -277,7 +277,7 @@ static void tick(struct world *w)
     upgrade_tick(w);
     start_what_is_due(w);
     net_tick(w);
-    for (unsigned i = 0; i < w->client_count && !w->failed; i++) client_tick(w->clients[i]);
+    for (unsigned i = 0; i < w->client_count && !w->failed; i++) course_client_tick(w->clients[i]);
     for (unsigned i = 0; i < w->log_client_count && !w->failed; i++) log_client_tick(w->log_clients[i]);
     for (uint8_t node = 1; node <= w->node_count && !w->failed; node++) node_tick(w->nodes[node]);
     fleeting_tick(w);
@@ -297,7 +297,7 @@ static bool still(const struct world *w)
 {
     if (!controlled_at_rest(w) || !upgrade_at_rest(w)) return false;
     for (unsigned i = 0; i < w->client_count; i++)
-        if (!client_content(w->clients[i])) return false;
+        if (!course_client_content(w->clients[i])) return false;
     for (unsigned i = 0; i < w->log_client_count; i++)
         if (!log_client_content(w->log_clients[i])) return false;
     for (uint8_t node = 1; node <= w->node_count; node++) {
@@ -329,7 +329,7 @@ static const char *what_moves(const struct world *w)
                                          "channel", "declaring", "selecting", "running"};
     (void)states;
     for (unsigned i = 0; i < w->client_count; i++)
-        if (!client_content(w->clients[i]))
+        if (!course_client_content(w->clients[i]))
             return i < SIM_PUBLISHERS ? "a publisher waits for confirms" : "a consumer is not at rest";
     for (unsigned i = 0; i < w->log_client_count; i++)
         if (!log_client_content(w->log_clients[i]))
@@ -360,7 +360,7 @@ static void tell_groups(struct world *w)
 static void settle(struct world *w)
 {
     world_heal(w);
-    for (unsigned i = 0; i < w->client_count; i++) client_finish(w->clients[i]);
+    for (unsigned i = 0; i < w->client_count; i++) course_client_finish(w->clients[i]);
     for (unsigned i = 0; i < w->log_client_count; i++) log_client_finish(w->log_clients[i]);
     drain_disks(w, false);
     for (uint64_t end = w->now_ms + w->options.settle_ms; !w->failed && !filling_is_drained(w); tick(w))
@@ -441,7 +441,7 @@ static void setup(struct world *w)
     for (uint8_t node = 1; node <= w->node_count; node++) w->nodes[node] = node_create(w, node);
     filling_setup(w);
     upgrade_setup(w);
-    for (unsigned i = 0; i < w->client_count; i++) w->clients[i] = client_create(w, i);
+    for (unsigned i = 0; i < w->client_count; i++) w->clients[i] = course_client_create(w, i);
     w->log_client_count = w->options.logs ? SIM_LOG_CLIENTS : 0;
     for (unsigned i = 0; i < SIM_LOGS; i++) w->log_books[i] = log_book_create(w, i);
     for (unsigned i = 0; i < w->log_client_count; i++) w->log_clients[i] = log_client_create(w, i);
@@ -449,7 +449,7 @@ static void setup(struct world *w)
 
 static void tear_down(struct world *w)
 {
-    for (unsigned i = 0; i < w->client_count; i++) client_destroy(w->clients[i]);
+    for (unsigned i = 0; i < w->client_count; i++) course_client_destroy(w->clients[i]);
     for (unsigned i = 0; i < w->log_client_count; i++) log_client_destroy(w->log_clients[i]);
     for (unsigned i = 0; i < SIM_LOGS; i++) log_book_destroy(w->log_books[i]);
     for (uint8_t node = 1; node <= w->node_count; node++) node_destroy(w->nodes[node]);

@@ -39,7 +39,8 @@ static bool run_seed(const struct sim_options *options, bool brief)
     return WIFEXITED(status) && WEXITSTATUS(status) == EXIT_SUCCESS;
 }
 
-int swarm_command(const struct sim_options *options, uint64_t first, uint64_t last, bool keep_going)
+int swarm_command(const char *program, const struct sim_options *options, uint64_t first, uint64_t last,
+                  bool keep_going)
 {
     struct sim_options one = *options;
     int code = 0;
@@ -50,7 +51,7 @@ int swarm_command(const struct sim_options *options, uint64_t first, uint64_t la
         code = 1;
         if (keep_going) continue;
         swarm_print_plan(one.seed);
-        printf("repeat it with: warren-sim --swarm --seeds %" PRIu64 "-%" PRIu64 " --run %" PRIu64 " -v\n", one.seed,
+        printf("repeat it with: %s --seeds %" PRIu64 "-%" PRIu64 " --run %" PRIu64 " -v\n", program, one.seed,
                one.seed, one.run_ms);
         break;
     }

@@ -4,8 +4,10 @@
 
 #include "tests/sim/sim.h"
 
-/* Runs the seeds from `first` to `last` and prints the results. Returns the exit code: 0, or 1 after a finding. */
-int swarm_command(const struct sim_options *options, uint64_t first, uint64_t last, bool keep_going);
+/* Runs the seeds from `first` to `last` and prints the results; `program` starts the command that repeats a finding.
+ * Returns the exit code: 0, or 1 after a finding. */
+int swarm_command(const char *program, const struct sim_options *options, uint64_t first, uint64_t last,
+                  bool keep_going);
 
 /* Runs one seed. Returns true and a summary in `text`, or false and the finding; the finding's details go to stdout. */
 bool swarm_run(const struct sim_options *options, char *text, size_t text_size);

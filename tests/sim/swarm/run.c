@@ -17,24 +17,6 @@ enum {
 
 /* --- hooks --- */
 
-void swarm_engine_params(const struct swarm *s, struct engine_params *params)
-{
-    const struct bounds_plan *b = &s->plan.bounds;
-    params->log_file_size = b->wal_file_bytes;
-    params->log_bytes_max = b->wal_bytes;
-    params->checkpoint_log_bytes = b->checkpoint_bytes;
-    params->idle_after_ms = b->idle_after_ms;
-    params->disconnected_timeout_ms = b->disconnected_timeout_ms;
-    params->queue_bounds = &s->queue_bounds;
-}
-
-void swarm_group_params(const struct swarm *s, struct group_params *params)
-{
-    params->piece_bytes = s->plan.bounds.piece_bytes;
-    params->trailing_entries = s->plan.bounds.trailing_entries;
-    params->unsynced_bytes = s->plan.seed % 4 == 1 ? 8 * (uint64_t)params->piece_bytes : 0;
-}
-
 void swarm_turn_end(struct swarm *s, const struct sim_shard *shard)
 {
     LIST_FOR(&s->connections, link) {
@@ -54,37 +36,6 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
 }
 
 /* --- setting up --- */
-
-static void create_cluster(struct swarm *s)
-{
-    struct world *w = s->w;
-    const struct plan *plan = &s->plan;
-    w->options.shards = (uint16_t)plan->shards;
-    w->options.replicas = true; /* the product's membership controller runs */
-    w->node_count = (uint8_t)plan->nodes;
-    w->placement = (struct placement){.node_count = plan->nodes,
-                                      .group_count = 1 + plan->groups + SIM_SPARE_GROUPS,
-                                      .spare_count = SIM_SPARE_GROUPS,
-                                      .replicas = plan->replicas};
-    w->session = world_session_settings();
-    w->session.publish_timeout_ms = plan->bounds.publish_timeout_ms;
-    s->queue_bounds = (struct queue_bounds){.forward_window = plan->bounds.table_size,
-                                            .forward_bytes = plan->bounds.table_size * 1024,
-                                            .half_open = plan->bounds.table_size * 4,
-                                            .half_outcomes = plan->bounds.table_size,
-                                            .due_per_entry = plan->bounds.table_size,
-                                            .expire_pages = plan->bounds.table_size / 2,
-                                            .group_refusals = 2 * plan->bounds.table_size};
-    w->agreement = agreement_create(w);
-    net_open(w);
-    for (uint8_t node = 1; node <= w->node_count; node++) {
-        w->placement.nodes[node - 1] = node;
-        w->nodes[node] = node_create(w, node);
-        w->nodes[node]->level = (uint16_t)(LEVEL_NOW - plan->levels_behind);
-        w->nodes[node]->upgrade_ms = NEVER;
-        w->nodes[node]->checkpoint_ms = plan->bounds.checkpoint_ms;
-    }
-}
 
 static void create_clients(struct swarm *s)
 {
@@ -120,27 +71,11 @@ static void destroy(struct swarm *s)
     for (uint8_t node = 1; node <= w->node_count; node++) node_destroy(w->nodes[node]);
     for (unsigned v = 0; v < plan->vhosts; v++)
         operator_destroy(s->operators[v]); /* a broker may call them until its end */
-    faults_destroy(s->faults);
-    net_close(w);
-    agreement_destroy(w->agreement);
-    leaders_close(&w->leaders);
-    history_close(&s->history);
-    mem_free(w);
+    cluster_close(s);
     mem_free(s);
 }
 
 /* --- running --- */
-
-static uint16_t cluster_level(const struct swarm *s)
-{
-    uint16_t level = LEVEL_NOW;
-    for (uint8_t node = 1; node <= s->w->node_count; node++) {
-        const struct sim_node *n = s->w->nodes[node];
-        uint16_t known = n->running ? topology_level(node_topology(n)) : 0;
-        if (known < level) level = known;
-    }
-    return level;
-}
 
 static void tick_clients(struct swarm *s)
 {
@@ -248,19 +183,8 @@ void swarm_print_plan(uint64_t seed)
 static struct swarm *create(const struct sim_options *options)
 {
     struct swarm *s = mem_zalloc(sizeof *s);
-    struct world *w = mem_zalloc(sizeof *w);
-    w->options = *options;
-    w->swarm = s;
-    w->random.state = random_u64(&(struct random){~options->seed});
-    w->now_ms = 1000;
-    s->w = w;
-    s->random = &w->random;
-    list_init(&s->connections);
     plan_draw(&s->plan, options->seed);
-    history_init(&s->history, &s->plan);
-    s->history.now_ms = w->now_ms;
-    if (s->plan.levels_behind) history_begin(&s->history, EVENT_OLD_LEVEL, 0);
-    create_cluster(s);
+    cluster_open(s, options);
     create_clients(s);
     s->faults = faults_create(s);
     return s;

@@ -46,6 +46,12 @@ static inline uint64_t swarm_soon_ms(struct swarm *s, uint64_t mean_ms)
     return s->w->now_ms + random_below(s->random, 2 * mean_ms + 1);
 }
 
+/* --- cluster.c --- */
+/* Creates the world, its nodes and the history from `s->plan`. The nodes start with the first faults_tick(). */
+void cluster_open(struct swarm *s, const struct sim_options *options);
+void cluster_close(struct swarm *s);           /* the caller has destroyed the nodes */
+uint16_t cluster_level(const struct swarm *s); /* the lowest feature level of its nodes; 0 while one is down */
+
 /* --- publisher.c --- */
 struct publisher *publisher_create(struct swarm *s, unsigned number);
 void publisher_destroy(struct publisher *p);
