@@ -146,6 +146,7 @@ void broker_turn(struct broker *b, uint64_t now_ms)
         ports_topology_left(b);
         leaders_suspend(b);
     }
+    meta_silence_turn(b);
     if (now_ms >= b->tick_at_ms) tick(b);
     census_turn(b);
     hosts_turn(b);
@@ -163,6 +164,8 @@ uint64_t broker_deadline_ms(const struct broker *b)
 {
     uint64_t ports = ports_deadline_ms(b), hosts = hosts_deadline_ms(b);
     uint64_t at = ports < b->tick_at_ms ? ports : b->tick_at_ms;
+    uint64_t silence = meta_silence_deadline_ms(b);
+    if (silence < at) at = silence;
     return hosts < at ? hosts : at;
 }
 

@@ -38,14 +38,17 @@ enum mail_type {
     MAIL_OWNER,    /* a: the owner's token, port: who asks, in a port's form */
     MAIL_OWNER_IS, /* a: 1 if it is there, port: the same */
     /* readers of logs and replicas; from level 3 on */
-    MAIL_READ = 32, /* port: the reader's key, as a port's id; a: offset, b: serial of the wish; part: le64 queue, le64 ms (it
+    MAIL_READ =
+        32, /* port: the reader's key, as a port's id; a: offset, b: serial of the wish; part: le64 queue, le64 ms (it
                        wants nothing older), le32 about so many bytes */
-    MAIL_PIECE,     /* port, b: the same; a: the offset behind the piece, or READER_GONE; term: the log's next offset;
+    MAIL_PIECE, /* port, b: the same; a: the offset behind the piece, or READER_GONE; term: the log's next offset;
                        part: the piece (replication/store/run.h) */
     /* a new reader and the log's leader; from level 4 on */
     MAIL_SEEK,  /* port: the reader's key, b: serial; part: le64 queue, u8 enum log_from, le64 its value */
     MAIL_PLACE, /* port, b: the same; a: the offset where it begins, or READER_GONE; term: the ms before which it wants
                    nothing */
+    /* from shard 0 to its siblings */
+    MAIL_META_SILENT, /* the meta group's leader has missed its heartbeat */
 };
 #define READER_GONE UINT64_MAX /* the log is */
 

@@ -84,6 +84,7 @@ struct broker {
     struct leader *leaders;                   /* per group */
     uint64_t down_since_ms[BROKER_NODES_MAX]; /* 0: up or never seen */
     bool dead[BROKER_NODES_MAX];
+    uint64_t meta_silent_ms; /* shard 0: the last deadline that the meta group's leader has missed */
     /* Mail for a group that this node leads, on this shard; moves. */
     void (*take_for_group)(struct broker *b, struct mail *m);
 

@@ -230,6 +230,9 @@ struct group_figures {
     uint64_t pauses[GROUP_PAUSES], pause_ms;
 };
 void group_figures(const struct group *g, struct group_figures *figures);
+/* Returns the latest time at which the leader's next heartbeat is expected, or 0 if this replica leads or has never heard
+ * a leader. */
+uint64_t group_heartbeat_due_ms(const struct group *g);
 bool group_has_voter(const struct group *g, uint8_t node); /* in the committed configuration */
 /* For tests: majorities are those of the newest configuration in the log. */
 bool group_counts_as_logged(const struct group *g);

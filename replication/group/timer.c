@@ -78,3 +78,9 @@ void timer_hears(struct group *g, const struct core_message *m)
     if (m->type == CORE_APPEND_ENTRIES) g->idle_term = m->idle && shard_is_idle(g) ? m->term : 0;
     if (m->type == CORE_APPEND_ENTRIES_RESULT && m->idle) g->idle_members |= UINT64_C(1) << (m->peer & 63);
 }
+
+uint64_t group_heartbeat_due_ms(const struct group *g)
+{
+    if (!g->heard_term || core_state(g->core) == CORE_LEADER) return 0;
+    return g->heard_ms + (g->params.heartbeat_ms > GROUP_IDLE_MS ? g->params.heartbeat_ms : GROUP_IDLE_MS);
+}

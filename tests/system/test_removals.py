@@ -203,3 +203,23 @@ def test_a_frozen_node_applies_no_limit_that_was_lifted_meanwhile():
                 consumer.flush()
         with kit.connected(awake) as connection:
             wait_for_messages(connection, queue, 20)
+
+
+def test_a_node_in_a_silent_partition_applies_no_limit_that_may_be_lifted():
+    """A node hears nothing from the others for longer than a change of policy waits for it, and stops dropping messages"""
+    answered_without_it_s = 2.3
+    with kit.cluster(settings={"cluster.replicas": 1}) as cluster:
+        meta_leader = cluster.node(cluster.nodes[0].get_json("/api/cluster/groups")[0]["leader"])
+        with kit.connected(meta_leader) as connection:
+            queue, alone = kit.queue_led_by(cluster, connection, "jobs", kit.others(cluster, meta_leader))
+        Api(meta_leader).put("/policies/%2F/short", {"pattern": "^jobs", "definition": {"max-length": 2}})
+        first, second = kit.others(cluster, alone)
+        with kit.connected(alone) as connection:
+            kit.publish(connection, queue, [b"before"])
+            with paused(first), paused(second):
+                silent_since = time.monotonic()
+                kit.wait_for("the silence to last", lambda: time.monotonic() > silent_since + answered_without_it_s)
+                kit.publish(connection, queue, kit.numbered(20))
+                kit.check_equal(ready(connection, queue), 21, "messages in the queue")
+        with kit.connected(alone) as connection:
+            wait_for_messages(connection, queue, 2)
