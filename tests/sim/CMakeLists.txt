@@ -10,6 +10,14 @@ add_executable(warren-sim main.c swarm/run.c swarm/connection.c swarm/wire.c swa
     swarm/operator.c swarm/mover.c swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c)
 target_link_libraries(warren-sim sim_cluster)
 
+# The shipped links, without the node/shard that their library depends on: links/host.c takes its place.
+file(GLOB link_sim_sources CONFIGURE_DEPENDS links/*.c ${PROJECT_SOURCE_DIR}/node/links/runner/*.c)
+add_executable(warren-link-sim ${link_sim_sources})
+target_link_libraries(warren-link-sim sim_cluster node_links_shovel node_links_federation node_net config)
+foreach(call socket socketpair connect send recv setsockopt getsockopt ioctl close clock_gettime) # links/syscalls.c
+    target_link_options(warren-link-sim PRIVATE LINKER:--wrap=${call})
+endforeach()
+
 add_test(NAME sim/swarm COMMAND warren-sim --swarm --seeds 1-200)
 add_test(NAME sim/reverts-apply COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/reverts --check)
 set_tests_properties(sim/swarm sim/reverts-apply PROPERTIES LABELS sim TIMEOUT 900)

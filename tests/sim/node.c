@@ -406,7 +406,7 @@ static void tear_down(struct sim_node *n)
     }
 }
 
-void node_start(struct sim_node *n)
+void sim_node_start(struct sim_node *n)
 {
     struct err err;
     char refusal[ERR_TEXT_SIZE] = "";

@@ -185,7 +185,7 @@ struct sim_node {
 };
 struct sim_node *node_create(struct world *w, uint8_t id);
 void node_destroy(struct sim_node *n);
-void node_start(struct sim_node *n);
+void sim_node_start(struct sim_node *n);
 /* A killed process leaves what it wrote in the machine's cache; without power all that was not synced is lost. */
 enum death { DEATH_OF_PROCESS, DEATH_OF_MACHINE, DEATH_OF_ANY, DEATH_BY_REQUEST /* it finishes its writes */ };
 void node_die(struct sim_node *n, enum death how);
@@ -399,6 +399,7 @@ void fleeting_compare(struct world *w); /* at rest */
 struct world {
     struct sim_options options;
     struct swarm *swarm; /* NULL without --swarm */
+    char label[4];       /* begins each line of its trace, where a run has several worlds */
     struct random random;
     uint64_t now_ms;
     struct sim_node *nodes[SIM_NODES_MAX + 1];

@@ -30,7 +30,7 @@ void world_say(struct world *w, const char *format, ...)
     if (!w->options.verbose) return;
     va_list arguments;
     va_start(arguments, format);
-    printf("%6llu ", (unsigned long long)w->now_ms);
+    printf("%6llu %s", (unsigned long long)w->now_ms, w->label);
     vprintf(format, arguments);
     printf("\n");
     va_end(arguments);
@@ -263,7 +263,7 @@ static void start_what_is_due(struct world *w)
 {
     for (uint8_t node = 1; node <= w->node_count; node++) {
         struct sim_node *n = w->nodes[node];
-        if (!n->running && !w->failed && w->now_ms >= n->start_at_ms) node_start(n);
+        if (!n->running && !w->failed && w->now_ms >= n->start_at_ms) sim_node_start(n);
     }
 }
 

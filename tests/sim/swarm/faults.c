@@ -338,7 +338,7 @@ static void tick_node(struct faults *f, struct sim_node *n)
     }
     if (n->upgrade_ms != NEVER) n->upgrade_ms = 0;
     disk_fail_next_sync_of(n->disk, NULL);
-    node_start(n);
+    sim_node_start(n);
 }
 
 void faults_tick(struct faults *f)

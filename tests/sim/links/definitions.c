@@ -1,0 +1,179 @@
+#include "tests/sim/links/definitions.h"
+
+#include "node/message/table.h"
+
+enum { DEDUPLICATION_WINDOW = 100000 };
+
+/* --- AMQP --- */
+
+static void declare_queue(struct application *a, const struct place *p)
+{
+    struct buf arguments = {0};
+    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
+    if (p->kind == PLACE_STREAM) amqp_table_put_string(&arguments, "x-queue-type", slice_str("stream"));
+    if (p->max_length) {
+        amqp_table_put_integer(&arguments, "x-max-length", p->max_length);
+        amqp_table_put_string(&arguments, "x-overflow", slice_str("reject-publish"));
+    }
+    if (p->delivery_limit) amqp_table_put_integer(&arguments, "x-delivery-limit", p->delivery_limit);
+    if (p->deduplicates) {
+        amqp_table_put_bool(&arguments, "x-message-deduplication", true);
+        amqp_table_put_integer(&arguments, "x-cache-size", DEDUPLICATION_WINDOW);
+    }
+    m.queue_declare =
+        (struct amqp_queue_declare){.queue = slice_str(p->name), .durable = true, .arguments = buf_slice(&arguments)};
+    application_send(a, &m, 0);
+    buf_close(&arguments);
+}
+
+static void declare_exchange(struct application *a, const struct place *p)
+{
+    struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DECLARE);
+    const char *type = p->kind == PLACE_FANOUT ? "fanout" : p->kind == PLACE_DIRECT ? "direct" : "topic";
+    m.exchange_declare =
+        (struct amqp_exchange_declare){.exchange = slice_str(p->name), .type = slice_str(type), .durable = true};
+    application_send(a, &m, 0);
+}
+
+void definitions_declare(struct application *a)
+{
+    const struct scenario *s = &a->site->run->scenario;
+    for (const struct place *p = s->places; p < s->places + s->place_count; p++) {
+        if (p->site != a->site->id) continue;
+        if (place_is_exchange(p)) declare_exchange(a, p);
+        else declare_queue(a, p);
+    }
+    for (const struct edge *r = s->edges; r < s->edges + s->edge_count; r++) {
+        struct amqp_method m = amqp_method_of(AMQP_QUEUE_BIND);
+        if (r->kind != EDGE_BINDING || s->places[r->from].site != a->site->id) continue;
+        m.queue_bind.exchange = slice_str(s->places[r->from].name);
+        m.queue_bind.queue = slice_str(s->places[r->to].name);
+        m.queue_bind.routing_key = slice_str(r->key == NONE ? "" : key_name(r->key));
+        application_send(a, &m, 0);
+    }
+}
+
+/* --- parameters and policies --- */
+
+static void set_text(json_t *object, const char *key, const char *text)
+{
+    json_object_set_new(object, key, json_string(text));
+}
+
+static void set_number(json_t *object, const char *key, unsigned number)
+{
+    if (number) json_object_set_new(object, key, json_integer(number));
+}
+
+static void set_flag(json_t *object, const char *key, bool is_set)
+{
+    if (is_set) json_object_set_new(object, key, json_true());
+}
+
+/* The link's own cluster is reached without a socket, and another one by a list of all its nodes. */
+static json_t *uris_of(const struct scenario *s, const struct edge *r, unsigned site)
+{
+    if (site == r->site) return json_string("amqp:///" VHOST);
+    json_t *uris = json_array();
+    for (unsigned node = 1; node <= s->clusters[site].nodes; node++) {
+        struct buf uri = {0};
+        application_put_uri(&uri, (struct address){(uint8_t)site, (uint8_t)node}, r->heartbeat_s);
+        json_array_append_new(uris, json_stringn((const char *)uri.data, uri.size));
+        buf_close(&uri);
+    }
+    return uris;
+}
+
+static json_t *common_keys(const struct edge *r, struct link_changes changes)
+{
+    json_t *value = json_object();
+    if (r->ack_mode != ACK_ON_CONFIRM) set_text(value, "ack-mode", r->ack_mode == ACK_NEVER ? "no-ack" : "on-publish");
+    set_number(value, "reconnect-delay", r->reconnect_s);
+    set_number(value, r->kind == EDGE_SHOVEL ? "src-prefetch-count" : "prefetch-count",
+               r->prefetch + 10 * changes.edits);
+    return value;
+}
+
+static json_t *shovel_value(const struct scenario *s, const struct edge *r, struct link_changes changes)
+{
+    const struct place *from = &s->places[r->from], *to = &s->places[r->to];
+    json_t *value = common_keys(r, changes);
+    json_object_set_new(value, "src-uri", uris_of(s, r, from->site));
+    json_object_set_new(value, "dest-uri", uris_of(s, r, to->site));
+    set_text(value, place_is_exchange(from) ? "src-exchange" : "src-queue", from->name);
+    set_text(value, place_is_exchange(to) ? "dest-exchange" : "dest-queue", to->name);
+    if (r->key != NONE) set_text(value, "src-exchange-key", key_name(r->key));
+    if (r->new_key != NONE) set_text(value, "dest-exchange-key", key_name(r->new_key));
+    if (from->kind == PLACE_STREAM)
+        json_object_set_new(value, "src-consumer-args", json_pack("{s:s}", "x-stream-offset", "first"));
+    set_number(value, "rate-limit", r->rate);
+    set_number(value, "src-delete-after", r->delete_after);
+    set_flag(value, "dest-add-forward-headers", r->adds_headers);
+    set_flag(value, "dest-add-timestamp-header", r->adds_headers);
+    set_flag(value, "dest-add-deduplication", r->adds_keys);
+    set_flag(value, "paused", changes.is_paused);
+    return value;
+}
+
+static void define(struct definition *d, const char *component, const char *name, json_t *value)
+{
+    char *text = json_dumps(value, 0);
+    *d = (struct definition){.component = component};
+    snprintf(d->name, sizeof d->name, "%s", name);
+    CHECK(registry_canonical(slice_str(text), &d->value, NULL));
+    free(text);
+    json_decref(value);
+}
+
+static bool share_set(const struct edge *a, const struct edge *b)
+{
+    return a->is_in_set && b->is_in_set && a->to == b->to;
+}
+
+/* The entries of an upstream set follow each other in the scenario, and the first one defines the set. */
+static unsigned defining_edge(const struct scenario *s, unsigned edge)
+{
+    return edge && share_set(&s->edges[edge - 1], &s->edges[edge]) ? edge - 1 : edge;
+}
+
+void definitions_link_name(const struct scenario *s, unsigned edge, char name[static DEFINITION_NAME_SIZE])
+{
+    snprintf(name, DEFINITION_NAME_SIZE, "link%u", defining_edge(s, edge));
+}
+
+static json_t *set_value(const struct scenario *s, const struct edge *first, const char *upstream)
+{
+    json_t *set = json_array();
+    for (const struct edge *r = first; r < s->edges + s->edge_count; r++)
+        if (share_set(first, r))
+            json_array_append_new(set,
+                                  json_pack("{s:s, s:s}", "upstream", upstream, "exchange", s->places[r->from].name));
+    return set;
+}
+
+static json_t *policy_value(const struct place *p, const char *key, const char *name)
+{
+    char pattern[PLACE_NAME_SIZE + 2];
+    snprintf(pattern, sizeof pattern, "^%s$", p->name);
+    return json_pack("{s:s, s:s, s:i, s:{s:s}}", "pattern", pattern, "apply-to",
+                     place_is_exchange(p) ? "exchanges" : "queues", "priority", 0, "definition", key, name);
+}
+
+unsigned definitions_of_link(const struct scenario *s, unsigned edge, struct link_changes changes,
+                             struct definition out[static DEFINITIONS_PER_LINK])
+{
+    const struct edge *r = &s->edges[edge];
+    char name[DEFINITION_NAME_SIZE];
+    unsigned count = 0;
+    definitions_link_name(s, edge, name);
+    if (r->kind == EDGE_SHOVEL) define(&out[count++], "shovel", name, shovel_value(s, r, changes));
+    if (r->kind != EDGE_FEDERATION || defining_edge(s, edge) != edge) return count;
+
+    json_t *upstream = common_keys(r, changes);
+    json_object_set_new(upstream, "uri", uris_of(s, r, s->places[r->from].site));
+    define(&out[count++], "federation-upstream", name, upstream);
+    if (r->is_in_set) define(&out[count++], "federation-upstream-set", name, set_value(s, r, name));
+    const char *key = r->is_in_set ? "federation-upstream-set" : "federation-upstream";
+    define(&out[count++], NULL, name, policy_value(&s->places[r->to], key, name));
+    return count;
+}

@@ -1,0 +1,33 @@
+/* Translates the scenario to AMQP declarations, parameters and policies. */
+#ifndef WARREN_TESTS_SIM_LINKS_DEFINITIONS_H
+#define WARREN_TESTS_SIM_LINKS_DEFINITIONS_H
+
+#include "router/registry.h"
+#include "tests/sim/links/application.h"
+
+enum { DEFINITION_NAME_SIZE = 16, DEFINITIONS_PER_LINK = 3 };
+
+/* Declares the queues, streams, exchanges and bindings of the application's site. */
+void definitions_declare(struct application *a);
+
+/* What an operator has changed in a link. */
+struct link_changes {
+    bool is_paused;
+    unsigned edits; /* each changes its prefetch count */
+};
+
+/* A parameter or a policy. */
+struct definition {
+    const char *component; /* NULL: a policy */
+    char name[DEFINITION_NAME_SIZE];
+    struct buf value; /* canonical JSON; the caller closes it */
+};
+
+/* Fills `out` with what defines a link, in the order in which to set it. Returns how many definitions these are: none
+ * for the second entry of an upstream set. */
+unsigned definitions_of_link(const struct scenario *s, unsigned edge, struct link_changes changes,
+                             struct definition out[static DEFINITIONS_PER_LINK]);
+/* The name of the shovel, or of the federation link's upstream. */
+void definitions_link_name(const struct scenario *s, unsigned edge, char name[static DEFINITION_NAME_SIZE]);
+
+#endif

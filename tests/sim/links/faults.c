@@ -1,0 +1,137 @@
+/* Injects the faults of the WAN, and an operator's changes to running links. Each fault ends by itself. */
+#include "tests/sim/links/definitions.h"
+
+enum { LAN_BYTES_PER_MS = 1 << 24 };
+
+void link_faults_init(struct run *r)
+{
+    struct path lan = {.bytes_per_ms = LAN_BYTES_PER_MS};
+    struct path wan = {.delay_ms = r->scenario.wan_delay_ms, .bytes_per_ms = r->scenario.wan_bytes_per_ms};
+    for (unsigned from = 0; from < SITES_MAX; from++)
+        for (unsigned to = 0; to < SITES_MAX; to++) r->network.paths[from][to] = from == to ? lan : wan;
+}
+
+/* Some faults outlast the links' heartbeats, and a few their timeout of one minute. */
+static uint64_t draw_end_ms(struct run *r)
+{
+    return run_soon_ms(r, random_percent(&r->random, 4) ? 45000 : (uint64_t)DRAW(&r->random, 200, 1000, 3000, 6000));
+}
+
+static void disturb_wan(struct run *r, enum link_fault fault)
+{
+    unsigned count = r->scenario.site_count, a = (unsigned)random_below(&r->random, count);
+    unsigned b = (a + 1 + (unsigned)random_below(&r->random, count - 1)) % count;
+    struct path *there = &r->network.paths[a][b], *back = &r->network.paths[b][a];
+    uint64_t end_ms = draw_end_ms(r);
+    site_trace(&r->sites[a], "fault: %s towards %c, until %llu", scenario_fault_name(fault), site_letter(b),
+               (unsigned long long)end_ms);
+    if (fault == WAN_SLOW) {
+        there->bytes_per_ms = back->bytes_per_ms = (uint32_t)DRAW(&r->random, 1, 5, 20);
+        r->slow_until_ms[a][b] = r->slow_until_ms[b][a] = end_ms;
+    } else if (fault == WAN_CUT) {
+        network_break(&r->network, a, b, BREAK_BOTH_ENDS);
+        there->refuses_until_ms = back->refuses_until_ms = end_ms;
+    } else if (fault == WAN_SILENT) {
+        there->silent_until_ms = end_ms;
+        if (random_percent(&r->random, 70)) back->silent_until_ms = end_ms;
+    } else {
+        network_break(&r->network, a, b, random_percent(&r->random, 50) ? BREAK_ONE_END : BREAK_SILENTLY);
+    }
+}
+
+/* Only an upstream exchange that has nothing but its own publishers and federation links: the model owes nothing for
+ * the time in which these publishers probe. */
+static bool may_recreate(const struct scenario *s, const struct edge *link)
+{
+    for (const struct edge *r = s->edges; r < s->edges + s->edge_count; r++)
+        if (r->to == link->from) return false;
+    return link->kind != EDGE_BINDING && place_is_exchange(&s->places[link->from]);
+}
+
+static bool may_have_ended(const struct run *r, const struct edge *link)
+{
+    for (unsigned source = 0; source < r->scenario.source_count; source++)
+        if (r->scenario.sources[source].place == link->from && link_publisher_has_reached_count(r->publishers[source]))
+            return true;
+    return false;
+}
+
+static bool applies_to(const struct run *r, enum link_fault fault, const struct edge *edge)
+{
+    switch (fault) {
+    case LINK_PAUSE:
+        return edge->kind == EDGE_SHOVEL && !may_have_ended(r, edge);
+    case LINK_EDIT:
+        return edge->kind != EDGE_BINDING && !edge->delete_after;
+    case LINK_BINDING_CHANGE:
+        return edge->kind == EDGE_BINDING;
+    case LINK_EXCHANGE_RECREATED:
+        return may_recreate(&r->scenario, edge);
+    default:
+        return edge->kind != EDGE_BINDING;
+    }
+}
+
+static void restart_link(struct run *r, unsigned index)
+{
+    const struct edge *edge = &r->scenario.edges[index];
+    char name[DEFINITION_NAME_SIZE];
+    definitions_link_name(&r->scenario, index, name);
+    if (edge->kind == EDGE_SHOVEL) hosts_restart_link(&r->sites[edge->site], "shovel", name, "");
+    else hosts_restart_link(&r->sites[edge->site], "federation", r->scenario.places[edge->to].name, name);
+}
+
+static void change_link(struct run *r, enum link_fault fault)
+{
+    const struct scenario *s = &r->scenario;
+    unsigned index = (unsigned)random_below(&r->random, s->edge_count);
+    for (unsigned tried = 0; !applies_to(r, fault, &s->edges[index]); index = (index + 1) % s->edge_count)
+        if (++tried == s->edge_count) return;
+    const struct edge *edge = &s->edges[index];
+    bool is_at_source = fault == LINK_BINDING_CHANGE || fault == LINK_EXCHANGE_RECREATED;
+    struct site *site = &r->sites[is_at_source ? s->places[edge->from].site : edge->site];
+    site_trace(site, "fault: %s of edge %u", scenario_fault_name(fault), index);
+    if (fault == LINK_PAUSE) site_operator_pause(site->operator, index, run_soon_ms(r, 1500));
+    else if (fault == LINK_EDIT) site_operator_edit(site->operator, index);
+    else if (fault == LINK_BINDING_CHANGE) site_operator_change_binding(site->operator, index);
+    else if (fault == LINK_EXCHANGE_RECREATED) site_operator_recreate(site->operator, edge->from);
+    else restart_link(r, index);
+}
+
+static void inject_any(struct run *r)
+{
+    unsigned count = 0;
+    enum link_fault drawn[LINK_FAULT_COUNT];
+    for (enum link_fault fault = 0; fault < LINK_FAULT_COUNT; fault++)
+        if (r->scenario.faults[fault]) drawn[count++] = fault;
+    if (!count) return;
+    enum link_fault fault = drawn[random_below(&r->random, count)];
+    r->model.had_faults |= fault < LINK_PAUSE;
+    if (fault < LINK_PAUSE) disturb_wan(r, fault);
+    else change_link(r, fault);
+}
+
+void link_faults_tick(struct run *r)
+{
+    if (r->now_ms >= r->next_fault_ms) {
+        if (r->phase == RUN_LOAD) inject_any(r);
+        r->next_fault_ms = run_soon_ms(r, random_percent(&r->random, 25) ? 300 : r->scenario.fault_gap_ms);
+    }
+    for (unsigned from = 0; from < r->scenario.site_count; from++)
+        for (unsigned to = 0; to < r->scenario.site_count; to++)
+            if (r->slow_until_ms[from][to] && r->now_ms >= r->slow_until_ms[from][to]) {
+                r->slow_until_ms[from][to] = 0;
+                r->network.paths[from][to].bytes_per_ms = r->scenario.wan_bytes_per_ms;
+            }
+}
+
+bool link_faults_are_over(const struct run *r)
+{
+    for (unsigned from = 0; from < r->scenario.site_count; from++)
+        for (unsigned to = 0; to < r->scenario.site_count; to++) {
+            const struct path *p = &r->network.paths[from][to];
+            if (r->slow_until_ms[from][to] || p->silent_until_ms > r->now_ms || p->refuses_until_ms > r->now_ms)
+                return false;
+        }
+    return true;
+}

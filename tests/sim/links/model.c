@@ -1,0 +1,270 @@
+#include "tests/sim/links/model.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+
+#include "base/mem.h"
+
+enum { AFTERMATH_MS = 3000 /* a link notices within this time that it has moved, or that its connection has ended */ };
+
+#define FOR_EDGES(r, m, place)                                                                                         \
+    for (const struct edge *(r) = (m)->scenario->edges; (r) < (m)->scenario->edges + (m)->scenario->edge_count; (r)++) \
+        if ((r)->from == (place))
+
+void model_close(struct model *m)
+{
+    for (size_t i = 0; i < m->message_count; i++) {
+        for (struct receipt *r = m->messages[i]->receipts, *next; r; r = next) {
+            next = r->next;
+            mem_free(r);
+        }
+        mem_free(m->messages[i]);
+    }
+    mem_free(m->messages);
+    mem_free(m->disturbances.ms);
+    for (unsigned site = 0; site < SITES_MAX; site++) mem_free(m->disconnects[site].ms);
+}
+
+/* --- the record --- */
+
+struct tracked *model_publish(struct model *m, unsigned source, size_t size, uint64_t now_ms)
+{
+    struct tracked *message = mem_zalloc(sizeof *message);
+    m->messages = mem_grow(m->messages, &m->message_capacity, m->message_count + 1, sizeof(struct tracked *));
+    m->messages[m->message_count++] = message;
+    *message = (struct tracked){.id = (uint32_t)m->message_count, .source = source, .size = size, .sent_ms = now_ms};
+    return message;
+}
+
+static const struct receipt *first_receipt(const struct tracked *message, unsigned place)
+{
+    const struct receipt *r = message->receipts;
+    while (r && r->place != place) r = r->next;
+    return r;
+}
+
+void model_receive(struct model *m, struct tracked *message, unsigned place, bool redelivered, uint64_t now_ms)
+{
+    struct receipt **last = &message->receipts;
+    m->arrival_count += message->is_owed && !first_receipt(message, place);
+    while (*last) last = &(*last)->next;
+    *last = mem_zalloc(sizeof **last);
+    **last = (struct receipt){NULL, place, now_ms, ++m->receipt_count, redelivered};
+}
+
+void model_note(struct times *times, uint64_t now_ms)
+{
+    times->ms = mem_grow(times->ms, &times->capacity, times->count + 1, sizeof *times->ms);
+    times->ms[times->count++] = now_ms;
+}
+
+static size_t count_between(const struct times *times, uint64_t from_ms, uint64_t until_ms)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < times->count; i++) count += times->ms[i] >= from_ms && times->ms[i] <= until_ms;
+    return count;
+}
+
+static bool was_calm(const struct model *m, uint64_t from_ms, uint64_t until_ms)
+{
+    return !count_between(&m->disturbances, from_ms > AFTERMATH_MS ? from_ms - AFTERMATH_MS : 0,
+                          until_ms + AFTERMATH_MS);
+}
+
+/* --- where a message goes --- */
+
+/* A message on its way. It crosses one federation link at most, because max-hops is 1. */
+struct position {
+    unsigned place;
+    int key;
+    bool was_federated;
+};
+
+static struct position start_of(const struct model *m, unsigned source)
+{
+    return (struct position){m->scenario->sources[source].place, (int)m->scenario->sources[source].key, false};
+}
+
+static bool takes(struct position at, const struct edge *r)
+{
+    return (r->key == NONE || r->key == at.key) && !(r->kind == EDGE_FEDERATION && at.was_federated);
+}
+
+static struct position after(struct position at, const struct edge *r)
+{
+    return (struct position){r->to, r->new_key == NONE ? at.key : r->new_key,
+                             at.was_federated || r->kind == EDGE_FEDERATION};
+}
+
+/* What lies on the ways from a position to one place, or to all places. */
+struct way {
+    bool exists;
+    bool leaves_exchange; /* by a link */
+    bool forks;           /* an exchange passes the message to several queues */
+    bool is_shared;       /* a queue has both a link and a consumer, or is federated in both directions */
+};
+
+static struct way find_way(const struct model *m, struct position at, int goal)
+{
+    const struct place *p = &m->scenario->places[at.place];
+    struct way way = {.exists = goal == NONE || goal == (int)at.place};
+    unsigned exits = p->consumption == CONSUME_ALWAYS;
+    FOR_EDGES(r, m, at.place)
+    {
+        exits += takes(at, r) || !place_is_exchange(p);
+        struct way rest = takes(at, r) ? find_way(m, after(at, r), goal) : (struct way){0};
+        if (!rest.exists) continue;
+        way.exists = true;
+        way.leaves_exchange |= rest.leaves_exchange || (place_is_exchange(p) && r->kind != EDGE_BINDING);
+        way.forks |= rest.forks;
+        way.is_shared |= rest.is_shared;
+    }
+    if (exits > 1 && place_is_exchange(p)) way.forks = true;
+    else if (exits > 1) way.is_shared = true;
+    return way;
+}
+
+bool model_needs_probe(const struct model *m, unsigned source)
+{
+    return find_way(m, start_of(m, source), NONE).leaves_exchange;
+}
+
+/* Each delivery that a connection takes with it counts towards the queue's delivery limit (docs/queues.md). A refusal
+ * by a link's destination does not (docs/links.md). */
+static bool may_exceed_delivery_limit(const struct model *m, const struct tracked *message, const struct place *queue)
+{
+    return queue->delivery_limit &&
+           count_between(&m->disconnects[queue->site], message->sent_ms, UINT64_MAX) > queue->delivery_limit;
+}
+
+/* A queue gives a message to one of its exits. An exchange or a stream gives it to all of them. */
+static bool arrives(const struct model *m, const struct tracked *message, struct position at, bool with_excuses)
+{
+    const struct place *p = &m->scenario->places[at.place];
+    bool any = first_receipt(message, at.place) != NULL, all = any || p->consumption == CONSUME_NEVER;
+    FOR_EDGES(r, m, at.place)
+    {
+        if (!takes(at, r)) continue;
+        /* docs/links.md promises safety only for on-confirm. */
+        bool passed =
+            (with_excuses && r->ack_mode != ACK_ON_CONFIRM) || arrives(m, message, after(at, r), with_excuses);
+        any |= passed;
+        all &= passed;
+    }
+    return p->kind != PLACE_QUEUE ? all : any || (with_excuses && may_exceed_delivery_limit(m, message, p));
+}
+
+bool model_has_arrived(const struct model *m, const struct tracked *message)
+{
+    return arrives(m, message, start_of(m, message->source), false);
+}
+
+const struct tracked *model_first_missing(const struct model *m)
+{
+    for (size_t i = 0; i < m->message_count; i++) {
+        const struct tracked *message = m->messages[i];
+        if (message->is_owed && message->confirmed_ms && !arrives(m, message, start_of(m, message->source), true))
+            return message;
+    }
+    return NULL;
+}
+
+/* --- the judgement --- */
+
+__attribute__((format(printf, 3, 4))) static bool report(struct model *m, const struct tracked *subject,
+                                                         const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(m->finding, sizeof m->finding, format, arguments);
+    va_end(arguments);
+    m->subject = subject;
+    return false;
+}
+
+/* Copies are allowed after a failure, unless the destination deduplicates. A link also repeats a message that one of
+ * several queues has refused. Streams are left out, because their consumers start again from the first message. */
+static bool check_receipts(struct model *m, const struct tracked *message, struct model_tally *tally)
+{
+    for (const struct receipt *r = message->receipts; r; r = r->next) {
+        const struct place *p = &m->scenario->places[r->place];
+        struct way way = find_way(m, start_of(m, message->source), (int)r->place);
+        if (!way.exists)
+            return report(m, message, "message %u reached %c/%s, where no binding or link leads", message->id,
+                          site_letter(p->site), p->name);
+        if (r == first_receipt(message, r->place) || r->redelivered || p->kind == PLACE_STREAM) continue;
+        tally->duplicates++;
+        if (p->deduplicates && !way.forks)
+            return report(m, message, "message %u reached %c/%s twice in spite of dest-add-deduplication", message->id,
+                          site_letter(p->site), p->name);
+        if (!way.forks && was_calm(m, message->sent_ms, r->at_ms))
+            return report(m, message, "message %u reached %c/%s twice, although nothing had failed", message->id,
+                          site_letter(p->site), p->name);
+    }
+    return true;
+}
+
+/* While nothing fails, a publisher's messages arrive in order, also at a destination that is sometimes full. */
+static bool check_order(struct model *m, unsigned source, unsigned place)
+{
+    const struct place *p = &m->scenario->places[place];
+    struct way way = find_way(m, start_of(m, source), (int)place);
+    const struct tracked *before = NULL;
+    for (size_t i = 0; i < m->message_count && way.exists && !way.is_shared; i++) {
+        const struct tracked *message = m->messages[i];
+        const struct receipt *r = message->source == source ? first_receipt(message, place) : NULL;
+        if (!r) continue;
+        const struct receipt *earlier = before ? first_receipt(before, place) : NULL;
+        if (earlier && earlier->number > r->number && was_calm(m, before->sent_ms, earlier->at_ms)) {
+            m->other = before;
+            return report(m, message, "message %u overtook message %u on the way to %c/%s, although nothing had failed",
+                          message->id, before->id, site_letter(p->site), p->name);
+        }
+        before = message;
+    }
+    return true;
+}
+
+/* Without faults, a shovel with src-delete-after moves exactly that many messages, also across pauses. */
+static bool check_count(struct model *m, const struct edge *shovel)
+{
+    unsigned moved = 0;
+    for (size_t i = 0; i < m->message_count; i++) {
+        const struct tracked *message = m->messages[i];
+        if (m->scenario->sources[message->source].place != shovel->from) continue;
+        moved += message->confirmed_ms && !first_receipt(message, shovel->from);
+    }
+    if (m->had_faults || moved == shovel->delete_after) return true;
+    return report(m, NULL, "a shovel with src-delete-after %u took %u messages", shovel->delete_after, moved);
+}
+
+bool model_judge(struct model *m, struct model_tally *tally)
+{
+    const struct scenario *s = m->scenario;
+    const struct tracked *missing = model_first_missing(m);
+    if (missing) return report(m, missing, "confirmed message %u is lost", missing->id);
+    for (size_t i = 0; i < m->message_count; i++) {
+        const struct tracked *message = m->messages[i];
+        if (!check_receipts(m, message, tally)) return false;
+        if (!message->confirmed_ms || !message->is_owed) continue;
+        tally->confirmed++;
+        tally->excused += !model_has_arrived(m, message);
+    }
+    for (unsigned source = 0; source < s->source_count; source++)
+        for (unsigned place = 0; place < s->place_count; place++)
+            if (!check_order(m, source, place)) return false;
+    for (unsigned edge = 0; edge < s->edge_count; edge++)
+        if (s->edges[edge].delete_after && !check_count(m, &s->edges[edge])) return false;
+    return true;
+}
+
+void model_print_message(const struct model *m, const struct tracked *message, FILE *out)
+{
+    fprintf(out, "  message %u of publisher %u: %zu bytes, sent at %" PRIu64 ", confirmed at %" PRIu64 "\n",
+            message->id, message->source, message->size, message->sent_ms, message->confirmed_ms);
+    for (const struct receipt *r = message->receipts; r; r = r->next) {
+        const struct place *p = &m->scenario->places[r->place];
+        fprintf(out, "    received from %c/%s at %" PRIu64 "%s\n", site_letter(p->site), p->name, r->at_ms,
+                r->redelivered ? ", redelivered" : "");
+    }
+}

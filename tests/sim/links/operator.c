@@ -1,0 +1,216 @@
+/* The operator of a site declares its topology, sets its links and changes them. Requests are repeated until they
+ * succeed. Each one is sent to a healthy cluster, and faults may strike while it is under way. */
+#include "tests/sim/links/definitions.h"
+
+enum { RETRY_MS = 200, TOKEN_LAST = 1 };
+
+struct link_state {
+    struct link_changes changes;
+    uint64_t resume_ms;
+    bool is_stale;      /* it has to be set */
+    unsigned next_part; /* of its definitions */
+};
+
+struct site_operator {
+    struct site *site;
+    struct run *run;
+    bool has_vhost;
+    struct link_state links[EDGES_MAX];
+    /* The change of the registry that is under way. */
+    const struct sim_node *asked; /* NULL: none */
+    int asked_edge;               /* NONE: the vhost */
+    uint64_t next_ms;
+    /* AMQP requests. */
+    struct application application;
+    bool must_declare, is_waiting;
+    int recreates; /* an exchange, or NONE */
+    int rebinds;   /* a binding, beside which an unused one is added or removed; or NONE */
+    bool adds_binding;
+};
+
+/* --- AMQP --- */
+
+static void tell_publishers(struct site_operator *o, bool is_held)
+{
+    for (unsigned source = 0; source < o->run->scenario.source_count; source++)
+        if (o->run->scenario.sources[source].place == (unsigned)o->recreates)
+            link_publisher_probe(o->run->publishers[source], true, is_held);
+}
+
+static void on_event(void *self, const struct client_event *e)
+{
+    struct site_operator *o = self;
+    if (e->kind == CLIENT_EVENT_OPENED) o->is_waiting = false;
+    if (e->kind != CLIENT_EVENT_ANSWERED || e->token != TOKEN_LAST) return;
+    if (o->recreates != NONE) tell_publishers(o, false);
+    o->recreates = o->rebinds = NONE;
+    o->must_declare = o->is_waiting = false;
+}
+
+static void send_rebind(struct site_operator *o)
+{
+    const struct scenario *s = &o->run->scenario;
+    struct slice exchange = slice_str(s->places[s->edges[o->rebinds].from].name);
+    struct slice queue = slice_str(s->places[s->edges[o->rebinds].to].name), key = slice_str("unused");
+    struct amqp_method bind = amqp_method_of(AMQP_QUEUE_BIND), unbind = amqp_method_of(AMQP_QUEUE_UNBIND);
+    bind.queue_bind = (struct amqp_queue_bind){.queue = queue, .exchange = exchange, .routing_key = key};
+    unbind.queue_unbind = (struct amqp_queue_unbind){.queue = queue, .exchange = exchange, .routing_key = key};
+    application_send(&o->application, o->adds_binding ? &bind : &unbind, 0);
+}
+
+static bool has_requests(const struct site_operator *o)
+{
+    return o->must_declare || o->rebinds != NONE;
+}
+
+static void send_requests(struct site_operator *o)
+{
+    struct amqp_method delete = amqp_method_of(AMQP_EXCHANGE_DELETE), last = amqp_method_of(AMQP_BASIC_QOS);
+    if (o->recreates != NONE) {
+        delete.exchange_delete.exchange = slice_str(o->run->scenario.places[o->recreates].name);
+        application_send(&o->application, &delete, 0);
+    }
+    if (o->must_declare) definitions_declare(&o->application);
+    if (o->rebinds != NONE) send_rebind(o);
+    application_send(&o->application, &last, TOKEN_LAST);
+    o->is_waiting = true;
+}
+
+void site_operator_change_binding(struct site_operator *o, unsigned edge)
+{
+    if (has_requests(o)) return;
+    o->rebinds = (int)edge;
+    o->adds_binding = !o->adds_binding;
+}
+
+void site_operator_recreate(struct site_operator *o, unsigned exchange)
+{
+    if (has_requests(o)) return;
+    o->recreates = (int)exchange;
+    o->must_declare = true;
+    tell_publishers(o, true);
+}
+
+/* --- the registry --- */
+
+static void on_changed(void *arg, const struct broker_changed *changed)
+{
+    struct site_operator *o = arg;
+    if (changed->reply_code == 400) run_fail(o->run, "a definition was refused: %s", changed->text);
+    o->asked = NULL;
+    if (changed->reply_code) o->next_ms = run_soon_ms(o->run, RETRY_MS);
+    else if (o->asked_edge == NONE) o->has_vhost = true;
+    else o->links[o->asked_edge].next_part++;
+}
+
+static void ask(struct site_operator *o, int edge, const struct topology_command *command)
+{
+    const struct world *w = o->site->cluster.w;
+    const struct sim_node *n = w->nodes[1 + random_below(&o->run->random, w->node_count)];
+    if (!node_alive(n)) return;
+    o->asked = n;
+    o->asked_edge = edge;
+    broker_change(node_broker(n), command, on_changed, o);
+}
+
+static void set_link(struct site_operator *o, unsigned edge)
+{
+    struct link_state *link = &o->links[edge];
+    struct definition parts[DEFINITIONS_PER_LINK];
+    unsigned count = definitions_of_link(&o->run->scenario, edge, link->changes, parts);
+    link->is_stale = link->next_part < count;
+    if (link->is_stale) {
+        const struct definition *d = &parts[link->next_part];
+        struct slice vhost = slice_str(VHOST), name = slice_str(d->name), value = buf_slice(&d->value);
+        struct topology_command command =
+            d->component ? registry_set_command(REGISTRY_PARAMETER, vhost, slice_str(d->component), name, value)
+                         : registry_set_command(REGISTRY_POLICY, vhost, name, (struct slice){0}, value);
+        site_trace(o->site, "the operator sets %s %s: %.*s", d->component ? d->component : "policy", d->name,
+                   (int)value.size, value.data);
+        ask(o, (int)edge, &command);
+    }
+    for (unsigned i = 0; i < count; i++) buf_close(&parts[i].value);
+}
+
+static void mark_stale(struct link_state *link)
+{
+    link->is_stale = true;
+    link->next_part = 0;
+}
+
+static void change_registry(struct site_operator *o)
+{
+    struct slice none = {0};
+    if (!o->has_vhost) {
+        struct topology_command c = registry_set_command(REGISTRY_VHOST, none, slice_str(VHOST), none, slice_str("{}"));
+        ask(o, NONE, &c);
+    }
+    for (unsigned edge = 0; edge < o->run->scenario.edge_count && o->run->phase > RUN_DECLARE && !o->asked; edge++) {
+        struct link_state *link = &o->links[edge];
+        if (!link->is_stale && link->changes.is_paused && o->run->now_ms >= link->resume_ms) {
+            link->changes.is_paused = false;
+            mark_stale(link);
+        }
+        if (link->is_stale) set_link(o, edge);
+    }
+}
+
+bool site_operator_is_changing(const struct site_operator *o, unsigned edge)
+{
+    return o->links[edge].is_stale || o->links[edge].changes.is_paused;
+}
+
+void site_operator_pause(struct site_operator *o, unsigned edge, uint64_t until_ms)
+{
+    if (site_operator_is_changing(o, edge)) return;
+    o->links[edge].changes.is_paused = true;
+    o->links[edge].resume_ms = until_ms;
+    mark_stale(&o->links[edge]);
+}
+
+void site_operator_edit(struct site_operator *o, unsigned edge)
+{
+    if (site_operator_is_changing(o, edge)) return;
+    o->links[edge].changes.edits++;
+    mark_stale(&o->links[edge]);
+}
+
+/* --- lifecycle --- */
+
+struct site_operator *site_operator_create(struct site *s)
+{
+    const struct scenario *scenario = &s->run->scenario;
+    struct site_operator *o = mem_zalloc(sizeof *o);
+    *o = (struct site_operator){.site = s, .run = s->run, .must_declare = true, .recreates = NONE, .rebinds = NONE};
+    for (unsigned edge = 0; edge < scenario->edge_count; edge++)
+        o->links[edge].is_stale = scenario->edges[edge].kind != EDGE_BINDING && scenario->edges[edge].site == s->id;
+    application_init(&o->application, s, on_event, o);
+    return o;
+}
+
+void site_operator_disconnect(struct site_operator *o)
+{
+    application_disconnect(&o->application);
+}
+
+void site_operator_destroy(struct site_operator *o)
+{
+    mem_free(o);
+}
+
+void site_operator_tick(struct site_operator *o)
+{
+    bool is_healthy = o->site->cluster.history.healthy;
+    if (o->asked && !o->asked->running) o->asked = NULL;
+    if (is_healthy && !o->asked && o->run->now_ms >= o->next_ms) change_registry(o);
+    if (!o->has_vhost) return;
+    if (is_healthy && has_requests(o) && o->application.is_open && !o->is_waiting) send_requests(o);
+    application_tick(&o->application);
+}
+
+bool site_operator_is_done(const struct site_operator *o)
+{
+    for (unsigned edge = 0; edge < o->run->scenario.edge_count && o->run->phase > RUN_DECLARE; edge++)
+        if (site_operator_is_changing(o, edge)) return false;
+    return !has_requests(o);
+}

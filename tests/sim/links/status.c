@@ -1,0 +1,55 @@
+/* Checks what the nodes report about their links once everything has healed and the sources are empty. */
+#include "tests/sim/links/run.h"
+
+static bool is_running(const json_t *link)
+{
+    const json_t *state = json_object_get(link, "state");
+    return !strcmp(json_string_value(state ? state : json_object_get(link, "status")), "running");
+}
+
+/* A shovel with src-delete-after must be gone by now. */
+static size_t count_links(const struct scenario *s, unsigned site)
+{
+    size_t count = 0;
+    for (const struct edge *r = s->edges; r < s->edges + s->edge_count; r++)
+        count += r->kind != EDGE_BINDING && r->site == site && !r->delete_after;
+    return count;
+}
+
+static const char *check_site(const struct site *site)
+{
+    json_t *links = hosts_link_status(site);
+    size_t expected = count_links(&site->run->scenario, site->id);
+    const char *problem = json_array_size(links) < expected   ? "a link runs on no node"
+                          : json_array_size(links) > expected ? "a link runs twice, or a shovel does not delete itself"
+                                                              : NULL;
+    for (size_t i = 0; i < json_array_size(links) && !problem; i++) {
+        const json_t *link = json_array_get(links, i);
+        if (!is_running(link)) problem = "a link is not running";
+        else if (json_integer_value(json_object_get(link, "lag_messages"))) problem = "an idle link reports a lag";
+    }
+    json_decref(links);
+    return problem;
+}
+
+const char *status_check(const struct run *r)
+{
+    const char *problem = NULL;
+    for (unsigned site = 0; site < r->scenario.site_count && !problem; site++) problem = check_site(&r->sites[site]);
+    return problem;
+}
+
+void status_print(const struct run *r, FILE *out)
+{
+    for (unsigned site = 0; site < r->scenario.site_count; site++) {
+        json_t *links = hosts_link_status(&r->sites[site]);
+        fprintf(out, "site %c:\n", site_letter(site));
+        for (size_t i = 0; i < json_array_size(links); i++) {
+            fprintf(out, "  link: ");
+            json_dumpf(json_array_get(links, i), out, JSON_COMPACT);
+            fprintf(out, "\n");
+        }
+        json_decref(links);
+        health_print(&r->sites[site].cluster, out);
+    }
+}
