@@ -162,7 +162,8 @@ static bool passes_exchange(struct search *s, enum exchange_kind exchange, enum 
     return true;
 }
 
-/* The message leaves its queue as a dead letter between `place.at_ms` and `until_ms`. */
+/* The message leaves its queue as a dead letter between `place.at_ms` and `until_ms`. It may be routed later, and then
+ * meets the settings and bindings of that moment (docs/forwarding.md). */
 static bool is_dead_lettered(struct search *s, struct place place, bool rejected, uint64_t until_ms)
 {
     unsigned source = place.queue;
@@ -173,15 +174,16 @@ static bool is_dead_lettered(struct search *s, struct place place, bool rejected
     if (history_at_old_level(s->h, place.at_ms) && may_be_deleted(s, source, place.at_ms)) return true;
     bool orphaned =
         may_be_deleted(s, source, place.at_ms) || history_has(s->h, EVENT_DELETE_IF_EMPTY, source, place.at_ms, NEVER);
-    FOR_EVENTS(e, s->h, EVENT_POLICY, source, place.at_ms, until_ms) {
+    FOR_EVENTS(e, s->h, EVENT_POLICY, source, place.at_ms, NEVER) {
         struct settings settings = history_effective(s->h, e);
         struct place next = place;
-        if (settings.dead_letter_exchange == NONE) return true;
+        if (settings.dead_letter_exchange == NONE && e->from_ms <= until_ms) return true;
+        if (settings.dead_letter_exchange == NONE) continue;
         if (settings.dead_letter_key != NONE) next.key = (unsigned)settings.dead_letter_key;
         if (settings.at_least_once != NONE) until_ms = NEVER; /* it may wait, and meet later settings */
         next.at_ms = later(place.at_ms, e->from_ms);
         enum handover how = settings.at_least_once == NONE ? AT_MOST_ONCE : orphaned ? ORPHANED : AT_LEAST_ONCE;
-        if (passes_exchange(s, (enum exchange_kind)settings.dead_letter_exchange, how, next, until_ms)) return true;
+        if (passes_exchange(s, (enum exchange_kind)settings.dead_letter_exchange, how, next, NEVER)) return true;
     }
     return false;
 }
