@@ -3,7 +3,10 @@
 #include "node/leader/leader_internal.h"
 #include "node/queue/outbox.h"
 
-enum { MOVE_PENDING_MAX = 2048 /* messages on their way out of a queue; more wait in it */ };
+enum {
+    MOVE_PENDING_MAX = 2048, /* messages on their way out of a queue; more wait in it */
+    MOVE_ARRIVAL_MS = 1000,  /* how long the end of a move waits for a full or slow target */
+};
 
 static void ignore(void *arg, struct part content, const struct err *err)
 {
@@ -36,6 +39,14 @@ static bool count_moved(struct host *h, struct mover *mover)
     return !left;
 }
 
+/* A script may delete the source with if-empty next, which is refused while moved messages are pending. */
+static bool awaits_arrival(struct host *h, struct mover *mover, const struct queue_stat *source)
+{
+    if (!mover->arrival_deadline_ms) mover->arrival_deadline_ms = h->broker->now_ms + MOVE_ARRIVAL_MS;
+    return source->dead_letters_pending && h->broker->now_ms < mover->arrival_deadline_ms &&
+           queue_machine_backlog_to(h->queues, mover->target, false, 1);
+}
+
 enum mover_state broker_move(struct broker *b, struct mover *mover)
 {
     struct host *h = mover->group < b->params.group_count ? b->hosts[mover->group] : NULL;
@@ -44,7 +55,8 @@ enum mover_state broker_move(struct broker *b, struct mover *mover)
     if (!h || !h->leads || !h->queues || !queue_machine_stat(h->queues, mover->queue, &stat)) return MOVER_STRANGE;
     if (!count_moved(h, mover)) return MOVER_WAITS;
     mover->safe_place = mover->place;
-    if (mover->place == MOVE_PLACE_END || mover->stops) return MOVER_DONE;
+    if (mover->place == MOVE_PLACE_END) return awaits_arrival(h, mover, &stat) ? MOVER_WAITS : MOVER_DONE;
+    if (mover->stops) return MOVER_DONE;
     uint64_t pending = machine_is_accounting(h->queues)
                            ? queue_machine_backlog_to(h->queues, mover->target, false, MOVE_PENDING_MAX)
                            : stat.dead_letters_pending;

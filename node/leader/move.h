@@ -18,13 +18,14 @@ struct mover {
     uint64_t safe_place;          /* all before it that were wanted have left the queue */
     bool stops;                   /* no more after those that are proposed */
     uint64_t looked, moved;       /* counted so far */
+    uint64_t arrival_deadline_ms; /* until then the last messages are awaited at the target; 0: not yet set */
     struct command_move proposed; /* those that are not known to have left the queue */
 };
 
 enum mover_state {
     MOVER_ON,     /* come again at once */
     MOVER_WAITS,  /* ... after a moment: for a disk, a majority, or the target */
-    MOVER_DONE,   /* the last one has left */
+    MOVER_DONE,   /* the last one has left, and has arrived unless the target is full or slow */
     MOVER_STRANGE /* this node does not lead the group, or the queue is gone */
 };
 enum mover_state broker_move(struct broker *b, struct mover *mover);

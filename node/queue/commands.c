@@ -83,6 +83,14 @@ static void delete_in_topology(const struct command_delete *d, struct effects *e
     if (effects && d->flags) effects_add(effects, EFFECT_QUEUE_UNUSED, 0)->queue = d->queue;
 }
 
+/* A moved message returns to its source if the target is deleted. The target may look empty too, so the source has to
+ * stay until the message has arrived. */
+static bool is_empty(const struct queue_machine *m, const struct queue *q)
+{
+    if (q->ready || q->delayed_count) return false;
+    return !m->accounting || !(queue_stream_messages(q) || has_moves_pending(m, q));
+}
+
 static void delete_queue(struct queue_machine *m, struct machine_port *port, const struct command *command,
                          struct effects *effects)
 {
@@ -97,7 +105,7 @@ static void delete_queue(struct queue_machine *m, struct machine_port *port, con
         }
     } else if ((d.flags & DELETE_IF_UNUSED) && q->consumer_count) {
         reply(port, command, REPLY_IN_USE, 0, 0, effects);
-    } else if ((d.flags & DELETE_IF_EMPTY) && q->ready + q->delayed_count + (m->accounting ? queue_stream_messages(q) : 0)) {
+    } else if ((d.flags & DELETE_IF_EMPTY) && !is_empty(m, q)) {
         reply(port, command, REPLY_NOT_EMPTY, 0, 0, effects);
     } else {
         uint64_t ready = q->ready + q->delayed_count;

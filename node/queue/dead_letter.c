@@ -133,6 +133,23 @@ uint64_t dead_letters_from(const struct queue_machine *m, uint64_t queue)
     return count;
 }
 
+static bool has_move_from(const struct list *records, uint64_t queue)
+{
+    LIST_FOR(records, link) {
+        const struct dead_letter_record *d = LIST_ITEM(link, struct dead_letter_record, link);
+        if (d->queue == queue && d->reason == DEAD_MOVED) return true;
+    }
+    return false;
+}
+
+bool has_moves_pending(const struct queue_machine *m, const struct queue *q)
+{
+    if (!q->dead_pending) return false;
+    for (size_t i = 0; i < m->postponed_count; i++)
+        if (m->postponed[i]->queue == q->id && m->postponed[i]->reason == DEAD_MOVED) return true;
+    return has_move_from(&m->dead, q->id) || has_move_from(&m->outbox.routed, q->id);
+}
+
 void dead_lettered(struct queue_machine *m, const struct command *command, struct effects *effects)
 {
     struct command_dead_lettered c;

@@ -391,6 +391,7 @@ void bury_content(struct queue_machine *m, struct queue *q, struct stored conten
                   struct effects *effects);
 struct stored queue_take(struct queue *q, uint8_t level, uint64_t number, struct slot *slot);
 uint64_t dead_letters_from(const struct queue_machine *m, uint64_t queue); /* how many wait for their targets' word */
+bool has_moves_pending(const struct queue_machine *m, const struct queue *q); /* moved out of it, and not yet taken */
 void dead_lettered(struct queue_machine *m, const struct command *command, struct effects *effects);
 void dead_letter_again(struct queue_machine *m, const struct command *command);
 void dead_letter_aim(struct dead_letter_record *d, struct slice targets); /* copies */

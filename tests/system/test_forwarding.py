@@ -122,6 +122,23 @@ def test_a_move_keeps_the_order_when_the_target_is_sometimes_full():
         kit.check_equal((kit.get(connection, "source"), kit.get(connection, "target")), (None, None), "what is left")
 
 
+def test_a_source_is_not_empty_until_its_moved_messages_have_arrived():
+    """Two deletes with if-empty take no message that is on its way between the queues; after a move the source is empty"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        api, bodies = Api(cluster.nodes[0]), kit.numbered(600)
+        kit.declare(connection, "source")
+        kit.declare(connection, "full", arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
+        kit.declare(connection, "target")
+        kit.publish(connection, "source", bodies)
+        api.post("/queues/%2F/source/actions", {"action": "move", "to": "full"})
+        api.delete("/queues/%2F/source?if-empty=true", expect=400)
+        api.delete("/queues/%2F/full?if-empty=true")
+        wait_for_messages(connection, "source", len(bodies))
+        api.post("/queues/%2F/source/actions", {"action": "move", "to": "target"})
+        api.delete("/queues/%2F/source?if-empty=true")
+        kit.check_equal(kit.bodies_of(kit.consume(connection, "target", len(bodies))), bodies, "the moved messages")
+
+
 def queues_that_share_only_a_leader(cluster, connection):
     """Returns the API's objects of two queues whose only common node leads the first one."""
     cluster.wait_settled(60)
