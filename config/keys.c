@@ -386,7 +386,7 @@ const struct key keys[] = {
      "The link port of members that are found like this, and of this node unless cluster.listen says otherwise."},
     {"cluster.name", KEY_TEXT, AT(cluster_name), "warren", 0, 0,
      "The cluster's name, as clients, other clusters and the management page see it. warrenctl set_cluster_name "
-     "changes it later."},
+     "changes it later. A new cluster appends its ID to the name warren."},
     {"cluster.secret_file", KEY_TEXT, AT(cluster_secret_file), "", 0, 0,
      "A file with the secret that nodes prove to each other; at least 16 bytes."},
     {"cluster.secret", KEY_TEXT, AT(cluster_secret), "", 0, 0,

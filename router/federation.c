@@ -22,17 +22,21 @@ static struct slice text_of(struct slice table, const char *key)
     return found ? value.bytes : (struct slice){NULL, 0};
 }
 
-bool federation_may_travel(struct slice headers, int64_t hops_max, struct slice cluster, struct slice vhost)
+bool federation_mark_is_of(struct slice mark, const struct federation_site *site)
+{
+    struct slice id = text_of(mark, "cluster-id");
+    if (!slice_equal(text_of(mark, "vhost"), site->vhost)) return false;
+    if (id.size && site->cluster_id.size) return slice_equal(id, site->cluster_id);
+    return site->cluster_name.size && slice_equal(text_of(mark, "cluster-name"), site->cluster_name);
+}
+
+bool federation_may_travel(struct slice headers, int64_t hops_max, const struct federation_site *downstream)
 {
     struct table_value been, stop;
     int64_t hops = 0;
     if (!table_find(headers, slice_str("x-received-from"), &been) || been.type != 'A') return true;
-    for (struct reader r = reader_of(been.bytes); table_item(&r, &stop); hops++) {
-        if (stop.type != 'F' || !cluster.size) continue;
-        if (slice_equal(text_of(stop.bytes, "cluster-name"), cluster) &&
-            slice_equal(text_of(stop.bytes, "vhost"), vhost))
-            return false;
-    }
+    for (struct reader r = reader_of(been.bytes); table_item(&r, &stop); hops++)
+        if (stop.type == 'F' && federation_mark_is_of(stop.bytes, downstream)) return false;
     return hops < hops_max;
 }
 
@@ -40,6 +44,7 @@ bool federation_forwards(struct slice arguments, struct slice headers)
 {
     struct table_value hops;
     if (!table_find(arguments, slice_str("x-max-hops"), &hops)) return true;
-    return federation_may_travel(headers, hops.integer, text_of(arguments, "x-downstream-name"),
-                                 text_of(arguments, "x-downstream-vhost"));
+    struct federation_site downstream = {text_of(arguments, "x-downstream-name"), text_of(arguments, "x-downstream-id"),
+                                         text_of(arguments, "x-downstream-vhost")};
+    return federation_may_travel(headers, hops.integer, &downstream);
 }

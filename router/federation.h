@@ -11,7 +11,15 @@
 bool federation_check_exchange(struct slice arguments, struct topology_result *r);
 /* `arguments`: the exchange's; `headers`: the message's. */
 bool federation_forwards(struct slice arguments, struct slice headers);
-/* The rule alone; downstream cluster and vhost may be empty: not known, so not looked for. */
-bool federation_may_travel(struct slice headers, int64_t hops_max, struct slice cluster, struct slice vhost);
+
+/* A vhost of a cluster, as marks name it. A part that is not known is empty. */
+struct federation_site {
+    struct slice cluster_name, cluster_id, vhost;
+};
+/* Says whether a table of x-received-from or x-bound-from names this site. Clusters are compared by ID if both IDs are
+ * known, because two clusters can have the same name. */
+bool federation_mark_is_of(struct slice mark, const struct federation_site *site);
+/* The rule alone. */
+bool federation_may_travel(struct slice headers, int64_t hops_max, const struct federation_site *downstream);
 
 #endif

@@ -1,6 +1,7 @@
 /* The commands of the registry: set, clear, seed, and what goes with a vhost or a user. */
 #include "router/registry.h"
 
+#include "router/cluster_identity.h"
 #include "router/json.h"
 #include "router/members.h"
 #include "router/topology_internal.h"
@@ -61,10 +62,17 @@ bool registry_check_level(const struct topology *t, const struct registry_item *
     return !newer;
 }
 
+static bool may_change(const struct topology *t, const struct registry_item *item, struct topology_result *r)
+{
+    if (!cluster_identity_protects(t, item)) return true;
+    refuse(r, 409, "the identity of the cluster cannot be changed");
+    return false;
+}
+
 void registry_set(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     struct registry_item item;
-    if (!item_of(c, &item, r)) return;
+    if (!item_of(c, &item, r) || !may_change(t, &item, r)) return;
     if (item.kind != REGISTRY_VHOST && !registry_check_names(t, &item, r)) return;
     if (!registry_check_name_sizes(&item, r) || !registry_check_value(&item, r)) return;
     /* Older versions accept such a policy at level 0, and all replicas must decide alike. */
@@ -115,7 +123,7 @@ static void clear_user(struct topology *t, struct slice name)
 void registry_clear(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     struct registry_item key;
-    if (!item_of(c, &key, r)) return;
+    if (!item_of(c, &key, r) || !may_change(t, &key, r)) return;
     const struct registry_item *item = registry_find(t, key.kind, key.vhost, key.name, key.detail);
     if (!item) {
         not_there(r, &key);

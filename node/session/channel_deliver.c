@@ -1,5 +1,7 @@
 /* Messages on their way to the client. */
 #include "node/session/channel_internal.h"
+#include "router/cluster_identity.h"
+#include "router/members.h"
 
 static void answer_get(struct channel *ch, const struct session_delivery *d);
 static void record(struct channel *ch, const struct session_delivery *d, uint64_t tag, bool no_ack, uint16_t counts);
@@ -33,13 +35,28 @@ static struct slice properties_with(struct slice properties, const struct additi
     return buf_slice(space);
 }
 
-/* The same whenever the message comes, and no other's in this cluster: queues' ids are not used again. */
-static struct slice identity_of(const struct amqp_session *s, const struct consumer *c,
-                                const struct session_delivery *d, char text[static TOPOLOGY_NAME_MAX])
+/* Returns what the keys of a consumer's messages begin with: the cluster's ID. A queue from before the upgrade keeps the
+ * configured name, because the destination may know its messages by their old keys. */
+static const char *identity_prefix(const struct amqp_session *s, struct consumer *c)
 {
-    int size =
-        snprintf(text, TOPOLOGY_NAME_MAX, "%s/%llx/%llx", s->settings->cluster_name ? s->settings->cluster_name : "",
-                 (unsigned long long)c->queue, (unsigned long long)d->place);
+    const char *configured = s->settings->cluster_name ? s->settings->cluster_name : "";
+    const struct topology *t = s->backend->topology(s->backend->self);
+    if (!c->knows_cluster_id && topology_level(t) >= LEVEL_OF_ACCOUNTING) {
+        struct cluster_identity cluster;
+        cluster_identity_read(t, configured, &cluster);
+        _Static_assert(sizeof c->cluster_id == sizeof cluster.id, "the consumer keeps a copy");
+        if (c->queue > cluster.last_old_queue) memcpy(c->cluster_id, cluster.id, sizeof cluster.id);
+        c->knows_cluster_id = true;
+    }
+    return *c->cluster_id ? c->cluster_id : configured;
+}
+
+/* The same whenever the message comes, and no other's: queues' ids are not used again. */
+static struct slice identity_of(const struct amqp_session *s, struct consumer *c, const struct session_delivery *d,
+                                char text[static TOPOLOGY_NAME_MAX])
+{
+    int size = snprintf(text, TOPOLOGY_NAME_MAX, "%s/%llx/%llx", identity_prefix(s, c), (unsigned long long)c->queue,
+                        (unsigned long long)d->place);
     return slice_of(text, size < TOPOLOGY_NAME_MAX ? (size_t)size : TOPOLOGY_NAME_MAX - 1);
 }
 

@@ -1,5 +1,6 @@
 /* Channel 0: from the start to the open connection, and its end. */
 #include "node/session/channel_internal.h"
+#include "router/cluster_identity.h"
 
 static void tune_ok(struct amqp_session *s, const struct amqp_connection_tune *ok);
 static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_connection_open *open);
@@ -64,9 +65,10 @@ void session_handshake_send_start(struct amqp_session *s)
     for (size_t i = 0; i < sizeof capabilities / sizeof capabilities[0]; i++)
         amqp_table_put_bool(&table, capabilities[i], true);
     amqp_nested_close(&table, at);
-    char cluster_name[REGISTRY_CLUSTER_NAME_SIZE];
-    registry_cluster_name(s->backend->topology(s->backend->self), s->settings->cluster_name, cluster_name);
-    amqp_table_put_string(&table, "cluster_name", slice_str(cluster_name));
+    struct cluster_identity cluster;
+    cluster_identity_read(s->backend->topology(s->backend->self), s->settings->cluster_name, &cluster);
+    if (*cluster.id) amqp_table_put_string(&table, "cluster_id", slice_str(cluster.id));
+    amqp_table_put_string(&table, "cluster_name", slice_str(cluster.name));
     amqp_table_put_string(&table, "copyright", slice_str("Copyright (c) the Warren authors"));
     amqp_table_put_string(&table, "information", slice_str("Warren, a highly available AMQP 0-9-1 broker"));
     amqp_table_put_string(&table, "platform", slice_str("C"));

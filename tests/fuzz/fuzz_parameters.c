@@ -50,12 +50,12 @@ static void upstream(const json_t *value)
     }
     CHECK(u.uris.count && u.prefetch >= 0 && u.max_hops >= 0 && upstream_queue_type(&u));
     struct exchange x = {.vhost = slice_str("/"), .name = slice_str("x"), .type = slice_str("topic"), .durable = true};
-    char *text = federated_exchange_text(&x, "cluster", "name", value);
+    char *text = federated_exchange_text(&x, &(struct cluster_identity){.name = "cluster"}, "name", value);
     struct federated f;
     struct buf name = {0};
     CHECK(federated_read(&f, text, &err) == 0);
     CHECK(!strcmp(f.vhost, "/") && !strcmp(f.name, "x") && f.upstream.prefetch == u.prefetch);
-    federated_put_queue_name(&name, &f, slice_str("/"));
+    federated_put_queue_name(&name, &f, slice_str("/"), false);
     CHECK(name.size && federated_upstream_name(&f).data);
     buf_close(&name);
     federated_close(&f);

@@ -39,14 +39,26 @@ void api_extensions_get(struct request *r, struct answer *a)
     answer_json(a, json_pack("[{s:s}]", "javascript", "dispatcher.js"));
 }
 
+struct cluster_name {
+    const char *configured;
+    char text[REGISTRY_CLUSTER_NAME_SIZE];
+};
+
+static void read_cluster_name(struct shard *s, void *arg)
+{
+    struct cluster_name *name = arg;
+    registry_cluster_name(broker_topology(shard_broker(s)), name->configured, name->text);
+}
+
 /* The global parameter of that name, if somebody has set it; else as configured. */
 json_t *cluster_name_json(struct http *h)
 {
-    json_t *name =
-        item_get(h, (struct item_name){.kind = REGISTRY_GLOBAL_PARAMETER, .name = slice_str("cluster_name")});
-    if (json_is_string(name)) return name;
-    json_decref(name);
-    return json_slice(slice_str(h->params.cluster_name));
+    json_t *set = item_get(h, (struct item_name){.kind = REGISTRY_GLOBAL_PARAMETER, .name = slice_str("cluster_name")});
+    if (json_is_string(set)) return set; /* at its full length */
+    json_decref(set);
+    struct cluster_name name = {.configured = h->params.cluster_name};
+    shard_call_any(node_shard(h->params.node, 0), read_cluster_name, &name);
+    return json_slice(slice_str(name.text));
 }
 
 void api_cluster_name_get(struct request *r, struct answer *a)

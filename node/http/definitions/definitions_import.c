@@ -19,6 +19,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/port/events.h"
+#include "router/internal_state.h"
 #include "router/json.h"
 #include "router/link_owner.h"
 #include "router/members.h"
@@ -195,7 +196,10 @@ static void import_parameter(struct import *i, const json_t *o)
 static void import_global_parameter(struct import *i, const json_t *o)
 {
     json_t *value = json_object_get(o, "value");
-    set(i, "global parameter", (struct item_name){.kind = REGISTRY_GLOBAL_PARAMETER, .name = text_of(o, "name")},
+    struct slice name = text_of(o, "name");
+    /* These belong to the cluster that the file came from. */
+    if (slice_is(name, "internal_cluster_id") || internal_state_is(REGISTRY_GLOBAL_PARAMETER, name)) return;
+    set(i, "global parameter", (struct item_name){.kind = REGISTRY_GLOBAL_PARAMETER, .name = name},
         value ? json_incref(value) : json_null());
 }
 

@@ -8,6 +8,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/shards.h"
+#include "router/internal_state.h"
 #include "router/link_owner.h"
 
 /* --- reading --- */
@@ -37,6 +38,7 @@ static void list_slice(struct shard *s, void *arg)
     struct topology *t = broker_topology(shard_broker(s));
     for (unsigned i = 0; i < HTTP_SLICE && (item = registry_next(t, w->kind, &w->cursor)); i++) {
         if (w->vhost.data && !slice_equal(w->vhost, item->vhost)) continue;
+        if (internal_state_is(item->kind, item->name)) continue;
         json_t *o = json_object();
         json_put(o, "vhost", json_slice(item->vhost));
         json_put(o, "name", json_slice(item->name));
@@ -60,7 +62,7 @@ static void look_up(struct shard *s, void *arg)
     struct look *l = arg;
     const struct registry_item *item =
         registry_find(broker_topology(shard_broker(s)), l->name.kind, l->name.vhost, l->name.name, l->name.detail);
-    if (item) l->value = value_json(item->value);
+    if (item && !internal_state_is(item->kind, item->name)) l->value = value_json(item->value);
 }
 
 json_t *item_get(struct http *h, struct item_name name)
@@ -128,6 +130,10 @@ bool item_command(struct http *h, struct item_name n, json_t *value, struct buf 
 /* A change that got no reply (541) may still take effect, so it is audited too. */
 static bool change_item(struct request *r, struct item_name n, const struct topology_command *c, struct refusal *why)
 {
+    if (internal_state_is(n.kind, n.name)) {
+        *why = (struct refusal){.code = 400, .text = "names that begin with " INTERNAL_STATE_PREFIX " are reserved"};
+        return false;
+    }
     json_t *before = item_get(r->http, n), *after = c->type == TOPOLOGY_SET ? value_json(c->arguments) : NULL;
     bool done = change(r->http, c, why);
     if (done || why->code == 541) audit_item_change(r, n, before, after, !done);

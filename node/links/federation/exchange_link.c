@@ -149,15 +149,16 @@ void exchange_link_deliver(struct exchange_link *l, const struct client_event *e
     const struct amqp_basic_deliver *from = &e->method->basic_deliver;
     struct marks_source source = {.uri = buf_slice(&l->uri),
                                   .exchange = federated_upstream_name(f),
-                                  .cluster_name = exchange_link_upstream_cluster(l),
+                                  .cluster_name = exchange_link_upstream_property(l, "cluster_name"),
+                                  .cluster_id = exchange_link_upstream_property(l, "cluster_id"),
                                   .vhost = slice_str(bridge_uri(&l->bridge, BRIDGE_SOURCE)->vhost),
                                   .redelivered = from->redelivered,
                                   .trust_user_id = f->upstream.trust_user_id};
+    struct federation_site here = {slice_str(f->cluster_name), slice_str(f->cluster_id), slice_str(f->vhost)};
     struct amqp_method m = amqp_method_of(AMQP_BASIC_PUBLISH);
     if (!bridge_may_forward(&l->bridge)) return;
     /* An upstream without the federation plugin has a plain fanout there: the rule must hold here too. */
-    if (!federation_may_travel(marks_headers(e->properties), f->upstream.max_hops, slice_str(f->cluster_name),
-                               slice_str(f->vhost))) {
+    if (!federation_may_travel(marks_headers(e->properties), f->upstream.max_hops, &here)) {
         bridge_drop(&l->bridge, from->delivery_tag);
         return;
     }

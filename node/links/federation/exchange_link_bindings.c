@@ -45,9 +45,11 @@ static bool send_binding(struct exchange_link *l, struct mirrored *m, bool bind)
     struct marks_downstream d = {.cluster_name = slice_str(f->cluster_name),
                                  .vhost = slice_str(f->vhost),
                                  .exchange = buf_slice(&down),
-                                 .upstream_cluster_name = exchange_link_upstream_cluster(l),
+                                 .upstream_cluster_name = exchange_link_upstream_property(l, "cluster_name"),
                                  .upstream_vhost = slice_str(bridge_uri(&l->bridge, BRIDGE_SOURCE)->vhost),
-                                 .max_hops = f->upstream.max_hops};
+                                 .max_hops = f->upstream.max_hops,
+                                 .cluster_id = slice_str(f->cluster_id),
+                                 .upstream_cluster_id = exchange_link_upstream_property(l, "cluster_id")};
     struct slice key = slice_of(m->text + 1, m->text[0]);
     struct slice own = slice_of(m->text + 1 + key.size, m->size - 1 - key.size);
     bool travels = marks_put_binding(&arguments, own, &d);

@@ -7,6 +7,8 @@
 
 /* The upstream's end, in this order. Each step begins when the answers of the one before are there. */
 enum exchange_link_step {
+    STEP_NAME,              /* which queues and claims are there? (exchange_link_naming.c) */
+    STEP_CLAIM,             /* is the queue with the usual name ours? */
     STEP_LOOK,              /* are X and the two internal exchanges there? */
     STEP_DECLARE,           /* X if it is missing, the queue, the new internal exchange */
     STEP_WAIT_FOR_BINDINGS, /* of the downstream exchange, from whoever owns this link */
@@ -16,18 +18,19 @@ enum exchange_link_step {
 
 enum {
     CHANNEL_COMMANDS = 2,
-    CHANNEL_LOOK = 3, /* and the two behind it: what is missing closes its channel */
+    CHANNEL_LOOK = 3, /* and those behind it, for requests that may be refused, which closes their channel */
+    LOOK_CHANNELS = 3,
     CHANNEL_BIND =
         8, /* the first of those that carry bindings: a broker works channel by channel, each with a commit */
     BIND_CHANNELS = 256,     /* while all of them are made; as many as there are bindings */
     BIND_CHANNELS_KEPT = 16, /* for those that come and go later */
 };
+enum { SUFFIX_CLAIM = 'C' }; /* the internal exchanges have A and B */
 enum exchange_link_token {
     TOKEN_NONE,
     TOKEN_CONFIRM,
-    TOKEN_FOUND, /* + 0: X, + 1: suffix A, + 2: suffix B */
-    TOKEN_FOUND_A,
-    TOKEN_FOUND_B,
+    TOKEN_FOUND, /* the channel says what */
+    TOKEN_CLAIMED,
     TOKEN_INTERNAL,
     TOKEN_DECLARED,
     TOKEN_BARRIER,
@@ -50,7 +53,10 @@ struct exchange_link {
     struct client_uri local;
     char *connection_name;
     uint8_t step;               /* enum exchange_link_step */
-    bool there[3];              /* X, internal A, internal B */
+    bool there[LOOK_CHANNELS];  /* the results of the looks; from STEP_LOOK on: X, internal A, internal B */
+    bool queue_exists;          /* it did before this start */
+    bool claims_unique;         /* the claim is for the name with the cluster's ID */
+    bool claimed;               /* the queue has a claim of ours */
     unsigned looks;             /* still unanswered */
     unsigned barriers;          /* the same, behind the bindings of each channel */
     uint16_t bind_channels;     /* that are open */
@@ -66,10 +72,23 @@ struct exchange_link {
 
 /* What both kinds of links have in common: from the upstream to this cluster's own broker. `local` is filled. */
 void federation_prepare(struct bridge *b, struct federated *f, struct client_uri *local);
-struct slice exchange_link_upstream_cluster(const struct exchange_link *l);
+/* Returns a server property of the upstream; empty if it has none of that name. */
+struct slice exchange_link_upstream_property(const struct exchange_link *l, const char *name);
+
+/* exchange_link_naming.c: sets `queue` and `queue_exists`, then calls exchange_link_setup_exchanges(). */
+void exchange_link_naming_begin(struct exchange_link *l);
+void exchange_link_naming_looked(struct exchange_link *l); /* all looks are answered */
+/* Takes the reply to the claim (0: declare-ok). Returns false if it is a failure of the link. */
+bool exchange_link_naming_claimed(struct exchange_link *l, uint16_t reply_code);
 
 /* exchange_link_setup.c */
 void exchange_link_setup_begin(struct exchange_link *l);
+void exchange_link_setup_exchanges(struct exchange_link *l);
+void exchange_link_put_exchange_name(struct buf *b, const struct exchange_link *l, char suffix); /* replaces `b` */
+uint16_t exchange_link_spare_channel(struct exchange_link *l, unsigned which); /* opens it if necessary */
+/* Passive declares. The result arrives in there[which]. */
+void exchange_link_look_for_exchange(struct exchange_link *l, unsigned which, struct slice name);
+void exchange_link_look_for_queue(struct exchange_link *l, unsigned which, struct slice name);
 void exchange_link_setup_event(struct bridge *b, enum bridge_side side, const struct client_event *e);
 void exchange_link_probe(struct exchange_link *l);
 

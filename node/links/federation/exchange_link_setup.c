@@ -4,14 +4,14 @@
 #include "node/links/federation/marks.h"
 #include "node/message/table.h"
 
-struct slice exchange_link_upstream_cluster(const struct exchange_link *l)
+struct slice exchange_link_upstream_property(const struct exchange_link *l, const char *name)
 {
-    struct slice name;
-    bool told = amqp_table_find_string(client_server_properties(exchange_link_upstream(l)), "cluster_name", &name);
-    return told ? name : (struct slice){NULL, 0};
+    struct slice value;
+    bool told = amqp_table_find_string(client_server_properties(exchange_link_upstream(l)), name, &value);
+    return told ? value : (struct slice){NULL, 0};
 }
 
-static void put_internal_name(struct buf *b, const struct exchange_link *l, char suffix)
+void exchange_link_put_exchange_name(struct buf *b, const struct exchange_link *l, char suffix)
 {
     buf_clear(b);
     buf_put_slice(b, buf_slice(&l->queue));
@@ -20,36 +20,53 @@ static void put_internal_name(struct buf *b, const struct exchange_link *l, char
 
 /* --- look --- */
 
-static void look(struct exchange_link *l, unsigned what, struct slice name)
+uint16_t exchange_link_spare_channel(struct exchange_link *l, unsigned which)
+{
+    uint16_t channel = (uint16_t)(CHANNEL_LOOK + which);
+    struct client *upstream = exchange_link_upstream(l);
+    if (!client_channel_is_open(upstream, channel)) client_channel_open(upstream, channel, TOKEN_NONE);
+    return channel;
+}
+
+void exchange_link_look_for_exchange(struct exchange_link *l, unsigned which, struct slice name)
 {
     struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DECLARE);
-    uint16_t channel = (uint16_t)(CHANNEL_LOOK + what);
     m.exchange_declare.exchange = name;
     m.exchange_declare.type = slice_str("direct"); /* passive: not compared */
     m.exchange_declare.passive = true;
-    client_channel_open(exchange_link_upstream(l), channel, TOKEN_NONE);
-    exchange_link_send(l, channel, &m, (enum exchange_link_token)(TOKEN_FOUND + what));
+    exchange_link_send(l, exchange_link_spare_channel(l, which), &m, TOKEN_FOUND);
+    l->looks++;
+}
+
+void exchange_link_look_for_queue(struct exchange_link *l, unsigned which, struct slice name)
+{
+    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
+    m.queue_declare.queue = name;
+    m.queue_declare.passive = true;
+    exchange_link_send(l, exchange_link_spare_channel(l, which), &m, TOKEN_FOUND);
     l->looks++;
 }
 
 void exchange_link_setup_begin(struct exchange_link *l)
 {
-    struct buf internal = {0};
-    buf_clear(&l->queue);
-    federated_put_queue_name(&l->queue, &l->federated, slice_str(bridge_uri(&l->bridge, BRIDGE_SOURCE)->vhost));
-    if (l->queue.size > 255 - 2) {
-        bridge_fail(&l->bridge, "upstream: the name of the internal exchange would be longer than 255 bytes");
+    if (client_channel_max(exchange_link_upstream(l)) < CHANNEL_LOOK + LOOK_CHANNELS - 1) {
+        bridge_fail(&l->bridge, "upstream: a link needs a channel_max of %d", CHANNEL_LOOK + LOOK_CHANNELS - 1);
         return;
     }
-    l->step = STEP_LOOK;
-    l->looks = 0;
     l->again = false;
     client_channel_open(exchange_link_upstream(l), CHANNEL_COMMANDS, TOKEN_NONE);
     exchange_link_count_bind_channels(l);
-    look(l, 0, federated_upstream_name(&l->federated));
+    exchange_link_naming_begin(l);
+}
+
+void exchange_link_setup_exchanges(struct exchange_link *l)
+{
+    struct buf internal = {0};
+    l->step = STEP_LOOK;
+    exchange_link_look_for_exchange(l, 0, federated_upstream_name(&l->federated));
     for (unsigned i = 0; i < 2; i++) {
-        put_internal_name(&internal, l, i ? 'B' : 'A');
-        look(l, 1 + i, buf_slice(&internal));
+        exchange_link_put_exchange_name(&internal, l, i ? 'B' : 'A');
+        exchange_link_look_for_exchange(l, 1 + i, buf_slice(&internal));
     }
     buf_close(&internal);
 }
@@ -103,10 +120,11 @@ static void declare_internal(struct exchange_link *l)
     if (!l->fanout) {
         put_long(&arguments, "x-max-hops", f->upstream.max_hops);
         amqp_table_put_string(&arguments, "x-downstream-name", slice_str(f->cluster_name));
+        if (*f->cluster_id) amqp_table_put_string(&arguments, "x-downstream-id", slice_str(f->cluster_id));
         amqp_table_put_string(&arguments, "x-downstream-vhost", slice_str(f->vhost));
     }
     amqp_table_put_string(&arguments, "x-internal-purpose", slice_str("federation"));
-    put_internal_name(&l->internal, l, l->suffix);
+    exchange_link_put_exchange_name(&l->internal, l, l->suffix);
     m.exchange_declare =
         (struct amqp_exchange_declare){.exchange = buf_slice(&l->internal),
                                        .type = slice_str(l->fanout ? "fanout" : "x-federation-upstream"),
@@ -131,12 +149,24 @@ static void choose_suffix(struct exchange_link *l)
     l->suffix = a && !b ? 'B' : 'A';
 }
 
+static void bind_claim(struct exchange_link *l)
+{
+    struct amqp_method m = amqp_method_of(AMQP_QUEUE_BIND);
+    struct buf claim = {0};
+    exchange_link_put_exchange_name(&claim, l, SUFFIX_CLAIM);
+    m.queue_bind.queue = buf_slice(&l->queue);
+    m.queue_bind.exchange = buf_slice(&claim);
+    exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
+    buf_close(&claim);
+}
+
 static void after_look(struct exchange_link *l)
 {
     l->step = STEP_DECLARE;
     choose_suffix(l);
     if (!l->there[0]) declare_exchange(l);
     declare_queue(l);
+    if (l->claimed) bind_claim(l);
     declare_internal(l);
 }
 
@@ -146,7 +176,7 @@ static void delete_old(struct exchange_link *l)
 {
     struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DELETE);
     struct buf old = {0};
-    put_internal_name(&old, l, l->suffix == 'A' ? 'B' : 'A');
+    exchange_link_put_exchange_name(&old, l, l->suffix == 'A' ? 'B' : 'A');
     m.exchange_delete.exchange = buf_slice(&old);
     exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_BOUND);
     buf_close(&old);
@@ -195,8 +225,9 @@ void exchange_link_clean_up(struct exchange_link *l)
 static void on_found(struct exchange_link *l, unsigned what, bool there)
 {
     l->there[what] = there;
-    if (there) client_channel_close(exchange_link_upstream(l), (uint16_t)(CHANNEL_LOOK + what));
-    if (--l->looks == 0) after_look(l);
+    if (--l->looks) return;
+    if (l->step == STEP_NAME) exchange_link_naming_looked(l);
+    else after_look(l);
 }
 
 static void on_answer(struct exchange_link *l, enum bridge_side side, const struct client_event *e)
@@ -206,9 +237,10 @@ static void on_answer(struct exchange_link *l, enum bridge_side side, const stru
         bridge_ready(&l->bridge, side);
         break;
     case TOKEN_FOUND:
-    case TOKEN_FOUND_A:
-    case TOKEN_FOUND_B:
-        on_found(l, (unsigned)e->token - TOKEN_FOUND, true);
+        on_found(l, e->channel - (unsigned)CHANNEL_LOOK, true);
+        break;
+    case TOKEN_CLAIMED:
+        exchange_link_naming_claimed(l, 0);
         break;
     case TOKEN_DECLARED:
         l->step = STEP_WAIT_FOR_BINDINGS;
@@ -229,13 +261,21 @@ static void on_answer(struct exchange_link *l, enum bridge_side side, const stru
     }
 }
 
+/* Returns true if the refusal of a request on a spare channel is one of its expected results. */
+static bool take_refusal(struct exchange_link *l, unsigned which, uint16_t reply_code)
+{
+    if (l->step == STEP_CLAIM) return exchange_link_naming_claimed(l, reply_code);
+    /* Some brokers want a permission for a passive declare. A name that is forbidden cannot have been used. */
+    bool missing = reply_code == AMQP_NOT_FOUND || (l->step == STEP_NAME && reply_code == AMQP_ACCESS_REFUSED);
+    if (!l->looks || !missing) return false;
+    on_found(l, which, false);
+    return true;
+}
+
 static void on_channel_closed(struct exchange_link *l, enum bridge_side side, const struct client_event *e)
 {
-    unsigned what = e->channel - (unsigned)CHANNEL_LOOK;
-    if (side == BRIDGE_SOURCE && e->channel >= CHANNEL_LOOK && what < 3 && e->reply_code == AMQP_NOT_FOUND) {
-        on_found(l, what, false);
-        return;
-    }
+    unsigned which = e->channel - (unsigned)CHANNEL_LOOK;
+    if (side == BRIDGE_SOURCE && which < LOOK_CHANNELS && take_refusal(l, which, e->reply_code)) return;
     if (side == BRIDGE_SOURCE) exchange_link_refused(l, e);
     bridge_fail(&l->bridge, "%s: %.*s", side == BRIDGE_SOURCE ? "upstream" : "downstream", (int)e->text.size,
                 (const char *)e->text.data);

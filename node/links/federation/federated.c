@@ -29,7 +29,7 @@ static char *finish_text(json_t *o, const char *cluster_name, const char *upstre
     return text;
 }
 
-char *federated_exchange_text(const struct exchange *x, const char *cluster_name, const char *upstream,
+char *federated_exchange_text(const struct exchange *x, const struct cluster_identity *cluster, const char *upstream,
                               const json_t *value)
 {
     json_t *o = json_object();
@@ -40,7 +40,10 @@ char *federated_exchange_text(const struct exchange *x, const char *cluster_name
     json_object_set_new(o, "auto_delete", json_boolean(x->auto_delete));
     json_object_set_new(o, "internal", json_boolean(x->internal));
     set_bytes(o, "arguments", x->arguments);
-    return finish_text(o, cluster_name, upstream, value);
+    set_text(o, "cluster_id", slice_str(cluster->id));
+    set_text(o, "link_name", slice_str(*cluster->link_name ? cluster->link_name : cluster->name));
+    json_object_set_new(o, "had_upstreams", json_boolean(cluster->had_upstreams));
+    return finish_text(o, cluster->name, upstream, value);
 }
 
 char *federated_queue_text(const struct queue_record *q, const char *cluster_name, const char *upstream,
@@ -88,6 +91,9 @@ int federated_read(struct federated *f, const char *text, struct err *err)
         f->name = text_of(o, "name");
         f->type = text_of(o, "type");
         f->cluster_name = text_of(o, "cluster_name");
+        f->cluster_id = text_of(o, "cluster_id");
+        f->link_name = text_of(o, "link_name");
+        f->had_upstreams = json_is_true(json_object_get(o, "had_upstreams"));
         f->durable = json_is_true(json_object_get(o, "durable"));
         f->auto_delete = json_is_true(json_object_get(o, "auto_delete"));
         f->internal = json_is_true(json_object_get(o, "internal"));
@@ -106,6 +112,8 @@ void federated_close(struct federated *f)
     mem_free(f->name);
     mem_free(f->type);
     mem_free(f->cluster_name);
+    mem_free(f->cluster_id);
+    mem_free(f->link_name);
     buf_close(&f->arguments);
     *f = (struct federated){0};
 }
@@ -118,10 +126,11 @@ struct slice federated_upstream_name(const struct federated *f)
     return slice_str(other && *other ? other : f->name);
 }
 
-void federated_put_queue_name(struct buf *b, const struct federated *f, struct slice vhost)
+void federated_put_queue_name(struct buf *b, const struct federated *f, struct slice vhost, bool unique)
 {
     struct slice there = federated_upstream_name(f);
-    buf_printf(b, "federation: %.*s -> %s", (int)there.size, (const char *)there.data, f->cluster_name);
+    buf_printf(b, "federation: %.*s -> %s", (int)there.size, (const char *)there.data, f->link_name);
+    if (unique) buf_printf(b, "-%s", f->cluster_id);
     if (!slice_is(vhost, f->vhost)) buf_printf(b, ":%s:%s", f->vhost, f->name);
     else if (!slice_is(there, f->name)) buf_printf(b, ":%s", f->name);
 }

@@ -8,7 +8,7 @@
 
 struct finder {
     const struct topology *topology;
-    const char *cluster_name;
+    struct cluster_identity cluster;
     void (*found)(void *arg, const struct federation_link *link);
     void *arg;
     const struct exchange *exchange; /* at hand; else the queue */
@@ -47,11 +47,11 @@ static void on_upstream(void *arg, const char *upstream, const json_t *value)
         link.vhost = f->queue->vhost;
         link.name = f->queue->name;
         link.group = f->queue->group;
-        text = federated_queue_text(f->queue, f->cluster_name, upstream, value);
+        text = federated_queue_text(f->queue, f->cluster.name, upstream, value);
     } else {
         link.vhost = f->exchange->vhost;
         link.name = f->exchange->name;
-        text = federated_exchange_text(f->exchange, f->cluster_name, upstream, value);
+        text = federated_exchange_text(f->exchange, &f->cluster, upstream, value);
     }
     link.text = text;
     f->found(f->arg, &link);
@@ -83,8 +83,9 @@ static void find_queues(struct finder *f)
 void federation_find(const struct topology *t, const char *cluster_name,
                      void (*found)(void *arg, const struct federation_link *link), void *arg)
 {
-    struct finder f = {.topology = t, .cluster_name = cluster_name, .found = found, .arg = arg};
+    struct finder f = {.topology = t, .found = found, .arg = arg};
     if (!any_federation(t)) return;
+    cluster_identity_read(t, cluster_name, &f.cluster);
     find_exchanges(&f);
     find_queues(&f);
 }

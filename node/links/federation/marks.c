@@ -1,6 +1,7 @@
 #include "node/links/federation/marks.h"
 
 #include "node/links/bridge/headers.h"
+#include "router/federation.h"
 
 #define RECEIVED_FROM "x-received-from"
 #define BOUND_FROM "x-bound-from"
@@ -17,6 +18,7 @@ static void put_source(struct buf *b, const struct marks_source *from)
     put_text(b, "queue", from->queue);
     amqp_table_put_bool(b, "redelivered", from->redelivered);
     put_text(b, "cluster-name", from->cluster_name);
+    put_text(b, "cluster-id", from->cluster_id);
     amqp_table_put_string(b, "vhost", from->vhost);
 }
 
@@ -131,15 +133,14 @@ static int64_t hops_left(struct slice arguments, const struct marks_downstream *
 {
     struct slice items;
     struct amqp_value stop;
+    struct federation_site upstream = {d->upstream_cluster_name, d->upstream_cluster_id, d->upstream_vhost};
     int64_t hops = 0;
     if (!headers_array(arguments, BOUND_FROM, &items)) return d->max_hops;
     struct reader r = reader_of(items);
     for (bool first = true; amqp_array_next(&r, &stop); first = false) {
         if (stop.type != 'F') continue;
         if (first) amqp_table_find_integer(stop.bytes, "hops", &hops);
-        bool seen = d->upstream_cluster_name.size && same_text(stop.bytes, "cluster-name", d->upstream_cluster_name) &&
-                    same_text(stop.bytes, "vhost", d->upstream_vhost);
-        if (seen) return 0;
+        if (federation_mark_is_of(stop.bytes, &upstream)) return 0;
     }
     return hops - 1 < d->max_hops ? hops - 1 : d->max_hops;
 }
@@ -150,6 +151,7 @@ bool marks_put_binding(struct buf *b, struct slice arguments, const struct marks
     struct buf info = {0};
     if (hops <= 0) return false;
     amqp_table_put_string(&info, "cluster-name", d->cluster_name);
+    put_text(&info, "cluster-id", d->cluster_id);
     amqp_table_put_string(&info, "vhost", d->vhost);
     amqp_table_put_string(&info, "exchange", d->exchange);
     struct amqp_value value = {.type = 's', .integer = hops};

@@ -12,6 +12,7 @@ struct marks_source {
     struct slice exchange;     /* of an exchange link; else empty */
     struct slice queue;        /* of a queue link; else empty */
     struct slice cluster_name; /* empty: the upstream did not say */
+    struct slice cluster_id;   /* the same; only Warren has one */
     struct slice vhost;
     bool redelivered;
     bool trust_user_id;
@@ -30,6 +31,7 @@ struct marks_downstream {
     struct slice cluster_name, vhost, exchange; /* ours; the exchange with the suffix of its internal one */
     struct slice upstream_cluster_name, upstream_vhost;
     int64_t max_hops;
+    struct slice cluster_id, upstream_cluster_id; /* empty: not known */
 };
 /* Appends the binding's arguments with x-bound-from in front. False: it must not travel on. */
 bool marks_put_binding(struct buf *b, struct slice arguments, const struct marks_downstream *d);

@@ -1,9 +1,11 @@
 /* What the runner asks the shards: who is there, what should run, which bindings there are, which
  * queues want messages. */
+#include <stdlib.h>
+
 #include "base/map.h"
 #include "base/mem.h"
 #include "node/links/runner/runner_internal.h"
-#include "router/registry.h"
+#include "router/members.h"
 
 /* --- nodes and plan --- */
 
@@ -12,6 +14,7 @@ struct around {
     uint64_t nodes;
     uint32_t members;
     bool stopping;
+    bool founding; /* the feature level, and with it the identity, is about to be decided */
 };
 
 static void see_replicas(struct runner *r, struct shard *s)
@@ -30,6 +33,7 @@ static void see_around(struct shard *s, void *arg)
     struct runner *r = a->runner;
     const struct topology *t = broker_topology(shard_broker(s));
     a->stopping = shard_stopping(s);
+    a->founding = !topology_level(t);
     uint8_t members[64];
     a->members = shard_members(s, members);
     for (uint32_t i = 0; i < a->members; i++)
@@ -39,17 +43,48 @@ static void see_around(struct shard *s, void *arg)
     r->registry_version = registry_version(t);
     r->topology_version = topology_version(t);
     r->bindings_stale = true;
-    registry_cluster_name(t, r->settings->session.cluster_name, r->cluster_name);
+    cluster_identity_read(t, r->settings->session.cluster_name, &r->cluster);
     plan_close(&r->dynamic);
-    plan_read_topology(&r->dynamic, t, r->worker_host.cluster_name);
+    plan_read_topology(&r->dynamic, t, r->settings->session.cluster_name);
 }
 
-uint64_t look_around(struct runner *r)
+static bool lacks_link_name(const struct runner *r)
+{
+    if (!*r->cluster.id || *r->cluster.link_name) return false;
+    for (size_t i = 0; i < r->dynamic.count; i++)
+        if (r->dynamic.items[i].kind == PLAN_EXCHANGE_LINK) return true;
+    return false;
+}
+
+/* The queues at upstreams keep the cluster's present name, so that renaming the cluster strands no backlog. The first
+ * node's command takes effect, and the others are refused. */
+static void record_link_name(struct runner *r)
+{
+    struct node_change_result result;
+    json_t *name = json_string(*r->cluster.name ? r->cluster.name : r->cluster.id);
+    if (!name) name = json_string(r->cluster.id); /* it was cut within a character */
+    char *text = json_dumps(name, JSON_ENCODE_ANY);
+    struct topology_command c = internal_state_command(CLUSTER_LINK_NAME_ITEM, text);
+    node_change(r->node, &c, &result);
+    free(text);
+    json_decref(name);
+}
+
+static uint64_t usable_nodes(struct runner *r)
 {
     struct around a = {.runner = r};
     shard_call_any(node_shard(r->node, 0), see_around, &a);
     bool majority = (unsigned)__builtin_popcountll(a.nodes) > a.members / 2;
-    return majority && !a.stopping ? a.nodes : 0;
+    return majority && !a.stopping && !a.founding ? a.nodes : 0;
+}
+
+uint64_t look_around(struct runner *r)
+{
+    uint64_t nodes = usable_nodes(r);
+    if (!nodes || !lacks_link_name(r)) return nodes;
+    record_link_name(r);
+    nodes = usable_nodes(r);
+    return lacks_link_name(r) ? 0 : nodes;
 }
 
 /* --- bindings --- */

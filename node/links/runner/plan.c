@@ -58,6 +58,14 @@ bool plan_same(const struct plan_item *a, const struct plan_item *b)
            !strcmp(a->upstream, b->upstream);
 }
 
+uint64_t plan_item_hash(const struct plan_item *item)
+{
+    const char *const names[] = {item->vhost, item->name, item->upstream};
+    uint64_t hash = item->kind;
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) hash = hash_bytes(names[i], strlen(names[i]), hash);
+    return hash;
+}
+
 const char *plan_kind_word(const struct plan_item *item)
 {
     static const char *const words[] = {"shovel", "static-shovel", "exchange-federation", "queue-federation"};

@@ -31,6 +31,8 @@ void plan_add(struct plan *p, enum plan_kind kind, struct slice vhost, struct sl
 void plan_read_topology(struct plan *p, const struct topology *t, const char *cluster_name);
 /* The same kind and names; the text may differ. */
 bool plan_same(const struct plan_item *a, const struct plan_item *b);
+/* A hash of what plan_same() compares: the same on every node and after every restart. */
+uint64_t plan_item_hash(const struct plan_item *item);
 const char *plan_kind_word(const struct plan_item *item);
 /* The static shovels. ERR_INVALID: what is wrong with one; nothing was added. */
 int plan_read_config(struct plan *p, const struct config_pair *pairs, struct err *err);

@@ -304,10 +304,10 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
     r->node = node;
     r->settings = node_settings(node);
     r->replicas = mem_zalloc(r->settings->placement.group_count * sizeof *r->replicas);
-    snprintf(r->cluster_name, sizeof r->cluster_name, "%s", config->cluster_name);
     r->thread = loop_thread_open();
     r->worker_host = (struct worker_host){.loop = loop_thread_loop(r->thread),
-                                          .cluster_name = r->cluster_name,
+                                          .cluster_name = r->cluster.name,
+                                          .cluster_id = r->cluster.id,
                                           .self = r,
                                           .local = on_local,
                                           .note = on_note};

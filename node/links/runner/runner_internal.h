@@ -6,7 +6,7 @@
 
 #include "node/links/runner/runner.h"
 #include "node/links/runner/worker.h"
-#include "router/registry.h"
+#include "router/cluster_identity.h"
 
 /* A link that this node does not run yet, though it should: since when. */
 struct candidate {
@@ -19,7 +19,7 @@ struct runner {
     struct node *node;
     const struct node_settings *settings;
     struct worker_host worker_host;
-    char cluster_name[REGISTRY_CLUSTER_NAME_SIZE]; /* as of registry_version */
+    struct cluster_identity cluster; /* as of registry_version */
     struct loop_thread *thread;
     struct loop_timer *timer;
     struct plan fixed;   /* static shovels */

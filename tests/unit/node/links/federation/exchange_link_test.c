@@ -27,7 +27,7 @@ static void open_scene(struct scene *s, const char *upstream)
     struct exchange x = {
         .vhost = slice_str("/"), .name = slice_str("fed"), .type = slice_str("topic"), .durable = true};
     json_t *value = json_of(slice_str(upstream), &err);
-    char *text = federated_exchange_text(&x, "south", "up", value);
+    char *text = federated_exchange_text(&x, &(struct cluster_identity){.name = "south"}, "up", value);
     if (federated_read(&f, text, &err)) fail_msg("%s", err.text);
     free(text);
     json_decref(value);
