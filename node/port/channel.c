@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "node/port/publish.h"
+#include "node/queue/link_port.h"
 
 void connection_touched(struct broker_connection *c)
 {
@@ -31,6 +32,7 @@ struct port *channel_port(struct backend_channel *c, uint32_t group)
     p = c->ports[group] = port_open(c->connection->broker, group, PORT_OF_CHANNEL);
     p->channel = c;
     if (c->limit) command_limit_encode(port_write(p), c->limit);
+    if (c->link_id) command_link_encode(port_write(p), c->link_id, c->link_ordered);
     return p;
 }
 
@@ -294,6 +296,17 @@ static void backend_limit(void *self, struct backend_channel *c, uint32_t prefet
     }
 }
 
+static void backend_link(void *self, struct backend_channel *c, uint64_t id, bool ordered)
+{
+    if (c->link_id && !ordered) return;
+    c->link_id = id;
+    c->link_ordered = ordered;
+    for (uint32_t group = 1; group < broker_of(self)->params.group_count; group++) {
+        struct port *p = channel_port_or_null(c, group);
+        if (p) command_link_encode(port_write(p), id, ordered);
+    }
+}
+
 static void backend_attach(void *self, struct backend_channel *c, uint32_t group, const struct command_attach *attach)
 {
     (void)self;
@@ -439,6 +452,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .moves = backend_moves,
         .settle = backend_settle,
         .limit = backend_limit,
+        .link = backend_link,
         .attach = backend_attach,
         .detach = backend_detach,
         .get = backend_get,

@@ -284,11 +284,30 @@ void port_welcomed(struct port *p)
     }
 }
 
+/* Returns the index of the first refused number that is not below `number`. A link can have its whole window refused. */
+static size_t find_refused(const struct port *p, uint64_t number)
+{
+    size_t low = 0, high = p->refused_count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (p->refused[middle] < number) low = middle + 1;
+        else high = middle;
+    }
+    return low;
+}
+
 bool port_was_refused(const struct port *p, uint64_t number)
 {
-    for (size_t i = 0; i < p->refused_count; i++)
-        if (p->refused[i] == number) return true;
-    return false;
+    size_t at = find_refused(p, number);
+    return at < p->refused_count && p->refused[at] == number;
+}
+
+static void add_refused(struct port *p, uint64_t number)
+{
+    size_t at = find_refused(p, number);
+    p->refused = mem_grow(p->refused, &p->refused_capacity, p->refused_count + 1, sizeof *p->refused);
+    memmove(p->refused + at + 1, p->refused + at, (p->refused_count++ - at) * sizeof *p->refused);
+    p->refused[at] = number;
 }
 
 /* A refusal can arrive before the confirm of an earlier command, which the leader holds back for a half-message commit
@@ -378,8 +397,7 @@ void port_effect(struct port *p, const struct effect *e)
         return;
     case EFFECT_REFUSED:
         if (e->number <= p->applied || port_was_refused(p, e->number)) return;
-        p->refused = mem_grow(p->refused, &p->refused_capacity, p->refused_count + 1, sizeof *p->refused);
-        p->refused[p->refused_count++] = e->number;
+        add_refused(p, e->number);
         return;
     case EFFECT_DELIVER:
         port_deliver(p, e);

@@ -164,6 +164,8 @@ struct backend_channel {
     struct broker_connection *connection;
     uint16_t number;
     uint32_t limit;      /* basic.qos global */
+    uint64_t link_id;    /* of the shovel or federation link that uses it; 0: none */
+    bool link_ordered;
     struct port **ports; /* NULL, and per group NULL, until used */
     struct question *question;
     struct list ahead;   /* struct question: declares that the client does not wait for */

@@ -331,7 +331,12 @@ void machine_checkpoint(void *self, struct checkpoint *c)
     buf_put_le64(b, m->dead_number);
     port_table_encode(&m->ports, b);
     buf_put_varint(b, m->ports.ports.count);
-    LIST_FOR(&m->ports.order, link) encode_port(b, (struct machine_port *)LIST_ITEM(link, struct port_base, link), f);
+    LIST_FOR(&m->ports.order, link)
+    {
+        const struct machine_port *p = LIST_ITEM(link, struct machine_port, base.link);
+        encode_port(b, p, f);
+        if (m->accounting) link_port_encode(&p->link, b);
+    }
     buf_put_varint(b, m->queue_count);
     for (size_t i = 0; i < m->queue_count; i++) encode_queue(m, c, m->order[i]);
     checkpoint_encode_records(m, c, &m->dead);

@@ -330,6 +330,9 @@ void machine_command(void *machine, struct port_base *base, const struct command
     case COMMAND_CLAIM:
         claim(m, command);
         return;
+    case COMMAND_LINK:
+        link_port_apply(m, port, command);
+        return;
     case COMMAND_APPEND:
         log_append(m, port, command, chunk, effects);
         return;

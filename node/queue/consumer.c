@@ -77,6 +77,7 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
     if (c->unacked && q->groups) groups_look_anew(m, q);
     if (c->unacked) consumers_watch(m, q);
     queue_used(m, q);
+    if (port->link.id) link_port_take_over(m, port, q, effects);
     pump(m, q, effects);
 }
 

@@ -79,6 +79,7 @@ static void digest_port(struct buf *b, const struct machine_port *p)
     port_base_encode(&p->base, b);
     buf_put_le64(b, p->next_dseq);
     buf_put_le32(b, p->limit);
+    if (p->link.id) link_port_encode(&p->link, b);
     buf_put_le64(b, p->unacked);
     buf_put_le64(b, p->window_bytes);
     for (uint32_t i = 0; i < p->cancelled_count; i++) buf_put_le32(b, p->cancelled[i].consumer);

@@ -215,21 +215,42 @@ static void release_own_key(struct queue *q, struct machine_port *port, const st
     }
 }
 
+static void refuse(struct machine_port *port, const struct command *command, struct effects *effects)
+{
+    if (!port) return;
+    port_table_refuse(&port->base, command->number, effects);
+    port->link.refusing = port->link.ordered;
+}
+
+/* A link sends a refused message again, so a queue that took it now, or dead-lettered it, would get it twice. */
+static bool link_may_enqueue(struct queue_machine *m, const struct machine_port *port, const struct command_enqueue *c,
+                             uint32_t body)
+{
+    struct reader ids = reader_of(c->queue_ids);
+    if (port->link.refusing) return false;
+    for (uint32_t i = 0; i < c->queue_count; i++) {
+        struct queue *q = queue_find(m, reader_le64(&ids));
+        if (!q || is_closed(q, port) || !would_take(m, q, c, body, is_windowed(c, i))) return false;
+    }
+    return true;
+}
+
 void enqueue(struct queue_machine *m, struct machine_port *port, const struct command *command, struct part chunk,
              struct effects *effects)
 {
     struct command_enqueue c;
     struct content parsed;
     if (!command_enqueue_decode(command->payload, &c) || !content_decode(c.content, &parsed)) {
-        if (port) port_table_refuse(&port->base, command->number, effects); /* a confirm would be a lie */
+        refuse(port, command, effects); /* a confirm would be a lie */
         return;
     }
     struct stored content = content_in(chunk, &c, &parsed);
     if (!m->accounting) c.flags &= (uint8_t) ~(ENQUEUE_JUDGED | ENQUEUE_WITH_ACKS); /* as older replicas do */
     bool refused = false;
     if (command->payload.size <= SMALL_MESSAGE_MAX) m->small_bytes += command->payload.size;
-    if ((c.flags & ENQUEUE_WHOLE) && !all_would_take(m, &c, content.body)) {
-        if (port) port_table_refuse(&port->base, command->number, effects);
+    if (((c.flags & ENQUEUE_WHOLE) && !all_would_take(m, &c, content.body)) ||
+        (port && port->link.ordered && !link_may_enqueue(m, port, &c, content.body))) {
+        refuse(port, command, effects);
         return;
     }
     if (c.marks.half.verb) refused = !half_take(m, &c, &content, &parsed, effects);
@@ -240,7 +261,7 @@ void enqueue(struct queue_machine *m, struct machine_port *port, const struct co
         if (q && port && (c.flags & ENQUEUE_WITH_ACKS)) release_own_key(q, port, &c);
         refused |= !q || is_closed(q, port) || !put_or_refuse(m, q, &c, &content, is_windowed(&c, i), effects);
     }
-    if (refused && port) port_table_refuse(&port->base, command->number, effects);
+    if (refused) refuse(port, command, effects);
 }
 
 /* --- forwarded messages --- */

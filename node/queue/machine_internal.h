@@ -10,6 +10,7 @@
 #include "node/queue/dedup.h"
 #include "node/queue/groups.h"
 #include "node/queue/half.h"
+#include "node/queue/link_port.h"
 #include "node/queue/log.h"
 #include "node/queue/outbox.h"
 #include "node/queue/page.h"
@@ -113,6 +114,7 @@ struct machine_port {
     uint64_t window_bytes;
     struct cancelled *cancelled; /* oldest first */
     uint32_t cancelled_count;
+    struct link_port link;
     bool lost; /* its consumers go because their client or node was lost; set within one command only */
 };
 

@@ -97,6 +97,7 @@ static void restore_port(struct queue_machine *m, struct reader *r)
         uint32_t consumer = (uint32_t)reader_varint(r);
         consumer_keep_cancelled(p, (struct cancelled){consumer, reader_varint(r)});
     }
+    if (m->accounting) link_port_decode(&p->link, r);
 }
 
 /* --- queues --- */

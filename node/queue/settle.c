@@ -127,6 +127,10 @@ static void settle_item(struct queue_machine *m, struct machine_port *port, cons
     q->unacked--;
     q->unacked_bytes -= slot->content.body;
     uint64_t group = q->groups ? level_key(q->levels[item->level], item->number) : 0;
+    if (port->link.id && (outcome == SETTLE_REQUEUE || outcome == SETTLE_FAIL)) { /* This was no failed attempt. */
+        slot->redelivered = true;
+        outcome = SETTLE_UNSEEN;
+    }
     settle_message(m, q, item, slot, outcome, effects);
     if (group) groups_settled(m, q, group); /* after it is back in its place: nothing goes before it */
 }

@@ -7,6 +7,7 @@
 static uint64_t timeout_of(const struct consumer *c)
 {
     if (c->flags & ATTACH_NO_ACK) return 0;
+    if (c->port->link.id && !(c->flags & ATTACH_TIMEOUT_OWN)) return 0;
     if (!(c->flags & ATTACH_TIMEOUT_OWN) && c->queue->settings.consumer_timeout_ms >= 0)
         return (uint64_t)c->queue->settings.consumer_timeout_ms;
     return c->timeout_ms;

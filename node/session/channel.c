@@ -220,6 +220,12 @@ static void access_request(struct channel *ch)
     channel_send(ch, &ok);
 }
 
+static void mark_as_link(struct channel *ch, bool ordered)
+{
+    const struct amqp_session *s = ch->session;
+    if (s->offers_links && s->link_id) s->backend->link(s->backend->self, ch->backend, s->link_id, ordered);
+}
+
 static void confirm_select(struct channel *ch, bool no_wait)
 {
     if (ch->tx.selected) {
@@ -227,6 +233,7 @@ static void confirm_select(struct channel *ch, bool no_wait)
         return;
     }
     confirms_enable(&ch->publisher.confirms);
+    mark_as_link(ch, true);
     if (!no_wait) channel_send_empty(ch, AMQP_CONFIRM_SELECT_OK);
 }
 
@@ -276,12 +283,14 @@ static void dispatch(struct channel *ch, const struct amqp_method *m)
         channel_basic_qos(ch, m);
         break;
     case AMQP_BASIC_CONSUME:
+        mark_as_link(ch, false);
         channel_basic_consume(ch, m);
         break;
     case AMQP_BASIC_CANCEL:
         channel_basic_cancel(ch, m);
         break;
     case AMQP_BASIC_GET:
+        mark_as_link(ch, false);
         channel_basic_get(ch, m);
         break;
     case AMQP_BASIC_RECOVER:

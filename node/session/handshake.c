@@ -1,6 +1,7 @@
 /* Channel 0: from the start to the open connection, and its end. */
 #include "node/session/channel_internal.h"
 #include "router/cluster_identity.h"
+#include "router/members.h"
 
 static void tune_ok(struct amqp_session *s, const struct amqp_connection_tune *ok);
 static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_connection_open *open);
@@ -64,6 +65,8 @@ void session_handshake_send_start(struct amqp_session *s)
     size_t at = amqp_table_open_table(&table, "capabilities");
     for (size_t i = 0; i < sizeof capabilities / sizeof capabilities[0]; i++)
         amqp_table_put_bool(&table, capabilities[i], true);
+    s->offers_links = topology_level(s->backend->topology(s->backend->self)) >= LEVEL_OF_ACCOUNTING;
+    if (s->offers_links) amqp_table_put_bool(&table, AMQP_LINK_CAPABILITY, true);
     amqp_nested_close(&table, at);
     struct cluster_identity cluster;
     cluster_identity_read(s->backend->topology(s->backend->self), s->settings->cluster_name, &cluster);

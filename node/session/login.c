@@ -5,8 +5,10 @@ static void read_client_properties(struct amqp_session *s, struct slice properti
 {
     struct amqp_value capabilities;
     struct slice name;
+    int64_t link_id;
     buf_set(&s->client_properties, properties);
     if (amqp_table_find_string(properties, "connection_name", &name)) buf_set(&s->connection_name, name);
+    if (amqp_table_find_integer(properties, AMQP_LINK_ID, &link_id)) s->link_id = (uint64_t)link_id;
     if (!amqp_table_find(properties, "capabilities", &capabilities) || capabilities.type != 'F') return;
     amqp_table_find_bool(capabilities.bytes, "consumer_cancel_notify", &s->cancel_notify);
     amqp_table_find_bool(capabilities.bytes, "authentication_failure_close", &s->failure_close);

@@ -9,6 +9,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "node/amqp/frame.h"
+#include "node/amqp/link_extension.h"
 #include "node/message/table.h"
 #include "node/protocol/protocol.h"
 #include "node/rules/counts.h"
@@ -51,6 +52,8 @@ struct amqp_session {
     bool unread; /* it did, and was not read since: what the client sends is not heard, so it is not called silent */
     bool cancel_notify; /* the client's capabilities */
     bool hears_blocked;
+    bool offers_links; /* connection.start had AMQP_LINK_CAPABILITY */
+    uint64_t link_id;  /* the client's AMQP_LINK_ID; 0: it is no shovel or federation link */
     const char *blocked; /* why publishes wait; NULL: they do not */
     bool blocked_told;   /* connection.blocked was sent */
     bool failure_close;

@@ -4,8 +4,9 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "node/amqp/link_extension.h"
 
-enum { TOKEN_LOOKED = 1 << 30 /* none of the types' */ };
+enum { TOKEN_LOOKED = 1 << 30 /* none of the types' */, TOKEN_CONSUMING };
 
 /* A client's events arrive with its end, so that one callback serves both. */
 static void on_source(void *self, const struct client_event *e);
@@ -17,6 +18,7 @@ void bridge_init(struct bridge *l, const struct bridge_type *type, const struct 
     *l = (struct bridge){.host = host, .host_self = host_self, .type = type, .state = BRIDGE_WAITING, .now_ms = now_ms};
     l->since_ms = l->restart_at_ms = now_ms;
     l->wake_ms = UINT64_MAX;
+    l->identity = 1;
     relay_init(&l->relay, RELAY_ON_CONFIRM, now_ms);
 }
 
@@ -44,36 +46,33 @@ static void connect_end(struct bridge *l, enum bridge_side side)
         .channel_max = (uint16_t)uri->channel_max,
         .timeout_ms = (uint32_t)uri->timeout_ms,
         .name = l->name,
+        .link_id = l->identity,
     };
     end->ready = false;
     end->client = client_create(&settings, side == BRIDGE_SOURCE ? on_source : on_dest, l, l->now_ms);
     l->host->connect(l->host_self, side, end->client, uri);
 }
 
-/* What was on the way waits at the source again. */
-static void forget_way(struct bridge *l)
-{
-    uint64_t forwarded = l->relay.forwarded, settled = l->relay.settled, refused = l->relay.refused;
-    uint64_t dropped = l->relay.dropped;
-    l->waiting += relay_pending(&l->relay);
-    relay_close(&l->relay);
-    relay_init(&l->relay, l->ack_mode, l->now_ms);
-    l->relay.forwarded = forwarded;
-    l->relay.settled = settled;
-    l->relay.refused = refused;
-    l->relay.dropped = dropped;
-}
-
 static void start(struct bridge *l)
 {
-    forget_way(l); /* also takes the mode, at the first start */
+    l->relay.mode = l->ack_mode;
     l->look_at_ms = 0;
     l->failed = false;
-    l->wake_ms = UINT64_MAX; /* the type's wish was for the time that has ended */
+    if (!l->taking) l->wake_ms = UINT64_MAX; /* the type's wish was for the time that has ended */
     l->starts++;
     set_state(l, BRIDGE_STARTING);
     if (!l->ends[BRIDGE_SOURCE].client) connect_end(l, BRIDGE_SOURCE);
     connect_end(l, BRIDGE_DEST);
+}
+
+/* The held messages return to the source's queue. */
+static void forget_source(struct bridge *l)
+{
+    l->look_queue = (struct slice){0}; /* the type says it anew */
+    l->taking = false;
+    l->waiting += relay_pending(&l->relay);
+    subscription_close(&l->subscription);
+    relay_forget_source(&l->relay, l->source_counts_returns);
 }
 
 static void disconnect(struct bridge *l, enum bridge_side side)
@@ -85,13 +84,14 @@ static void disconnect(struct bridge *l, enum bridge_side side)
     l->host->disconnect(l->host_self, side);
     end->client = NULL;
     end->ready = false;
-    if (side == BRIDGE_SOURCE) l->look_queue = (struct slice){0}; /* the type says it anew */
+    if (side == BRIDGE_SOURCE) forget_source(l);
+    else relay_forget_dest(&l->relay);
 }
 
 static void disconnect_all(struct bridge *l)
 {
-    disconnect(l, BRIDGE_SOURCE);
     disconnect(l, BRIDGE_DEST);
+    disconnect(l, BRIDGE_SOURCE);
 }
 
 void bridge_close(struct bridge *l)
@@ -103,6 +103,7 @@ void bridge_close(struct bridge *l)
 void bridge_fail(struct bridge *l, const char *format, ...)
 {
     va_list arguments;
+    l->source_fine = false;
     if (l->failed || l->state == BRIDGE_FINISHED) return;
     l->failed = true;
     va_start(arguments, format);
@@ -146,7 +147,8 @@ static void on_event(struct bridge *l, enum bridge_side side, const struct clien
         bridge_fail(l, "%s: %s", side == BRIDGE_SOURCE ? "source" : "destination", reason_of(l, side));
         return;
     case CLIENT_EVENT_CONFIRMED:
-        if (side == BRIDGE_DEST) relay_confirmed(&l->relay, e->number, e->multiple, e->ok, l->now_ms);
+        /* A returned message is confirmed too, after the return has failed the link. */
+        if (side == BRIDGE_DEST && !l->failed) relay_confirmed(&l->relay, e->number, e->multiple, e->ok, l->now_ms);
         return;
     case CLIENT_EVENT_BLOCKED: /* bridge_turn() looks at it */
     case CLIENT_EVENT_UNBLOCKED:
@@ -155,6 +157,9 @@ static void on_event(struct bridge *l, enum bridge_side side, const struct clien
     default:
         if (e->kind == CLIENT_EVENT_ANSWERED && e->token == TOKEN_LOOKED)
             bridge_looked(l, e->method->queue_declare_ok.message_count);
+        else if (e->kind == CLIENT_EVENT_ANSWERED && e->token == TOKEN_CONSUMING)
+            subscription_started(&l->subscription, l->ends[side].client, BRIDGE_CHANNEL,
+                                 e->method->basic_consume_ok.consumer_tag);
         else if (side == BRIDGE_SOURCE && e->channel == BRIDGE_LOOK_CHANNEL) return; /* no look this time */
         else l->type->event(l, side, e);
     }
@@ -167,7 +172,10 @@ static void on_source(void *self, const struct client_event *e)
 
 static void on_dest(void *self, const struct client_event *e)
 {
-    on_event(self, BRIDGE_DEST, e);
+    struct bridge *l = self;
+    bool source_fine = !l->failed || l->source_fine;
+    on_event(l, BRIDGE_DEST, e);
+    l->source_fine = source_fine;
 }
 
 /* --- the lag --- */
@@ -213,19 +221,37 @@ uint64_t bridge_lag_messages(const struct bridge *l)
 
 /* --- the turn --- */
 
-/* The source is heard only while the destination takes what it says, and no faster than the rate allows. */
-static void steer(struct bridge *l)
+static bool source_must_wait(const struct bridge *l)
 {
-    struct client *source = l->ends[BRIDGE_SOURCE].client, *dest = l->ends[BRIDGE_DEST].client;
-    if (l->state != BRIDGE_RUNNING && l->state != BRIDGE_FLOW) return;
+    const struct client *dest = l->ends[BRIDGE_DEST].client;
+    return relay_is_full(&l->relay) || (l->rate && !l->rate_left) || (bridge_is_running(l) && client_is_full(dest));
+}
+
+/* The source is read only while the link has room for its messages, and no faster than the rate allows. */
+static void steer_source(struct bridge *l)
+{
+    struct client *source = l->ends[BRIDGE_SOURCE].client;
     if (l->rate && l->now_ms >= l->rate_at_ms + 1000) {
         l->rate_at_ms = l->now_ms;
         l->rate_left = l->rate;
     }
-    bool full = client_is_full(dest);
-    client_pause(source, full || (l->rate && !l->rate_left));
-    if (l->state == BRIDGE_FLOW && !full) l->relay.progress_ms = l->now_ms; /* it could not confirm meanwhile */
-    set_state(l, full ? BRIDGE_FLOW : BRIDGE_RUNNING);
+    relay_settle(&l->relay, source, BRIDGE_CHANNEL);
+    if (!relay_has_probe(&l->relay)) subscription_start(&l->subscription, source, BRIDGE_CHANNEL, TOKEN_CONSUMING);
+    client_pause(source, source_must_wait(l));
+}
+
+static void steer_dest(struct bridge *l)
+{
+    struct client *dest = l->ends[BRIDGE_DEST].client;
+    if (l->dest_was_full) l->relay.progress_ms = l->now_ms; /* it could not confirm meanwhile */
+    if (relay_stalled(&l->relay, l->now_ms)) {
+        bridge_fail(l, "destination: no confirm for %d s", RELAY_STALL_MS / 1000);
+        l->source_fine = true;
+        return;
+    }
+    relay_send(&l->relay, dest, BRIDGE_CHANNEL, l->now_ms);
+    l->dest_was_full = client_is_full(dest);
+    set_state(l, l->dest_was_full || relay_is_refused(&l->relay) ? BRIDGE_FLOW : BRIDGE_RUNNING);
 }
 
 static bool has_closed(const struct bridge *l, enum bridge_side side)
@@ -234,23 +260,25 @@ static bool has_closed(const struct bridge *l, enum bridge_side side)
     return c && client_state(c) == CLIENT_CLOSED;
 }
 
-/* The destination is down, and nothing was taken from the source yet: it stays, and says what waits there. */
+/* Closing the source returns the held messages. That is best where it costs nothing, since other consumers can then
+ * have them. Elsewhere a destination that fails again and again would use up their delivery limit. */
 static bool source_stays(const struct bridge *l)
 {
-    return l->state == BRIDGE_STARTING && l->reconnect_ms != BRIDGE_NEVER && has_closed(l, BRIDGE_DEST) &&
-           !has_closed(l, BRIDGE_SOURCE);
+    if (!l->source_fine || l->reconnect_ms == BRIDGE_NEVER || !l->ends[BRIDGE_SOURCE].client) return false;
+    if (l->taking) return l->source_counts_returns && l->ack_mode == RELAY_ON_CONFIRM;
+    return has_closed(l, BRIDGE_DEST);
 }
 
 static void begin_wait(struct bridge *l)
 {
     bool stays = source_stays(l);
+    if (l->source_fine && l->relay.in_flight) relay_failed(&l->relay);
     for (int side = 0; side < BRIDGE_SIDES; side++) /* only the end that failed moves on: all pairs are tried in time */
         if (has_closed(l, (enum bridge_side)side)) l->ends[side].uri_at++;
     disconnect(l, BRIDGE_DEST);
     if (!stays) disconnect(l, BRIDGE_SOURCE);
-    forget_way(l);
     l->failed = false;
-    l->wake_ms = UINT64_MAX;
+    if (!l->taking) l->wake_ms = UINT64_MAX;
     if (l->reconnect_ms == BRIDGE_NEVER) {
         set_state(l, BRIDGE_FINISHED);
         return;
@@ -262,84 +290,106 @@ static void begin_wait(struct bridge *l)
 void bridge_turn(struct bridge *l, uint64_t now_ms)
 {
     l->now_ms = now_ms;
-    if (l->state <= BRIDGE_FLOW && !l->failed) {
-        for (int side = 0; side < BRIDGE_SIDES; side++) client_tick(l->ends[side].client, now_ms);
-        if (l->state != BRIDGE_STARTING && !l->failed)
-            relay_settle(&l->relay, l->ends[BRIDGE_SOURCE].client, BRIDGE_CHANNEL, now_ms);
-        if (relay_stalled(&l->relay, now_ms) && l->state == BRIDGE_RUNNING)
-            bridge_fail(l, "destination: no confirm for %d s", RELAY_STALL_MS / 1000);
-        if (l->state == BRIDGE_STARTING && now_ms >= l->since_ms + BRIDGE_SETUP_MS)
-            bridge_fail(l, "setting up did not end within %d s", BRIDGE_SETUP_MS / 1000);
-        if (!l->failed) steer(l);
-    } else if (l->state == BRIDGE_WAITING && l->ends[BRIDGE_SOURCE].client) {
-        client_tick(l->ends[BRIDGE_SOURCE].client, now_ms);
-    }
+    for (int side = 0; side < BRIDGE_SIDES; side++)
+        if (l->ends[side].client) client_tick(l->ends[side].client, now_ms);
+    if (l->state == BRIDGE_STARTING && now_ms >= l->since_ms + BRIDGE_SETUP_MS)
+        bridge_fail(l, "setting up did not end within %d s", BRIDGE_SETUP_MS / 1000);
+    if (bridge_is_running(l)) steer_dest(l);
+    if (bridge_may_forward(l)) steer_source(l);
     look(l);
     if (l->state == BRIDGE_FINISHED) disconnect_all(l);
     else if (l->failed) begin_wait(l);
     if (l->state == BRIDGE_WAITING && now_ms >= l->restart_at_ms) {
-        if (!l->restart_at_ms) disconnect_all(l); /* a person wants it all anew */
-        l->restart_at_ms = now_ms;                /* not 0: only a person's wish makes it that */
+        if (!l->restart_at_ms) { /* a person wants it all anew */
+            disconnect_all(l);
+            relay_forget_source(&l->relay, false);
+        }
+        l->restart_at_ms = now_ms; /* not 0: only a person's wish makes it that */
         start(l);
     }
     lag_running(&l->lag, l->state == BRIDGE_RUNNING || l->state == BRIDGE_FLOW, now_ms);
 }
 
-static uint64_t waiting_deadline_ms(const struct bridge *l)
+static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
 {
-    const struct client *source = l->ends[BRIDGE_SOURCE].client;
-    uint64_t at = l->wake_ms < l->restart_at_ms ? l->wake_ms : l->restart_at_ms;
-    if (source && client_deadline_ms(source) < at) at = client_deadline_ms(source);
-    return looks(l) && l->look_at_ms < at ? l->look_at_ms : at;
+    return a_ms < b_ms ? a_ms : b_ms;
 }
 
 uint64_t bridge_deadline_ms(const struct bridge *l)
 {
-    uint64_t at = UINT64_MAX;
     if (l->failed) return l->now_ms;
-    if (l->state == BRIDGE_FINISHED) return at;
-    if (l->state == BRIDGE_WAITING) return waiting_deadline_ms(l);
-    for (int side = 0; side < BRIDGE_SIDES; side++) {
-        uint64_t end_at = client_deadline_ms(l->ends[side].client);
-        if (end_at < at) at = end_at;
-    }
-    if (l->rate && !l->rate_left && l->rate_at_ms + 1000 < at) at = l->rate_at_ms + 1000;
-    uint64_t relay_at = relay_deadline_ms(&l->relay);
-    if (l->state == BRIDGE_FLOW && relay_at <= l->now_ms) relay_at = UINT64_MAX; /* it cannot confirm now */
-    if (l->wake_ms < at) at = l->wake_ms;
-    if (looks(l) && l->look_at_ms < at) at = l->look_at_ms;
-    if (l->state == BRIDGE_STARTING && l->since_ms + BRIDGE_SETUP_MS < at) at = l->since_ms + BRIDGE_SETUP_MS;
-    return relay_at < at ? relay_at : at;
+    if (l->state == BRIDGE_FINISHED) return UINT64_MAX;
+    uint64_t at = l->wake_ms;
+    for (int side = 0; side < BRIDGE_SIDES; side++)
+        if (l->ends[side].client) at = earlier(at, client_deadline_ms(l->ends[side].client));
+    if (looks(l)) at = earlier(at, l->look_at_ms);
+    if (l->taking && l->rate && !l->rate_left) at = earlier(at, l->rate_at_ms + 1000);
+    if (l->state == BRIDGE_WAITING) return earlier(at, l->restart_at_ms);
+    if (l->state == BRIDGE_STARTING) return earlier(at, l->since_ms + BRIDGE_SETUP_MS);
+    return earlier(at, relay_deadline_ms(&l->relay));
 }
 
 /* --- for the types --- */
 
+static enum relay_order order_of(const struct client *dest)
+{
+    if (client_server_can(dest, AMQP_LINK_CAPABILITY)) return RELAY_ORDERED;
+    return client_server_is_warren(dest) ? RELAY_UNORDERED_WITH_SEQUENCES : RELAY_UNORDERED;
+}
+
 void bridge_ready(struct bridge *l, enum bridge_side side)
 {
-    if (l->failed || (l->state != BRIDGE_STARTING && l->state != BRIDGE_WAITING)) return;
+    /* A source that outlives a failure of the destination does not say a second time that it is ready. */
+    if (l->state != BRIDGE_STARTING && l->state != BRIDGE_WAITING) return;
     l->ends[side].ready = true;
-    if (l->state == BRIDGE_WAITING || !l->ends[BRIDGE_SOURCE].ready || !l->ends[BRIDGE_DEST].ready) return;
-    l->relay.progress_ms = l->now_ms;
+    if (l->failed || l->state == BRIDGE_WAITING || !l->ends[BRIDGE_SOURCE].ready || !l->ends[BRIDGE_DEST].ready) return;
+    l->relay.order = (uint8_t)order_of(l->ends[BRIDGE_DEST].client);
     set_state(l, BRIDGE_RUNNING);
+    if (l->taking) return;
+    l->taking = true;
+    l->source_counts_returns = !client_server_can(l->ends[BRIDGE_SOURCE].client, AMQP_LINK_CAPABILITY);
     l->rate_at_ms = l->now_ms;
     l->rate_left = l->rate;
     l->type->running(l);
 }
 
-bool bridge_may_forward(const struct bridge *l)
+bool bridge_is_running(const struct bridge *l)
 {
     return !l->failed && (l->state == BRIDGE_RUNNING || l->state == BRIDGE_FLOW);
+}
+
+bool bridge_may_forward(const struct bridge *l)
+{
+    if (!l->taking || l->state == BRIDGE_FINISHED) return false;
+    return !l->failed || (l->source_fine && l->ack_mode == RELAY_ON_CONFIRM);
+}
+
+void bridge_consume(struct bridge *l, const struct bridge_consumer *consumer)
+{
+    CHECK(l->taking);
+    subscription_want(&l->subscription, consumer, l->ack_mode == RELAY_NO_ACK);
+}
+
+void bridge_cancel(struct bridge *l)
+{
+    CHECK(l->taking);
+    subscription_cancel(&l->subscription, l->ends[BRIDGE_SOURCE].client, BRIDGE_CHANNEL);
 }
 
 void bridge_forward(struct bridge *l, uint64_t delivery_tag, const struct amqp_method *publish, struct slice properties,
                     struct slice body)
 {
-    struct client *dest = l->ends[BRIDGE_DEST].client, *source = l->ends[BRIDGE_SOURCE].client;
-    uint64_t number = client_publish(dest, BRIDGE_CHANNEL, publish, properties, body);
-    if (l->ack_mode == RELAY_ON_CONFIRM && !number) return; /* the channel is gone; its event is on the way */
-    relay_published(&l->relay, delivery_tag, number, l->now_ms);
-    if (l->rate && l->rate_left) l->rate_left--;
-    if (client_is_full(dest) || (l->rate && !l->rate_left)) client_pause(source, true);
+    struct client *dest = l->ends[BRIDGE_DEST].client;
+    CHECK(bridge_may_forward(l));
+    if (l->ack_mode == RELAY_ON_CONFIRM) {
+        relay_hold(&l->relay, delivery_tag, held_message_create(&publish->basic_publish, properties, body));
+        if (bridge_is_running(l)) relay_send(&l->relay, dest, BRIDGE_CHANNEL, l->now_ms);
+    } else {
+        client_publish(dest, BRIDGE_CHANNEL, publish, properties, body);
+        relay_published(&l->relay, delivery_tag);
+    }
+    if (l->rate_left) l->rate_left--;
+    if (source_must_wait(l)) client_pause(l->ends[BRIDGE_SOURCE].client, true);
 }
 
 void bridge_drop(struct bridge *l, uint64_t delivery_tag)

@@ -7,7 +7,8 @@
  *        |                v
  *        +--- delay --- WAITING          any --> FINISHED (there is nothing more to do)
  *
- * While only the destination is down the source stays connected, so that it is known what waits there.
+ * While only the destination is down, the source stays connected so that its backlog is known. If the source counts
+ * returned messages towards a delivery limit, the link also keeps its consumer and the messages that it holds.
  *
  * Sans I/O: the host makes connections and moves bytes between them and the clients. After every input, tick or wish it
  * calls bridge_turn(), the only place where clients come and go.
@@ -18,6 +19,7 @@
 
 #include "node/links/bridge/lag.h"
 #include "node/links/bridge/relay.h"
+#include "node/links/bridge/subscription.h"
 #include "node/links/client/client.h"
 
 enum bridge_side { BRIDGE_SOURCE, BRIDGE_DEST };
@@ -47,7 +49,7 @@ struct bridge_type {
     void (*event)(struct bridge *l, enum bridge_side side, const struct client_event *e);
     /* May be NULL. A connection is lost, or was closed by its server: a look at the reason before the bridge fails. */
     void (*closed)(struct bridge *b, enum bridge_side side, const struct client_event *e);
-    void (*running)(struct bridge *l); /* both ends are ready: consume */
+    void (*running)(struct bridge *l); /* Both ends are ready: consume. Once for each connection to the source. */
 };
 
 struct bridge_end {
@@ -62,11 +64,17 @@ struct bridge {
     void *host_self;
     const struct bridge_type *type;
     const char *name; /* of the connections, borrowed */
+    uint64_t identity; /* The same wherever this link runs, and no other link's (node/amqp/link_extension.h). */
     struct bridge_end ends[BRIDGE_SIDES];
     struct relay relay;
+    struct subscription subscription;
     uint8_t state;    /* enum bridge_state */
     uint8_t ack_mode; /* enum relay_ack_mode */
-    bool failed;
+    bool failed;      /* The next turn disconnects. */
+    bool source_fine; /* Only the destination has failed. */
+    bool taking;      /* The type may consume from the present connection to the source. */
+    bool dest_was_full; /* in the last turn */
+    bool source_counts_returns; /* towards its delivery limit */
     uint64_t reconnect_ms; /* BRIDGE_NEVER: fail for good */
     uint64_t now_ms, restart_at_ms, since_ms;
     uint64_t rate; /* messages a second; 0: as fast as they come */
@@ -94,7 +102,13 @@ void bridge_restart(struct bridge *l, const char *why); /* asked by a person: at
 void bridge_ready(struct bridge *l, enum bridge_side side);
 void bridge_fail(struct bridge *l, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void bridge_finish(struct bridge *l, const char *why);
-bool bridge_may_forward(const struct bridge *l); /* false: messages that arrive now go back when the link closes */
+bool bridge_is_running(const struct bridge *l); /* Both ends are set up. */
+/* Starts the link's consumer, or cancels it. Call these only while bridge_may_forward(). */
+void bridge_consume(struct bridge *l, const struct bridge_consumer *consumer);
+void bridge_cancel(struct bridge *l);
+/* True: pass every delivery to bridge_forward() or bridge_drop(), because one ack covers all earlier deliveries. That
+ * can hold while the destination is down. False: ignore deliveries; they return to the source when the link closes. */
+bool bridge_may_forward(const struct bridge *l);
 /* So many messages wait at the source, besides those on the way. */
 void bridge_looked(struct bridge *l, uint64_t waiting);
 /* Publishes to the destination and keeps book. */

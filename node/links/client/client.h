@@ -31,6 +31,7 @@ struct client_settings { /* strings are copied */
     uint16_t channel_max;
     uint32_t timeout_ms; /* for the handshake */
     const char *name;    /* connection_name */
+    uint64_t link_id;    /* node/amqp/link_extension.h; 0: the client is no link */
 };
 
 enum client_state {
@@ -95,6 +96,7 @@ enum client_state client_state(const struct client *c);
 const char *client_reason(const struct client *c);             /* why it closed; "" before */
 struct slice client_server_properties(const struct client *c); /* a field table; empty before connection.start */
 bool client_server_can(const struct client *c, const char *capability);
+bool client_server_is_warren(const struct client *c);
 
 /* --- channels: numbers from 1, chosen by the caller; CHECKed to be free, within client_channel_max() --- */
 uint16_t client_channel_max(const struct client *c);

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/ring.h"
 #include "node/amqp/frame.h"
+#include "node/amqp/link_extension.h"
 #include "node/links/client/client.h"
 #include "node/message/table.h"
 
@@ -45,6 +46,7 @@ struct client {
     void *self;
     char *user, *password, *name;
     struct buf vhost;
+    uint64_t link_id;
     unsigned mechanisms;
     int heartbeat_wanted_s;
     uint16_t channel_max;

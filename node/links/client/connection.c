@@ -15,6 +15,7 @@ struct client *client_create(const struct client_settings *s, client_event_cb ev
     c->password = mem_strdup(s->password);
     buf_put_slice(&c->vhost, s->vhost);
     c->name = mem_strdup(s->name ? s->name : "");
+    c->link_id = s->link_id;
     c->mechanisms = s->mechanisms;
     c->heartbeat_wanted_s = s->heartbeat_s;
     c->channel_max = s->channel_max;
@@ -305,6 +306,15 @@ bool client_server_can(const struct client *c, const char *capability)
     bool can = false;
     if (!amqp_table_find(buf_slice(&c->server_properties), "capabilities", &capabilities)) return false;
     return capabilities.type == 'F' && amqp_table_find_bool(capabilities.bytes, capability, &can) && can;
+}
+
+/* `product` can be configured, so it does not tell. */
+bool client_server_is_warren(const struct client *c)
+{
+    static const char name[] = "Warren";
+    struct slice text;
+    return amqp_table_find_string(buf_slice(&c->server_properties), "information", &text) &&
+           text.size >= sizeof name - 1 && !memcmp(text.data, name, sizeof name - 1);
 }
 
 uint64_t client_patience_ms(const struct client *c)

@@ -46,6 +46,7 @@ static void put_properties(struct buf *b, const struct client *c)
     amqp_table_put_string(b, "platform", slice_str("C"));
     amqp_table_put_string(b, "information", slice_str("Warren's links between clusters"));
     amqp_table_put_string(b, "connection_name", slice_str(c->name));
+    if (c->link_id) amqp_table_put_integer(b, AMQP_LINK_ID, (int64_t)c->link_id);
     size_t at = amqp_table_open_table(b, "capabilities");
     for (size_t i = 0; i < sizeof capabilities / sizeof capabilities[0]; i++)
         amqp_table_put_bool(b, capabilities[i], true);

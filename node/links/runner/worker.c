@@ -178,6 +178,14 @@ static char *owner_of(const struct plan_item *item, bool federation)
     return copy;
 }
 
+/* A cluster has no ID below feature level 5. The start time stands in for it then, so that a link cannot be mistaken for
+ * another cluster's link of the same name. */
+static uint64_t identity_of(const struct plan_item *item, const struct worker_host *host)
+{
+    uint64_t seed = *host->cluster_id ? hash_slice(slice_str(host->cluster_id)) : hash_u64(wall_ms());
+    return hash_u64(seed ^ plan_item_hash(item)) | 1;
+}
+
 static void on_timer(void *self)
 {
     turn(self);
@@ -195,6 +203,7 @@ struct worker *worker_open(const struct plan_item *item, const struct worker_hos
         mem_free(w);
         return NULL;
     }
+    w->bridge->identity = identity_of(item, host);
     w->owner = owner_of(item, federation);
     w->state_noted = BRIDGE_WAITING;
     w->since_wall_s = wall_ms() / 1000;
@@ -307,7 +316,7 @@ static void shovel_status(json_t *o, const struct worker *w)
     set_text(o, "type", is_static ? "static" : "dynamic");
     set_text(o, "state", l->state == BRIDGE_FLOW ? "running" : bridge_state_name(l));
     set_text(o, "blocked_status", l->state == BRIDGE_FLOW ? "flow" : "running");
-    if (!bridge_may_forward(l) && l->reason[0]) set_text(o, "reason", l->reason); /* also while it is tried anew */
+    if (!bridge_is_running(l) && l->reason[0]) set_text(o, "reason", l->reason); /* also while it is tried anew */
     set_uri(o, "src_uri", bridge_uri(l, BRIDGE_SOURCE));
     set_uri(o, "dest_uri", bridge_uri(l, BRIDGE_DEST));
     set_text(o, "src_protocol", "amqp091");

@@ -273,22 +273,21 @@ static void finish_if_done(struct shovel *s)
 static void running(struct bridge *l)
 {
     struct shovel *s = of(l);
-    struct amqp_method m = amqp_method_of(AMQP_BASIC_CONSUME);
+    const struct shovel_definition *d = &s->definition;
     make_forward_info(s);
     /* What was forwarded and not settled before a failure comes again. */
     s->remaining = s->remaining_settled;
     s->settled_before = l->relay.settled;
     finish_if_done(s);
     if (l->state == BRIDGE_FINISHED) return;
-    m.basic_consume.queue = source_queue(s);
-    m.basic_consume.consumer_tag = slice_str(s->definition.src_consumer_name ? s->definition.src_consumer_name : "");
-    m.basic_consume.no_ack = l->ack_mode == RELAY_NO_ACK;
     struct buf arguments = {0};
     buf_put_slice(&arguments, buf_slice(&s->definition.src_consumer_args));
     struct amqp_value yes = {.type = 't', .boolean = true};
     if (s->definition.add_deduplication) amqp_table_put_value(&arguments, slice_str("x-message-identity"), &yes);
-    m.basic_consume.arguments = buf_slice(&arguments);
-    send(s, BRIDGE_SOURCE, BRIDGE_CHANNEL, &m, TOKEN_NONE);
+    bridge_consume(l, &(struct bridge_consumer){.queue = source_queue(s),
+                                                .tag = slice_str(d->src_consumer_name ? d->src_consumer_name : ""),
+                                                .arguments = buf_slice(&arguments),
+                                                .prefetch = (uint16_t)d->prefetch});
     buf_close(&arguments);
 }
 
@@ -343,11 +342,10 @@ void shovel_turn(struct shovel *s, uint64_t now_ms)
 {
     struct bridge *l = &s->bridge;
     bridge_turn(l, now_ms);
-    if (l->state == BRIDGE_RUNNING || l->state == BRIDGE_FLOW) {
-        uint64_t settled = l->relay.settled - s->settled_before;
-        s->settled_before = l->relay.settled;
-        if (s->remaining_settled != UINT64_MAX)
-            s->remaining_settled -= settled < s->remaining_settled ? settled : s->remaining_settled;
+    uint64_t settled = l->relay.settled - s->settled_before;
+    s->settled_before = l->relay.settled;
+    if (settled && s->remaining_settled != UINT64_MAX) {
+        s->remaining_settled -= settled < s->remaining_settled ? settled : s->remaining_settled;
         finish_if_done(s);
     }
     uint64_t duration_ms = (uint64_t)s->definition.delete_after_duration_s * 1000;

@@ -188,6 +188,12 @@ static inline void fake_limit(void *self, struct backend_channel *c, uint32_t pr
     harness_log(self, "limit %u", prefetch);
 }
 
+static inline void fake_link(void *self, struct backend_channel *c, uint64_t id, bool ordered)
+{
+    (void)c;
+    harness_log(self, "link %llu%s", (unsigned long long)id, ordered ? " ordered" : "");
+}
+
 static inline void fake_attach(void *self, struct backend_channel *c, uint32_t group,
                                const struct command_attach *attach)
 {
@@ -349,6 +355,7 @@ static inline void harness_init(struct harness *h, bool loopback)
         .publish = fake_publish,
         .settle = fake_settle,
         .limit = fake_limit,
+        .link = fake_link,
         .attach = fake_attach,
         .detach = fake_detach,
         .get = fake_get,

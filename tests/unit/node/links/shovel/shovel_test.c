@@ -4,44 +4,7 @@
 
 #include <cmocka.h>
 
-#include "node/links/shovel/shovel.h"
-#include "tests/unit/node/links/bridge/two_brokers.h"
-
-#define URIS "\"src-uri\":[\"amqp://one\",\"amqp://two\"],\"dest-uri\":\"amqp://there\""
-#define SIMPLE "{" URIS ",\"src-queue\":\"in\",\"dest-queue\":\"out\"}"
-
-struct scene {
-    struct two_brokers two;
-    struct shovel *shovel;
-    struct bridge *bridge;
-};
-
-static void turn(void *self, uint64_t now_ms)
-{
-    shovel_turn(self, now_ms);
-}
-
-static void open_scene(struct scene *s, const char *definition)
-{
-    struct shovel_definition d;
-    struct err err;
-    json_error_t where;
-    json_t *json = json_loads(definition, 0, &where);
-    if (!json || shovel_definition_read(&d, "s1", json, &err)) fail_msg("%s: %s", definition, err.text);
-    json_decref(json);
-    two_init(&s->two);
-    struct shovel_identity identity = {.name = "s1", .vhost = "/", .cluster_name = "home"};
-    s->shovel = shovel_create(&d, &identity, &two_host, &s->two, s->two.now_ms, 1700000000000);
-    s->bridge = s->two.bridge = shovel_bridge(s->shovel);
-    s->two.turn = turn;
-    s->two.turn_self = s->shovel;
-}
-
-static void close_scene(struct scene *s)
-{
-    shovel_destroy(s->shovel);
-    two_close(&s->two);
-}
+#include "tests/unit/node/links/shovel/scene.h"
 
 static void missing_queues_are_declared_and_messages_move(void **state)
 {
@@ -83,6 +46,7 @@ static void a_broken_end_is_tried_again_after_the_delay(void **state)
     (void)state;
     struct scene s;
     open_scene(&s, SIMPLE);
+    upgrade(&s, BRIDGE_SOURCE);
     two_pump(&s.two);
     two_cut(&s.two, BRIDGE_DEST);
     assert_string_equal(bridge_state_name(s.bridge), "terminated");
@@ -103,6 +67,7 @@ static void a_source_without_a_destination_says_what_waits(void **state)
     open_scene(&s, "{\"src-uri\":\"amqp://a?heartbeat=0\",\"dest-uri\":\"amqp://b?heartbeat=0\",\"src-queue\":\"in\","
                    "\"dest-queue\":\"out\",\"reconnect-delay\":20}");
     harness_queue(&s.two.brokers[BRIDGE_SOURCE], "in");
+    upgrade(&s, BRIDGE_SOURCE);
     two_pump(&s.two);
     s.two.brokers[BRIDGE_DEST].confirm_now = false;
     two_deliver(&s.two, "on the way");
@@ -311,6 +276,7 @@ static void queue_length_counts_across_a_failure(void **state)
     open_scene(&s, "{" URIS ",\"src-queue\":\"in\",\"dest-queue\":\"out\",\"delete-after\":\"queue-length\"}");
     harness_queue(&s.two.brokers[BRIDGE_SOURCE], "in");
     s.two.brokers[BRIDGE_SOURCE].ready = 3;
+    upgrade(&s, BRIDGE_SOURCE);
     two_pump(&s.two);
     assert_int_equal(shovel_remaining(s.shovel), 3);
     two_deliver(&s.two, "1");
