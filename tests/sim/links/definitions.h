@@ -12,7 +12,7 @@ void definitions_declare(struct application *a);
 
 /* What an operator has changed in a link. */
 struct link_changes {
-    bool is_paused;
+    bool is_paused, is_removed;
     unsigned edits; /* each changes its prefetch count */
 };
 

@@ -61,6 +61,10 @@ static bool applies_to(const struct run *r, enum link_fault fault, const struct 
     switch (fault) {
     case LINK_PAUSE:
         return edge->kind == EDGE_SHOVEL && !may_have_ended(r, edge);
+    case LINK_REMOVAL:
+        if (place_is_exchange(&r->scenario.places[edge->from]))
+            return !edge->is_in_set && may_recreate(&r->scenario, edge);
+        return !edge->delete_after;
     case LINK_EDIT:
         return edge->kind != EDGE_BINDING && !edge->delete_after;
     case LINK_BINDING_CHANGE:
@@ -92,6 +96,7 @@ static void change_link(struct run *r, enum link_fault fault)
     struct site *site = &r->sites[is_at_source ? s->places[edge->from].site : edge->site];
     site_trace(site, "fault: %s of edge %u", scenario_fault_name(fault), index);
     if (fault == LINK_PAUSE) site_operator_pause(site->operator, index, run_soon_ms(r, 1500));
+    else if (fault == LINK_REMOVAL) site_operator_remove(site->operator, index, run_soon_ms(r, 1000));
     else if (fault == LINK_EDIT) site_operator_edit(site->operator, index);
     else if (fault == LINK_BINDING_CHANGE) site_operator_change_binding(site->operator, index);
     else if (fault == LINK_EXCHANGE_RECREATED) site_operator_recreate(site->operator, edge->from);

@@ -101,7 +101,9 @@ struct way {
     bool exists;
     bool leaves_exchange; /* by a link */
     bool forks;           /* an exchange passes the message to several queues */
-    bool is_shared;       /* a queue has both a link and a consumer, or is federated in both directions */
+    bool has_keys;        /* the first link adds deduplication keys, which later links keep */
+
+    bool is_shared; /* a queue has both a link and a consumer, or is federated in both directions */
 };
 
 static struct way find_way(const struct model *m, struct position at, int goal)
@@ -116,6 +118,7 @@ static struct way find_way(const struct model *m, struct position at, int goal)
         if (!rest.exists) continue;
         way.exists = true;
         way.leaves_exchange |= rest.leaves_exchange || (place_is_exchange(p) && r->kind != EDGE_BINDING);
+        way.has_keys |= r->kind == EDGE_BINDING ? rest.has_keys : r->adds_keys;
         way.forks |= rest.forks;
         way.is_shared |= rest.is_shared;
     }
@@ -169,6 +172,15 @@ const struct tracked *model_first_missing(const struct model *m)
     return NULL;
 }
 
+void model_forgive(struct model *m, unsigned source, bool even_confirmed)
+{
+    for (size_t i = 0; i < m->message_count; i++) {
+        struct tracked *message = m->messages[i];
+        if (message->source != source) continue;
+        if (!message->confirmed_ms || (even_confirmed && !model_has_arrived(m, message))) message->is_owed = false;
+    }
+}
+
 /* --- the judgement --- */
 
 __attribute__((format(printf, 3, 4))) static bool report(struct model *m, const struct tracked *subject,
@@ -194,7 +206,7 @@ static bool check_receipts(struct model *m, const struct tracked *message, struc
                           site_letter(p->site), p->name);
         if (r == first_receipt(message, r->place) || r->redelivered || p->kind == PLACE_STREAM) continue;
         tally->duplicates++;
-        if (p->deduplicates && !way.forks)
+        if (p->deduplicates && way.has_keys)
             return report(m, message, "message %u reached %c/%s twice in spite of dest-add-deduplication", message->id,
                           site_letter(p->site), p->name);
         if (!way.forks && was_calm(m, message->sent_ms, r->at_ms))

@@ -49,6 +49,9 @@ struct tracked *model_publish(struct model *m, unsigned source, size_t size, uin
 void model_receive(struct model *m, struct tracked *message, unsigned place, bool redelivered, uint64_t now_ms);
 void model_note(struct times *times, uint64_t now_ms);
 
+/* An operator's request may drop the source's messages that are on their way: those without a confirm, or all. */
+void model_forgive(struct model *m, unsigned source, bool even_confirmed);
+
 /* Whether the edges from a source have to be set up by a link before they keep a message, as for an exchange. */
 bool model_needs_probe(const struct model *m, unsigned source);
 /* Whether the message has reached every consumer that it should reach. Nothing is excused. */

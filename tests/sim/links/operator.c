@@ -7,6 +7,7 @@ enum { RETRY_MS = 200, TOKEN_LAST = 1 };
 struct link_state {
     struct link_changes changes;
     uint64_t resume_ms;
+    bool holds_publishers;
     bool is_stale;      /* it has to be set */
     unsigned next_part; /* of its definitions */
 };
@@ -28,21 +29,25 @@ struct site_operator {
     bool adds_binding;
 };
 
-/* --- AMQP --- */
-
-static void tell_publishers(struct site_operator *o, bool is_held)
+/* An exchange drops messages while it or its link does not exist, so its publishers wait and then probe. A link that
+ * is deleted also takes its queue with it. */
+static void hold_publishers(struct run *r, unsigned exchange, bool is_held, bool deletes_backlog)
 {
-    for (unsigned source = 0; source < o->run->scenario.source_count; source++)
-        if (o->run->scenario.sources[source].place == (unsigned)o->recreates)
-            link_publisher_probe(o->run->publishers[source], true, is_held);
+    for (unsigned source = 0; source < r->scenario.source_count; source++) {
+        if (r->scenario.sources[source].place != exchange) continue;
+        model_forgive(&r->model, source, deletes_backlog);
+        link_publisher_probe(r->publishers[source], is_held ? 1 : -1);
+    }
 }
+
+/* --- AMQP --- */
 
 static void on_event(void *self, const struct client_event *e)
 {
     struct site_operator *o = self;
     if (e->kind == CLIENT_EVENT_OPENED) o->is_waiting = false;
     if (e->kind != CLIENT_EVENT_ANSWERED || e->token != TOKEN_LAST) return;
-    if (o->recreates != NONE) tell_publishers(o, false);
+    if (o->recreates != NONE) hold_publishers(o->run, (unsigned)o->recreates, false, false);
     o->recreates = o->rebinds = NONE;
     o->must_declare = o->is_waiting = false;
 }
@@ -88,7 +93,7 @@ void site_operator_recreate(struct site_operator *o, unsigned exchange)
     if (has_requests(o)) return;
     o->recreates = (int)exchange;
     o->must_declare = true;
-    tell_publishers(o, true);
+    hold_publishers(o->run, exchange, true, false);
 }
 
 /* --- the registry --- */
@@ -98,7 +103,8 @@ static void on_changed(void *arg, const struct broker_changed *changed)
     struct site_operator *o = arg;
     if (changed->reply_code == 400) run_fail(o->run, "a definition was refused: %s", changed->text);
     o->asked = NULL;
-    if (changed->reply_code) o->next_ms = run_soon_ms(o->run, RETRY_MS);
+    bool was_absent = changed->reply_code == 404 && o->asked_edge != NONE && o->links[o->asked_edge].changes.is_removed;
+    if (changed->reply_code && !was_absent) o->next_ms = run_soon_ms(o->run, RETRY_MS);
     else if (o->asked_edge == NONE) o->has_vhost = true;
     else o->links[o->asked_edge].next_part++;
 }
@@ -113,20 +119,29 @@ static void ask(struct site_operator *o, int edge, const struct topology_command
     broker_change(node_broker(n), command, on_changed, o);
 }
 
+static void hold_link(struct site_operator *o, unsigned edge, bool is_held)
+{
+    o->links[edge].holds_publishers = is_held;
+    hold_publishers(o->run, o->run->scenario.edges[edge].from, is_held, true);
+}
+
 static void set_link(struct site_operator *o, unsigned edge)
 {
     struct link_state *link = &o->links[edge];
     struct definition parts[DEFINITIONS_PER_LINK];
     unsigned count = definitions_of_link(&o->run->scenario, edge, link->changes, parts);
-    link->is_stale = link->next_part < count;
+    link->is_stale = link->next_part < (link->changes.is_removed ? 1 : count);
+    if (!link->is_stale && !link->changes.is_removed && link->holds_publishers) hold_link(o, edge, false);
     if (link->is_stale) {
         const struct definition *d = &parts[link->next_part];
         struct slice vhost = slice_str(VHOST), name = slice_str(d->name), value = buf_slice(&d->value);
         struct topology_command command =
             d->component ? registry_set_command(REGISTRY_PARAMETER, vhost, slice_str(d->component), name, value)
                          : registry_set_command(REGISTRY_POLICY, vhost, name, (struct slice){0}, value);
-        site_trace(o->site, "the operator sets %s %s: %.*s", d->component ? d->component : "policy", d->name,
-                   (int)value.size, value.data);
+        if (link->changes.is_removed)
+            command = registry_clear_command(REGISTRY_PARAMETER, vhost, slice_str(d->component), name);
+        site_trace(o->site, "the operator %s %s %s: %.*s", link->changes.is_removed ? "clears" : "sets",
+                   d->component ? d->component : "policy", d->name, (int)value.size, value.data);
         ask(o, (int)edge, &command);
     }
     for (unsigned i = 0; i < count; i++) buf_close(&parts[i].value);
@@ -147,8 +162,8 @@ static void change_registry(struct site_operator *o)
     }
     for (unsigned edge = 0; edge < o->run->scenario.edge_count && o->run->phase > RUN_DECLARE && !o->asked; edge++) {
         struct link_state *link = &o->links[edge];
-        if (!link->is_stale && link->changes.is_paused && o->run->now_ms >= link->resume_ms) {
-            link->changes.is_paused = false;
+        if (!link->is_stale && site_operator_is_changing(o, edge) && o->run->now_ms >= link->resume_ms) {
+            link->changes.is_paused = link->changes.is_removed = false;
             mark_stale(link);
         }
         if (link->is_stale) set_link(o, edge);
@@ -157,13 +172,23 @@ static void change_registry(struct site_operator *o)
 
 bool site_operator_is_changing(const struct site_operator *o, unsigned edge)
 {
-    return o->links[edge].is_stale || o->links[edge].changes.is_paused;
+    return o->links[edge].is_stale || o->links[edge].changes.is_paused || o->links[edge].changes.is_removed;
 }
 
 void site_operator_pause(struct site_operator *o, unsigned edge, uint64_t until_ms)
 {
     if (site_operator_is_changing(o, edge)) return;
     o->links[edge].changes.is_paused = true;
+    o->links[edge].resume_ms = until_ms;
+    mark_stale(&o->links[edge]);
+}
+
+void site_operator_remove(struct site_operator *o, unsigned edge, uint64_t until_ms)
+{
+    const struct scenario *s = &o->run->scenario;
+    if (site_operator_is_changing(o, edge)) return;
+    if (place_is_exchange(&s->places[s->edges[edge].from])) hold_link(o, edge, true);
+    o->links[edge].changes.is_removed = true;
     o->links[edge].resume_ms = until_ms;
     mark_stale(&o->links[edge]);
 }

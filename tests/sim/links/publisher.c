@@ -22,9 +22,10 @@ struct link_publisher {
     struct application application;
     struct tracked **publishes; /* of this connection, by confirm tag - 1; NULL when answered */
     size_t publish_count, publish_capacity, first_unconfirmed;
-    unsigned sent, confirmed;
+    unsigned sent, confirmed, large_count;
     uint64_t next_ms;
-    bool is_probing, is_held;
+    bool is_probing;
+    int holds; /* requests of operators that it waits for */
     uint64_t probing_since_ms, probe_gap_ms;
 };
 
@@ -60,7 +61,7 @@ struct link_publisher *link_publisher_create(struct run *r, unsigned source)
     for (const struct edge *edge = s->edges; edge < s->edges + s->edge_count; edge++)
         if (edge->from == p->source->place && edge->delete_after) p->counting = edge;
     application_init(&p->application, &r->sites[s->places[p->source->place].site], on_event, p);
-    if (model_needs_probe(&r->model, source)) link_publisher_probe(p, false, false);
+    if (model_needs_probe(&r->model, source)) link_publisher_probe(p, 0);
     return p;
 }
 
@@ -87,7 +88,9 @@ static void publish(struct link_publisher *p)
 {
     struct run *r = p->run;
     const struct place *place = &r->scenario.places[p->source->place];
-    bool is_large = !p->is_probing && random_percent(&r->random, p->source->large_percent);
+    bool is_large = !p->is_probing && p->large_count < r->scenario.large_max &&
+                    random_percent(&r->random, p->source->large_percent);
+    p->large_count += is_large;
     struct tracked *message =
         model_publish(&r->model, p->number, is_large ? r->scenario.large_bytes : r->scenario.body_bytes, r->now_ms);
     message->is_owed = !p->is_probing;
@@ -123,7 +126,7 @@ static bool may_publish(const struct link_publisher *p)
     if (p->counting && p->sent + 1 == p->counting->delete_after &&
         site_operator_is_changing(r->sites[p->counting->site].operator, (unsigned)(p->counting - r->scenario.edges)))
         return false;
-    if (p->is_probing) return !p->is_held;
+    if (p->is_probing) return !p->holds;
     return r->phase == RUN_LOAD ||
            (r->phase == RUN_DRAIN && p->counting && p->confirmed < 2 * p->counting->delete_after);
 }
@@ -140,13 +143,12 @@ void link_publisher_tick(struct link_publisher *p)
     application_tick(&p->application);
 }
 
-void link_publisher_probe(struct link_publisher *p, bool forgive, bool is_held)
+void link_publisher_probe(struct link_publisher *p, int hold)
 {
     if (p->counting) return; /* The end of its shovel shows that it works. */
-    for (size_t i = p->first_unconfirmed; i < p->publish_count && forgive; i++)
-        if (p->publishes[i]) p->publishes[i]->is_owed = false;
+
     p->is_probing = true;
-    p->is_held = is_held;
+    p->holds += hold;
     p->probing_since_ms = p->run->now_ms;
     p->probe_gap_ms = PROBE_GAP_MS;
 }
@@ -155,7 +157,7 @@ void link_publisher_probe(struct link_publisher *p, bool forgive, bool is_held)
 void link_publisher_on_receipt(struct link_publisher *p, const struct tracked *message)
 {
     struct run *r = p->run;
-    if (!p->is_probing || p->is_held || message->sent_ms <= p->probing_since_ms) return;
+    if (!p->is_probing || p->holds || message->sent_ms <= p->probing_since_ms) return;
     for (unsigned site = 0; site < r->scenario.site_count; site++)
         if (!r->sites[site].cluster.history.healthy) return;
     if (!model_has_arrived(&r->model, message)) return;

@@ -11,6 +11,7 @@ enum {
     CHECK_MS = 100,
     QUIET_CHECKS = 3,  /* a phase is over when it has looked finished so many times in a row */
     STALL_MS = 150000, /* after the last fault; longer than any timeout or retry of a link */
+    CRAWL_STALL_MS = 450000,
     PHASE_MAX_MS = 1500000,
     OUTAGE_MAX_MS = 70000, /* the other sites run meanwhile, so an hour would take too long */
     HEARTBEAT_S = 60,
@@ -182,7 +183,7 @@ static bool faults_have_ended(struct run *r)
 static void note_disturbance(struct run *r)
 {
     bool is_healthy = link_faults_are_over(r) && !network_has_lost_connections(&r->network);
-    FOR_SITES(s, r) is_healthy &= s->cluster.history.healthy;
+    FOR_SITES(s, r) is_healthy &= s->cluster.history.healthy && cluster_level(&s->cluster) == LEVEL_NOW;
     if (is_healthy) return;
     model_note(&r->model.disturbances, r->now_ms);
     r->model.had_faults |= r->phase >= RUN_LOAD;
@@ -231,6 +232,7 @@ static const char *unfinished(struct run *r)
 static void finish_phase(struct run *r, enum run_phase phase)
 {
     uint64_t arrivals = r->model.arrival_count, began_ms = r->now_ms, progress_ms = r->now_ms;
+    uint64_t stall_ms = r->scenario.wan_crawls ? CRAWL_STALL_MS : STALL_MS;
     r->phase = phase;
     site_trace(r->sites, "phase %d begins", phase);
     for (unsigned quiet = 0; !r->failed && quiet < QUIET_CHECKS;) {
@@ -239,7 +241,7 @@ static void finish_phase(struct run *r, enum run_phase phase)
         const char *reason = unfinished(r);
         quiet = reason ? 0 : quiet + 1;
         if (arrivals != r->model.arrival_count) arrivals = r->model.arrival_count, progress_ms = r->now_ms;
-        if (reason && (r->now_ms > progress_ms + STALL_MS || r->now_ms > began_ms + PHASE_MAX_MS))
+        if (reason && (r->now_ms > progress_ms + stall_ms || r->now_ms > began_ms + PHASE_MAX_MS))
             run_fail(r, "%s", reason);
     }
 }
@@ -260,7 +262,7 @@ static void heal(struct run *r)
         tick(r);
         if (r->now_ms > began_ms + 2 * (uint64_t)STALL_MS) run_fail(r, "a cluster does not become healthy");
     }
-    for (unsigned i = 0; i < r->scenario.source_count; i++) link_publisher_probe(r->publishers[i], false, false);
+    for (unsigned i = 0; i < r->scenario.source_count; i++) link_publisher_probe(r->publishers[i], 0);
 }
 
 static void print_finding(struct run *r)

@@ -74,9 +74,9 @@ void servers_node_gone(struct site *s, uint8_t node);
 struct link_publisher *link_publisher_create(struct run *r, unsigned source);
 void link_publisher_destroy(struct link_publisher *p);
 void link_publisher_tick(struct link_publisher *p);
-/* From now on it sends only probes, until one has arrived everywhere. With `forgive`, the messages that are not
- * confirmed yet need not arrive. No probe counts until `is_held` is cleared by another call. */
-void link_publisher_probe(struct link_publisher *p, bool forgive, bool is_held);
+/* From now on it sends only probes, until one has arrived everywhere. With `hold` 1 it first waits for a call
+ * with -1. */
+void link_publisher_probe(struct link_publisher *p, int hold);
 void link_publisher_on_receipt(struct link_publisher *p, const struct tracked *message);
 bool link_publisher_is_done(const struct link_publisher *p);
 /* A shovel with src-delete-after could have moved all its messages, and so have deleted itself. */
@@ -94,8 +94,9 @@ void site_operator_disconnect(struct site_operator *o);
 void site_operator_destroy(struct site_operator *o); /* after the nodes, which may call it until their end */
 void site_operator_tick(struct site_operator *o);
 bool site_operator_is_done(const struct site_operator *o);
-bool site_operator_is_changing(const struct site_operator *o, unsigned edge); /* or is keeping it paused */
+bool site_operator_is_changing(const struct site_operator *o, unsigned edge); /* or keeps it paused or removed */
 void site_operator_pause(struct site_operator *o, unsigned edge, uint64_t until_ms);
+void site_operator_remove(struct site_operator *o, unsigned edge, uint64_t until_ms);
 void site_operator_edit(struct site_operator *o, unsigned edge);
 void site_operator_change_binding(struct site_operator *o, unsigned edge);
 void site_operator_recreate(struct site_operator *o, unsigned exchange);

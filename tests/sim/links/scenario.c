@@ -8,7 +8,7 @@ enum { CHAIN_MAX = 2 /* links that a message crosses */ };
 
 /* What is likely in this scenario, in percent. Each seed draws these, too, so that some seeds have much of a feature. */
 struct odds {
-    unsigned full, delivery_limit, sequences, keys, chain;
+    unsigned full, delivery_limit, sequences, keys, chain, count;
 };
 
 struct drawing {
@@ -162,7 +162,7 @@ static void draw_shovel_flow(struct drawing *d, enum place_kind kind, unsigned s
     struct edge *r = add_shovel(d, from, 0);
     unsigned to_site = d->s->places[r->to].site;
     add_source(d, from);
-    if (kind == PLACE_QUEUE && chance(d, 20)) {
+    if (kind == PLACE_QUEUE && chance(d, d->odds.count)) {
         r->delete_after = ONE_OF(d, 10, 25, 40);
         r->ack_mode = ACK_ON_CONFIRM;
         add_consumer(d, from);
@@ -246,6 +246,28 @@ static void draw_cluster(struct drawing *d, struct plan *cluster, unsigned fault
     }
 }
 
+/* Some clusters are upgraded during the load. Before that, docs/links.md promises less: clusters need names, and
+ * sequences, delivery limits and counts do not survive every failure. */
+static void begin_at_old_level(struct drawing *d)
+{
+    for (unsigned site = 0; site < d->s->site_count; site++) d->s->clusters[site].levels_behind = chance(d, 70);
+    d->s->same_names = false;
+    d->odds.sequences = d->odds.delivery_limit = d->odds.keys = d->odds.count = 0;
+}
+
+static void draw_crawling_flow(struct drawing *d)
+{
+    struct scenario *s = d->s;
+    s->wan_crawls = true;
+    s->wan_bytes_per_ms = 3;
+    s->body_bytes = 20;
+    s->large_bytes = 250 << 10;
+    s->large_max = 1;
+    d->odds.chain = 0;
+    draw_flow(d);
+    for (unsigned i = 0; i < s->source_count; i++) s->sources[i].large_percent = i ? 0 : 20;
+}
+
 void scenario_draw(struct scenario *s, uint64_t seed)
 {
     struct drawing drawing = {.s = s, .random = {random_u64(&(struct random){seed})}}, *d = &drawing;
@@ -261,11 +283,16 @@ void scenario_draw(struct scenario *s, uint64_t seed)
     s->socket_buffer_bytes = ONE_OF(d, 8 << 10, 64 << 10, 256 << 10);
     s->body_bytes = ONE_OF(d, 20, 20, 300, 2000);
     s->large_bytes = ONE_OF(d, 10 << 10, 60 << 10);
+    s->large_max = UINT32_MAX;
 
     d->odds.full = ONE_OF(d, 0, 30, 80);
     d->odds.delivery_limit = ONE_OF(d, 0, 30, 80);
     d->odds.sequences = ONE_OF(d, 0, 30, 80);
     d->odds.keys = ONE_OF(d, 0, 30, 80);
     d->odds.chain = ONE_OF(d, 0, 0, 40);
-    for (unsigned flows = ONE_OF(d, 1, 1, 2, 3); flows; flows--) draw_flow(d);
+    d->odds.count = 20;
+    if (chance(d, 8)) begin_at_old_level(d);
+    if (chance(d, 2)) draw_crawling_flow(d);
+    else
+        for (unsigned flows = ONE_OF(d, 1, 1, 2, 3); flows; flows--) draw_flow(d);
 }

@@ -54,6 +54,7 @@ enum link_fault {
     WAN_SILENT,    /* packets are dropped for a while, in one direction or both */
     WAN_HALF_OPEN, /* connections are reset at one end, or at neither, and carry nothing more */
     LINK_PAUSE,
+    LINK_REMOVAL, /* it is deleted and created again */
     LINK_EDIT,
     LINK_RESTART,
     LINK_BINDING_CHANGE,
@@ -69,7 +70,8 @@ struct scenario {
     struct edge edges[EDGES_MAX];
     struct source sources[SOURCES_MAX];
     unsigned place_count, edge_count, source_count;
-    unsigned body_bytes, large_bytes;
+    unsigned body_bytes, large_bytes, large_max; /* `large_max` messages of a publisher may be large */
+    bool wan_crawls;                             /* one large message takes longer than any timeout of a link */
     unsigned wan_delay_ms, wan_bytes_per_ms, socket_buffer_bytes;
     bool faults[LINK_FAULT_COUNT];
     unsigned fault_gap_ms;

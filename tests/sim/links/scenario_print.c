@@ -2,9 +2,9 @@
 
 const char *scenario_fault_name(enum link_fault fault)
 {
-    static const char *const names[LINK_FAULT_COUNT] = {"slow-wan",     "cut-wan",        "silent-wan",
-                                                        "half-open",    "pause",          "edit",
-                                                        "link-restart", "binding-change", "exchange-recreated"};
+    static const char *const names[LINK_FAULT_COUNT] = {
+        "slow-wan", "cut-wan", "silent-wan",   "half-open",      "pause",
+        "removal",  "edit",    "link-restart", "binding-change", "exchange-recreated"};
     return names[fault];
 }
 
