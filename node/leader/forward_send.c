@@ -351,13 +351,15 @@ uint64_t forward_send_deadline_ms(const struct host *h)
     return s->waiting_count ? s->waiting[0]->at_ms : UINT64_MAX;
 }
 
-/* A reply goes astray when the target's node does not know yet who leads this group. */
+/* A reply goes astray when the target's node does not know yet who leads this group. The target may also be slow and
+ * still have the batch, so only its first message is repeated; whole copies would pile up in front of the next batch. */
 static void look_at_peer(struct host *h, struct forward_peer *peer)
 {
     uint64_t silent_ms = h->broker->now_ms - peer->heard_ms;
     uint64_t timeout_ms = ((uint64_t)FORWARD_REPEAT_MS << peer->silences) + peer->bytes / REACH_BYTES_A_MS;
     if (!list_empty(&peer->in_flight) && silent_ms >= timeout_ms) {
         peer->silences += peer->silences < SILENCES_MAX;
+        LIST_FOR(&peer->in_flight, link) LIST_ITEM(link, struct sending_lane, peer_link)->batch_max = 1;
         send_again(h, peer);
     }
     if (peer->leader.node || silent_ms < ABANDON_MS) return;
