@@ -103,6 +103,7 @@ struct way {
     bool forks;           /* an exchange passes the message to several queues */
     bool has_keys;        /* the first link adds deduplication keys, which later links keep */
 
+    bool is_weak;   /* a link has no confirms, or one of its ends begins below feature level 5 */
     bool is_shared; /* a queue has both a link and a consumer, or is federated in both directions */
 };
 
@@ -119,6 +120,9 @@ static struct way find_way(const struct model *m, struct position at, int goal)
         way.exists = true;
         way.leaves_exchange |= rest.leaves_exchange || (place_is_exchange(p) && r->kind != EDGE_BINDING);
         way.has_keys |= r->kind == EDGE_BINDING ? rest.has_keys : r->adds_keys;
+        way.is_weak |= rest.is_weak || r->ack_mode != ACK_ON_CONFIRM || m->scenario->clusters[p->site].levels_behind ||
+                       m->scenario->clusters[m->scenario->places[r->to].site].levels_behind ||
+                       m->scenario->clusters[r->site].levels_behind;
         way.forks |= rest.forks;
         way.is_shared |= rest.is_shared;
     }
@@ -132,11 +136,12 @@ bool model_needs_probe(const struct model *m, unsigned source)
     return find_way(m, start_of(m, source), NONE).leaves_exchange;
 }
 
-/* Each delivery that a connection takes with it counts towards the queue's delivery limit (docs/queues.md). A refusal
- * by a link's destination does not (docs/links.md). */
+/* A lost connection of a consumer counts towards the delivery limit, but that of a link only before feature level 5
+ * (docs/links.md, "A full destination"). */
 static bool may_exceed_delivery_limit(const struct model *m, const struct tracked *message, const struct place *queue)
 {
-    return queue->delivery_limit &&
+    bool counts = queue->consumption == CONSUME_ALWAYS || m->scenario->clusters[queue->site].levels_behind;
+    return counts && queue->delivery_limit &&
            count_between(&m->disconnects[queue->site], message->sent_ms, UINT64_MAX) > queue->delivery_limit;
 }
 
@@ -216,7 +221,8 @@ static bool check_receipts(struct model *m, const struct tracked *message, struc
     return true;
 }
 
-/* While nothing fails, a publisher's messages arrive in order, also at a destination that is sometimes full. */
+/* A publisher's confirmed messages arrive in order, whatever fails (docs/links.md, "A full destination"). A weak way
+ * keeps the order while nothing fails. The consumer's own lost connection reorders what is then redelivered. */
 static bool check_order(struct model *m, unsigned source, unsigned place)
 {
     const struct place *p = &m->scenario->places[place];
@@ -225,12 +231,13 @@ static bool check_order(struct model *m, unsigned source, unsigned place)
     for (size_t i = 0; i < m->message_count && way.exists && !way.is_shared; i++) {
         const struct tracked *message = m->messages[i];
         const struct receipt *r = message->source == source ? first_receipt(message, place) : NULL;
-        if (!r) continue;
+        if (!r || !message->confirmed_ms || !message->is_owed) continue;
         const struct receipt *earlier = before ? first_receipt(before, place) : NULL;
-        if (earlier && earlier->number > r->number && was_calm(m, before->sent_ms, earlier->at_ms)) {
+        if (earlier && earlier->number > r->number && !earlier->redelivered &&
+            (!way.is_weak || was_calm(m, before->sent_ms, earlier->at_ms))) {
             m->other = before;
-            return report(m, message, "message %u overtook message %u on the way to %c/%s, although nothing had failed",
-                          message->id, before->id, site_letter(p->site), p->name);
+            return report(m, message, "message %u overtook message %u on the way to %c/%s", message->id, before->id,
+                          site_letter(p->site), p->name);
         }
         before = message;
     }

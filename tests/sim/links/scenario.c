@@ -247,12 +247,12 @@ static void draw_cluster(struct drawing *d, struct plan *cluster, unsigned fault
 }
 
 /* Some clusters are upgraded during the load. Before that, docs/links.md promises less: clusters need names, and
- * sequences, delivery limits and counts do not survive every failure. */
+ * sequences, keys and counts do not survive every failure. */
 static void begin_at_old_level(struct drawing *d)
 {
     for (unsigned site = 0; site < d->s->site_count; site++) d->s->clusters[site].levels_behind = chance(d, 70);
     d->s->same_names = false;
-    d->odds.sequences = d->odds.delivery_limit = d->odds.keys = d->odds.count = 0;
+    d->odds.sequences = d->odds.keys = d->odds.count = 0;
 }
 
 static void draw_crawling_flow(struct drawing *d)
