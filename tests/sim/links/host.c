@@ -29,7 +29,7 @@ struct node {
     struct runner *runner; /* NULL: it has been closed */
     /* Timers run on a stack of their own, because node_change() blocks the links' thread while the shards go on. */
     struct fiber *fiber;
-    bool is_blocked, is_dead;
+    bool is_blocked, is_stopping, is_dead;
     struct node_change_result *result; /* of that change, until it is answered */
 };
 
@@ -63,14 +63,14 @@ void loop_thread_call(struct loop_thread *t, void (*run)(void *arg), void *arg)
 
 void loop_thread_close(struct loop_thread *t)
 {
-    (void)t; /* The loop runs on until the process ends, so that connections can say goodbye. */
+    (void)t; /* host_close_links() waits until the connections have said goodbye. */
 }
 
 static void run_thread(struct fiber *fiber, void *arg)
 {
     struct node *n = arg;
     while (n->runner || !n->is_dead) {
-        if (n->runner && (n->is_dead || n->sim->stop_at_ms)) {
+        if (n->runner && (n->is_dead || n->is_stopping)) {
             runner_close(n->runner);
             n->runner = NULL;
         }
@@ -108,7 +108,7 @@ static void tick(struct node *n)
     loop->now_ms = n->site->run->now_ms;
     loop->wall_ms = node_clock_ms(n->sim);
     loop_enter(loop);
-    bool has_work = loop->next_timer_ms <= loop->now_ms || (n->runner && n->sim->stop_at_ms);
+    bool has_work = loop->next_timer_ms <= loop->now_ms || (n->runner && n->is_stopping);
     if (n->is_blocked ? !n->result : has_work) fiber_resume(n->fiber, 1);
     if (!n->is_blocked) loop_run_watches(loop);
 }
@@ -118,10 +118,18 @@ void hosts_tick(struct site *s)
     for (uint8_t id = 1; id <= s->cluster.w->node_count; id++) {
         struct sim_node *sim = s->cluster.w->nodes[id];
         if (!node_alive(sim)) continue;
-        if (!s->nodes[id]) start(s, sim);
-        tick(s->nodes[id]);
+        if (!s->nodes[id] && !sim->stop_at_ms) start(s, sim);
+        if (s->nodes[id]) tick(s->nodes[id]);
     }
     loop_enter(NULL);
+}
+
+bool host_close_links(struct site *s, uint8_t id)
+{
+    struct node *n = s->nodes[id];
+    if (!n) return true;
+    n->is_stopping = true;
+    return !n->runner && list_empty(&n->thread.loop.timers);
 }
 
 /* The runner is closed to free its memory. Its sockets and the cluster no longer hear of what it does. */

@@ -53,6 +53,11 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
     servers_node_gone((struct site *)s, node);
 }
 
+bool swarm_close_links(struct swarm *s, uint8_t node)
+{
+    return host_close_links((struct site *)s, node);
+}
+
 void swarm_print_plan(uint64_t seed)
 {
     struct scenario *s = mem_zalloc(sizeof *s);

@@ -58,6 +58,7 @@ void site_trace(const struct site *s, const char *format, ...) __attribute__((fo
 
 /* --- host.c: the process around a simulated node, which runs the shipped runner --- */
 void hosts_tick(struct site *s);
+bool host_close_links(struct site *s, uint8_t node); /* as swarm_close_links() */
 void host_node_gone(struct site *s, uint8_t node);
 json_t *hosts_link_status(const struct site *s); /* a new array, as the HTTP API merges it from all nodes */
 void hosts_restart_link(struct site *s, const char *kind, const char *name, const char *upstream);

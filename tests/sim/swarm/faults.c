@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "router/members.h"
+#include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum {
@@ -13,6 +14,7 @@ enum {
 };
 
 struct node_faults {
+    bool closes_links;       /* it has been asked to stop, and its links stop first */
     uint64_t down_ms;        /* how long it stays down after its orderly stop */
     uint64_t clock_right_ms; /* when its wall clock is corrected; 0: it is right */
     uint64_t restart_ms;     /* when it is restarted, to see whether its checkpoint is sound; 0: never */
@@ -81,7 +83,8 @@ static void crash(struct faults *f, struct sim_node *n, enum death how)
 
 static void stop_gracefully(struct faults *f, struct sim_node *n)
 {
-    if (!n->running || n->stop_at_ms) return;
+    f->nodes[n->id].closes_links = n->running && !swarm_close_links(f->s, n->id);
+    if (!n->running || n->stop_at_ms || f->nodes[n->id].closes_links) return;
     world_say(f->w, "node %u is asked to stop", n->id);
     for (uint16_t i = 0; i < n->shard_count; i++) engine_stop(n->shards[i].engine);
     n->stop_at_ms = f->w->now_ms + STOP_TIMEOUT_MS;
@@ -91,6 +94,7 @@ static void stop_gracefully(struct faults *f, struct sim_node *n)
 static void continue_stop(struct faults *f, struct sim_node *n)
 {
     bool hands_over = false;
+    if (f->nodes[n->id].closes_links) stop_gracefully(f, n);
     if (!n->stop_at_ms || !node_alive(n)) return;
     for (uint16_t i = 0; i < n->shard_count; i++) hands_over |= engine_hands_over(n->shards[i].engine);
     if (hands_over && f->w->now_ms < n->stop_at_ms) return;
@@ -101,7 +105,7 @@ static void continue_stop(struct faults *f, struct sim_node *n)
 static bool all_running(const struct faults *f)
 {
     FOR_NODES(n, f)
-        if (!n->running || n->stop_at_ms) return false;
+        if (!n->running || n->stop_at_ms || f->nodes[n->id].closes_links) return false;
     return true;
 }
 
@@ -362,7 +366,8 @@ void faults_tick(struct faults *f)
 bool faults_are_over(const struct faults *f)
 {
     FOR_NODES(n, f)
-        if (f->nodes[n->id].clock_right_ms || f->nodes[n->id].writes_work_ms || f->nodes[n->id].restart_ms)
+        if (f->nodes[n->id].clock_right_ms || f->nodes[n->id].writes_work_ms || f->nodes[n->id].restart_ms ||
+            f->nodes[n->id].closes_links)
             return false;
     return f->upgrade_ms == NEVER && !f->rolling_next && !f->outage_ms && !f->ambush_until_ms && !f->heal_ms &&
            f->s->history.healthy;

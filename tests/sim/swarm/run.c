@@ -35,6 +35,12 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
     }
 }
 
+bool swarm_close_links(struct swarm *s, uint8_t node)
+{
+    (void)s, (void)node; /* a single cluster has none */
+    return true;
+}
+
 /* --- setting up --- */
 
 static void create_clients(struct swarm *s)
