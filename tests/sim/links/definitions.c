@@ -2,7 +2,7 @@
 
 #include "node/message/table.h"
 
-enum { DEDUPLICATION_WINDOW = 100000 };
+enum { DEDUPLICATION_WINDOW = 100000, CONSUMER_TIMEOUT_MS = 3000 };
 
 /* --- AMQP --- */
 
@@ -16,6 +16,8 @@ static void declare_queue(struct application *a, const struct place *p)
         amqp_table_put_string(&arguments, "x-overflow", slice_str("reject-publish"));
     }
     if (p->delivery_limit) amqp_table_put_integer(&arguments, "x-delivery-limit", p->delivery_limit);
+    if (p->has_timeout) amqp_table_put_integer(&arguments, "x-consumer-timeout", CONSUMER_TIMEOUT_MS);
+    if (p->has_single_consumer) amqp_table_put_bool(&arguments, "x-single-active-consumer", true);
     if (p->deduplicates) {
         amqp_table_put_bool(&arguments, "x-message-deduplication", true);
         amqp_table_put_integer(&arguments, "x-cache-size", DEDUPLICATION_WINDOW);

@@ -39,13 +39,12 @@ static void disturb_wan(struct run *r, enum link_fault fault)
     }
 }
 
-/* Only an upstream exchange that has nothing but its own publishers and federation links: the model owes nothing for
- * the time in which these publishers probe. */
+/* Only a source that gets all its messages from publishers, which the operator can hold up meanwhile. */
 static bool may_recreate(const struct scenario *s, const struct edge *link)
 {
     for (const struct edge *r = s->edges; r < s->edges + s->edge_count; r++)
         if (r->to == link->from) return false;
-    return link->kind != EDGE_BINDING && place_is_exchange(&s->places[link->from]);
+    return link->kind != EDGE_BINDING && !link->delete_after;
 }
 
 static bool may_have_ended(const struct run *r, const struct edge *link)
@@ -69,7 +68,7 @@ static bool applies_to(const struct run *r, enum link_fault fault, const struct 
         return edge->kind != EDGE_BINDING && !edge->delete_after;
     case LINK_BINDING_CHANGE:
         return edge->kind == EDGE_BINDING;
-    case LINK_EXCHANGE_RECREATED:
+    case LINK_SOURCE_RECREATED:
         return may_recreate(&r->scenario, edge);
     default:
         return edge->kind != EDGE_BINDING;
@@ -92,14 +91,14 @@ static void change_link(struct run *r, enum link_fault fault)
     for (unsigned tried = 0; !applies_to(r, fault, &s->edges[index]); index = (index + 1) % s->edge_count)
         if (++tried == s->edge_count) return;
     const struct edge *edge = &s->edges[index];
-    bool is_at_source = fault == LINK_BINDING_CHANGE || fault == LINK_EXCHANGE_RECREATED;
+    bool is_at_source = fault == LINK_BINDING_CHANGE || fault == LINK_SOURCE_RECREATED;
     struct site *site = &r->sites[is_at_source ? s->places[edge->from].site : edge->site];
     site_trace(site, "fault: %s of edge %u", scenario_fault_name(fault), index);
     if (fault == LINK_PAUSE) site_operator_pause(site->operator, index, run_soon_ms(r, 1500));
     else if (fault == LINK_REMOVAL) site_operator_remove(site->operator, index, run_soon_ms(r, 1000));
     else if (fault == LINK_EDIT) site_operator_edit(site->operator, index);
     else if (fault == LINK_BINDING_CHANGE) site_operator_change_binding(site->operator, index);
-    else if (fault == LINK_EXCHANGE_RECREATED) site_operator_recreate(site->operator, edge->from);
+    else if (fault == LINK_SOURCE_RECREATED) site_operator_recreate(site->operator, edge->from);
     else restart_link(r, index);
 }
 

@@ -24,17 +24,16 @@ struct site_operator {
     /* AMQP requests. */
     struct application application;
     bool must_declare, is_waiting;
-    int recreates; /* an exchange, or NONE */
+    int recreates; /* a place, or NONE */
     int rebinds;   /* a binding, beside which an unused one is added or removed; or NONE */
     bool adds_binding;
 };
 
-/* An exchange drops messages while it or its link does not exist, so its publishers wait and then probe. A link that
- * is deleted also takes its queue with it. */
-static void hold_publishers(struct run *r, unsigned exchange, bool is_held, bool deletes_backlog)
+/* Messages are dropped while their source or its link does not exist, so its publishers wait and then probe. */
+static void hold_publishers(struct run *r, unsigned place, bool is_held, bool deletes_backlog)
 {
     for (unsigned source = 0; source < r->scenario.source_count; source++) {
-        if (r->scenario.sources[source].place != exchange) continue;
+        if (r->scenario.sources[source].place != place) continue;
         model_forgive(&r->model, source, deletes_backlog);
         link_publisher_probe(r->publishers[source], is_held ? 1 : -1);
     }
@@ -63,6 +62,14 @@ static void send_rebind(struct site_operator *o)
     application_send(&o->application, o->adds_binding ? &bind : &unbind, 0);
 }
 
+static void send_delete(struct site_operator *o, const struct place *p)
+{
+    struct amqp_method m = amqp_method_of(place_is_exchange(p) ? AMQP_EXCHANGE_DELETE : AMQP_QUEUE_DELETE);
+    if (place_is_exchange(p)) m.exchange_delete.exchange = slice_str(p->name);
+    else m.queue_delete.queue = slice_str(p->name);
+    application_send(&o->application, &m, 0);
+}
+
 static bool has_requests(const struct site_operator *o)
 {
     return o->must_declare || o->rebinds != NONE;
@@ -70,11 +77,8 @@ static bool has_requests(const struct site_operator *o)
 
 static void send_requests(struct site_operator *o)
 {
-    struct amqp_method delete = amqp_method_of(AMQP_EXCHANGE_DELETE), last = amqp_method_of(AMQP_BASIC_QOS);
-    if (o->recreates != NONE) {
-        delete.exchange_delete.exchange = slice_str(o->run->scenario.places[o->recreates].name);
-        application_send(&o->application, &delete, 0);
-    }
+    struct amqp_method last = amqp_method_of(AMQP_BASIC_QOS);
+    if (o->recreates != NONE) send_delete(o, &o->run->scenario.places[o->recreates]);
     if (o->must_declare) definitions_declare(&o->application);
     if (o->rebinds != NONE) send_rebind(o);
     application_send(&o->application, &last, TOKEN_LAST);
@@ -88,12 +92,12 @@ void site_operator_change_binding(struct site_operator *o, unsigned edge)
     o->adds_binding = !o->adds_binding;
 }
 
-void site_operator_recreate(struct site_operator *o, unsigned exchange)
+void site_operator_recreate(struct site_operator *o, unsigned place)
 {
     if (has_requests(o)) return;
-    o->recreates = (int)exchange;
+    o->recreates = (int)place;
     o->must_declare = true;
-    hold_publishers(o->run, exchange, true, false);
+    hold_publishers(o->run, place, true, !place_is_exchange(&o->run->scenario.places[place]));
 }
 
 /* --- the registry --- */

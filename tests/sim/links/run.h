@@ -100,7 +100,7 @@ void site_operator_pause(struct site_operator *o, unsigned edge, uint64_t until_
 void site_operator_remove(struct site_operator *o, unsigned edge, uint64_t until_ms);
 void site_operator_edit(struct site_operator *o, unsigned edge);
 void site_operator_change_binding(struct site_operator *o, unsigned edge);
-void site_operator_recreate(struct site_operator *o, unsigned exchange);
+void site_operator_recreate(struct site_operator *o, unsigned place);
 
 /* --- faults.c: of the WAN and the links; those of each cluster are the swarm's --- */
 void link_faults_init(struct run *r);

@@ -96,13 +96,17 @@ static void add_consumer(struct drawing *d, unsigned place)
 {
     struct place *p = &d->s->places[place];
     p->consumption = CONSUME_ALWAYS;
+    p->has_timeout = p->has_single_consumer = false; /* these are for queues that only a link consumes from */
     p->prefetch = ONE_OF(d, 1, 10, 100);
     p->ack_gap_ms = p->kind == PLACE_STREAM ? 0 : ONE_OF(d, 0, 0, 20, 150);
     p->consumer_stalls = p->kind == PLACE_QUEUE && chance(d, p->max_length ? 70 : 15);
 }
 
-static void limit_deliveries(struct drawing *d, unsigned queue)
+static void draw_source_queue(struct drawing *d, unsigned queue)
 {
+    bool is_old = d->s->clusters[d->s->places[queue].site].levels_behind;
+    d->s->places[queue].has_timeout = !is_old && chance(d, d->odds.delivery_limit / 2);
+    d->s->places[queue].has_single_consumer = chance(d, 10);
     if (chance(d, d->odds.delivery_limit)) d->s->places[queue].delivery_limit = ONE_OF(d, 3, 5, 20);
 }
 
@@ -135,7 +139,7 @@ static struct edge *connect_by_shovel(struct drawing *d, unsigned from, unsigned
     if (chance(d, 50)) r->site = chance(d, 80) ? source->site : below(d, d->s->site_count);
     if (source->kind == PLACE_DIRECT || source->kind == PLACE_TOPIC) r->key = 0;
     if (source->kind == PLACE_STREAM && r->ack_mode == ACK_NEVER) r->ack_mode = ACK_ON_CONFIRM; /* streams need acks */
-    if (source->kind == PLACE_QUEUE) limit_deliveries(d, from);
+    if (source->kind == PLACE_QUEUE) draw_source_queue(d, from);
     if (place_is_exchange(&d->s->places[to])) r->new_key = 0;
     r->rate = chance(d, 10) ? 30 : 0;
     r->adds_headers = chance(d, 30);
@@ -210,7 +214,7 @@ static void draw_queue_federation(struct drawing *d, unsigned site)
     unsigned upstream = add_place(d, PLACE_QUEUE, site), downstream = add_twin(d, upstream, other_site(d, site));
     add_edge(d, EDGE_FEDERATION, upstream, downstream);
     add_source(d, upstream);
-    limit_deliveries(d, upstream);
+    draw_source_queue(d, upstream);
     add_exit(d, downstream, CHAIN_MAX);
     if (chance(d, 30)) add_consumer(d, upstream);
     if (!d->s->places[upstream].consumption || chance(d, 50)) return;

@@ -18,7 +18,9 @@ struct place {
     char name[PLACE_NAME_SIZE];
     unsigned max_length;     /* with reject-publish; 0: none */
     unsigned delivery_limit; /* 0: none */
-    bool deduplicates;       /* by key, with a window that is longer than the run */
+    bool has_timeout;        /* a short consumer timeout, which must not apply to links */
+    bool has_single_consumer;
+    bool deduplicates; /* by key, with a window that is longer than the run */
     enum consumption consumption;
     unsigned prefetch, ack_gap_ms; /* of its consumer */
     bool consumer_stalls;          /* for seconds at a time */
@@ -58,7 +60,7 @@ enum link_fault {
     LINK_EDIT,
     LINK_RESTART,
     LINK_BINDING_CHANGE,
-    LINK_EXCHANGE_RECREATED,
+    LINK_SOURCE_RECREATED, /* its queue, stream or exchange is deleted and declared again */
     LINK_FAULT_COUNT
 };
 

@@ -4,7 +4,7 @@ const char *scenario_fault_name(enum link_fault fault)
 {
     static const char *const names[LINK_FAULT_COUNT] = {
         "slow-wan", "cut-wan", "silent-wan",   "half-open",      "pause",
-        "removal",  "edit",    "link-restart", "binding-change", "exchange-recreated"};
+        "removal",  "edit",    "link-restart", "binding-change", "source-recreated"};
     return names[fault];
 }
 
@@ -35,6 +35,8 @@ static void print_place(const struct place *p, FILE *out)
     fprintf(out, "  %c/%s: %s", site_letter(p->site), p->name, kinds[p->kind]);
     print_number(out, "max-length", p->max_length);
     print_number(out, "delivery-limit", p->delivery_limit);
+    print_flag(out, "consumer-timeout", p->has_timeout);
+    print_flag(out, "single-active-consumer", p->has_single_consumer);
     print_flag(out, "deduplication", p->deduplicates);
     print_flag(out, "consumer:", p->consumption != CONSUME_NEVER);
     print_flag(out, "at-end", p->consumption == CONSUME_AT_END);
