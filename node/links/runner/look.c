@@ -1,10 +1,13 @@
 /* What the runner asks the shards: who is there, what should run, which bindings there are, which
  * queues want messages. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/map.h"
 #include "base/mem.h"
 #include "node/links/runner/runner_internal.h"
+#include "node/links/runner/static_shovels.h"
+#include "replication/sys/loop.h"
 #include "router/members.h"
 
 /* --- nodes and plan --- */
@@ -27,6 +30,22 @@ static void see_replicas(struct runner *r, struct shard *s)
     }
 }
 
+static void make_plans(struct runner *r, const struct topology *t)
+{
+    cluster_identity_read(t, r->settings->session.cluster_name, &r->cluster);
+    plan_close(&r->dynamic);
+    plan_read_topology(&r->dynamic, t, r->settings->session.cluster_name);
+    r->statics_listed = static_shovels_read(t, r->settings->node, &r->fixed);
+    sources_name_queues(&r->dynamic, r->cluster.id);
+    sources_name_queues(&r->fixed, r->cluster.id);
+    sources_read(&r->sources, t);
+    plan_close(&r->cleanup_tasks);
+    sources_plan_cleanups(&r->sources, PLAN_SHOVEL, &r->dynamic, &r->cleanup_tasks);
+    sources_plan_cleanups(&r->sources, PLAN_STATIC_SHOVEL, &r->fixed, &r->cleanup_tasks);
+    static_shovels_spare(t, &r->cleanup_tasks);
+    r->bindings_stale = r->sources_stale = true;
+}
+
 static void see_around(struct shard *s, void *arg)
 {
     struct around *a = arg;
@@ -42,10 +61,23 @@ static void see_around(struct shard *s, void *arg)
     if (registry_version(t) == r->registry_version && topology_version(t) == r->topology_version) return;
     r->registry_version = registry_version(t);
     r->topology_version = topology_version(t);
-    r->bindings_stale = true;
-    cluster_identity_read(t, r->settings->session.cluster_name, &r->cluster);
-    plan_close(&r->dynamic);
-    plan_read_topology(&r->dynamic, t, r->settings->session.cluster_name);
+    make_plans(r, t);
+}
+
+bool look_store(struct runner *r, const char *name, const char *value)
+{
+    struct node_change_result result;
+    struct topology_command c = internal_state_command(name, value);
+    int reply_code = node_change(r->node, &c, &result);
+    return !reply_code || (!value && reply_code == AMQP_NOT_FOUND);
+}
+
+static void list_static_shovels(struct runner *r)
+{
+    char name[STATIC_SHOVELS_ITEM_SIZE], *value = static_shovels_item_value(&r->fixed);
+    static_shovels_item_name(r->settings->node, name);
+    look_store(r, name, value);
+    free(value);
 }
 
 static bool lacks_link_name(const struct runner *r)
@@ -60,12 +92,10 @@ static bool lacks_link_name(const struct runner *r)
  * node's command takes effect, and the others are refused. */
 static void record_link_name(struct runner *r)
 {
-    struct node_change_result result;
     json_t *name = json_string(*r->cluster.name ? r->cluster.name : r->cluster.id);
     if (!name) name = json_string(r->cluster.id); /* it was cut within a character */
     char *text = json_dumps(name, JSON_ENCODE_ANY);
-    struct topology_command c = internal_state_command(CLUSTER_LINK_NAME_ITEM, text);
-    node_change(r->node, &c, &result);
+    look_store(r, CLUSTER_LINK_NAME_ITEM, text);
     free(text);
     json_decref(name);
 }
@@ -81,10 +111,33 @@ static uint64_t usable_nodes(struct runner *r)
 uint64_t look_around(struct runner *r)
 {
     uint64_t nodes = usable_nodes(r);
-    if (!nodes || !lacks_link_name(r)) return nodes;
-    record_link_name(r);
+    if (!nodes || (r->statics_listed && !lacks_link_name(r))) return nodes;
+    if (!r->statics_listed) list_static_shovels(r);
+    if (lacks_link_name(r)) record_link_name(r);
     nodes = usable_nodes(r);
     return lacks_link_name(r) ? 0 : nodes;
+}
+
+struct marker {
+    char name[64], value[32];
+    bool seen;
+};
+
+static void see_marker(struct shard *s, void *arg)
+{
+    struct marker *m = arg;
+    const struct registry_item *item = internal_state_find(broker_topology(shard_broker(s)), m->name);
+    m->seen = item && slice_is(item->value, m->value);
+}
+
+/* Changes are applied in order, so a topology that has a marker written now has everything before it. */
+bool look_catch_up(struct runner *r)
+{
+    struct marker m = {0};
+    snprintf(m.name, sizeof m.name, INTERNAL_STATE_PREFIX "link-marker.%u", r->settings->node);
+    snprintf(m.value, sizeof m.value, "%llu", (unsigned long long)loop_now_ms(r->worker_host.loop));
+    if (look_store(r, m.name, m.value)) shard_call_any(node_shard(r->node, 0), see_marker, &m);
+    return m.seen && usable_nodes(r);
 }
 
 /* --- bindings --- */

@@ -8,14 +8,19 @@
 #include "node/links/shovel/definition.h"
 #include "router/registry.h"
 
+static void close_item(struct plan_item *item)
+{
+    mem_free(item->vhost);
+    mem_free(item->name);
+    mem_free(item->upstream);
+    mem_free(item->text);
+    mem_free(item->entry);
+    mem_free(item->queue);
+}
+
 void plan_close(struct plan *p)
 {
-    for (size_t i = 0; i < p->count; i++) {
-        mem_free(p->items[i].vhost);
-        mem_free(p->items[i].name);
-        mem_free(p->items[i].upstream);
-        mem_free(p->items[i].text);
-    }
+    for (size_t i = 0; i < p->count; i++) close_item(&p->items[i]);
     mem_free(p->items);
     *p = (struct plan){0};
 }
@@ -25,8 +30,8 @@ static char *copy(struct slice s)
     return mem_strndup(s.size ? (const char *)s.data : "", s.size);
 }
 
-void plan_add(struct plan *p, enum plan_kind kind, struct slice vhost, struct slice name, struct slice upstream,
-              struct slice text, uint32_t group)
+struct plan_item *plan_add(struct plan *p, enum plan_kind kind, struct slice vhost, struct slice name,
+                           struct slice upstream, struct slice text, uint32_t group)
 {
     p->items = mem_grow(p->items, &p->capacity, p->count + 1, sizeof *p->items);
     p->items[p->count++] = (struct plan_item){.kind = (uint8_t)kind,
@@ -34,7 +39,44 @@ void plan_add(struct plan *p, enum plan_kind kind, struct slice vhost, struct sl
                                               .name = copy(name),
                                               .upstream = copy(upstream),
                                               .text = copy(text),
-                                              .group = group};
+                                              .group = group,
+                                              .entry = mem_strdup(""),
+                                              .nodes = UINT64_MAX};
+    return &p->items[p->count - 1];
+}
+
+void plan_set_entry(struct plan_item *item, const char *entry)
+{
+    mem_free(item->entry);
+    item->entry = mem_strdup(entry);
+}
+
+void plan_add_copy(struct plan *p, const struct plan_item *item)
+{
+    struct plan_item *added = plan_add(p, (enum plan_kind)item->kind, slice_str(item->vhost), slice_str(item->name),
+                                       slice_str(item->upstream), slice_str(item->text), item->group);
+    plan_set_entry(added, item->entry);
+    added->queue = item->queue ? mem_strdup(item->queue) : NULL;
+    added->nodes = item->nodes;
+    added->is_cleanup = item->is_cleanup;
+}
+
+void plan_remove(struct plan *p, size_t index)
+{
+    close_item(&p->items[index]);
+    p->items[index] = p->items[--p->count];
+}
+
+const struct plan_item *plan_find(const struct plan *p, const struct plan_item *like)
+{
+    for (size_t i = 0; i < p->count; i++)
+        if (plan_same(&p->items[i], like)) return &p->items[i];
+    return NULL;
+}
+
+bool plan_is_shovel(const struct plan_item *item)
+{
+    return item->kind == PLAN_SHOVEL || item->kind == PLAN_STATIC_SHOVEL;
 }
 
 static void add_federation_link(void *arg, const struct federation_link *link)
@@ -55,12 +97,12 @@ void plan_read_topology(struct plan *p, const struct topology *t, const char *cl
 bool plan_same(const struct plan_item *a, const struct plan_item *b)
 {
     return a->kind == b->kind && !strcmp(a->name, b->name) && !strcmp(a->vhost, b->vhost) &&
-           !strcmp(a->upstream, b->upstream);
+           !strcmp(a->upstream, b->upstream) && !strcmp(a->entry, b->entry);
 }
 
 uint64_t plan_item_hash(const struct plan_item *item)
 {
-    const char *const names[] = {item->vhost, item->name, item->upstream};
+    const char *const names[] = {item->vhost, item->name, item->upstream, item->entry};
     uint64_t hash = item->kind;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) hash = hash_bytes(names[i], strlen(names[i]), hash);
     return hash;

@@ -14,9 +14,13 @@ enum plan_kind { PLAN_SHOVEL, PLAN_STATIC_SHOVEL, PLAN_EXCHANGE_LINK, PLAN_QUEUE
 struct plan_item {
     uint8_t kind; /* enum plan_kind */
     char *vhost, *name;
-    char *upstream; /* of a federation link; else "" */
-    char *text;     /* what makes it restart when it changes: JSON */
-    uint32_t group; /* of a federated queue: only nodes with a replica run its link; else 0 */
+    char *upstream;  /* of a federation link; else "" */
+    char *text;      /* what makes it restart when it changes: JSON */
+    uint32_t group;  /* of a federated queue: only nodes with a replica run its link; else 0 */
+    char *entry;     /* tells items apart that have the same names; "" if that is not needed */
+    char *queue;     /* of a shovel from an exchange: its durable queue at the source (sources.h); else NULL */
+    uint64_t nodes;  /* that can run it, a bit each */
+    bool is_cleanup; /* It is no shovel, but a task that removes what one has left behind (sources.h). */
 };
 
 struct plan {
@@ -25,13 +29,21 @@ struct plan {
 };
 
 void plan_close(struct plan *p);
-void plan_add(struct plan *p, enum plan_kind kind, struct slice vhost, struct slice name, struct slice upstream,
-              struct slice text, uint32_t group);
+/* Returns the new item, which is valid until the plan changes. */
+struct plan_item *plan_add(struct plan *p, enum plan_kind kind, struct slice vhost, struct slice name,
+                           struct slice upstream, struct slice text, uint32_t group);
+void plan_add_copy(struct plan *p, const struct plan_item *item);
+void plan_set_entry(struct plan_item *item, const char *entry);
+void plan_remove(struct plan *p, size_t index); /* The last item takes its place. */
+/* Returns the first item that is plan_same() as `like`, or NULL. */
+const struct plan_item *plan_find(const struct plan *p, const struct plan_item *like);
+bool plan_is_shovel(const struct plan_item *item);
 /* The shovels among the registry's parameters, and what its policies federate. */
 void plan_read_topology(struct plan *p, const struct topology *t, const char *cluster_name);
 /* The same kind and names; the text may differ. */
 bool plan_same(const struct plan_item *a, const struct plan_item *b);
-/* A hash of what plan_same() compares: the same on every node and after every restart. */
+/* A hash of what plan_same() compares: the same on every node and after every restart. It is a part of the
+ * names of queues at other brokers, and must never change. */
 uint64_t plan_item_hash(const struct plan_item *item);
 const char *plan_kind_word(const struct plan_item *item);
 /* The static shovels. ERR_INVALID: what is wrong with one; nothing was added. */

@@ -83,6 +83,7 @@ static void start_worker(struct runner *r, const struct plan_item *item)
     r->workers = mem_grow(r->workers, &r->worker_capacity, r->worker_count + 1, sizeof *r->workers);
     r->workers[r->worker_count++] = w;
     r->bindings_stale = r->bindings_stale || item->kind == PLAN_EXCHANGE_LINK;
+    r->sources_stale = r->sources_stale || item->queue;
 }
 
 static uint64_t item_key(const struct plan_item *item)
@@ -97,7 +98,7 @@ static uint64_t item_key(const struct plan_item *item)
 static bool is_ours(const struct runner *r, const struct plan_item *item, uint64_t nodes)
 {
     if (item->group && item->group < r->settings->placement.group_count) nodes &= r->replicas[item->group];
-    return plan_owner(item, nodes) == r->settings->node;
+    return plan_owner(item, nodes & item->nodes) == r->settings->node;
 }
 
 /* True once this node has been the owner for long enough. */
@@ -276,12 +277,14 @@ static void on_look(void *self)
     start_missing(r, &r->dynamic, nodes, now_ms);
     forget_candidates(r);
     look_at_owners(r);
+    cleanups_record_sources(r);
     look_for_bindings(r);
     look_at_queues(r);
     carry_out_restarts(r);
     delete_done(r);
+    cleanups_turn(r, nodes);
     publish_status(r);
-    bool idle = !r->worker_count && !r->candidate_count;
+    bool idle = !r->worker_count && !r->candidate_count && !r->cleanup_count;
     loop_timer_start(r->timer, idle ? moment_after(now_ms, RUNNER_IDLE_MS) - now_ms : RUNNER_LOOK_MS, 0);
 }
 
@@ -311,6 +314,8 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
                                           .self = r,
                                           .local = on_local,
                                           .note = on_note};
+    r->cleanup_host = r->worker_host;
+    r->cleanup_host.note = cleanups_note;
     pthread_mutex_init(&r->lock, NULL);
     buf_put_slice(&r->status, slice_str("[]"));
     r->timer = loop_timer_open(r->worker_host.loop, on_look, r);
@@ -326,6 +331,7 @@ static void close_all(void *arg)
     loop_timer_close(r->timer, NULL, NULL);
     for (size_t i = 0; i < r->worker_count; i++) worker_close(r->workers[i], false);
     r->worker_count = 0;
+    cleanups_stop(r);
 }
 
 void runner_close(struct runner *r)
@@ -335,6 +341,8 @@ void runner_close(struct runner *r)
     plan_close(&r->fixed);
     plan_close(&r->dynamic);
     plan_close(&r->restarts);
+    plan_close(&r->cleanup_tasks);
+    sources_close(&r->sources);
     pthread_mutex_destroy(&r->lock);
     buf_close(&r->status);
     mem_free(r->workers);

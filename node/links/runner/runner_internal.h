@@ -5,6 +5,7 @@
 #include <pthread.h>
 
 #include "node/links/runner/runner.h"
+#include "node/links/runner/sources.h"
 #include "node/links/runner/worker.h"
 #include "router/cluster_identity.h"
 
@@ -27,6 +28,13 @@ struct runner {
     uint64_t registry_version, topology_version;
     uint64_t *replicas;  /* by group: the nodes that hold one, as bits */
     bool bindings_stale; /* exchange links are to be told their bindings */
+    bool statics_listed; /* The topology lists this node's static shovels as they are. */
+    struct sources sources;
+    bool sources_stale; /* A shovel that runs here may lack its records. */
+    struct plan cleanup_tasks;
+    struct worker_host cleanup_host;
+    struct worker **cleanups;
+    size_t cleanup_count, cleanup_capacity;
     struct worker **workers;
     size_t worker_count, worker_capacity;
     struct candidate *candidates;
@@ -41,8 +49,18 @@ struct runner {
 /* The nodes that may run links, a bit each: all that are connected, if they are a majority. Makes the plan anew when it
  * changed. */
 uint64_t look_around(struct runner *r);
+/* Sets an item of internal state, or clears it if `value` is NULL, and waits for the result. Returns true on success. */
+bool look_store(struct runner *r, const char *name, const char *value);
+/* Returns true if the plans now include every change that was committed before the call. Plans may be rebuilt. */
+bool look_catch_up(struct runner *r);
 void look_for_bindings(struct runner *r); /* tells exchange links, if there is news */
 void look_at_queues(struct runner *r);    /* tells queue links whether their queue wants messages */
+
+/* cleanups.c */
+void cleanups_record_sources(struct runner *r); /* Call right after starting links, before they connect. */
+void cleanups_turn(struct runner *r, uint64_t nodes);
+void cleanups_note(void *self, const struct worker *w, bool bad, const char *state, const char *reason);
+void cleanups_stop(struct runner *r);
 
 /* owners.c: restarts the links whose owner's permissions have changed. Call right after starting links, before they
  * connect. */

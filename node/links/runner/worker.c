@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "node/links/shovel/cleanup.h"
 #include "node/links/shovel/shovel.h"
 #include "node/port/connections.h"
 #include "replication/sys/loop.h"
@@ -15,7 +16,8 @@
 struct worker {
     const struct worker_host *host;
     struct plan plan;      /* one item: ours */
-    struct shovel *shovel; /* one of the three */
+    struct shovel *shovel; /* one of the four */
+    struct shovel_cleanup *cleanup;
     struct exchange_link *exchange_link;
     struct queue_link *queue_link;
     struct bridge *bridge;
@@ -99,8 +101,9 @@ static void note_state(struct worker *w)
     uint64_t reason = bad ? hash_slice(slice_str(w->bridge->reason)) : 0;
     if (bad && reason == w->reason_noted) return;
     w->reason_noted = reason;
-    w->host->note(w->host->self, w, bad, bridge_state_name(w->bridge),
-                  state == BRIDGE_RUNNING ? NULL : w->bridge->reason);
+    const char *warning = w->shovel ? shovel_warning(w->shovel) : NULL;
+    w->host->note(w->host->self, w, bad || warning, bridge_state_name(w->bridge),
+                  state == BRIDGE_RUNNING ? warning : w->bridge->reason);
 }
 
 static void set_timer(struct worker *w, uint64_t now_ms)
@@ -122,6 +125,7 @@ static void turn(struct worker *w)
     while (w->again) {
         w->again = false;
         if (w->shovel) shovel_turn(w->shovel, now_ms);
+        else if (w->cleanup) shovel_cleanup_turn(w->cleanup, now_ms);
         else if (w->exchange_link) exchange_link_turn(w->exchange_link, now_ms);
         else bridge_turn(w->bridge, now_ms);
         for (int side = 0; side < BRIDGE_SIDES; side++)
@@ -146,6 +150,7 @@ static int open_shovel(struct worker *w, const struct plan_item *item, struct er
     struct shovel_identity identity = {.name = item->name,
                                        .vhost = item->vhost,
                                        .cluster_name = w->host->cluster_name,
+                                       .exchange_queue = item->queue,
                                        .is_static = item->kind == PLAN_STATIC_SHOVEL};
     w->shovel = shovel_create(&d, &identity, &bridge_host, w, loop_now_ms(w->host->loop), wall_ms());
     w->bridge = shovel_bridge(w->shovel);
@@ -166,6 +171,23 @@ static int open_federation(struct worker *w, const struct plan_item *item, struc
         w->bridge = queue_link_bridge(w->queue_link);
     }
     return 0;
+}
+
+/* A cleanup has no owner. It needs the node's permissions, because the shovel's owner may have been deleted too. */
+static int open_cleanup(struct worker *w, const struct plan_item *item, struct err *err)
+{
+    json_t *task = json_of(slice_str(item->text), NULL);
+    w->cleanup = shovel_cleanup_create(task, &bridge_host, w, loop_now_ms(w->host->loop), err);
+    json_decref(task);
+    if (!w->cleanup) return ERR_INVALID;
+    w->bridge = shovel_cleanup_bridge(w->cleanup);
+    return 0;
+}
+
+static int open_link(struct worker *w, const struct plan_item *item, struct err *err)
+{
+    if (item->is_cleanup) return open_cleanup(w, item, err);
+    return plan_is_shovel(item) ? open_shovel(w, item, err) : open_federation(w, item, err);
 }
 
 static char *owner_of(const struct plan_item *item, bool federation)
@@ -195,10 +217,9 @@ struct worker *worker_open(const struct plan_item *item, const struct worker_hos
 {
     struct worker *w = mem_zalloc(sizeof *w);
     w->host = host;
-    plan_add(&w->plan, (enum plan_kind)item->kind, slice_str(item->vhost), slice_str(item->name),
-             slice_str(item->upstream), slice_str(item->text), item->group);
+    plan_add_copy(&w->plan, item);
     bool federation = item->kind == PLAN_EXCHANGE_LINK || item->kind == PLAN_QUEUE_LINK;
-    if (federation ? open_federation(w, item, err) : open_shovel(w, item, err)) {
+    if (open_link(w, item, err)) {
         plan_close(&w->plan);
         mem_free(w);
         return NULL;
@@ -216,6 +237,7 @@ void worker_close(struct worker *w, bool gone)
 {
     if (w->exchange_link && gone) exchange_link_clean_up(w->exchange_link);
     if (w->shovel) shovel_destroy(w->shovel);
+    else if (w->cleanup) shovel_cleanup_destroy(w->cleanup);
     else if (w->exchange_link) exchange_link_destroy(w->exchange_link);
     else queue_link_destroy(w->queue_link);
     loop_timer_close(w->timer, NULL, NULL);
@@ -251,12 +273,18 @@ void worker_turn(struct worker *w)
 
 bool worker_is_unchanged(const struct worker *w, const struct plan_item *item)
 {
-    return worker_is(w, item) && !strcmp(worker_item(w)->text, item->text);
+    return worker_is(w, item) && !strcmp(worker_item(w)->text, item->text) &&
+           !worker_item(w)->queue == !item->queue;
 }
 
 bool worker_is_done(const struct worker *w)
 {
-    return w->shovel && shovel_is_done(w->shovel);
+    return w->cleanup ? shovel_cleanup_succeeded(w->cleanup) : w->shovel && shovel_is_done(w->shovel);
+}
+
+bool worker_has_finished(const struct worker *w)
+{
+    return w->bridge->state == BRIDGE_FINISHED;
 }
 
 void worker_restart(struct worker *w, const char *why)
@@ -324,6 +352,8 @@ static void shovel_status(json_t *o, const struct worker *w)
     set_text(o, "src_queue", d->src_queue);
     set_text(o, "src_exchange", d->src_exchange);
     set_text(o, "src_exchange_key", d->src_exchange_key);
+    set_text(o, "src_exchange_queue", shovel_warning(w->shovel) ? NULL : item->queue);
+    set_text(o, "warning", shovel_warning(w->shovel));
     set_text(o, "dest_queue", d->dest_queue);
     set_text(o, "dest_exchange", d->dest_exchange);
     set_text(o, "dest_exchange_key", d->dest_exchange_key);

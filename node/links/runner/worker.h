@@ -34,7 +34,8 @@ void worker_close(struct worker *w, bool gone);
 bool worker_is(const struct worker *w, const struct plan_item *item);           /* same kind and names */
 bool worker_is_unchanged(const struct worker *w, const struct plan_item *item); /* and the same text */
 const struct plan_item *worker_item(const struct worker *w);
-bool worker_is_done(const struct worker *w); /* delete-after came true */
+bool worker_is_done(const struct worker *w); /* delete-after came true, or a cleanup has succeeded */
+bool worker_has_finished(const struct worker *w); /* It does nothing more, with or without success. */
 /* --- federation --- */
 /* Exchange links: all bindings of the exchange (exchange_link.h). */
 struct exchange_link *worker_exchange_link(const struct worker *w); /* NULL: it is none */

@@ -5,13 +5,14 @@
 #include "base/mem.h"
 #include "node/amqp/frame.h"
 #include "node/links/shovel/declarations.h"
+#include "node/links/shovel/exchange_queue.h"
 #include "node/links/shovel/properties.h"
 #include "node/message/table.h"
 
 /* Channel 1 carries messages. A queue that may be missing is looked for on channel 2, which its absence closes, and
  * declared on channel 3. */
 enum { CHANNEL_LOOK = 2, CHANNEL_DECLARE = 3 };
-enum token { TOKEN_NONE, TOKEN_DECLARATIONS, TOKEN_LOOK, TOKEN_DECLARE, TOKEN_EXCLUSIVE, TOKEN_LAST };
+enum token { TOKEN_NONE, TOKEN_DECLARATIONS, TOKEN_LOOK, TOKEN_DECLARE, TOKEN_LAST };
 
 struct shovel {
     struct bridge bridge; /* first: the types' functions get it */
@@ -23,7 +24,7 @@ struct shovel {
     uint64_t remaining_settled; /* to be settled */
     uint64_t settled_before;    /* link.relay.settled that counts already */
     bool counted;               /* queue-length was read */
-    struct buf source_queue;    /* a server-named one: its name */
+    struct exchange_queue exchange_queue;
     struct buf forward_info;
     struct buf properties; /* of the message in hand */
 };
@@ -50,6 +51,7 @@ struct shovel *shovel_create(struct shovel_definition *definition, const struct 
     s->vhost = mem_strdup(identity->vhost);
     s->cluster_name = mem_strdup(identity->cluster_name);
     s->is_static = identity->is_static;
+    exchange_queue_init(&s->exchange_queue, &s->definition, identity->exchange_queue);
     buf_printf(&text, "Shovel %s", s->name);
     s->connection_name = mem_strndup((const char *)text.data, text.size);
     buf_close(&text);
@@ -82,7 +84,7 @@ void shovel_destroy(struct shovel *s)
     mem_free(s->vhost);
     mem_free(s->cluster_name);
     mem_free(s->connection_name);
-    buf_close(&s->source_queue);
+    exchange_queue_close(&s->exchange_queue);
     buf_close(&s->forward_info);
     buf_close(&s->properties);
     mem_free(s);
@@ -130,7 +132,7 @@ static void declare(struct shovel *s, enum bridge_side side, uint16_t channel, b
 
 static struct slice source_queue(const struct shovel *s)
 {
-    return s->definition.src_queue ? slice_str(s->definition.src_queue) : buf_slice(&s->source_queue);
+    return s->definition.src_queue ? slice_str(s->definition.src_queue) : buf_slice(&s->exchange_queue.name);
 }
 
 /* After what is asked for here the last answer makes the end ready. */
@@ -149,21 +151,12 @@ static void finish_setup(struct shovel *s, enum bridge_side side)
     else send(s, side, BRIDGE_CHANNEL, &m, TOKEN_LAST);
 }
 
-static void declare_exclusive(struct shovel *s)
-{
-    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
-    m.queue_declare.exclusive = true;
-    m.queue_declare.auto_delete = true;
-    m.queue_declare.arguments = buf_slice(&s->definition.src_queue_args);
-    send(s, BRIDGE_SOURCE, BRIDGE_CHANNEL, &m, TOKEN_EXCLUSIVE);
-}
-
 /* The shovel's own queue at this end, after whatever was declared. */
 static void find_queue(struct shovel *s, enum bridge_side side)
 {
     const struct shovel_definition *d = &s->definition;
     const char *queue = side == BRIDGE_SOURCE ? d->src_queue : d->dest_queue;
-    if (side == BRIDGE_SOURCE && !queue) declare_exclusive(s);
+    if (side == BRIDGE_SOURCE && !queue) exchange_queue_begin(&s->exchange_queue, s->bridge.ends[side].client);
     else if (queue && *queue) declare(s, side, CHANNEL_LOOK, true, TOKEN_LOOK);
     else finish_setup(s, side); /* an empty name is the last queue that was declared */
 }
@@ -174,18 +167,6 @@ static void opened(struct bridge *l, enum bridge_side side)
     const json_t *list = side == BRIDGE_SOURCE ? s->definition.src_declarations : s->definition.dest_declarations;
     if (list) shovel_declarations_send(l->ends[side].client, BRIDGE_CHANNEL, list, TOKEN_DECLARATIONS);
     else find_queue(s, side);
-}
-
-static void bind_exclusive(struct shovel *s, struct slice queue)
-{
-    struct amqp_method m = amqp_method_of(AMQP_QUEUE_BIND);
-    buf_clear(&s->source_queue);
-    buf_put_slice(&s->source_queue, queue);
-    m.queue_bind.queue = queue;
-    m.queue_bind.exchange = slice_str(s->definition.src_exchange);
-    m.queue_bind.routing_key = slice_str(s->definition.src_exchange_key ? s->definition.src_exchange_key : "");
-    send(s, BRIDGE_SOURCE, BRIDGE_CHANNEL, &m, TOKEN_NONE);
-    finish_setup(s, BRIDGE_SOURCE);
 }
 
 /* queue-length counts once, when the shovel first sees its queue. */
@@ -208,9 +189,6 @@ static void on_answer(struct shovel *s, enum bridge_side side, const struct clie
         client_channel_close(s->bridge.ends[side].client, e->channel);
         finish_setup(s, side);
         break;
-    case TOKEN_EXCLUSIVE:
-        bind_exclusive(s, e->method->queue_declare_ok.queue);
-        break;
     case TOKEN_LAST:
         bridge_ready(&s->bridge, side);
         break;
@@ -228,6 +206,22 @@ static void on_channel_closed(struct shovel *s, enum bridge_side side, const str
     }
     bridge_fail(&s->bridge, "%s: %.*s", side == BRIDGE_SOURCE ? "source" : "destination", (int)e->text.size,
                 (const char *)e->text.data);
+}
+
+static void on_exchange_queue_event(struct shovel *s, const struct client_event *e)
+{
+    struct bridge *l = &s->bridge;
+    enum exchange_queue_result result =
+        exchange_queue_event(&s->exchange_queue, l->ends[BRIDGE_SOURCE].client, e, l->now_ms);
+    if (result == EXCHANGE_QUEUE_READY) finish_setup(s, BRIDGE_SOURCE);
+    if (result == EXCHANGE_QUEUE_FAILED) bridge_fail(l, "source: %.*s", (int)e->text.size, (const char *)e->text.data);
+}
+
+const char *shovel_warning(const struct shovel *s)
+{
+    if (!s->exchange_queue.refused) return NULL;
+    return "the source refused the shovel's durable queue, so messages are lost while the shovel is not connected; "
+           "give its user configure, write and read permission on queues that match '^shovel: '";
 }
 
 /* --- running --- */
@@ -317,6 +311,10 @@ static void forward(struct shovel *s, const struct client_event *e)
 static void on_event(struct bridge *l, enum bridge_side side, const struct client_event *e)
 {
     struct shovel *s = of(l);
+    if (side == BRIDGE_SOURCE && s->definition.src_exchange && e->channel == EXCHANGE_QUEUE_CHANNEL) {
+        on_exchange_queue_event(s, e);
+        return;
+    }
     switch (e->kind) {
     case CLIENT_EVENT_ANSWERED:
         on_answer(s, side, e);
@@ -341,6 +339,7 @@ static void on_event(struct bridge *l, enum bridge_side side, const struct clien
 void shovel_turn(struct shovel *s, uint64_t now_ms)
 {
     struct bridge *l = &s->bridge;
+    exchange_queue_turn(&s->exchange_queue, l->ends[BRIDGE_SOURCE].client, now_ms);
     bridge_turn(l, now_ms);
     uint64_t settled = l->relay.settled - s->settled_before;
     s->settled_before = l->relay.settled;

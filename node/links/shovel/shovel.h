@@ -12,6 +12,7 @@ struct shovel;
 struct shovel_identity { /* copied */
     const char *name, *vhost;
     const char *cluster_name;
+    const char *exchange_queue; /* The durable queue for src-exchange (exchange_queue.h); may be NULL. */
     bool is_static;
 };
 
@@ -23,6 +24,8 @@ struct bridge *shovel_bridge(struct shovel *s);
 const struct shovel_definition *shovel_definition(const struct shovel *s);
 /* True when delete-after has come true: the parameter is to be deleted. */
 bool shovel_is_done(const struct shovel *s);
+/* Returns a static text if the shovel works with weaker guarantees than usual, and else NULL. */
+const char *shovel_warning(const struct shovel *s);
 /* Messages that are still to be moved; UINT64_MAX: for ever. */
 uint64_t shovel_remaining(const struct shovel *s);
 /* To be called with bridge_turn(): the deadline of src-delete-after-duration. */
