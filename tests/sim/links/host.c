@@ -152,7 +152,7 @@ void host_node_gone(struct site *s, uint8_t id)
 json_t *hosts_link_status(const struct site *s)
 {
     json_t *all = json_array();
-    for (uint8_t id = 1; id <= SIM_NODES_MAX; id++) {
+    for (unsigned id = 1; id <= SIM_NODES_MAX; id++) {
         struct buf text = {0};
         if (!s->nodes[id] || !s->nodes[id]->runner) continue;
         runner_status_any(s->nodes[id]->runner, &text);
@@ -166,7 +166,7 @@ json_t *hosts_link_status(const struct site *s)
 
 void hosts_restart_link(struct site *s, const char *kind, const char *name, const char *upstream)
 {
-    for (uint8_t id = 1; id <= SIM_NODES_MAX; id++)
+    for (unsigned id = 1; id <= SIM_NODES_MAX; id++)
         if (s->nodes[id] && s->nodes[id]->runner) runner_restart_any(s->nodes[id]->runner, kind, VHOST, name, upstream);
 }
 
