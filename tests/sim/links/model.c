@@ -145,6 +145,13 @@ static bool may_exceed_delivery_limit(const struct model *m, const struct tracke
            count_between(&m->disconnects[queue->site], message->sent_ms, UINT64_MAX) > queue->delivery_limit;
 }
 
+/* docs/links.md promises safety only for on-confirm, and for a shovel from an exchange only from feature level 5 on. */
+static bool may_lose(const struct model *m, const struct edge *r)
+{
+    bool reads_exchange = r->kind == EDGE_SHOVEL && place_is_exchange(&m->scenario->places[r->from]);
+    return r->ack_mode != ACK_ON_CONFIRM || (reads_exchange && m->scenario->clusters[r->site].levels_behind);
+}
+
 /* A queue gives a message to one of its exits. An exchange or a stream gives it to all of them. */
 static bool arrives(const struct model *m, const struct tracked *message, struct position at, bool with_excuses)
 {
@@ -153,9 +160,7 @@ static bool arrives(const struct model *m, const struct tracked *message, struct
     FOR_EDGES(r, m, at.place)
     {
         if (!takes(at, r)) continue;
-        /* docs/links.md promises safety only for on-confirm. */
-        bool passed =
-            (with_excuses && r->ack_mode != ACK_ON_CONFIRM) || arrives(m, message, after(at, r), with_excuses);
+        bool passed = (with_excuses && may_lose(m, r)) || arrives(m, message, after(at, r), with_excuses);
         any |= passed;
         all &= passed;
     }
