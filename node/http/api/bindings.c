@@ -14,6 +14,8 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 
+enum { HASH_SIZE = 6 };
+
 /* What is looked for; data NULL: any. */
 struct filter {
     struct slice vhost, source, destination, properties;
@@ -44,7 +46,7 @@ static void put_hash(struct buf *b, struct slice arguments)
 {
     static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     uint64_t hash = hash_bytes(arguments.data, arguments.size, 0);
-    for (unsigned i = 0; i < 6; i++) buf_put_u8(b, (uint8_t)digits[hash >> (6 * i) & 63]);
+    for (unsigned i = 0; i < HASH_SIZE; i++) buf_put_u8(b, (uint8_t)digits[hash >> (6 * i) & 63]);
 }
 
 static void put_properties_key(struct buf *b, const struct binding *binding)
@@ -52,6 +54,21 @@ static void put_properties_key(struct buf *b, const struct binding *binding)
     put_quoted(b, binding->routing_key);
     if (binding->arguments.size || !binding->routing_key.size) buf_put_u8(b, '~');
     if (binding->arguments.size) put_hash(b, binding->arguments);
+}
+
+/* Rewrites the last segment of a path as the properties_key that it means. Like RabbitMQ, this decodes the routing
+ * key once more, so `orders.#` and `orders.%23` name the same binding. A `~` that starts no hash is part of the key. */
+static void put_canonical_key(struct buf *b, struct slice given)
+{
+    bool empty = slice_is(given, "~");
+    bool hashed = given.size > HASH_SIZE && given.data[given.size - HASH_SIZE - 1] == '~';
+    size_t size = empty ? 0 : hashed ? given.size - HASH_SIZE - 1 : given.size;
+    struct buf key = {0};
+    for (size_t i = 0; i < size; i++) buf_put_u8(&key, given.data[i] == '+' ? ' ' : given.data[i]);
+    buf_put_u8(&key, 0);
+    put_quoted(b, http_unescape((char *)key.data, size));
+    buf_put(b, given.data + size, given.size - size);
+    buf_close(&key);
 }
 
 /* --- walks --- */
@@ -247,11 +264,23 @@ void api_binding_post(struct request *r, struct answer *a)
     buf_close(&properties);
 }
 
+/* Returns the bindings that the path names. `key` and `arguments` are as in collect(). */
+static json_t *collect_named(struct request *r, struct filter f, struct buf *key, struct buf *arguments)
+{
+    struct buf canonical = {0};
+    buf_reserve(&canonical, 1); /* An empty name must not become the filter that fits all. */
+    put_canonical_key(&canonical, f.properties);
+    f.properties = buf_slice(&canonical);
+    json_t *found = collect(r, &f, key, arguments);
+    buf_close(&canonical);
+    return found;
+}
+
 void api_binding_get(struct request *r, struct answer *a)
 {
     struct filter f;
     if (!find_ends(r, &f, a)) return;
-    json_t *found = collect(r, &f, NULL, NULL);
+    json_t *found = collect_named(r, f, NULL, NULL);
     if (json_array_size(found)) answer_json(a, json_incref(json_array_get(found, 0)));
     else answer_not_found(a);
     json_decref(found);
@@ -262,7 +291,7 @@ void api_binding_delete(struct request *r, struct answer *a)
     struct filter f;
     struct buf key = {0}, arguments = {0};
     if (!find_ends(r, &f, a)) return;
-    json_t *found = collect(r, &f, &key, &arguments);
+    json_t *found = collect_named(r, f, &key, &arguments);
     if (!json_array_size(found)) {
         answer_not_found(a);
     } else {

@@ -41,7 +41,7 @@ json_t *exchange_declared(const struct exchange *x)
     json_put(o, "durable", json_boolean(x->durable));
     json_put(o, "auto_delete", json_boolean(x->auto_delete));
     json_put(o, "internal", json_boolean(x->internal));
-    json_put(o, "arguments", json_table(x->arguments));
+    json_put(o, "arguments", json_table_for_export(x->arguments));
     return o;
 }
 
@@ -49,6 +49,7 @@ static json_t *exchange_json(const struct topology *t, const struct exchange *x)
 {
     struct policy_match match;
     json_t *o = exchange_declared(x);
+    json_put(o, "arguments", json_table(x->arguments));
     policy_of_exchange(t, x, &match);
     if (match.policy) json_put(o, "policy", json_slice(match.policy->name));
     return o;

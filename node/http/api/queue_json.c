@@ -63,7 +63,7 @@ static void put_stats(json_t *o, struct http *h, const struct view *v, const str
     snprintf(key, sizeof key, "queue %llu", (unsigned long long)q->id);
     stats_of_queue(&stats, &q->stat);
     static const struct queue_counts nothing;
-    bool used = memcmp(&q->stat.counts, &nothing, sizeof nothing) != 0;
+    bool used = memcmp(&q->stat.counts, &nothing, sizeof nothing) != 0 || v->ranges[RANGE_MSG_RATES].incr_s;
     json_t *messages = used ? message_stats_json(&stats) : sampler_no_messages(h->sampler);
     if (used) sampler_details(h->sampler, key, v, RANGE_MSG_RATES, messages);
     sampler_details(h->sampler, key, v, RANGE_LENGTHS, o);

@@ -61,7 +61,7 @@ static void list_queues(struct shard *s, void *arg)
         json_put(o, "vhost", json_slice(q->vhost));
         json_put(o, "durable", json_boolean(q->durable));
         json_put(o, "auto_delete", json_boolean(q->auto_delete));
-        json_put(o, "arguments", json_table(q->arguments));
+        json_put(o, "arguments", json_table_for_export(q->arguments));
         json_array_append_new(w->array, o);
     }
     w->more = q != NULL;
@@ -100,7 +100,7 @@ static void list_bindings(struct shard *s, void *arg)
         json_put(o, "destination", json_slice(b.destination));
         json_put(o, "destination_type", json_string(b.to_exchange ? "exchange" : "queue"));
         json_put(o, "routing_key", json_slice(b.routing_key));
-        json_put(o, "arguments", json_table(b.arguments));
+        json_put(o, "arguments", json_table_for_export(b.arguments));
         json_array_append_new(w->array, o);
     }
 }

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "node/http/request/base64.h"
 #include "node/http/request/json_amqp.h"
 #include "node/message/table.h"
 
@@ -47,15 +48,30 @@ struct slice slice_json(const json_t *text)
     return slice_of(json_string_value(text), json_string_length(text));
 }
 
-static json_t *json_value(const struct amqp_value *v);
+/* `exact`: for definitions, which are read back. */
+static json_t *json_value(const struct amqp_value *v, bool exact);
+static json_t *json_object_of(struct slice table, bool exact);
 
-static json_t *json_array_of(struct slice items)
+static json_t *json_array_of(struct slice items, bool exact)
 {
     json_t *array = json_array();
     struct reader r = reader_of(items);
     struct amqp_value v;
-    while (amqp_array_next(&r, &v)) json_array_append_new(array, json_value(&v));
+    while (amqp_array_next(&r, &v)) json_array_append_new(array, json_value(&v, exact));
     return array;
+}
+
+/* As RabbitMQ shows bytes that are no text. */
+static json_t *json_bytes(struct slice bytes)
+{
+    json_t *value = json_stringn(bytes.data ? (const char *)bytes.data : "", bytes.size);
+    if (value) return value;
+    struct buf text = {0};
+    buf_printf(&text, "Not UTF-8, base64 is: ");
+    base64_encode(&text, bytes);
+    value = json_slice(buf_slice(&text));
+    buf_close(&text);
+    return value;
 }
 
 static json_t *json_decimal(const struct amqp_value *v)
@@ -65,7 +81,7 @@ static json_t *json_decimal(const struct amqp_value *v)
     return json_real(value);
 }
 
-static json_t *json_value(const struct amqp_value *v)
+static json_t *json_value(const struct amqp_value *v, bool exact)
 {
     int64_t integer;
     if (amqp_value_integer(v, &integer)) return json_integer(integer);
@@ -83,17 +99,19 @@ static json_t *json_value(const struct amqp_value *v)
         return json_integer(v->integer);
     case 'S':
     case 'x':
-        return json_slice(v->bytes);
+        return json_bytes(v->bytes);
     case 'F':
-        return json_table(v->bytes);
+        return json_object_of(v->bytes, exact);
     case 'A':
-        return json_array_of(v->bytes);
+        return json_array_of(v->bytes, exact);
+    case 'V':
+        return exact ? json_null() : json_string("undefined");
     default:
         return json_null();
     }
 }
 
-json_t *json_table(struct slice table)
+static json_t *json_object_of(struct slice table, bool exact)
 {
     json_t *object = json_object();
     struct reader r = reader_of(table);
@@ -101,8 +119,18 @@ json_t *json_table(struct slice table)
     struct amqp_value v;
     while (amqp_table_next(&r, &key, &v)) {
         char *name = mem_strndup((const char *)key.data, key.size);
-        json_put(object, name, json_value(&v));
+        json_put(object, name, json_value(&v, exact));
         mem_free(name);
     }
     return object;
+}
+
+json_t *json_table(struct slice table)
+{
+    return json_object_of(table, false);
+}
+
+json_t *json_table_for_export(struct slice table)
+{
+    return json_object_of(table, true);
 }

@@ -302,16 +302,19 @@ void sampler_close(struct sampler *s)
 
 /* --- showing --- */
 
-/* At full multiples of the increment, so that what nodes say can be added up; the newest first. */
-static void put_samples(json_t *details, const struct samples *samples, unsigned column, const struct range *range)
+/* At full multiples of the increment, so that what nodes say can be added up; the newest first. Without a series,
+ * every look has found zeros. The current value `now` stands in for the newest sample until that is recorded. */
+static void put_samples(json_t *details, const struct series *series, unsigned column, const struct range *range,
+                        uint64_t now)
 {
-    uint64_t step = (uint64_t)range->incr_s * 1000, last = now_ms(CLOCK_REALTIME) / step * step, value;
+    uint64_t step = (uint64_t)range->incr_s * 1000, last = now_ms(CLOCK_REALTIME) / step * step;
     unsigned count = range->age_s / range->incr_s;
     json_t *array = json_array();
     for (unsigned i = 0; i <= count && i * step <= last; i++) {
-        if (!samples_at(samples, range->age_s, last - i * step, column, &value)) break;
-        json_array_append_new(
-            array, json_pack("{s:I, s:I}", "sample", (json_int_t)value, "timestamp", (json_int_t)(last - i * step)));
+        uint64_t value = i ? 0 : now, at_ms = last - i * step;
+        bool known = !series || (series->samples && samples_at(series->samples, range->age_s, at_ms, column, &value));
+        if (i && !known) break;
+        json_array_append_new(array, json_pack("{s:I, s:I}", "sample", (json_int_t)value, "timestamp", (json_int_t)at_ms));
     }
     json_put(details, "samples", array);
     json_put_averages(details);
@@ -330,9 +333,9 @@ void sampler_details(struct sampler *s, const char *key, const struct view *v, e
     for (unsigned k = 0; k < STAT_KINDS; k++) {
         if (!(f->kinds >> k & 1) || !json_object_get(o, stat_names[k])) continue;
         double rate = series ? series->columns[column_of(f, k)].rate : 0;
-        bool still = !series || (rate == 0 && !wanted->incr_s);
-        json_t *details = still ? json_incref(s->no_rate) : rate_json(rate);
-        if (series && wanted->incr_s && series->samples) put_samples(details, series->samples, column_of(f, k), wanted);
+        json_t *details = rate == 0 && !wanted->incr_s ? json_incref(s->no_rate) : rate_json(rate);
+        uint64_t now = (uint64_t)json_integer_value(json_object_get(o, stat_names[k]));
+        if (wanted->incr_s) put_samples(details, series, column_of(f, k), wanted, now);
         snprintf(name, sizeof name, "%s_details", stat_names[k]);
         json_put(o, name, details);
     }
