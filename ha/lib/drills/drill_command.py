@@ -13,13 +13,15 @@ LIB = pathlib.Path(__file__).resolve().parent.parent
 sys.path[:0] = [str(LIB), str(LIB.parent)]      # clusters and clients; ctl
 import amqp
 import drill_page
+import drill_preflight
 import drill_record
 import drill_rounds
 import random_drill
 import sites_drill
 from cluster_node import Problem
+from ctl.outcome import Failure
 from drill_cluster import own_cluster, refuse_beside_a_service, running_cluster
-from drill_elsewhere import Elsewhere, Login, address_of
+from drill_elsewhere import Elsewhere, Login, address_of, seen_from_outside
 from drill_faults import FAULTS
 from drill_outside import CannotBreak
 from drill_plan import OUTSIDE, Step, read_plan
@@ -54,7 +56,8 @@ Faults:
                     the @) and {queue} stand for the target's
   haproxy           HAProxy puts one node into maintenance and cuts its sessions, for --hold seconds
 
-The last two, and none, are for clusters elsewhere, too. They begin only while all nodes run. A plan is a file with several faults,
+The last two, and none, are for clusters elsewhere, too. They begin only while all nodes run, and the drill must see them take
+effect. A plan is a file with several faults,
 promises and all else that the switches say; its form is told at the top of ha/lib/drills/drill_plan.py.
 
 Publishers wait for confirms and publish again what is unconfirmed when their connection breaks. Consumers ack everything, and
@@ -134,6 +137,8 @@ def make_parser():
     breaks = parser.add_argument_group("faults without processes")
     breaks.add_argument("--fault-command", metavar="COMMAND", help="breaks one node")
     breaks.add_argument("--heal-command", metavar="COMMAND", help="mends it after --hold seconds")
+    breaks.add_argument("--check-command", metavar="COMMAND",
+                        help="exits with 0 while the fault is in effect; for faults that the drill cannot see, such as a slow network")
     breaks.add_argument("--target", default="leader", help="leader (of the first queue), random, each (in turn), or a node's name")
     breaks.add_argument("--haproxy", default="", metavar="SOCKET", help="HAProxy's stats socket, level admin: a path, or host:port")
     record = parser.add_argument_group("plan and report")
@@ -161,9 +166,15 @@ def parse_arguments():
             options.steps, options.promises, options.address = steps, limits, addresses or settings.get("address")
         options.promises = {**options.promises, **dict(map(drill_record.parse_promise, options.promise))}
         check(parser, options)
+        drill_preflight.check(options, kind_of(options).measured())
     except Problem as problem:
         parser.error(str(problem))
     return options
+
+
+def kind_of(options):
+    """The module that runs this drill."""
+    return sites_drill if options.sites == 2 else random_drill if options.fault == "random" else drill_rounds
 
 
 def check(parser, options):
@@ -182,7 +193,7 @@ def check(parser, options):
     if options.fault == "command" and not options.fault_command:
         parser.error("what breaks a node? Say it with --fault-command")
     options.steps = options.steps or [Step(options.fault, "", options.rounds, options.hold, options.target,
-                                           options.fault_command or "", options.heal_command or "")]
+                                           options.fault_command or "", options.heal_command or "", options.check_command or "")]
     inside = [step.fault for step in options.steps if step.fault not in ("none", *OUTSIDE)]
     if options.elsewhere and (inside or options.sites == 2):
         parser.error(f"{inside[0] if inside else '--sites 2'} needs the processes of the nodes: name a directory of ha/cluster with "
@@ -205,13 +216,6 @@ def place(options, say):
         refuse_beside_a_service(options)
     with running_cluster(options) if options.dir else own_cluster(options, say) as found:
         yield found
-
-
-def seen_from_outside(cluster):
-    """A cluster of this machine by its management API; one elsewhere is that already."""
-    node = cluster.nodes[0]
-    return cluster if isinstance(cluster, Elsewhere) else Elsewhere(Login(
-        cluster.addresses(), f"http://{node.host}:{node.http_port}", "guest", "guest", "/", False, None, True))
 
 
 def facts_of(cluster):
@@ -247,7 +251,7 @@ def main():
     options = parse_arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))  # so that what was started is stopped
     began = time.monotonic()
-    kind = sites_drill if options.sites == 2 else random_drill if options.fault == "random" else drill_rounds
+    kind = kind_of(options)
 
     def say(text):
         print(f"[{time.monotonic() - began:5.1f} s] {text}", file=sys.stderr, flush=True)
@@ -266,7 +270,7 @@ def main():
                     share(cluster, result)
         if kind is sites_drill:
             complete(result, kind, facts, options)
-    except (Problem, CannotBreak, OSError) as problem:
+    except (Problem, CannotBreak, Failure, OSError) as problem:
         print(f"drill: {problem}", file=sys.stderr)
         return 2
     except amqp.LOSSES as problem:

@@ -3,6 +3,7 @@ what faults and rounds want of a Cluster: nodes, addresses, the leader of a queu
 
 from __future__ import annotations
 
+import copy
 import pathlib
 import ssl
 import sys
@@ -75,17 +76,26 @@ class Elsewhere:
         if not self.addresses():
             raise Problem("no node tells of a port for these clients: name one with --address")
 
-    def _api(self, url: str) -> Api:
-        return Api(url, self.login.user, self.login.password, API_TIMEOUT, self.login.ca_file, self.login.verify)
+    def _api(self, url: str, timeout: float = API_TIMEOUT) -> Api:
+        return Api(url, self.login.user, self.login.password, timeout, self.login.ca_file, self.login.verify)
+
+    def api_of(self, name: str, timeout: float = API_TIMEOUT) -> Api | None:
+        """Returns a new connection to one node's own management port, by the protocol of --url, if it has such a port."""
+        scheme = self.apis[0].connection.scheme
+        host = next((f"[{node.host}]" if ":" in node.host else node.host for node in self.nodes if node.name == name), None)
+        ports = [one["port"] for one in self.overview.get("listeners", []) if (one["protocol"], one["node"]) == (scheme, name)]
+        return self._api(f"{scheme}://{host}:{ports[0]}", timeout) if host and ports else None
+
+    def for_another_thread(self) -> Elsewhere:
+        """Returns a copy with connections of its own."""
+        other = copy.copy(self)
+        other.apis = [self._api(api.url) for api in self.apis]
+        return other
 
     def _other_apis(self) -> list[Api]:
         """Of the other nodes, by the same protocol: the drill may break the one that was named."""
-        scheme, found = self.login.url.partition("://")[0], []
-        hosts = {node.name: f"[{node.host}]" if ":" in node.host else node.host for node in self.nodes}
-        for one in self.overview.get("listeners", []):
-            if one["protocol"] == scheme and one["node"] in hosts and one["node"] != self.overview.get("node"):
-                found.append(self._api(f"{scheme}://{hosts[one['node']]}:{one['port']}"))
-        return found
+        others = [self.api_of(node.name) for node in self.nodes if self.apis and node.name != self.overview.get("node")]
+        return [api for api in others if api]
 
     def ask(self, path: str) -> typing.Any:
         """GET on the management API."""
@@ -180,3 +190,11 @@ class Elsewhere:
         words = ("cluster_name", "product_name", "product_version")
         own = {key: value for key, value in self.overview.items() if key.startswith("warren")}
         return {"nodes": [node.name for node in self.nodes], **{key: self.overview[key] for key in words if key in self.overview}, **own}
+
+
+def seen_from_outside(cluster: typing.Any) -> Elsewhere:
+    """Returns a cluster of this machine as its management API shows it. A cluster elsewhere is that already."""
+    if isinstance(cluster, Elsewhere):
+        return cluster
+    node = cluster.nodes[0]
+    return Elsewhere(Login(cluster.addresses(), f"http://{node.host}:{node.http_port}", "guest", "guest", "/", False, None, True))

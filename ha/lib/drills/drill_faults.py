@@ -14,16 +14,23 @@ class Faults:
     def __init__(self, cluster, namespaces, say):
         self.cluster, self.namespaces, self.say = cluster, namespaces, say
         self.hold = 0.0     # seconds that the damage lasts
+        self.record = {}    # what the report says about the current fault
 
-    def inject(self, step, queue):
-        self.hold = step.hold_or(HOLD[step.fault])
+    def inject(self, step, queue, record):
+        self.hold, self.record = step.hold_or(HOLD[step.fault]), record
+        record["node"] = ", ".join(node.name for node in self.cluster.nodes)
         getattr(self, step.fault.replace("-", "_"))(queue)
+
+    def leader(self, queue):
+        node = self.cluster.leader(queue)
+        self.record["node"] = node.name
+        return node
 
     def none(self, _):
         time.sleep(self.hold)
 
     def kill_leader(self, queue):
-        node = self.cluster.leader(queue)
+        node = self.leader(queue)
         self.say(f"kill -9 {node.name}, leader of {queue}")
         kill([node])
         time.sleep(self.hold)
@@ -36,7 +43,7 @@ class Faults:
         self.bring_back(self.cluster.nodes)
 
     def pause_leader(self, queue):
-        node = self.cluster.leader(queue)
+        node = self.leader(queue)
         self.say(f"SIGSTOP {node.name}, leader of {queue}, for {self.hold:g} s")
         node.process.send(signal.SIGSTOP)
         try:
@@ -46,7 +53,7 @@ class Faults:
         self.cluster.wait_ready(READY_TIMEOUT)
 
     def partition_leader(self, queue):
-        node = self.cluster.leader(queue)
+        node = self.leader(queue)
         self.say(f"{node.name}, leader of {queue}, is cut off from the other nodes for {self.hold:g} s")
         self.namespaces.isolate(node.number)
         try:

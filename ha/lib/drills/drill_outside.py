@@ -1,46 +1,91 @@
 """Faults that need no process of this machine: a command of the user's for each node, and HAProxy that takes a node out. Each breaks,
-holds, mends, and waits until the cluster is whole."""
+sees the fault take effect, mends, and waits until the cluster is whole."""
 
 from __future__ import annotations
 
 import random
+import re
 import shlex
 import socket
 import subprocess
 import time
 import typing
 
+import drill_effects
 from cluster_node import Problem
-from drill_plan import Step
+from drill_elsewhere import Elsewhere, seen_from_outside
+from drill_plan import OUTSIDE, Step
 
 COMMAND_TIMEOUT = 120.0
 READY_TIMEOUT = 180.0       # a server may have to boot
 ANSWER_TIMEOUT = 10.0
+DEFAULT_HOLD = 3.0
+# What stands before a password in a command: the user of a URL, an option, or a variable.
+PASSWORD = re.compile(r"""(?i)(://[^\s:/@]*:)\S+(?=@)|((?:--password[= ]|sshpass -p ?|\w*(?:pass|password|token|secret)=))"""
+                      r"""(?:'[^']*'|"[^"]*"|\S+)""")
+Record = dict[str, typing.Any]
 
 
 class CannotBreak(Exception):
     """The fault could not be caused, or not be mended: that says nothing of the cluster's promises."""
 
 
+def without_passwords(command: str) -> str:
+    """Reports are kept and shared."""
+    return PASSWORD.sub(lambda found: f"{found[1] or found[2]}***", command)
+
+
+def filled_in(command: str, node: typing.Any, queue: str) -> str:
+    """Names of the cluster stand in the command as one word each, whatever is in them."""
+    words = {"host": node.host, "node": node.name, "name": node.name.rpartition("@")[2], "queue": queue}
+    return re.sub(r"\{(host|node|name|queue)\}", lambda found: shlex.quote(words[found[1]]), command)
+
+
+def run_shell(command: str) -> subprocess.CompletedProcess[str]:
+    """Raises Problem if the command does not end."""
+    try:
+        return subprocess.run(command, shell=True, capture_output=True, text=True, timeout=COMMAND_TIMEOUT, check=False)
+    except subprocess.TimeoutExpired:
+        raise Problem(f"this did not end within {COMMAND_TIMEOUT:.0f} s: {without_passwords(command)}") from None
+
+
 class OutsideFaults:
     """`cluster` is any with nodes, leader() and wait_ready()."""
 
-    def __init__(self, cluster: typing.Any, haproxy: str, say: typing.Callable[[str], None]) -> None:
-        self.cluster, self.haproxy, self.say = cluster, haproxy, say
+    def __init__(self, cluster: typing.Any, traffic: typing.Any, haproxy: str, say: typing.Callable[[str], None]) -> None:
+        self.cluster, self.traffic, self.haproxy, self.say = cluster, traffic, haproxy, say
         self.turn = 0
+        self.emptied: set[str] = set()      # nodes from which HAProxy has already moved the drill's clients
 
-    def inject(self, step: Step, queue: str) -> None:
-        """Refuses to break a cluster of which a node is missing already: that could cost its majority."""
+    def validate(self, steps: list[Step]) -> None:
+        """Raises Problem if any step names a node, or needs a server of HAProxy, that does not exist."""
+        for step in (step for step in steps if step.fault in OUTSIDE):
+            if step.target == "leader" and isinstance(self.cluster, Elsewhere) and not self.cluster.apis:
+                raise Problem("the target 'leader' needs the management API: name it with --url, or choose another --target")
+            nodes = self.cluster.nodes if step.target in ("leader", "random", "each") else [self.choose(step.target, "")]
+            for node in nodes if step.fault == "haproxy" else []:
+                self.servers_of(node)
+
+    def inject(self, step: Step, queue: str, record: Record) -> None:
+        """Adds the node, the commands and their effects to `record`. Refuses to break a cluster of which a node is missing
+        already: that could cost its majority."""
         try:
             self.cluster.wait_ready(0)
             node = self.choose(step.target, queue)
+            record["node"] = node.name
             if step.fault == "haproxy":
-                self.take_out(node, step.hold_or(3.0))
+                self.take_out(node, step.hold_or(DEFAULT_HOLD), record)
             else:
-                self.run_command(step, node, queue)
+                self.run_command(step, node, queue, record)
             self.cluster.wait_ready(READY_TIMEOUT)
         except Problem as problem:
             raise CannotBreak(str(problem)) from None
+        if not record["effects"]:
+            expected = ("none of the drill's clients was connected to it through HAProxy" if step.fault == "haproxy" else
+                        "the check command failed" if step.check else
+                        "no node stopped serving, no leader changed and no connection was lost. If the drill cannot see this kind of "
+                        "fault, give it a --check-command")
+            raise CannotBreak(f"the fault had no effect on {node.name} ({record['command']}): {expected}")
 
     def choose(self, target: str, queue: str) -> typing.Any:
         """The node that is meant: who leads the first queue, any, each in turn, or a name."""
@@ -57,39 +102,47 @@ class OutsideFaults:
                 return node
         raise Problem(f"there is no node {target}; the cluster has {', '.join(node.name for node in nodes)}")
 
-    def run_command(self, step: Step, node: typing.Any, queue: str) -> None:
-        """The heal command runs whatever happens in between."""
-        words = {"host": node.host, "node": node.name, "name": node.name.rpartition("@")[2], "queue": queue}
+    def run_command(self, step: Step, node: typing.Any, queue: str, record: Record) -> None:
+        """The heal command runs whatever happens in between. What it causes itself is no effect of the fault."""
+        command, heal, check = (filled_in(text, node, queue) for text in (step.command, step.heal, step.check))
+        record.update({key: without_passwords(text) for key, text in (("command", command), ("heal", heal)) if text})
+        if check and run_shell(check).returncode == 0:
+            raise Problem(f"the check command succeeds before the fault, so it proves nothing: {without_passwords(check)}")
+        checks = [] if check else drill_effects.checks_for(seen_from_outside(self.cluster), self.traffic, node.name, queue)
         try:
-            self.shell(step.command, words)
-            time.sleep(step.hold_or(3.0))
+            with drill_effects.Watch(checks) as watch:
+                self.shell(command)
+                time.sleep(step.hold_or(DEFAULT_HOLD))
+                record["effects"] = ["the check command succeeded"] * (run_shell(check).returncode == 0) if check else watch.wait()
         finally:
-            if step.heal:
-                self.shell(step.heal, words)
+            if heal:
+                self.shell(heal)
 
-    def shell(self, command: str, words: dict[str, str]) -> None:
-        """Names of the cluster stand in the command as one word each, whatever is in them."""
-        for name, value in words.items():
-            command = command.replace("{" + name + "}", shlex.quote(value))
-        self.say(f"$ {command}")
-        try:
-            done = subprocess.run(command, shell=True, capture_output=True, text=True, timeout=COMMAND_TIMEOUT, check=False)
-        except subprocess.TimeoutExpired:
-            raise Problem(f"this did not end within {COMMAND_TIMEOUT:.0f} s: {command}") from None
+    def shell(self, command: str) -> None:
+        """Raises Problem unless the command exits with 0."""
+        self.say(f"$ {without_passwords(command)}")
+        done = run_shell(command)
         if done.returncode:
-            raise Problem(f"exit code {done.returncode} of: {command}\n{(done.stderr or done.stdout).strip()}")
+            raise Problem(f"exit code {done.returncode} of: {without_passwords(command)}\n{(done.stderr or done.stdout).strip()}")
 
     # HAProxy
 
-    def take_out(self, node: typing.Any, hold: float) -> None:
+    def take_out(self, node: typing.Any, hold: float, record: Record) -> None:
         """Maintenance for this node's servers, and their sessions cut: its clients have to go elsewhere."""
         servers = self.servers_of(node)
+        commands = [text for server in servers for text in (f"set server {server} state maint", f"shutdown sessions server {server}")]
+        record["command"] = "; ".join(commands)
         self.say(f"HAProxy takes {', '.join(servers)} out for {hold:g} s")
         try:
-            for server in servers:
-                self.tell_haproxy(f"set server {server} state maint")
-                self.tell_haproxy(f"shutdown sessions server {server}")
-            time.sleep(hold)
+            with drill_effects.Watch([drill_effects.lost_connections(self.traffic)]) as watch:
+                for command in commands:
+                    self.tell_haproxy(command)
+                time.sleep(hold)
+                # Clients do not move back by themselves, so a later round may find none on the same node.
+                record["effects"] = watch.wait(node.name not in self.emptied)
+                if node.name in self.emptied and not record["effects"]:
+                    record["effects"] = ["maintenance only: an earlier round had moved the drill's clients away"]
+                self.emptied.add(node.name)
         finally:
             for server in servers:
                 self.tell_haproxy(f"set server {server} state ready")

@@ -7,6 +7,8 @@ import json
 import math
 import typing
 
+from drill_report import describe
+
 Report = dict[str, typing.Any]
 WIDTH, HEIGHT, LEFT, BOTTOM = 960, 190, 64, 24      # of a chart, in its own units
 TICKS_X, TICKS_Y = 8, 4
@@ -116,8 +118,8 @@ def page(report: Report) -> str:
         parts.append(chart(report, "Wait for a confirm (ms): half of all (blue), 99 of 100 (violet)",
                            [("p50_ms", "one"), ("p99_ms", "two")]))
         parts.append("<p class=soft>Red bands: something was broken, or not yet whole again.</p>")
-        rows = [[one["from_s"], one["to_s"], one["what"]] for one in report["faults"]]
-        parts.append("<h2>Faults</h2>" + table(["from (s)", "to (s)", ""], rows, (0, 1)))
+        rows = [[one["from_s"], one["to_s"], describe(one)] for one in report["faults"]]
+        parts.append("<h2>Faults</h2>" + table(["from (s)", "to (s)", "fault"], rows, (0, 1)))
     parts.append(promised(report))
     if report.get("pauses"):
         parts.append(steps(report))

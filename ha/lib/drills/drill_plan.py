@@ -11,7 +11,8 @@
      ]
     }
 
-A step has `fault` (any of ha/drill --help, or "command", "haproxy") and may have the others. What the command line says counts more
+A step has `fault` (any of ha/drill --help, or "command", "haproxy") and may have the others, and
+`check`, which is --check-command. What the command line says counts more
 than the file; where the cluster is, and who logs in, may stand in the file under the names of the switches, but for the password.
 """
 
@@ -38,6 +39,7 @@ class Step:
     target: str = "leader"
     command: str = ""
     heal: str = ""
+    check: str = ""     # exits with 0 while the fault is in effect
 
     def hold_or(self, otherwise: float) -> float:
         """Seconds that the damage lasts."""
@@ -64,7 +66,8 @@ def check_keys(found: dict[str, typing.Any], known: dict[str, typing.Any], where
 
 def read_step(found: typing.Any, faults: typing.Collection[str], where: str) -> Step:
     """Raises Problem for what is wrong with it."""
-    kinds = {"fault": str, "title": str, "rounds": int, "hold": (int, float), "target": str, "command": str, "heal": str}
+    kinds = {"fault": str, "title": str, "rounds": int, "hold": (int, float), "target": str, "command": str, "heal": str,
+             "check": str}
     if not isinstance(found, dict):
         raise Problem(f"{where}: want an object with \"fault\"")
     check_keys(found, kinds, where)

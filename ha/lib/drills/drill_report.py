@@ -28,3 +28,12 @@ def print_verdict(result, title, found):
             print(f"  {where}{name}, for example: {', '.join(some)}")
     if not result["broken_promises"]:
         print(f"{title}, {result['rounds']} rounds: all promises kept")
+
+
+def describe(fault):
+    """One fault in a line: its name, the node, the command and what the drill saw."""
+    text = fault["what"] + (f" on {fault['node']}" if "node" in fault else "")
+    details = [f"$ {fault['command']}"] if "command" in fault else []
+    details += [f"healed by $ {fault['heal']}"] if "heal" in fault else []
+    details += [f"seen: {', '.join(fault['effects'])}"] if fault.get("effects") else []
+    return f"{text}: {'; '.join(details)}" if details else text

@@ -31,7 +31,9 @@ def run(cluster, namespaces, options, say):
     ledger = Ledger()
     queues = [f"drill.{os.getpid()}.{at + 1}" for at in range(options.queues)]
     traffic = Traffic(ledger, addresses, queues, options.rate, options.size, getattr(cluster, "options", None))
-    rounds = Rounds(traffic, Faults(cluster, namespaces, say), OutsideFaults(cluster, options.haproxy, say), say)
+    outside = OutsideFaults(cluster, traffic, options.haproxy, say)
+    outside.validate(options.steps)
+    rounds = Rounds(traffic, Faults(cluster, namespaces, say), outside, say)
     troubles, unable = [], None
     traffic.start()
     try:
@@ -72,15 +74,15 @@ class Rounds:
         if not self.traffic.wait_steady(STEADY_TIMEOUT):
             raise Problem(f"{what}: traffic did not flow: " + self.traffic.problems())
         self.traffic.take_pauses()
-        began = time.monotonic()
+        began, record = time.monotonic(), {}
         try:
-            (self.outside if step.fault in OUTSIDE else self.faults).inject(step, self.traffic.queues[0])
+            (self.outside if step.fault in OUTSIDE else self.faults).inject(step, self.traffic.queues[0], record)
             if not self.traffic.wait_steady(STEADY_TIMEOUT):
                 raise Problem(f"{what}: confirms did not come again: " + self.traffic.problems())
         finally:
             if step.fault != "none":
                 self.broken.append({"from_s": round(began - self.began, 1), "to_s": round(time.monotonic() - self.began, 1),
-                                    "what": step.name()})
+                                    "what": step.name(), **record})
         kept, broken = (seconds * 1000 for seconds in self.traffic.take_pauses())
         self.done.append({"step": step.name(), "pause_ms": round(max(kept, broken), 1), "pause_connection_kept_ms": round(kept, 1)})
         self.say(f"{what}: confirms paused for {max(kept, broken):.0f} ms ({kept:.0f} ms where the connection lived)")
@@ -101,6 +103,11 @@ def report(ledger, options, rounds, unconfirmed, troubles):
     return result
 
 
+def measured():
+    """The figures that a promise may name."""
+    return tuple(dict.fromkeys((*FIGURES, *PROMISES, "rounds", "seconds")))
+
+
 def promises(options):
     """Figures that must be zero. A stop in good order hands over first: a client may have to reconnect, but what it publishes is not
     refused."""
@@ -114,4 +121,6 @@ def median(values):
 
 def print_report(result):
     drill_report.print_figures(result, FIGURES)
+    for fault in result["faults"]:
+        print(f"at {fault['from_s']:g} s: {drill_report.describe(fault)}")
     drill_report.print_verdict(result, result["fault"], {"": result["examples"]})

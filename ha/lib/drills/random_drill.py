@@ -51,6 +51,11 @@ def run(cluster, namespaces, options, say):
     return result
 
 
+def measured():
+    """The figures that a promise may name."""
+    return ("seed", "rounds", "seconds", *(name for name in RandomBooks().report() if name != "examples"))
+
+
 def promises(_options):
     return PROMISES
 

@@ -163,6 +163,11 @@ def report(books, options, line, rounds, unconfirmed, troubles, seconds):
     return result
 
 
+def measured():
+    """The figures that a promise may name."""
+    return ("rounds", "seconds", *Books(sites.SITES, False).figures(), "unconfirmed", "longest_catch_up_ms")
+
+
 def promises(_options):
     """Of both sites together; the others are each site's."""
     return ("unconfirmed", "returned")

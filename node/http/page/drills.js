@@ -63,7 +63,8 @@ function charts(report) {
     const start = Date.parse(report.date) - timeline.at(-1).second * 1000;
     const at = second => start + second * 1000;
     const marks = (report.faults ?? []).flatMap(fault => [
-        {at: at(fault.from_s), level: "bad", text: fault.what},
+        {at: at(fault.from_s), level: "bad",
+            text: fault.what + (fault.node ? ` on ${fault.node}` : "") + (fault.command ? `: ${fault.command}` : "")},
         {at: at(fault.to_s), level: "good", text: `${fault.what}: over`},
     ]);
     const lines = members => members.map(([member, name]) => ({name, points: timeline.map(one => [at(one.second), one[member] ?? 0])}));
