@@ -8,25 +8,40 @@ static void clear_list(char (*list)[CONFIG_TEXT_MAX])
     for (int i = 0; i < CONFIG_LIST_MAX; i++) *list[i] = '\0';
 }
 
-/* What stands here replaces what rabbitmq.conf says, down to nothing at all. */
-static void take_listeners(struct advanced *a, const char *key, const struct erlang_term *list)
+static void put_listeners(struct advanced *a, const char *prefix, const struct erlang_term *list)
 {
-    bool tls = !strcmp(key, "ssl_listeners");
     char name[ADVANCED_KEY_SIZE], address[ADVANCED_KEY_SIZE];
-    clear_list(tls ? a->config->listeners_ssl : a->config->listeners_tcp);
-    *(tls ? a->config->listeners_ssl_none : a->config->listeners_tcp_none) = '\0';
-    if (!list->count) advanced_put(a, list->line, tls ? "listeners.ssl" : "listeners.tcp", "none");
     for (size_t i = 0; i < list->count; i++) {
         const struct erlang_term *one = list->items[i];
         const char *host;
         const struct erlang_term *port = erlang_member(one, &host);
-        snprintf(name, sizeof name, "listeners.%s.%zu", tls ? "ssl" : "tcp", i + 1);
+        snprintf(name, sizeof name, "%s.%zu", prefix, i + 1);
         if (port && port->text)
             snprintf(address, sizeof address, strchr(host, ':') ? "[%.120s]:%.8s" : "%.120s:%.8s", host, port->text);
         else if (one->text) snprintf(address, sizeof address, "%.120s", one->text);
         if ((port && port->text) || one->text) advanced_put(a, one->line, name, address);
         else advanced_lose(a, one->line, name);
     }
+}
+
+/* What stands here replaces what rabbitmq.conf says, down to nothing at all. */
+static void take_listeners(struct advanced *a, const char *key, const struct erlang_term *list)
+{
+    bool tls = !strcmp(key, "ssl_listeners");
+    const char *prefix = tls ? "listeners.ssl" : "listeners.tcp";
+    clear_list(tls ? a->config->listeners_ssl : a->config->listeners_tcp);
+    *(tls ? a->config->listeners_ssl_none : a->config->listeners_tcp_none) = '\0';
+    if (!list->count) advanced_put(a, list->line, prefix, "none");
+    put_listeners(a, prefix, list);
+}
+
+static void take_stream_listeners(struct advanced *a, const char *key, const struct erlang_term *list)
+{
+    bool tls = !strcmp(key, "stream.ssl_listeners");
+    const char *prefix = tls ? "stream.listeners.ssl" : "stream.listeners.tcp";
+    clear_list(tls ? a->config->stream_ssl : a->config->stream_tcp);
+    if (!list->count && !tls) advanced_put(a, list->line, prefix, "none");
+    put_listeners(a, prefix, list);
 }
 
 /* A module, or {who knows the password, who says what one may do}. */
@@ -274,6 +289,8 @@ static const struct {
     void (*take)(struct advanced *a, const char *key, const struct erlang_term *value);
 } special[] = {
     {"tcp_listeners", take_listeners},   {"ssl_listeners", take_listeners},
+    {"stream.tcp_listeners", take_stream_listeners},
+    {"stream.ssl_listeners", take_stream_listeners},
     {"auth_backends", take_backends},    {"auth_mechanisms", take_mechanisms},
     {"loopback_users", take_loopback},   {"default_permissions", take_permissions},
     {"default_user_tags", take_tags},    {"vm_memory_high_watermark", take_watermark},

@@ -16,6 +16,7 @@
 enum {
     CONFIG_LIST_MAX = 64,
     CONFIG_TEXT_MAX = 256,
+    CONFIG_PATH_MAX = 4096,
     CONFIG_WARNINGS_MAX = 64,
     CONFIG_ERRORS_MAX = 64,
     CONFIG_NAMES_MAX = 16,
@@ -96,6 +97,7 @@ struct config {
     char listeners_tcp[CONFIG_LIST_MAX][CONFIG_TEXT_MAX]; /* [0] is listeners.tcp.default, [N] listeners.tcp.N */
     char listeners_ssl[CONFIG_LIST_MAX][CONFIG_TEXT_MAX];
     char stream_tcp[CONFIG_LIST_MAX][CONFIG_TEXT_MAX], stream_ssl[CONFIG_LIST_MAX][CONFIG_TEXT_MAX];
+    char stream_tcp_none[CONFIG_TEXT_MAX]; /* "none": rabbitmq_stream opens no port */
     char stream_host[CONFIG_TEXT_MAX], stream_tls_host[CONFIG_TEXT_MAX];
     int64_t stream_port, stream_tls_port, stream_frame_max;
     char listeners_tcp_none[CONFIG_TEXT_MAX]; /* "none": no plain port */
@@ -202,7 +204,9 @@ struct config {
     char product_name[CONFIG_TEXT_MAX], product_version[CONFIG_TEXT_MAX];
     struct config_log log;
     char pid_file[CONFIG_TEXT_MAX];
-    bool plugin_management, plugin_prometheus; /* enabled_plugins names them: their ports are RabbitMQ's by default */
+    char default_pid_file[CONFIG_PATH_MAX]; /* where RabbitMQ writes it, if its variables name the data folder */
+    char plugins_file[CONFIG_PATH_MAX];     /* enabled_plugins; it need not exist */
+    bool plugin_management, plugin_prometheus, plugin_stream; /* enabled_plugins asks for their default ports */
     struct config_pair shovels[CONFIG_PAIRS_MAX]; /* up to the first with an empty name */
     char decoder_passphrase[CONFIG_TEXT_MAX], decoder_cipher[CONFIG_TEXT_MAX], decoder_hash[CONFIG_TEXT_MAX];
     int64_t decoder_iterations;

@@ -35,6 +35,10 @@ void config_join_address(char *to, const char *ip, int64_t port); /* an address 
 int config_check_rules(struct config *c, struct err *err);        /* of TLS, at each place */
 int config_check_ports(struct config *c, struct err *err);        /* management and metrics */
 
+/* plugins.c: enables the plugins that a file or a variable names, and warns of those that Warren lacks. */
+void config_load_plugins(struct config *c, const char *path);
+void config_take_plugins(struct config *c, const char *variable);
+
 /* places.c */
 void config_place_begin(struct config *c, const char *origin, uint32_t line); /* what is set next, is set there */
 void config_place_key(struct config *c, const struct key *key);

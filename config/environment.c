@@ -69,6 +69,19 @@ static int take(struct config *c, size_t i, struct err *err)
     return config_assign(c, line, name, 0, err);
 }
 
+/* RabbitMQ writes its pid file beside the node's data folder, and its node is called `rabbit` by default. */
+static void place_pid_file(struct config *c)
+{
+    char line[LINE_SIZE];
+    const char *folder = getenv("RABBITMQ_MNESIA_DIR"), *base = getenv("RABBITMQ_MNESIA_BASE");
+    node_line("rabbit", line);
+    const char *name = *c->node_name ? c->node_name : strchr(line, '=') + 1;
+    int size = folder ? (int)strlen(folder) : 0;
+    while (size > 1 && folder[size - 1] == '/') size--;
+    if (size) snprintf(c->default_pid_file, sizeof c->default_pid_file, "%.*s.pid", size, folder);
+    else if (base && *base) snprintf(c->default_pid_file, sizeof c->default_pid_file, "%s/%s.pid", base, name);
+}
+
 /* RABBITMQ_DEFAULT_PASS_FILE=/run/secrets/pass: the first line of that file. Left out, the default password would let
  * anybody in. */
 static int take_file(struct config *c, const char *variable, const char *key, struct err *err)
@@ -119,7 +132,8 @@ static int refuse_tls(struct config *c, struct err *err)
 static void list_names(struct buf *names)
 {
     static const char *const files[] = {"CONFIG_FILE",          "CONFIG_FILES",      "ADVANCED_CONFIG_FILE",
-                                        "ENABLED_PLUGINS_FILE", "DEFAULT_USER_FILE", "DEFAULT_PASS_FILE"};
+                                        "ENABLED_PLUGINS_FILE", "DEFAULT_USER_FILE", "DEFAULT_PASS_FILE",
+                                        "ENABLED_PLUGINS"};
     for (size_t i = 0; i < sizeof variables / sizeof variables[0]; i++) buf_printf(names, " %s", variables[i].variable);
     for (size_t i = 0; i < sizeof without_effect / sizeof without_effect[0]; i++)
         buf_printf(names, " %s", without_effect[i].variable);
@@ -149,6 +163,8 @@ int config_environment(struct config *c, struct err *err)
         int failed = take(c, i, code ? NULL : err);
         if (!code) code = failed;
     }
+    place_pid_file(c);
+    config_take_plugins(c, "RABBITMQ_ENABLED_PLUGINS");
     int others[] = {take_file(c, "RABBITMQ_DEFAULT_USER_FILE", "default_user", code ? NULL : err),
                     take_file(c, "RABBITMQ_DEFAULT_PASS_FILE", "default_pass", code ? NULL : err),
                     refuse_tls(c, code ? NULL : err)};

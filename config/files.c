@@ -5,7 +5,7 @@
 
 #include "config/config_internal.h"
 
-enum { PATH_SIZE = 4096, PLUGINS_SIZE = 64 << 10 };
+enum { PATH_SIZE = CONFIG_PATH_MAX };
 
 static bool is_folder(const char *path)
 {
@@ -56,23 +56,6 @@ static int load_folder(struct config *c, const char *path, struct err *err)
     return load_matching(c, pattern, err);
 }
 
-/* RabbitMQ's `[rabbitmq_management, rabbitmq_prometheus].`: what brings ports of its own gets them. */
-static void read_plugins(struct config *c, const char *path)
-{
-    struct buf text = {0};
-    struct err err;
-    if (!is_there(path)) return;
-    if (config_read_text(path, PLUGINS_SIZE, &text, &err)) config_warn(c, "%s", err.text);
-    buf_put_u8(&text, 0);
-    for (char *rest = NULL, *word = strtok_r((char *)text.data, "[], '\t\r\n.", &rest); word;
-         word = strtok_r(NULL, "[], '\t\r\n.", &rest)) {
-        if (!strcmp(word, "rabbitmq_management")) c->plugin_management = true;
-        if (!strcmp(word, "rabbitmq_event_exchange")) c->plugin_event_exchange = true;
-        if (!strcmp(word, "rabbitmq_prometheus")) c->plugin_prometheus = true;
-    }
-    buf_close(&text);
-}
-
 /* `name` in the folder of `path`. */
 static void beside(char *to, const char *path, const char *name)
 {
@@ -101,11 +84,29 @@ static void find_companion(char *to, const char *variable, const char *path, con
     }
 }
 
+/* For a file in conf.d, enabled_plugins is beside that folder unless the folder has its own. */
+static void load_plugins(struct config *c, const char *path)
+{
+    static const char inside[] = "conf.d/enabled_plugins";
+    char file[PATH_SIZE];
+    find_companion(file, "RABBITMQ_ENABLED_PLUGINS_FILE", path, "enabled_plugins", "");
+    size_t size = strlen(file), tail = sizeof inside - 1;
+    if (size >= tail && !strcmp(file + size - tail, inside) && !is_there(file) && !getenv("RABBITMQ_ENABLED_PLUGINS_FILE"))
+        snprintf(file + size - tail, sizeof inside, "enabled_plugins");
+    if (*file) config_load_plugins(c, file);
+}
+
+/* Returns `path` with exactly one slash at its end if it is a folder, so that beside() looks into it. */
+static const char *as_anchor(char *space, const char *path)
+{
+    snprintf(space, PATH_SIZE, "%s%s", path, is_folder(path) && path[strlen(path) - 1] != '/' ? "/" : "");
+    return space;
+}
+
 static int load_companions(struct config *c, const char *path, struct err *err)
 {
     char other[PATH_SIZE];
-    find_companion(other, "RABBITMQ_ENABLED_PLUGINS_FILE", path, "enabled_plugins", "");
-    read_plugins(c, other);
+    load_plugins(c, path);
     find_companion(other, "RABBITMQ_ADVANCED_CONFIG_FILE", path, "advanced.config", ".config");
     return is_there(other) ? config_load_terms(c, other, err) : 0;
 }
@@ -118,10 +119,12 @@ static int first_of(int code, int next)
 int config_load_path(struct config *c, const char *path, struct err *err)
 {
     char inside[PATH_SIZE], folder[PATH_SIZE];
-    if (ends_with_config(path)) return config_load_terms(c, path, err);
+    if (ends_with_config(path)) {
+        load_plugins(c, path);
+        return config_load_terms(c, path, err);
+    }
     int code = is_folder(path) ? load_folder(c, path, err) : config_load(c, path, err);
-    snprintf(inside, sizeof inside, "%s%s", path, is_folder(path) ? "/" : "");
-    beside(folder, inside, "conf.d");
+    beside(folder, as_anchor(inside, path), "conf.d");
     code = first_of(code, load_folder(c, folder, code ? NULL : err));
     return first_of(code, load_companions(c, inside, code ? NULL : err));
 }
@@ -145,6 +148,8 @@ int config_load_environment_files(struct config *c, bool *found, struct err *err
     if (files)
         code = first_of(code, is_folder(files) ? load_folder(c, files, code ? NULL : err)
                                                : load_matching(c, files, code ? NULL : err));
+    char anchor[PATH_SIZE];
+    if (files) load_plugins(c, as_anchor(anchor, files));
     if (!file) code = first_of(code, load_companions(c, NULL, code ? NULL : err));
     *found = file || files;
     return code;

@@ -131,7 +131,9 @@ const struct key keys[] = {
      .choices = "sha512|sha384|sha256|sha224|sha|md5"},
     {"config_entry_decoder.iterations", KEY_INTEGER, AT(decoder_iterations), "1", 1, 1000000,
      "How often that digest was applied."},
-    {"pid_file", KEY_TEXT, AT(pid_file), "", 0, 0, "A file that holds the process id while the node runs."},
+    {"pid_file", KEY_TEXT, AT(pid_file), "", 0, 0,
+     "A file that holds the process ID while the node runs. Default: none, or RabbitMQ's path if RABBITMQ_MNESIA_BASE or "
+     "RABBITMQ_MNESIA_DIR is set."},
 
     {"listeners.tcp.", KEY_LIST, AT(listeners_tcp), "", 0, CONFIG_LIST_MAX - 1,
      "An AMQP listener: listeners.tcp.default, listeners.tcp.1, listeners.tcp.NAME. host:port, or a port for all "
@@ -149,7 +151,11 @@ const struct key keys[] = {
     {"listeners.ssl.", KEY_LIST, AT(listeners_ssl), "", 0, CONFIG_LIST_MAX - 1,
      "An AMQP listener with TLS, named in the same way.", .example = "5671"},
     {"stream.listeners.tcp.", KEY_LIST, AT(stream_tcp), "", 0, CONFIG_LIST_MAX - 1,
-     "A listener for the stream protocol, named in the same way. Default: none.", .example = "5552"},
+     "A listener for the stream protocol, named in the same way. Default: 5552 if enabled_plugins names rabbitmq_stream "
+     "and there is no other stream listener.",
+     .example = "5552"},
+    {"stream.listeners.tcp", KEY_TEXT, AT(stream_tcp_none), "", 0, 0,
+     "none keeps rabbitmq_stream in enabled_plugins from opening port 5552.", .choices = "none", .example = "none"},
     {"stream.listeners.ssl.", KEY_LIST, AT(stream_ssl), "", 0, CONFIG_LIST_MAX - 1,
      "The same with TLS, by the certificates of ssl_options.", .example = "5551"},
     {"stream.advertised_host", KEY_TEXT, AT(stream_host), "", 0, 0,
@@ -435,7 +441,8 @@ const struct key keys[] = {
      "Where the management page, the HTTP API, health checks and metrics are served. Default: nowhere.",
      .section = "HTTP: management page, API, health checks"},
     {"management.socket", KEY_TEXT, AT(management_socket), "", 0, 0,
-     "The same on a Unix socket, where root and the node's own user are administrators without a password.",
+     "The same on a Unix socket, where root and the node's own user are administrators without a password: a path, or "
+     "none. Default: an abstract socket, which the command line tools find by themselves.",
      .example = "/run/warren/warren.sock"},
     {"management.tcp.port", KEY_INTEGER, AT(management_tcp_port), "0", 0, 65535,
      "RabbitMQ's way to write management.tcp in two keys: the port."},

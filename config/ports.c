@@ -1,5 +1,6 @@
 /* The ports of HTTP, from the several ways to write them, and how TLS is spoken at each place. */
 #include "config/config_internal.h"
+#include "config/plugins.h"
 
 enum { MANAGEMENT_PORT = 15672, MANAGEMENT_TLS_PORT = 15671, PROMETHEUS_PORT = 15692, PROMETHEUS_TLS_PORT = 15691 };
 
@@ -78,10 +79,15 @@ static void open_for_certificates(struct config *c)
 /* What RabbitMQ's file of plugins switches on has its usual ports, unless others are named. */
 static void open_for_plugins(struct config *c)
 {
-    if (c->plugin_prometheus && !c->prometheus_tcp_port && !c->prometheus_ssl_port)
+    char address[CONFIG_TEXT_MAX], file[CONFIG_PATH_MAX];
+    snprintf(file, sizeof file, "%s/enabled_plugins", c->data_dir);
+    if (!*c->plugins_file) config_load_plugins(c, file); /* The node has no configuration file. */
+    if (c->plugin_prometheus && config_plugin_address(c, CONFIG_PLUGIN_PROMETHEUS, address))
         c->prometheus_tcp_port = PROMETHEUS_PORT;
-    if (c->plugin_management && !*c->management_tcp && !c->management_tcp_port && !c->management_ssl_port)
+    if (c->plugin_management && config_plugin_address(c, CONFIG_PLUGIN_MANAGEMENT, address))
         c->management_tcp_port = MANAGEMENT_PORT;
+    if (c->plugin_stream && config_plugin_address(c, CONFIG_PLUGIN_STREAM, address))
+        memcpy(c->stream_tcp[0], address, strlen(address) + 1);
 }
 
 int config_check_ports(struct config *c, struct err *err)

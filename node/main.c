@@ -19,6 +19,7 @@
 #include "node/start/logging.h"
 #include "node/start/options.h"
 #include "node/start/owner.h"
+#include "node/start/pid_file.h"
 #include "node/start/ports.h"
 #include "node/start/security.h"
 #include "node/start/service.h"
@@ -119,9 +120,11 @@ static int open_http(struct http **http, struct node *node, struct security *sec
                      const struct http_addresses *addresses, const struct http_definitions *definitions,
                      const struct config *c, struct err *err)
 {
+    bool no_socket = !strcmp(c->management_socket, "none");
     struct http_params params = {.node = node,
                                  .address = c->management_tcp,
-                                 .socket = c->management_socket,
+                                 .socket = no_socket ? "" : c->management_socket,
+                                 .default_socket = !*c->management_socket,
                                  .tls = {security->https, addresses->https},
                                  .metrics_tls = {security->metrics, addresses->metrics_https},
                                  .metrics_address = addresses->metrics,
@@ -134,8 +137,8 @@ static int open_http(struct http **http, struct node *node, struct security *sec
                                  .cluster_name = c->cluster_name,
                                  .management = &c->management,
                                  .config = c};
-    bool wanted = *params.address || *params.socket || params.tls.tls || params.metrics_tls.tls ||
-                  *addresses->metrics || definitions;
+    bool wanted = *params.address || !no_socket || params.tls.tls || params.metrics_tls.tls || *addresses->metrics ||
+                  definitions;
     return wanted ? http_open(http, &params, err) : 0;
 }
 
@@ -246,18 +249,6 @@ static int prepare(struct node_settings *settings, struct node_listeners *listen
     return wrong;
 }
 
-/* Others wait for the file: it comes when the node is about to start, and goes with it. */
-static int write_pid(const char *path, struct err *err)
-{
-    FILE *f = *path ? fopen(path, "we") : NULL;
-    if (!*path) return 0;
-    if (f && fprintf(f, "%ld\n", (long)getpid()) >= 0 && !fclose(f)) return 0;
-    int code = (int)err_set_errno(err, errno, "pid_file: write %s", path);
-    if (code != ERR_NO_SPACE) return code;
-    fprintf(stderr, "warrend: %s; the node starts without it\n", err->text); /* so that consumers can free space */
-    return 0;
-}
-
 /* The operator's words, one line each. */
 static void log_motd(struct logger *logger, const char *path)
 {
@@ -281,9 +272,8 @@ static int run(const struct options *o, struct node_settings *settings, const st
 {
     struct err err;
     const struct config *c = &o->config;
-    int code = 0;
-    if (o->force) code = force(o, settings, &err);
-    else code = write_pid(c->pid_file, &err);
+    struct pid_file pid_file;
+    int code = o->force ? force(o, settings, &err) : pid_file_open(&pid_file, c, &err);
     if (!code && !o->force) {
         raise_file_limit();
         logger_printf(settings->logger, LOG_INFO, -1, "node starts version=%s commit=%s level=%d", warren_version,
@@ -292,7 +282,7 @@ static int run(const struct options *o, struct node_settings *settings, const st
         settings->audit = audit_trail_create();
         code = serve(settings, listeners, security, definitions, c, &err);
         audit_trail_destroy(settings->audit);
-        if (*c->pid_file) unlink(c->pid_file);
+        pid_file_close(&pid_file);
     }
     if (code == BEGIN_ANEW) code = data_move_aside(c->data_dir, &err) ? EXIT_SOFTWARE : BEGIN_ANEW;
     if (code == LEFT) return EXIT_LEFT;

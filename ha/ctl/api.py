@@ -54,17 +54,19 @@ class Api:
 
     def __init__(self, url, username, password, timeout, ca_file=None, verify=True):
         self.connection = Connection(*split_url(url), ca_file=ca_file, verify=verify)
-        self.url, self.timeout = self.connection.url(), timeout
+        self.timeout = timeout
         self.username, self.password = username, password
         self.deadline = None    # a command that waits sets it: monotonic seconds
+        self.find_socket = None     # of a TCP connection: the same node's local socket, for when the default user is refused
+
+    @property
+    def url(self):
+        return self.connection.url()
 
     @property
     def host(self):
         """Where the node's other ports are."""
         return "127.0.0.1" if self.connection.scheme == "unix" else self.connection.host
-
-    def as_user(self, username, password):
-        return Api(self.url, username, password, self.timeout, self.connection.ca_file, self.connection.verify)
 
     def exchange(self, method, path, body=None, headers=None):
         """(status, body) whatever the status is."""
@@ -82,6 +84,11 @@ class Api:
             data = body if isinstance(body, bytes) else json.dumps(body).encode()
             all_headers["Content-Type"] = "application/json"
         status, _, answer = self.connection.request(method, path, {**all_headers, **(headers or {})}, data, timeout)
+        if status == 401 and self.find_socket:
+            local, self.find_socket = self.find_socket(self.connection), None
+            if local:
+                self.connection, self.username, self.password = local, None, None
+                return self.exchange(method, path, body, headers)
         return status, answer
 
     def call(self, method, path, body=None, headers=None):
@@ -104,7 +111,8 @@ class Api:
         if status == 401:
             return (f"{text or 'access refused'}: the node at {self.url} does not let user '{self.username}' use this "
                     "tool. Name another one with --username and --password, or WARREN_USERNAME and WARREN_PASSWORD; on a "
-                    "node's own machine root needs neither, with --url unix: and the path of its management.socket")
+                    "node's own machine root needs neither, without --url or with --url unix: and the path of its "
+                    "management.socket")
         if status == 403:
             return f"{text or 'access refused'}: user '{self.username}' may not do this"
         if status in (404, 405) and (status == 405 or not error):

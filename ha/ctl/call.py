@@ -2,7 +2,7 @@
 
 import time
 
-from . import target
+from . import commands, node_names, one_node, target
 from .api import path_of
 from .outcome import Failure, Refused, TimedOut, Unreachable
 
@@ -16,20 +16,54 @@ class Call:
         self.formatter = options.get("formatter")
         self.quiet = bool(options.get("quiet") or options.get("silent"))
         self.timeout = options.get("timeout") or command.default_timeout
-        self._api = self._node = None
+        self._located = self._api = self._node = None
+
+    @property
+    def located(self):
+        """(API, node name that is still to be looked up there)."""
+        if self._located is None:
+            self._located = target.locate(self.options, self.timeout, self.command.name in commands.ONE_NODE)
+        return self._located
 
     @property
     def api(self):
         if self._api is None:
-            self._api = target.connect(self.options, self.timeout)
+            api, wanted = self.located
+            if self.command.name in commands.ONE_NODE:
+                api = one_node.pin(api, wanted, self.open_api)
+            elif wanted and not self.options.get("url"):
+                name = node_names.resolve(api, wanted)
+                api = one_node.reach(api, name, self.open_api) if name else api
+            self._api = api
         return self._api
+
+    @property
+    def url(self):
+        """Where requests go. This makes no request, so it also works while the node is down."""
+        return (self._api or self.located[0]).url
+
+    @property
+    def wanted_node(self):
+        """What -n says, unless it has already selected the node's own address."""
+        return self.located[1]
+
+    def open_api(self, url):
+        """The API at another URL, as the same user."""
+        return target.open_api(self.options, url, self.timeout)
 
     @property
     def node(self):
         """The name of the node that is asked."""
         if self._node is None:
-            self._node = target.wanted_name(self.options) or self.api.get("/api/overview")["node"]
+            name = node_names.resolve(self.located[0], self.wanted_node) if self.wanted_node else None
+            self._node = name if name and "@" in name else one_node.identify(self.api).name
         return self._node
+
+    def member_name(self, word):
+        """The member that a word such as rabbit@HOST means; the word itself if there is none."""
+        if word.partition("@")[0] != node_names.DEFAULT_PREFIX:
+            return word
+        return node_names.member(word, node_names.members(self.api)) or (self.node if node_names.is_default(word) else word)
 
     def ask_any_node(self):
         """From now on, another node of the cluster than the named one is asked; for what is about a node that is down."""
@@ -40,7 +74,7 @@ class Call:
         try:
             return self.node
         except Failure:
-            return self.options.get("node") or self.api.url
+            return self.options.get("node") or self.url
 
     def option(self, name, otherwise=None):
         return self.options.get(name, otherwise)
@@ -64,6 +98,13 @@ class Call:
                 why = body.decode(errors="replace").strip() or f"status {status}"
                 return status == 200, "" if status == 200 else why
         return False, f"{self.api.url} is not a node's management API"
+
+    def wait_for_start(self, question, progress=None):
+        """Like wait(), but looks for the node again before each attempt: its local socket appears when it starts."""
+        def located_again():
+            self._located = self._api = self._node = None
+            return question()
+        return self.wait(located_again, progress)
 
     def wait(self, question, progress=None):
         """Asks until the answer is (True, ...), and gives the second half; a Failure after the time limit."""

@@ -84,6 +84,15 @@ FAMILIES = {
         "disable_auth_attempt_source_tracking enable_auth_attempt_source_tracking eval eval_file exec hipe_compile"),
 }
 
+# Commands that change one node. They never go through a load balancer (one_node.py).
+ONE_NODE = frozenset((
+    "activate_free_disk_space_monitoring deactivate_free_disk_space_monitoring drain force_reset leave_cluster reset "
+    "reset_node_auth_attempt_metrics resume_listeners revive rotate_logs set_disk_free_limit set_log_level "
+    "set_vm_memory_high_watermark shutdown start_app stop stop_app suspend_listeners").split())
+# Which argument of a command is the name of a node.
+NODE_ARGUMENT = {"add_member": 1, "add_replica": 1, "delete_member": 1, "delete_replica": 1, "forget_cluster_node": 0, "grow": 0,
+                 "join_cluster": 0, "shrink": 0, "transfer_leadership": 1}
+
 CTL, DIAGNOSTICS, QUEUES = "rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queues"
 UPGRADE, PLUGINS, STREAMS = "rabbitmq-upgrade", "rabbitmq-plugins", "rabbitmq-streams"
 TOOLS = (CTL, DIAGNOSTICS, QUEUES, UPGRADE, PLUGINS, STREAMS)

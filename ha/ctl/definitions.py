@@ -8,6 +8,7 @@ from .commands import command
 from .formatters import FOR_MACHINES, Message, Report
 from .outcome import DATA, BadUsage, Failure, Refused
 from .progress import Progress
+from .users import is_password_of, tags_of
 
 SECTION = "Definitions"
 FORMATS = ("json", "erlang")
@@ -91,14 +92,15 @@ def read_document(call):
 
 
 @command("import_definitions",
-         '[<file_path | "-">] [--format <json>] [--skip-if-unchanged] [--skip-refused] [--dry-run] '
+         '[<file_path | "-">] [--format <json>] [--skip-if-unchanged] [--skip-refused] [--keep-login] [--dry-run] '
          '[--timeout <timeout>]',
          "Imports definitions in JSON", SECTION, words=(0, 1),
-         switches={"format": str, "skip-if-unchanged": bool, "skip-refused": bool},
+         switches={"format": str, "skip-if-unchanged": bool, "skip-refused": bool, "keep-login": bool},
          check=check_import, banner=import_banner, default_timeout=IMPORT_TIMEOUT, explains=True,
          details=[("<file>", "Local file path to import from. If omitted will be read from standard input"),
                   ("--skip-if-unchanged", "do nothing when all of it is there already"),
                   ("--skip-refused", "do the rest when something is refused; without it nothing is done then"),
+                  ("--keep-login", "leave the password and tags of the user who runs the import as they are"),
                   ("--dry-run", "show what would be made, changed or refused, and do nothing")],
          examples=[("import_definitions definitions.json",
                     "files of RabbitMQ 3.6 to 4.x too; what is there and not in the file stays"),
@@ -106,6 +108,7 @@ def read_document(call):
                    ("import_definitions < definitions.json", "from standard input")])
 def import_definitions(call):
     document, absent = read_document(call), []
+    own = take_own_user(call, document)
     if call.option("dry-run") or (total_of(document) > PART_SIZE and not call.option("skip-refused")):
         absent = check_whole(call, document)     # a document in one request is checked by the node before the first entry
     if call.option("dry-run") or call.option("skip-if-unchanged"):
@@ -114,8 +117,54 @@ def import_definitions(call):
             return Report(difference_text(difference), difference)
         if not any(difference.values()):
             return Message("Definitions are unchanged: nothing to import", "message")
-    send(call, document)
+    if own and total_of(document) > PART_SIZE:      # The earlier parts still need the old login.
+        send_own_user_last(call, document, own)
+    else:
+        send(call, document)
     return Message("Definitions were imported", "message")
+
+
+def take_own_user(call, document):
+    """Returns the document's entry for the importing user if it would lock that user out, and warns of it. With
+    --keep-login the entry is removed instead."""
+    users = document.get("users")
+    if not isinstance(users, list):
+        return None
+    call.api.get("/api/whoami")     # If the default user is refused, the tool moves to the local socket and has no user.
+    own = next((user for user in users if isinstance(user, dict) and user.get("name") == call.api.username), None)
+    if own is None or call.api.username is None:
+        return None
+    if call.option("keep-login"):
+        document["users"] = [user for user in users if user is not own]
+        return None
+    changes = []
+    if not keeps_password(own, call.api.password):
+        changes.append("replaces the password")
+    if "administrator" not in tags_of(own):
+        changes.append("removes the tag administrator")
+    if changes:
+        print(f"Warning: this import {' and '.join(changes)} of user '{own['name']}', who is running it. "
+              "With --keep-login that user stays unchanged.", file=sys.stderr)
+    return own if changes else None
+
+
+def keeps_password(user, password):
+    try:
+        return user["password"] == password if "password" in user else is_password_of(user, password)
+    except (ValueError, TypeError):     # The node reports what is wrong with the hash.
+        return False
+
+
+def send_own_user_last(call, document, own):
+    """Also if the node has left something out and imported the rest."""
+    last = {**{key: value for key, value in document.items() if key not in ORDER}, "users": [own]}
+    try:
+        send(call, {**document, "users": [user for user in document["users"] if user is not own]})
+    except Failure as failure:
+        if failure.text.endswith(REST_DONE):
+            send(call, last)
+        raise
+    send(call, last)
 
 
 def total_of(document):

@@ -103,7 +103,8 @@ def report(call):
     for vhost in call.api.get("/api/vhosts"):
         for name in ("list_queues", "list_exchanges", "list_bindings", "list_permissions", "list_policies",
                      "list_parameters"):
-            run_command(call.tool, commands.find(name, commands.OWN_NAME), [name, *shared, "--vhost", vhost["name"]])
+            masked = ["--hide-passwords"] if name == "list_parameters" else []      # Reports are passed on to others.
+            run_command(call.tool, commands.find(name, commands.OWN_NAME), [name, *shared, *masked, "--vhost", vhost["name"]])
             print(flush=True)
     return Message("End of server status report", "message")
 

@@ -4,6 +4,7 @@ Python's own http.client takes longer to load than a command takes to run; this 
 """
 
 import socket
+import struct
 
 from .outcome import TimedOut, Unreachable
 
@@ -28,10 +29,18 @@ def why_not_opened(error):
     return known.format(getattr(error, "verify_message", "")) if known else error.strerror or str(error)
 
 
-class Connection:
-    """To one origin: http, https, or unix with a socket's path as host. Not for threads."""
+def peer_uid(connected: socket.socket) -> int:
+    """Returns the user at the other end of a Unix socket."""
+    layout = struct.Struct("iII")
+    return int(layout.unpack(connected.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, layout.size))[1])
 
-    def __init__(self, scheme, host, port, ca_file=None, verify=True):
+
+class Connection:
+    """To one origin: http, https, or unix with a socket's path or @ and its abstract name as host. Not for threads."""
+
+    def __init__(self, scheme, host, port, ca_file=None, verify=True, owner=None):
+        self.owner = owner      # unix: the user that must be listening; None: any
+        self.own_port, self.is_local = 0, False     # of the latest TCP connection; it stays on this machine
         self.scheme, self.host, self.port = scheme, host, port
         self.ca_file, self.verify = ca_file, verify
         self.socket, self.rest = None, b""
@@ -71,9 +80,13 @@ class Connection:
             if self.scheme == "unix":
                 self.socket = socket.socket(socket.AF_UNIX)
                 self.socket.settimeout(min(timeout, CONNECT_TIMEOUT))
-                self.socket.connect(self.host)
+                self.socket.connect("\0" + self.host[1:] if self.host.startswith("@") else self.host)
+                if self.owner not in (None, peer_uid(self.socket)):
+                    raise OSError("the socket now belongs to another user")
             else:
                 self.socket = socket.create_connection((self.host, self.port), timeout=min(timeout, CONNECT_TIMEOUT))
+                own, peer = self.socket.getsockname(), self.socket.getpeername()
+                self.own_port, self.is_local = own[1], own[0] == peer[0] or peer[0].startswith("127.")
             if self.scheme == "https":
                 self.socket = self._secure(self.socket)
         except OSError as error:

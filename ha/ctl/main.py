@@ -3,7 +3,7 @@
 import os
 import sys
 
-from . import commands, escape, formatters, options, values
+from . import commands, escape, formatters, local_nodes, options, target, values
 from .call import Call
 from .outcome import OK, SOFTWARE, USAGE, BadUsage, Failure, TimedOut, Unreachable
 
@@ -27,6 +27,9 @@ attempted to contact: {url}
 
 def main(argv):
     tool = os.path.basename(argv[0])
+    if tool == "rabbitmq-server":
+        from . import server
+        return server.main(argv[1:])
     if tool not in commands.TOOLS:
         tool = commands.OWN_NAME
     try:
@@ -86,9 +89,12 @@ def run_command(tool, command, words):
         return error.code
     except Unreachable as error:
         complain(NOBODY_ANSWERS.format(node=call.option("node") or error.url, url=error.url, why=error.why))
+        others = [] if target.is_named(call.options) else [escape.line(node.name) for node in local_nodes.running()]
+        if others:
+            complain(f"\nnodes that run on this machine (select one with -n): {', '.join(sorted(others))}")
         return error.code
     except TimedOut as error:
-        complain(f"Error: operation {command.name} on node {call.option('node') or call.api.url} timed out. "
+        complain(f"Error: operation {command.name} on node {call.option('node') or call.url} timed out. "
                  f"Timeout value used: {call.timeout:g}")
         return error.code
     except Failure as error:
@@ -124,6 +130,9 @@ def carry_out(call):
             print(escape.output(banner), flush=True)
     if call.option("dry-run") and not call.command.local and not call.command.explains:
         return OK
+    if call.command.name in commands.NODE_ARGUMENT:
+        at = commands.NODE_ARGUMENT[call.command.name]
+        call.words[at] = call.member_name(call.words[at])
     result = call.command.run(call)
     headers = not call.option("silent") and call.option("table-headers", True)
     if result is None and call.formatter != "json":

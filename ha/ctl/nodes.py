@@ -1,5 +1,6 @@
 """Nodes: are they up, what do they look like."""
 
+import os
 import time
 
 from . import facts
@@ -21,7 +22,7 @@ AWAIT_TIMEOUT = 300.0
          examples=[("await_startup -n warren@a -t 60",
                     "until the node has a leader for every group; exit code 75 after a minute")])
 def await_startup(call):
-    call.wait(call.is_ready, Progress("waiting for the node", call.quiet))
+    call.wait_for_start(call.is_ready, Progress("waiting for the node", call.quiet))
 
 
 @command("await_online_nodes", "<count> [--timeout <timeout>]", "Waits for <count> nodes to join the cluster",
@@ -35,7 +36,7 @@ def await_online_nodes(call):
     def question():
         online = len(facts.running_nodes(call))
         return online >= count_of(call), f"{online} of {count_of(call)} nodes are up"
-    call.wait(question, Progress("waiting for nodes", call.quiet))
+    call.wait_for_start(question, Progress("waiting for nodes", call.quiet))
 
 
 @command("await_settled", "[--timeout <timeout>]",
@@ -75,24 +76,28 @@ def count_of(call):
          "See also 'rabbitmqctl await_startup'", SECTION, BOTH, words=(0, 1), switches={"pid": int},
          letters={"P": "pid"},
          default_timeout=AWAIT_TIMEOUT,
-         banner=lambda call: f"Waiting for node '{call.option('node') or call.api.url}' to serve")
+         banner=lambda call: f"Waiting for node '{call.option('node') or call.url}' to serve")
 def wait(call):
     if not call.words and call.option("pid") is None:
         raise BadUsage("not enough arguments.")
     if call.words:
-        call.wait(lambda: pid_file_is_there(call.words[0]))
-    call.wait(call.is_ready, Progress("waiting for the node", call.quiet))
+        call.wait_for_start(lambda: pid_file_is_there(call, call.words[0]))
+    call.wait_for_start(call.is_ready, Progress("waiting for the node", call.quiet))
     return Message(f"Node '{call.node}' is running", "message")
 
 
-def pid_file_is_there(path):
-    import os
-    return os.path.exists(path), f"{path} is not there yet"
+def pid_file_is_there(call, path):
+    """RabbitMQ's default file is NODE.pid. A node that has no such file, like the package's service, counts once it runs."""
+    name, ending = os.path.splitext(os.path.basename(path))
+    if os.path.exists(path):
+        return True, ""
+    is_of_node = ending == ".pid" and "@" in name and call.member_name(name) == call.node
+    return is_of_node, f"{path} is not there yet"
 
 
 @command("ping", "[--timeout <timeout>]", "Checks that the node's process is up and that this tool can talk to it",
          MONITORING, BOTH,
-         banner=lambda call: (f"Will ping {call.option('node') or call.api.url}. This only checks that the process "
+         banner=lambda call: (f"Will ping {call.option('node') or call.url}. This only checks that the process "
                               f"answers. "
                               f"Timeout: {int(call.timeout * 1000)} ms."))
 def ping(call):

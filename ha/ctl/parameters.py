@@ -7,9 +7,10 @@ from .api import path_of
 from .commands import CTL, DIAGNOSTICS, command
 from .formatters import Rows
 from .outcome import Failure, Refused
-from .values import to_json
+from .users import tags_of
 
 SECTION = "Parameters"
+MASK = "***"
 BOTH = (CTL, DIAGNOSTICS)
 
 
@@ -43,8 +44,8 @@ def write(call, path, body):
 
 
 def value_text(value):
-    """A value in a listing is JSON itself."""
-    return to_json(value)
+    """A value in a listing is JSON itself, exactly as it was set: deployment tools compare it."""
+    return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
 @command("set_parameter", "[--vhost <vhost>] <component_name> <name> <value>", "Sets a runtime parameter", SECTION,
@@ -73,15 +74,19 @@ def clear_parameter(call):
     clear(call, path_of("parameters", call.words[0], call.vhost, call.words[1]))
 
 
-@command("list_parameters", "[--vhost <vhost>] [--no-table-headers] [--timeout <timeout>]",
-         "Lists runtime parameters for a virtual host", SECTION, BOTH,
+@command("list_parameters", "[--vhost <vhost>] [--hide-passwords] [--no-table-headers] [--timeout <timeout>]",
+         "Lists runtime parameters for a virtual host", SECTION, BOTH, switches={"hide-passwords": bool},
+         details=[("--hide-passwords", "show *** for the passwords in URIs, as users who are not administrators always see")],
          banner=lambda call: f'Listing runtime parameters for vhost "{call.vhost}" ...')
 def list_parameters(call):
     """The API has them by component, or all; the virtual host is chosen here."""
     list_in_vhost(call, path_of("vhosts", call.vhost))
-    return Rows(("component", "name", "value"), [{**row, "value": value_text(row["value"])}
-                                                 for row in call.api.get("/api/parameters")
-                                                 if row["vhost"] == call.vhost])
+    rows = [row for row in call.api.get("/api/parameters") if row["vhost"] == call.vhost]
+    masked = [row for row in rows if MASK in value_text(row["value"])]
+    if masked and not call.option("hide-passwords") and "administrator" in tags_of(call.api.get("/api/whoami")):
+        for row in masked:      # The API hides passwords in lists only.
+            row.update(call.api.find(path_of("parameters", row["component"], call.vhost, row["name"])) or {})
+    return Rows(("component", "name", "value"), [{**row, "value": value_text(row["value"])} for row in rows])
 
 
 @command("set_global_parameter", "<name> <value>", "Sets a runtime parameter", SECTION, words=(2, 2),

@@ -144,7 +144,7 @@ def stop(call):
         pid = ask_to_stop(call)
     except Unreachable:
         if call.option("idempotent"):
-            return Message(f"Node {call.option('node') or call.api.url} is already stopped", "message")
+            return Message(f"Node {call.option('node') or call.url} is already stopped", "message")
         raise
     if call.words:
         wait_for_end(call, pid)
@@ -222,7 +222,7 @@ def resetting(name, banner, about):
             call.api.post("/api/this-node/reset")
         except Refused as refused:
             raise Failure(RUNNING if "stop_app" in refused.text else refused.text) from None
-        call.wait(call.is_ready, Progress("waiting for the new node", call.quiet))
+        call.wait_for_start(call.is_ready, Progress("waiting for the new node", call.quiet))
     return run
 
 

@@ -1,47 +1,97 @@
 """Which node a command talks to, and as whom.
 
 In this order: --url; -n as host:port; the cluster of ha/cluster (--dir, WARREN_DIR, ./.cluster) when -n names one of
-its nodes or nothing else is said; WARREN_URL; the node's own configuration (--config, WARREN_CONFIG,
-/etc/warren/warren.conf), its management.socket if we may use it; and at last http://127.0.0.1:15672. A name that none of these knows is looked up among the
-listeners that the node found so far tells of.
+its nodes or nothing else is said; WARREN_URL; the node of this machine on its local socket; the management port in
+its configuration (--config, WARREN_CONFIG, /etc/warren/warren.conf); and at last http://127.0.0.1:15672. A name that
+none of these knows is looked up among the listeners that the node found so far tells of.
 """
 
 import json
 import os
 import pathlib
 import re
+import socket
 
+from . import local_nodes, node_names, one_node
 from .api import Api, split_url
-from .outcome import CONFIGURATION, Failure, Unreachable
+from .outcome import CONFIGURATION, Failure
 
 DEFAULT_URL = "http://127.0.0.1:15672"
 DEFAULT_CONFIG = "/etc/warren/warren.conf"
+DEFAULT_AMQP_PORT = 5672
 DEFAULT_DIR = ".cluster"
 HTTP_OFFSET = 10000        # as in ha/cluster: node I has HTTP on base port + 10000 + I
 ANY_HOSTS = {"0.0.0.0": "127.0.0.1", "::": "::1", "*": "127.0.0.1", "": "127.0.0.1"}
 
 
 def connect(options, timeout):
+    """The API of the node that the options name. With --url it is the API at that URL, whatever -n says."""
+    api, wanted = locate(options, timeout)
+    name = node_names.resolve(api, wanted) if wanted and not options.get("url") else None
+    return one_node.reach(api, name, lambda url: open_api(options, url, timeout)) if name else api
+
+
+def locate(options, timeout, changes_one_node=False):
+    """Returns an API without making a request, and the node name that is still to be looked up there, if any."""
     wanted = options.get("node")
-    if options.get("url"):
-        return _api(options, options["url"], timeout, {})
     if wanted and (wanted.startswith(("http://", "https://", "unix:")) or _is_address(wanted)):
-        return _api(options, wanted, timeout, {})
+        return _api(options, options.get("url") or wanted, timeout, {}), None
+    if options.get("url"):
+        return _api(options, options["url"], timeout, {}), wanted
     settings = read_settings(options)
-    found, exact = of_directory(options, wanted)
-    if found and exact:
-        return _api(options, found, timeout, settings)
-    url = found or os.environ.get("WARREN_URL") or _url_of(settings)
-    api = _api(options, url or DEFAULT_URL, timeout, settings)
-    if wanted and wanted != settings.get("node.name"):
-        return _look_up(options, api, wanted, timeout, settings)
-    return api
+    found, exact = of_directory(options, wanted, changes_one_node)
+    url = found or os.environ.get("WARREN_URL")
+    if url:
+        return _api(options, url, timeout, settings), None if exact else wanted
+    if not wanted and "node.name" not in settings and not _names_config(options):
+        wanted = os.environ.get("RABBITMQ_NODENAME")
+    node, is_wanted = _local_node(options, settings, wanted)
+    connection = local_nodes.open_connection(node) if node else None
+    if connection:
+        api = _api(options, connection.url(), timeout, settings)
+        api.connection = connection
+        return api, None if is_wanted else wanted
+    return _api(options, _url_of(settings) or DEFAULT_URL, timeout, settings), None if wanted == settings.get("node.name") else wanted
 
 
-def wanted_name(options):
-    """The node's name when -n says it outright."""
+def open_api(options, url, timeout):
+    """The API at another node's URL, as the same user."""
+    return _api(options, url, timeout, {} if options.get("url") else read_settings(options))
+
+
+def is_named(options):
+    """Whether the options name a place, as opposed to meaning the node of this machine."""
     wanted = options.get("node")
-    return wanted if wanted and "@" in wanted and "://" not in wanted else None
+    return bool(options.get("url") or os.environ.get("WARREN_URL") or cluster_directory(options)[1]
+                or (wanted and not node_names.is_this_host(wanted.partition("@")[2])) or (wanted and _is_address(wanted)))
+
+
+def _names_config(options):
+    return bool(options.get("config") or os.environ.get("WARREN_CONFIG"))
+
+
+def _local_node(options, settings, wanted):
+    """Returns the local node to ask, or None, and whether it is the one that `wanted` names."""
+    _, host, port = split_url(_tcp_url_of(settings) or DEFAULT_URL)
+    nodes = local_nodes.trustworthy(host, port)
+    name = node_names.same(wanted, [node.name for node in nodes]) if wanted else None
+    named = [node for node in nodes if node.name == name]
+    if len(named) == 1 and not _names_config(options):
+        return named[0], True
+    if (_url_of(settings) or "").startswith("unix:"):
+        return None, False
+    if "node.name" in settings:
+        nodes = [node for node in nodes if node.name in (settings["node.name"], "")]
+    amqp_host, _, amqp_port = settings.get("listeners.tcp.default", "").rpartition(":")
+    amqp = ANY_HOSTS.get(amqp_host.strip("[]"), amqp_host.strip("[]")), int(amqp_port) if amqp_port.isdigit() else DEFAULT_AMQP_PORT
+    if _names_config(options):
+        found = local_nodes.listening_at(nodes, *((host, port) if _tcp_url_of(settings) else amqp))
+    else:
+        # As with RabbitMQ, a node that was renamed and moved to other ports needs -n. Otherwise a second `stop`
+        # would stop the machine's next node.
+        defaults = [node for node in nodes if node_names.is_default(node.name) or node.name == f"warren@{socket.gethostname()}"]
+        found = local_nodes.listening_at(nodes, host, port) or local_nodes.listening_at(nodes, *amqp) or defaults
+    return (found[0], found[0].name == wanted) if len(found) == 1 else (None, False)
 
 
 def _is_address(wanted):
@@ -54,14 +104,17 @@ def _api(options, url, timeout, settings):
     password = options.get("password")
     if password is None:
         password = os.environ.get("WARREN_PASSWORD")
+    anonymous = user is None and password is None
     if user is None:
         if url.startswith("unix:"):
-            return Api(url, None, None, timeout)
+            return Api(url, None, None, timeout, options.get("ca-file"), not options.get("insecure"))
         user = settings.get("default_user") or "guest"
         if password is None and user == settings.get("default_user"):
             password = settings.get("default_pass")
-    return Api(url, user, "guest" if password is None else password, timeout, options.get("ca-file"),
-               not options.get("insecure"))
+    api = Api(url, user, "guest" if password is None else password, timeout, options.get("ca-file"),
+              not options.get("insecure"))
+    api.find_socket = local_nodes.behind if anonymous else None
+    return api
 
 
 def cluster_directory(options):
@@ -78,9 +131,10 @@ def cluster_directory(options):
         raise Failure(f"{directory / 'cluster.json'} cannot be read: {error}", CONFIGURATION) from None
 
 
-def of_directory(options, wanted):
+def of_directory(options, wanted, always_first=False):
     """The cluster in a directory: the URL of the wanted node and True; else that of the first node that answers, and
-    whether any node was wanted at all. (None, False) when there is no such cluster."""
+    whether any node was wanted at all. (None, False) when there is no such cluster. With `always_first`, the first node
+    is taken even if it is down."""
     _, state = cluster_directory(options)
     if state is None or (not wanted and os.environ.get("WARREN_URL") and not options.get("dir")):
         return None, False
@@ -92,7 +146,7 @@ def of_directory(options, wanted):
     number = (wanted or "").removeprefix("warren@node")
     if number.isdigit() and int(number) in urls:
         return urls[int(number)], True
-    return next((url for url in urls.values() if answers(url)), next(iter(urls.values()))), not wanted
+    return next((url for url in urls.values() if always_first or answers(url)), next(iter(urls.values()))), not wanted
 
 
 def configured_url(options):
@@ -102,7 +156,6 @@ def configured_url(options):
 
 def answers(url):
     """Whether somebody listens there."""
-    import socket
     scheme, host, port = split_url(url)
     if scheme == "unix":
         return os.access(host, os.F_OK)
@@ -131,36 +184,19 @@ def read_settings(options):
 
 
 def _url_of(settings):
-    socket = settings.get("management.socket")
-    if socket and os.access(socket, os.W_OK):
-        return f"unix:{socket}"
+    path = settings.get("management.socket", "")
+    return f"unix:{path}" if path.startswith("/") and os.access(path, os.W_OK) else _tcp_url_of(settings)
+
+
+def _tcp_url_of(settings):
     for key, scheme in (("management.tcp", "http"), ("management.ssl", "https")):
         value = settings.get(key)
         port = settings.get(f"{key}.port")
-        if value and ":" in value:
+        if value:
             host, _, port = value.rpartition(":")
         else:
             host = settings.get(f"{key}.ip", "")
         if port and port.isdigit():
-            return f"{scheme}://{ANY_HOSTS.get(host.strip('[]'), host)}:{port}"
+            host = ANY_HOSTS.get(host.strip("[]"), host.strip("[]"))
+            return f"{scheme}://[{host}]:{port}" if ":" in host else f"{scheme}://{host}:{port}"
     return None
-
-
-def _look_up(options, api, wanted, timeout, settings):
-    """Asks a node of the cluster where the wanted one has its management API."""
-    overview = api.get("/api/overview")
-    if overview.get("node") == wanted:
-        return api
-    scheme, host, _ = split_url(api.url)
-    if scheme == "unix":
-        scheme, host = "http", api.host
-    for listener in overview.get("listeners", []):
-        if listener.get("node") == wanted and str(listener.get("protocol", "")).startswith(scheme):
-            address = listener.get("ip_address") or ""
-            address = ANY_HOSTS.get(address, address)
-            if address in ("127.0.0.1", "::1"):
-                address = host
-            shown = f"[{address}]" if ":" in address else address
-            return _api(options, f"{scheme}://{shown}:{listener['port']}", timeout, settings)
-    raise Unreachable(api.url,
-                      f"the cluster that answers here does not know where node '{wanted}' is; name it with --url")

@@ -1,5 +1,6 @@
 """rabbitmq-upgrade: maintenance of a node."""
 
+from . import node_names
 from .api import path_of
 from .cluster import members_of, number_of
 from .commands import UPGRADE, command
@@ -44,7 +45,7 @@ def revive(call):
         if not wanted:
             raise
         call.ask_any_node()
-        number = number_of(call, wanted)
+        number = number_of(call, node_names.member(wanted, node_names.members(call.api)) or wanted)
     call.api.post(path_of("cluster", "members", number, "revive"))
 
 

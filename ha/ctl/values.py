@@ -10,6 +10,7 @@ from . import escape
 
 LINE_WIDTH = 80
 INT_BITS = 31
+VOID = "undefined"      # how the API shows a field without a value
 
 
 class Atom(str):
@@ -47,7 +48,7 @@ def amqp_type(value):
         return "table"
     if isinstance(value, list):
         return "array"
-    return "void" if value is None else "longstr"
+    return "void" if value in (None, VOID) else "longstr"
 
 
 # Cells of a table
@@ -76,6 +77,8 @@ def _inner_cell(value):
         return cell(Arguments(value))
     if isinstance(value, list):
         return "[" + ",".join(_inner_cell(of) for of in value) + "]"
+    if value in (None, VOID):
+        return VOID
     if isinstance(value, str):
         return _quoted(value)
     return cell(value)

@@ -43,7 +43,7 @@ def add_vhost(call):
     name = call.words[0]
     fresh = not call.has_vhost(name)
     call.api.put(path_of("vhosts", name), body)
-    if fresh:   # the API gives the one who asks every right in it; this tool gives none
+    if fresh and call.api.username:   # the API gives the one who asks every right in it; this tool gives none
         call.api.find_and_delete(path_of("permissions", name, call.api.username))
 
 

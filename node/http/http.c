@@ -25,6 +25,7 @@ int http_open(struct http **out, const struct http_params *params, struct err *e
     h->params = *params;
     h->routes = &routes;
     pthread_mutex_init(&h->sources_lock, NULL);
+    pthread_mutex_init(&h->plugins_lock, NULL);
     h->guesses = guess_create();
     h->lobby = lobby_create(HTTP_CONNECTIONS_MAX, server_send_away);
     snprintf(h->address, sizeof h->address, "%s", *params->address ? params->address : params->tls.address);
@@ -34,14 +35,16 @@ int http_open(struct http **out, const struct http_params *params, struct err *e
     int code = 0;
     if (params->definitions) boot_open(&h->boot, h, params->definitions);
     h->peers = peers_open(h, question_answer);
-    struct MHD_Daemon *plain = NULL;
+    struct MHD_Daemon *plain = NULL, *metrics = NULL;
     if (!code && *params->address) code = server_open_plain(h, params->address, false, &plain, err);
     h->daemon = plain;
     struct https *https = NULL;
     if (!code && params->tls.tls) code = https_open(&https, h, &params->tls, false, err);
     h->https = https;
     if (!code && *params->socket) code = server_open_local(h, err);
-    if (!code && *params->metrics_address) code = server_open_plain(h, params->metrics_address, true, &h->metrics, err);
+    if (!code && params->default_socket) server_open_local_default(h);
+    if (!code && *params->metrics_address) code = server_open_plain(h, params->metrics_address, true, &metrics, err);
+    if (metrics) h->metrics = metrics;
     if (!code && params->metrics_tls.tls) code = https_open(&h->metrics_https, h, &params->metrics_tls, true, err);
     if (!code && h->boot) boot_start(h->boot);
     if (code) http_close(h);
@@ -62,11 +65,13 @@ void http_reload(struct http *h, bool all)
 
 void http_close(struct http *h)
 {
+    pthread_mutex_lock(&h->plugins_lock); /* No request opens a port after this. */
     atomic_store(&h->closing, true);
+    pthread_mutex_unlock(&h->plugins_lock);
     if (h->daemon) MHD_stop_daemon(h->daemon);
     if (h->metrics) MHD_stop_daemon(h->metrics);
     if (h->local) {
-        unlink(h->params.socket);
+        if (*h->params.socket) unlink(h->params.socket);
         MHD_stop_daemon(h->local);
     }
     if (h->https) https_close(h->https);
@@ -80,5 +85,8 @@ void http_close(struct http *h)
     guess_destroy(h->guesses);
     lobby_destroy(h->lobby);
     pthread_mutex_destroy(&h->sources_lock);
+    pthread_mutex_destroy(&h->plugins_lock);
+    json_decref(h->plugins_unsaved);
+    for (size_t i = 0; i < HTTP_PLUGIN_PORTS; i++) mem_free(h->plugin_addresses[i]);
     mem_free(h);
 }

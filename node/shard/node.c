@@ -1,3 +1,4 @@
+#include "config/config.h"
 #include "node/shard/node.h"
 
 #include <signal.h>
@@ -17,6 +18,7 @@ struct listener {
 struct node {
     struct node_settings settings;
     struct node_listeners addresses;
+    char added_address[CONFIG_TEXT_MAX]; /* of node_add_stream_listener() */
     struct shard **shards;
     struct listener listeners[NODE_LISTENERS_MAX];
     struct net_listener *agent;
@@ -259,6 +261,31 @@ int node_resume(struct node *n, struct err *err)
     shard_call_any(n->shards[0], resume, &r);
     if (!r.code) atomic_store(&n->suspended, false);
     return r.code;
+}
+
+static void add_listener(struct shard *s, void *arg)
+{
+    struct resumption *r = arg;
+    struct node *n = r->node;
+    size_t at = n->addresses.count;
+    if (n->listeners_open == at) { /* The others are open. */
+        n->listeners[at].node = n;
+        r->code = net_listen(&n->listeners[at].net, shard_loop(s), n->addresses.addresses[at], n->addresses.backlog,
+                             on_client, &n->listeners[at], r->err);
+        n->listeners_open += !r->code;
+    }
+    n->addresses.count += !r->code;
+}
+
+int node_add_stream_listener(struct node *n, const char *address, struct err *err)
+{
+    struct resumption r = {.node = n, .err = err};
+    if (n->addresses.count == NODE_LISTENERS_MAX)
+        return (int)err_set(err, ERR_INVALID, "listeners: at most %d", NODE_LISTENERS_MAX);
+    snprintf(n->added_address, sizeof n->added_address, "%s", address);
+    n->addresses.addresses[n->addresses.count] = n->added_address;
+    shard_call_any(n->shards[0], add_listener, &r);
+    return r.code ? (int)err_wrap(err, "stream.listeners.tcp") : 0;
 }
 
 bool node_suspended_any(const struct node *n)

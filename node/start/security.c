@@ -113,6 +113,8 @@ int security_open(struct security *s, const struct config *c, struct node_listen
     entrance.tls = streams.tls = s->clients;
     if (!code) code = add_listeners(s, c->listeners_ssl, entrance, listeners, err);
     if (!code) code = add_listeners(s, c->stream_ssl, streams, listeners, err);
+    streams.tls = NULL; /* for node_add_stream_listener() */
+    if (listeners->count < NODE_LISTENERS_MAX) s->entrances[listeners->count] = streams;
     if (!code && *c->cluster_ssl.certfile) code = open_links(s, c, err);
     if (!code) code = open_https(s, c, err);
     if (code) security_close(s);

@@ -146,7 +146,7 @@ TABLE = [
     *routes(EVERYBODY, "GET / /page/app.js /cli /cli/index.html /cli/rabbitmqadmin /health/live /api/auth", public=True),
     Row(EVERYBODY - {"client"}, "POST /api/login", "username={user}&password={user}", succeeds=False, public=True),
     *routes(EVERYBODY, """
-        GET /api/overview /api/whoami /api/version /api/extensions /api/cluster-name /api/connections /api/channels /api/channels/none
+        GET /api/overview /api/whoami /api/this-node /api/version /api/extensions /api/cluster-name /api/connections /api/channels /api/channels/none
         /api/connections/none/channels /api/consumers /api/exchanges /api/queues /api/queues/detailed /api/bindings
         /api/stream/connections /api/stream/publishers /api/stream/consumers /api/half-messages /api/vhosts /api/vhost-limits
         /api/user-limits /api/user-limits/{user} /api/policies /api/operator-policies /api/feature-flags /api/deprecated-features
@@ -184,14 +184,14 @@ TABLE = [
         /api/shovels/vhost/{v}/none /api/federation-links /api/federation-links/state/down /api/federation-links/{v}
         /api/federation-links/{v}/state/down /api/federation-downstreams /api/federation-downstreams/{v} /api/cluster/members
         /api/cluster/events /api/cluster/event-exchange /api/cluster/groups /api/this-node/log/levels /api/this-node/limits
-        /api/auth/attempts/none /api/auth/attempts/none/source"""),
+        /api/this-node/plugins /api/auth/attempts/none /api/auth/attempts/none/source"""),
     *routes(ADMINISTRATORS, """
         GET /api/nodes/none/log /api/definitions /api/vhosts/{v}/permissions /api/vhosts/{v}/topic-permissions /api/users
         /api/users/without-permissions /api/users/none/permissions /api/users/none/topic-permissions /api/auth/hash_password/x
         /api/permissions /api/topic-permissions /api/cluster/audit /api/this-node/log /api/config/effective
         GET,PUT,DELETE /api/users/none /api/permissions/{v}/none /api/topic-permissions/{v}/none /api/operator-policies/{v}/none
         PUT,DELETE /api/vhosts/spare /api/vhost-limits/{v}/none /api/user-limits/none/none /api/cluster/event-exchange
-        PUT /api/cluster-name /api/this-node/log/levels /api/this-node/limits /api/feature-flags/none/enable
+        PUT /api/cluster-name /api/this-node/log/levels /api/this-node/limits /api/this-node/plugins /api/feature-flags/none/enable
         POST,DELETE /api/vhosts/none/deletion/protection
         POST /api/queues/quorum/{v}/none/replicas/add /api/queues/quorum/{v}/none/leader /api/queues/quorum/replicas/on/none/grow
         /api/definitions /api/cluster/definitions/check /api/vhosts/{v}/start/none /api/users/bulk-delete /api/cluster/members/none/drain

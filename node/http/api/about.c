@@ -134,7 +134,9 @@ static json_t *plugins_json(struct http *h)
                    {"rabbitmq_recent_history_exchange", "x-recent-history", false},
                    {"rabbitmq_sharding", "x-modulus-hash", false},
                    {"rabbitmq_shovel", NULL, true},
-                   {"rabbitmq_shovel_management", NULL, true}};
+                   {"rabbitmq_shovel_management", NULL, true},
+                   {"rabbitmq_stream", NULL, false},
+                   {"rabbitmq_stream_management", NULL, false}};
     json_t *array = json_array();
     if (event_exchange_exists(h)) json_array_append_new(array, json_string("rabbitmq_event_exchange"));
     for (size_t i = 0; i < sizeof plugins / sizeof plugins[0]; i++) {

@@ -71,6 +71,7 @@ void program_put(json_t *o);                 /* about.c: which program this is, 
 void erlang_put(json_t *o);                  /* about.c: tools ask for its version */
 void about_put(json_t *o, struct http *h); /* about.c: ports, plugins, files of this node */
 json_t *exchange_types_json(void);
+void this_node_note_health_check(struct request *r); /* this_node.c */
 json_t *cluster_name_json(struct http *h);
 /* Of all nodes that are in touch. */
 json_t *connections_seen(struct request *r);

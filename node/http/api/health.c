@@ -95,6 +95,7 @@ void api_health_get(struct request *r, struct answer *a)
     struct slice check = r->captures[0];
     struct health health = {.ready = true};
     char text[128];
+    this_node_note_health_check(r);
     if (slice_is(check, "live")) {
         say(a, NULL);
         return;

@@ -23,6 +23,7 @@ struct boot;
 struct guesses;
 struct history;
 struct https;
+struct json_t;
 struct lobby;
 struct peers;
 struct sampler;
@@ -32,6 +33,8 @@ enum {
     HTTP_CONNECTIONS_MAX = 256, /* of all ports together; one more takes the place of one that is not being served */
     HTTP_LEAVING_MAX = 64,      /* besides: those who were told to go, and have not noticed yet */
     HTTP_TIMEOUT_S = 30,
+    HTTP_HEALTH_CHECKERS = 64,
+    HTTP_PLUGIN_PORTS = 3, /* of enum config_plugin_port */
 };
 
 /* A port that speaks TLS. */
@@ -47,6 +50,7 @@ struct http_params {
     struct http_tls_port tls, metrics_tls;      /* HTTPS: the API; metrics alone */
     const struct http_definitions *definitions; /* NULL: none; outlives this */
     const char *socket;                         /* path of the API's local socket; "": none */
+    bool default_socket;                        /* instead: an abstract one (server/local_default.h) */
     const char *metrics_address;                /* of /metrics alone; "": none */
     bool metrics_per_object;                    /* /metrics is /metrics/per-object */
     bool metrics_login;                         /* metrics_address asks for credentials, too */
@@ -87,7 +91,6 @@ struct http {
     atomic_ullong logins_failed, logins_succeeded;
     atomic_ullong amqp_failed_before, amqp_succeeded_before;
     struct MHD_Daemon *local;    /* NULL: no socket of this machine */
-    struct MHD_Daemon *metrics;  /* NULL: no port of metrics alone */
     struct https *metrics_https; /* NULL: none with TLS */
     /* Requests ask for these while ports are still being opened. */
     pthread_mutex_t sources_lock;
@@ -98,6 +101,13 @@ struct http {
     _Atomic(struct MHD_Daemon *) daemon; /* NULL: no plain port */
     _Atomic(struct https *) https;       /* NULL: no port with TLS */
     char address[128];
+    _Atomic(struct MHD_Daemon *) metrics; /* NULL: no port of metrics alone */
+    /* api/this_node.c: load balancers, by a hash of their address, and when each last checked this node. */
+    atomic_ullong health_checkers[HTTP_HEALTH_CHECKERS];
+    /* api/plugins.c may open `daemon` and `metrics` later, and then sets their addresses first. */
+    pthread_mutex_t plugins_lock;
+    struct json_t *plugins_unsaved;            /* names that enabled_plugins could not take, or NULL; guarded */
+    char *plugin_addresses[HTTP_PLUGIN_PORTS]; /* owned; of the ports that were opened later; guarded */
 };
 
 #endif

@@ -10,6 +10,7 @@
 #include "config/config.h"
 #include "node/http/server/lobby.h"
 #include "node/http/server/local.h"
+#include "node/http/server/local_default.h"
 #include "node/http/server/server.h"
 #include "replication/sys/socket.h"
 
@@ -101,7 +102,10 @@ static enum MHD_Result on_metrics(void *self, struct MHD_Connection *connection,
 static enum MHD_Result on_local(void *self, struct MHD_Connection *connection, const char *path, const char *method,
                                 const char *version, const char *data, size_t *data_size, void **state)
 {
+    const struct http *h = self;
     bool first = !*state;
+    const union MHD_ConnectionInfo *info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
+    if (h->params.default_socket && !(info && info->socket_context)) return MHD_NO; /* see on_local_connection() */
     enum MHD_Result result = on_request(self, connection, path, method, version, data, data_size, state);
     if (first && *state) ((struct request *)*state)->local = true;
     return result;
@@ -133,6 +137,18 @@ static void on_connection(void *self, struct MHD_Connection *connection, void **
     }
 }
 
+/* Any process can connect to the default socket. Admitted connections get a state. The others are shut down at once,
+ * so that they hold no connection slot; what they have already sent can still be read, so on_local() checks too. */
+static void on_local_connection(void *self, struct MHD_Connection *connection, void **state,
+                                enum MHD_ConnectionNotificationCode what)
+{
+    const struct http *h = self;
+    if (what != MHD_CONNECTION_NOTIFY_STARTED || !h->params.default_socket) return;
+    const union MHD_ConnectionInfo *info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
+    *state = info && local_default_admits(info->connect_fd) ? self : NULL;
+    if (info && !*state) server_send_away(info->connect_fd);
+}
+
 void server_send_away(int fd)
 {
     shutdown(fd, SHUT_RDWR); /* its thread finds the end, and closes */
@@ -156,8 +172,8 @@ static struct MHD_Daemon *start(struct http *h, MHD_AccessHandlerCallback handle
     return MHD_start_daemon(
         flags, 0, NULL, NULL, handler, h, MHD_OPTION_CONNECTION_LIMIT,
         (unsigned)(HTTP_CONNECTIONS_MAX + HTTP_LEAVING_MAX), MHD_OPTION_NOTIFY_CONNECTION,
-        handler == on_local ? NULL : on_connection, h, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)HTTP_TIMEOUT_S,
-        MHD_OPTION_UNESCAPE_CALLBACK, keep_escapes, NULL, MHD_OPTION_NOTIFY_COMPLETED, on_completed, NULL,
+        handler == on_local ? on_local_connection : on_connection, h, MHD_OPTION_CONNECTION_TIMEOUT,
+        (unsigned)HTTP_TIMEOUT_S, MHD_OPTION_UNESCAPE_CALLBACK, keep_escapes, NULL, MHD_OPTION_NOTIFY_COMPLETED, on_completed, NULL,
         MHD_OPTION_THREAD_STACK_SIZE, (size_t)HTTP_THREAD_STACK, MHD_OPTION_ARRAY, listen, MHD_OPTION_END);
 }
 
@@ -185,4 +201,21 @@ int server_open_local(struct http *h, struct err *err)
     if (h->local) return 0;
     close(fd);
     return (int)err_set(err, ERR_IO, "management.socket = %s: cannot serve there", h->params.socket);
+}
+
+void server_open_local_default(struct http *h)
+{
+    struct err err;
+    int fd;
+    const struct node_settings *settings = node_settings(h->params.node);
+    const char *amqp = node_listener_addresses(h->params.node)->addresses[0];
+    if (!local_default_listen(settings->name, amqp, h->address, &fd, &err)) {
+        h->local = start(h, on_local, fd);
+        if (h->local) return;
+        close(fd);
+        err_set(&err, ERR_IO, "cannot serve on the local socket");
+    }
+    logger_printf(settings->logger, LOG_WARN, -1,
+                  "node local_socket_failed error=\"%s\" action=\"command line tools need a user and a password\"",
+                  err.text);
 }

@@ -14,6 +14,7 @@ enum {
 /* server.c: ports by their texts (host:port, or a path). `metrics`: it serves nothing else. */
 int server_open_plain(struct http *h, const char *address, bool metrics, struct MHD_Daemon **daemon, struct err *err);
 int server_open_local(struct http *h, struct err *err); /* the socket of this machine */
+void server_open_local_default(struct http *h);         /* the same without a path; a failure is only logged */
 void server_send_away(int fd);                          /* for the lobby; any thread */
 /* A daemon that takes over a listening socket, or has none (-1); NULL: it cannot start. */
 struct MHD_Daemon *http_start(struct http *h, bool metrics, int listener);

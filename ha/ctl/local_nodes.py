@@ -1,0 +1,124 @@
+"""Finds the nodes that run on this machine by their default sockets (node/http/server/local_default.h).
+
+Any user can open a socket with such a name, and commands carry passwords. So a socket counts only if its owner is
+trusted, or could have received the command over TCP anyway.
+"""
+
+import os
+import pwd
+import re
+import socket
+import sys
+import typing
+
+from .http_client import Connection, peer_uid
+from .outcome import TimedOut, Unreachable
+
+SOCKET_NAME = re.compile(r"(@warren/[0-9a-f]{16}/(\d{1,5})/(\d{1,5})/(.*))")
+SERVICE_USERS = ("warren", "rabbitmq")
+UNIX_LISTENING, TCP_LISTENING = "00010000", "0A"      # as /proc/net shows them
+WILDCARDS = ("0.0.0.0", "::")
+PROBE_TIMEOUT = 1.0
+
+
+class LocalNode(typing.NamedTuple):
+    """What the socket's name says about a node, and the user that the kernel reports for it."""
+    socket_name: str
+    ports: tuple[int, int]      # AMQP and management
+    name: str
+    uid: int
+
+    def connection(self) -> Connection:
+        """Returns a connection that refuses any other owner of the socket."""
+        return Connection("unix", self.socket_name, 0, owner=self.uid)
+
+
+def _rows(table: str, columns: int) -> list[list[str]]:
+    try:
+        with open(f"/proc/net/{table}", encoding="utf-8", errors="replace", newline="\n") as file:
+            rows = [line.rstrip("\n").split(None, columns - 1) for line in file]
+    except OSError:
+        return []
+    return [row for row in rows[1:] if len(row) == columns]
+
+
+def running() -> list[LocalNode]:
+    """Returns the nodes that this user may use without a password: all for root, otherwise the user's own."""
+    nodes = []
+    for row in _rows("unix", 8):
+        found = SOCKET_NAME.fullmatch(row[7])
+        if not found or row[3] != UNIX_LISTENING:
+            continue
+        with socket.socket(socket.AF_UNIX) as probe:
+            probe.setblocking(False)
+            if probe.connect_ex("\0" + found[1][1:]):
+                continue
+            uid = peer_uid(probe)
+        if os.geteuid() in (0, uid):
+            nodes.append(LocalNode(found[1], (int(found[2]), int(found[3])), found[4], uid))
+    return nodes
+
+
+def _tcp_listeners(port: int) -> list[tuple[str, int]]:
+    """Returns the address and owner of each TCP socket that listens on `port`."""
+    listeners = []
+    for table, family in (("tcp", socket.AF_INET), ("tcp6", socket.AF_INET6)):
+        for row in _rows(table, 9):
+            address, _, number = row[1].partition(":")
+            if row[3] == TCP_LISTENING and int(number, 16) == port:
+                packed = b"".join(int(address[at:at + 8], 16).to_bytes(4, sys.byteorder) for at in range(0, len(address), 8))
+                listeners.append((socket.inet_ntop(family, packed).removeprefix("::ffff:"), int(row[7])))
+    return listeners
+
+
+def _owners(host: str, port: int) -> set[int]:
+    """Returns the users that listen at this address."""
+    try:
+        addresses = {str(found[4][0]) for found in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)}
+    except OSError:
+        return set()
+    return {uid for address, uid in _tcp_listeners(port) if address in addresses or address in WILDCARDS}
+
+
+def _is_trusted(uid: int) -> bool:
+    try:
+        return uid in (0, os.geteuid()) or pwd.getpwuid(uid).pw_name in SERVICE_USERS
+    except KeyError:
+        return False
+
+
+def trustworthy(host: str, port: int) -> list[LocalNode]:
+    """Returns the running nodes that may receive a command which would otherwise go to `host` and `port`."""
+    nodes = running()
+    if all(_is_trusted(node.uid) for node in nodes):
+        return nodes
+    owners = _owners(host, port)
+    unclaimed = not owners and not any(_is_trusted(node.uid) for node in nodes)
+    return [node for node in nodes if unclaimed or node.uid in owners or _is_trusted(node.uid)]
+
+
+def listening_at(nodes: list[LocalNode], host: str, port: int) -> list[LocalNode]:
+    """Returns those of `nodes` that have a listener at this address."""
+    claiming = [node for node in nodes if port in node.ports]
+    owners = _owners(host, port) if claiming else set()
+    return [node for node in claiming if node.uid in owners]
+
+
+def open_connection(node: LocalNode) -> Connection | None:
+    """Returns a connection, or None if the node does not admit this process, for example from another container."""
+    connection = node.connection()
+    try:
+        connection.request("GET", "/health/live", {}, None, PROBE_TIMEOUT)
+    except Unreachable:
+        return None
+    except TimedOut:    # The node is busy. The command has its own timeout.
+        pass
+    return connection
+
+
+def behind(tcp: Connection) -> Connection | None:
+    """Returns a connection to the local socket of the node that answers on `tcp`, if that node runs on this machine."""
+    if not tcp.is_local or len(_tcp_listeners(tcp.port)) != 1:
+        return None
+    nodes = listening_at(running(), tcp.host, tcp.port)
+    return open_connection(nodes[0]) if len(nodes) == 1 else None

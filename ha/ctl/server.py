@@ -1,0 +1,127 @@
+"""rabbitmq-server: starts warrend with RabbitMQ's default files and folders, in the foreground or detached."""
+
+import os
+import pathlib
+import pwd
+import shlex
+import shutil
+import subprocess
+import sys
+
+from . import layout, target
+from .outcome import CONFIGURATION, OK, SOFTWARE, USAGE, Failure
+
+HA = pathlib.Path(__file__).resolve().parent.parent
+HELP = """\
+usage: rabbitmq-server [-detached] [-APPLICATION KEY VALUE ...]
+
+Starts a Warren node with RabbitMQ's configuration: the RABBITMQ_ variables, and the files in /etc/rabbitmq.
+Without either, it uses /etc/warren/warren.conf if that exists.
+
+  -detached               check the configuration, start the node in the background, and exit
+  -rabbit KEY VALUE       a setting, as in RABBITMQ_SERVER_START_ARGS
+
+To wait for a detached node: rabbitmqctl await_startup. To stop it: rabbitmqctl shutdown."""
+
+
+def program() -> str:
+    """Returns warrend: WARREN_BINARY, the one of this source tree or installation, or the one in PATH."""
+    nearby = (HA.parent / "build" / "warrend", HA.parent.parent.parent / "bin" / "warrend")
+    found = os.environ.get("WARREN_BINARY") or next((str(path) for path in nearby if path.is_file()), None) or shutil.which("warrend")
+    if not found:
+        raise Failure("warrend was not found: install the package, or name the program in WARREN_BINARY", CONFIGURATION)
+    return found
+
+
+def prepare() -> tuple[list[str], dict[str, str]]:
+    """Completes the environment. Returns warrend's arguments, and the settings that this script has to know."""
+    config = layout.warren_config()
+    if config:
+        return ["--config", config], {"data_dir": layout.PACKAGE_DATA, **target.read_settings({"config": config})}
+    variables = layout.rabbitmq_variables()
+    os.environ.pop("RABBITMQ_CONF_ENV_FILE", None)      # RabbitMQ does not mind if that file is missing.
+    os.environ.update(variables)
+    settings = {"data_dir": layout.data_folder(variables)}
+    main = variables.get("RABBITMQ_CONFIG_FILE", "")
+    for path in (main, f"{main}.conf"):
+        if path.endswith(".conf") and os.path.isfile(path):
+            settings.update(target.read_settings({"config": path}))
+    arguments = [] if main or "RABBITMQ_CONFIG_FILES" in variables else ["--set", f"data_dir={settings['data_dir']}"]
+    url = os.environ.get("WARREN_URL", "")
+    if url.startswith("unix:/") and "management.socket" not in settings:     # The container image tells the tools to use it.
+        arguments += ["--set", f"management.socket={url.removeprefix('unix:')}"]
+    return arguments, settings
+
+
+def become_owner(settings: dict[str, str]) -> None:
+    """Root runs the node as the owner of its data, so that the service can still use the files afterwards."""
+    folder = pathlib.Path(settings["data_dir"]).absolute()
+    owner = next(path for path in (folder, *folder.parents) if path.exists()).stat()
+    if os.geteuid() != 0 or owner.st_uid == 0:
+        return
+    socket_folder = os.path.dirname(settings.get("management.socket", ""))
+    if socket_folder and not os.path.exists(socket_folder):     # systemd would create it.
+        os.makedirs(socket_folder, 0o750)
+        os.chown(socket_folder, owner.st_uid, owner.st_gid)
+    try:
+        user = pwd.getpwuid(owner.st_uid)
+        os.initgroups(user.pw_name, user.pw_gid)
+        os.environ["HOME"], group = user.pw_dir, user.pw_gid
+    except KeyError:    # A container's volume may belong to a number without a name.
+        os.setgroups([])
+        group = owner.st_gid
+    os.setgid(group)
+    os.setuid(owner.st_uid)
+
+
+def open_output(data_dir: str) -> int:
+    """Opens the file for a detached node's output: beside the data folder, or inside it if the parent is read-only."""
+    data_dir = os.path.abspath(data_dir)
+    flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW
+    try:
+        os.makedirs(os.path.dirname(data_dir), exist_ok=True)
+        return os.open(f"{data_dir}.out", flags, 0o640)
+    except OSError:
+        return os.open(os.path.join(data_dir, "warrend.out"), flags, 0o640)
+
+
+def detach(command: list[str], data_dir: str) -> int:
+    """Checks the configuration first, because nobody sees the errors of a detached node."""
+    checked = subprocess.run([*command, "--check-config"], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, check=False)
+    if checked.returncode:
+        return checked.returncode
+    output = open_output(data_dir)
+    subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
+    return OK
+
+
+def start(words: list[str]) -> int:
+    """Without -detached this process becomes the node, so signals and the exit code are the node's."""
+    erlang = [word for word in words if word != "-detached"]
+    if erlang and (erlang[0][:1] not in ("-", "+") or erlang[0].startswith("--")):
+        raise Failure(f"unknown argument '{erlang[0]}'; try rabbitmq-server --help", USAGE)
+    arguments, settings = prepare()
+    if erlang:
+        os.environ["RABBITMQ_SERVER_START_ARGS"] = f"{os.environ.get('RABBITMQ_SERVER_START_ARGS', '')} {shlex.join(erlang)}"
+    command = [program(), *arguments]
+    become_owner(settings)
+    if os.environ.get("RABBITMQ_LOG_BASE"):
+        os.makedirs(os.environ["RABBITMQ_LOG_BASE"], exist_ok=True)
+    if "-detached" in words:
+        return detach(command, settings["data_dir"])
+    os.execv(command[0], command)
+
+
+def main(words: list[str]) -> int:
+    """Returns the exit code."""
+    if {"--help", "-h", "-?"} & set(words):
+        print(HELP)
+        return OK
+    try:
+        return start(words)
+    except Failure as failure:
+        print(f"rabbitmq-server: {failure.text}", file=sys.stderr)
+        return failure.code
+    except OSError as error:
+        print(f"rabbitmq-server: {error}", file=sys.stderr)
+        return SOFTWARE
