@@ -14,6 +14,7 @@
 struct uv_loop_s;
 struct tls_context;
 struct tls;
+struct net_linger;
 struct net_listener;
 struct net_socket;
 
@@ -75,6 +76,8 @@ struct net_socket_events {
 int net_socket_open(struct net_socket **s, struct uv_loop_s *loop, int fd, const struct net_entrance *entrance,
                     const struct net_socket_events *events, void *self, struct err *err);
 void net_socket_close(struct net_socket *s);
+/* Like net_socket_close(), but lets the peer receive what was sent last (linger.h). `closed` does not wait for that. */
+void net_socket_close_lingering(struct net_socket *s, struct net_linger *linger);
 /* Writes from the front of `out` what the kernel takes now and consumes it; the rest stays in `out` and is written when
  * the socket is writable again (then `drained`). `out` must stay valid until close. */
 void net_socket_write(struct net_socket *s, struct buf *out);

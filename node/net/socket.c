@@ -9,6 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "node/net/linger.h"
 #include "node/net/socket_internal.h"
 #include "replication/sys/tls.h"
 
@@ -70,13 +71,19 @@ static void on_closed(void *self)
 
 void net_socket_close(struct net_socket *s)
 {
+    net_socket_close_lingering(s, NULL);
+}
+
+void net_socket_close_lingering(struct net_socket *s, struct net_linger *linger)
+{
     if (s->closing) return;
     s->closing = true;
     s->out = NULL;
     buf_close(&s->kept);
     if (s->tls) net_socket_tls_close(s);
     loop_watch_close(s->watch);
-    close(s->fd);
+    if (linger && s->bytes_out) net_linger_add(linger, s->fd);
+    else close(s->fd);
     s->closer = loop_timer_open(s->loop, on_closer, s);
     loop_timer_close(s->closer, on_closed, s);
 }

@@ -282,7 +282,7 @@ static void close_socket(struct connection *c)
     list_remove(&c->congested_link);
     if (c->session) session_abandon(c->session);
     note_end(c);
-    net_socket_close(c->socket);
+    net_socket_close_lingering(c->socket, c->hidden ? NULL : &c->shard->linger);
 }
 
 /* Sessions make what they held back for the whole turn: coalesced confirms, acks of no-ack consumers. */
@@ -307,7 +307,10 @@ static void write_one(struct connection *c)
         if (more && !pause_bulk(c)) touch(c);
     }
     bool wants = session_wants_deliveries(c->session);
-    if (wants && was_over) session_drained(c->session, shard_now_ms(s));
+    if (wants && was_over) {
+        session_drained(c->session, shard_now_ms(s));
+        if (out->size && net_socket_flushed(c->socket)) touch(c); /* It had deliveries ready. */
+    }
     if (wants && (was_over || broker_connection_behind(c->broker))) broker_connection_drained(c->broker);
     s->waits[WAIT_READER] += !wants && !c->over_high_water;
     c->over_high_water = !wants;

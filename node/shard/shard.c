@@ -83,6 +83,7 @@ int shard_open(struct shard **out, struct node *node, const struct node_settings
     pthread_cond_init(&s->calls_done, NULL);
     *out = s;
     loop_setup(s);
+    net_linger_init(&s->linger, &s->loop);
     int code = open_engine(s, epoch, err);
     if (code) return (int)err_wrap(err, "shard %u", id);
     return carrier_open_links(s, err);
@@ -138,7 +139,8 @@ void shard_phase_turn(struct shard *s)
         break;
     case SHARD_CLOSING_CLIENTS:
         if (s->sockets_open && late) connections_close_all(s, NULL);
-        if (s->sockets_open) break;
+        if (s->sockets_open || (s->linger.count && !late)) break;
+        net_linger_close(&s->linger);
         begin(s, SHARD_CLOSING, 0);
         lines_close(s);
         break;

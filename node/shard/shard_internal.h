@@ -8,6 +8,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "node/engine/engine.h"
+#include "node/net/linger.h"
 #include "node/net/net.h"
 #include "node/shard/identity.h"
 #include "node/shard/node.h"
@@ -95,6 +96,7 @@ struct shard {
     struct list congested;                 /* connections that are not read at present */
     struct list paused;                    /* connections in the middle of a large body, beside small messages ... */
     uint64_t resume_at_ms;                 /* ... which go on then */
+    struct net_linger linger;
     size_t connection_count, sockets_open; /* the latter: with those that are not listed */
     uint64_t connections_opened, connections_closed, connection_serial;
     struct connection *walked; /* by shard_next_connection(), last; NULL: it is gone */

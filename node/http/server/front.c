@@ -8,6 +8,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "node/http/server/server.h"
+#include "node/net/linger.h"
 #include "node/net/net.h"
 #include "replication/sys/loop.h"
 #include "replication/sys/loop_thread.h"
@@ -25,6 +26,7 @@ struct front {
     struct loop_timer *look;
     struct net_entrance outside, inside;
     struct list relays;
+    struct net_linger linger;
 };
 
 /* One end of a relay; what it has to send is in `out`. */
@@ -37,6 +39,7 @@ struct side {
 struct relay {
     struct list link; /* front.relays */
     struct side client, server;
+    struct net_linger *linger;
     uint64_t leaves_at_ms; /* the server has closed, and the client has so long to read the rest; 0: not yet */
 };
 
@@ -47,7 +50,7 @@ static struct side *other(struct side *s)
 
 static void close_both(struct relay *r)
 {
-    if (r->client.socket) net_socket_close(r->client.socket);
+    if (r->client.socket) net_socket_close_lingering(r->client.socket, r->linger);
     if (r->server.socket) net_socket_close(r->server.socket);
 }
 
@@ -121,6 +124,7 @@ static void on_accepted(void *self, int fd)
     }
     struct relay *r = mem_zalloc(sizeof *r);
     r->client.relay = r->server.relay = r;
+    r->linger = &f->linger;
     list_append(&f->relays, &r->link);
     if (net_socket_open(&r->client.socket, loop, fd, &f->outside, &events, &r->client, &err)) {
         close(inner);
@@ -153,6 +157,7 @@ int front_open(struct front **out, struct MHD_Daemon *daemon, struct tls_context
     f->thread = loop_thread_open();
     list_init(&f->relays);
     struct uv_loop_s *loop = loop_thread_loop(f->thread);
+    net_linger_init(&f->linger, loop);
     int code = net_listen(&f->listener, loop, address, HTTP_BACKLOG, on_accepted, f, err);
     if (!code) {
         f->look = loop_timer_open(loop, on_look, f);
@@ -174,6 +179,7 @@ static void close_all(void *arg)
     net_listener_close(f->listener, NULL);
     loop_timer_close(f->look, NULL, NULL);
     LIST_FOR(&f->relays, link) close_both(LIST_ITEM(link, struct relay, link));
+    net_linger_close(&f->linger);
 }
 
 void front_close(struct front *f)
