@@ -4,6 +4,7 @@
  *     delivery mode, priority, expiration      header: durable, priority, ttl
  *     exchange, routing key, type              annotations x-exchange, x-routing-key, x-basic-type
  *     headers x-...                            annotations of the same names
+ *     header x-death                           annotation x-opt-deaths (deaths.h)
  *     message id, correlation id, user id,     properties of the same names; the user id is binary, the two content
  *     content type, content encoding             ones are symbols
  *     reply-to q                               reply-to /queues/q, percent-encoded
@@ -11,7 +12,7 @@
  *     other headers                            application properties
  *     body                                     one data section; with type `amqp-1.0` the sections that it is
  *
- * Tables, arrays and decimals in headers, and the cluster id, have no place: several clients of the stream protocol fail
+ * Other tables, arrays and decimals in headers, and the cluster id, have no place: several clients of the stream protocol fail
  * on a message with lists or maps in its annotations. Integers are an int wherever they fit, which all of them read.
  *
  * Pure; any thread; no allocation but for the growth of the buf. */

@@ -2,6 +2,7 @@
 
 #include "base/utf8.h"
 #include "node/amqp10/content_internal.h"
+#include "node/amqp10/deaths.h"
 #include "node/amqp10/message.h"
 #include "node/message/properties.h"
 #include "node/message/table.h"
@@ -39,7 +40,7 @@ static bool is_annotation(struct slice key)
 static bool is_reserved(struct slice key)
 {
     return slice_is(key, ANNOTATION_EXCHANGE) || slice_is(key, ANNOTATION_ROUTING_KEY) ||
-           slice_is(key, ANNOTATION_TYPE);
+           slice_is(key, ANNOTATION_TYPE) || slice_is(key, ANNOTATION_DEATHS);
 }
 
 static bool has_place(struct slice key, const struct amqp_value *v)
@@ -161,6 +162,7 @@ static void put_annotations(struct buf *b, const struct amqp10_content *c, const
         count++;
     }
     count += put_headers(b, p->headers, true, loss);
+    count += amqp10_deaths_put(b, p->headers);
     amqp10_close(b, at, 2 * count);
 }
 

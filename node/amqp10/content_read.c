@@ -5,6 +5,7 @@
 
 #include "node/amqp/spec.h"
 #include "node/amqp10/content_internal.h"
+#include "node/amqp10/deaths.h"
 #include "node/amqp10/message.h"
 #include "node/message/properties.h"
 #include "node/message/table.h"
@@ -52,12 +53,13 @@ static void put_plain(struct buf *b, const struct amqp10_value *v)
 }
 
 /* Only texts can be keys of a table. */
-static void put_entries(struct buf *b, struct slice items)
+static void put_entries(struct buf *b, struct slice items, bool binary_as_text)
 {
     struct reader r = reader_of(items);
     struct amqp10_value key, v;
     while (amqp10_next(&r, &key) && amqp10_next(&r, &v)) {
         if (!is_short(&key)) continue;
+        if (binary_as_text && v.type == AMQP10_BINARY) v.type = AMQP10_STRING;
         buf_put_short(b, key.bytes);
         put_item(b, &v);
     }
@@ -75,7 +77,7 @@ static void put_item(struct buf *b, const struct amqp10_value *v)
     size_t at = b->size;
     buf_put_be32(b, 0);
     if (v->type == AMQP10_MAP) {
-        put_entries(b, v->bytes);
+        put_entries(b, v->bytes, false);
     } else if (v->type == AMQP10_LIST) {
         struct reader r = reader_of(v->bytes);
         while (amqp10_next(&r, &item)) put_item(b, &item);
@@ -94,6 +96,13 @@ static void take_short(struct amqp_properties *p, uint16_t flag, struct slice *p
     *property = v->bytes;
 }
 
+/* A binary value becomes a long string, as in RabbitMQ. It remains a byte array if an AMQP 0-9-1 client published it as
+ * one; the first annotation of such a message names its exchange. */
+static bool binary_is_text(const struct amqp10_content *c)
+{
+    return !c->exchange.data;
+}
+
 static void read_annotations(struct slice annotations, struct buf *headers, struct amqp_properties *p,
                              struct amqp10_content *c)
 {
@@ -107,7 +116,8 @@ static void read_annotations(struct slice annotations, struct buf *headers, stru
             if (is_short(&v)) c->routing_key = v.bytes;
         } else if (slice_is(key.bytes, ANNOTATION_TYPE)) {
             take_short(p, AMQP_HAS_TYPE, &p->type, &v);
-        } else {
+        } else if (!slice_is(key.bytes, ANNOTATION_DEATHS) || !amqp10_deaths_read(headers, &v)) {
+            if (v.type == AMQP10_BINARY && binary_is_text(c)) v.type = AMQP10_STRING;
             buf_put_short(headers, key.bytes);
             put_item(headers, &v);
         }
@@ -255,7 +265,7 @@ void amqp10_content_read(struct slice message, struct slice more_headers, struct
     struct slice type = p.type;
     read_annotations(m.message_annotations, scratch, &p, c);
     if (type.data) p.type = type;
-    put_entries(scratch, m.application_properties);
+    put_entries(scratch, m.application_properties, binary_is_text(c));
     size_t at = scratch->size;
     buf_reserve(scratch, at - joined + TEXTS_MAX); /* so that the headers stay where they are while they are copied */
     p.headers = slice_of(scratch->data + joined, at - joined);

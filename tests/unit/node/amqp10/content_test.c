@@ -60,6 +60,44 @@ static void a_message_has_the_bytes_of_the_standard(void **state)
     done(&t);
 }
 
+static void a_binary_property_of_a_stream_client_is_read_as_text(void **state)
+{
+    (void)state;
+    struct bench t = {0};
+    amqp10_content_read(BYTES("\0\x53\x74\xc1\x08\2\xa1\1k\xa0\2hi\0\x53\x75\xa0\0"), slice_of(NULL, 0), &t.scratch,
+                        &t.back);
+    assert_int_equal(amqp_properties_decode(t.back.properties, &t.p), 0);
+    assert_true(slice_equal(t.p.headers, BYTES("\1kS\0\0\0\2hi")));
+    done(&t);
+}
+
+static void the_dead_letter_history_is_converted_both_ways(void **state)
+{
+    (void)state;
+    struct bench t = {0};
+    struct buf headers = {0};
+    size_t deaths = amqp_table_open_array(&headers, "x-death");
+    for (int64_t count = 1; count <= 2; count++) {
+        size_t entry = amqp_array_open_table(&headers);
+        if (count == 1) amqp_table_put_string(&headers, "original-expiration", slice_str("250"));
+        amqp_table_put_string(&headers, "queue", slice_str("orders"));
+        amqp_table_put_string(&headers, "reason", slice_str(count == 1 ? "expired" : "rejected"));
+        amqp_table_put_value(&headers, slice_str("count"), &(struct amqp_value){.type = 'l', .integer = count});
+        amqp_table_put_timestamp(&headers, "time", 1700000000);
+        amqp_table_put_string(&headers, "exchange", slice_str(""));
+        size_t keys = amqp_table_open_array(&headers, "routing-keys");
+        amqp_array_put_string(&headers, slice_str("eu"));
+        amqp_nested_close(&headers, keys);
+        amqp_nested_close(&headers, entry);
+    }
+    amqp_nested_close(&headers, deaths);
+    there_and_back(&t, &(struct amqp_properties){.flags = AMQP_HAS_HEADERS, .headers = buf_slice(&headers)}, BYTES("x"));
+    assert_true(amqp10_is_valid(buf_slice(&t.message)));
+    assert_true(slice_equal(t.p.headers, buf_slice(&headers)));
+    buf_close(&headers);
+    done(&t);
+}
+
 static void what_has_a_place_comes_back(void **state)
 {
     (void)state;
@@ -225,6 +263,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_message_has_the_bytes_of_the_standard),
         cmocka_unit_test(what_has_a_place_comes_back),
+        cmocka_unit_test(a_binary_property_of_a_stream_client_is_read_as_text),
+        cmocka_unit_test(the_dead_letter_history_is_converted_both_ways),
         cmocka_unit_test(what_has_no_place_is_told),
         cmocka_unit_test(messages_of_other_clients_are_read),
         cmocka_unit_test(a_message_of_rabbitmq_is_read),
