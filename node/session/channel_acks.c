@@ -155,7 +155,7 @@ void channel_acks_requeue_all(struct channel *ch)
 void channel_settle_add(struct channel *ch, uint32_t group, uint64_t dseq, uint8_t outcome)
 {
     if (!group) { /* no queue lives there: a message of a log */
-        channel_log_settled(ch, dseq);
+        channel_log_settled(ch, dseq, outcome);
         return;
     }
     if (!ch->runs) ch->runs = mem_zalloc(SETTLE_RUNS * sizeof *ch->runs);

@@ -120,7 +120,7 @@ bool channel_log_is_asked_for(struct slice arguments); /* of basic.consume: by x
 void channel_log_begin(struct consumer *c, uint64_t offset); /* the broker has found its place */
 /* The broker has found no log. True: the queue is there, and the channel was told. */
 bool channel_log_is_missing(struct channel *ch, const struct consumer *c, struct slice name);
-void channel_log_settled(struct channel *ch, uint64_t dseq); /* room for one more */
+void channel_log_settled(struct channel *ch, uint64_t dseq, uint8_t outcome); /* room for one more */
 void channel_log_left(struct consumer *c); /* it goes, and its channel stays */
 void channel_log_free(struct consumer *c);
 uint64_t channel_log_next(const struct consumer *c); /* offset of the message that it gets next */
@@ -128,11 +128,12 @@ void channel_log_show(struct channel *ch); /* what consumers have room for; at t
 
 /* --- channel_log_place.c: how far readers with a name have got --- */
 struct log_place;
-struct log_place *log_place_open(struct channel *ch, const struct consumer *c, struct slice name);
+struct log_place *log_place_open(struct channel *ch, const struct consumer *c, struct slice name,
+                                 uint8_t from /* enum log_from */);
 /* The reader is past this message: the client has it, or does not want it. */
 void log_place_passed(struct log_place *p, uint64_t offset, bool delivered);
 void log_place_left(struct log_place *p); /* its consumer goes; what the client holds may still be settled */
-void log_places_settled(struct channel *ch, uint32_t consumer, uint32_t offset /* its lower half */);
+void log_places_settled(struct channel *ch, uint32_t consumer, uint32_t offset /* its lower half */, bool requeued);
 void log_places_store(struct channel *ch); /* what was settled since the last time */
 void log_places_close(struct channel *ch);
 

@@ -158,7 +158,7 @@ void channel_log_consume(struct channel *ch, const struct amqp_method *m, const 
     c->log = log_consumer_create(c);
     c->log->replays = !q->is_log;
     if (reader.from == LOG_OFFSET && !reader.name.size) c->log->from = reader.value; /* may be still to come */
-    if (reader.name.size) c->log->kept = log_place_open(ch, c, reader.name);
+    if (reader.name.size) c->log->kept = log_place_open(ch, c, reader.name, reader.from);
     ch->log_consumers++;
     uint32_t bytes = ch->prefetch * (uint32_t)LOG_MESSAGE_BYTES;
     reader.id = c->id;
@@ -325,10 +325,10 @@ void channel_log_show(struct channel *ch)
         if (c->log) show(ch, c);
 }
 
-void channel_log_settled(struct channel *ch, uint64_t dseq)
+void channel_log_settled(struct channel *ch, uint64_t dseq, uint8_t outcome)
 {
     struct consumer *c = channel_consumer_by_id(ch, (uint32_t)dseq);
-    log_places_settled(ch, (uint32_t)dseq, (uint32_t)(dseq >> 32));
+    log_places_settled(ch, (uint32_t)dseq, (uint32_t)(dseq >> 32), outcome != SETTLE_ACK && outcome != SETTLE_REJECT);
     session_mark_dirty(ch);
     if (c && c->log) c->log->unacked--;
 }

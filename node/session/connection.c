@@ -201,6 +201,7 @@ void amqp_session_turn_end(struct amqp_session *s, uint64_t now_ms)
         channel_settle_flush(ch);
         if (!list_empty(&ch->log_places)) log_places_store(ch);
         if (ch->log_consumers) channel_log_show(ch);
+        if (!list_empty(&ch->log_places)) log_places_store(ch); /* A first delivery stores the starting offset. */
         if (ch->number == s->stalled_channel && !ch->question.kind && !confirms_full(&ch->publisher.confirms))
             s->stalled = false;
     }

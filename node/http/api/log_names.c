@@ -11,6 +11,7 @@
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/leader/offset.h"
+#include "node/queue/log_command.h"
 
 enum {
     SET_PATIENCE_MS = 2000, /* until an offset is what it was set to */
@@ -30,6 +31,7 @@ static void add_name(void *names, struct slice name, uint64_t value)
 {
     size_t size = sizeof NAMES_OF_REPLAYS - 1;
     if (name.size > size && !memcmp(name.data, NAMES_OF_REPLAYS, size)) return; /* no reader's */
+    if (value == LOG_BEFORE_FIRST) return; /* The reader has acknowledged nothing yet. */
     json_t *key = json_key(name);
     json_put(names, json_string_value(key), json_number(value));
     json_decref(key);

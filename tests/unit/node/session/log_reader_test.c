@@ -169,6 +169,44 @@ static void acks_store_the_offset_up_to_which_all_is_acked(void **state)
     harness_close(&h);
 }
 
+static void reject(struct harness *h, uint64_t tag, bool requeue)
+{
+    struct amqp_method m = amqp_method_of(AMQP_BASIC_REJECT);
+    m.basic_reject.delivery_tag = tag;
+    m.basic_reject.requeue = requeue;
+    say(h, 1, &m);
+}
+
+static void the_stored_offset_stays_before_a_requeued_message(void **state)
+{
+    (void)state;
+    struct harness h;
+    named(&h);
+    come(&h, 5, bodies("a", "b", "c", "d"));
+    reject(&h, 1, false);
+    asked(&h, "store billing 5");
+    reject(&h, 2, true);
+    asked_nothing(&h);
+    say_ack(&h, 1, 4, true);
+    asked(&h, "store billing 5");
+    harness_close(&h);
+}
+
+static void a_reader_that_begins_at_the_end_stores_where_that_was(void **state)
+{
+    (void)state;
+    struct harness h;
+    struct buf arguments = {0};
+    open_log(&h);
+    h.ready = 5;
+    amqp_table_put_string(&arguments, "x-stream-reference", slice_str("billing"));
+    consume(&h, &arguments);
+    asked(&h, "read 1 from=3 value=0 name=billing");
+    come(&h, 5, bodies("a"));
+    asked(&h, "store billing 4");
+    harness_close(&h);
+}
+
 static void what_is_acked_after_the_cancel_counts(void **state)
 {
     (void)state;
@@ -291,8 +329,9 @@ static void reads_only(struct harness *h, const char *tag)
     open_log(h);
     amqp_table_put_string(&arguments, "x-stream-filter", slice_str(tag));
     amqp_table_put_string(&arguments, "x-stream-reference", slice_str("r"));
+    amqp_table_put_string(&arguments, "x-stream-offset", slice_str("first"));
     consume(h, &arguments);
-    asked(h, "read 1 from=3 value=0 name=r");
+    asked(h, "read 1 from=1 value=0 name=r");
     hears(h, "1 basic.consume-ok consumer_tag=\"c\"");
 }
 
@@ -420,6 +459,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(acks_store_the_offset_up_to_which_all_is_acked),
         cmocka_unit_test(what_is_acked_after_the_cancel_counts),
+        cmocka_unit_test(the_stored_offset_stays_before_a_requeued_message),
+        cmocka_unit_test(a_reader_that_begins_at_the_end_stores_where_that_was),
         cmocka_unit_test(an_ack_right_before_the_channel_closes_counts),
         cmocka_unit_test(a_transaction_stores_when_it_is_committed),
         cmocka_unit_test(an_offset_that_is_still_to_come_is_waited_for),
