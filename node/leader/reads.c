@@ -19,6 +19,7 @@ struct read {
     uint64_t key, serial;
     uint64_t queue, offset, ms;
     uint32_t bytes;
+    bool wants_newest; /* in place of the log's next offset */
     uint64_t since_ms;
 };
 
@@ -64,12 +65,12 @@ static void send_to_reader(struct host *h, struct mail *m)
 static void answer(struct host *h, struct read *r, struct part piece, uint64_t next)
 {
     struct mail *m = mail_create(MAIL_PIECE);
-    uint64_t first, log_next = 0;
-    queue_machine_log(h->queues, r->queue, &first, &log_next);
+    struct queue_log_ends ends = {0};
+    queue_machine_log_ends(h->queues, r->queue, &ends);
     m->port = r->key;
     m->a = next;
     m->b = r->serial;
-    m->term = log_next;
+    m->term = r->wants_newest ? ends.newest : ends.next;
     if (piece.blob) m->part = (struct part){blob_ref(piece.blob), piece.offset, piece.size};
     read_free(h, r);
     send_to_reader(h, m);
@@ -247,6 +248,7 @@ void host_read(struct host *h, struct mail *m)
     r->queue = reader_le64(&what);
     r->ms = reader_le64(&what);
     r->bytes = reader_le32(&what);
+    r->wants_newest = reader_left(&what) && reader_u8(&what);
     list_init(&r->link);
     mail_destroy(m);
     if (before) read_free(h, before);

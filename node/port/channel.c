@@ -488,6 +488,7 @@ static struct broker_connection *open_connection(struct broker *b, uint32_t seri
     c->token = port_id(b->params.node, b->epoch, serial << 6 | b->params.shard);
     list_init(&c->channels);
     list_init(&c->partings);
+    list_init(&c->watcher_link);
     list_append(&b->ports->connections, &c->link);
     backend_fill(&c->backend, c);
     return c;
@@ -537,6 +538,9 @@ void broker_connection_attach(struct broker_connection *c, struct session *sessi
     c->session = session;
     c->touched = touched;
     c->touched_arg = arg;
+    list_remove(&c->watcher_link);
+    if (session && session_watches_deletions(session))
+        list_append(&c->broker->ports->deletion_watchers, &c->watcher_link);
 }
 
 void broker_connection_close(struct broker_connection *c)
@@ -546,6 +550,7 @@ void broker_connection_close(struct broker_connection *c)
     partings_forget(c);
     leave(c);
     list_remove(&c->link);
+    list_remove(&c->watcher_link);
     mem_free(c);
 }
 

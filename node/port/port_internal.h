@@ -137,6 +137,7 @@ struct broker_connection {
     struct session *session;
     void (*touched)(void *arg);
     void *touched_arg;
+    struct list watcher_link; /* ports.deletion_watchers */
     uint64_t token;
     uint64_t unanswered_bytes;
     struct buf user, vhost; /* once it is in */
@@ -324,6 +325,7 @@ struct ports {
     struct list questions;
     struct list behind; /* struct question, which waits for the topology */
     struct list connections;
+    struct list deletion_watchers; /* those with session_watches_deletions() */
     struct list readers, readers_dirty; /* struct log_reader: all; those that have to ask, or to hear something */
     bool readers_look;                  /* queues were deleted: some may be theirs */
     struct map_u64 readers_by_key;

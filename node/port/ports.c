@@ -18,6 +18,7 @@ void ports_open(struct broker *b)
     list_init(&ports->questions);
     list_init(&ports->behind);
     list_init(&ports->connections);
+    list_init(&ports->deletion_watchers);
     list_init(&ports->readers);
     list_init(&ports->readers_dirty);
     list_init(&ports->owners_asked);

@@ -25,6 +25,7 @@ struct log_reader {
     bool seeks;      /* ... which the leader is asked by mail */
     bool placed;     /* the group has said where it begins */
     bool asked;
+    bool wants_newest, asked_newest; /* replicas tell the newest batch from level 5 on */
     bool deleted;           /* the queue is: its client has to hear of it */
     struct list link;       /* ports.readers */
     struct list dirty_link; /* ports.readers_dirty: it has to ask, or to hear */
@@ -49,6 +50,8 @@ static void ask(struct broker *b, struct log_reader *r)
     buf_put_le64(&what, r->queue);
     buf_put_le64(&what, r->ms);
     buf_put_le32(&what, r->bytes);
+    r->asked_newest = r->wants_newest && topology_level(b->params.topology) >= LEVEL_OF_ACCOUNTING;
+    if (r->asked_newest) buf_put_u8(&what, 1);
     m->group = r->group;
     m->port = r->key;
     m->a = r->offset;
@@ -144,6 +147,7 @@ void backend_read(void *self, struct backend_channel *c, const struct backend_re
                              .group = what->group,
                              .bytes = what->bytes,
                              .queue = what->queue,
+                             .wants_newest = what->wants_newest,
                              .from = what->from,
                              .value = what->value};
     r->key = port_id(b->params.node, b->epoch, (uint32_t)(++b->ports->token_counter << 6 | b->params.shard));
@@ -222,7 +226,8 @@ static void take_piece(struct log_reader *r, const struct mail *m)
     r->ms = 0;
     r->wanted--;
     ask_soon(r);
-    session_piece(connection->session, r->channel->number, r->id, m->part, m->term); /* may end the reader */
+    uint64_t told = r->wants_newest && !r->asked_newest ? m->term - 1 : m->term; /* the newest message has to do */
+    session_piece(connection->session, r->channel->number, r->id, m->part, told); /* may end the reader */
     connection_touched(connection);
 }
 
@@ -240,6 +245,12 @@ void readers_mail(struct broker *b, struct mail *m)
 static void look_for_deleted(struct broker *b)
 {
     b->ports->readers_look = false;
+    LIST_FOR(&b->ports->deletion_watchers, link) {
+        struct broker_connection *c = LIST_ITEM(link, struct broker_connection, watcher_link);
+        size_t before = session_output(c->session)->size;
+        session_queues_deleted(c->session);
+        if (session_output(c->session)->size != before) connection_touched(c);
+    }
     LIST_FOR(&b->ports->readers, link) {
         struct log_reader *r = LIST_ITEM(link, struct log_reader, link);
         if (!r->placed || topology_queue_by_id(b->params.topology, r->queue)) continue;

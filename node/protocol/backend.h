@@ -59,6 +59,7 @@ struct backend_reader {
     uint64_t value; /* offset; ms since 1970; ms before now */
     uint32_t bytes; /* of a piece, about */
     struct slice name; /* behind the offset that is stored under it, if there is one; may be empty */
+    bool wants_newest; /* see session_piece() */
 };
 
 struct backend {

@@ -50,6 +50,7 @@ struct session_protocol {
     void (*consumer_cancelled)(struct session *s, uint16_t channel, uint32_t group, uint32_t consumer,
                                uint64_t timeout_ms);
     void (*cancel_consumers)(struct session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg);
+    void (*queues_deleted)(struct session *s);
 
     /* For listings and metrics. */
     bool (*next_channel)(const struct session *s, uint64_t *cursor, struct session_channel_info *info);

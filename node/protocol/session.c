@@ -127,6 +127,16 @@ void session_block(struct session *s, const char *reason)
     if (s->protocol->block) s->protocol->block(s, reason);
 }
 
+bool session_watches_deletions(const struct session *s)
+{
+    return s->protocol->queues_deleted != NULL;
+}
+
+void session_queues_deleted(struct session *s)
+{
+    s->protocol->queues_deleted(s);
+}
+
 void session_registry_changed(struct session *s, uint64_t now_ms)
 {
     s->protocol->registry_changed(s, now_ms);

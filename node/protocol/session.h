@@ -112,7 +112,8 @@ struct session_delivery {
 };
 void session_deliver(struct session *s, uint16_t channel, const struct session_delivery *delivery);
 /* The next piece for a reader: neighbouring lines of its log (replication/store/run.h). Borrowed; who keeps it takes a
- * reference to the blob, which readers share. `next`: the log's next offset. */
+ * reference to the blob, which readers share. `next`: the log's next offset, or the offset of its newest batch for a
+ * reader with `wants_newest`. */
 void session_piece(struct session *s, uint16_t channel, uint32_t reader, struct part piece, uint64_t next);
 /* A reader that joined a team (backend.h) is the active one from here on, or is to stop: backend.part() says when it has.
  * Told again after a change of leader, whether it is news or not. */
@@ -124,6 +125,9 @@ void session_consumer_cancelled(struct session *s, uint16_t channel, uint32_t gr
                                 uint64_t timeout_ms);
 /* Cancels what consumes from queues that are gone, as session_consumer_cancelled() does: `gone` says which are. */
 void session_cancel_consumers(struct session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg);
+/* Returns true if the session wants session_queues_deleted() whenever queues may have left the topology. */
+bool session_watches_deletions(const struct session *s);
+void session_queues_deleted(struct session *s);
 /* An alarm: publishes of this connection wait from here on, and a client that can hear it is told when it publishes.
  * NULL: they go on. `reason` must stay until the next call. */
 void session_block(struct session *s, const char *reason);

@@ -299,6 +299,32 @@ enum rule_result arguments_check_stream_sizes(struct slice arguments, struct ref
     return RULE_DONE;
 }
 
+static bool find_age(struct slice arguments, int64_t *age_ms)
+{
+    struct slice text;
+    return amqp_table_find_string(arguments, "x-max-age", &text) && queue_age_parse(text, age_ms);
+}
+
+static void copy_argument(struct buf *table, struct slice from, const char *name)
+{
+    struct amqp_value v;
+    if (amqp_table_find(from, name, &v)) amqp_table_put_value(table, slice_str(name), &v);
+}
+
+void arguments_align_stream(struct buf *table, struct slice given, struct slice current)
+{
+    static const char age[] = "x-max-age", filter_size[] = "x-stream-filter-size-bytes";
+    int64_t given_ms, current_ms;
+    bool same_age = find_age(given, &given_ms) && find_age(current, &current_ms) && given_ms == current_ms;
+    struct reader r = reader_of(given);
+    struct amqp_value v;
+    struct slice key;
+    while (amqp_table_next(&r, &key, &v))
+        if (!slice_is(key, age) && !slice_is(key, filter_size)) amqp_table_put_value(table, key, &v);
+    copy_argument(table, same_age ? current : given, age);
+    copy_argument(table, current, filter_size);
+}
+
 enum rule_result arguments_read_consumer(const struct principal *p, struct slice queue, struct slice arguments,
                                          struct consumer_arguments *consumer, struct refusal *refusal)
 {
@@ -317,7 +343,7 @@ enum rule_result arguments_read_consumer(const struct principal *p, struct slice
     return RULE_DONE;
 }
 
-static bool parse_digits(struct slice text, int64_t *number)
+bool arguments_parse_digits(struct slice text, int64_t *number)
 {
     *number = 0;
     for (size_t i = 0; i < text.size; i++) {
@@ -341,7 +367,7 @@ void arguments_put_stream(struct buf *table, bool (*find)(void *arg, const char 
     amqp_table_put_string(table, "x-queue-type", slice_str("stream"));
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         if (!find(arg, names[i], &text)) continue;
-        if (parse_digits(text, &number)) amqp_table_put_integer(table, names[i], number);
+        if (arguments_parse_digits(text, &number)) amqp_table_put_integer(table, names[i], number);
         else amqp_table_put_string(table, names[i], text);
     }
 }

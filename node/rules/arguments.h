@@ -17,6 +17,10 @@ enum rule_result arguments_check_queue(struct principal *p, struct slice queue, 
 /* Checks the segment size and filter size of a new stream, after arguments_check_queue(). Never waits. */
 enum rule_result arguments_check_stream_sizes(struct slice arguments, struct refusal *refusal);
 
+/* Appends the `given` arguments of a stream that is declared again to `table`, but takes from its `current` ones what
+ * differs without effect: the same age in another unit, and the filter size. */
+void arguments_align_stream(struct buf *table, struct slice given, struct slice current);
+
 struct consumer_arguments {
     int32_t priority;
     bool has_timeout;
@@ -27,6 +31,9 @@ struct consumer_arguments {
 /* Checks and reads the arguments of a consumer on a queue that is not a stream. Never waits. */
 enum rule_result arguments_read_consumer(const struct principal *p, struct slice queue, struct slice arguments,
                                          struct consumer_arguments *consumer, struct refusal *refusal);
+
+/* Returns false unless `text` consists of decimal digits and fits into *number. */
+bool arguments_parse_digits(struct slice text, int64_t *number);
 
 /* Appends the arguments of a stream to `table`, for protocols that pass them as text. `find` is called with each
  * argument's name, such as "x-max-age", and returns false if the client did not give it. Digits become integers. */

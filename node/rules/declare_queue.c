@@ -169,8 +169,15 @@ static enum rule_result plan_new(struct principal *p, const struct queue_request
 
 static enum rule_result plan_existing(const struct principal *p, struct declare_plan *plan, struct refusal *refusal)
 {
-    const struct topology_command *c = &plan->command;
+    struct topology_command *c = &plan->command;
     struct topology_result examined;
+    if (plan->queue->is_log) {
+        struct buf aligned = {0};
+        arguments_align_stream(&aligned, c->arguments, plan->queue->arguments);
+        buf_close(&plan->arguments);
+        plan->arguments = aligned;
+        c->arguments = buf_slice(&plan->arguments);
+    }
     /* The owner may be this client, back after its connection broke. The broker asks whether the owner is still there. */
     if (c->exclusive && is_locked(p, plan->queue) && amqp_table_equal(c->arguments, plan->queue->arguments))
         return RULE_DONE;

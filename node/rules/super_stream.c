@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "node/message/table.h"
+#include "node/rules/arguments.h"
 #include "node/rules/declare_internal.h"
 
 static const char super_stream_argument[] = "x-super-stream";
@@ -16,6 +17,22 @@ static int compare_partitions(const void *left, const void *right)
     return slice_compare(a->stream, b->stream);
 }
 
+static bool is_stream(const struct principal *p, struct slice name)
+{
+    const struct queue_record *queue = topology_queue(access_topology(p), access_vhost(p), name);
+    return queue && queue->is_log;
+}
+
+/* The order is an integer or its digits. A binding without one comes last. */
+static int64_t order_of(const struct binding *b)
+{
+    int64_t order;
+    struct slice text;
+    if (amqp_table_find_integer(b->arguments, order_argument, &order)) return order;
+    bool is_text = amqp_table_find_string(b->arguments, order_argument, &text);
+    return is_text && arguments_parse_digits(text, &order) ? order : INT64_MAX;
+}
+
 size_t super_stream_partitions(const struct principal *p, struct slice name, struct partition **partitions)
 {
     struct binding b;
@@ -23,8 +40,8 @@ size_t super_stream_partitions(const struct principal *p, struct slice name, str
     *partitions = NULL;
     for (uint64_t cursor = 0; topology_next_binding(access_topology(p), &cursor, &b);) {
         if (b.to_exchange || !slice_equal(b.source, name) || !slice_equal(b.vhost, access_vhost(p))) continue;
-        struct partition partition = {.stream = b.destination, .binding_key = b.routing_key};
-        amqp_table_find_integer(b.arguments, order_argument, &partition.order);
+        if (!is_stream(p, b.destination)) continue;
+        struct partition partition = {.stream = b.destination, .binding_key = b.routing_key, .order = order_of(&b)};
         *partitions = mem_grow(*partitions, &capacity, count + 1, sizeof partition);
         (*partitions)[count++] = partition;
     }
@@ -90,12 +107,24 @@ static enum rule_result check_names_are_free(struct principal *p, const struct s
     return RULE_DONE;
 }
 
+static enum rule_result check_names_differ(const struct super_stream *request, struct refusal *refusal)
+{
+    for (size_t i = 0; i < request->count; i++) {
+        struct slice name = request->partitions[i].stream;
+        for (size_t before = 0; before < i; before++)
+            if (slice_equal(name, request->partitions[before].stream))
+                return rule_refuse(refusal, REFUSED_PRECONDITION, "duplicate partition name '%.*s'", SLICE_ARG(name));
+    }
+    return RULE_DONE;
+}
+
 static enum rule_result check_create(struct principal *p, const struct super_stream *request, struct refusal *refusal)
 {
     if (!request->count || request->count > SUPER_STREAM_PARTITIONS_MAX)
         return rule_refuse(refusal, REFUSED_PRECONDITION, "a super stream has 1 to %d partitions",
                            SUPER_STREAM_PARTITIONS_MAX);
     enum rule_result result = check_permissions(p, request, refusal);
+    if (result == RULE_DONE) result = check_names_differ(request, refusal);
     if (result == RULE_DONE) result = check_names_are_free(p, request, refusal);
     if (result != RULE_DONE) return result;
     struct declare_plan first; /* All partitions have the same arguments. */
@@ -131,12 +160,6 @@ enum rule_result super_stream_create(struct principal *p, const struct super_str
 
 /* --- Deleting --- */
 
-static bool is_stream(const struct principal *p, struct slice name)
-{
-    const struct queue_record *queue = topology_queue(access_topology(p), access_vhost(p), name);
-    return queue && queue->is_log;
-}
-
 /* Clients may route through any exchange, but only one that was created as a super stream is deleted as one. */
 static enum rule_result check_delete(struct principal *p, struct slice name, const struct partition *partitions,
                                      size_t count, struct refusal *refusal)
@@ -148,8 +171,7 @@ static enum rule_result check_delete(struct principal *p, struct slice name, con
     if (!x || !amqp_table_find_bool(x->arguments, super_stream_argument, &is_super) || !is_super)
         return declare_refuse_missing(p, RESOURCE_EXCHANGE, name, refusal);
     for (size_t i = 0; i < count && result == RULE_DONE; i++)
-        if (is_stream(p, partitions[i].stream))
-            result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, partitions[i].stream, refusal);
+        result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, partitions[i].stream, refusal);
     return result;
 }
 
@@ -158,13 +180,11 @@ enum rule_result super_stream_delete(struct principal *p, struct slice name, siz
 {
     struct partition *partitions;
     size_t count = super_stream_partitions(p, name, &partitions);
-    size_t next = 0;
     *plan = (struct declare_plan){0};
-    while (next < count && !is_stream(p, partitions[next].stream)) next++;
     enum rule_result result = step ? RULE_DONE : check_delete(p, name, partitions, count, refusal);
     if (result == RULE_DONE)
-        result = next < count ? declare_delete_queue(p, partitions[next].stream, 0, plan, refusal)
-                              : declare_delete_exchange(p, name, false, plan, refusal);
+        result = count ? declare_delete_queue(p, partitions[0].stream, 0, plan, refusal)
+                       : declare_delete_exchange(p, name, false, plan, refusal);
     mem_free(partitions);
     return result;
 }

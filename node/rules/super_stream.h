@@ -24,7 +24,7 @@ struct super_stream {
     size_t count;
 };
 
-/* Lists the queues that are bound to the exchange `name`, in partition order, and returns their number. The caller frees
+/* Lists the streams that are bound to the exchange `name`, in partition order, and returns their number. The caller frees
  * *partitions with mem_free(); the names are valid until the topology changes. Checks no permission. */
 size_t super_stream_partitions(const struct principal *p, struct slice name, struct partition **partitions);
 

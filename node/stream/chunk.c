@@ -10,6 +10,7 @@ bool stream_chunk_join(struct stream_chunk *chunk, const struct stream_chunk *ra
         *chunk = *range;
         return true;
     }
+    if (chunk->ms != range->ms) return false; /* Clients give the chunk's timestamp to each of its messages. */
     if (chunk->has_batch || range->has_batch || range->offset != chunk->offset + chunk->messages) return false;
     if (chunk->entries + range->entries > UINT16_MAX || (uint64_t)chunk->size + range->size > STREAM_CHUNK_BYTES)
         return false;

@@ -21,7 +21,7 @@ enum {
 
 struct stream_chunk {
     uint64_t offset; /* of its first message: its id */
-    uint64_t ms;     /* since 1970, of its first range */
+    uint64_t ms;     /* since 1970, of all its messages */
     uint64_t epoch;
     uint32_t messages;
     uint32_t size; /* bytes of the entries */

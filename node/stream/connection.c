@@ -64,8 +64,12 @@ void stream_send(struct stream_session *s, const struct stream_frame *f)
 
 void stream_answer(struct stream_session *s, const struct stream_frame *to, uint16_t code)
 {
-    stream_send(s, &(struct stream_frame){
-                       .key = to->key, .answer = true, .correlation = to->correlation, .code = code, .id = to->id});
+    stream_send(s, &(struct stream_frame){.key = to->key,
+                                          .answer = true,
+                                          .correlation = to->correlation,
+                                          .code = code,
+                                          .id = to->id,
+                                          .offset.type = STREAM_OFFSET_AT}); /* ResolveOffsetSpec always has one. */
 }
 
 uint16_t stream_code_of(const struct refusal *refusal)
@@ -137,6 +141,7 @@ static void close_channels(struct stream_session *s)
     access_cancel_wait(&s->principal);
     s->channel = NULL;
     s->question.key = 0;
+    s->question.until_ms = 0;
     s->stalled = false;
 }
 
@@ -148,9 +153,23 @@ void stream_end(struct stream_session *s)
     s->phase = STREAM_CLOSED;
 }
 
+void stream_drop(struct stream_session *s, const char *why)
+{
+    if (s->phase == STREAM_CLOSED) return;
+    if (!*s->ended) snprintf(s->ended, sizeof s->ended, "%s", why);
+    stream_confirms_flush(s);
+    stream_end(s);
+}
+
 void stream_fail(struct stream_session *s, uint16_t code, const char *why)
 {
     if (s->phase >= STREAM_CLOSING) return;
+    if (s->phase != STREAM_RUNNING) {
+        s->backend->refused(s->backend->self, code);
+        stream_drop(s, why);
+        return;
+    }
+    stream_confirms_flush(s);
     snprintf(s->ended, sizeof s->ended, "%s", why);
     close_channels(s);
     stream_send(
@@ -170,6 +189,7 @@ void stream_keep_waiting(struct stream_session *s, const char *why)
 
 static bool close_by_client(struct stream_session *s, const struct stream_frame *f)
 {
+    stream_confirms_flush(s);
     stream_answer(s, f, STREAM_OK);
     stream_end(s);
     return true;

@@ -1,13 +1,11 @@
 #include "node/stream/frame_internal.h"
 
-enum { SIZE_BYTES = 4, FRAME_MIN = 4 /* key and version */, ANSWER_BIT = 0x8000 };
+enum { SIZE_BYTES = 4, FRAME_MIN = 4 /* key and version */, ANSWER_BIT = 0x8000, NO_TEXT = UINT16_MAX };
 
 static struct slice read_text(struct reader *r)
 {
-    int16_t size = (int16_t)reader_be16(r);
-    if (size >= 0) return reader_bytes(r, (size_t)size);
-    if (size != -1) reader_fail(r);
-    return slice_of(NULL, 0);
+    uint16_t size = reader_be16(r);
+    return size == NO_TEXT ? slice_of(NULL, 0) : reader_bytes(r, size);
 }
 
 static struct slice read_bytes(struct reader *r)
@@ -30,6 +28,17 @@ static struct stream_list read_list(struct reader *r, enum stream_shape shape)
         }
     }
     return (struct stream_list){count, slice_of(start, (size_t)(r->at - start))};
+}
+
+/* RabbitMQ ignores the count of a frame's last list and reads items up to the end, so clients may get it wrong. */
+static struct stream_list read_last_list(struct reader *r, enum stream_shape shape)
+{
+    struct stream_item item;
+    struct stream_list list = {0};
+    reader_be32(r);
+    list.items = slice_of(r->at, reader_left(r));
+    while (stream_item_next(r, shape, &item)) list.count++;
+    return r->failed ? (struct stream_list){0} : list;
 }
 
 bool stream_item_next(struct reader *r, enum stream_shape shape, struct stream_item *item)
@@ -80,7 +89,7 @@ bool stream_item_next(struct reader *r, enum stream_shape shape, struct stream_i
 
 static void put_text(struct buf *b, struct slice text)
 {
-    CHECK(text.size <= INT16_MAX);
+    CHECK(text.size < NO_TEXT);
     buf_put_be16(b, (uint16_t)text.size);
     buf_put_slice(b, text);
 }
@@ -138,12 +147,13 @@ bool stream_pair_find(const struct stream_list *pairs, const char *key, struct s
 {
     struct reader r = reader_of(pairs->items);
     struct stream_item item;
+    bool found = false;
     while (stream_item_next(&r, STREAM_PAIRS, &item)) {
         if (!slice_is(item.text, key)) continue;
         *value = item.value;
-        return true;
+        found = true;
     }
-    return false;
+    return found;
 }
 
 enum stream_parse stream_frame_cut(struct slice input, uint32_t frame_max, size_t *size)
@@ -192,9 +202,17 @@ static void read_field(struct reader *r, const struct stream_field *field, struc
     case FIELD_OFFSET:
         read_offset(r, at);
         break;
+    case FIELD_OFFSET_PADDED:
+        if (reader_left(r) || f->code == STREAM_OK) read_offset(r, at);
+        reader_bytes(r, reader_left(r));
+        break;
     case FIELD_LIST_MAYBE:
-        if (!reader_left(r)) break;
-        /* fall through */
+        if (reader_left(r) >= sizeof(uint32_t)) *(struct stream_list *)at = read_last_list(r, field->shape);
+        else reader_bytes(r, reader_left(r));
+        break;
+    case FIELD_LIST_LAST:
+        *(struct stream_list *)at = read_last_list(r, field->shape);
+        break;
     case FIELD_LIST:
         *(struct stream_list *)at = read_list(r, field->shape);
         break;
@@ -263,10 +281,12 @@ static void put_field(struct buf *b, const struct stream_field *field, const str
         buf_put_slice(b, *bytes);
         break;
     case FIELD_OFFSET:
+    case FIELD_OFFSET_PADDED:
         buf_put_be16(b, offset->type);
         if (offset->type >= STREAM_OFFSET_AT) buf_put_be64(b, offset->value);
         break;
     case FIELD_LIST:
+    case FIELD_LIST_LAST:
     case FIELD_LIST_MAYBE:
         put_list(b, at);
         break;

@@ -159,7 +159,7 @@ enum stream_shape {
 /* struct reader r = reader_of(list.items); while (stream_item_next(&r, shape, &item)) ... False: the end, or r.failed. */
 bool stream_item_next(struct reader *r, enum stream_shape shape, struct stream_item *item);
 void stream_item_put(struct buf *b, enum stream_shape shape, const struct stream_item *item);
-/* The value of the first pair with this key; false: there is none. */
+/* The value of the last pair with this key; false: there is none. */
 bool stream_pair_find(const struct stream_list *pairs, const char *key, struct slice *value);
 
 #endif

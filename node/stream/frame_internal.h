@@ -10,12 +10,14 @@ enum stream_field_type {
     FIELD_U16,
     FIELD_U32,
     FIELD_U64,
-    FIELD_TEXT,      /* i16 size, -1 for none | UTF-8 */
-    FIELD_BYTES,     /* i32 size, -1 for none | bytes */
-    FIELD_REST,      /* all that is left */
-    FIELD_OFFSET,    /* u16 type | u64 value for the last two types */
-    FIELD_LIST,      /* i32 count | items of a shape */
-    FIELD_LIST_MAYBE /* the same, or the end of the frame */
+    FIELD_TEXT,          /* u16 size, 65535 for none | UTF-8 */
+    FIELD_BYTES,         /* i32 size, -1 for none | bytes */
+    FIELD_REST,          /* all that is left */
+    FIELD_OFFSET,        /* u16 type | u64 value for the last two types */
+    FIELD_OFFSET_PADDED, /* the same, and the rest of the frame is ignored; a refusal may omit it */
+    FIELD_LIST,          /* i32 count | items of a shape */
+    FIELD_LIST_LAST,     /* the same, but the items fill the rest of the frame, whatever the count says */
+    FIELD_LIST_MAYBE     /* the same, but it may be missing */
 };
 
 struct stream_field {

@@ -38,6 +38,14 @@
     {                                  \
         FIELD_OFFSET, 0, 0, AT(member) \
     }
+#define OFFSET_PADDED(member)                 \
+    {                                         \
+        FIELD_OFFSET_PADDED, 0, 0, AT(member) \
+    }
+#define LIST_LAST(shape, member)              \
+    {                                         \
+        FIELD_LIST_LAST, shape, 0, AT(member) \
+    }
 #define LIST(shape, member)              \
     {                                    \
         FIELD_LIST, shape, 0, AT(member) \
@@ -68,16 +76,16 @@ static const struct stream_command commands[STREAM_KEY_MAX + 1] = {
     [STREAM_QUERY_OFFSET] =
         {"query_offset", BOTH | COMMAND_ALWAYS_FIELDS, 1, {TEXT(text), TEXT(stream)}, {U64(number)}},
     [STREAM_UNSUBSCRIBE] = {"unsubscribe", BOTH, 1, {U8(id)}},
-    [STREAM_CREATE] = {"create", BOTH, 1, {TEXT(stream), LIST(STREAM_PAIRS, properties)}},
+    [STREAM_CREATE] = {"create", BOTH, 1, {TEXT(stream), LIST_LAST(STREAM_PAIRS, properties)}},
     [STREAM_DELETE] = {"delete", BOTH, 1, {TEXT(stream)}},
     [STREAM_METADATA] = {"metadata",
                          BOTH | COMMAND_CODELESS,
                          1,
-                         {LIST(STREAM_TEXTS, list)},
+                         {LIST_LAST(STREAM_TEXTS, list)},
                          {LIST(STREAM_BROKERS, list), LIST(STREAM_STREAMS, more)}},
     [STREAM_METADATA_UPDATE] = {"metadata_update", ONE_WAY, 1, {U16(code), TEXT(stream)}},
     [STREAM_PEER_PROPERTIES] =
-        {"peer_properties", BOTH, 1, {LIST(STREAM_PAIRS, properties)}, {LIST(STREAM_PAIRS, properties)}},
+        {"peer_properties", BOTH, 1, {LIST_LAST(STREAM_PAIRS, properties)}, {LIST(STREAM_PAIRS, properties)}},
     [STREAM_SASL_HANDSHAKE] = {"sasl_handshake", BOTH, 1, {{0}}, {LIST(STREAM_TEXTS, list)}},
     [STREAM_SASL_AUTHENTICATE] = {"sasl_authenticate", BOTH, 1, {TEXT(text), BYTES(bytes)}},
     [STREAM_TUNE] = {"tune",
@@ -90,20 +98,21 @@ static const struct stream_command commands[STREAM_KEY_MAX + 1] = {
     [STREAM_HEARTBEAT] = {"heartbeat", ONE_WAY, 1},
     [STREAM_ROUTE] = {"route", BOTH | COMMAND_ALWAYS_FIELDS, 1, {TEXT(text), TEXT(stream)}, {LIST(STREAM_TEXTS, list)}},
     [STREAM_PARTITIONS] = {"partitions", BOTH | COMMAND_ALWAYS_FIELDS, 1, {TEXT(stream)}, {LIST(STREAM_TEXTS, list)}},
-    [STREAM_CONSUMER_UPDATE] = {"consumer_update", BOTH, 1, {U8(id), U8(active)}, {OFFSET(offset)}},
+    [STREAM_CONSUMER_UPDATE] =
+        {"consumer_update", BOTH | COMMAND_ALWAYS_FIELDS, 1, {U8(id), U8(active)}, {OFFSET_PADDED(offset)}},
     [STREAM_EXCHANGE_COMMAND_VERSIONS] =
-        {"exchange_command_versions", BOTH, 1, {LIST(STREAM_VERSIONS, list)}, {LIST(STREAM_VERSIONS, list)}},
+        {"exchange_command_versions", BOTH, 1, {LIST_LAST(STREAM_VERSIONS, list)}, {LIST(STREAM_VERSIONS, list)}},
     [STREAM_STATS] = {"stream_stats", BOTH | COMMAND_ALWAYS_FIELDS, 1, {TEXT(stream)}, {LIST(STREAM_FIGURES, list)}},
     [STREAM_CREATE_SUPER_STREAM] = {"create_super_stream",
                                     BOTH,
                                     1,
                                     {TEXT(stream), LIST(STREAM_TEXTS, list), LIST(STREAM_TEXTS, more),
-                                     LIST(STREAM_PAIRS, properties)}},
+                                     LIST_LAST(STREAM_PAIRS, properties)}},
     [STREAM_DELETE_SUPER_STREAM] = {"delete_super_stream", BOTH, 1, {TEXT(stream)}},
     [STREAM_RESOLVE_OFFSET_SPEC] = {"resolve_offset_spec",
-                                    BOTH,
+                                    BOTH | COMMAND_ALWAYS_FIELDS,
                                     1,
-                                    {TEXT(stream), OFFSET(offset), LIST(STREAM_PAIRS, properties)},
+                                    {TEXT(stream), OFFSET(offset), LIST_MAYBE(STREAM_PAIRS, properties)},
                                     {OFFSET(offset)}},
 };
 

@@ -25,12 +25,7 @@ static void forget(struct stream_session *s, const struct stream_target *gone)
             s->publishers[i] = NULL;
             mem_free(p);
         }
-        if (u && u->from.queue == t.queue && is_subscribed(u)) {
-            s->subscriptions[i] = NULL;
-            buf_close(&u->properties);
-            mem_free(u);
-            s->backend->read_end(s->backend->self, s->channel, i + 1);
-        }
+        if (u && u->from.queue == t.queue && is_subscribed(u)) stream_end_subscription(s, (uint8_t)i);
     }
     stream_confirms_flush(s);
     tell(s, &t);
@@ -44,18 +39,28 @@ void stream_revoke(struct stream_session *s, const struct stream_target *stream)
     forget(s, &t);
 }
 
-void stream_forget(struct stream_session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg)
+static bool is_deleted(const struct topology *t, const struct stream_target *stream)
 {
+    return !topology_queue_by_id(t, stream->queue) && stream->queue <= topology_last_queue_id(t);
+}
+
+void stream_report_deletions(struct stream_session *s)
+{
+    const struct topology *t = access_topology(&s->principal);
+    /* A client that deletes a stream gets the response first, as from RabbitMQ. */
+    if (s->question.key == STREAM_DELETE || s->super_stream.step) return;
     for (unsigned i = 0; i < STREAM_IDS && s->phase == STREAM_RUNNING; i++) {
         const struct stream_publisher *p = s->publishers[i];
-        if (p && gone(arg, p->to.group, p->to.queue)) forget(s, &p->to);
+        if (p && is_deleted(t, &p->to)) forget(s, &p->to);
         const struct stream_subscription *u = s->subscriptions[i];
-        if (u && is_subscribed(u) && gone(arg, u->from.group, u->from.queue)) forget(s, &u->from);
+        if (u && is_subscribed(u) && (u->deleted || is_deleted(t, &u->from))) forget(s, &u->from);
     }
 }
 
-void stream_forget_reader(struct stream_session *s, uint32_t reader)
+void stream_reader_cancelled(struct stream_session *s, uint32_t reader)
 {
-    const struct stream_subscription *u = reader && reader <= STREAM_IDS ? s->subscriptions[reader - 1] : NULL;
-    if (u && s->phase == STREAM_RUNNING) forget(s, &u->from);
+    struct stream_subscription *u = reader && reader <= STREAM_IDS ? s->subscriptions[reader - 1] : NULL;
+    if (!u) return;
+    u->deleted = true;
+    stream_report_deletions(s);
 }

@@ -58,7 +58,7 @@ bool stream_tune(struct stream_session *s, const struct stream_frame *f)
     uint32_t most = s->stream->frame_max ? s->stream->frame_max : STREAM_FRAME_MAX;
     if (s->phase != STREAM_TUNING) return true;
     s->frame_max = agree(most, f->frame_max);
-    s->heartbeat_s = agree(s->settings->heartbeat_s, f->heartbeat_s);
+    s->heartbeat_s = f->heartbeat_s; /* Clients send at their own interval, also if it is longer than the offer. */
     s->phase = STREAM_OPENING;
     return true;
 }

@@ -35,7 +35,7 @@ bool stream_next_reader(const struct session *session, size_t *cursor, struct st
                                             .queue = u->from.queue,
                                             .next = u->offset,
                                             .consumed = u->consumed,
-                                            .credit = u->credit > 0 ? (uint64_t)u->credit : 0,
+                                            .credit = u->credit,
                                             .properties = buf_slice(&u->properties),
                                             .in_team = u->turn != TURN_OWN,
                                             .waits = u->turn != TURN_OWN && u->turn != TURN_ACTIVE};

@@ -27,6 +27,12 @@ void stream_login_refuse(struct stream_session *s)
                   STREAM_AUTHENTICATION_FAILURE);
 }
 
+static void refuse(struct stream_session *s, const struct stream_frame *f, uint16_t code, const char *why)
+{
+    stream_answer(s, f, code);
+    stream_keep_waiting(s, why);
+}
+
 /* The connection stops at once, but the client learns of the failure only after the delay. */
 static void fail_login(struct stream_session *s, const struct stream_frame *f, uint32_t delay_ms,
                        const struct refusal *refusal)
@@ -90,14 +96,13 @@ static bool renew(struct stream_session *s, const struct stream_frame *f, const 
     uint32_t delay_ms;
     enum rule_result result = access_renew(p, credentials, &delay_ms, &refusal);
     if (result == RULE_REFUSED) {
-        if (refusal.code == REFUSED_NOT_ALLOWED) stream_answer(s, f, STREAM_USER_CANNOT_CHANGE);
+        if (refusal.code == REFUSED_NOT_ALLOWED) refuse(s, f, STREAM_USER_CANNOT_CHANGE, refusal_reason(&refusal));
         else fail_login(s, f, delay_ms, &refusal);
         return true;
     }
     if (result == RULE_DONE && s->phase == STREAM_RUNNING) result = access_check_vhost(p, access_vhost(p), &refusal);
     if (result == RULE_REFUSED) {
-        stream_answer(s, f, STREAM_VHOST_ACCESS_FAILURE);
-        stream_keep_waiting(s, refusal_reason(&refusal));
+        refuse(s, f, STREAM_VHOST_ACCESS_FAILURE, refusal_reason(&refusal));
         return true;
     }
     if (result == RULE_WAIT || !recheck_streams(s)) return stream_wait(s);
@@ -110,12 +115,11 @@ bool stream_sasl_authenticate(struct stream_session *s, const struct stream_fram
     struct credentials credentials;
     bool first = s->phase == STREAM_LOGIN;
     if (!first && !slice_equal(f->text, buf_slice(&s->mechanism))) {
-        stream_answer(s, f, STREAM_MECHANISM_CANNOT_CHANGE);
+        refuse(s, f, STREAM_MECHANISM_CANNOT_CHANGE, "login failed: the SASL mechanism cannot change");
     } else if (!access_accepts_mechanism(&s->principal, f->text) || access_mechanism_has_challenge(f->text)) {
-        stream_answer(s, f, STREAM_MECHANISM_NOT_SUPPORTED); /* The client may try another mechanism. */
+        refuse(s, f, STREAM_MECHANISM_NOT_SUPPORTED, "login failed: the SASL mechanism is not supported");
     } else if (!access_parse_response(&s->principal, f->text, f->bytes, &credentials)) {
-        stream_answer(s, f, STREAM_SASL_ERROR);
-        if (first) stream_keep_waiting(s, "login failed: the SASL response is malformed");
+        refuse(s, f, STREAM_SASL_ERROR, "login failed: the SASL response is malformed");
     } else {
         return first ? log_in(s, f, &credentials) : renew(s, f, &credentials);
     }

@@ -1,6 +1,6 @@
 #include "node/stream/message.h"
 
-enum { BATCH_BIT = 0x80, COMPRESSION_SHIFT = 4, COMPRESSION_MASK = 7 };
+enum { BATCH_BIT = 0x80, COMPRESSION_SHIFT = 4, COMPRESSION_MASK = 7, PLAIN_SIZE_AT = 3 };
 
 static bool is_known(uint8_t compression)
 {
@@ -8,7 +8,7 @@ static bool is_known(uint8_t compression)
 }
 
 /* Of a plain batch, how many messages really are in it; no look at what compression hides. */
-static bool has_messages(const struct stream_message *m, uint32_t plain_size)
+static bool has_messages(const struct stream_message *m)
 {
     struct reader r = reader_of(m->bytes);
     uint32_t found = 0;
@@ -17,7 +17,15 @@ static bool has_messages(const struct stream_message *m, uint32_t plain_size)
         reader_bytes(&r, reader_be32(&r));
         found++;
     }
-    return !r.failed && found == m->messages && plain_size == m->bytes.size;
+    return !r.failed && found == m->messages;
+}
+
+void stream_entry_put(struct buf *b, const struct stream_message *m)
+{
+    size_t start = b->size;
+    buf_put_slice(b, m->entry);
+    /* RabbitMQ does not check the uncompressed size of an uncompressed batch, but the stored format requires it. */
+    if (m->batch && m->compression == STREAM_PLAIN) buf_set_be32(b, start + PLAIN_SIZE_AT, (uint32_t)m->bytes.size);
 }
 
 bool stream_entry_next(struct reader *r, struct stream_message *m)
@@ -31,7 +39,7 @@ bool stream_entry_next(struct reader *r, struct stream_message *m)
         m->messages = reader_be16(r);
         uint32_t plain_size = reader_be32(r);
         m->bytes = reader_bytes(r, reader_be32(r));
-        if (plain_size > STREAM_BATCH_PLAIN_MAX || !is_known(m->compression) || !has_messages(m, plain_size))
+        if (plain_size > STREAM_BATCH_PLAIN_MAX || !is_known(m->compression) || !has_messages(m))
             m->messages = 0;
     } else {
         m->messages = 1;
@@ -43,10 +51,8 @@ bool stream_entry_next(struct reader *r, struct stream_message *m)
 
 static struct slice read_filter(struct reader *r)
 {
-    int16_t size = (int16_t)reader_be16(r);
-    if (size == -1) return slice_of(NULL, 0);
-    if (size < 0 || size > STREAM_FILTER_VALUE_MAX) reader_fail(r);
-    return reader_bytes(r, size < 0 ? 0 : (size_t)size);
+    uint16_t size = reader_be16(r);
+    return size == UINT16_MAX ? slice_of(NULL, 0) : reader_bytes(r, size);
 }
 
 bool stream_message_next(struct reader *r, uint16_t version, struct stream_message *m)

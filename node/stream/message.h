@@ -9,12 +9,10 @@
 #ifndef WARREN_NODE_STREAM_MESSAGE_H
 #define WARREN_NODE_STREAM_MESSAGE_H
 
+#include "base/buf.h"
 #include "base/reader.h"
 
-enum {
-    STREAM_BATCH_PLAIN_MAX = 64 << 20, /* bytes of a batch when its compression is undone */
-    STREAM_FILTER_VALUE_MAX = 255      /* bytes; a client's library sends a few */
-};
+enum { STREAM_BATCH_PLAIN_MAX = 64 << 20 /* bytes of a batch when its compression is undone */ };
 
 enum stream_compression { STREAM_PLAIN, STREAM_GZIP, STREAM_SNAPPY, STREAM_LZ4, STREAM_ZSTD, STREAM_USERS_OWN = 7 };
 
@@ -33,5 +31,7 @@ struct stream_message {
 bool stream_message_next(struct reader *r, uint16_t version, struct stream_message *m);
 /* The same of a chunk's data: entries without ids and filter values. */
 bool stream_entry_next(struct reader *r, struct stream_message *m);
+/* Appends the entry of a valid message, as it is stored. */
+void stream_entry_put(struct buf *b, const struct stream_message *m);
 
 #endif

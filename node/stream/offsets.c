@@ -21,12 +21,12 @@ bool stream_store_offset(struct stream_session *s, const struct stream_frame *f)
     struct refusal refusal;
     enum rule_result result = declare_find_stream(&s->principal, f->stream, AUTH_READ, &q, &refusal);
     if (result == RULE_WAIT) return stream_wait(s);
-    if (result == RULE_REFUSED || !f->text.size || f->text.size > STREAM_NAME_MAX) return true;
+    if (result == RULE_REFUSED || f->text.size > STREAM_NAME_MAX) return true;
     if (o->to.queue != q->id || !slice_equal(f->text, slice_of(o->reference, o->reference_size)))
         stream_offset_flush(s);
     stream_target_set(&o->to, q);
     o->reference_size = (uint8_t)f->text.size;
-    memcpy(o->reference, f->text.data, f->text.size);
+    if (f->text.size) memcpy(o->reference, f->text.data, f->text.size);
     o->offset = f->number;
     return true;
 }
@@ -37,7 +37,7 @@ bool stream_query_offset(struct stream_session *s, const struct stream_frame *f)
     const struct queue_record *q = stream_use(s, f, AUTH_READ, &handled);
     if (!q) return handled;
     if (f->text.size > STREAM_NAME_MAX) {
-        stream_answer(s, f, STREAM_PRECONDITION_FAILED);
+        stream_answer(s, f, STREAM_NO_OFFSET);
         return true;
     }
     uint32_t group = q->group;
@@ -50,8 +50,6 @@ bool stream_query_offset(struct stream_session *s, const struct stream_frame *f)
 
 /* --- where an offset lies, and where a log begins and ends --- */
 
-enum { LOOKING_READER = STREAM_IDS + 1 };
-
 bool stream_resolve_offset(struct stream_session *s, const struct stream_frame *f)
 {
     bool handled;
@@ -62,7 +60,7 @@ bool stream_resolve_offset(struct stream_session *s, const struct stream_frame *
         return true;
     }
     struct backend_reader reader = stream_reader_from(q->group, q->id, &f->offset);
-    reader.id = LOOKING_READER;
+    reader.id = STREAM_PROBE_READER;
     stream_ask(s, f, f->stream);
     s->backend->read(s->backend->self, s->channel, &reader);
     return true;
@@ -81,7 +79,7 @@ static void look(struct stream_session *s)
         return;
     }
     struct backend_reader reader = stream_reader_from(queue->group, queue->id, &offsets[q->step]);
-    reader.id = LOOKING_READER;
+    reader.id = STREAM_PROBE_READER;
     s->backend->read(s->backend->self, s->channel, &reader);
 }
 
@@ -109,11 +107,45 @@ static void send_figures(struct stream_session *s, const struct stream_question 
     buf_close(&b);
 }
 
+void stream_resolved(struct stream_session *s, struct part piece)
+{
+    struct stream_question *q = &s->question;
+    struct stream_frame f = {.key = q->key,
+                             .answer = true,
+                             .correlation = q->correlation,
+                             .code = STREAM_NOT_AVAILABLE,
+                             .offset.type = STREAM_OFFSET_AT};
+    struct run_piece p;
+    if (!q->until_ms) return;
+    if (piece.blob && run_piece_open(piece, &p)) {
+        f.code = STREAM_OK;
+        for (uint32_t i = 0; i < p.lines; i++) {
+            struct run_line line = run_piece_line(&p, i);
+            f.offset.value = line.first;
+            if (line.ms >= q->found[0]) break;
+            f.offset.value += line.messages;
+        }
+    }
+    s->backend->read_end(s->backend->self, s->channel, STREAM_PROBE_READER);
+    q->key = 0;
+    q->until_ms = 0;
+    s->stalled = false;
+    stream_send(s, &f);
+}
+
 void stream_looked(struct stream_session *s, const struct stream_question *q, const struct backend_reply *reply)
 {
     struct stream_frame f = {.key = q->key, .answer = true, .correlation = q->correlation, .code = STREAM_OK};
-    s->backend->read_end(s->backend->self, s->channel, LOOKING_READER);
-    if (reply->code || reply->reply_code) {
+    bool failed = reply->code || reply->reply_code;
+    if (q->key == STREAM_RESOLVE_OFFSET_SPEC && !failed && reply->b) { /* Only the segment is known so far. */
+        s->question.key = q->key;
+        s->question.found[0] = reply->b;
+        s->question.until_ms = s->now_ms + STREAM_RESOLVE_TIMEOUT_MS;
+        s->backend->read_more(s->backend->self, s->channel, STREAM_PROBE_READER);
+        return;
+    }
+    s->backend->read_end(s->backend->self, s->channel, STREAM_PROBE_READER);
+    if (failed) {
         stream_answer(s, &f, stream_reply_is_unknown(reply) ? STREAM_NOT_AVAILABLE : STREAM_DOES_NOT_EXIST);
         return;
     }

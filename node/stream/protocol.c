@@ -1,11 +1,5 @@
 /* The stream protocol as one of the protocols that the shard and the broker know. */
-#include <stdio.h>
-
-#include "node/amqp/spec.h"
-#include "node/message/table.h"
 #include "node/stream/session_internal.h"
-
-enum { TOPOLOGY_LOOK_MS = 1000 /* between looks whether the streams of publishers are still there */ };
 
 static void registry_changed(struct session *session, uint64_t now_ms);
 
@@ -84,32 +78,10 @@ static uint64_t deadline_ms(const struct session *session)
     if (s->phase < STREAM_RUNNING) deadline = s->created_ms + s->settings->handshake_timeout_ms;
     if (interval && !s->output.size) deadline = earlier(deadline, s->sent_ms + interval / 2);
     if (interval && !s->unread) deadline = earlier(deadline, s->received_ms + 2 * interval);
-    if (s->phase == STREAM_RUNNING) deadline = earlier(deadline, earlier(s->look_ms, s->update_until_ms));
+    if (s->phase == STREAM_RUNNING) deadline = earlier(deadline, s->update_until_ms);
+    if (s->question.until_ms) deadline = earlier(deadline, s->question.until_ms);
     if (s->phase == STREAM_RUNNING) deadline = earlier(deadline, access_deadline_ms(&s->principal));
     return deadline;
-}
-
-static bool is_gone(void *arg, uint32_t group, uint64_t queue)
-{
-    (void)group;
-    const struct topology *t = arg;
-    return !topology_queue_by_id(t, queue) && queue <= topology_last_queue_id(t);
-}
-
-/* Readers hear from the broker that their log is gone; publishers look for themselves. */
-static void look_at_topology(struct stream_session *s)
-{
-    struct topology *t = s->backend->topology(s->backend->self);
-    s->look_ms = s->now_ms + TOPOLOGY_LOOK_MS;
-    if (topology_version(t) == s->topology_version) return;
-    s->topology_version = topology_version(t);
-    stream_forget(s, is_gone, t);
-}
-
-static void end_because(struct stream_session *s, const char *why)
-{
-    snprintf(s->ended, sizeof s->ended, "%s", why);
-    stream_end(s);
 }
 
 static void tick(struct session *session, uint64_t now_ms)
@@ -122,16 +94,16 @@ static void tick(struct session *session, uint64_t now_ms)
         if (s->refuse_at_ms && now_ms >= s->refuse_at_ms) stream_login_refuse(s);
         if (now_ms >= s->close_deadline_ms) stream_end(s);
     } else if (s->phase < STREAM_RUNNING && now_ms >= s->created_ms + s->settings->handshake_timeout_ms) {
-        end_because(s, "handshake timeout");
+        stream_drop(s, "handshake timeout");
     } else if (interval && !s->unread && now_ms >= s->received_ms + 2 * interval) {
-        end_because(s, "missed heartbeats from client");
+        stream_drop(s, "missed heartbeats from client");
     } else {
         if (interval && !s->output.size && now_ms >= s->sent_ms + interval / 2) {
             if (s->output.capacity > STREAM_IDLE_OUTPUT_MAX) buf_close(&s->output); /* a burst's room, long idle */
             stream_send(s, &(struct stream_frame){.key = STREAM_HEARTBEAT});
             s->sent_ms = now_ms;
         }
-        if (s->phase == STREAM_RUNNING && now_ms >= s->look_ms) look_at_topology(s);
+        if (s->question.until_ms && now_ms >= s->question.until_ms) stream_resolved(s, (struct part){0});
         if (s->phase == STREAM_RUNNING && now_ms >= s->update_until_ms) stream_look_at_updates(s);
         if (now_ms >= access_deadline_ms(&s->principal)) registry_changed(session, now_ms);
     }
@@ -152,7 +124,7 @@ static void drained(struct session *s, uint64_t now_ms)
 {
     own(s)->now_ms = now_ms;
     own(s)->stalled = false;
-    stream_read_on(own(s));
+    stream_deliver_all(own(s));
 }
 
 /* --- events of the broker --- */
@@ -160,6 +132,7 @@ static void drained(struct session *s, uint64_t now_ms)
 static void recalled(struct stream_session *s, const struct stream_question *q, const struct backend_reply *reply)
 {
     bool offset = q->key == STREAM_QUERY_OFFSET, none = reply->code == REPLY_EMPTY;
+    if (offset && !reply->code && reply->a == LOG_BEFORE_FIRST) none = true; /* Nothing has been processed yet. */
     bool refused = reply->reply_code || (reply->code && !none);
     uint16_t code = refused ? STREAM_DOES_NOT_EXIST : none && offset ? STREAM_NO_OFFSET : STREAM_OK;
     if (stream_reply_is_unknown(reply)) code = STREAM_NOT_AVAILABLE;
@@ -211,9 +184,11 @@ static void confirm(struct session *s, uint16_t channel, uint64_t tag, bool ok)
     if (channel == STREAM_CHANNEL) stream_confirm(own(s), tag, ok);
 }
 
-static void piece(struct session *s, uint16_t channel, uint32_t reader, struct part part, uint64_t next)
+static void piece(struct session *s, uint16_t channel, uint32_t reader, struct part part, uint64_t newest)
 {
-    if (channel == STREAM_CHANNEL && reader && reader <= STREAM_IDS) stream_piece(own(s), reader, part, next);
+    if (channel != STREAM_CHANNEL || !reader) return;
+    if (reader == STREAM_PROBE_READER) stream_resolved(own(s), part);
+    else stream_piece(own(s), (uint8_t)(reader - 1), part, newest);
 }
 
 static void activate(struct session *s, uint16_t channel, uint32_t reader, bool active)
@@ -225,12 +200,14 @@ static void consumer_cancelled(struct session *s, uint16_t channel, uint32_t gro
                                uint64_t timeout_ms)
 {
     (void)group, (void)timeout_ms;
-    if (channel == STREAM_CHANNEL) stream_forget_reader(own(s), consumer);
+    if (channel != STREAM_CHANNEL) return;
+    if (consumer == STREAM_PROBE_READER) stream_resolved(own(s), (struct part){0});
+    else stream_reader_cancelled(own(s), consumer);
 }
 
-static void cancel_consumers(struct session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg)
+static void queues_deleted(struct session *s)
 {
-    stream_forget(own(s), gone, arg);
+    stream_report_deletions(own(s));
 }
 
 static void block(struct session *s, const char *reason)
@@ -239,25 +216,11 @@ static void block(struct session *s, const char *reason)
     if (!reason) own(s)->stalled = false; /* what waits is looked at again */
 }
 
-/* RabbitMQ's JavaScript client takes Close for an answer, to no question, and breaks the program that uses it. */
-static bool hears_close(const struct stream_session *s)
-{
-    struct slice platform;
-    return !amqp_table_find_string(buf_slice(&s->client_properties), "platform", &platform) ||
-           !slice_is(platform, "javascript");
-}
-
-static void close_with(struct stream_session *s, uint16_t code, const char *text)
-{
-    if (s->phase == STREAM_RUNNING && hears_close(s)) stream_fail(s, code, text);
-    else end_because(s, text);
-}
-
 static void end(struct session *session, uint16_t reply_code, const char *text, uint64_t now_ms)
 {
-    struct stream_session *s = own(session);
-    s->now_ms = now_ms;
-    close_with(s, reply_code == AMQP_CONNECTION_FORCED ? STREAM_OK : STREAM_INTERNAL_ERROR, text);
+    (void)reply_code;
+    own(session)->now_ms = now_ms;
+    stream_drop(own(session), text);
 }
 
 static void registry_changed(struct session *session, uint64_t now_ms)
@@ -266,8 +229,7 @@ static void registry_changed(struct session *session, uint64_t now_ms)
     struct refusal refusal;
     s->now_ms = now_ms;
     if (s->phase != STREAM_RUNNING || access_check_connection(&s->principal, now_ms, &refusal) == RULE_DONE) return;
-    close_with(s, refusal.code == REFUSED_NOT_FOUND ? STREAM_VHOST_ACCESS_FAILURE : STREAM_AUTHENTICATION_FAILURE,
-               refusal_reason(&refusal));
+    stream_drop(s, refusal_reason(&refusal));
 }
 
 /* --- listings --- */
@@ -285,7 +247,7 @@ static void info(const struct session *session, struct session_info *i)
     i->vhost = access_vhost(&s->principal);
     i->connection_name = buf_slice(&s->connection_name);
     i->mechanism = buf_slice(&s->mechanism);
-    i->heartbeat_s = (uint16_t)s->heartbeat_s;
+    i->heartbeat_s = s->heartbeat_s < UINT16_MAX ? (uint16_t)s->heartbeat_s : UINT16_MAX;
     i->frame_max = s->frame_max;
     i->open = s->phase == STREAM_RUNNING;
     i->stats = s->stats;
@@ -315,7 +277,7 @@ const struct session_protocol stream_protocol = {
     .piece = piece,
     .activate = activate,
     .consumer_cancelled = consumer_cancelled,
-    .cancel_consumers = cancel_consumers,
+    .queues_deleted = queues_deleted,
     .block = block,
     .registry_changed = registry_changed,
     .close = end,

@@ -3,7 +3,7 @@
 #include "node/stream/message.h"
 #include "node/stream/session_internal.h"
 
-enum { BATCHES_SMALLEST = 16 };
+enum { BATCHES_SMALLEST = 16, LIST_OVERHEAD = 4 + 2 + 2 + 1 + 4 /* size, key, version, publisher, count */ };
 
 static struct stream_batch *batch_at(const struct stream_session *s, uint64_t tag)
 {
@@ -23,10 +23,11 @@ bool stream_declare_publisher(struct stream_session *s, const struct stream_fram
 {
     struct slice reference = f->text;
     bool handled;
+    if (s->publishers[f->id] || reference.size > STREAM_NAME_MAX || s->blocked)
+        return stream_refuse_invalid(s, f, AUTH_WRITE);
     const struct queue_record *q = stream_use(s, f, AUTH_WRITE, &handled);
     if (!q) return handled;
-    if (s->publishers[f->id] || reference.size > STREAM_NAME_MAX || s->blocked ||
-        (reference.size && has_reference(s, q, reference))) {
+    if (reference.size && has_reference(s, q, reference)) {
         stream_answer(s, f, STREAM_PRECONDITION_FAILED);
         return true;
     }
@@ -54,8 +55,8 @@ bool stream_query_sequence(struct stream_session *s, const struct stream_frame *
     bool handled;
     const struct queue_record *q = stream_use(s, f, AUTH_WRITE, &handled);
     if (!q) return handled;
-    if (f->text.size > STREAM_NAME_MAX) {
-        stream_answer(s, f, STREAM_PRECONDITION_FAILED);
+    if (f->text.size > STREAM_NAME_MAX) { /* No publisher can have this reference, so its sequence is 0. */
+        stream_answer(s, f, STREAM_OK);
         return true;
     }
     uint32_t group = q->group;
@@ -67,18 +68,26 @@ bool stream_query_sequence(struct stream_session *s, const struct stream_frame *
 
 /* --- publishing --- */
 
+/* Sends a PublishConfirm or PublishError, in several frames if its items do not fit into the agreed frame size. */
+static void send_list(struct stream_session *s, struct stream_frame *f, struct slice items, size_t item_size)
+{
+    size_t per_frame = s->frame_max >= LIST_OVERHEAD + item_size ? (s->frame_max - LIST_OVERHEAD) / item_size : 1;
+    for (struct reader r = reader_of(items); reader_left(&r);) {
+        size_t count = reader_left(&r) / item_size < per_frame ? reader_left(&r) / item_size : per_frame;
+        f->list = (struct stream_list){(uint32_t)count, reader_bytes(&r, count * item_size)};
+        stream_send(s, f);
+    }
+}
+
 /* `ids`: be64 each. */
 static void refuse_ids(struct stream_session *s, uint8_t publisher, struct slice ids, uint16_t code)
 {
     struct stream_frame error = {.key = STREAM_PUBLISH_ERROR, .id = publisher, .code = code};
     struct reader r = reader_of(ids);
     struct buf b = {0};
-    while (reader_left(&r)) {
+    while (reader_left(&r))
         stream_item_put(&b, STREAM_FAILURES, &(struct stream_item){.number = reader_be64(&r), .code = code});
-        error.list.count++;
-    }
-    error.list.items = buf_slice(&b);
-    if (error.list.count) stream_send(s, &error);
+    send_list(s, &error, buf_slice(&b), sizeof(uint64_t) + sizeof code);
     buf_close(&b);
 }
 
@@ -129,9 +138,12 @@ static void add(struct stream_session *s, struct stream_batch *b, struct command
 {
     buf_put_be64(&b->ids, m->id);
     buf_put_le64(&s->ids, m->id);
-    buf_put_slice(&s->entries, m->entry);
-    if (m->filter.data) log_filter_add(append->filter, m->filter);
-    append->flags |= m->filter.data ? APPEND_VALUED : APPEND_UNVALUED;
+    stream_entry_put(&s->entries, m);
+    if (m->filter.data) {
+        log_filter_add(append->filter, m->filter);
+        append->flags |= APPEND_VALUED;
+    }
+    if (!m->filter.size) append->flags |= APPEND_UNVALUED; /* Some clients send an empty value to mean none. */
 }
 
 static void publish(struct stream_session *s, struct stream_publisher *p, const struct stream_frame *f)
@@ -178,8 +190,7 @@ void stream_confirms_flush(struct stream_session *s)
 {
     if (!s->confirmed.size) return;
     struct stream_frame f = {.key = STREAM_PUBLISH_CONFIRM, .id = s->confirmed_id};
-    f.list = (struct stream_list){(uint32_t)(s->confirmed.size / sizeof(uint64_t)), buf_slice(&s->confirmed)};
-    stream_send(s, &f);
+    send_list(s, &f, buf_slice(&s->confirmed), sizeof(uint64_t));
     buf_clear(&s->confirmed);
 }
 

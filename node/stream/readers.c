@@ -1,31 +1,6 @@
-/* Readers: pieces of a log become chunks, as many as the client has credit for. */
-#include <zlib.h>
-
+/* Subscribe, Credit and Unsubscribe. deliver.c sends the chunks. */
 #include "node/message/table.h"
-#include "node/stream/message.h"
 #include "node/stream/session_internal.h"
-#include "replication/store/run.h"
-
-/* The backend's number of a subscription's reader. */
-static uint32_t reader_of_id(uint8_t id)
-{
-    return (uint32_t)id + 1;
-}
-
-/* The next one that it wants is asked for; not more than one at a time. */
-static void read_more(struct stream_session *s, uint8_t id)
-{
-    struct stream_subscription *u = s->subscriptions[id];
-    if (!u || !u->begun || u->unheard || u->asked || u->credit <= 0) return;
-    if (s->output.size >= s->settings->output_high_water) return;
-    u->asked = true;
-    s->backend->read_more(s->backend->self, s->channel, reader_of_id(id));
-}
-
-void stream_read_on(struct stream_session *s)
-{
-    for (unsigned i = 0; i < STREAM_IDS && s->phase == STREAM_RUNNING; i++) read_more(s, (uint8_t)i);
-}
 
 struct backend_reader stream_reader_from(uint32_t group, uint64_t queue, const struct stream_offset *offset)
 {
@@ -46,39 +21,49 @@ static void add_filters(struct stream_subscription *u, const struct stream_list 
     struct reader r = reader_of(properties->items);
     struct stream_item item;
     struct slice word;
+    size_t capacity = 0;
     while (stream_item_next(&r, STREAM_PAIRS, &item)) {
         if (item.text.size < 7 || memcmp(item.text.data, "filter.", 7) != 0) continue;
         if (u->filter_count == STREAM_FILTERS_MAX) { /* Ignoring a value would hide its messages from the client. */
             u->filter_count = 0;
             return;
         }
+        u->filters = mem_grow(u->filters, &capacity, u->filter_count + 1, sizeof *u->filters);
         uint64_t *filter = u->filters[u->filter_count++];
+        filter[0] = filter[1] = 0;
         log_filter_add(filter, item.value);
     }
     u->unfiltered = stream_pair_find(properties, "match-unfiltered", &word) && slice_is(word, "true");
 }
 
+/* Listings show how many properties were too large to keep. */
 static void keep_properties(struct stream_subscription *u, const struct stream_list *properties)
 {
     struct reader r = reader_of(properties->items);
     struct stream_item item;
-    while (stream_item_next(&r, STREAM_PAIRS, &item))
+    int64_t omitted = 0;
+    while (stream_item_next(&r, STREAM_PAIRS, &item)) {
         if (item.text.size <= STREAM_NAME_MAX && u->properties.size + item.value.size < STREAM_PROPERTIES_MAX)
             amqp_table_put_value(&u->properties, item.text, &(struct amqp_value){.type = 'S', .bytes = item.value});
+        else omitted++;
+    }
+    if (omitted) amqp_table_put_integer(&u->properties, "omitted-properties", omitted);
 }
 
 void stream_read(struct stream_session *s, uint8_t id, const struct stream_offset *from)
 {
     const struct stream_subscription *u = s->subscriptions[id];
     struct backend_reader reader = stream_reader_from(u->from.group, u->from.queue, from);
-    reader.id = reader_of_id(id);
+    reader.id = stream_reader_id(id);
+    reader.wants_newest = true;
     s->backend->read(s->backend->self, s->channel, &reader);
 }
 
 void stream_unread(struct stream_session *s, uint8_t id)
 {
-    s->backend->read_end(s->backend->self, s->channel, reader_of_id(id));
+    s->backend->read_end(s->backend->self, s->channel, stream_reader_id(id));
     s->subscriptions[id]->begun = s->subscriptions[id]->asked = false;
+    stream_drop_piece(s->subscriptions[id]);
 }
 
 /* The name of its team; data NULL: it reads alone. False: it cannot be meant. */
@@ -86,8 +71,7 @@ static bool find_team(const struct stream_frame *f, struct slice *name)
 {
     struct slice word;
     bool single = stream_pair_find(&f->properties, "single-active-consumer", &word) && slice_is(word, "true");
-    bool named = stream_pair_find(&f->properties, "name", name) && name->size;
-    if (named && name->size > STREAM_NAME_MAX) return false;
+    bool named = stream_pair_find(&f->properties, "name", name) && name->data;
     if (!single) *name = (struct slice){0};
     return named || !single;
 }
@@ -95,13 +79,15 @@ static bool find_team(const struct stream_frame *f, struct slice *name)
 bool stream_subscribe(struct stream_session *s, const struct stream_frame *f)
 {
     struct slice team = {0};
+    bool handled;
+    if (stream_pair_find(&f->properties, "name", &team) && team.size > STREAM_NAME_MAX)
+        return stream_refuse_invalid(s, f, AUTH_READ);
+    const struct queue_record *q = stream_use(s, f, AUTH_READ, &handled);
+    if (!q) return handled;
     if (s->subscriptions[f->id]) {
         stream_answer(s, f, STREAM_SUBSCRIPTION_EXISTS);
         return true;
     }
-    bool handled;
-    const struct queue_record *q = stream_use(s, f, AUTH_READ, &handled);
-    if (!q) return handled;
     if (!find_team(f, &team) || f->offset.type == STREAM_OFFSET_NONE) {
         stream_answer(s, f, STREAM_PRECONDITION_FAILED);
         return true;
@@ -121,8 +107,12 @@ bool stream_subscribe(struct stream_session *s, const struct stream_frame *f)
 
 static void forget(struct stream_session *s, uint8_t id)
 {
-    if (s->subscriptions[id]) buf_close(&s->subscriptions[id]->properties);
-    mem_free(s->subscriptions[id]);
+    struct stream_subscription *u = s->subscriptions[id];
+    if (!u) return;
+    stream_drop_piece(u);
+    buf_close(&u->properties);
+    mem_free(u->filters);
+    mem_free(u);
     s->subscriptions[id] = NULL;
 }
 
@@ -141,6 +131,7 @@ void stream_subscribed(struct stream_session *s, const struct stream_question *q
         u->unheard = s->has_unheard = true;
     }
     stream_send(s, &f);
+    stream_report_deletions(s); /* The stream may have been deleted meanwhile. */
 }
 
 void stream_placed(struct stream_subscription *u, const struct backend_reply *reply)
@@ -156,7 +147,7 @@ void stream_heard(struct stream_session *s)
     s->has_unheard = false;
     for (unsigned i = 0; i < STREAM_IDS; i++)
         if (s->subscriptions[i]) s->subscriptions[i]->unheard = false;
-    stream_read_on(s);
+    stream_deliver_all(s);
 }
 
 /* One that waits for its turn keeps the credit for then, but hears that it was of no use now. */
@@ -169,7 +160,7 @@ bool stream_credit(struct stream_session *s, const struct stream_frame *f)
     }
     u->credit += f->credit;
     if (u->turn != TURN_OWN && u->turn != TURN_ACTIVE) stream_answer(s, f, STREAM_PRECONDITION_FAILED);
-    read_more(s, f->id);
+    stream_deliver(s, f->id);
     return true;
 }
 
@@ -177,7 +168,7 @@ void stream_end_subscription(struct stream_session *s, uint8_t id)
 {
     const struct stream_subscription *u = s->subscriptions[id];
     stream_unread(s, id);
-    if (u->turn != TURN_OWN) s->backend->part(s->backend->self, s->channel, u->from.group, reader_of_id(id), false);
+    if (u->turn != TURN_OWN) s->backend->part(s->backend->self, s->channel, u->from.group, stream_reader_id(id), false);
     forget(s, id);
 }
 
@@ -196,104 +187,4 @@ bool stream_unsubscribe(struct stream_session *s, const struct stream_frame *f)
 void stream_readers_close(struct stream_session *s)
 {
     for (unsigned i = 0; i < STREAM_IDS; i++) forget(s, (uint8_t)i);
-}
-
-/* --- pieces --- */
-
-static void deliver(struct stream_session *s, uint8_t id, const struct stream_chunk *chunk, struct slice entries,
-                    uint64_t next)
-{
-    struct stream_subscription *u = s->subscriptions[id];
-    struct buf *b = &s->output;
-    if (!chunk->entries) return;
-    size_t start = b->size;
-    buf_reserve(b, STREAM_CHUNK_HEAD_SIZE + entries.size + 32);
-    buf_put_be32(b, 0);
-    buf_put_be16(b, STREAM_DELIVER);
-    buf_put_be16(b, s->deliver_version);
-    buf_put_u8(b, id);
-    if (s->deliver_version >= 2) buf_put_be64(b, next ? next - 1 : 0);
-    stream_chunk_put_head(b, chunk);
-    buf_put_slice(b, entries);
-    buf_set_be32(b, start, (uint32_t)(b->size - start - sizeof(uint32_t)));
-    u->credit--;
-    u->offset = chunk->offset + chunk->messages;
-    u->consumed += chunk->messages;
-    s->stats.deliver_no_ack += chunk->messages;
-    s->counters.sent_frames++;
-}
-
-/* Of the first line, what lies before the wanted offset; a batch stays whole. */
-static void cut_front(struct stream_chunk *c, struct slice *entries, uint64_t offset)
-{
-    struct reader r = reader_of(*entries);
-    struct stream_message m;
-    if (c->offset >= offset || c->has_batch) return;
-    while (c->offset < offset && stream_entry_next(&r, &m)) {
-        c->offset++;
-        c->entries--;
-        c->messages--;
-    }
-    *entries = slice_of(r.at, reader_left(&r));
-    c->size = (uint32_t)entries->size;
-    c->crc = (uint32_t)crc32(0, entries->data, c->size);
-}
-
-static bool is_wanted(const struct stream_subscription *u, const struct run_line *line)
-{
-    if (line->ms < u->since_ms || line->first + line->messages <= u->offset) return false;
-    if (!u->filter_count || !(line->flags & RUN_FILTERED)) return true;
-    if (u->unfiltered && line->flags & RUN_UNVALUED) return true;
-    for (unsigned i = 0; i < u->filter_count; i++)
-        if (log_filter_may_have(line->filter, u->filters[i])) return true;
-    return false;
-}
-
-static struct stream_chunk chunk_of(const struct run_line *line)
-{
-    return (struct stream_chunk){.offset = line->first,
-                                 .ms = line->ms,
-                                 .epoch = 1,
-                                 .messages = line->messages,
-                                 .size = line->size,
-                                 .crc = line->crc,
-                                 .entries = line->entries,
-                                 .has_batch = line->flags & RUN_PACKED};
-}
-
-/* Neighbours go out together, as far as nothing lies between them. */
-static void deliver_lines(struct stream_session *s, uint8_t id, const struct run_piece *p, uint64_t next)
-{
-    struct stream_subscription *u = s->subscriptions[id];
-    struct stream_chunk chunk = {0};
-    struct slice entries = {0};
-    for (uint32_t i = 0; i < p->lines; i++) {
-        struct run_line line = run_piece_line(p, i);
-        if (line.ms >= u->since_ms) u->since_ms = 0; /* Later timestamps may step back after a clock correction. */
-        if (!is_wanted(u, &line)) continue;
-        struct stream_chunk range = chunk_of(&line);
-        struct slice bytes = run_piece_entries(p, &line);
-        cut_front(&range, &bytes, u->offset);
-        if (entries.size && entries.data + entries.size == bytes.data && stream_chunk_join(&chunk, &range)) {
-            entries.size += bytes.size;
-            continue;
-        }
-        deliver(s, id, &chunk, entries, next);
-        chunk = range;
-        entries = bytes;
-    }
-    deliver(s, id, &chunk, entries, next);
-    struct run_line last = run_piece_line(p, p->lines - 1); /* the filters may have left it out: it is behind us, too */
-    if (last.first + last.messages > u->offset) u->offset = last.first + last.messages;
-}
-
-void stream_piece(struct stream_session *s, uint32_t reader, struct part piece, uint64_t next)
-{
-    struct run_piece p;
-    uint8_t id = (uint8_t)(reader - 1);
-    struct stream_subscription *u = s->subscriptions[id];
-    if (!u || s->phase != STREAM_RUNNING) return;
-    u->asked = false;
-    if (run_piece_open(piece, &p) && p.lines) deliver_lines(s, id, &p, next);
-    read_more(s, id);
 }

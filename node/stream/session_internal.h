@@ -11,6 +11,7 @@
 #include "node/stream/chunk.h"
 #include "node/stream/frame.h"
 #include "node/stream/session.h"
+#include "replication/store/run.h"
 
 enum {
     STREAM_IDS = 256,                 /* of publishers, and of subscriptions: a byte */
@@ -22,8 +23,10 @@ enum {
     STREAM_UNCONFIRMED_AGAIN = 37500, /* ... until so few are left */
     STREAM_BATCH_BYTES = 64 << 10,    /* a command to a log takes no further message beyond */
     STREAM_PIECE_BYTES = STREAM_CHUNK_BYTES,
-    STREAM_FILTERS_MAX = 16,           /* values of a subscription; with more, the client gets every chunk */
-    STREAM_PROPERTIES_MAX = 4096,      /* bytes of a subscription's that listings can show; the rest they do not */
+    STREAM_FILTERS_MAX = 1024,         /* values of a subscription; with more, the client gets every chunk */
+    STREAM_PROPERTIES_MAX = 64 << 10,  /* bytes of a subscription's properties in listings, which mark a cut */
+    STREAM_RESOLVE_TIMEOUT_MS = 10000, /* for the read that finds the offset of a timestamp */
+    STREAM_PROBE_READER = STREAM_IDS + 1, /* the backend's id of the reader that finds offsets and delivers nothing */
     STREAM_OUTPUT_MAX = 4 << 20,       /* of output that waits; above, the client's input waits, too */
     STREAM_UPDATE_TIMEOUT_MS = 60000,  /* for the client's answer to ConsumerUpdate */
     STREAM_CLOSE_TIMEOUT_MS = 10000,   /* for the client's answer to Close */
@@ -69,14 +72,18 @@ struct stream_subscription {
     uint32_t update;            /* correlation of the ConsumerUpdate that waits for an answer ... */
     uint64_t update_until_ms;   /* ... until then */
     bool unheard;               /* the answer to Subscribe is not written yet: nothing may come before */
-    int64_t credit;    /* chunks; below 0: a piece brought more of them than were allowed */
+    bool deleted;               /* the stream is deleted, and the client has not been told yet */
+    uint64_t credit;   /* chunks */
     bool begun;        /* the broker has found its place */
     bool asked;        /* a piece is on its way */
     uint64_t offset;   /* of the next message that it wants */
     uint64_t since_ms; /* nothing older is wanted; 0: whatever its age */
     uint64_t consumed;
-    uint64_t filters[STREAM_FILTERS_MAX][2]; /* bits of the wanted values (node/queue/log_filter.h) */
-    uint8_t filter_count;                    /* 0: everything is wanted */
+    struct run_piece piece; /* read, but not yet delivered in full; holds a reference. No lines: there is none. */
+    uint32_t line;          /* the next one of the piece */
+    uint64_t committed;     /* the offset at which the stream's newest chunk began when the piece was read */
+    uint64_t (*filters)[2];                  /* bits of the wanted values (node/queue/log_filter.h); owned */
+    size_t filter_count;                     /* 0: everything is wanted */
     bool unfiltered;                         /* with filters: also what has no value */
     struct buf properties;                   /* that it subscribed with, as a field table, for listings */
 };
@@ -96,6 +103,7 @@ struct stream_question {
     struct buf name;
     uint32_t step;     /* of a command that takes several questions ... */
     uint64_t found[3]; /* ... and their answers */
+    uint64_t until_ms; /* ResolveOffsetSpec waits for a piece until then; 0: it does not */
 };
 
 /* How far CreateSuperStream or DeleteSuperStream has come. */
@@ -131,8 +139,7 @@ struct stream_session {
     uint16_t deliver_version;
     uint32_t frame_max, heartbeat_s;
     size_t kept;               /* bytes of the last input that were not used */
-    uint64_t look_ms;          /* when publishers look next whether their streams are still there ... */
-    uint64_t topology_version; /* ... if the topology is another than this */
+    uint8_t next_to_deliver;   /* the subscription that is served first when the output has room again */
     uint64_t now_ms, created_ms, received_ms, sent_ms, close_deadline_ms;
     struct buf output;
     struct buf collected;   /* a large frame, as much as is there */
@@ -167,6 +174,12 @@ static inline struct slice stream_target_name(const struct stream_target *t)
     return slice_of(t->name, t->name_size);
 }
 
+/* Returns the backend's id of a subscription's reader. */
+static inline uint32_t stream_reader_id(unsigned subscription)
+{
+    return subscription + 1;
+}
+
 extern const struct session_protocol stream_protocol; /* protocol.c */
 
 /* A command of the client. False: it must wait, and is looked at again after an event. */
@@ -187,7 +200,11 @@ bool stream_repeat(struct stream_session *s);
 /* Waits on RULE_WAIT, and sends the refusal's response code on RULE_REFUSED. */
 bool stream_refuse(struct stream_session *s, const struct stream_frame *to, enum rule_result result,
                    const struct refusal *refusal);
-void stream_fail(struct stream_session *s, uint16_t code, const char *why); /* Close, by us */
+/* Ends the connection for a protocol error of the client. An open connection gets a Close frame first. */
+void stream_fail(struct stream_session *s, uint16_t code, const char *why);
+/* Ends the connection without a Close frame. Use it for every reason other than a protocol error: clients reconnect
+ * after a lost socket, but take a Close frame as final. */
+void stream_drop(struct stream_session *s, const char *why);
 void stream_keep_waiting(struct stream_session *s, const char *why);        /* a refused client: deaf, then gone */
 void stream_end(struct stream_session *s);
 /* Returns true if the broker gave up waiting for a majority. A change may then still take effect, and a query has
@@ -214,6 +231,9 @@ const struct queue_record *stream_find(const struct stream_session *s, struct sl
  * wait, and the handler returns *handled. */
 const struct queue_record *stream_use(struct stream_session *s, const struct stream_frame *f,
                                       enum auth_permission permission, bool *handled);
+/* Refuses a request that is invalid whether or not its stream exists. A missing permission is reported first. Returns as
+ * a handler does. */
+bool stream_refuse_invalid(struct stream_session *s, const struct stream_frame *f, enum auth_permission permission);
 void stream_target_set(struct stream_target *t, const struct queue_record *q);
 void stream_changed(struct stream_session *s, const struct stream_question *q, const struct backend_reply *reply);
 /* Appends the client's pairs to `table`, as the arguments of a stream. */
@@ -240,12 +260,18 @@ void stream_unread(struct stream_session *s, uint8_t id);                       
 struct backend_reader stream_reader_from(uint32_t group, uint64_t queue, const struct stream_offset *offset);
 void stream_placed(struct stream_subscription *u, const struct backend_reply *reply); /* stream_read() was answered */
 void stream_subscribed(struct stream_session *s, const struct stream_question *q, const struct backend_reply *reply);
-void stream_piece(struct stream_session *s, uint32_t reader, struct part piece, uint64_t next);
-void stream_read_on(struct stream_session *s); /* the output has room again */
 void stream_heard(struct stream_session *s);   /* the output was written */
 /* Ends a subscription, and takes it out of its single-active-consumer group. */
 void stream_end_subscription(struct stream_session *s, uint8_t id);
 void stream_readers_close(struct stream_session *s);
+
+/* --- deliver.c --- */
+/* Sends the chunks for which a subscription has credit, and requests the next piece when it is needed. */
+void stream_deliver(struct stream_session *s, uint8_t id);
+void stream_deliver_all(struct stream_session *s);
+/* Takes the piece that was requested. `committed` is the offset at which the stream's newest chunk begins. */
+void stream_piece(struct stream_session *s, uint8_t id, struct part bytes, uint64_t committed);
+void stream_drop_piece(struct stream_subscription *u);
 
 /* --- teams.c: of readers with the same name one is active --- */
 stream_handler stream_consumer_update;
@@ -258,10 +284,14 @@ void stream_look_at_updates(struct stream_session *s); /* somebody does not answ
 stream_handler stream_store_offset, stream_query_offset, stream_resolve_offset, stream_figures;
 void stream_offset_flush(struct stream_session *s); /* at the end of a turn */
 void stream_looked(struct stream_session *s, const struct stream_question *q, const struct backend_reply *reply);
+/* Answers a ResolveOffsetSpec that waits for a piece. An empty `piece` answers that the stream is not available. */
+void stream_resolved(struct stream_session *s, struct part piece);
 
 /* --- gone.c: streams that are deleted --- */
-void stream_forget(struct stream_session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg);
-void stream_forget_reader(struct stream_session *s, uint32_t reader);
+/* Ends the publishers and subscriptions of deleted streams, with one MetadataUpdate for each stream. */
+void stream_report_deletions(struct stream_session *s);
+/* The broker has ended this reader, because its stream is deleted. */
+void stream_reader_cancelled(struct stream_session *s, uint32_t reader);
 /* The user has lost a permission on this stream. Ends all its publishers and subscriptions on the connection, because
  * the client takes a MetadataUpdate to mean that. */
 void stream_revoke(struct stream_session *s, const struct stream_target *stream);

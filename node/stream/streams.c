@@ -19,6 +19,15 @@ const struct queue_record *stream_use(struct stream_session *s, const struct str
     return NULL;
 }
 
+bool stream_refuse_invalid(struct stream_session *s, const struct stream_frame *f, enum auth_permission permission)
+{
+    struct refusal refusal;
+    enum rule_result result = access_check(&s->principal, permission, RESOURCE_QUEUE, f->stream, &refusal);
+    if (result != RULE_DONE) return stream_refuse(s, f, result, &refusal);
+    stream_answer(s, f, STREAM_PRECONDITION_FAILED);
+    return true;
+}
+
 void stream_target_set(struct stream_target *t, const struct queue_record *q)
 {
     CHECK(q->name.size <= STREAM_NAME_MAX);
@@ -91,6 +100,7 @@ void stream_changed(struct stream_session *s, const struct stream_question *q, c
     else if (reply->created) s->stats.queues_created++;
     else code = STREAM_EXISTS;
     stream_answer(s, &(struct stream_frame){.key = q->key, .correlation = q->correlation}, code);
+    if (q->key == STREAM_DELETE) stream_report_deletions(s);
 }
 
 static enum rule_result check_metadata(struct stream_session *s, struct slice name, struct refusal *refusal)
@@ -119,12 +129,13 @@ bool stream_metadata(struct stream_session *s, const struct stream_frame *f)
             item.code = stream_refusal_code(s, &refusal);
             item.key = UINT16_MAX;
         }
+        if (result == RULE_DONE) answer.list.count = 1;
         stream_item_put(&streams, STREAM_STREAMS, &item);
         answer.more.count++;
     }
     stream_item_put(&broker, STREAM_BROKERS,
                     &(struct stream_item){.text = stream_advertised_host(s), .number = stream_advertised_port(s)});
-    answer.list = (struct stream_list){1, buf_slice(&broker)};
+    if (answer.list.count) answer.list.items = buf_slice(&broker);
     answer.more.items = buf_slice(&streams);
     stream_send(s, &answer);
     buf_close(&broker);

@@ -85,6 +85,7 @@ static bool finish(struct stream_session *s, const struct stream_frame *f, uint1
     if (s->super_stream.undo_code) code = s->super_stream.undo_code;
     s->super_stream = (struct stream_progress){0};
     stream_answer(s, f, code);
+    stream_report_deletions(s);
     return true;
 }
 

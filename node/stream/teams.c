@@ -2,16 +2,10 @@
  * told by ConsumerUpdate, and says where it goes on, or that it has stopped. */
 #include "node/stream/session_internal.h"
 
-/* The subscription's number as the backend knows it. */
-static uint32_t reader_of_id(unsigned id)
-{
-    return id + 1;
-}
-
 void stream_join(struct stream_session *s, const struct stream_frame *f, struct slice name)
 {
     struct stream_subscription *u = s->subscriptions[f->id];
-    struct command_join member = {.queue = u->from.queue, .reader = reader_of_id(f->id), .name = name};
+    struct command_join member = {.queue = u->from.queue, .reader = stream_reader_id(f->id), .name = name};
     struct slice super;
     if (stream_pair_find(&f->properties, "super-stream", &super))
         member.place = stream_partition_place(s, super, f->stream);
@@ -63,7 +57,7 @@ bool stream_consumer_update(struct stream_session *s, const struct stream_frame 
     u->update = 0;
     if (u->turn == TURN_STOPPING) {
         u->turn = TURN_WAITING;
-        s->backend->part(s->backend->self, s->channel, u->from.group, reader_of_id(id), true);
+        s->backend->part(s->backend->self, s->channel, u->from.group, stream_reader_id(id), true);
         return true;
     }
     u->turn = TURN_ACTIVE;
@@ -78,7 +72,7 @@ void stream_started(struct stream_session *s, const struct stream_question *q, c
     struct stream_subscription *u = s->subscriptions[q->id];
     if (reply->code || reply->reply_code || !u || u->turn != TURN_ACTIVE) return; /* its log went, or its turn */
     stream_placed(u, reply);
-    stream_read_on(s);
+    stream_deliver_all(s);
 }
 
 void stream_look_at_updates(struct stream_session *s)
@@ -89,5 +83,5 @@ void stream_look_at_updates(struct stream_session *s)
         if (u && u->update && u->update_until_ms < next) next = u->update_until_ms;
     }
     s->update_until_ms = next;
-    if (next <= s->now_ms) stream_fail(s, STREAM_INTERNAL_ERROR, "the client has not answered a consumer update");
+    if (next <= s->now_ms) stream_drop(s, "the client has not answered a consumer update");
 }

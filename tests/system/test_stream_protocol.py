@@ -12,7 +12,7 @@ import places
 from cluster import Cluster
 from http_api import Api
 from ports import free_base_port
-from stream_client import (ACCESS_REFUSED, CLOSE, EXISTS, METADATA, NO_OFFSET, OK, PRECONDITION_FAILED, QUERY_OFFSET, SEQUENCE, Client,
+from stream_client import (ACCESS_REFUSED, EXISTS, METADATA, NO_OFFSET, OK, PRECONDITION_FAILED, QUERY_OFFSET, SEQUENCE, Client,
                            Message, text)
 from test_auth_http import Judge, usual
 
@@ -166,7 +166,7 @@ def test_users_of_an_http_server() -> None:
         kit.check("answered with 8" in said, f"a wrong password: {said}")
         name, = [one["name"] for one in node.get_json("/api/connections") if one["user"] == "anna"]
         node.change("DELETE", f"/api/connections/{urllib.parse.quote(name)}")
-        kit.check(anna.wait_for(CLOSE).fields.endswith(text("Closed via management plugin")), "the reason of the close")
+        kit.check_equal(anna.file.read(), b"", "what she gets before her socket is closed")
 
 
 def join(client: Client, stream: str, **more: str) -> None:
@@ -224,14 +224,14 @@ def test_partitions_are_shared_out() -> None:
 
 
 def test_long_references() -> None:
-    """A query for the offset or the sequence of a reference of more than 255 bytes is refused, and the connection goes on"""
+    """A query for the offset or the sequence of a reference of more than 255 bytes finds nothing, and the connection goes on"""
     base, set_up = settings()
     with kit.cluster(nodes=1, settings=set_up) as cluster:
         knows_logs(cluster)
         client = Client("127.0.0.1", base + 1)
         create(client, "log")
         for query, unknown in (QUERY_OFFSET, NO_OFFSET), (SEQUENCE, OK):
-            client.ask(query, text("r" * 256) + text("log"), PRECONDITION_FAILED)
+            client.ask(query, text("r" * 256) + text("log"), unknown)
             client.ask(query, text("r" * 255) + text("log"), unknown)
         client.close()
 

@@ -48,10 +48,14 @@ static void only_configured_mechanisms_are_offered_and_accepted(void **state)
     struct stream_frame offer = hears(&h);
     assert_int_equal(offer.list.count, 1);
     assert_true(slice_equal(offer.list.items, BYTES("\0\10EXTERNAL")));
-    authenticate(&h, "PLAIN", BYTES("\0guest\0guest"));
-    expect(&h, STREAM_SASL_AUTHENTICATE, STREAM_MECHANISM_NOT_SUPPORTED);
     authenticate(&h, "EXTERNAL", BYTES(""));
     expect(&h, STREAM_SASL_AUTHENTICATE, STREAM_OK);
+    harness_close(&h);
+
+    harness_init(&h);
+    h.settings.mechanisms = "EXTERNAL";
+    authenticate(&h, "PLAIN", BYTES("\0guest\0guest"));
+    expect(&h, STREAM_SASL_AUTHENTICATE, STREAM_MECHANISM_NOT_SUPPORTED);
     harness_close(&h);
 
     harness_init(&h);
@@ -243,9 +247,7 @@ static void expired_credentials_close_the_connection(void **state)
     ((struct stream_session *)h.session)->principal.identity.expires_ms = h.now_ms + 100;
     assert_int_equal(session_deadline_ms(h.session), h.now_ms + 100);
     session_tick(h.session, h.now_ms + 100);
-    struct stream_frame f = hears(&h);
-    assert_int_equal(f.key, STREAM_CLOSE);
-    assert_int_equal(f.code, STREAM_AUTHENTICATION_FAILURE);
+    expect_dropped(&h);
     harness_close(&h);
 }
 

@@ -50,6 +50,8 @@ static void what_rabbitmq_and_its_clients_say_is_read_and_put_alike(void **state
         assert_memory_equal(again.data, frame.data, frame.size);
         /* cut anywhere, it is refused, unless it may end there */
         bool free_end = f.key == STREAM_PUBLISH || f.key == STREAM_DELIVER || f.key == STREAM_SUBSCRIBE;
+        free_end |= !f.answer && (f.key == STREAM_PEER_PROPERTIES || f.key == STREAM_CREATE || f.key == STREAM_METADATA ||
+                                  f.key == STREAM_EXCHANGE_COMMAND_VERSIONS || f.key == STREAM_CREATE_SUPER_STREAM);
         for (size_t left = 8; !free_end && left < frame.size; left++)
             assert_int_equal(stream_frame_read(slice_of(frame.data, left), &f), STREAM_PARSE_BAD_FIELDS);
     }
@@ -113,8 +115,26 @@ static void what_nobody_says_is_unknown_and_keeps_its_correlation(void **state)
     assert_int_equal(stream_frame_read(BYTES("\0\0\0\x0f\0\7\0\1\0\0\0\1\1\0\1s\0\6\0\1"), &f),
                      STREAM_PARSE_BAD_FIELDS);
     /* a list that says it is longer than any frame */
-    assert_int_equal(stream_frame_read(BYTES("\0\0\0\x0c\0\x0f\0\1\0\0\0\1\xff\xff\xff\xff"), &f),
+    assert_int_equal(stream_frame_read(BYTES("\0\0\0\x0f\0\x1d\0\1\0\0\0\1\0\1s\xff\xff\xff\xff"), &f),
                      STREAM_PARSE_BAD_FIELDS);
+}
+
+static void frames_are_accepted_as_rabbitmq_accepts_them(void **state)
+{
+    (void)state;
+    struct stream_frame f;
+    struct slice value;
+    /* A ConsumerUpdate response with a number after "first", and one that refuses but has an offset. */
+    assert_int_equal(stream_frame_read(BYTES("\0\0\0\x14\x80\x1a\0\1\0\0\0\1\0\1\0\1\0\0\0\0\0\0\0\7"), &f),
+                     STREAM_PARSE_DONE);
+    assert_int_equal(f.offset.type, STREAM_OFFSET_FIRST);
+    assert_int_equal(stream_frame_read(BYTES("\0\0\0\x0c\x80\x1a\0\1\0\0\0\1\0\x0f\0\3"), &f), STREAM_PARSE_DONE);
+    assert_int_equal(f.offset.type, STREAM_OFFSET_NEXT);
+    /* A Create that counts no arguments, and has one of them twice. */
+    assert_int_equal(stream_frame_read(BYTES("\0\0\0\x1b\0\x0d\0\1\0\0\0\1\0\1s\0\0\0\0\0\1k\0\1x\0\1k\0\1y"), &f),
+                     STREAM_PARSE_DONE);
+    assert_int_equal(f.properties.count, 2);
+    assert_true(stream_pair_find(&f.properties, "k", &value) && slice_is(value, "y"));
 }
 
 int main(void)
@@ -122,6 +142,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_rabbitmq_and_its_clients_say_is_read_and_put_alike),
         cmocka_unit_test(lists_are_walked),
+        cmocka_unit_test(frames_are_accepted_as_rabbitmq_accepts_them),
         cmocka_unit_test(frames_are_cut_and_measured),
         cmocka_unit_test(what_nobody_says_is_unknown_and_keeps_its_correlation),
     };

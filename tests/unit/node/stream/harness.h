@@ -188,7 +188,7 @@ static inline void fake_serve(struct harness *h, uint32_t id)
     struct blob *blob = blob_copy(b.data, b.size);
     reader->line = log->line_count;
     reader->wants = false;
-    session_piece(h->session, 1, id, (struct part){blob, 0, (uint32_t)b.size}, log->next);
+    session_piece(h->session, 1, id, (struct part){blob, 0, (uint32_t)b.size}, log->lines[log->line_count - 1].first);
     blob_unref(blob);
     buf_close(&b);
 }

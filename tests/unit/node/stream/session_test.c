@@ -25,6 +25,9 @@ static void who_may_not_come_in_is_told_and_sent_away(void **state)
     harness_init(&h);
     ask(&h, (struct stream_frame){.key = STREAM_SASL_AUTHENTICATE, .text = slice_str("NOPE")});
     expect(&h, STREAM_SASL_AUTHENTICATE, STREAM_MECHANISM_NOT_SUPPORTED);
+    assert_int_equal(session_state(h.session), SESSION_CLOSING);
+    harness_close(&h);
+    harness_init(&h);
     ask(&h, (struct stream_frame){
                 .key = STREAM_SASL_AUTHENTICATE, .text = slice_str("PLAIN"), .bytes = BYTES("\0guest\0wrong")});
     expect(&h, STREAM_SASL_AUTHENTICATE, STREAM_AUTHENTICATION_FAILURE);
@@ -54,6 +57,10 @@ static void what_comes_too_early_or_is_unknown_closes(void **state)
     struct harness h = {0};
     harness_init(&h);
     ask(&h, (struct stream_frame){.key = STREAM_CREATE, .stream = slice_str("s")});
+    expect_dropped(&h);
+    harness_close(&h);
+    open_with_stream(&h);
+    ask(&h, (struct stream_frame){.key = STREAM_METADATA_UPDATE});
     struct stream_frame f = hears(&h);
     assert_true(f.key == STREAM_CLOSE && !f.answer && f.code == STREAM_UNKNOWN_FRAME);
     say(&h,
@@ -62,6 +69,11 @@ static void what_comes_too_early_or_is_unknown_closes(void **state)
     harness_close(&h);
     harness_init(&h);
     buf_put(&h.input, "\0\0\x20\1", 4);
+    harness_flush(&h);
+    expect_dropped(&h);
+    harness_close(&h);
+    open_with_stream(&h);
+    buf_put(&h.input, "\0\x10\0\1", 4);
     harness_flush(&h);
     assert_int_equal(hears(&h).code, STREAM_FRAME_TOO_LARGE);
     harness_close(&h);
@@ -160,8 +172,9 @@ static void readers_get_chunks_for_their_credit(void **state)
     publish(&h, 1, 3, "cd");
     expect_confirm(&h, 1, 1, 2);
     expect_confirm(&h, 1, 3, 2);
-    subscribe(&h, 7, (struct stream_offset){STREAM_OFFSET_FIRST, 0}, 1, STREAM_OK);
-    expect_chunk(&h, 7, 0, "abcd"); /* neighbours in one */
+    subscribe(&h, 7, (struct stream_offset){STREAM_OFFSET_FIRST, 0}, 2, STREAM_OK);
+    expect_chunk(&h, 7, 0, "ab");
+    expect_chunk(&h, 7, 2, "cd");
     subscribe(&h, 7, (struct stream_offset){STREAM_OFFSET_FIRST, 0}, 1, STREAM_SUBSCRIPTION_EXISTS);
     publish(&h, 1, 5, "e");
     expect_confirm(&h, 1, 5, 1);
@@ -218,7 +231,8 @@ static void a_reader_begins_at_its_very_message(void **state)
     publish(&h, 1, 5, "ef");
     hears(&h), hears(&h);
     subscribe(&h, 1, (struct stream_offset){STREAM_OFFSET_AT, 2}, 5, STREAM_OK);
-    expect_chunk(&h, 1, 2, "cdef");
+    expect_chunk(&h, 1, 2, "cd");
+    expect_chunk(&h, 1, 4, "ef");
     subscribe(&h, 2, (struct stream_offset){STREAM_OFFSET_TIME, 1500}, 5, STREAM_OK);
     expect_chunk(&h, 2, 4, "ef");
     subscribe(&h, 3, (struct stream_offset){STREAM_OFFSET_NEXT, 0}, 5, STREAM_OK);
@@ -354,8 +368,6 @@ static void who_used_a_deleted_stream_hears_of_it_once(void **state)
     subscribe(&h, 1, (struct stream_offset){STREAM_OFFSET_NEXT, 0}, 1, STREAM_OK);
     ask(&h, (struct stream_frame){.key = STREAM_DELETE, .stream = slice_str("s")});
     expect(&h, STREAM_DELETE, STREAM_OK);
-    h.now_ms += 1000;
-    session_tick(h.session, h.now_ms);
     struct stream_frame f = hears(&h);
     assert_true(f.key == STREAM_METADATA_UPDATE && f.code == STREAM_NOT_AVAILABLE && slice_is(f.stream, "s"));
     expect_nothing(&h);
@@ -511,34 +523,110 @@ static void an_http_server_may_know_the_users(void **state)
     harness_close(&h);
 }
 
-static void a_client_hears_why_it_is_closed(void **state)
+/* Clients reconnect only after a lost socket. */
+static void the_broker_ends_a_connection_without_a_close_frame(void **state)
 {
     (void)state;
     struct harness h = {0};
     open_with_stream(&h);
+    declare(&h, 1, "", STREAM_OK);
+    h.silent = true;
+    publish(&h, 1, 1, "a");
+    session_confirm(h.session, 1, 1, true);
     session_close(h.session, 320, "the node stops", h.now_ms);
-    struct stream_frame f = hears(&h);
-    assert_int_equal(f.key, STREAM_CLOSE);
-    assert_int_equal(f.code, STREAM_OK);
-    assert_true(slice_is(f.text, "the node stops"));
-    assert_int_equal(session_state(h.session), SESSION_CLOSING);
-    say(&h, (struct stream_frame){.key = STREAM_CLOSE, .answer = true, .correlation = f.correlation, .code = STREAM_OK});
-    assert_int_equal(session_state(h.session), SESSION_CLOSED);
+    expect_confirm(&h, 1, 1, 1);
+    expect_dropped(&h);
     harness_close(&h);
 }
 
-/* It would break the program. */
-static void the_javascript_client_hears_no_close(void **state)
+static void the_client_chooses_the_heartbeat_interval(void **state)
+{
+    (void)state;
+    for (uint32_t seconds = 0; seconds <= 300; seconds += 300) {
+        struct harness h = {0};
+        harness_init(&h);
+        log_in(&h);
+        say(&h, (struct stream_frame){.key = STREAM_TUNE, .heartbeat_s = seconds});
+        ask(&h, (struct stream_frame){.key = STREAM_OPEN, .text = slice_str("/")});
+        session_tick(h.session, h.now_ms + 301000);
+        assert_int_equal(session_state(h.session), SESSION_OPEN);
+        harness_close(&h);
+    }
+}
+
+static void create_with_age(struct harness *h, const char *age, uint16_t code)
+{
+    struct buf pairs = {0};
+    stream_item_put(&pairs, STREAM_PAIRS, &(struct stream_item){.text = slice_str("max-age"), .value = slice_str(age)});
+    ask(h, (struct stream_frame){.key = STREAM_CREATE, .stream = slice_str("t"), .properties = {1, buf_slice(&pairs)}});
+    expect(h, STREAM_CREATE, code);
+    buf_close(&pairs);
+}
+
+static void an_age_in_another_unit_is_the_same_age(void **state)
 {
     (void)state;
     struct harness h = {0};
     open_with_stream(&h);
-    ask(&h, (struct stream_frame){.key = STREAM_PEER_PROPERTIES,
-                                  .properties = {1, BYTES("\0\10platform\0\12javascript")}});
-    expect(&h, STREAM_PEER_PROPERTIES, STREAM_OK);
-    session_close(h.session, 320, "the node stops", h.now_ms);
+    create_with_age(&h, "7D", STREAM_OK);
+    create_with_age(&h, "604800s", STREAM_EXISTS);
+    create_with_age(&h, "168h", STREAM_EXISTS);
+    create_with_age(&h, "604801s", STREAM_PRECONDITION_FAILED);
+    create(&h, "t", STREAM_PRECONDITION_FAILED);
+    harness_close(&h);
+}
+
+static void apply(struct harness *h, struct topology_command command)
+{
+    struct topology_result result;
+    command.vhost = slice_str("/");
+    topology_apply(h->topology, ++h->topology_index, &command, &result);
+    assert_int_equal(result.reply_code, 0);
+}
+
+static void a_publisher_learns_of_a_deletion_at_once(void **state)
+{
+    (void)state;
+    struct harness h = {0};
+    open_with_stream(&h);
+    declare(&h, 1, "", STREAM_OK);
+    assert_true(session_watches_deletions(h.session));
+    session_queues_deleted(h.session);
     expect_nothing(&h);
-    assert_int_equal(session_state(h.session), SESSION_CLOSED);
+    apply(&h, (struct topology_command){.type = TOPOLOGY_QUEUE_DELETE, .name = slice_str("s")});
+    session_queues_deleted(h.session);
+    assert_int_equal(hears(&h).key, STREAM_METADATA_UPDATE);
+    harness_close(&h);
+}
+
+static void partitions_are_distinct_streams(void **state)
+{
+    (void)state;
+    struct harness h = {0};
+    struct stream_frame f = {
+        .key = STREAM_CREATE_SUPER_STREAM, .stream = slice_str("all"), .more = {2, BYTES("\0\1x\0\1y")}};
+    const struct slice refused[] = {BYTES("\0\1p\0\1p"), BYTES("\0\1p\0\5amq.q"), BYTES("\0\1p\0\0")};
+    harness_init(&h);
+    open_connection(&h);
+    for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
+        f.list = (struct stream_list){2, refused[i]};
+        ask(&h, f);
+        expect(&h, STREAM_CREATE_SUPER_STREAM, STREAM_PRECONDITION_FAILED);
+    }
+    assert_int_equal(topology_queue_count(h.topology), 0);
+    f.list.items = BYTES("\0\1p\0\1q");
+    ask(&h, f);
+    expect(&h, STREAM_CREATE_SUPER_STREAM, STREAM_OK);
+    apply(&h, (struct topology_command){.type = TOPOLOGY_QUEUE_DECLARE, .name = slice_str("audit"), .durable = true});
+    apply(&h, (struct topology_command){.type = TOPOLOGY_BIND,
+                                        .source = slice_str("all"),
+                                        .name = slice_str("audit"),
+                                        .routing_key = slice_str("x")});
+    ask(&h, (struct stream_frame){.key = STREAM_PARTITIONS, .stream = slice_str("all")});
+    names_of(&h, "p", "q");
+    ask(&h, (struct stream_frame){.key = STREAM_DELETE_SUPER_STREAM, .stream = slice_str("all")});
+    expect(&h, STREAM_DELETE_SUPER_STREAM, STREAM_OK);
+    assert_non_null(topology_queue(h.topology, slice_str("/"), slice_str("audit")));
     harness_close(&h);
 }
 
@@ -590,8 +678,11 @@ int main(void)
         cmocka_unit_test(frames_larger_than_a_socket_keeps_come_in_pieces),
         cmocka_unit_test(silence_ends_a_connection),
         cmocka_unit_test(an_http_server_may_know_the_users),
-        cmocka_unit_test(a_client_hears_why_it_is_closed),
-        cmocka_unit_test(the_javascript_client_hears_no_close),
+        cmocka_unit_test(the_broker_ends_a_connection_without_a_close_frame),
+        cmocka_unit_test(the_client_chooses_the_heartbeat_interval),
+        cmocka_unit_test(an_age_in_another_unit_is_the_same_age),
+        cmocka_unit_test(a_publisher_learns_of_a_deletion_at_once),
+        cmocka_unit_test(partitions_are_distinct_streams),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -27,6 +27,13 @@ static inline void expect_nothing(struct harness *h)
     assert_int_equal(hears(h).key, 0);
 }
 
+/* The connection has ended without a Close frame. */
+static inline void expect_dropped(struct harness *h)
+{
+    expect_nothing(h);
+    assert_int_equal(session_state(h->session), SESSION_CLOSED);
+}
+
 static inline void log_in(struct harness *h)
 {
     ask(h, (struct stream_frame){.key = STREAM_PEER_PROPERTIES});

@@ -62,7 +62,9 @@ static void only_the_active_one_reads(void **state)
     expect_confirm(&h, 1, 3, 1);
     expect_nothing(&h);
     turn(&h, 5, true, (struct stream_offset){STREAM_OFFSET_AT, 1});
-    expect_chunk(&h, 5, 1, "bc");
+    expect_chunk(&h, 5, 1, "b");
+    say(&h, (struct stream_frame){.key = STREAM_CREDIT, .id = 5, .credit = 1});
+    expect_chunk(&h, 5, 2, "c");
     harness_close(&h);
 }
 
@@ -162,9 +164,7 @@ static void who_does_not_answer_is_sent_away(void **state)
     h.now_ms += 1000;
     assert_true(session_deadline_ms(h.session) <= h.now_ms);
     session_tick(h.session, h.now_ms);
-    struct stream_frame f = hears(&h);
-    assert_int_equal(f.key, STREAM_CLOSE);
-    assert_int_equal(f.code, STREAM_INTERNAL_ERROR);
+    expect_dropped(&h);
     harness_close(&h);
 }
 
