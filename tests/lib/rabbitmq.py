@@ -31,14 +31,22 @@ def is_installed():
     return bool(shutil.which("epmd")) and (TOOLS / "rabbitmq-server").exists()
 
 
+def newer_prefix():
+    """The directory of the RabbitMQ that ha/setup installs from conda-forge, or None."""
+    prefix = ROOT / "build" / "rabbitmq"
+    return prefix if (prefix / "lib/rabbitmq/sbin/rabbitmq-server").exists() else None
+
+
 class Node(RabbitNode):
     """A cluster of one."""
 
-    def __init__(self, directory, plugins=PLUGINS):
+    def __init__(self, directory, plugins=PLUGINS, prefix=None):
         self.plugins = plugins
         self.dir, self.base_port, self.nodes = pathlib.Path(directory), free_base_port(), []
         self.epmd_port = self.base_port + 9
-        super().__init__(self, 1)
+        super().__init__(self, 1, prefix)
+        self.stream_port = self.base_port + 2
+        self.epmd_program = str(prefix / "bin" / "epmd") if prefix else "epmd"
         self.http_port = self.base_port + HTTP_OFFSET + 1
         self.url = f"http://127.0.0.1:{self.http_port}"
         self.epmd = Process("epmd", self.dir / "epmd.pid", self.dir / "epmd.log")
@@ -47,7 +55,8 @@ class Node(RabbitNode):
         self.dir.mkdir(parents=True, exist_ok=True)
         (self.dir / "rabbitmq.conf").write_text(
             f"loopback_users = none\nlisteners.tcp.default = 127.0.0.1:{self.port}\nlog.file.level = warning\n"
-            f"management.tcp.ip = 127.0.0.1\nmanagement.tcp.port = {self.http_port}\n")
+            f"management.tcp.ip = 127.0.0.1\nmanagement.tcp.port = {self.http_port}\n" +
+            (f"stream.listeners.tcp.1 = 127.0.0.1:{self.stream_port}\n" if "rabbitmq_stream" in self.plugins else ""))
         (self.dir / "enabled_plugins").write_text(f"[{','.join(self.plugins)}].\n")
         cookie = self.dir / ".erlang.cookie"
         cookie.touch(mode=0o600)
@@ -56,7 +65,7 @@ class Node(RabbitNode):
 
     def start(self):
         self.write_config()
-        self.epmd.start(["epmd", "-port", str(self.epmd_port), "-address", "127.0.0.1"])
+        self.epmd.start([self.epmd_program, "-port", str(self.epmd_port), "-address", "127.0.0.1"])
         super().start()
         limit = time.monotonic() + START_TIMEOUT
         while not self.accepts():   # its tool would take the processor from it
@@ -78,9 +87,9 @@ class Node(RabbitNode):
 
 
 @contextlib.contextmanager
-def running_node(plugins=PLUGINS):
+def running_node(plugins=PLUGINS, prefix=None):
     directory = pathlib.Path(tempfile.mkdtemp(prefix="rabbitmq-test-"))
-    node = Node(directory, plugins)
+    node = Node(directory, plugins, prefix)
     try:
         node.start()
         yield node
