@@ -221,9 +221,10 @@ static bool is_local(const json_t *uris)
     return local;
 }
 
-static void refuse_if_foreign(void *arg, const char *name, const json_t *value)
+static void refuse_if_foreign(void *arg, const char *name, const json_t *value, const json_t *overrides)
 {
     struct upstream_search *search = arg;
+    (void)overrides;
     if (slice_is(link_owner(value), search->user) || !is_local(json_object_get(value, "uri"))) return;
     snprintf(search->why->text, sizeof search->why->text,
              "Validation failed\n\nupstream \"%s\" has a local address and does not belong to user \"%s\"\n", name,

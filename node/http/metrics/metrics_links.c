@@ -61,6 +61,10 @@ static void expose_each(struct exposition *e, json_t *links, const char *metric,
                                                             : "exchange"));
         buf_put_u8(&labels, ',');
         label_put(&labels, "upstream", upstream);
+        if (json_text(link, "set_entry").size) { /* A set can have several links to one upstream. */
+            buf_put_u8(&labels, ',');
+            label_put(&labels, "set_entry", json_text(link, "set_entry"));
+        }
         buf_put_u8(&labels, '}');
         expose_value(e, metric, buf_slice(&labels),
                      member ? json_number_value(json_object_get(link, member)) : is_running(link));

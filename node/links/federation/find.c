@@ -38,11 +38,30 @@ static bool any_federation(const struct topology *t)
     return found;
 }
 
-static void on_upstream(void *arg, const char *upstream, const json_t *value)
+static void put_entry(struct buf *entry, const json_t *overrides, bool is_queue)
+{
+    const json_t *uris = json_object_get(overrides, "uri");
+    buf_put_slice(entry, json_text(overrides, is_queue ? "queue" : "exchange"));
+    for (size_t i = 0; i < (json_is_array(uris) ? json_array_size(uris) : json_is_string(uris)); i++) {
+        const char *text = json_string_value(json_is_array(uris) ? json_array_get(uris, i) : uris);
+        struct client_uri uri;
+        struct err err;
+        if (!text || client_uri_parse(slice_str(text), &uri, &err)) continue;
+        if (entry->size) buf_put_u8(entry, ' ');
+        client_uri_public(entry, &uri);
+        client_uri_close(&uri);
+    }
+    buf_put_u8(entry, 0);
+}
+
+static void on_upstream(void *arg, const char *upstream, const json_t *value, const json_t *overrides)
 {
     struct finder *f = arg;
     struct federation_link link = {.upstream = upstream, .is_queue = f->queue != NULL};
+    struct buf entry = {0};
     char *text;
+    put_entry(&entry, overrides, link.is_queue);
+    link.entry = (const char *)entry.data;
     if (f->queue) {
         link.vhost = f->queue->vhost;
         link.name = f->queue->name;
@@ -56,6 +75,7 @@ static void on_upstream(void *arg, const char *upstream, const json_t *value)
     link.text = text;
     f->found(f->arg, &link);
     free(text);
+    buf_close(&entry);
 }
 
 static void find_exchanges(struct finder *f)

@@ -10,6 +10,9 @@ struct federation_link {
     bool is_queue;
     struct slice vhost, name;
     const char *upstream;
+    /* A set can name one upstream several times. This tells its links apart, by the exchange or queue and the addresses
+     * that the set's entry overrides; "" if it overrides none of these. It has no passwords. */
+    const char *entry;
     const char *text; /* federated_read() */
     uint32_t group;   /* of the queue */
 };

@@ -136,17 +136,17 @@ int upstream_set_check(const char *name, const json_t *value, struct err *err)
 struct search {
     const struct topology *topology;
     struct slice vhost;
-    void (*found)(void *arg, const char *name, const json_t *value);
+    upstream_found_cb found;
     void *arg;
 };
 
-static void report(const struct search *s, struct slice name, const json_t *value)
+static void report(const struct search *s, struct slice name, const json_t *value, const json_t *overrides)
 {
     struct upstream u;
     char *text = mem_strndup((const char *)name.data, name.size);
     if (!upstream_read(&u, text, value, NULL)) {
         upstream_close(&u);
-        s->found(s->arg, text, value);
+        s->found(s->arg, text, value, overrides);
     }
     mem_free(text);
 }
@@ -200,7 +200,7 @@ static void find_one(const struct search *s, struct slice name, const json_t *ov
     bool conflict = overrides && owners_conflict(s->topology, value, overrides);
     if (overrides) override(s->topology, value, overrides);
     if (conflict) json_object_set_new(value, LINK_OWNER_KEY, json_string(conflicting_owners));
-    report(s, name, value);
+    report(s, name, value, overrides);
     json_decref(value);
 }
 
@@ -227,8 +227,8 @@ static void find_set(const struct search *s, struct slice name)
     json_decref(set);
 }
 
-void upstream_find(const struct topology *t, struct slice vhost, const json_t *definition,
-                   void (*found)(void *arg, const char *name, const json_t *value), void *arg)
+void upstream_find(const struct topology *t, struct slice vhost, const json_t *definition, upstream_found_cb found,
+                   void *arg)
 {
     struct search s = {t, vhost, found, arg};
     struct slice name = json_text(definition, "federation-upstream");

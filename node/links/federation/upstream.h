@@ -32,9 +32,12 @@ bool upstream_cleans_up(const struct upstream *u);
 /* Checks a federation-upstream-set: a list of maps, each with the name of an upstream and overrides. */
 int upstream_set_check(const char *name, const json_t *value, struct err *err);
 
+/* `overrides` is the entry of a set that names the upstream, or NULL. */
+typedef void (*upstream_found_cb)(void *arg, const char *name, const json_t *value, const json_t *overrides);
+
 /* Calls `found` for each upstream that a policy's definition names in this vhost: by federation-upstream, -set (also
  * `all`) or -pattern. What is named and missing, or unsound, is passed over. `value` is borrowed. */
-void upstream_find(const struct topology *t, struct slice vhost, const json_t *definition,
-                   void (*found)(void *arg, const char *name, const json_t *value), void *arg);
+void upstream_find(const struct topology *t, struct slice vhost, const json_t *definition, upstream_found_cb found,
+                   void *arg);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "node/links/federation/federated.h"
 #include "node/links/federation/find.h"
 #include "node/links/shovel/definition.h"
 #include "router/registry.h"
@@ -81,8 +82,9 @@ bool plan_is_shovel(const struct plan_item *item)
 
 static void add_federation_link(void *arg, const struct federation_link *link)
 {
-    plan_add(arg, link->is_queue ? PLAN_QUEUE_LINK : PLAN_EXCHANGE_LINK, link->vhost, link->name,
-             slice_str(link->upstream), slice_str(link->text), link->group);
+    struct plan_item *item = plan_add(arg, link->is_queue ? PLAN_QUEUE_LINK : PLAN_EXCHANGE_LINK, link->vhost,
+                                      link->name, slice_str(link->upstream), slice_str(link->text), link->group);
+    plan_set_entry(item, link->entry);
 }
 
 void plan_read_topology(struct plan *p, const struct topology *t, const char *cluster_name)
@@ -98,6 +100,23 @@ bool plan_same(const struct plan_item *a, const struct plan_item *b)
 {
     return a->kind == b->kind && !strcmp(a->name, b->name) && !strcmp(a->vhost, b->vhost) &&
            !strcmp(a->upstream, b->upstream) && !strcmp(a->entry, b->entry);
+}
+
+bool plan_needs_upstream_queue(const struct plan *p, const struct plan_item *link)
+{
+    struct federated old, planned;
+    struct err err;
+    if (link->kind != PLAN_EXCHANGE_LINK || federated_read(&old, link->text, &err)) return false;
+    bool needed = false;
+    for (size_t i = 0; i < p->count && !needed; i++) {
+        const struct plan_item *item = &p->items[i];
+        if (item->kind != link->kind || strcmp(item->name, link->name) != 0) continue;
+        if (federated_read(&planned, item->text, &err)) continue;
+        needed = federated_may_share_queue(&old, &planned);
+        federated_close(&planned);
+    }
+    federated_close(&old);
+    return needed;
 }
 
 uint64_t plan_item_hash(const struct plan_item *item)

@@ -42,6 +42,9 @@ bool plan_is_shovel(const struct plan_item *item);
 void plan_read_topology(struct plan *p, const struct topology *t, const char *cluster_name);
 /* The same kind and names; the text may differ. */
 bool plan_same(const struct plan_item *a, const struct plan_item *b);
+/* Says whether a link of the plan may use the upstream queue of `link`, which has ended. That is so when an upstream or
+ * the entry of a set was only renamed or rewritten. */
+bool plan_needs_upstream_queue(const struct plan *p, const struct plan_item *link);
 /* A hash of what plan_same() compares: the same on every node and after every restart. It is a part of the
  * names of queues at other brokers, and must never change. */
 uint64_t plan_item_hash(const struct plan_item *item);

@@ -88,7 +88,7 @@ static void start_worker(struct runner *r, const struct plan_item *item)
 
 static uint64_t item_key(const struct plan_item *item)
 {
-    const char *const texts[] = {item->vhost, item->name, item->upstream, item->text};
+    const char *const texts[] = {item->vhost, item->name, item->upstream, item->entry, item->text};
     uint64_t key = item->kind;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) key = hash_bytes(texts[i], strlen(texts[i]), key);
     return key;
@@ -167,7 +167,7 @@ static void stop_others(struct runner *r, uint64_t nodes)
             continue;
         }
         on_note(r, w, false, "stopped", NULL);
-        worker_close(w, nodes && !find_item(r, w, false));
+        worker_close(w, nodes && !find_item(r, w, false) && !plan_needs_upstream_queue(&r->dynamic, worker_item(w)));
     }
     r->worker_count = kept;
 }

@@ -369,6 +369,7 @@ static void put_id(const struct plan_item *item, char id[static WORKER_ID_SIZE])
 {
     struct buf key = {0};
     buf_printf(&key, "%u|%s|%s|%s", item->kind, item->vhost, item->name, item->upstream);
+    if (*item->entry) buf_printf(&key, "|%s", item->entry);
     snprintf(id, WORKER_ID_SIZE, "%08x", (unsigned)hash_slice(buf_slice(&key)));
     buf_close(&key);
 }
@@ -391,6 +392,7 @@ static void federation_status(json_t *o, const struct worker *w)
     set_text(o, "vhost", item->vhost);
     set_text(o, "upstream", item->upstream);
     set_text(o, "id", id);
+    if (*item->entry) set_text(o, "set_entry", item->entry);
     set_text(o, "status", running ? "running" : l->reason[0] ? "error" : "starting");
     if (!running && l->reason[0]) set_text(o, "error", l->reason);
     set_uri(o, "uri", bridge_uri(l, BRIDGE_SOURCE));
