@@ -121,12 +121,12 @@ static void closed(struct bridge *b, enum bridge_side side, const struct client_
 static void running(struct bridge *b)
 {
     struct exchange_link *l = of(b);
-    struct amqp_method m = amqp_method_of(AMQP_BASIC_CONSUME);
-    m.basic_consume.queue = buf_slice(&l->queue);
-    m.basic_consume.no_ack = b->ack_mode == RELAY_NO_ACK;
+    const struct upstream *u = &l->federated.upstream;
     buf_clear(&l->uri);
     client_uri_public(&l->uri, bridge_uri(b, BRIDGE_SOURCE));
-    client_send(b->ends[BRIDGE_SOURCE].client, BRIDGE_CHANNEL, &m, TOKEN_NONE);
+    bridge_consume(b, &(struct bridge_consumer){.queue = buf_slice(&l->queue),
+                                                .prefetch = (uint16_t)u->prefetch,
+                                                .adaptive = !u->prefetch_given});
     exchange_link_mirror(l); /* what changed while it was set up */
     b->wake_ms = b->now_ms + EXCHANGE_LINK_PROBE_MS;
 }

@@ -16,7 +16,7 @@
 
 struct exchange_link;
 
-/* How often the upstream is asked whether its internal exchange is there, and how much waits in its queue. */
+/* How often the upstream is asked for its queue's length, and the link's bindings there are restored. */
 enum { EXCHANGE_LINK_PROBE_MS = 5000 };
 
 /* `federated` moves into the link. */

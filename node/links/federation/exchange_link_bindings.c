@@ -60,7 +60,7 @@ static bool send_binding(struct exchange_link *l, struct mirrored *m, bool bind)
                                                            .routing_key = key,
                                                            .no_wait = f->upstream.bind_nowait,
                                                            .arguments = buf_slice(&arguments)};
-        if (bind) m->channel = bind_channel(l);
+        if (bind && !m->bound) m->channel = bind_channel(l);
         exchange_link_send(l, m->channel, &method, TOKEN_NONE);
     }
     buf_close(&down);
@@ -89,6 +89,18 @@ void exchange_link_mirror(struct exchange_link *l)
     mem_free(gone);
 }
 
+void exchange_link_rebind(struct exchange_link *l, size_t count)
+{
+    for (size_t i = 0; i < count && i < l->bindings.count; i++) {
+        struct mirrored *m = map_str_next(&l->bindings, &l->rebind_cursor, NULL);
+        if (!m) {
+            l->rebind_cursor = 0;
+            m = map_str_next(&l->bindings, &l->rebind_cursor, NULL);
+        }
+        if (m->wanted && m->bound) send_binding(l, m, true);
+    }
+}
+
 /* A request behind the bindings of each channel: when all are answered, all bindings are there. */
 void exchange_link_setup_bindings(struct exchange_link *l)
 {
@@ -96,6 +108,7 @@ void exchange_link_setup_bindings(struct exchange_link *l)
     struct mirrored *b;
     size_t at = 0;
     l->step = STEP_BIND;
+    exchange_link_declare_watch(l);
     while ((b = map_str_next(&l->bindings, &at, NULL))) b->bound = false;
     exchange_link_mirror(l);
     l->barriers = 1u + l->bind_channels;

@@ -25,7 +25,8 @@ enum {
     BIND_CHANNELS = 256,     /* while all of them are made; as many as there are bindings */
     BIND_CHANNELS_KEPT = 16, /* for those that come and go later */
 };
-enum { SUFFIX_CLAIM = 'C' }; /* the internal exchanges have A and B */
+enum { SUFFIX_CLAIM = 'C', SUFFIX_WATCH = 'W' }; /* The internal exchanges have A and B. */
+enum exchange_link_watch { WATCH_NONE, WATCH_DECLARED, WATCH_REFUSED }; /* exchange_link_probe.c */
 enum exchange_link_token {
     TOKEN_NONE,
     TOKEN_CONFIRM,
@@ -66,6 +67,9 @@ struct exchange_link {
     bool again;  /* both suffixes were there: swap once more to be rid of stale bindings */
     char suffix; /* of the internal exchange in use */
     bool bindings_told;
+    uint8_t watch;        /* enum exchange_link_watch */
+    unsigned probes;      /* that are unanswered */
+    size_t rebind_cursor; /* in `bindings` */
     struct map_str bindings; /* struct mirrored by its text */
     struct buf queue, internal, properties, uri;
 };
@@ -90,7 +94,14 @@ uint16_t exchange_link_spare_channel(struct exchange_link *l, unsigned which); /
 void exchange_link_look_for_exchange(struct exchange_link *l, unsigned which, struct slice name);
 void exchange_link_look_for_queue(struct exchange_link *l, unsigned which, struct slice name);
 void exchange_link_setup_event(struct bridge *b, enum bridge_side side, const struct client_event *e);
+void exchange_link_bind_queue(struct exchange_link *l, enum exchange_link_token token); /* to the internal exchange */
+
+/* exchange_link_probe.c */
 void exchange_link_probe(struct exchange_link *l);
+void exchange_link_declare_watch(struct exchange_link *l); /* if it is needed and missing */
+void exchange_link_delete_watch(struct exchange_link *l);
+/* Takes the refusal of a request for the watch. Returns false if it is a failure of the link. */
+bool exchange_link_watch_refused(struct exchange_link *l, uint16_t reply_code);
 
 /* exchange_link_bindings.c */
 void exchange_link_count_bind_channels(
@@ -98,6 +109,7 @@ void exchange_link_count_bind_channels(
 void exchange_link_close_bind_channels(struct exchange_link *l);
 void exchange_link_setup_bindings(struct exchange_link *l);
 void exchange_link_mirror(struct exchange_link *l); /* binds and unbinds what changed */
+void exchange_link_rebind(struct exchange_link *l, size_t count); /* repeats the next `count` bindings in turn */
 
 static inline struct client *exchange_link_upstream(const struct exchange_link *l)
 {

@@ -54,6 +54,8 @@ void exchange_link_setup_begin(struct exchange_link *l)
         return;
     }
     l->again = false;
+    l->watch = WATCH_NONE;
+    l->probes = 0;
     client_channel_open(exchange_link_upstream(l), CHANNEL_COMMANDS, TOKEN_NONE);
     exchange_link_count_bind_channels(l);
     exchange_link_naming_begin(l);
@@ -106,10 +108,6 @@ static void declare_queue(struct exchange_link *l)
     m.queue_declare.arguments = buf_slice(&arguments);
     exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
     buf_close(&arguments);
-    if (l->bridge.ack_mode == RELAY_NO_ACK) return;
-    m = amqp_method_of(AMQP_BASIC_QOS);
-    m.basic_qos.prefetch_count = (uint16_t)u->prefetch;
-    exchange_link_send(l, BRIDGE_CHANNEL, &m, TOKEN_NONE);
 }
 
 static void declare_internal(struct exchange_link *l)
@@ -132,12 +130,17 @@ static void declare_internal(struct exchange_link *l)
                                        .auto_delete = true,
                                        .internal = true,
                                        .arguments = buf_slice(&arguments)};
-    exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_INTERNAL);
+    if (!l->again) exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_INTERNAL); /* Else it exists. */
     buf_close(&arguments);
-    m = amqp_method_of(AMQP_QUEUE_BIND);
+    exchange_link_bind_queue(l, TOKEN_DECLARED);
+}
+
+void exchange_link_bind_queue(struct exchange_link *l, enum exchange_link_token token)
+{
+    struct amqp_method m = amqp_method_of(AMQP_QUEUE_BIND);
     m.queue_bind.queue = buf_slice(&l->queue);
     m.queue_bind.exchange = buf_slice(&l->internal);
-    exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_DECLARED);
+    exchange_link_send(l, CHANNEL_COMMANDS, &m, token);
 }
 
 /* One is there: the other one is made anew. Both are there, when a start was cut off: nobody knows which has all
@@ -160,12 +163,15 @@ static void bind_claim(struct exchange_link *l)
     buf_close(&claim);
 }
 
+/* What exists is used as it is. Declaring it with other arguments, after the upstream's parameter has changed, would be
+ * refused for ever. */
 static void after_look(struct exchange_link *l)
 {
     l->step = STEP_DECLARE;
     choose_suffix(l);
     if (!l->there[0]) declare_exchange(l);
-    declare_queue(l);
+    if (!l->queue_exists) declare_queue(l);
+    l->queue_exists = true;
     if (l->claimed) bind_claim(l);
     declare_internal(l);
 }
@@ -195,20 +201,6 @@ static void after_bind(struct exchange_link *l)
     bridge_ready(&l->bridge, BRIDGE_SOURCE);
 }
 
-/* Its absence closes the channel, which ends the link; the next start makes everything anew. */
-void exchange_link_probe(struct exchange_link *l)
-{
-    struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DECLARE);
-    m.exchange_declare.exchange = buf_slice(&l->internal);
-    m.exchange_declare.type = slice_str("direct"); /* passive: not compared */
-    m.exchange_declare.passive = true;
-    exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
-    m = amqp_method_of(AMQP_QUEUE_DECLARE);
-    m.queue_declare.queue = buf_slice(&l->queue);
-    m.queue_declare.passive = true;
-    exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_PROBED);
-}
-
 void exchange_link_clean_up(struct exchange_link *l)
 {
     struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DELETE);
@@ -218,6 +210,7 @@ void exchange_link_clean_up(struct exchange_link *l)
     m = amqp_method_of(AMQP_QUEUE_DELETE);
     m.queue_delete.queue = buf_slice(&l->queue);
     exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
+    exchange_link_delete_watch(l);
 }
 
 /* --- events --- */
@@ -253,6 +246,7 @@ static void on_answer(struct exchange_link *l, enum bridge_side side, const stru
         after_bind(l);
         break;
     case TOKEN_PROBED:
+        l->probes--;
         bridge_looked(&l->bridge, e->method->queue_declare_ok.message_count);
         break;
     case TOKEN_NONE:
@@ -265,6 +259,7 @@ static void on_answer(struct exchange_link *l, enum bridge_side side, const stru
 static bool take_refusal(struct exchange_link *l, unsigned which, uint16_t reply_code)
 {
     if (l->step == STEP_CLAIM) return exchange_link_naming_claimed(l, reply_code);
+    if (l->step > STEP_LOOK) return exchange_link_watch_refused(l, reply_code);
     /* Some brokers want a permission for a passive declare. A name that is forbidden cannot have been used. */
     bool missing = reply_code == AMQP_NOT_FOUND || (l->step == STEP_NAME && reply_code == AMQP_ACCESS_REFUSED);
     if (!l->looks || !missing) return false;

@@ -61,6 +61,7 @@ int upstream_read(struct upstream *u, const char *name, const json_t *value, str
                            .ack_mode = ACK_ON_CONFIRM};
     int code = json_read(value, keys, name, u, err);
     if (!code) code = check(u, err);
+    u->prefetch_given = json_is_number(json_object_get(value, "prefetch-count"));
     if (code) upstream_close(u);
     else u->name = mem_strdup(name);
     return code;

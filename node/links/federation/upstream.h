@@ -19,6 +19,7 @@ struct upstream {
     uint8_t ack_mode;                   /* as upstream_ack_mode() reads it */
     uint8_t queue_type, cleanup_mode, channel_use_mode;
     bool trust_user_id, bind_nowait;
+    bool prefetch_given; /* Else `prefetch` is the default. */
 };
 
 /* `value`: of the parameter, with the overrides of a set's entry merged in. ERR_INVALID and RabbitMQ's sentence. */

@@ -20,14 +20,14 @@ static void turn(void *self, uint64_t now_ms)
     exchange_link_turn(self, now_ms);
 }
 
-static void open_scene(struct scene *s, const char *upstream)
+static void open_scene_of(struct scene *s, const char *upstream, const struct cluster_identity *cluster)
 {
     struct federated f;
     struct err err;
     struct exchange x = {
         .vhost = slice_str("/"), .name = slice_str("fed"), .type = slice_str("topic"), .durable = true};
     json_t *value = json_of(slice_str(upstream), &err);
-    char *text = federated_exchange_text(&x, &(struct cluster_identity){.name = "south"}, "up", value);
+    char *text = federated_exchange_text(&x, cluster, "up", value);
     if (federated_read(&f, text, &err)) fail_msg("%s", err.text);
     free(text);
     json_decref(value);
@@ -53,6 +53,11 @@ static void open_scene(struct scene *s, const char *upstream)
     s->bridge = s->two.bridge = exchange_link_bridge(s->link);
     s->two.turn = turn;
     s->two.turn_self = s->link;
+}
+
+static void open_scene(struct scene *s, const char *upstream)
+{
+    open_scene_of(s, upstream, &(struct cluster_identity){.name = "south"});
 }
 
 static void close_scene(struct scene *s)
@@ -286,9 +291,9 @@ static void many_bindings_cost_one_round_trip(void **state)
     assert_in_range(trips, 1, 12);
     /* Most of the channels that carried them are closed again: what goes now goes over the others. */
     TELL(&s, "key.1999");
-    upstream_has(&s, QUEUE " A --> " QUEUE "\nfed -key.1999-> " QUEUE " A\n");
+    upstream_has(&s, QUEUE " A --> " QUEUE "\n" QUEUE " W --> fed\nfed -key.1999-> " QUEUE " A\n");
     TELL(&s, "key.1999", "new");
-    upstream_has(&s, QUEUE " A --> " QUEUE "\nfed -key.1999-> " QUEUE " A\nfed -new-> " QUEUE " A\n");
+    upstream_has(&s, QUEUE " A --> " QUEUE "\n" QUEUE " W --> fed\nfed -key.1999-> " QUEUE " A\nfed -new-> " QUEUE " A\n");
     close_scene(&s);
 }
 
@@ -377,6 +382,121 @@ static void another_refusal_does_not_change_the_type(void **state)
     close_scene(&s);
 }
 
+static void at_upstream(struct scene *s, struct topology_command c)
+{
+    struct topology_result result;
+    c.vhost = slice_str("/");
+    harness_apply(&s->two.brokers[BRIDGE_SOURCE], &c, &result);
+    assert_int_equal(result.reply_code, 0);
+}
+
+static size_t routes_at_upstream(struct scene *s, const char *key)
+{
+    struct route route = {0};
+    route_message(s->two.brokers[BRIDGE_SOURCE].topology, slice_str("/"), slice_str("fed"), slice_str(key),
+                  (struct slice){NULL, 0}, &route);
+    size_t count = route.count;
+    route_close(&route);
+    return count;
+}
+
+#define QUIET "{\"uri\":\"amqp://guest:guest@north?heartbeat=0\"}"
+
+static void bindings_return_when_the_exchange_is_declared_again(void **state)
+{
+    (void)state;
+    for (unsigned count = 1; count <= 1000; count *= 10) {
+        struct scene s;
+        char key[16];
+        open_scene(&s, QUIET);
+        exchange_link_bindings_begin(s.link);
+        for (unsigned i = 0; i < count; i++) {
+            snprintf(key, sizeof key, "key.%u", i);
+            exchange_link_binding(s.link, slice_str(key), (struct slice){NULL, 0});
+        }
+        exchange_link_bindings_end(s.link);
+        two_pump(&s.two);
+        struct topology_command c = {
+            .type = TOPOLOGY_EXCHANGE_DELETE, .name = slice_str("fed"), .kind = slice_str("direct"), .durable = true};
+        at_upstream(&s, c);
+        c.type = TOPOLOGY_EXCHANGE_DECLARE;
+        at_upstream(&s, c);
+        assert_int_equal(routes_at_upstream(&s, "key.0"), 0);
+        two_wait(&s.two, EXCHANGE_LINK_PROBE_MS);
+        assert_string_equal(bridge_state_name(s.bridge), "running");
+        for (unsigned i = 0; i < count; i++) {
+            snprintf(key, sizeof key, "key.%u", i);
+            assert_int_equal(routes_at_upstream(&s, key), 1);
+        }
+        close_scene(&s);
+    }
+}
+
+static void a_queue_with_other_arguments_is_used_as_it_is(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene(&s, "{\"uri\":\"amqp://guest:guest@north\",\"message-ttl\":1000}");
+    at_upstream(&s, (struct topology_command){.type = TOPOLOGY_QUEUE_DECLARE, .name = slice_str(QUEUE), .durable = true});
+    TELL(&s, "a");
+    assert_string_equal(bridge_state_name(s.bridge), "running");
+    assert_int_equal(routes_at_upstream(&s, "a"), 1);
+    close_scene(&s);
+}
+
+/* Another cluster's link to the same upstream takes the place of the scene's. */
+static void link_from(struct scene *s, struct cluster_identity cluster, const char *expected_queue)
+{
+    struct federated f;
+    struct err err;
+    struct exchange x = {
+        .vhost = slice_str("/"), .name = slice_str("fed"), .type = slice_str("topic"), .durable = true};
+    json_t *value = json_of(slice_str(SIMPLE), &err);
+    char *text = federated_exchange_text(&x, &cluster, "up", value);
+    assert_int_equal(federated_read(&f, text, &err), 0);
+    free(text);
+    json_decref(value);
+    exchange_link_destroy(s->link);
+    s->two.turn_self = s->link = exchange_link_create(&f, &two_host, &s->two, s->two.now_ms);
+    s->bridge = s->two.bridge = exchange_link_bridge(s->link);
+    TELL(s, "a");
+    assert_string_equal(bridge_state_name(s->bridge), "running");
+    if (!slice_is(buf_slice(&s->link->queue), expected_queue))
+        fail_msg("the queue is %.*s, not %s", TEXT(buf_slice(&s->link->queue)), expected_queue);
+}
+#define LINK_FROM(s, expected_queue, ...) link_from(s, (struct cluster_identity){__VA_ARGS__}, expected_queue)
+
+static void clusters_of_one_name_get_a_queue_each(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene(&s, SIMPLE);
+    for (int start = 0; start < 2; start++) {
+        LINK_FROM(&s, QUEUE, .id = "aaa", .name = "south");
+        LINK_FROM(&s, QUEUE "-bbb", .id = "bbb", .name = "south");
+    }
+    LINK_FROM(&s, QUEUE, .id = "aaa", .name = "renamed", .link_name = "south");
+    assert_int_equal(routes_at_upstream(&s, "a"), 2);
+    exchange_link_clean_up(s.link);
+    two_pump(&s.two);
+    assert_null(topology_exchange(s.two.brokers[BRIDGE_SOURCE].topology, slice_str("/"), slice_str(QUEUE " C")));
+    LINK_FROM(&s, QUEUE "-bbb", .id = "bbb", .name = "south"); /* Its backlog is there. */
+    close_scene(&s);
+}
+
+static void only_one_upgraded_cluster_inherits_a_queue(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene(&s, SIMPLE);
+    LINK_FROM(&s, QUEUE, .name = "south"); /* below feature level 5 */
+    LINK_FROM(&s, QUEUE "-new", .id = "new", .name = "south");
+    LINK_FROM(&s, QUEUE, .id = "aaa", .name = "south", .had_upstreams = true);
+    LINK_FROM(&s, QUEUE "-bbb", .id = "bbb", .name = "south", .had_upstreams = true);
+    LINK_FROM(&s, QUEUE, .id = "aaa", .name = "south", .had_upstreams = true);
+    close_scene(&s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -391,6 +511,10 @@ int main(void)
         cmocka_unit_test(many_bindings_cost_one_round_trip),
         cmocka_unit_test(an_upstream_that_closes_the_connection_gets_a_fanout),
         cmocka_unit_test(an_upstream_that_closes_the_channel_gets_a_fanout),
+        cmocka_unit_test(bindings_return_when_the_exchange_is_declared_again),
+        cmocka_unit_test(a_queue_with_other_arguments_is_used_as_it_is),
+        cmocka_unit_test(clusters_of_one_name_get_a_queue_each),
+        cmocka_unit_test(only_one_upgraded_cluster_inherits_a_queue),
         cmocka_unit_test(another_refusal_does_not_change_the_type),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
