@@ -69,6 +69,17 @@ void broker_effects(struct broker *b, uint32_t group)
     host_applied(b->hosts[group]);
 }
 
+void broker_observe(struct broker *b, void (*observer)(struct broker *b, void *arg), void *arg)
+{
+    b->observer = observer;
+    b->observer_arg = arg;
+}
+
+void broker_call_observer(struct broker *b)
+{
+    if (b->observer) b->observer(b, b->observer_arg);
+}
+
 /* --- nodes --- */
 
 static void look_at_nodes(struct broker *b)

@@ -36,6 +36,10 @@ void broker_node_down(struct broker *b, uint8_t node, bool dead);
 
 /* --- the turn --- */
 void broker_turn(struct broker *b, uint64_t now_ms); /* posts chunks, offers waiting ones, deadlines */
+/* Has `observer` (NULL: nobody) called once in each turn, after the groups have applied what is committed. It may read
+ * their machines, and must not change anything. */
+void broker_observe(struct broker *b, void (*observer)(struct broker *b, void *arg), void *arg);
+void broker_call_observer(struct broker *b);
 bool broker_has_work(const struct broker *b);        /* chunks or mail that another broker_turn() would move */
 uint64_t broker_deadline_ms(const struct broker *b);
 void broker_set_idle(struct broker *b, bool idle); /* nothing has happened for a while: deadlines are looked at once a second */

@@ -141,6 +141,7 @@ void engine_turn(struct engine *e)
     each_second(e);
     step_ended(e);
     rounds(e, clock);
+    broker_call_observer(e->broker);
     replicas_found(e);
     if (e->leaving && stall_disk_responds(e)) replicas_turn(e);
     bulk_memory_turn(&e->bulk_memory, e->now_ms);

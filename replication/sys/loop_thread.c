@@ -1,4 +1,5 @@
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <uv.h>
 
@@ -22,6 +23,9 @@ struct loop_thread {
     pthread_cond_t done;
     struct call *calls; /* guarded by lock */
     bool closing;       /* guarded by lock */
+    void (*woken)(void *arg);
+    void *woken_arg;
+    atomic_bool wake_wanted;
 };
 
 static void run_calls(struct loop_thread *t)
@@ -43,7 +47,9 @@ static void run_calls(struct loop_thread *t)
 
 static void on_wake(uv_async_t *wake)
 {
-    run_calls(wake->data);
+    struct loop_thread *t = wake->data;
+    if (atomic_exchange(&t->wake_wanted, false)) t->woken(t->woken_arg);
+    run_calls(t);
 }
 
 struct loop_thread *loop_thread_open(void)
@@ -86,6 +92,18 @@ void loop_thread_call(struct loop_thread *t, void (*call)(void *arg), void *arg)
     uv_async_send(&t->wake);
     while (!c.done) pthread_cond_wait(&t->done, &t->lock);
     pthread_mutex_unlock(&t->lock);
+}
+
+void loop_thread_on_wake(struct loop_thread *t, void (*woken)(void *arg), void *arg)
+{
+    CHECK(!t->started);
+    t->woken = woken;
+    t->woken_arg = arg;
+}
+
+void loop_thread_wake_any(struct loop_thread *t)
+{
+    if (!atomic_exchange(&t->wake_wanted, true)) uv_async_send(&t->wake);
 }
 
 void loop_thread_close(struct loop_thread *t)

@@ -14,6 +14,11 @@ struct uv_loop_s *loop_thread_loop(struct loop_thread *t);
 void loop_thread_start(struct loop_thread *t, const char *name); /* name: at most 15 bytes */
 /* Runs `run` on the thread and waits for it. From any other thread. */
 void loop_thread_call(struct loop_thread *t, void (*run)(void *arg), void *arg);
+/* Sets what loop_thread_wake_any() runs. Call it before loop_thread_start(). */
+void loop_thread_on_wake(struct loop_thread *t, void (*woken)(void *arg), void *arg);
+/* Has the thread run that function soon, once for any number of calls. Does not wait. From any thread, until
+ * loop_thread_close() begins. */
+void loop_thread_wake_any(struct loop_thread *t);
 void loop_thread_close(struct loop_thread *t);
 
 #endif

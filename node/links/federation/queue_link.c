@@ -7,13 +7,16 @@
 #include "node/message/table.h"
 
 enum { UPSTREAM_PRIORITY = -1 };
+enum { CHANNEL_FIND = 2 /* A passive declare of a missing queue closes it. */ };
 
 struct queue_link {
     struct bridge bridge; /* first: the type's functions get it */
     struct federated federated;
     struct client_uri local;
     char *connection_name;
-    bool wanted, consuming;
+    struct demand demand;
+    bool consuming;
+    bool cancelling; /* Until basic.cancel-ok, the last consumer may still bring messages. */
     struct buf tag, properties, uri;
 };
 
@@ -80,38 +83,58 @@ bool queue_link_is_consuming(const struct queue_link *l)
 
 /* --- setting up --- */
 
+/* A queue that exists at the upstream is used as it is, whatever its arguments. */
 static void opened(struct bridge *b, enum bridge_side side)
 {
-    struct queue_link *l = of(b);
-    const struct federated *f = &l->federated;
+    struct client *client = b->ends[side].client;
     struct amqp_method m;
     if (side == BRIDGE_DEST) {
         m = amqp_method_of(AMQP_CONFIRM_SELECT);
         if (b->ack_mode != RELAY_ON_CONFIRM) bridge_ready(b, side);
-        else client_send(b->ends[side].client, BRIDGE_CHANNEL, &m, TOKEN_DECLARED);
+        else client_send(client, BRIDGE_CHANNEL, &m, TOKEN_DECLARED);
+        return;
+    }
+    if (client_channel_max(client) < CHANNEL_FIND) {
+        bridge_fail(b, "upstream: a link needs a channel_max of %d", CHANNEL_FIND);
         return;
     }
     m = amqp_method_of(AMQP_QUEUE_DECLARE);
+    m.queue_declare.queue = federated_upstream_name(&of(b)->federated);
+    m.queue_declare.passive = true;
+    client_channel_open(client, CHANNEL_FIND, TOKEN_NONE);
+    client_send(client, CHANNEL_FIND, &m, TOKEN_DECLARED);
+}
+
+static void declare_missing_queue(struct queue_link *l)
+{
+    const struct federated *f = &l->federated;
+    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
     m.queue_declare = (struct amqp_queue_declare){.queue = federated_upstream_name(f),
                                                   .durable = f->durable,
                                                   .auto_delete = f->auto_delete,
                                                   .arguments = buf_slice(&f->arguments)};
-    client_send(b->ends[side].client, BRIDGE_CHANNEL, &m, TOKEN_NONE);
-    m = amqp_method_of(AMQP_BASIC_QOS);
-    m.basic_qos.prefetch_count = b->ack_mode == RELAY_NO_ACK ? 0 : (uint16_t)f->upstream.prefetch;
-    client_send(b->ends[side].client, BRIDGE_CHANNEL, &m, TOKEN_DECLARED);
+    client_send(l->bridge.ends[BRIDGE_SOURCE].client, BRIDGE_CHANNEL, &m, TOKEN_DECLARED);
 }
 
-static void consume(struct queue_link *l)
+static void running(struct bridge *b)
 {
-    struct amqp_method m = amqp_method_of(AMQP_BASIC_CONSUME);
+    struct queue_link *l = of(b);
+    l->consuming = l->cancelling = false;
+    buf_clear(&l->uri);
+    client_uri_public(&l->uri, bridge_uri(b, BRIDGE_SOURCE));
+}
+
+/* --- following the demand --- */
+
+static void consume(struct queue_link *l, uint64_t now_ms)
+{
     struct buf arguments = {0};
+    uint16_t prefetch = demand_begin_batch(&l->demand, (uint16_t)l->federated.upstream.prefetch, now_ms);
     amqp_table_put_integer(&arguments, "x-priority", UPSTREAM_PRIORITY);
-    m.basic_consume.queue = federated_upstream_name(&l->federated);
-    m.basic_consume.consumer_tag = buf_slice(&l->tag);
-    m.basic_consume.no_ack = l->bridge.ack_mode == RELAY_NO_ACK;
-    m.basic_consume.arguments = buf_slice(&arguments);
-    client_send(l->bridge.ends[BRIDGE_SOURCE].client, BRIDGE_CHANNEL, &m, TOKEN_NONE);
+    bridge_consume(&l->bridge, &(struct bridge_consumer){.queue = federated_upstream_name(&l->federated),
+                                                         .tag = buf_slice(&l->tag),
+                                                         .arguments = buf_slice(&arguments),
+                                                         .prefetch = prefetch});
     buf_close(&arguments);
     l->bridge.look_queue = federated_upstream_name(&l->federated);
     l->consuming = true;
@@ -119,30 +142,40 @@ static void consume(struct queue_link *l)
 
 static void cancel(struct queue_link *l)
 {
-    struct amqp_method m = amqp_method_of(AMQP_BASIC_CANCEL);
-    m.basic_cancel.consumer_tag = buf_slice(&l->tag);
-    client_send(l->bridge.ends[BRIDGE_SOURCE].client, BRIDGE_CHANNEL, &m, TOKEN_NONE);
+    l->cancelling = l->bridge.subscription.state >= SUBSCRIPTION_STARTING;
+    bridge_cancel(&l->bridge);
     l->bridge.look_queue = (struct slice){0}; /* what waits there is not waited for here */
     l->bridge.lag.marked = false;
     l->bridge.lag.last_ms = l->bridge.waiting = 0;
     l->consuming = false;
 }
 
-static void running(struct bridge *b)
+bool queue_link_report(struct queue_link *l, struct demand_report report)
 {
-    struct queue_link *l = of(b);
-    l->consuming = false;
-    buf_clear(&l->uri);
-    client_uri_public(&l->uri, bridge_uri(b, BRIDGE_SOURCE));
-    if (l->wanted) consume(l);
+    bool changed = report.capacity != l->demand.report.capacity || report.enqueued != l->demand.report.enqueued;
+    demand_reported(&l->demand, report);
+    return changed;
 }
 
-void queue_link_want(struct queue_link *l, bool wanted)
+/* Returns true if it has begun to consume. Each consumer gets a full window, so there is only one at a time. */
+static bool follow_demand(struct queue_link *l, uint64_t now_ms)
 {
-    l->wanted = wanted;
-    if (!bridge_may_forward(&l->bridge) || wanted == l->consuming) return;
-    if (wanted) consume(l);
-    else cancel(l);
+    struct bridge *b = &l->bridge;
+    bool connected = bridge_may_forward(b);
+    demand_turn(&l->demand, !connected || (!l->cancelling && !relay_pending(&b->relay)), now_ms);
+    if (connected && l->consuming && !demand_exists(&l->demand)) cancel(l);
+    if (!connected || l->consuming || l->cancelling || !demand_exists(&l->demand)) return false;
+    consume(l, now_ms);
+    return true;
+}
+
+/* A cancel must be sent before the acks of this turn, which would make the upstream send more. */
+void queue_link_turn(struct queue_link *l, uint64_t now_ms)
+{
+    follow_demand(l, now_ms);
+    bridge_turn(&l->bridge, now_ms);
+    if (follow_demand(l, now_ms)) bridge_turn(&l->bridge, now_ms);
+    l->bridge.wake_ms = demand_deadline_ms(&l->demand);
 }
 
 /* --- running --- */
@@ -166,6 +199,7 @@ static void forward(struct queue_link *l, const struct client_event *e)
     m.basic_publish.routing_key = slice_str(f->name);
     m.basic_publish.mandatory = l->bridge.ack_mode == RELAY_ON_CONFIRM; /* a queue that is gone swallows nothing */
     bridge_forward(&l->bridge, from->delivery_tag, &m, buf_slice(&l->properties), e->body);
+    demand_forwarded(&l->demand);
 }
 
 static void on_event(struct bridge *b, enum bridge_side side, const struct client_event *e)
@@ -173,11 +207,16 @@ static void on_event(struct bridge *b, enum bridge_side side, const struct clien
     switch (e->kind) {
     case CLIENT_EVENT_ANSWERED:
         if (e->token == TOKEN_DECLARED) bridge_ready(b, side);
+        if (amqp_method_number(e->method) == AMQP_BASIC_CANCEL_OK) of(b)->cancelling = false;
         break;
     case CLIENT_EVENT_DELIVERED:
         forward(of(b), e);
         break;
     case CLIENT_EVENT_CHANNEL_CLOSED:
+        if (side == BRIDGE_SOURCE && e->channel == CHANNEL_FIND && e->reply_code == AMQP_NOT_FOUND) {
+            declare_missing_queue(of(b));
+            break;
+        }
         bridge_fail(b, "%s: %.*s", side == BRIDGE_SOURCE ? "upstream" : "downstream", (int)e->text.size,
                     (const char *)e->text.data);
         break;

@@ -7,6 +7,7 @@
 #define WARREN_NODE_LINKS_FEDERATION_QUEUE_LINK_H
 
 #include "node/links/bridge/bridge.h"
+#include "node/links/federation/demand.h"
 #include "node/links/federation/federated.h"
 
 struct queue_link;
@@ -17,8 +18,9 @@ struct queue_link *queue_link_create(struct federated *federated, const struct b
 void queue_link_destroy(struct queue_link *l);
 struct bridge *queue_link_bridge(struct queue_link *l);
 const struct federated *queue_link_federated(const struct queue_link *l);
-/* Whether this queue wants messages: told again and again by whoever looks at it. */
-void queue_link_want(struct queue_link *l, bool wanted);
+/* Takes the state of this queue. Returns true if it has changed: the link then needs a turn. */
+bool queue_link_report(struct queue_link *l, struct demand_report report);
+void queue_link_turn(struct queue_link *l, uint64_t now_ms); /* in place of bridge_turn() */
 bool queue_link_is_consuming(const struct queue_link *l);
 
 #endif

@@ -1,5 +1,4 @@
-/* What the runner asks the shards: who is there, what should run, which bindings there are, which
- * queues want messages. */
+/* What the runner asks the shards: who is there, what should run, and which bindings there are. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -233,38 +232,4 @@ void look_for_bindings(struct runner *r)
     }
     map_str_close(&c.exchanges);
     buf_close(&name);
-}
-
-/* --- queues --- */
-
-struct queue_question {
-    uint32_t group;
-    uint64_t queue;
-    bool wants;
-};
-
-/* An empty queue with a consumer of its own: one with a priority below zero is another cluster's link, and two clusters
- * would send a message to and fro for ever. */
-static void ask_queue(struct shard *s, void *arg)
-{
-    struct queue_question *q = arg;
-    const struct queue_machine *m = broker_queues(shard_broker(s), q->group);
-    struct queue_stat stat;
-    struct consumer_stat consumer;
-    if (!m || !queue_machine_stat(m, q->queue, &stat) || stat.ready) return;
-    for (uint64_t cursor = 0; queue_machine_next_consumer(m, q->queue, &cursor, &consumer);)
-        q->wants = q->wants || (consumer.priority >= 0 && (!consumer.prefetch || consumer.unacked < consumer.prefetch));
-}
-
-void look_at_queues(struct runner *r)
-{
-    for (size_t i = 0; i < r->worker_count; i++) {
-        struct queue_link *l = worker_queue_link(r->workers[i]);
-        if (!l) continue;
-        const struct federated *f = queue_link_federated(l);
-        struct queue_question q = {.group = f->group, .queue = f->queue_id};
-        shard_call_any(node_shard(r->node, (uint16_t)(f->group % r->settings->shard_count)), ask_queue, &q);
-        queue_link_want(l, q.wants);
-        worker_turn(r->workers[i]);
-    }
 }

@@ -83,6 +83,7 @@ static void start_worker(struct runner *r, const struct plan_item *item)
     r->workers = mem_grow(r->workers, &r->worker_capacity, r->worker_count + 1, sizeof *r->workers);
     r->workers[r->worker_count++] = w;
     r->bindings_stale = r->bindings_stale || item->kind == PLAN_EXCHANGE_LINK;
+    r->queue_watch_stale = r->queue_watch_stale || item->kind == PLAN_QUEUE_LINK;
     r->sources_stale = r->sources_stale || item->queue;
 }
 
@@ -167,6 +168,7 @@ static void stop_others(struct runner *r, uint64_t nodes)
             continue;
         }
         on_note(r, w, false, "stopped", NULL);
+        r->queue_watch_stale = r->queue_watch_stale || worker_queue_link(w);
         worker_close(w, nodes && !find_item(r, w, false) && !plan_needs_upstream_queue(&r->dynamic, worker_item(w)));
     }
     r->worker_count = kept;
@@ -279,7 +281,7 @@ static void on_look(void *self)
     look_at_owners(r);
     cleanups_record_sources(r);
     look_for_bindings(r);
-    look_at_queues(r);
+    queue_watch_update(r);
     carry_out_restarts(r);
     delete_done(r);
     cleanups_turn(r, nodes);
@@ -320,6 +322,7 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
     buf_put_slice(&r->status, slice_str("[]"));
     r->timer = loop_timer_open(r->worker_host.loop, on_look, r);
     loop_timer_start(r->timer, RUNNER_LOOK_MS, 0);
+    loop_thread_on_wake(r->thread, queue_watch_tell, r);
     loop_thread_start(r->thread, "links");
     *out = r;
     return 0;
@@ -332,6 +335,7 @@ static void close_all(void *arg)
     for (size_t i = 0; i < r->worker_count; i++) worker_close(r->workers[i], false);
     r->worker_count = 0;
     cleanups_stop(r);
+    queue_watch_stop(r);
 }
 
 void runner_close(struct runner *r)

@@ -35,6 +35,8 @@ struct runner {
     struct worker_host cleanup_host;
     struct worker **cleanups;
     size_t cleanup_count, cleanup_capacity;
+    struct queue_watch *queue_watch;
+    bool queue_watch_stale; /* The link of a federated queue has started or stopped. */
     struct worker **workers;
     size_t worker_count, worker_capacity;
     struct candidate *candidates;
@@ -54,7 +56,11 @@ bool look_store(struct runner *r, const char *name, const char *value);
 /* Returns true if the plans now include every change that was committed before the call. Plans may be rebuilt. */
 bool look_catch_up(struct runner *r);
 void look_for_bindings(struct runner *r); /* tells exchange links, if there is news */
-void look_at_queues(struct runner *r);    /* tells queue links whether their queue wants messages */
+
+/* queue_watch.c */
+void queue_watch_update(struct runner *r); /* Call after links have started or stopped. */
+void queue_watch_tell(void *runner);       /* Passes the shards' reports to the links. */
+void queue_watch_stop(struct runner *r);
 
 /* cleanups.c */
 void cleanups_record_sources(struct runner *r); /* Call right after starting links, before they connect. */

@@ -127,7 +127,7 @@ static void turn(struct worker *w)
         if (w->shovel) shovel_turn(w->shovel, now_ms);
         else if (w->cleanup) shovel_cleanup_turn(w->cleanup, now_ms);
         else if (w->exchange_link) exchange_link_turn(w->exchange_link, now_ms);
-        else bridge_turn(w->bridge, now_ms);
+        else queue_link_turn(w->queue_link, now_ms);
         for (int side = 0; side < BRIDGE_SIDES; side++)
             if (w->transports[side]) transport_flush(w->transports[side], now_ms);
     }

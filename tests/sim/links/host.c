@@ -18,6 +18,9 @@ struct shard {
 
 struct loop_thread {
     struct uv_loop_s loop;
+    void (*woken)(void *arg);
+    void *woken_arg;
+    bool wake_wanted;
 };
 
 struct node {
@@ -59,6 +62,17 @@ void loop_thread_call(struct loop_thread *t, void (*run)(void *arg), void *arg)
 {
     CHECK(&t->loop == loop_current());
     run(arg);
+}
+
+void loop_thread_on_wake(struct loop_thread *t, void (*woken)(void *arg), void *arg)
+{
+    t->woken = woken;
+    t->woken_arg = arg;
+}
+
+void loop_thread_wake_any(struct loop_thread *t)
+{
+    t->wake_wanted = true;
 }
 
 void loop_thread_close(struct loop_thread *t)
@@ -110,6 +124,10 @@ static void tick(struct node *n)
     loop_enter(loop);
     bool has_work = loop->next_timer_ms <= loop->now_ms || (n->runner && n->is_stopping);
     if (n->is_blocked ? !n->result : has_work) fiber_resume(n->fiber, 1);
+    if (!n->is_blocked && n->runner && n->thread.wake_wanted) {
+        n->thread.wake_wanted = false;
+        n->thread.woken(n->thread.woken_arg);
+    }
     if (!n->is_blocked) loop_run_watches(loop);
 }
 

@@ -15,6 +15,16 @@ struct scene {
     struct bridge *bridge;
 };
 
+static void turn(void *self, uint64_t now_ms)
+{
+    queue_link_turn(self, now_ms);
+}
+
+static void want(struct scene *s, uint32_t capacity)
+{
+    queue_link_report(s->link, (struct demand_report){.capacity = capacity});
+}
+
 static void open_scene(struct scene *s, const char *upstream)
 {
     struct federated f;
@@ -29,6 +39,8 @@ static void open_scene(struct scene *s, const char *upstream)
     harness_queue(&s->two.brokers[BRIDGE_DEST], "jobs");
     s->link = queue_link_create(&f, &two_host, &s->two, s->two.now_ms);
     s->bridge = s->two.bridge = queue_link_bridge(s->link);
+    s->two.turn = turn;
+    s->two.turn_self = s->link;
 }
 
 static void close_scene(struct scene *s)
@@ -49,12 +61,12 @@ static void it_consumes_only_while_messages_are_wanted(void **state)
     assert_string_equal(bridge_state_name(s.bridge), "running");
     assert_non_null(topology_queue(s.two.brokers[BRIDGE_SOURCE].topology, slice_str("/"), slice_str("jobs")));
     assert_false(two_asked(&s.two, BRIDGE_SOURCE, ATTACH));
-    queue_link_want(s.link, true);
+    want(&s, DEMAND_UNLIMITED);
     two_pump(&s.two);
     assert_true(two_asked(&s.two, BRIDGE_SOURCE, ATTACH));
     assert_true(queue_link_is_consuming(s.link));
-    queue_link_want(s.link, true);
-    queue_link_want(s.link, false);
+    want(&s, DEMAND_UNLIMITED);
+    want(&s, 0);
     two_pump(&s.two);
     assert_true(two_asked(&s.two, BRIDGE_SOURCE, "detach consumer=1"));
     assert_false(queue_link_is_consuming(s.link));
@@ -66,7 +78,7 @@ static void messages_go_to_the_queue_of_the_same_name(void **state)
     (void)state;
     struct scene s;
     open_scene(&s, SIMPLE);
-    queue_link_want(s.link, true);
+    want(&s, DEMAND_UNLIMITED);
     two_pump(&s.two);
     two_forget(&s.two);
     two_deliver(&s.two, "work");
@@ -81,7 +93,7 @@ static void it_consumes_again_after_a_failure(void **state)
     (void)state;
     struct scene s;
     open_scene(&s, SIMPLE);
-    queue_link_want(s.link, true);
+    want(&s, DEMAND_UNLIMITED);
     two_pump(&s.two);
     two_cut(&s.two, BRIDGE_SOURCE);
     assert_false(queue_link_is_consuming(s.link));
@@ -99,11 +111,54 @@ static void another_queue_may_be_the_upstream(void **state)
     open_scene(&s,
                "{\"uri\":\"amqp://guest:guest@north\",\"queue\":\"their.jobs\",\"consumer-tag\":\"us\",\"ack-mode\":"
                "\"no-ack\"}");
-    queue_link_want(s.link, true);
+    want(&s, DEMAND_UNLIMITED);
     two_pump(&s.two);
     assert_non_null(topology_queue(s.two.brokers[BRIDGE_SOURCE].topology, slice_str("/"), slice_str("their.jobs")));
     /* 2: without acks */
     assert_true(two_asked(&s.two, BRIDGE_SOURCE, "attach consumer=1 flags=2 prefetch=0 priority=-1 tag=us"));
+    close_scene(&s);
+}
+
+static void an_upstream_queue_with_other_arguments_is_used_as_it_is(void **state)
+{
+    (void)state;
+    struct scene s;
+    struct topology_result result;
+    struct buf arguments = {0};
+    open_scene(&s, SIMPLE);
+    amqp_table_put_integer(&arguments, "x-max-length", 5);
+    struct topology_command c = {.type = TOPOLOGY_QUEUE_DECLARE,
+                                 .vhost = slice_str("/"),
+                                 .name = slice_str("jobs"),
+                                 .arguments = buf_slice(&arguments)};
+    harness_apply(&s.two.brokers[BRIDGE_SOURCE], &c, &result);
+    assert_int_equal(result.reply_code, 0);
+    want(&s, DEMAND_UNLIMITED);
+    two_pump(&s.two);
+    assert_true(two_asked(&s.two, BRIDGE_SOURCE, ATTACH));
+    buf_close(&arguments);
+    close_scene(&s);
+}
+
+static void it_stops_once_it_has_what_the_consumers_can_take(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene(&s, SIMPLE);
+    want(&s, 2);
+    two_pump(&s.two);
+    assert_true(
+        two_asked(&s.two, BRIDGE_SOURCE, "attach consumer=1 flags=0 prefetch=2 priority=-1 tag=federation-link-up"));
+    two_deliver(&s.two, "one");
+    assert_true(queue_link_is_consuming(s.link));
+    two_deliver(&s.two, "two");
+    assert_false(queue_link_is_consuming(s.link)); /* before any report shows them */
+    queue_link_report(s.link, (struct demand_report){.capacity = 0, .enqueued = 2});
+    two_wait(&s.two, 1000);
+    assert_false(queue_link_is_consuming(s.link));
+    queue_link_report(s.link, (struct demand_report){.capacity = 1, .enqueued = 2});
+    two_pump(&s.two);
+    assert_true(queue_link_is_consuming(s.link));
     close_scene(&s);
 }
 
@@ -113,6 +168,8 @@ int main(void)
         cmocka_unit_test(it_consumes_only_while_messages_are_wanted),
         cmocka_unit_test(messages_go_to_the_queue_of_the_same_name),
         cmocka_unit_test(it_consumes_again_after_a_failure),
+        cmocka_unit_test(an_upstream_queue_with_other_arguments_is_used_as_it_is),
+        cmocka_unit_test(it_stops_once_it_has_what_the_consumers_can_take),
         cmocka_unit_test(another_queue_may_be_the_upstream),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
