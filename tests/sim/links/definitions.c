@@ -132,10 +132,12 @@ static bool share_set(const struct edge *a, const struct edge *b)
     return a->is_in_set && b->is_in_set && a->to == b->to;
 }
 
-/* The entries of an upstream set follow each other in the scenario, and the first one defines the set. */
+/* The first entry of an upstream set defines it. */
 static unsigned defining_edge(const struct scenario *s, unsigned edge)
 {
-    return edge && share_set(&s->edges[edge - 1], &s->edges[edge]) ? edge - 1 : edge;
+    unsigned first = 0;
+    while (first < edge && !share_set(&s->edges[first], &s->edges[edge])) first++;
+    return first;
 }
 
 void definitions_link_name(const struct scenario *s, unsigned edge, char name[static DEFINITION_NAME_SIZE])

@@ -238,6 +238,7 @@ static void finish_phase(struct run *r, enum run_phase phase)
 {
     uint64_t arrivals = r->model.arrival_count, began_ms = r->now_ms, progress_ms = r->now_ms;
     uint64_t stall_ms = r->scenario.wan_crawls ? CRAWL_STALL_MS : STALL_MS;
+    if (r->failed) return;
     r->phase = phase;
     site_trace(r->sites, "phase %d begins", phase);
     for (unsigned quiet = 0; !r->failed && quiet < QUIET_CHECKS;) {
