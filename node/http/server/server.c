@@ -39,6 +39,7 @@ static void take_body(struct request *r, const char *data, size_t size)
 static void be_served(const struct request *r, bool served)
 {
     const union MHD_ConnectionInfo *info = MHD_get_connection_info(r->connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
+    if (r->local) return; /* Its connections are not in the lobby, and their state is another one. */
     if (info && info->socket_context) lobby_serve(r->http->lobby, info->socket_context, served);
 }
 
