@@ -9,6 +9,7 @@ struct link_consumer {
     unsigned place;
     struct application application;
     bool is_subscribed;
+    unsigned subscriptions;
     uint64_t delivered_tag, acked_tag;
     uint64_t next_ack_ms, next_stall_ms;
 };
@@ -22,6 +23,7 @@ static void subscribe(struct link_consumer *c)
 {
     struct buf arguments = {0};
     struct amqp_method qos = amqp_method_of(AMQP_BASIC_QOS), consume = amqp_method_of(AMQP_BASIC_CONSUME);
+    if (c->subscriptions++ == 1) c->run->model.reconnected_ms[c->place] = c->run->now_ms;
     c->is_subscribed = false;
     c->delivered_tag = c->acked_tag = 0;
     qos.basic_qos.prefetch_count = (uint16_t)place_of(c)->prefetch;

@@ -152,6 +152,13 @@ static bool may_lose(const struct model *m, const struct edge *r)
     return r->ack_mode != ACK_ON_CONFIRM || (reads_exchange && m->scenario->clusters[r->site].levels_behind);
 }
 
+/* A message that a competing consumer returns reaches a shovel late, and the destination drops a producer sequence that
+ * is out of order (docs/exactly-once.md, "Messages that Warren forwards"). */
+static bool may_be_out_of_sequence(const struct model *m, const struct tracked *message, const struct edge *r)
+{
+    return r->kind == EDGE_SHOVEL && m->scenario->sources[message->source].has_sequence && m->reconnected_ms[r->from];
+}
+
 /* A queue gives a message to one of its exits. An exchange or a stream gives it to all of them. */
 static bool arrives(const struct model *m, const struct tracked *message, struct position at, bool with_excuses)
 {
@@ -160,7 +167,8 @@ static bool arrives(const struct model *m, const struct tracked *message, struct
     FOR_EDGES(r, m, at.place)
     {
         if (!takes(at, r)) continue;
-        bool passed = (with_excuses && may_lose(m, r)) || arrives(m, message, after(at, r), with_excuses);
+        bool passed = (with_excuses && (may_lose(m, r) || may_be_out_of_sequence(m, message, r))) ||
+                      arrives(m, message, after(at, r), with_excuses);
         any |= passed;
         all &= passed;
     }
@@ -227,7 +235,7 @@ static bool check_receipts(struct model *m, const struct tracked *message, struc
 }
 
 /* A publisher's confirmed messages arrive in order, whatever fails (docs/links.md, "A full destination"). A weak way
- * keeps the order while nothing fails. The consumer's own lost connection reorders what is then redelivered. */
+ * keeps the order only while nothing fails, and so does a consumer that has lost its own connection. */
 static bool check_order(struct model *m, unsigned source, unsigned place)
 {
     const struct place *p = &m->scenario->places[place];
@@ -238,8 +246,8 @@ static bool check_order(struct model *m, unsigned source, unsigned place)
         const struct receipt *r = message->source == source ? first_receipt(message, place) : NULL;
         if (!r || !message->confirmed_ms || !message->is_owed) continue;
         const struct receipt *earlier = before ? first_receipt(before, place) : NULL;
-        if (earlier && earlier->number > r->number && !earlier->redelivered &&
-            (!way.is_weak || was_calm(m, before->sent_ms, earlier->at_ms))) {
+        bool is_strict = !way.is_weak && !m->reconnected_ms[place];
+        if (earlier && earlier->number > r->number && (is_strict || was_calm(m, before->sent_ms, earlier->at_ms))) {
             m->other = before;
             return report(m, message, "message %u overtook message %u on the way to %c/%s", message->id, before->id,
                           site_letter(p->site), p->name);

@@ -38,6 +38,7 @@ struct model {
     uint64_t arrival_count;              /* first receipts in a place, of messages that are owed */
     struct times disturbances;           /* a fault was in force, or a connection ended */
     struct times disconnects[SITES_MAX]; /* a connection to this site ended */
+    uint64_t reconnected_ms[PLACES_MAX]; /* when its consumer first had to subscribe again; 0: never */
     bool had_faults;                     /* other than pauses and edits */
     char finding[FINDING_SIZE];
     const struct tracked *subject, *other; /* of the finding; may be NULL */
