@@ -11,6 +11,7 @@
 #include "node/http/stats/exchange_stats.h"
 #include "node/http/stats/flows.h"
 #include "node/http/stats/history.h"
+#include "node/http/stats/stream_reads.h"
 
 /* The next line of the question. */
 static struct slice next_line(struct slice *rest)
@@ -69,6 +70,7 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "log ends")) return log_ends_here(h, rest);
     if (slice_is(word, "log names")) return log_names_here(h, rest);
     if (slice_is(word, "log offset")) return log_offset_set_here(h, rest);
+    if (slice_is(word, "stream reads")) return stream_reads_here(h, &view);
     if (slice_is(word, "stream readers")) return stream_readers_here(h);
     if (slice_is(word, "stream publishers")) return stream_publishers_here(h);
     if (slice_is(word, "half messages")) return halves_here(h);

@@ -1,5 +1,6 @@
 /* The broker's side of connections and channels: implements node/protocol/backend.h. */
 #include "node/port/port_internal.h"
+#include "node/port/read_counts.h"
 #include "replication/sys/bulk_memory.h"
 #include "router/lives.h"
 #include "router/members.h"
@@ -444,6 +445,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .count = backend_count,
         .entered = backend_entered,
         .refused = backend_refused,
+        .count_reads = backend_count_reads,
         .channel_open = backend_channel_open,
         .channel_close = backend_channel_close,
         .lost = backend_lost,

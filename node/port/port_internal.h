@@ -339,6 +339,7 @@ struct ports {
     struct port_events events;
     uint64_t logins[2]; /* refused, taken */
     uint64_t refusals[BACKEND_CODES];
+    struct map_u64 read_counts; /* stream id -> struct backend_reads (read_counts.h) */
     struct login_sources login_sources;
     struct auth_outside *outside;
     struct list outside_waiting; /* channels */

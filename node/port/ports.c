@@ -1,5 +1,6 @@
 /* The room's life and turn, and what happens to all ports and connections of a shard at once. */
 #include "node/port/port_internal.h"
+#include "node/port/read_counts.h"
 
 void ports_open(struct broker *b)
 {
@@ -34,6 +35,7 @@ void ports_close(struct broker *b)
     events_close(b);
     owners_close(b);
     readers_close(b);
+    read_counts_close(b);
     map_u64_close(&ports->by_id);
     auth_destroy(ports->auth);
     auth_outside_destroy(ports->outside);

@@ -4,6 +4,7 @@
  * Where it begins the group's leader says at once, by mail. Only if that does not do, the question becomes a command
  * (SEEK), which is answered whatever happens, and costs an entry of the log. */
 #include "node/port/port_internal.h"
+#include "node/port/read_counts.h"
 #include "node/queue/log_command.h"
 #include "router/members.h"
 
@@ -245,6 +246,7 @@ void readers_mail(struct broker *b, struct mail *m)
 static void look_for_deleted(struct broker *b)
 {
     b->ports->readers_look = false;
+    read_counts_prune(b);
     LIST_FOR(&b->ports->deletion_watchers, link) {
         struct broker_connection *c = LIST_ITEM(link, struct broker_connection, watcher_link);
         size_t before = session_output(c->session)->size;

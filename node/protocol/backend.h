@@ -62,6 +62,11 @@ struct backend_reader {
     bool wants_newest; /* see session_piece() */
 };
 
+/* Messages that were delivered from a stream, and acknowledged. */
+struct backend_reads {
+    uint64_t deliver, deliver_no_ack, ack;
+};
+
 struct backend {
     void *self;
 
@@ -84,6 +89,7 @@ struct backend {
     uint64_t (*count)(void *self, enum backend_census what, struct slice name);
     void (*entered)(void *self, struct slice user, struct slice vhost); /* the connection is open, and counts */
     void (*refused)(void *self, uint16_t code); /* a client of the stream protocol was told this code: it is counted */
+    void (*count_reads)(void *self, uint64_t stream, const struct backend_reads *reads); /* adds to its statistics */
 
     /* --- channels --- */
     struct backend_channel *(*channel_open)(void *self, uint16_t channel);

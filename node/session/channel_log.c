@@ -300,17 +300,25 @@ static bool deliver(struct channel *ch, struct consumer *c, struct slice log, co
     return true;
 }
 
+static void count_reads(struct channel *ch, const struct consumer *c, struct backend_reads reads)
+{
+    const struct backend *backend = ch->session->backend;
+    if (!c->log->replays) backend->count_reads(backend->self, c->queue, &reads);
+}
+
 static void show(struct channel *ch, struct consumer *c)
 {
     const struct backend *backend = ch->session->backend;
     const struct queue_record *q = topology_queue_by_id(backend->topology(backend->self), c->queue);
     struct log_consumer *l = c->log;
     struct log_message m;
+    uint32_t before = l->unacked;
     while (l->unacked < c->prefetch && amqp_session_wants_deliveries(ch->session) && next_message(l, &m)) {
         if (m.offset < l->from) continue;
         bool delivered = deliver(ch, c, q ? q->name : (struct slice){0}, &m);
         if (l->kept) log_place_passed(l->kept, m.offset, delivered);
     }
+    if (l->unacked > before) count_reads(ch, c, (struct backend_reads){.deliver = l->unacked - before});
     if (l->piece.blob || l->asked || !l->placed) return;
     l->asked = true;
     backend->read_more(backend->self, ch->backend, c->id);
@@ -330,5 +338,7 @@ void channel_log_settled(struct channel *ch, uint64_t dseq, uint8_t outcome)
     struct consumer *c = channel_consumer_by_id(ch, (uint32_t)dseq);
     log_places_settled(ch, (uint32_t)dseq, (uint32_t)(dseq >> 32), outcome != SETTLE_ACK && outcome != SETTLE_REJECT);
     session_mark_dirty(ch);
-    if (c && c->log) c->log->unacked--;
+    if (!c || !c->log) return;
+    c->log->unacked--;
+    if (outcome == SETTLE_ACK) count_reads(ch, c, (struct backend_reads){.ack = 1});
 }

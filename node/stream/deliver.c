@@ -115,6 +115,8 @@ static void send_chunk(struct stream_session *s, uint8_t id, const struct range 
     u->consumed += range->chunk.messages;
     s->stats.deliver_no_ack += range->chunk.messages;
     s->counters.sent_frames++;
+    s->backend->count_reads(s->backend->self, u->from.queue,
+                            &(struct backend_reads){.deliver_no_ack = range->chunk.messages});
 }
 
 void stream_drop_piece(struct stream_subscription *u)

@@ -8,7 +8,7 @@ import kit
 from cluster import Cluster
 from http_api import Api, name
 from stream_client import CREATE, OK, Client, text
-from test_stream_protocol import knows_logs, settings
+from test_stream_protocol import knows_logs, read, settings
 
 
 def pairs(properties: dict[str, str]) -> bytes:
@@ -162,3 +162,31 @@ def test_policies_and_definitions() -> None:
             def order(found: dict[str, typing.Any]) -> str:
                 return str(sorted(found.items(), key=str))
             kit.check_equal(sorted(after[kind], key=order), sorted(before[kind], key=order), kind)
+
+
+@kit.limit(90)
+def test_rates_and_totals() -> None:
+    """Deliveries and acks of a stream are summed over nodes and protocols, with rates; what it retains is no backlog"""
+    with scene() as (cluster, api, _, reader), kit.connected(cluster.nodes[0]) as connection:
+        reader.subscribe(1, "log", 0)
+        read(reader, 300)
+        connection.call(1, "basic.qos", prefetch_count=10)
+        connection.call(1, "basic.consume", queue="log", arguments={"x-stream-offset": 290})
+        connection.ack(1, [connection.poll(kit.PATIENCE) for _ in range(10)][-1].fields["delivery_tag"], multiple=True)
+        connection.flush()
+
+        def counts(path: str) -> list[int]:
+            return [api.get(path)["message_stats"][key] for key in ("deliver_no_ack", "deliver", "deliver_get", "ack")]
+        kit.wait_for("the stream's counters", lambda: counts("/queues/%2F/log") == [300, 10, 310, 10])
+        kit.check_equal(counts("/vhosts/%2F"), [300, 10, 310, 10], "the vhost's counters")
+        kit.wait_for("an ack rate", lambda: api.get("/queues/%2F/log")["message_stats"]["ack_details"]["rate"] > 0)
+
+        def sampled() -> bool:
+            return any(one["sample"] for one in api.get("/queues/%2F/log?lengths_age=10&lengths_incr=1")["messages_details"]["samples"][1:])
+        kit.wait_for("a sample of the stream's length", sampled)
+        for node in cluster.nodes:
+            totals = Api(node).get("/overview?lengths_age=10&lengths_incr=1")["queue_totals"]
+            vhost = Api(node).get("/vhosts/%2F?lengths_age=10&lengths_incr=1")
+            for total in (totals, vhost):
+                samples = {one["sample"] for one in total["messages_ready_details"]["samples"]}
+                kit.check_equal(samples | {total["messages_ready"], total["messages"]}, {0}, "the backlog and its samples")

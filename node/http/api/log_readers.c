@@ -10,6 +10,7 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/state/log_readers.h"
 #include "node/http/state/peers.h"
+#include "node/http/stats/stream_reads.h"
 
 static uint64_t take_number(json_t *o, const char *name)
 {
@@ -59,16 +60,19 @@ static void put_readers(json_t *queue, const json_t *nodes)
 
 void log_readers_put(struct request *r, json_t *queues)
 {
-    json_t *nodes = NULL;
+    json_t *nodes = NULL, *reads = NULL;
     for (size_t i = 0; i < json_array_size(queues); i++) {
         json_t *queue = json_array_get(queues, i);
         if (!json_object_get(queue, LOG_ID)) continue;
         if (!nodes) {
             nodes = peers_ask(r->http->peers, "log readers");
             json_array_append_new(nodes, log_readers_here(r->http));
+            reads = stream_reads_everywhere(r);
         }
+        stream_reads_add_to_stream(queue, (uint64_t)json_integer_value(json_object_get(queue, LOG_ID)), reads);
         put_readers(queue, nodes);
     }
+    json_decref(reads);
     json_decref(nodes);
 }
 

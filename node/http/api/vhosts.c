@@ -11,6 +11,7 @@
 #include "node/http/state/queue_facts.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
+#include "node/http/stats/stream_reads.h"
 
 
 
@@ -29,7 +30,8 @@ static void put_counts(json_t *o, struct request *r, const struct queue_list *qu
     struct buf key = {0};
     if (!r->view.stats) return;
     for (size_t i = 0; i < queues->count; i++)
-        if (slice_equal(queue_vhost(queues, &queues->items[i]), name)) stats_of_queue(&stats, &queues->items[i].stat);
+        if (slice_equal(queue_vhost(queues, &queues->items[i]), name))
+            stats_add_to_vhost(&stats, &queues->items[i].stat, queues->items[i].is_log);
     json_put_stat(o, STAT_MESSAGES, &stats);
     json_put_stat(o, STAT_READY, &stats);
     json_put_stat(o, STAT_UNACKED, &stats);
@@ -42,6 +44,14 @@ static void put_counts(json_t *o, struct request *r, const struct queue_list *qu
     buf_close(&key);
 }
 
+/* The other nodes are asked only if there are streams. Returns NULL otherwise. */
+static json_t *find_stream_reads(struct request *r, const struct queue_list *queues)
+{
+    for (size_t i = 0; r->view.stats && i < queues->count; i++)
+        if (queues->items[i].is_log) return stream_reads_everywhere(r);
+    return NULL;
+}
+
 static void set_missing(json_t *o, const char *name, json_t *value)
 {
     if (json_object_get(o, name)) json_decref(value);
@@ -49,7 +59,7 @@ static void set_missing(json_t *o, const char *name, json_t *value)
 }
 
 /* Moves the item as stored; what RabbitMQ's tools look for is always there. */
-static json_t *show(struct request *r, json_t *o, const struct queue_list *queues)
+static json_t *show(struct request *r, json_t *o, const struct queue_list *queues, const json_t *stream_reads)
 {
     static const char *const described[] = {"description", "tags", "default_queue_type"};
     struct members members;
@@ -68,6 +78,7 @@ static json_t *show(struct request *r, json_t *o, const struct queue_list *queue
     members_close(&members);
     json_put(o, "cluster_state", state);
     put_counts(o, r, queues);
+    stream_reads_add_to_vhost(o, slice_json(json_object_get(o, "name")), stream_reads);
     return o;
 }
 
@@ -78,11 +89,14 @@ void api_vhosts_list(struct request *r, struct answer *a)
     if (!listing_open(&listing, r, a)) return;
     json_t *all = items_shown(r->http, REGISTRY_VHOST, (struct slice){0}), *shown = json_array();
     queue_list_open(&queues, r->http, (struct slice){0}, (struct slice){0}, NULL);
+    json_t *reads = find_stream_reads(r, &queues);
     for (size_t i = 0; i < json_array_size(all); i++) {
         json_t *one = json_array_get(all, i);
         struct slice name = slice_json(json_object_get(one, "name"));
-        if (caller_sees(r, name) && listing_wants(&listing, name)) json_array_append(shown, show(r, one, &queues));
+        if (caller_sees(r, name) && listing_wants(&listing, name))
+            json_array_append(shown, show(r, one, &queues, reads));
     }
+    json_decref(reads);
     listing_answer(&listing, shown, json_array_size(all), "name", a);
     queue_list_close(&queues);
     json_decref(all);
@@ -96,7 +110,9 @@ void api_vhost_get(struct request *r, struct answer *a)
     if (!o) o = json_object();
     json_put(o, "name", json_slice(r->captures[0]));
     queue_list_open(&queues, r->http, r->captures[0], (struct slice){0}, NULL);
-    show(r, o, &queues);
+    json_t *reads = find_stream_reads(r, &queues);
+    show(r, o, &queues, reads);
+    json_decref(reads);
     answer_json(a, columns_of(o, request_query(r, "columns")));
     queue_list_close(&queues);
     json_decref(o);

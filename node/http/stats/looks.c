@@ -11,6 +11,7 @@
 #include "node/http/stats/flows.h"
 #include "node/http/stats/process.h"
 #include "node/http/stats/stats.h"
+#include "node/http/stats/stream_reads.h"
 
 /* On its way over a shard. */
 struct walk {
@@ -123,11 +124,12 @@ static struct look *look_of_vhost(struct walk *w, struct slice vhost)
 static void look_at_queue(struct walk *w, struct shard *s, const struct queue_stat *q)
 {
     const struct queue_record *record = topology_queue_by_id(broker_topology(shard_broker(s)), q->id);
-    if (broker_leader(shard_broker(s), w->group) == shard_settings(s)->node) {
+    bool is_stream = record && record->is_log;
+    if (!is_stream && broker_leader(shard_broker(s), w->group) == shard_settings(s)->node) {
         w->looks->ready += q->ready;
         w->looks->unacked += q->unacked;
     }
-    if (record) stats_of_queue(&look_of_vhost(w, record->vhost)->stats, q);
+    if (record) stats_add_to_vhost(&look_of_vhost(w, record->vhost)->stats, q, is_stream);
     struct look *look = add(w->looks, "queue %llu", (unsigned long long)q->id);
     stats_of_queue(&look->stats, q);
 }
@@ -176,6 +178,19 @@ static void look_at_flows(struct http *h, struct looks *l)
             look->stats.values[k] = (uint64_t)json_integer_value(json_object_get(counts, stat_names[k]));
     }
     json_decref(rows);
+}
+
+static void look_at_stream_reads(struct http *h, struct looks *l)
+{
+    json_t *sums = stream_read_counts_here(h), *counts;
+    const char *key;
+    json_object_foreach(sums, key, counts)
+    {
+        struct look *look = add(l, "%s", key);
+        for (unsigned k = 0; k < STAT_MESSAGE_KINDS; k++)
+            look->stats.values[k] = (uint64_t)json_integer_value(json_object_get(counts, stat_names[k]));
+    }
+    json_decref(sums);
 }
 
 static void look_at_process(struct stats *node, const struct node_settings *settings)
@@ -237,6 +252,7 @@ void looks_take(struct looks *l, struct http *h, looks_book *book, void *arg)
     look_at_groups(h, &w);
     look_at_exchanges(h, l);
     look_at_flows(h, l);
+    look_at_stream_reads(h, l);
     look_at_process(&w.node, node_settings(h->params.node));
     move_vhosts(&w);
     w.node.values[STAT_READY] = l->ready;

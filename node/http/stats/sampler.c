@@ -70,6 +70,7 @@ static const struct family {
     {"connection ", KIND(STAT_RECV_OCT) | KIND(STAT_SEND_OCT), false, false},
     {"channel ", MESSAGES, false, false},
     {"flow ", MESSAGES, false, false},
+    {"reads of ", MESSAGES, false, false},
 };
 
 static const struct family *family_of(const char *key)

@@ -88,6 +88,14 @@ void stats_of_queue(struct stats *to, const struct queue_stat *from)
     to->values[STAT_UNACKED] += from->unacked;
 }
 
+void stats_add_to_vhost(struct stats *to, const struct queue_stat *from, bool is_stream)
+{
+    stats_of_queue(to, from);
+    if (!is_stream) return;
+    to->values[STAT_MESSAGES] -= from->ready;
+    to->values[STAT_READY] -= from->ready;
+}
+
 void stats_of_channel_queue(struct stats *to, const struct session_queue_counts *from)
 {
     to->values[STAT_DELIVER] += from->deliver;

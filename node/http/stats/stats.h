@@ -59,6 +59,8 @@ struct stats {
 };
 void stats_of_session(struct stats *to, const struct session_stats *from); /* adds */
 void stats_of_queue(struct stats *to, const struct queue_stat *from);      /* adds */
+/* Like stats_of_queue(), but what a stream retains is not added as backlog. */
+void stats_add_to_vhost(struct stats *to, const struct queue_stat *from, bool is_stream);
 
 void stats_of_channel_queue(struct stats *to, const struct session_queue_counts *from);
 

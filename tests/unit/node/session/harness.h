@@ -321,6 +321,11 @@ static inline void fake_random(void *self, void *bytes, size_t size)
 
 enum { HARNESS_GROUPS = 4 };
 
+static inline void fake_count_reads(void *self, uint64_t stream, const struct backend_reads *reads)
+{
+    (void)self, (void)stream, (void)reads;
+}
+
 static inline void harness_init(struct harness *h, bool loopback)
 {
     *h = (struct harness){.now_ms = 1000};
@@ -341,6 +346,7 @@ static inline void harness_init(struct harness *h, bool loopback)
     };
     h->backend = (struct backend){
         .self = h,
+        .count_reads = fake_count_reads,
         .topology = fake_topology,
         .login = fake_login,
         .admit = fake_admit,

@@ -307,6 +307,11 @@ static inline void fake_part(void *self, struct backend_channel *c, uint32_t gro
     ((struct harness *)self)->left = (struct command_leave){reader, stays};
 }
 
+static inline void fake_count_reads(void *self, uint64_t stream, const struct backend_reads *reads)
+{
+    (void)self, (void)stream, (void)reads;
+}
+
 static inline void harness_init(struct harness *h)
 {
     *h = (struct harness){.now_ms = 1000};
@@ -330,6 +335,7 @@ static inline void harness_init(struct harness *h)
     };
     h->backend = (struct backend){
         .self = h,
+        .count_reads = fake_count_reads,
         .topology = fake_topology,
         .login = fake_login,
         .admit = fake_admit,
