@@ -1,11 +1,11 @@
-"""rabbitmq-streams: who is connected by the stream protocol, who publishes and who reads."""
+"""rabbitmqctl and rabbitmq-streams: who is connected by the stream protocol, who publishes and who reads."""
 
 import typing
 
 from . import columns
 from .api import path_of
 from .call import Call
-from .commands import STREAMS, command
+from .commands import CTL, STREAMS, command
 from .formatters import Message, Rows
 from .listing import check_columns, pages
 from .outcome import Failure
@@ -60,7 +60,7 @@ def listing(name: str, about: str, usage: str, table: dict[str, Column], default
         if own_check:
             own_check(call)
 
-    @command(name, f"{usage} [<column> ...]".strip(), about, SECTION, (STREAMS,), words=(0, None), check=check,
+    @command(name, f"{usage} [<column> ...]".strip(), about, SECTION, (CTL, STREAMS), words=(0, None), check=check,
              banner=lambda call: banner, details=[("<column>", "must be one of " + ", ".join(sorted(table)))], **more)
     def run(call: Call) -> Rows:
         shown = check_columns(call, table) or list(default)
@@ -141,7 +141,7 @@ listing("list_stream_group_consumers", "Lists consumers of a stream consumer gro
 
 
 @command("activate_stream_consumer", GROUP, "Tells whether a group of single active consumers has an active one", SECTION,
-         (STREAMS,), switches=GROUP_SWITCHES, check=check_group,
+         (CTL, STREAMS), switches=GROUP_SWITCHES, check=check_group,
          banner=lambda call: "Activating a consumer in the group ...",
          details=[("--reference <reference>", "the name of the group; the stream's leader activates the next one by itself")])
 def activate_stream_consumer(call: Call) -> Message:

@@ -5,7 +5,7 @@ import typing
 
 from .api import path_of
 from .call import Call
-from .commands import DIAGNOSTICS, QUEUES, STREAMS, command
+from .commands import CTL, DIAGNOSTICS, QUEUES, STREAMS, command
 from .formatters import Message, Rows
 from .outcome import DATA, SOFTWARE, BadUsage, Failure, Refused
 from .queues import queue_of
@@ -119,7 +119,7 @@ KINDS = {"writer": "writers", "offset": "offsets"}
 
 
 @command("list_stream_tracking", "<stream> [--all | --offset | --writer] [--vhost <vhost>]",
-         "Lists tracking information for a stream", SECTION, (STREAMS,), words=(1, 1),
+         "Lists tracking information for a stream", SECTION, (CTL, STREAMS), words=(1, 1),
          switches={"all": bool, "offset": bool, "writer": bool},
          banner=lambda call: f"Listing tracking information for stream {call.words[0]} ...",
          details=[("--offset", "only where readers want to go on, by their names"),
@@ -142,7 +142,7 @@ GROUP_SWITCHES = {"stream": str, "reference": str}
 
 
 @command("reset_offset", f"{GROUP} [--offset <offset>]", "Resets the stored offset for a consumer name on a stream", SECTION,
-         (STREAMS,), switches={**GROUP_SWITCHES, "offset": int}, check=check_group,
+         (CTL, STREAMS), switches={**GROUP_SWITCHES, "offset": int}, check=check_group,
          banner=lambda call: "Resetting stored offset ...",
          details=[("--offset <offset>", "where its readers go on when they start next; 0 without it")],
          examples=[("reset_offset --stream log --reference billing --offset 1000", "billing reads again from there")])
@@ -199,7 +199,7 @@ def super_stream(call: Call) -> Found:
 
 
 @command("add_super_stream", "<name> [--vhost <vhost>] [--partitions <partitions>] [--binding-keys <binding-keys>]",
-         "Adds a super stream", SECTION, (STREAMS,), words=(1, 1), check=super_stream,
+         "Adds a super stream", SECTION, (CTL, STREAMS), words=(1, 1), check=super_stream,
          switches={"partitions": int, "binding-keys": str, "max-length-bytes": str, "max-age": str,
                    "stream-max-segment-size-bytes": str, "leader-locator": str, "initial-cluster-size": int},
          banner=lambda call: "Adding a super stream...",
@@ -219,7 +219,7 @@ def add_super_stream(call: Call) -> Message:
     return Message(f"Super stream {call.words[0]} has been created", "message")
 
 
-@command("delete_super_stream", "<name> [--vhost <vhost>]", "Deletes a super stream with its partitions", SECTION, (STREAMS,),
+@command("delete_super_stream", "<name> [--vhost <vhost>]", "Deletes a super stream with its partitions", SECTION, (CTL, STREAMS),
          words=(1, 1), banner=lambda call: "Deleting a super stream...")
 def delete_super_stream(call: Call) -> Message:
     try:

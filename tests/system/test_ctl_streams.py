@@ -23,6 +23,8 @@ def test_clients_and_groups() -> None:
         kit.check_equal(rows("list_stream_publishers"),
                         [{"publisher_id": 7, "stream": "log", "reference": "me", "messages_published": 300,
                           "messages_confirmed": 300, "messages_errored": 0}], "publishers")
+        for command in ("list_stream_connections", "list_stream_publishers", "list_stream_consumers", "list_stream_consumer_groups"):
+            kit.check_equal(len(tools.rows(command, name="rabbitmqctl")), len(rows(command)), f"rows of rabbitmqctl {command}")
         second = Client("127.0.0.1", stream_port(cluster, 3))
         for client in (reader, second):
             client.subscribe(1, "log", 0, 10, single_active_consumer="true", name="team")
