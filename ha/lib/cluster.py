@@ -18,7 +18,8 @@ import subprocess
 import time
 import urllib.parse
 
-from cluster_node import HTTP_OFFSET, Node, Problem
+from cluster_node import HTTP_OFFSET, STREAM_OFFSET, Node, Problem
+from ports import is_free
 from processes import Process
 from program import DEFAULT_BINARY, ROOT
 
@@ -37,6 +38,7 @@ class Cluster:
         self.hosts, self.netns = state["hosts"], state["netns"]
         self.with_haproxy, self.mode = state["haproxy"], state["mode"]
         self.binary, self.settings = state["binary"], state["settings"]
+        self.streams = state.get("streams")     # whether the stream ports are served; None: not decided yet
         self.founders = state.get("founders", len(self.hosts))  # the others joined later
         self.gone = state.get("gone", [])                       # numbers that left; they are not used again
         self.all_nodes = [Node(self, at + 1) for at in range(len(self.hosts))]
@@ -65,6 +67,28 @@ class Cluster:
             secret.touch(mode=0o600)
             secret.write_text(secrets.token_hex(32) + "\n")
         return cls(directory)
+
+    # --- the stream protocol ---
+
+    def serve_streams(self):
+        """Decides once whether the cluster serves the stream protocol, and returns it. It does if those ports are free."""
+        if self.streams is None:
+            first = self.base_port + STREAM_OFFSET
+            self._remember(streams=first > 0 and all(is_free(first + number) for number in range(len(self.hosts) + 1)))
+        return self.streams
+
+    def node_settings(self):
+        """The settings of every node. Stream listeners in --set replace the default one and its advertised address."""
+        if not self.streams or any(key.startswith("stream.listeners.tcp") for key in self.settings):
+            return self.settings
+        advertised = {"stream.advertised_host": "127.0.0.1", "stream.advertised_port": self.base_port + STREAM_OFFSET}
+        return {"stream.listeners.tcp.default": "{host}:{stream_port}", **(advertised if self.with_haproxy else {}), **self.settings}
+
+    def haproxy_stream_port(self):
+        """The port on which HAProxy serves the stream protocol, or None."""
+        port = self.base_port + STREAM_OFFSET
+        ports = [node.stream_port for node in self.nodes]
+        return port if self.streams and self.with_haproxy and all(ports) and port not in ports else None
 
     # --- members that come and go ---
 
@@ -133,9 +157,10 @@ class Cluster:
         """Says which port is taken before a node has to die of it."""
         wanted = [(node.host, port, node.name) for node in self.nodes
                   if node.process.pid() is None and not node.netns
-                  for port in (node.amqp_port, node.http_port, node.link_port)]
+                  for port in (node.amqp_port, node.http_port, node.link_port, node.stream_port) if port]
         if self.with_haproxy and self.haproxy.pid() is None:
-            wanted += [("127.0.0.1", port, "HAProxy") for port in (self.base_port, self.base_port + HTTP_OFFSET)]
+            wanted += [("127.0.0.1", port, "HAProxy")
+                       for port in (self.base_port, self.base_port + HTTP_OFFSET, self.haproxy_stream_port()) if port]
         for host, port, who in wanted:
             with socket.socket() as probe:
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -171,6 +196,9 @@ class Cluster:
                 "--listen-http", f"127.0.0.1:{self.base_port + HTTP_OFFSET}"]
         for node in self.nodes:
             argv += ["--node", f"node{node.number}={node.host}:{node.amqp_port}:{node.http_port}"]
+        if self.haproxy_stream_port():
+            argv += ["--listen-stream", f"127.0.0.1:{self.haproxy_stream_port()}"]
+            argv += [word for node in self.nodes for word in ("--stream-port", str(node.stream_port))]
         config = self.dir / "haproxy.cfg"
         text = subprocess.run(argv, check=True, capture_output=True, text=True).stdout
         if self.haproxy.pid() is not None:

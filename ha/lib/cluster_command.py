@@ -39,7 +39,8 @@ A Warren cluster on this machine: nodes on loopback, HAProxy in front.
   ha/cluster down --wipe           ... and removes the cluster's directory
 
 With base port P: HAProxy has AMQP on P and HTTP on P+10000; node I has AMQP on P+I, HTTP on P+10000+I and its link to
-the other nodes on P+20000+I. User and password are guest. Several clusters run side by side:
+the other nodes on P+20000+I. The stream protocol is on P-120 (5552 by default) and P-120+I. User and password are guest.
+Several clusters run side by side:
 
   ha/cluster up --dir /var/tmp/second --base-port 7000
   ha/cluster status --dir /var/tmp/second
@@ -129,6 +130,8 @@ def start_up(options, settings):
     cluster.lock()
     if cluster.binary == str(DEFAULT_BINARY):
         build_node(say)
+    if not cluster.serve_streams():
+        say("the stream protocol is not served, because its ports were in use at the first start")
     cluster.check_ports()
     started = [node for node in cluster.nodes if node.start()]
     for node in started:
@@ -175,7 +178,7 @@ def status_rows(cluster):
         ready, reason = node.health(timeout=1.0) if state == "up" else (False, "")
         rows.append({"node": node.number, "name": node.name, "pid": node.process.pid(), "state": state, "ready": ready,
                      "reason": reason, "host": node.host, "amqp": node.amqp_port, "http": node.http_port,
-                     "link": node.link_port, "resident_mib": round(node.process.resident_mib(), 1),
+                     "link": node.link_port, "stream": node.stream_port, "resident_mib": round(node.process.resident_mib(), 1),
                      "log": str(node.process.output_file)})
     return rows
 
@@ -193,6 +196,9 @@ def print_status(cluster):
         pid = cluster.haproxy.pid()
         print(f"{'HAProxy':<10}{pid or '-':>8}  {'up, ' + cluster.mode if pid else 'down':<22}"
               f"127.0.0.1:{cluster.base_port:<8}127.0.0.1:{cluster.base_port + HTTP_OFFSET:<8}")
+    stream_ports = [cluster.haproxy_stream_port()] if cluster.haproxy_stream_port() else [node.stream_port for node in cluster.nodes]
+    if all(stream_ports):
+        print(f"stream protocol on port {', '.join(map(str, stream_ports))}")
     print(f"files in {cluster.dir}")
 
 

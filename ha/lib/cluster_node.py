@@ -8,6 +8,7 @@ import signal
 from processes import Process
 
 HTTP_OFFSET, LINK_OFFSET = 10000, 20000
+STREAM_OFFSET = 5552 - 5672
 HTTP_TIMEOUT = 10.0
 AUTHORIZATION = "Basic " + base64.b64encode(b"guest:guest").decode()
 
@@ -30,6 +31,19 @@ class Node:
         self.dir = cluster.dir / f"node-{number}"
         self.process = Process(f"node {number}", self.dir / "pid", self.dir / "output.log")
 
+    @property
+    def stream_port(self):
+        """The port of the stream protocol, or None if the node does not serve it."""
+        for key, value in self.cluster.node_settings().items():
+            if key.startswith("stream.listeners.tcp."):
+                return int(self.expand(value).rpartition(":")[2])
+        return None
+
+    def expand(self, value):
+        """{node} in a setting is the node's number, and {host} and {stream_port} are its default stream address."""
+        stream_port = self.cluster.base_port + STREAM_OFFSET + self.number
+        return str(value).replace("{node}", str(self.number)).replace("{host}", self.host).replace("{stream_port}", str(stream_port))
+
     def write_config(self):
         (self.dir / "data").mkdir(parents=True, exist_ok=True)
         lines = [
@@ -48,8 +62,7 @@ class Node:
             lines.append("cluster.join = " + ",".join(f"{node.host}:{node.link_port}" for node in asked))
         elif len(founders) > 1:
             lines += [f"cluster.peers.{peer.number} = {peer.host}:{peer.link_port}" for peer in founders]
-        # {node} in a value is the node's number: addresses that each node needs one of.
-        lines += [f"{key} = {str(value).replace('{node}', str(self.number))}" for key, value in self.cluster.settings.items()]
+        lines += [f"{key} = {self.expand(value)}" for key, value in self.cluster.node_settings().items()]
         (self.dir / "warren.conf").write_text("\n".join(lines) + "\n")
 
     def start(self):

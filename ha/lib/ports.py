@@ -3,11 +3,12 @@
 import random
 import socket
 
-from cluster_node import HTTP_OFFSET, LINK_OFFSET
+from cluster_node import HTTP_OFFSET, LINK_OFFSET, STREAM_OFFSET
 
 NODES_MAX = 9
 # Below the ports that the kernel hands out to clients, and clear of 5672 to 5681, where a cluster of the user may run.
-BASE_PORTS = range(6000, 12700, 10)
+# The stream ports of a cluster lie 120 below its base, so bases are in every second block of that size.
+BASE_PORTS = [base for base in range(6000, 12700, 10) if base // -STREAM_OFFSET % 2]
 
 
 def is_free(port):

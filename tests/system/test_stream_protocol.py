@@ -3,6 +3,7 @@
 import contextlib
 import struct
 import subprocess
+import tempfile
 import time
 import urllib.parse
 from collections.abc import Iterator
@@ -12,8 +13,8 @@ import places
 from cluster import Cluster
 from http_api import Api
 from ports import free_base_port
-from stream_client import (ACCESS_REFUSED, EXISTS, METADATA, NO_OFFSET, OK, PRECONDITION_FAILED, QUERY_OFFSET, SEQUENCE, Client,
-                           Message, text)
+from stream_client import (ACCESS_REFUSED, ANSWER, CLOSE, EXISTS, HEARTBEAT, METADATA, METADATA_UPDATE, NO_OFFSET, OK,
+                           PRECONDITION_FAILED, QUERY_OFFSET, SEQUENCE, Client, Message, text)
 from test_auth_http import Judge, usual
 
 
@@ -144,7 +145,7 @@ def test_one_address() -> None:
 
 
 def test_users_of_an_http_server() -> None:
-    """auth_backends http: who it knows comes in by the stream protocol, too, and may do what it says; an operator's close has a reason"""
+    """auth_backends http: who it knows comes in by the stream protocol, too, and may do what it says; an operator can close it"""
     base, set_up = settings()
     judge = Judge()
     usual(judge)
@@ -264,3 +265,76 @@ def test_incomplete_super_stream() -> None:
         client.create_super_stream("visits", 2, EXISTS)
         kit.check_equal(sorted(queue["name"] for queue in api.get("/queues")), ["visits-0", "visits-1"], "the partitions")
         client.close()
+
+
+def test_cluster_command() -> None:
+    """ha/cluster up serves streams through HAProxy; a node that stops closes its clients' sockets without a Close frame"""
+    base = free_base_port()
+    with tempfile.TemporaryDirectory() as directory:
+        def run(*words: str) -> None:
+            done = subprocess.run([places.ROOT / "ha" / "cluster", *words, "--dir", directory], capture_output=True, text=True, check=False)
+            kit.check_equal(done.returncode, 0, f"ha/cluster {words[0]} ({done.stderr})")
+        try:
+            run("up", "--nodes", "1", "--base-port", str(base), "--binary", str(kit.binary()))
+            knows_logs(Cluster(directory))
+            client = kit.wait_for("a way through HAProxy", lambda: Client("127.0.0.1", base - 120))
+            create(client, "log")
+            named = client.ask_plainly(METADATA, struct.pack(">i", 1) + text("log"))
+            kit.check(text("127.0.0.1") + struct.pack(">I", base - 120) in named, "Metadata does not name HAProxy")
+            run("term", "1")
+            kit.check_equal(client.file.read(), b"", "what the client gets when its node stops")
+        finally:
+            run("down")
+
+
+def test_deletion_is_reported_at_once() -> None:
+    """A publisher has the MetadataUpdate before the answer to anything that it asks after the deletion"""
+    base, set_up = settings()
+    with kit.cluster(nodes=1, settings=set_up) as cluster:
+        knows_logs(cluster)
+        publisher, other = Client("127.0.0.1", base + 1), Client("127.0.0.1", base + 1)
+        for _ in range(5):
+            create(other, "log")
+            publisher.declare(1, "log")
+            other.delete("log")
+            publisher.ask_plainly(METADATA, struct.pack(">i", 0))
+            kit.check_equal([frame.key for frame in publisher.events], [METADATA_UPDATE], "frames before the answer")
+            publisher.events.clear()
+
+
+def test_requeued_messages_reach_the_next_reader() -> None:
+    """With x-stream-reference, the next reader gets what was requeued, also the first message of a stream"""
+    with kit.cluster(nodes=1) as cluster:
+        node, = cluster.nodes
+        kit.wait_for("feature level 5", lambda: node.get_json("/api/cluster/members")["level"] >= 5)
+        for acked, expected in (0, [b"0", b"1", b"2"]), (1, [b"0", b"1", b"2"]), (0, [b"1", b"2"]):
+            with kit.connected(node) as connection:
+                is_new = not node.get_json("/api/queues")
+                kit.declare(connection, "log", arguments={"x-queue-type": "stream"})
+                connection.call(1, "basic.qos", prefetch_count=10)
+                connection.call(1, "basic.consume", queue="log", arguments={"x-stream-reference": "me"})
+                if is_new:
+                    with kit.connected(node) as writer:
+                        kit.publish(writer, "log", expected)
+                kit.check_equal(kit.bodies_of([connection.poll(kit.PATIENCE) for _ in expected]), expected, "what the reader gets")
+                if acked:
+                    connection.ack(1, acked)
+                connection.send(1, "basic.nack", delivery_tag=0, multiple=True, requeue=True)
+                connection.call(1, "channel.close", reply_code=200)
+
+
+def test_writing_after_the_last_frame() -> None:
+    """A client that still writes after its Close gets the response, over both protocols"""
+    base, set_up = settings()
+    with kit.cluster(nodes=1, settings=set_up) as cluster:
+        client, connection = Client("127.0.0.1", base + 1), kit.connect(cluster.nodes[0])
+        client.send(CLOSE, struct.pack(">IH", 1, OK) + text("done"))
+        connection.send(0, "connection.close", reply_code=200)
+        connection.flush()
+        kit.wait_for("the end of both connections", lambda: not cluster.nodes[0].get_json("/api/connections"))
+        for _ in range(2000):
+            client.send(HEARTBEAT, bytes(4000))
+            connection.publish(1, "", "nowhere", bytes(4000))
+        client.wait_for(CLOSE | ANSWER)
+        connection._socket.settimeout(kit.PATIENCE)     # The client would stop writing when it sees the end.
+        connection._socket.sendall(connection._out)
