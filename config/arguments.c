@@ -25,6 +25,14 @@ static bool next_word(const char **at, char word[WORD_SIZE])
     return true;
 }
 
+static bool has_long_word(const char *text)
+{
+    char word[WORD_SIZE];
+    const char *start = text;
+    while (next_word(&text, word)) start = text;
+    return start[strspn(start, " \t\r\n")] != '\0';
+}
+
 /* A value that is no term, a path without quotes for one, is a text. */
 static struct erlang_term *term_of(const char *application, const char *key, const char *value)
 {
@@ -45,6 +53,7 @@ int config_take_arguments(struct config *c, const char *variable, const char *te
     struct advanced a = {c, variable, err, 0};
     char word[WORD_SIZE], key[WORD_SIZE], application[WORD_SIZE] = "";
     bool left = false;
+    if (has_long_word(text)) return (int)err_set(err, ERR_INVALID, "%s: a value is longer than %d bytes", variable, WORD_SIZE - 1);
     while (next_word(&text, word)) {
         bool is_option = (*word == '-' && isalpha((unsigned char)word[1])) || *word == '+';
         if (is_option) snprintf(application, sizeof application, "%s", word + 1);

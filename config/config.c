@@ -12,7 +12,11 @@ enum { NEAREST_DISTANCE_MAX = 6, NEAREST_SIZE = 2 * CONFIG_TEXT_MAX };
 
 void config_warn(struct config *c, const char *format, ...)
 {
-    if (c->warning_count == CONFIG_WARNINGS_MAX) return;
+    if (c->warning_count == CONFIG_WARNINGS_MAX) {
+        snprintf(c->warnings[CONFIG_WARNINGS_MAX - 1], sizeof c->warnings[0],
+                 "there are more warnings; fix the ones above to see them");
+        return;
+    }
     va_list arguments;
     va_start(arguments, format);
     vsnprintf(c->warnings[c->warning_count++], sizeof c->warnings[0], format, arguments);

@@ -35,5 +35,7 @@ uint64_t policy_version(const struct topology *t);
 bool policy_check_definition(const json_t *definition, bool of_operator, struct topology_result *r);
 /* What older programs let pass, so that it is no part of applying a command (registry_check_patterns()). */
 bool policy_check_streams(const json_t *definition, struct topology_result *r);
+/* Refuses a placement tag that is too long to take effect. Like the check above, it is made before a policy is proposed. */
+bool policy_check_placement(const json_t *definition, struct topology_result *r);
 
 #endif

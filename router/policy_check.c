@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "router/json.h"
+#include "router/members.h"
 #include "router/policy.h"
 #include "router/queue_arguments.h"
 #include "router/topology_internal.h"
@@ -105,6 +106,13 @@ static bool fits(const struct key *key, const json_t *value, bool of_operator)
 static bool refused(struct topology_result *r, const struct buf *text)
 {
     if (r) refuse(r, 400, "Validation failed\n\n%.*s\n", SLICE_FORMAT(buf_slice(text)));
+    return false;
+}
+
+bool policy_check_placement(const json_t *definition, struct topology_result *r)
+{
+    if (json_string_length(json_object_get(definition, "member-placement-tag")) <= MEMBER_TAG_MAX) return true;
+    if (r) refuse(r, 400, "Validation failed\n\nmember-placement-tag has at most %d bytes\n", MEMBER_TAG_MAX);
     return false;
 }
 

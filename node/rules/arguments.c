@@ -270,6 +270,39 @@ enum rule_result arguments_check_level(struct principal *p, struct slice queue, 
     return access_when_current(p, RULE_REFUSED);
 }
 
+/* Exchanges also take a size as a text. */
+static enum rule_result check_size(struct slice arguments, const char *key, int64_t most, struct refusal *refusal)
+{
+    int64_t size = 0;
+    struct slice text;
+    if (amqp_table_find_string(arguments, key, &text)) arguments_parse_digits(text, &size);
+    else amqp_table_find_integer(arguments, key, &size);
+    if (size <= most) return RULE_DONE;
+    return rule_refuse(refusal, REFUSED_PRECONDITION, "invalid arg '%s': the value must be at most %lld", key,
+                       (long long)most);
+}
+
+enum rule_result arguments_check_exchange_bounds(struct slice type, struct slice arguments, struct refusal *refusal)
+{
+    if (slice_is(type, "x-delayed-message")) amqp_table_find_string(arguments, "x-delayed-type", &type);
+    if (slice_is(type, "x-message-deduplication"))
+        return check_size(arguments, "x-cache-size", EXCHANGE_WINDOW_MAX, refusal);
+    if (slice_is(type, "x-recent-history"))
+        return check_size(arguments, "x-recent-history-length", EXCHANGE_HISTORY_MAX, refusal);
+    return RULE_DONE;
+}
+
+enum rule_result arguments_check_queue_bounds(struct slice arguments, struct refusal *refusal)
+{
+    struct slice tag;
+    bool deduplicates = false;
+    if (amqp_table_find_string(arguments, "x-member-placement-tag", &tag) && tag.size > MEMBER_TAG_MAX)
+        return rule_refuse(refusal, REFUSED_PRECONDITION,
+                           "invalid arg 'x-member-placement-tag': the name of a tag has at most %d bytes", MEMBER_TAG_MAX);
+    amqp_table_find_bool(arguments, "x-message-deduplication", &deduplicates);
+    return deduplicates ? check_size(arguments, "x-cache-size", EXCHANGE_WINDOW_MAX, refusal) : RULE_DONE;
+}
+
 enum rule_result arguments_check_queue(struct principal *p, struct slice queue, struct slice arguments,
                                        struct refusal *refusal)
 {

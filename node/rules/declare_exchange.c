@@ -1,6 +1,7 @@
 /* Exchanges and bindings. The checks come in RabbitMQ's order, which shows when two of them fail. */
 #include "base/field_table.h"
 #include "node/message/table.h"
+#include "node/rules/arguments.h"
 #include "node/rules/declare_internal.h"
 
 static bool exists(const struct principal *p, struct slice name)
@@ -43,7 +44,10 @@ enum rule_result declare_exchange(struct principal *p, const struct exchange *re
         return rule_refuse(refusal, REFUSED_INVALID, "unknown exchange type '%.*s'", SLICE_ARG(request->type));
     if (!c->name.size) return refuse_default_exchange(refusal);
     enum rule_result result = access_check(p, AUTH_CONFIGURE, RESOURCE_EXCHANGE, c->name, refusal);
-    if (result == RULE_DONE && !exists(p, c->name)) result = check_new(p, c->name, request->arguments, refusal);
+    if (result == RULE_DONE && !exists(p, c->name)) {
+        result = check_new(p, c->name, request->arguments, refusal);
+        if (result == RULE_DONE) result = arguments_check_exchange_bounds(request->type, request->arguments, refusal);
+    }
     if (result != RULE_DONE) return result;
     c->kind = request->type;
     c->durable = request->durable;

@@ -1,4 +1,5 @@
 /* Messages on their way to the client. */
+#include "base/hash.h"
 #include "node/session/channel_internal.h"
 #include "router/cluster_identity.h"
 #include "router/members.h"
@@ -55,9 +56,13 @@ static const char *identity_prefix(const struct amqp_session *s, struct consumer
 static struct slice identity_of(const struct amqp_session *s, struct consumer *c, const struct session_delivery *d,
                                 char text[static TOPOLOGY_NAME_MAX])
 {
-    int size = snprintf(text, TOPOLOGY_NAME_MAX, "%s/%llx/%llx", identity_prefix(s, c), (unsigned long long)c->queue,
-                        (unsigned long long)d->place);
-    return slice_of(text, size < TOPOLOGY_NAME_MAX ? (size_t)size : TOPOLOGY_NAME_MAX - 1);
+    const char *prefix = identity_prefix(s, c);
+    unsigned long long queue = c->queue, place = d->place;
+    int size = snprintf(text, TOPOLOGY_NAME_MAX, "%s/%llx/%llx", prefix, queue, place);
+    if (size >= TOPOLOGY_NAME_MAX) /* Cutting the end off would give different messages the same key. */
+        size = snprintf(text, TOPOLOGY_NAME_MAX, "%llx/%llx/%llx",
+                        (unsigned long long)hash_bytes(prefix, strlen(prefix), 0), queue, place);
+    return slice_of(text, (size_t)size);
 }
 
 /* True: the body follows. */

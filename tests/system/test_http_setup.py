@@ -191,6 +191,7 @@ def test_checks():
             kit.check_equal(api.get("/health/checks/" + check)["status"], "ok", check)
         api("GET", "/health/checks/port-listener/1", expect=503)
         api("GET", "/health/checks/port-listener/abc", expect=400)
+        api("GET", f"/health/checks/port-listener/{node.amqp_port:07}1", expect=400)
         api("GET", "/health/checks/certificate-expiration/1/years", expect=200)
         api("GET", "/health/checks/certificate-expiration/1/minutes", expect=400)
         kit.check_equal(api("GET", "/health/checks/protocol-listener/mqtt", expect=503).json["missing"], "mqtt", "missing")

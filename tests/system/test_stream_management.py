@@ -145,7 +145,8 @@ def test_policies_and_definitions() -> None:
         kit.check_equal([queue["policy"], queue["operator_policy"]], ["keep", "top"], "policies of the log")
         kit.check_equal(queue["effective_policy_definition"], {**wish, "max-length-bytes": 90000}, "what counts")
         kit.wait_for("what is too much goes", lambda: api.get("/queues/%2F/log")["first_offset"] > 0)
-        for bad in ({"max-age": "7x"}, {"stream-max-segment-size-bytes": 3000000001}, {"stream-filter-size-bytes": 3}):
+        for bad in ({"max-age": "7x"}, {"stream-max-segment-size-bytes": 3000000001}, {"stream-filter-size-bytes": 3},
+                    {"member-placement-tag": "t" * 64}):
             api.put("/policies/%2F/bad", {"pattern": ".*", "apply-to": "streams", "definition": bad}, expect=400)
         for bad in ({"max-age": "7D"}, {"stream-max-segment-size-bytes": 100}):
             api.put("/operator-policies/%2F/bad", {"pattern": ".*", "apply-to": "streams", "definition": bad}, expect=400)

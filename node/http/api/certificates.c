@@ -59,7 +59,7 @@ void api_check_certificates(struct request *r, struct answer *a)
         if (slice_is(r->captures[1], units[i].name)) unit = &units[i];
     if (!unit) {
         answer_bad(a, "Time unit not recognised. Supported units: days, weeks, months, years.");
-    } else if (!*digits || *end || within < 0) {
+    } else if (!*digits || *end || r->captures[0].size >= sizeof digits || within < 0) {
         answer_bad(a, "Invalid expiration period.");
     } else {
         struct ends e = {json_array(), (int64_t)time(NULL) + within * unit->seconds, INT64_MAX};

@@ -87,7 +87,7 @@ void api_check_port(struct request *r, struct answer *a)
         found |= json_integer_value(own) == port;
         json_array_append(ports, own);
     }
-    if (!*digits || *end || port < 0 || port > 65535) answer_bad(a, "Invalid port");
+    if (!*digits || *end || r->captures[0].size >= sizeof digits || port < 0 || port > 65535) answer_bad(a, "Invalid port");
     else if (found) answer_json(a, json_pack("{s:s, s:i}", "status", "ok", "port", (int)port));
     else check_failed_because(a, json_pack("{s:i, s:O}", "missing", (int)port, "ports", ports), "No active listener");
     json_decref(ports);

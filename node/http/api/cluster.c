@@ -143,7 +143,7 @@ static bool find(struct request *r, struct look *l, struct answer *a)
     memcpy(text, given.data, given.size < sizeof text - 1 ? given.size : sizeof text - 1);
     unsigned long id = strtoul(text, &end, 10);
     *l = (struct look){.node = (uint8_t)id};
-    if (given.size && !*end && id > 0 && id < MEMBERS_MAX)
+    if (given.size && given.size < sizeof text && !*end && id > 0 && id < MEMBERS_MAX)
         shard_call_any(node_shard(r->http->params.node, 0), look_at_one, l);
     if (!l->known) answer_not_found(a);
     return l->known;

@@ -234,6 +234,10 @@ static void settings_handed_to_erlang_count(void **state)
     assert_string_equal(b->config.load_definitions, "/plain.json");
     setenv(variable, "-rabbit ssl_options [{verify_fun,{f,[]}}]", 1);
     says(load(b, path), "ssl_options.verify_fun cannot be honoured");
+    char long_value[1200] = "-rabbit cluster_name ";
+    memset(long_value + strlen(long_value), 'x', 1100);
+    setenv(variable, long_value, 1);
+    says(load(b, path), "a value is longer than 1023 bytes");
     setenv(variable, "-proto_dist inet_tls", 1);
     loads(b, path); /* alone there is nobody to talk to */
     says(load(b, put(b, "rabbitmq.conf", "cluster.listen = 25672\n")), "nodes would talk in plain text");
