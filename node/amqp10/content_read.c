@@ -97,10 +97,10 @@ static void take_short(struct amqp_properties *p, uint16_t flag, struct slice *p
 }
 
 /* A binary value becomes a long string, as in RabbitMQ. It remains a byte array if an AMQP 0-9-1 client published it as
- * one; the first annotation of such a message names its exchange. */
+ * one; the first annotations of such a message name its exchange and routing key. */
 static bool binary_is_text(const struct amqp10_content *c)
 {
-    return !c->exchange.data;
+    return !c->exchange.data && !c->routing_key.data;
 }
 
 static void read_annotations(struct slice annotations, struct buf *headers, struct amqp_properties *p,

@@ -25,7 +25,10 @@ static void forget(struct stream_session *s, const struct stream_target *gone)
             s->publishers[i] = NULL;
             mem_free(p);
         }
-        if (u && u->from.queue == t.queue && is_subscribed(u)) stream_end_subscription(s, (uint8_t)i);
+        if (u && u->from.queue == t.queue && is_subscribed(u)) {
+            u->deleted = true;
+            stream_end_subscription(s, (uint8_t)i);
+        }
     }
     stream_confirms_flush(s);
     tell(s, &t);
@@ -47,8 +50,9 @@ static bool is_deleted(const struct topology *t, const struct stream_target *str
 void stream_report_deletions(struct stream_session *s)
 {
     const struct topology *t = access_topology(&s->principal);
-    /* A client that deletes a stream gets the response first, as from RabbitMQ. */
-    if (s->question.key == STREAM_DELETE || s->super_stream.step) return;
+    /* A client that deletes a stream gets the response first, as from RabbitMQ. A consumer that is being
+     * activated must get the broker's reply, or the connection would wait for it. Both call this function again. */
+    if (s->question.key == STREAM_DELETE || s->question.key == STREAM_CONSUMER_UPDATE || s->super_stream.step) return;
     for (unsigned i = 0; i < STREAM_IDS && s->phase == STREAM_RUNNING; i++) {
         const struct stream_publisher *p = s->publishers[i];
         if (p && is_deleted(t, &p->to)) forget(s, &p->to);

@@ -169,6 +169,7 @@ static void reply(struct session *session, uint16_t channel, const struct backen
         break;
     case STREAM_CONSUMER_UPDATE:
         stream_started(s, &q, r);
+        stream_report_deletions(s);
         break;
     case STREAM_STATS:
     case STREAM_RESOLVE_OFFSET_SPEC:

@@ -168,7 +168,8 @@ void stream_end_subscription(struct stream_session *s, uint8_t id)
 {
     const struct stream_subscription *u = s->subscriptions[id];
     stream_unread(s, id);
-    if (u->turn != TURN_OWN) s->backend->part(s->backend->self, s->channel, u->from.group, stream_reader_id(id), false);
+    if (u->turn != TURN_OWN && !u->deleted) /* Its group ends with the stream. */
+        s->backend->part(s->backend->self, s->channel, u->from.group, stream_reader_id(id), false);
     forget(s, id);
 }
 
