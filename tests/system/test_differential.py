@@ -19,3 +19,15 @@ def test_differential_seeds():
         raise kit.Skip(result.stdout.strip())
     kit.check(result.returncode == 0, f"{result.stdout}{result.stderr}")
     print(result.stdout.splitlines()[-1])
+
+
+@kit.limit(300)
+@kit.heavy
+def test_stream_protocol():
+    """Stream clients get the same frames as from RabbitMQ, and their connections end in the same way"""
+    result = subprocess.run([sys.executable, str(places.ROOT / "tests/differential/stream_protocol"), "--binary", str(kit.binary())],
+                            capture_output=True, text=True, check=False)
+    if result.returncode == EXIT_SKIPPED:
+        raise kit.Skip(result.stdout.strip())
+    kit.check(result.returncode == 0, f"{result.stdout}{result.stderr}")
+    print(result.stdout.strip())
