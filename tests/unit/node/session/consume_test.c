@@ -24,6 +24,30 @@ static void deliver(struct harness *h, unsigned count)
     h->output_read = 0;
 }
 
+static void a_long_cluster_name_does_not_displace_a_message_identity(void **state)
+{
+    (void)state;
+    struct harness h;
+    struct buf arguments = {0};
+    char name[255] = {0};
+    memset(name, 'n', sizeof name - 1);
+    harness_open(&h);
+    h.settings.cluster_name = name;
+    harness_queue(&h, "q");
+    amqp_table_put_bool(&arguments, "x-message-identity", true);
+    struct amqp_method m = amqp_method_of(AMQP_BASIC_CONSUME);
+    m.basic_consume.queue = slice_str("q");
+    m.basic_consume.arguments = buf_slice(&arguments);
+    say(&h, 1, &m);
+    struct session_delivery d = {.group = 1, .consumer = 1, .dseq = 1, .place = 0xabcdef};
+    d.content.properties = slice_of("\0\0", 2);
+    session_deliver(h.session, 1, &d);
+    const struct buf *out = session_output(h.session);
+    assert_non_null(memmem(out->data, out->size, "/abcdef", 7));
+    buf_close(&arguments);
+    harness_close(&h);
+}
+
 static void a_consumer_gets_messages(void **state)
 {
     (void)state;
@@ -666,6 +690,7 @@ int main(void)
         cmocka_unit_test(what_waits_goes_back_with_its_consumer),
         cmocka_unit_test(a_channel_ends_with_what_waits),
         cmocka_unit_test(a_consumer_gets_messages),
+        cmocka_unit_test(a_long_cluster_name_does_not_displace_a_message_identity),
         cmocka_unit_test(acks_of_a_turn_are_ranges),
         cmocka_unit_test(acks_may_wait_while_the_client_has_room),
         cmocka_unit_test(rejects_and_nacks_say_what_becomes_of_the_message),
