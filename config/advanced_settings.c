@@ -273,15 +273,10 @@ static void take_levels(struct advanced *a, const char *key, const struct erlang
     }
 }
 
-static void lose_shovels(struct advanced *a, const char *key, const struct erlang_term *list)
+/* RabbitMQ has ignored them since 3.7. */
+static void skip_shovel_defaults(struct advanced *a, const char *key, const struct erlang_term *list)
 {
-    (void)key;
-    for (size_t i = 0; i < list->count; i++) {
-        const char *name = "?";
-        erlang_member(list->items[i], &name);
-        config_warn(a->config, "%s:%u: the shovel %s is not read: write it as shovel.%s.src-uri, .dest-uri and so on",
-                    a->path, list->items[i]->line, name, name);
-    }
+    config_warn(a->config, "%s:%u: %s has no effect: give the settings in each shovel", a->path, list->line, key);
 }
 
 static const struct {
@@ -296,7 +291,9 @@ static const struct {
     {"default_user_tags", take_tags},    {"vm_memory_high_watermark", take_watermark},
     {"disk_free_limit", take_watermark}, {"cluster_nodes", take_nodes},
     {"ssl_options", take_tls},           {"tcp_listen_options", take_socket_options},
-    {"shovel.shovels", lose_shovels},    {"config_entry_decoder", take_decoder},
+    {"shovel.shovels", advanced_take_shovels},
+    {"shovel.defaults", skip_shovel_defaults},
+    {"config_entry_decoder", take_decoder},
     {"log_levels", take_levels},         {"inet_dist_use_interface", take_interface},
 };
 

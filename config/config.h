@@ -67,7 +67,7 @@ struct config_place {
 
 enum { CONFIG_ORIGINS_MAX = 64, CONFIG_KEYS_MAX = 512, CONFIG_SECRETS_MAX = 64 };
 
-enum { CONFIG_PAIRS_MAX = 256, CONFIG_PAIR_VALUE_MAX = 1024 };
+enum { CONFIG_PAIRS_MAX = 256, CONFIG_PAIR_VALUE_MAX = 1024, CONFIG_SHOVEL_KEYS_MAX = 2048 };
 
 /* A key whose name people make up in part: shovel.NAME.src-uri. Who uses it checks the value. */
 struct config_pair {
@@ -207,7 +207,8 @@ struct config {
     char default_pid_file[CONFIG_PATH_MAX]; /* where RabbitMQ writes it, if its variables name the data folder */
     char plugins_file[CONFIG_PATH_MAX];     /* enabled_plugins; it need not exist */
     bool plugin_management, plugin_prometheus, plugin_stream; /* enabled_plugins asks for their default ports */
-    struct config_pair shovels[CONFIG_PAIRS_MAX]; /* up to the first with an empty name */
+    bool shovel_predeclared;
+    struct config_pair shovels[CONFIG_SHOVEL_KEYS_MAX]; /* up to the first with an empty name */
     char decoder_passphrase[CONFIG_TEXT_MAX], decoder_cipher[CONFIG_TEXT_MAX], decoder_hash[CONFIG_TEXT_MAX];
     int64_t decoder_iterations;
     struct config_pair secrets[CONFIG_SECRETS_MAX]; /* encrypted values until config_check() */

@@ -12,6 +12,7 @@ enum { CONFIG_MESSAGE_MAX = CONFIG_TEXT_MAX * 2, CONFIG_FILE_MAX = 1 << 20 };
 /* value.c */
 const struct key *config_find_key(const char *name); /* NULL: no such key */
 bool config_key_is_list(const struct key *key);
+size_t config_pairs_max(const struct key *key); /* how many pairs a KEY_PAIRS has space for */
 int config_set_key(struct config *c, const struct key *key, const char *name, const char *value, struct err *err);
 
 /* names.c */

@@ -534,9 +534,12 @@ const struct key keys[] = {
      "A JSON file of definitions, or a folder of them, to import at start. If it has users, a new cluster gets no "
      "default_user."},
 
+    {"shovel.topology.predeclared", KEY_BOOLEAN, AT(shovel_predeclared), "false", 0, 0,
+     "The default of src-predeclared and dest-predeclared: shovels wait for their queues instead of declaring them.",
+     .section = "Shovels"},
     {"shovel.", KEY_PAIRS, AT(shovels), "", 0, 0,
      "A static shovel: shovel.NAME.KEY with the keys of a shovel's parameter.",
-     .example = "shovel.NAME.src-queue = orders", .section = "Shovels"},
+     .example = "shovel.NAME.src-queue = orders"},
 
     {"log.file", KEY_TEXT, AT(log.file), "", 0, 0,
      "The log file, in log.dir unless it is an absolute path; false: none. Without log.file and log.dir there is none.",

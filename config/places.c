@@ -25,9 +25,10 @@ unsigned config_origin_of(const struct config *c, const char *key)
 }
 
 /* Names made up by people: of the word's own line, or of one that begins with it (shovel.NAME). */
-static const struct config_place *place_of_pair(const struct config_pair *pairs, const char *word, size_t size)
+static const struct config_place *place_of_pair(const struct config_pair *pairs, size_t max, const char *word,
+                                                size_t size)
 {
-    for (size_t i = 0; i < CONFIG_PAIRS_MAX && *pairs[i].name; i++)
+    for (size_t i = 0; i < max && *pairs[i].name; i++)
         if (!strncmp(pairs[i].name, word, size) && (!pairs[i].name[size] || pairs[i].name[size] == '.'))
             return &pairs[i].place;
     return NULL;
@@ -47,7 +48,7 @@ static const struct config_place *place_of_word(const struct config *c, const ch
         const char *field = (const char *)c + keys[i].offset;
         const struct config_place *found = NULL;
         if (keys[i].type == KEY_PAIRS)
-            found = place_of_pair((const struct config_pair *)(const void *)field, word, size);
+            found = place_of_pair((const struct config_pair *)(const void *)field, config_pairs_max(&keys[i]), word, size);
         else if (c->places[i].origin && is_named(&keys[i], word, size)) found = &c->places[i];
         if (found) return found;
     }

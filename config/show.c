@@ -40,9 +40,9 @@ static void show_list(const struct showing *s, const struct config *c, const str
     }
 }
 
-static void show_pairs(const struct showing *s, const struct config_pair *pairs)
+static void show_pairs(const struct showing *s, const struct config_pair *pairs, size_t max)
 {
-    for (int i = 0; i < CONFIG_PAIRS_MAX && *pairs[i].name; i++) show(s, pairs[i].name, pairs[i].value);
+    for (size_t i = 0; i < max && *pairs[i].name; i++) show(s, pairs[i].name, pairs[i].value);
 }
 
 void config_show(const struct config *c, void (*each)(void *arg, const char *name, const char *value), void *arg)
@@ -73,7 +73,7 @@ void config_show(const struct config *c, void (*each)(void *arg, const char *nam
             show_list(&s, c, k);
             break;
         case KEY_PAIRS:
-            show_pairs(&s, place);
+            show_pairs(&s, place, config_pairs_max(k));
             break;
         }
     }

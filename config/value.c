@@ -132,13 +132,17 @@ static int set_list(struct config *c, const struct key *key, const char *name, c
     return set_text(place, value, err, name);
 }
 
-static int set_pair(struct config_pair *pairs, struct config_place place, const char *name, const char *value,
-                    struct err *err)
+size_t config_pairs_max(const struct key *key)
+{
+    return key->offset == offsetof(struct config, shovels) ? CONFIG_SHOVEL_KEYS_MAX : CONFIG_PAIRS_MAX;
+}
+
+static int set_pair(struct config_pair *pairs, size_t max, struct config_place place, const char *name,
+                    const char *value, struct err *err)
 {
     size_t at = 0;
-    while (at < CONFIG_PAIRS_MAX && *pairs[at].name && strcmp(pairs[at].name, name)) at++;
-    if (at == CONFIG_PAIRS_MAX)
-        return (int)err_set(err, ERR_INVALID, "%s: more than %d keys of this kind", name, CONFIG_PAIRS_MAX);
+    while (at < max && *pairs[at].name && strcmp(pairs[at].name, name)) at++;
+    if (at == max) return (int)err_set(err, ERR_INVALID, "%s: more than %zu keys of this kind", name, max);
     if (strlen(value) >= CONFIG_PAIR_VALUE_MAX)
         return (int)err_set(err, ERR_INVALID, "%s: longer than %d bytes", name, CONFIG_PAIR_VALUE_MAX - 1);
     strcpy(pairs[at].name, name);
@@ -183,7 +187,7 @@ int config_set_key(struct config *c, const struct key *key, const char *name, co
     case KEY_WORDS:
         return set_list(c, key, name, value, err);
     case KEY_PAIRS:
-        return set_pair(place, c->place, name, value, err);
+        return set_pair(place, config_pairs_max(key), c->place, name, value, err);
     case KEY_TEXT:
         break;
     }

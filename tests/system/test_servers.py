@@ -56,7 +56,7 @@ class Operator:
                  for name, server in zip(NAMES, self.rack.servers)]
         self.inventory.write_text("\n".join([
             "[warren]", *lines, "", "[haproxy]", "a", "", "[all:vars]", f"warren_package={self.package}",
-            f"warren_haproxy_listen=*:{PROXY_PORT}", f"ansible_user={self.user}", *self.more,
+            f"warren_haproxy_listen=*:{PROXY_PORT}", f"ansible_user={self.user}", "warren_cluster_name=north", *self.more,
             f"ansible_ssh_private_key_file={self.rack.key}", f"ansible_ssh_common_args={self.rack.ssh_options}",
             "ansible_python_interpreter=/usr/bin/python3", ""]))
 
@@ -131,6 +131,7 @@ def restore(operator: Operator) -> None:
     must(operator.role("restore", "/var/backups/monday"), changes=True)
     listed = operator.rack.run(servers[2], "warrenctl -q list_queues name --no-table-headers").stdout.split()
     kit.check_equal(listed, ["kept"], "queues of the restored cluster")
+    kit.check("Cluster name: north" in operator.rack.run(servers[2], "warrenctl cluster_status").stdout, "the cluster's name")
     with operator.client(servers[2]) as connection:
         kit.check_equal(kit.bodies_of(kit.consume(connection, "kept", 20)), kit.numbered(20), "messages on the new server")
 
@@ -196,6 +197,7 @@ def test_mistakes() -> None:
             ("".join(f"s{at} warren_id={at}\n" for at in range(1, 11)), "up", "at most 9 servers", 64),
             (listed + "b[1:3]\n", "up", "a line of its own", 64),
             (listed + "b note='open\n", "up", "a quote is not closed", 64),
+            (listed + "[all:vars]\nwarren_cluster_name=$(HOME)\n", "up", "warren_cluster_name may not contain", 64),
             (listed, "upp", "unknown command 'upp'", 64),
             (listed, "replace", "replace which server?", 64),
             (listed + "[all:vars]\nwarren_packge=x.deb\n", "up", "warren_packge in", 1),

@@ -147,9 +147,30 @@ static bool split(const char *pair, char name[static CONFIG_TEXT_MAX], const cha
     return true;
 }
 
+/* KEY-N is element N of a list, from 1. So a list can be longer than one value, and an address in it can be encrypted. */
+static int add_key(json_t *shovel, const char *key, const char *text, struct err *err)
+{
+    static const char *const lists[] = {"src-uri", "dest-uri", "src-declarations", "dest-declarations"};
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        size_t size = strlen(lists[i]);
+        char *end;
+        if (strncmp(key, lists[i], size) != 0 || key[size] != '-') continue;
+        unsigned long number = strtoul(key + size + 1, &end, 10);
+        if (*end || !number || number > CONFIG_SHOVEL_KEYS_MAX) break;
+        json_t *element = *text == '{' ? json_loads(text, 0, NULL) : json_string(text);
+        if (!element) return (int)err_set(err, ERR_INVALID, "%s is not valid JSON, or not UTF-8", key);
+        if (!json_is_array(json_object_get(shovel, lists[i]))) json_object_set_new(shovel, lists[i], json_array());
+        json_t *list = json_object_get(shovel, lists[i]);
+        while (json_array_size(list) < number) json_array_append_new(list, json_null()); /* A gap is refused later. */
+        json_array_set_new(list, number - 1, element);
+        return 0;
+    }
+    return shovel_definition_add(shovel, key, text, err);
+}
+
 static int read_pairs(json_t *shovels, const struct config_pair *pairs, struct err *err)
 {
-    for (size_t i = 0; i < CONFIG_PAIRS_MAX && *pairs[i].name; i++) {
+    for (size_t i = 0; i < CONFIG_SHOVEL_KEYS_MAX && *pairs[i].name; i++) {
         char name[CONFIG_TEXT_MAX];
         const char *key;
         if (!split(pairs[i].name, name, &key))
@@ -159,7 +180,7 @@ static int read_pairs(json_t *shovels, const struct config_pair *pairs, struct e
             shovel = json_object();
             json_object_set_new(shovels, name, shovel);
         }
-        int code = shovel_definition_add(shovel, key, pairs[i].value, err);
+        int code = add_key(shovel, key, pairs[i].value, err);
         if (code) return (int)err_wrap(err, "shovel.%s", name);
     }
     return 0;

@@ -313,6 +313,7 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
     r->worker_host = (struct worker_host){.loop = loop_thread_loop(r->thread),
                                           .cluster_name = r->cluster.name,
                                           .cluster_id = r->cluster.id,
+                                          .predeclared = config->shovel_predeclared,
                                           .self = r,
                                           .local = on_local,
                                           .note = on_note};

@@ -144,6 +144,8 @@ static int open_shovel(struct worker *w, const struct plan_item *item, struct er
     json_error_t where;
     json_t *json = json_loads(item->text, 0, &where);
     if (!json) return (int)err_set(err, ERR_INVALID, "no JSON: %s", where.text);
+    if (w->host->predeclared)
+        json_object_update_missing_new(json, json_pack("{sbsb}", "src-predeclared", true, "dest-predeclared", true));
     int code = shovel_definition_read(&d, item->name, json, err);
     json_decref(json);
     if (code) return code;

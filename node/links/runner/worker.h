@@ -18,6 +18,7 @@ struct worker_host {
     struct uv_loop_s *loop;
     const char *cluster_name;
     const char *cluster_id; /* "" below feature level 5 (router/cluster_identity.h) */
+    bool predeclared;       /* the default of a shovel's src-predeclared and dest-predeclared */
     void *self;
     /* As transport_host.local. The connection has the permissions of `owner`; empty: those of the node.
      * `exemptions` has bits of enum dedup_exemption. */

@@ -49,6 +49,28 @@ static const struct declaration {
       {"source", FIELD_NAME, AT(exchange_bind.source)},
       {"routing_key", FIELD_NAME, AT(exchange_bind.routing_key)},
       {"arguments", FIELD_TABLE, AT(exchange_bind.arguments)}}},
+    {"queue.unbind",
+     AMQP_QUEUE_UNBIND,
+     {{"queue", FIELD_NAME, AT(queue_unbind.queue)},
+      {"exchange", FIELD_NAME, AT(queue_unbind.exchange)},
+      {"routing_key", FIELD_NAME, AT(queue_unbind.routing_key)},
+      {"arguments", FIELD_TABLE, AT(queue_unbind.arguments)}}},
+    {"exchange.unbind",
+     AMQP_EXCHANGE_UNBIND,
+     {{"destination", FIELD_NAME, AT(exchange_bind.destination)},
+      {"source", FIELD_NAME, AT(exchange_bind.source)},
+      {"routing_key", FIELD_NAME, AT(exchange_bind.routing_key)},
+      {"arguments", FIELD_TABLE, AT(exchange_bind.arguments)}}},
+    {"queue.purge", AMQP_QUEUE_PURGE, {{"queue", FIELD_NAME, AT(queue_purge.queue)}}},
+    {"queue.delete",
+     AMQP_QUEUE_DELETE,
+     {{"queue", FIELD_NAME, AT(queue_delete.queue)},
+      {"if_unused", FIELD_FLAG, AT(queue_delete.if_unused)},
+      {"if_empty", FIELD_FLAG, AT(queue_delete.if_empty)}}},
+    {"exchange.delete",
+     AMQP_EXCHANGE_DELETE,
+     {{"exchange", FIELD_NAME, AT(exchange_delete.exchange)},
+      {"if_unused", FIELD_FLAG, AT(exchange_delete.if_unused)}}},
 };
 
 static const struct declaration *find(const json_t *one)
@@ -83,7 +105,8 @@ static int check_one(const char *name, const json_t *one, struct err *err)
     json_t *value;
     if (!d)
         return (int)err_set(err, ERR_INVALID,
-                            "%s should have a method of queue.declare, exchange.declare, queue.bind or exchange.bind",
+                            "%s should have a method of queue.declare, exchange.declare, queue.bind or exchange.bind, or "
+                            "one that unbinds, purges or deletes",
                             name);
     json_object_foreach((json_t *)(uintptr_t)one, key, value)
     {
@@ -113,6 +136,7 @@ static void send_one(struct client *c, uint16_t channel, const json_t *one, uint
     const struct declaration *d = find(one);
     struct amqp_method m = amqp_method_of(d->number);
     struct buf table = {0};
+    if (d->number == AMQP_EXCHANGE_DECLARE) m.exchange_declare.type = slice_str("direct"); /* the default */
     for (size_t i = 0; i < FIELDS_MAX && d->fields[i].name; i++) {
         const json_t *value = json_object_get(one, d->fields[i].name);
         void *field = (char *)&m + d->fields[i].offset;

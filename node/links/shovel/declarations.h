@@ -4,8 +4,9 @@
  *      {"method": "queue.declare", "queue": "", "exclusive": true},
  *      {"method": "queue.bind", "exchange": "x", "routing_key": "#"}]
  *
- * Methods: queue.declare, exchange.declare, queue.bind, exchange.bind, with the names of AMQP's fields. An empty queue
- * name in a later method (and as the shovel's queue) means the last one declared. Pure; any thread. */
+ * Methods: queue.declare, exchange.declare, queue.bind, exchange.bind, queue.unbind, exchange.unbind, queue.purge,
+ * queue.delete and exchange.delete, with the names of AMQP's fields. An empty queue name
+ * in a later method (and as the shovel's queue) means the last one declared. Pure; any thread. */
 #ifndef WARREN_NODE_LINKS_SHOVEL_DECLARATIONS_H
 #define WARREN_NODE_LINKS_SHOVEL_DECLARATIONS_H
 

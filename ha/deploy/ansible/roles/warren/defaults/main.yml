@@ -2,6 +2,7 @@
 # ha/deploy/servers reads these, too: one plain value a line. docs/deploy.md says what they mean.
 warren_package: warren
 warren_user: admin
+warren_cluster_name: ""
 warren_settings: ""
 warren_tls_certificate: ""
 warren_tls_key: ""

@@ -15,6 +15,8 @@
       otherwise: a new cluster needs a password for its first user, in WARREN_PASSWORD or warren_password
     - good: "{{ warren_password is not search(warren_unfit) }}"
       otherwise: the first password may not contain ' or $(
+    - good: "{{ warren_cluster_name | string is not search(warren_unfit) }}"
+      otherwise: warren_cluster_name may not contain ' or $(
     - good: "{{ warren_there.data_of in ['', warren_id | string] }}"
       otherwise: "it has the data of node {{ warren_there.data_of }}, and warren_id is {{ warren_id }}: replace.yml gives the old one up"
     - good: "{{ warren_there.runs != 'yes' or not warren_is_file or warren_there.version == warren_wanted }}"

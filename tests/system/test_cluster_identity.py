@@ -1,0 +1,162 @@
+"""Clusters with the same name keep their federation queues and deduplication keys apart, also across an upgrade."""
+
+import contextlib
+from collections.abc import Iterator
+
+import kit
+import places
+from cluster import Cluster
+from cluster_node import Node
+from http_api import Api
+from test_releases import LAST_RELEASE, LAST_RELEASE_LEVEL, level_of, released_program
+
+DEDUPLICATING = {"x-message-deduplication": True, "x-cache-size": 1000}
+
+
+def uri(node: Node) -> str:
+    return f"amqp://guest:guest@{node.host}:{node.amqp_port}"
+
+
+def identity(node: Node) -> str:
+    with kit.connected(node) as connection:
+        return str(connection.server_properties.get("cluster_id", ""))
+
+
+def link_to_hub(office: Node, hub: Node) -> None:
+    """The office federates the hub's amq.fanout into its queue "prices", and shovels its "sales" to the hub."""
+    api = Api(office)
+    with kit.connected(office) as connection:
+        kit.declare(connection, "sales")
+        kit.declare(connection, "prices")
+        connection.call(1, "queue.bind", queue="prices", exchange="amq.fanout")
+    api.put("/parameters/federation-upstream/%2F/hub", {"value": {"uri": uri(hub), "reconnect-delay": 1}})
+    api.put("/policies/%2F/hub", {"pattern": "^amq.fanout$", "definition": {"federation-upstream": "hub"}})
+    api.put("/parameters/shovel/%2F/sales", {"value": {
+        "src-uri": "amqp://", "src-queue": "sales", "dest-uri": uri(hub), "dest-queue": "sales", "dest-add-deduplication": True}})
+
+
+@contextlib.contextmanager
+def hub_node() -> Iterator[Node]:
+    with kit.cluster(nodes=1) as made:
+        with kit.connected(made.nodes[0]) as connection:
+            kit.declare(connection, "sales", arguments=DEDUPLICATING)
+        yield made.nodes[0]
+
+
+def upstream_queues(hub: Node) -> dict[str, str]:
+    return {one["downstream"]: one["status"] for one in Api(hub).get("/federation-downstreams")}
+
+
+def wait_for_links(hub: Node, offices: list[Node], names: list[str]) -> None:
+    kit.wait_for(f"links from {names}", lambda: upstream_queues(hub) == dict.fromkeys(names, "running") and all(
+        [link["status"] for link in Api(office).get("/federation-links")] == ["running"] for office in offices))
+
+
+def check_both_directions(hub: Node, offices: list[Node]) -> None:
+    with kit.connected(hub) as at_hub:
+        kit.publish(at_hub, "", kit.numbered(20), exchange="amq.fanout")
+        for office in offices:
+            with kit.connected(office) as connection:
+                kit.check_equal(kit.bodies_of(kit.consume(connection, "prices", 20)), kit.numbered(20), "prices")
+                kit.publish(connection, "sales", kit.numbered(20))
+        kit.wait_for("all sales", lambda: kit.declare(at_hub, "sales", passive=True).fields["message_count"] == 20 * len(offices))
+
+
+def test_copy_of_a_cluster() -> None:
+    """A cluster made from another's definitions has its name but not its identity, and a rename strands no backlog"""
+    with hub_node() as hub, kit.cluster(nodes=1) as first, kit.cluster(nodes=1) as second:
+        east, west = first.nodes[0], second.nodes[0]
+        east_id, west_id = (kit.wait_for("an identity", lambda node=node: identity(node)) for node in (east, west))
+        kit.check_equal(Api(east).get("/cluster-name")["name"], f"warren-{east_id}", "the default name")
+        Api(east).put("/cluster-name", {"name": "office"}, expect=204)
+        link_to_hub(east, hub)
+        wait_for_links(hub, [east], ["office"])
+        definitions = Api(east).get("/definitions")
+        kit.check("warren.internal" not in str(definitions), "internal state is exported")
+        Api(west).post("/definitions", definitions, expect=None)
+        kit.check_equal(identity(west), west_id, "the identity after an import")
+        kit.check(len({Api(node).get("/global-parameters/internal_cluster_id")["value"] for node in (east, west)}) == 2,
+                  "internal_cluster_id was imported")
+        Api(west).put("/global-parameters/warren.internal.cluster.link-name", {"value": "x"}, expect=400)
+        wait_for_links(hub, [east, west], ["office", f"office-{west_id}"])
+        check_both_directions(hub, [east, west])
+
+        Api(east).put("/cluster-name", {"name": "east"}, expect=204)
+        kit.terminate(east)
+        with kit.connected(hub) as connection:
+            kit.publish(connection, "", [b"backlog"], exchange="amq.fanout")
+        kit.start(first, east)
+        with kit.connected(east) as connection:
+            kit.check_equal(kit.bodies_of(kit.consume(connection, "prices", 1)), [b"backlog"], "the backlog")
+        kit.check_equal(identity(east), east_id, "the identity after a restart")
+
+
+def test_chain_of_one_name() -> None:
+    """A message crosses three clusters of the same name, and does not return to the first one"""
+    with contextlib.ExitStack() as stack:
+        ring = [stack.enter_context(kit.cluster(nodes=1, settings={"cluster.name": "same"})).nodes[0] for _ in range(3)]
+        for at, node in enumerate(ring):
+            with kit.connected(node) as connection:
+                kit.declare(connection, "seen")
+                connection.call(1, "queue.bind", queue="seen", exchange="amq.fanout")
+            Api(node).put("/parameters/federation-upstream/%2F/up", {"value": {"uri": uri(ring[at - 1]), "max-hops": 9}})
+            Api(node).put("/policies/%2F/up", {"pattern": "^amq.fanout$", "definition": {"federation-upstream": "up"}})
+        for at, node in enumerate(ring):
+            wait_for_links(ring[at - 1], [node], ["same"])
+        connections = [stack.enter_context(kit.connected(node)) for node in ring]
+        kit.publish(connections[0], "", [b"round"], exchange="amq.fanout")
+        kit.check_equal(kit.bodies_of(kit.consume(connections[2], "seen", 1)), [b"round"], "after two hops")
+        kit.publish(connections[2], "", [b"behind it"], exchange="amq.fanout")
+        kit.check_equal(kit.bodies_of(kit.consume(connections[0], "seen", 2)), [b"round", b"behind it"], "at the first")
+
+
+def keys_in(node: Node, queue: str, count: int) -> list[str]:
+    """Returns the deduplication keys that a shovel would get, and leaves the messages in the queue."""
+    with kit.connected(node) as connection:
+        connection.call(1, "basic.consume", queue=queue, arguments={"x-message-identity": True})
+        events = [connection.poll(kit.PATIENCE) for _ in range(count)]
+        return [event.properties["headers"]["x-deduplication-header"] for event in events]
+
+
+def upgrade(cluster: Cluster) -> None:
+    cluster.binary = kit.binary()
+    for node in cluster.nodes:
+        if node.process.pid():
+            kit.terminate(node)
+        kit.start(cluster, node)
+    kit.wait_for("the next feature level", lambda: level_of(cluster) > LAST_RELEASE_LEVEL)
+
+
+@kit.limit(600)
+def test_upgrade() -> None:
+    """Two clusters named "warren" are upgraded: the backlog and the keys of stored messages stay, and they stop colliding"""
+    old = str(released_program(LAST_RELEASE))
+    with hub_node() as hub, places.running_cluster(3, False, binary=old, settings={"cluster.groups": 2}) as first, \
+            places.running_cluster(1, False, binary=old, settings={"cluster.groups": 2}) as second, kit.explained(first):
+        east, west = first.nodes[0], second.nodes[0]
+        link_to_hub(east, hub)
+        wait_for_links(hub, [east], ["warren"])
+        with kit.connected(east) as connection:
+            kit.declare(connection, "kept")
+            kit.publish(connection, "kept", kit.numbered(2))
+        old_keys = keys_in(east, "kept", 2)
+        Api(east).put("/parameters/federation-upstream/%2F/hub", {"value": {"uri": uri(hub) + "/absent"}}, expect=204)
+        kit.wait_for("the link to stop", lambda: upstream_queues(hub) == {"warren": "down"})
+        with kit.connected(hub) as connection:
+            kit.publish(connection, "", kit.numbered(50), exchange="amq.fanout")
+        upgrade(first)
+        Api(east).put("/parameters/federation-upstream/%2F/hub", {"value": {"uri": uri(hub), "reconnect-delay": 1}}, expect=204)
+        with kit.connected(east) as connection:
+            kit.check_equal(kit.bodies_of(kit.consume(connection, "prices", 50)), kit.numbered(50), "the backlog")
+            kit.publish(connection, "kept", [b"later"])
+        keys = keys_in(east, "kept", 3)
+        kit.check_equal(keys[:2], old_keys, "keys of messages from before the upgrade")
+        kit.check(keys[2].startswith(identity(east)), f"the key of a later message is {keys[2]}")
+        kit.terminate(*first.nodes)
+        kit.start(first, *first.nodes)
+        kit.check_equal(keys_in(east, "kept", 3), keys, "keys after a restart")
+
+        link_to_hub(west, hub)
+        upgrade(second)
+        wait_for_links(hub, [east, west], ["warren", f"warren-{identity(west)}"])
+        check_both_directions(hub, [east, west])

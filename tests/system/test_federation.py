@@ -1,0 +1,108 @@
+"""Federation between two vhosts of one cluster: upstream sets, repairs at the upstream, and the demand of a federated queue."""
+
+import time
+from typing import Any
+
+import kit
+from http_api import Api, name
+
+EVERYTHING = {"configure": ".*", "write": ".*", "read": ".*"}
+
+
+def federate(api: Api, pattern: str, definition: dict[str, str] | None = None, **upstream: Any) -> None:
+    api.put("/parameters/federation-upstream/%2F/up", {"value": {"uri": "amqp:///up", "reconnect-delay": 1, **upstream}})
+    api.put("/policies/%2F/federated", {"pattern": pattern, "definition": definition or {"federation-upstream": "up"}})
+
+
+def add_upstream_vhost(api: Api) -> None:
+    api.put("/vhosts/up")
+    api.put("/permissions/up/guest", EVERYTHING, expect=None)
+
+
+def wait_running(api: Api, count: int) -> None:
+    kit.wait_for(f"{count} links", lambda: [link["status"] for link in api.get("/federation-links")] == ["running"] * count)
+
+
+def test_set_with_one_upstream_twice() -> None:
+    """Each entry of a set has its own link, ID and metrics, and removing one entry leaves the other alone"""
+    with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as here:
+        api, sources = Api(made.nodes[0]), ["amq.topic", "amq.direct"]
+        add_upstream_vhost(api)
+        kit.declare(here, "all")
+        here.call(1, "queue.bind", queue="all", exchange="amq.fanout", routing_key="k")
+        entries = [{"upstream": "up", "exchange": source} for source in sources]
+        api.put("/parameters/federation-upstream-set/%2F/both", {"value": entries})
+        federate(api, "^amq.fanout$", {"federation-upstream-set": "both"})
+        wait_running(api, 2)
+        kit.check_equal(len({link["id"] for link in api.get("/federation-links")}), 2, "IDs")
+        series = [line for line in made.nodes[0].get("/metrics")[1].decode().splitlines() if line.startswith("warren_link_up")]
+        kit.check_equal(len(set(series)), 2, "series")
+        with kit.connected(made.nodes[0], vhost="up") as there:
+            for source in sources:
+                kit.publish(there, "k", [source.encode()], exchange=source)
+                kit.check_equal(kit.bodies_of(kit.consume(here, "all", 1)), [source.encode()], "the message")
+        api.put("/parameters/federation-upstream-set/%2F/both", {"value": entries[1:]}, expect=204)
+        kit.wait_for("one queue", lambda: [one["exchange"] for one in api.get("/federation-downstreams")] == ["amq.direct"])
+
+
+def test_repairs_at_the_upstream() -> None:
+    """Links work again after their upstream exchange, their queue or one of their bindings was deleted"""
+    with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as here:
+        api, cases = Api(made.nodes[0]), {"exchange": 1, "many": 200, "queue": 1, "binding": 1, "inner": 1}
+        add_upstream_vhost(api)
+        for case, bindings in cases.items():
+            here.call(1, "exchange.declare", exchange=f"x.{case}", type="direct", durable=True)
+            kit.declare(here, case)
+            for key in range(bindings):
+                here.call(1, "queue.bind", queue=case, exchange=f"x.{case}", routing_key=str(key))
+        federate(api, "^x[.]")
+        wait_running(api, len(cases))
+        queues = {one["exchange"]: name(one["queue"]) for one in api.get("/federation-downstreams")}
+
+        def bindings_of(case: str) -> list[dict[str, Any]]:
+            reply = api("GET", f"/exchanges/up/x.{case}/bindings/source")
+            return list(reply.json) if reply.status == 200 else []
+
+        def is_whole(case: str) -> bool:
+            reply = api("GET", f"/queues/up/{queues['x.' + case]}/bindings")
+            sources = {one["source"] for one in reply.json} if reply.status == 200 else set()
+            return sum(one["destination"] in sources for one in bindings_of(case)) == cases[case]
+
+        for case in ("exchange", "many"):
+            api.delete(f"/exchanges/up/x.{case}")
+            api.put(f"/exchanges/up/x.{case}", {"type": "direct", "durable": True}, expect=None)
+        api.delete(f"/queues/up/{queues['x.queue']}")
+        one = bindings_of("binding")[0]
+        api.delete(f"/bindings/up/e/x.binding/e/{name(one['destination'])}/{name(one['properties_key'])}")
+        api.delete(f"/bindings/up/e/{name(bindings_of('inner')[0]['destination'])}/q/{queues['x.inner']}/~")
+        kit.wait_for("the repairs", lambda: all(is_whole(case) for case in cases), 20, 0.3)
+        with kit.connected(made.nodes[0], vhost="up") as there:
+            for case in cases:
+                kit.publish(there, "0", [case.encode()], exchange=f"x.{case}")
+                kit.check_equal(kit.bodies_of(kit.consume(here, case, 1)), [case.encode()], "the message")
+
+
+def test_queue_follows_demand() -> None:
+    """A federated queue with other arguments than its upstream leaves the backlog there, and still feeds a fast consumer"""
+    with kit.cluster(nodes=3, settings={"cluster.groups": 2}) as made:
+        api, jobs = Api(made.nodes[0]), 3000
+        add_upstream_vhost(api)
+        with kit.connected(made.nodes[0], vhost="up") as there:
+            kit.declare(there, "jobs", arguments={"x-max-length": 100000})
+            kit.publish(there, "jobs", kit.numbered(jobs))
+        with kit.connected(made.nodes[0]) as slow, kit.connected(made.nodes[1]) as other:
+            kit.declare(slow, "jobs", arguments={"x-dead-letter-exchange": "amq.fanout"})
+            federate(api, "^jobs$")
+            slow.call(1, "basic.qos", prefetch_count=1)
+            slow.call(1, "basic.consume", queue="jobs")
+            for _ in range(15):
+                job = slow.poll(kit.PATIENCE)
+                time.sleep(0.1)     # the work
+                waiting = kit.declare(other, "jobs", passive=True).fields["message_count"]
+                kit.check(waiting <= 8, f"{waiting} jobs wait behind a slow consumer")
+                slow.ack(1, job.fields["delivery_tag"])
+        with kit.connected(made.nodes[2]) as fast:
+            began = time.monotonic()
+            rest = kit.bodies_of(kit.consume(fast, "jobs", jobs - 15, prefetch=20))
+            print(f"{len(rest) / (time.monotonic() - began):.0f} jobs a second")
+            kit.check_equal(sorted(rest), sorted(kit.numbered(jobs)[15:]), "the other jobs")
