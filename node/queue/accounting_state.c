@@ -11,6 +11,29 @@ static void encode_former_route(const struct former_route *route, struct buf *b)
     queue_settings_encode(b, &route->settings);
 }
 
+static void encode_upgrade(const struct queue *q, struct buf *b)
+{
+    buf_put_u8(b, q->upgraded);
+    if (!q->upgraded) return;
+    for (unsigned level = 0; level < q->level_count; level++) {
+        if (!q->levels[level] || !q->levels[level]->upgrade_next) continue;
+        buf_put_varint(b, q->levels[level]->upgrade_next);
+        buf_put_u8(b, (uint8_t)level);
+    }
+    buf_put_varint(b, 0);
+}
+
+static void restore_upgrade(struct queue *q, struct reader *r)
+{
+    q->upgraded = reader_u8(r);
+    for (uint64_t next; q->upgraded && !r->failed && (next = reader_varint(r));) {
+        uint8_t level = reader_u8(r);
+        if (level < q->level_count && q->levels[level] && next <= q->levels[level]->next)
+            q->levels[level]->upgrade_next = next;
+        else reader_fail(r);
+    }
+}
+
 /* All but the outbox, whose messages need the checkpoint, and the former routes, which have no fixed order. */
 static void encode_plain(const struct queue_machine *m, struct buf *b, struct fiber *f)
 {
@@ -28,6 +51,7 @@ static void encode_plain(const struct queue_machine *m, struct buf *b, struct fi
         buf_put_u8(b, q->suspended);
         ledger_encode(&q->ledger, b);
         inbox_encode(&q->inbox, b);
+        encode_upgrade(q, b);
         fiber_worked(f, COST_QUEUE);
     }
 }
@@ -66,6 +90,7 @@ void accounting_restore(struct queue_machine *m, struct reader *r)
         q->suspended = reader_u8(r);
         ledger_decode(&q->ledger, r);
         inbox_decode(&q->inbox, r);
+        restore_upgrade(q, r);
         if (tombstone_exists(m, q->id)) reader_fail(r);
     }
     outbox_restore(m, r);

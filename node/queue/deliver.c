@@ -59,6 +59,7 @@ void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t 
     struct effect *e = effects_add(effects, EFFECT_DELIVER, port->base.id);
     e->dseq = dseq;
     e->number = dedup_place(item->level, item->number) + 1; /* it keeps that place when it comes again */
+    if (q->upgraded && item->number >= q->levels[item->level]->upgrade_next) e->number |= DELIVER_PLACE_AFTER_UPGRADE;
     e->consumer = item->consumer;
     e->queue = item->queue;
     e->redelivered = slot->redelivered;

@@ -73,6 +73,7 @@ struct queue {
     struct ledger_counts ledger;
     struct inbox inbox;
     uint64_t topology_index; /* that the settings come from */
+    bool upgraded;           /* It existed when the group reached feature level 5. */
     bool suspended;          /* the settings may be outdated (topology_sync.h) */
 };
 

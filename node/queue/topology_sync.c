@@ -13,6 +13,9 @@ void machine_begin_accounting(struct queue_machine *m)
     /* A lease may have run out in the outage of the upgrade, and lease.c of the leader can no longer renew it. */
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
+        q->upgraded = true;
+        for (unsigned level = 0; level < q->level_count; level++)
+            if (q->levels[level]) q->levels[level]->upgrade_next = q->levels[level]->next;
         if (!q->unused_told || (q->settings.auto_delete && q->had_consumers)) continue;
         q->unused_told = false;
         q->used_ms = m->now_ms;

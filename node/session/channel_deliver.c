@@ -1,5 +1,6 @@
 /* Messages on their way to the client. */
 #include "base/hash.h"
+#include "node/queue/effect.h"
 #include "node/session/channel_internal.h"
 #include "router/cluster_identity.h"
 #include "router/members.h"
@@ -36,33 +37,35 @@ static struct slice properties_with(struct slice properties, const struct additi
     return buf_slice(space);
 }
 
-/* Returns what the keys of a consumer's messages begin with: the cluster's ID. A queue from before the upgrade keeps the
- * configured name, because the destination may know its messages by their old keys. */
-static const char *identity_prefix(const struct amqp_session *s, struct consumer *c)
+/* Returns what a message's key begins with: the cluster's ID. A message from before the upgrade keeps the configured
+ * name, because the destination may know it by its old key. */
+static const char *identity_prefix(const struct amqp_session *s, struct consumer *c, uint64_t place)
 {
     const char *configured = s->settings->cluster_name ? s->settings->cluster_name : "";
     const struct topology *t = s->backend->topology(s->backend->self);
-    if (!c->knows_cluster_id && topology_level(t) >= LEVEL_OF_ACCOUNTING) {
+    if (!*c->cluster_id && topology_level(t) >= LEVEL_OF_ACCOUNTING) {
         struct cluster_identity cluster;
         cluster_identity_read(t, configured, &cluster);
         _Static_assert(sizeof c->cluster_id == sizeof cluster.id, "the consumer keeps a copy");
-        if (c->queue > cluster.last_old_queue) memcpy(c->cluster_id, cluster.id, sizeof cluster.id);
-        c->knows_cluster_id = true;
+        memcpy(c->cluster_id, cluster.id, sizeof cluster.id);
+        c->old_queue = c->queue <= cluster.last_old_queue;
     }
-    return *c->cluster_id ? c->cluster_id : configured;
+    bool old_message = c->old_queue && !(place & DELIVER_PLACE_AFTER_UPGRADE);
+    return *c->cluster_id && !old_message ? c->cluster_id : configured;
 }
 
 /* The same whenever the message comes, and no other's: queues' ids are not used again. */
 static struct slice identity_of(const struct amqp_session *s, struct consumer *c, const struct session_delivery *d,
                                 char text[static TOPOLOGY_NAME_MAX])
 {
-    const char *prefix = identity_prefix(s, c);
+    const char *prefix = identity_prefix(s, c, d->place);
     unsigned long long queue = c->queue, place = d->place;
     int size = snprintf(text, TOPOLOGY_NAME_MAX, "%s/%llx/%llx", prefix, queue, place);
     if (size >= TOPOLOGY_NAME_MAX) /* Cutting the end off would give different messages the same key. */
         size = snprintf(text, TOPOLOGY_NAME_MAX, "%llx/%llx/%llx",
                         (unsigned long long)hash_bytes(prefix, strlen(prefix), 0), queue, place);
     return slice_of(text, (size_t)size);
+    return slice_of(text, size < TOPOLOGY_NAME_MAX ? (size_t)size : TOPOLOGY_NAME_MAX - 1);
 }
 
 /* True: the body follows. */

@@ -93,8 +93,8 @@ struct consumer {
     bool no_ack;
     bool announced; /* consume-ok was sent, or must not be */
     bool identify;  /* x-message-identity: messages without a key for deduplication get one */
-    bool knows_cluster_id;
-    char cluster_id[13]; /* for those keys; "": they have the configured name (channel_deliver.c) */
+    char cluster_id[13]; /* for those keys; "": it is not known yet (channel_deliver.c) */
+    bool old_queue;      /* Its queue is older than that ID. */
     bool detaching; /* basic.cancel is on its way */
     bool exclusive;
     uint16_t prefetch;
