@@ -30,6 +30,15 @@ bool federation_mark_is_of(struct slice mark, const struct federation_site *site
     return site->cluster_name.size && slice_equal(text_of(mark, "cluster-name"), site->cluster_name);
 }
 
+size_t federation_hops(struct slice headers)
+{
+    struct table_value been, stop;
+    size_t hops = 0;
+    if (!table_find(headers, slice_str("x-received-from"), &been) || been.type != 'A') return 0;
+    for (struct reader r = reader_of(been.bytes); table_item(&r, &stop);) hops++;
+    return hops;
+}
+
 bool federation_may_travel(struct slice headers, int64_t hops_max, const struct federation_site *downstream)
 {
     struct table_value been, stop;

@@ -19,6 +19,8 @@ struct federation_site {
 /* Says whether a table of x-received-from or x-bound-from names this site. Clusters are compared by ID if both IDs are
  * known, because two clusters can have the same name. */
 bool federation_mark_is_of(struct slice mark, const struct federation_site *site);
+/* Returns the number of tables in x-received-from. */
+size_t federation_hops(struct slice headers);
 /* The rule alone. */
 bool federation_may_travel(struct slice headers, int64_t hops_max, const struct federation_site *downstream);
 

@@ -2,6 +2,7 @@
 #include "node/port/port_internal.h"
 #include "node/port/read_counts.h"
 #include "replication/sys/bulk_memory.h"
+#include "router/federation.h"
 #include "router/lives.h"
 #include "router/members.h"
 
@@ -226,6 +227,13 @@ static void publish_share(void *arg, const struct publish *m, const struct publi
     port_written(p);
 }
 
+static bool is_exempt_from_keys(unsigned exemptions, struct slice properties)
+{
+    struct amqp_properties_brief brief;
+    if (!(exemptions & EXEMPT_FROM_KEYS_ON_RETURN)) return exemptions & EXEMPT_FROM_KEYS;
+    return !amqp_properties_brief(properties, &brief) && federation_hops(brief.headers) > 1;
+}
+
 static unsigned publish_exempt(struct publishing *publishing, const struct route *route, const struct publish *original)
 {
     const struct broker_connection *connection = publishing->channel->connection;
@@ -234,7 +242,7 @@ static unsigned publish_exempt(struct publishing *publishing, const struct route
     struct publish m = *original;
     m.marks = &marks;
     if (connection->exemptions & EXEMPT_FROM_SEQUENCES) marks.producer.size = 0;
-    if (connection->exemptions & EXEMPT_FROM_KEYS) {
+    if (is_exempt_from_keys(connection->exemptions, m.content.properties)) {
         if (knows_flag) m.flags |= ENQUEUE_JUDGED;
         else marks.key.size = 0;
     }

@@ -197,6 +197,36 @@ def from_rabbitmq_without_plugins():
             kit.check_equal(internal, ["fanout"], "types of internal exchanges at the upstream")
 
 
+def repairs_at_rabbitmq():
+    """at RabbitMQ: two clusters of one name get a queue each, deleted exchanges are noticed, and all is cleaned up"""
+    with rabbit("rabbit") as up, warren("same") as east, warren("same") as west:
+        for down, bindings in (east, 1), (west, 100):
+            declare(down, "q", "fed", "direct", "0")
+            with kit.connected(down.addresses()[0]) as connection:
+                for key in range(bindings):
+                    connection.call(1, "queue.bind", queue="q", exchange="fed", routing_key=str(key))
+            down.parameter("federation-upstream", "up", {"uri": up.uri(), "reconnect-delay": 1})
+            down.policy("fed", "^fed$", {"federation-upstream": "up"}, "exchanges")
+            down.wait_running("federation")
+        east.parameter("shovel", "feed", {"src-uri": up.uri(), "src-exchange": "fed", "src-exchange-key": "0",
+                                          "dest-uri": "amqp://", "dest-queue": "out"})
+        east.wait_running("shovel")
+        with kit.connected(up.addresses()[0]) as connection:
+            connection.call(1, "exchange.delete", exchange="fed")
+            connection.call(1, "exchange.declare", exchange="fed", type="direct", durable=True)
+            kit.wait_for("all bindings", lambda: len(up.api().get("/exchanges/%2F/fed/bindings/source")) == 102, 12, 0.3)
+            kit.publish(connection, "0", kit.numbered(10), exchange="fed")
+        for down, queue in (east, "q"), (west, "q"), (east, "out"):
+            with kit.connected(down.addresses()[0]) as connection:
+                kit.check_equal(kit.bodies_of(kit.consume(connection, queue, 10)), kit.numbered(10), "messages")
+        east.api().delete("/parameters/shovel/%2F/feed")
+        for down in east, west:
+            down.wait_running("federation")
+            down.api().delete("/policies/%2F/fed")
+        kit.wait_for("the cleanup", lambda: not any(
+            ": " in one["name"] for one in up.api().get("/queues") + up.api().get("/exchanges")), 20, 0.3)
+
+
 def to_rabbitmq():
     """from Warren to RabbitMQ, whose own plugins do the work: exchange federation, queue federation, a shovel"""
     with rabbit("rabbit") as down:

@@ -106,3 +106,20 @@ def test_queue_follows_demand() -> None:
             rest = kit.bodies_of(kit.consume(fast, "jobs", jobs - 15, prefetch=20))
             print(f"{len(rest) / (time.monotonic() - began):.0f} jobs a second")
             kit.check_equal(sorted(rest), sorted(kit.numbered(jobs)[15:]), "the other jobs")
+
+
+def test_queue_takes_its_messages_back() -> None:
+    """A message with a key and a sequence that returns to its first queue is no duplicate there"""
+    with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as here:
+        api = Api(made.nodes[0])
+        add_upstream_vhost(api)
+        with kit.connected(made.nodes[0], vhost="up") as there:
+            for end in here, there:
+                kit.declare(end, "jobs", arguments={"x-message-deduplication": True, "x-cache-size": 100})
+            federate(api, "^jobs$")
+            api.put("/parameters/federation-upstream/up/back", {"value": {"uri": "amqp:///%2F"}})
+            api.put("/policies/up/federated", {"pattern": "^jobs$", "definition": {"federation-upstream": "back"}})
+            marks = {"x-deduplication-header": "key", "x-producer-id": "p", "x-producer-sequence": 1}
+            kit.publish(here, "jobs", [b"job"], headers=marks)
+            kit.consume(there, "jobs", 1, ack=False)
+        kit.check_equal(kit.bodies_of(kit.consume(here, "jobs", 1)), [b"job"], "the job")

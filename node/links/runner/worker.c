@@ -55,9 +55,11 @@ static bool all_are_local(const struct json_uris *uris, const char *vhost)
 }
 
 /* A shovel out of a queue that stays within one vhost is a move, and deduplication has applied to its messages before.
- * Keys still count where the shovel asks for that. */
+ * Keys still count where the shovel asks for that. A federated queue's link moves messages too: they come in any
+ * order, and can return to a queue that remembers their key. */
 static unsigned exemptions_of(const struct worker *w)
 {
+    if (w->queue_link) return EXEMPT_FROM_SEQUENCES | EXEMPT_FROM_KEYS_ON_RETURN;
     const struct shovel_definition *d = w->shovel ? shovel_definition(w->shovel) : NULL;
     if (!d || !d->src_queue || !d->src_uris.count) return 0;
     const char *vhost = d->src_uris.uris[0].vhost;
