@@ -7,6 +7,7 @@
 #include "router/members.h"
 
 #include "base/check.h"
+#include "node/message/properties.h"
 #include "node/port/publish.h"
 #include "node/queue/link_port.h"
 

@@ -65,7 +65,6 @@ static struct slice identity_of(const struct amqp_session *s, struct consumer *c
         size = snprintf(text, TOPOLOGY_NAME_MAX, "%llx/%llx/%llx",
                         (unsigned long long)hash_bytes(prefix, strlen(prefix), 0), queue, place);
     return slice_of(text, (size_t)size);
-    return slice_of(text, size < TOPOLOGY_NAME_MAX ? (size_t)size : TOPOLOGY_NAME_MAX - 1);
 }
 
 /* True: the body follows. */
