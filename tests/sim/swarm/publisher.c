@@ -1,4 +1,7 @@
-/* A publisher with confirms. After a reconnect it publishes again, in order, what was not answered. */
+/* A publisher with confirms. After a reconnect it publishes again, in order, what was not answered.
+ *
+ * After a publish timeout it sends less at once. The broker may still be working on what the closed connection sent, so
+ * a publisher that repeated everything each time would overload a slow cluster for ever. */
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/wire.h"
 
@@ -20,6 +23,7 @@ struct publisher {
     struct connection connection;
     bool has_producer_id;
     uint64_t publish_ms, burst_ms, reconnect_ms, race_ms;
+    size_t window; /* unconfirmed publishes, WINDOW at most */
     unsigned burst_left, burst_queue, race_queue;
     struct pending_list again, decisions;
 };
@@ -33,28 +37,42 @@ static void add_pending(struct pending_list *list, struct message *message, uint
 static void on_confirmed(void *owner, struct message *m)
 {
     struct publisher *p = owner;
+    p->window += p->window < WINDOW;
     if (m->half.intent == WILL_COMMIT || m->half.intent == WILL_ROLL_BACK)
         add_pending(&p->decisions, m, swarm_soon_ms(p->s, (uint64_t)DRAW(p->s->random, 5, 100, 1000)));
+}
+
+static void on_method(void *owner, const struct amqp_method *m)
+{
+    struct publisher *p = owner;
+    if (amqp_method_number(m) == AMQP_CONNECTION_CLOSE && m->close.reply_code == AMQP_INTERNAL_ERROR)
+        p->window = 1 + connection_unconfirmed(&p->connection) / 4;
 }
 
 static void on_closed(void *owner)
 {
     struct publisher *p = owner;
+    struct pending_list unsent = p->again;
+    p->again = (struct pending_list){0};
     for (size_t i = p->connection.first_unconfirmed; i < p->connection.publish_count; i++) {
         struct unconfirmed publish = p->connection.publishes[i];
         if (publish.message) add_pending(publish.is_decision ? &p->decisions : &p->again, publish.message, 0);
     }
+    for (size_t i = 0; i < unsent.count; i++) add_pending(&p->again, unsent.items[i].message, 0);
+    mem_free(unsent.items);
 }
 
 struct publisher *publisher_create(struct swarm *s, unsigned number)
 {
-    static const struct connection_handlers handlers = {.confirmed = on_confirmed, .closed = on_closed};
+    static const struct connection_handlers handlers = {
+        .confirmed = on_confirmed, .method = on_method, .closed = on_closed};
     struct publisher *p = mem_zalloc(sizeof *p);
     p->s = s;
     p->number = number;
     p->has_producer_id = s->plan.uses[USE_PRODUCER_IDS] && (number == 0 || random_percent(s->random, 50));
     p->burst_ms = swarm_soon_ms(s, BURST_GAP_MS);
     p->race_ms = NEVER;
+    p->window = WINDOW;
     connection_init(&p->connection, s, number % s->plan.vhosts, &handlers, p);
     return p;
 }
@@ -161,10 +179,17 @@ static void declare_and_publish(struct publisher *p)
     p->race_ms = NEVER;
 }
 
+static bool may_publish(const struct publisher *p)
+{
+    return connection_unconfirmed(&p->connection) < p->window;
+}
+
 static void send_pending(struct publisher *p)
 {
-    for (size_t i = 0; i < p->again.count; i++) connection_publish(&p->connection, p->again.items[i].message);
-    p->again.count = 0;
+    size_t sent = 0;
+    while (sent < p->again.count && may_publish(p)) connection_publish(&p->connection, p->again.items[sent++].message);
+    p->again.count -= sent;
+    if (sent) memmove(p->again.items, p->again.items + sent, p->again.count * sizeof *p->again.items);
     for (size_t i = 0; i < p->decisions.count;) {
         if (p->decisions.items[i].due_ms > swarm_now_ms(p->s)) {
             i++;
@@ -194,8 +219,7 @@ void publisher_tick(struct publisher *p)
 {
     if (p->s->phase == PHASE_SETUP) return;
     if (p->connection.ready) send_pending(p);
-    if (p->connection.ready && p->s->phase == PHASE_LOAD && connection_unconfirmed(&p->connection) < WINDOW)
-        send_new(p);
+    if (p->connection.ready && p->s->phase == PHASE_LOAD && may_publish(p)) send_new(p);
     connection_tick(&p->connection);
 }
 
