@@ -19,18 +19,32 @@ class Call:
         self._located = self._api = self._node = None
 
     @property
+    def changes_one_node(self):
+        name = self.command.name
+        return name in commands.ONE_NODE or (name == "close_all_connections" and bool(self.option("global")))
+
+    def _pinned(self, api, wanted):
+        try:
+            return one_node.pin(api, wanted, self.open_api)
+        except Unreachable:
+            if wanted and self.options.get("url") and self.command.name in commands.ADDRESSED_BY_NAME \
+                    and node_names.member(wanted, node_names.members(api)):
+                return api
+            raise
+
+    @property
     def located(self):
         """(API, node name that is still to be looked up there)."""
         if self._located is None:
-            self._located = target.locate(self.options, self.timeout, self.command.name in commands.ONE_NODE)
+            self._located = target.locate(self.options, self.timeout, self.changes_one_node)
         return self._located
 
     @property
     def api(self):
         if self._api is None:
             api, wanted = self.located
-            if self.command.name in commands.ONE_NODE:
-                api = one_node.pin(api, wanted, self.open_api)
+            if self.changes_one_node:
+                api = self._pinned(api, wanted)
             elif wanted and not self.options.get("url"):
                 name = node_names.resolve(api, wanted)
                 api = one_node.reach(api, name, self.open_api) if name else api

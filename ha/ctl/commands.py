@@ -89,6 +89,8 @@ ONE_NODE = frozenset((
     "activate_free_disk_space_monitoring deactivate_free_disk_space_monitoring drain force_reset leave_cluster reset "
     "reset_node_auth_attempt_metrics resume_listeners revive rotate_logs set_disk_free_limit set_log_level "
     "set_vm_memory_high_watermark shutdown start_app stop stop_app suspend_listeners").split())
+# Those of them that any node can carry out for another. With --url and -n they work if that node cannot be reached.
+ADDRESSED_BY_NAME = frozenset("close_all_connections drain leave_cluster reset_node_auth_attempt_metrics revive".split())
 # Which argument of a command is the name of a node.
 NODE_ARGUMENT = {"add_member": 1, "add_replica": 1, "delete_member": 1, "delete_replica": 1, "forget_cluster_node": 0, "grow": 0,
                  "join_cluster": 0, "shrink": 0, "transfer_leadership": 1}

@@ -244,6 +244,8 @@ def difference_of(there, wanted, absent=()):
         known = {identity(kind, entry): entry for entry in there.get(kind) or []}
         changes = []
         for entry in wanted.get(kind) or []:
+            if kind == "global_parameters" and entry.get("name") == "internal_cluster_id":
+                continue    # Each cluster keeps its own.
             before = known.get(identity(kind, entry))
             reason = reasons.get((kind, entry.get("vhost"), entry.get("name")))
             if kind == "bindings" and needs_one_of(missing, entry):

@@ -87,14 +87,16 @@ def _is_trusted(uid: int) -> bool:
         return False
 
 
-def trustworthy(host: str, port: int) -> list[LocalNode]:
-    """Returns the running nodes that may receive a command which would otherwise go to `host` and `port`."""
+def trustworthy(addresses: list[tuple[str, int]]) -> list[LocalNode]:
+    """Returns the running nodes that may receive a command for the node whose management and AMQP ports are `addresses`."""
     nodes = running()
-    if all(_is_trusted(node.uid) for node in nodes):
-        return nodes
-    owners = _owners(host, port)
-    unclaimed = not owners and not any(_is_trusted(node.uid) for node in nodes)
-    return [node for node in nodes if unclaimed or node.uid in owners or _is_trusted(node.uid)]
+    trusted = [node for node in nodes if _is_trusted(node.uid)]
+    if len(trusted) == len(nodes) or any(listening_at(trusted, *address) for address in addresses):
+        return trusted
+    owners = next(filter(None, (_owners(*address) for address in addresses)), None)
+    if owners is None:
+        return trusted or nodes
+    return [node for node in nodes if node in trusted or node.uid in owners]
 
 
 def listening_at(nodes: list[LocalNode], host: str, port: int) -> list[LocalNode]:

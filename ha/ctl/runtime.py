@@ -2,7 +2,6 @@
 
 import time
 
-from . import one_node
 from .api import path_of
 from .columns import connection_pid
 from .commands import CTL, DIAGNOSTICS, command
@@ -63,8 +62,6 @@ def all_banner(call):
          examples=[("close_all_connections --global -n warren@a --per-connection-delay 10 'maintenance'",
                     "clients of one node come back to the others one by one")])
 def close_all_connections(call):
-    if call.option("global") and not call.wanted_node:      # the connections of one node
-        one_node.pin(call.api, None, call.open_api)
     found = [connection for connection in pages(call, "/api/connections", COLUMNS)
              if (connection["node"] == call.node if call.option("global") else connection["vhost"] == call.vhost)]
     limit = call.option("limit", 0)

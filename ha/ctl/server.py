@@ -121,7 +121,7 @@ def main(words: list[str]) -> int:
         return start(words)
     except Failure as failure:
         print(f"rabbitmq-server: {failure.text}", file=sys.stderr)
-        return failure.code
+        return int(failure.code)
     except OSError as error:
         print(f"rabbitmq-server: {error}", file=sys.stderr)
         return SOFTWARE

@@ -73,7 +73,9 @@ def _names_config(options):
 def _local_node(options, settings, wanted):
     """Returns the local node to ask, or None, and whether it is the one that `wanted` names."""
     _, host, port = split_url(_tcp_url_of(settings) or DEFAULT_URL)
-    nodes = local_nodes.trustworthy(host, port)
+    amqp_host, _, amqp_port = settings.get("listeners.tcp.default", "").rpartition(":")
+    amqp = ANY_HOSTS.get(amqp_host.strip("[]"), amqp_host.strip("[]")), int(amqp_port) if amqp_port.isdigit() else DEFAULT_AMQP_PORT
+    nodes = local_nodes.trustworthy([(host, port), amqp])
     name = node_names.same(wanted, [node.name for node in nodes]) if wanted else None
     named = [node for node in nodes if node.name == name]
     if len(named) == 1 and not _names_config(options):
@@ -82,8 +84,6 @@ def _local_node(options, settings, wanted):
         return None, False
     if "node.name" in settings:
         nodes = [node for node in nodes if node.name in (settings["node.name"], "")]
-    amqp_host, _, amqp_port = settings.get("listeners.tcp.default", "").rpartition(":")
-    amqp = ANY_HOSTS.get(amqp_host.strip("[]"), amqp_host.strip("[]")), int(amqp_port) if amqp_port.isdigit() else DEFAULT_AMQP_PORT
     if _names_config(options):
         found = local_nodes.listening_at(nodes, *((host, port) if _tcp_url_of(settings) else amqp))
     else:

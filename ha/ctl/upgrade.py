@@ -8,7 +8,7 @@ from .formatters import Message
 from .outcome import Failure, Refused, Unreachable
 from .progress import Progress
 from .replicas import rebalance
-from .service import FORCE, FORCE_DETAILS, check_spare, wait_until_it_leads_nothing
+from .service import FORCE, FORCE_DETAILS, check_spare, stop_app, wait_until_it_leads_nothing
 
 SECTION = "Upgrade"
 DRAIN_TIMEOUT = 300.0
@@ -23,6 +23,9 @@ DRAIN_TIMEOUT = 300.0
                    ("drain -n warren@a -t 60", "exit code 75 when it still leads something after a minute")])
 def drain(call):
     """What is drained is about to be stopped: where that would cost a majority it is better known now."""
+    if len(members_of(call) or []) == 1:    # No other node can lead, so maintenance only ends client traffic.
+        stop_app(call)
+        return
     check_spare(call)
     number = number_of(call, call.node)
     call.api.post(path_of("cluster", "members", number, "drain"))
@@ -46,6 +49,8 @@ def revive(call):
             raise
         call.ask_any_node()
         number = number_of(call, node_names.member(wanted, node_names.members(call.api)) or wanted)
+    if len(members_of(call) or []) == 1:
+        call.api.post("/api/this-node/listeners/resume")
     call.api.post(path_of("cluster", "members", number, "revive"))
 
 

@@ -188,6 +188,8 @@ json_t *node_here(struct http *h, const struct view *v)
     json_put(o, "partitions", json_array());
     json_put(o, "cluster_links", json_array());
     about_put(o, h);
+    /* The only member has no node to hand over to: draining it suspends its listeners. */
+    if (node_suspended_any(h->params.node) && members_count(h) == 1) json_put(o, "being_drained", json_true());
     return o;
 }
 
