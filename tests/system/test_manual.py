@@ -196,9 +196,9 @@ def test_migrate() -> None:
         (folder / "bin" / "systemctl").write_text(SYSTEMCTL)
         (folder / "bin" / "systemctl").chmod(0o755)
         (folder / "haproxy.cfg").write_text(commands.blocks(page, "haproxy")[0].replace("10.0.0.9:5672", f"127.0.0.1:{rabbit.port}"))
-        first = {"http://10.0.0.1:15672": f"http://127.0.0.1:{warren.nodes[0].http_port}", "WARREN_USERNAME=admin": "WARREN_USERNAME=guest",
-                 "choose-a-long-one": "guest", "http://10.0.0.9:15672": rabbit.url, "10.0.0.9:5672": f"127.0.0.1:{rabbit.port}",
-                 "/etc/haproxy/": ""}
+        first = {"http://10.0.0.1:15672": f"http://127.0.0.1:{warren.nodes[0].http_port}", "http://10.0.0.9:15672": rabbit.url,
+                 "10.0.0.9:5672": f"127.0.0.1:{rabbit.port}", "/etc/haproxy/": ""}
+        warren.nodes[0].change("PUT", "/api/users/admin", body={"password": "choose-a-long-one", "tags": "administrator"})
         prelude, _, _ = commands.script_of(there).partition("warrenctl")
         try:
             commands.run(folder, "systemctl restart haproxy\n", changes={})

@@ -105,9 +105,12 @@ def test_fresh_systems() -> None:
                      if path.stat().st_uid == 0]
         kit.check_equal(strangers, [], "files that the service cannot write")
         kit.check_equal((root / "etc/warren/warren.conf").stat().st_mode & 0o777, 0o640, "mode of the configuration")
+        kit.check((root / "usr/bin/rabbitmq-server").exists(), "the package has no rabbitmq-server")
+        subprocess.run(["chroot", root, "python3", "-m", "compileall", "-q", "/usr/share/warren/ha/ctl/api.py"], check=True)
         purged = subprocess.run(["chroot", root, "apt-get", "purge", "-y", "warren"], capture_output=True, text=True, check=False)
         kit.check("/var/lib/warren stays" in purged.stdout and (root / "var/lib/warren/identity").exists(), purged.stdout)
         kit.check(not (root / "usr/bin/rabbitmqctl").is_symlink(), "a tool without its package")
+        kit.check(not (root / "usr/share/warren").exists(), f"the purge left {list((root / 'usr/share/warren').rglob('*'))}")
 
 
 def test_root_works_as_the_service() -> None:

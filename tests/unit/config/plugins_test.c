@@ -1,0 +1,129 @@
+/* enabled_plugins: where it is found, what it opens, and what it warns of. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "base/mem.h"
+#include "config/config_internal.h"
+
+static const char *const files[] = {"enabled_plugins", "rabbitmq.conf", "rabbitmq.config", "advanced.config",
+                                    "conf.d/10.conf"};
+
+struct fixture {
+    struct config config;
+    char folder[64];
+};
+
+static void put(const char *path, const char *text)
+{
+    FILE *file = fopen(path, "w");
+    assert_non_null(file);
+    fputs(text, file);
+    fclose(file);
+}
+
+static int set_up(void **state)
+{
+    struct fixture *f = mem_zalloc(sizeof *f);
+    *state = f;
+    snprintf(f->folder, sizeof f->folder, "/tmp/warren-plugins-XXXXXX");
+    if (!mkdtemp(f->folder) || chdir(f->folder) || mkdir("conf.d", 0700)) return -1;
+    put("rabbitmq.conf", "");
+    put("rabbitmq.config", "[].\n");
+    put("conf.d/10.conf", "");
+    put("enabled_plugins", "[rabbitmq_stream].\n");
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    struct fixture *f = *state;
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) unlink(files[i]);
+    int code = rmdir("conf.d") || chdir("/") || rmdir(f->folder);
+    mem_free(f);
+    return code;
+}
+
+static struct config *load(void **state, const char *path)
+{
+    struct config *c = &((struct fixture *)*state)->config;
+    config_init(c);
+    assert_int_equal(config_load_path(c, path, NULL), 0);
+    assert_int_equal(config_check(c, NULL), 0);
+    return c;
+}
+
+static void it_is_read_beside_every_form_of_configuration(void **state)
+{
+    static const char *const paths[] = {"rabbitmq.conf", "rabbitmq.config", ".", "conf.d", "conf.d/", "conf.d/10.conf"};
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
+        assert_string_equal(load(state, paths[i])->stream_tcp[0], "5552");
+}
+
+static void it_is_read_beside_what_the_environment_names(void **state)
+{
+    static const char *const variables[][2] = {{"RABBITMQ_CONFIG_FILE", "rabbitmq.config"},
+                                               {"RABBITMQ_CONFIG_FILES", "conf.d"},
+                                               {"RABBITMQ_CONFIG_FILES", "conf.d/*.conf"}};
+    struct config *c = &((struct fixture *)*state)->config;
+    for (size_t i = 0; i < sizeof variables / sizeof variables[0]; i++) {
+        bool found;
+        config_init(c);
+        setenv(variables[i][0], variables[i][1], 1);
+        int code = config_load_environment_files(c, &found, NULL);
+        unsetenv(variables[i][0]);
+        assert_int_equal(code, 0);
+        assert_true(c->plugin_stream);
+    }
+}
+
+static void without_a_configuration_file_it_is_in_data_dir(void **state)
+{
+    struct config *c = &((struct fixture *)*state)->config;
+    config_init(c);
+    assert_int_equal(config_set(c, "data_dir=.", NULL), 0);
+    assert_int_equal(config_check(c, NULL), 0);
+    assert_string_equal(c->stream_tcp[0], "5552");
+}
+
+static void unknown_plugins_are_named_and_comments_are_skipped(void **state)
+{
+    put("enabled_plugins", "[rabbitmq_mqtt, % rabbitmq_stream,\n 'rabbitmq_shovel_management', rabbitmq_stomp].\n");
+    const struct config *c = load(state, "rabbitmq.conf");
+    assert_int_equal(c->warning_count, 2);
+    assert_non_null(strstr(c->warnings[0], "rabbitmq_mqtt"));
+    assert_non_null(strstr(c->warnings[1], "rabbitmq_stomp"));
+    assert_string_equal(c->stream_tcp[0], "");
+    assert_string_equal(c->management_tcp, "15672");
+}
+
+static void configured_stream_listeners_replace_the_default(void **state)
+{
+    put("rabbitmq.conf", "stream.listeners.tcp = none\n");
+    assert_string_equal(load(state, "rabbitmq.conf")->stream_tcp[0], "");
+    put("rabbitmq.conf", "stream.listeners.tcp.1 = 127.0.0.1:5553\n");
+    assert_string_equal(load(state, "rabbitmq.conf")->stream_tcp[0], "");
+    put("advanced.config", "[{rabbitmq_stream, [{tcp_listeners, []}]}].\n");
+    const struct config *c = load(state, "rabbitmq.conf");
+    assert_string_equal(c->stream_tcp[0], "");
+    assert_string_equal(c->stream_tcp[1], "");
+    put("advanced.config", "[{rabbitmq_stream, [{tcp_listeners, [{\"127.0.0.1\", 5554}]}]}].\n");
+    assert_string_equal(load(state, "rabbitmq.conf")->stream_tcp[1], "127.0.0.1:5554");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(it_is_read_beside_every_form_of_configuration),   TEST(it_is_read_beside_what_the_environment_names),
+        TEST(without_a_configuration_file_it_is_in_data_dir),  TEST(unknown_plugins_are_named_and_comments_are_skipped),
+        TEST(configured_stream_listeners_replace_the_default),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
