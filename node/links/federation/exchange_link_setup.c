@@ -204,7 +204,9 @@ static void after_bind(struct exchange_link *l)
 void exchange_link_clean_up(struct exchange_link *l)
 {
     struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DELETE);
-    if (!exchange_link_upstream(l) || l->step != STEP_DONE || !upstream_cleans_up(&l->federated.upstream)) return;
+    const struct client *upstream = exchange_link_upstream(l);
+    if (!upstream || client_state(upstream) != CLIENT_OPEN) return; /* `step` is still that of the last connection */
+    if (l->step != STEP_DONE || !upstream_cleans_up(&l->federated.upstream)) return;
     m.exchange_delete.exchange = buf_slice(&l->internal);
     exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
     m = amqp_method_of(AMQP_QUEUE_DELETE);

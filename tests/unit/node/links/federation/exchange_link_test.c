@@ -268,6 +268,23 @@ static void what_was_made_is_deleted_when_federation_ends(void **state)
     close_scene(&s);
 }
 
+static void a_link_can_end_while_it_reconnects(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene(&s, SIMPLE);
+    TELL(&s, "a");
+    two_pump(&s.two);
+    bridge_restart(s.bridge, "test");
+    exchange_link_turn(s.link, s.two.now_ms);
+    struct client *upstream = s.bridge->ends[BRIDGE_SOURCE].client;
+    assert_int_equal(client_state(upstream), CLIENT_OPENING);
+    size_t handshake_size = client_output(upstream)->size;
+    exchange_link_clean_up(s.link);
+    assert_int_equal(client_output(upstream)->size, handshake_size);
+    close_scene(&s);
+}
+
 static void many_bindings_cost_one_round_trip(void **state)
 {
     (void)state;
@@ -508,6 +525,7 @@ int main(void)
         cmocka_unit_test(a_missing_internal_exchange_is_noticed),
         cmocka_unit_test(a_start_after_a_long_cut_waits_for_its_server),
         cmocka_unit_test(what_was_made_is_deleted_when_federation_ends),
+        cmocka_unit_test(a_link_can_end_while_it_reconnects),
         cmocka_unit_test(many_bindings_cost_one_round_trip),
         cmocka_unit_test(an_upstream_that_closes_the_connection_gets_a_fanout),
         cmocka_unit_test(an_upstream_that_closes_the_channel_gets_a_fanout),
