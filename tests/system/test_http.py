@@ -132,7 +132,8 @@ def test_messages():
         kit.check_equal(publish("AAH/", "base64"), {"routed": True}, "published bytes")
         kit.check_equal(publish("x", key="nobody"), {"routed": False}, "unroutable")
         first, second = get()
-        kit.check_equal(first["properties"], properties, "properties")
+        shown = {**properties, "headers": {**properties["headers"], "none": "undefined"}}     # void, as RabbitMQ shows it
+        kit.check_equal(first["properties"], shown, "properties")
         kit.check_equal((first["payload"], first["payload_encoding"], first["payload_bytes"]), ("héllo", "string", 6), "text")
         kit.check_equal((first["message_count"], first["redelivered"], first["exchange"]), (1, False, ""), "facts")
         kit.check_equal((second["payload"], second["payload_encoding"]), ("AAH/", "base64"), "bytes")

@@ -152,7 +152,10 @@ def test_definitions():
     with kit.cluster(nodes=1) as cluster:
         api = Api(cluster.nodes[0])
         api.post("/definitions", first, expect=204)
-        kit.check_equal(json.dumps(api.get("/definitions")), json.dumps(first), "the second export")
+        second = api.get("/definitions")
+        for export in (first, second):      # Each cluster keeps its own ID.
+            export["global_parameters"] = [one for one in export["global_parameters"] if one["name"] != "internal_cluster_id"]
+        kit.check_equal(json.dumps(second), json.dumps(first), "the second export")
 
 
 def test_rabbitmqadmin_setup():
