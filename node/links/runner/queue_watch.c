@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "node/links/runner/runner_internal.h"
 #include "replication/sys/loop_thread.h"
@@ -108,10 +109,12 @@ static struct queue_watch *create(const struct runner *r)
     size_t count = 0;
     for (size_t i = 0; i < r->worker_count; i++) count += worker_queue_link(r->workers[i]) != NULL;
     if (!count) return NULL;
+    uint16_t shard_count = r->settings->shard_count;
+    CHECK(shard_count > 0);
     struct queue_watch *w = mem_zalloc(sizeof *w);
     w->thread = r->thread;
     w->queues = mem_zalloc(count * sizeof *w->queues);
-    w->shards = mem_zalloc(r->settings->shard_count * sizeof *w->shards);
+    w->shards = mem_zalloc(shard_count * sizeof *w->shards);
     for (size_t i = 0; i < r->worker_count; i++) {
         const struct queue_link *l = worker_queue_link(r->workers[i]);
         if (!l) continue;
@@ -119,9 +122,9 @@ static struct queue_watch *create(const struct runner *r)
         w->queues[w->queue_count++].id = queue_link_federated(l)->queue_id;
     }
     qsort(w->queues, count, sizeof *w->queues, compare_queues);
-    for (uint16_t shard = 0; shard < r->settings->shard_count; shard++) w->shards[shard].watch = w;
+    for (uint16_t shard = 0; shard < shard_count; shard++) w->shards[shard].watch = w;
     for (size_t i = 0; i < count; i++)
-        add_to_shard(&w->shards[w->queues[i].group % r->settings->shard_count], w->queues[i].group, i);
+        add_to_shard(&w->shards[w->queues[i].group % shard_count], w->queues[i].group, i);
     return w;
 }
 

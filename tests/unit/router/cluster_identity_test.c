@@ -50,10 +50,10 @@ static void a_new_cluster_has_its_id_in_the_default_name(void **state)
 static void an_upgraded_cluster_keeps_its_name_and_takes_no_imported_identity(void **state)
 {
     (void)state;
-    for (uint16_t old_level = 0; old_level < LEVEL_OF_ACCOUNTING; old_level += LEVEL_OF_ACCOUNTING - 1) {
+    for (int old_level = 0; old_level < LEVEL_OF_ACCOUNTING; old_level += LEVEL_OF_ACCOUNTING - 1) {
         struct topology *t = topology_create(1);
         struct slice vhost = slice_str("/");
-        if (old_level) reach_level(t, "0123456789abcdef", old_level);
+        if (old_level) reach_level(t, "0123456789abcdef", (uint16_t)old_level);
         else apply(t, life_seen_command(1, 2)); /* A founder has never started, and this node has restarted. */
         apply(t, (struct topology_command){.type = TOPOLOGY_QUEUE_DECLARE, .vhost = vhost, .name = slice_str("q")});
         apply(t, registry_set_command(REGISTRY_PARAMETER, vhost, slice_str("federation-upstream"), slice_str("up"),
