@@ -73,6 +73,7 @@ def test_copy_of_a_cluster() -> None:
         wait_for_links(hub, [east], ["office"])
         definitions = Api(east).get("/definitions")
         kit.check("warren.internal" not in str(definitions), "internal state is exported")
+        definitions["global_parameters"].append(Api(east).get("/global-parameters/internal_cluster_id"))    # as older files have it
         Api(west).post("/definitions", definitions, expect=None)
         kit.check_equal(identity(west), west_id, "the identity after an import")
         kit.check(len({Api(node).get("/global-parameters/internal_cluster_id")["value"] for node in (east, west)}) == 2,

@@ -166,6 +166,16 @@ static json_t *vhosts(struct http *h)
     return all;
 }
 
+/* internal_cluster_id belongs to this cluster, and an import would skip it. */
+static json_t *global_parameters(struct http *h)
+{
+    json_t *all = items_shown(h, REGISTRY_GLOBAL_PARAMETER, (struct slice){0});
+    for (size_t i = json_array_size(all); i-- > 0;)
+        if (slice_is(slice_json(json_object_get(json_array_get(all, i), "name")), "internal_cluster_id"))
+            json_array_remove(all, i);
+    return all;
+}
+
 static json_t *without_vhost(json_t *items)
 {
     for (size_t i = 0; i < json_array_size(items); i++) json_object_del(json_array_get(items, i), "vhost");
@@ -214,7 +224,7 @@ json_t *definitions_of_all(struct http *h)
     json_put(o, "permissions", project_all(items_shown(h, REGISTRY_PERMISSION, all), permission));
     json_put(o, "topic_permissions", project_all(items_shown(h, REGISTRY_TOPIC_PERMISSION, all), topic));
     json_put(o, "parameters", parameters(h, all));
-    json_put(o, "global_parameters", project_all(items_shown(h, REGISTRY_GLOBAL_PARAMETER, all), global));
+    json_put(o, "global_parameters", project_all(global_parameters(h), global));
     json_put(o, "policies", project_all(items_shown(h, REGISTRY_POLICY, all), policy));
     json_put(o, "queues", walk(h, list_queues, all, "vhost,name"));
     json_put(o, "exchanges", walk(h, list_exchanges, all, "vhost,name"));
