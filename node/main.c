@@ -177,6 +177,7 @@ static int serve(struct node_settings *settings, const struct node_listeners *li
         wait_for_signal(node, &signals, settings->logger, security, http);
     }
     if (http) http_close(http);
+    if (runner) runner_drain(runner);
     if (runner) runner_close(runner);
     node_stop(node);
     if (!code && node_removed_any(node) && service_listens()) code = LEFT;

@@ -4,6 +4,7 @@
 #include "router/cluster_identity.h"
 #include "router/json.h"
 #include "router/members.h"
+#include "router/shovel_progress.h"
 #include "router/topology_internal.h"
 
 struct topology_command registry_set_command(enum registry_kind kind, struct slice vhost, struct slice name,
@@ -75,6 +76,7 @@ void registry_set(struct topology *t, const struct topology_command *c, bool cha
     if (!item_of(c, &item, r) || !may_change(t, &item, r)) return;
     if (item.kind != REGISTRY_VHOST && !registry_check_names(t, &item, r)) return;
     if (!registry_check_name_sizes(&item, r) || !registry_check_value(&item, r)) return;
+    if (!shovel_progress_may_set(t, &item, r)) return;
     /* Older versions accept such a policy at level 0, and all replicas must decide alike. */
     if (topology_level(t) && !registry_check_level(t, &item, r)) return;
     r->created = !registry_find(t, item.kind, item.vhost, item.name, item.detail);
@@ -135,6 +137,7 @@ void registry_clear(struct topology *t, const struct topology_command *c, bool c
         return;
     }
     if (!change) return;
+    shovel_progress_forget(t, &key);
     if (key.kind == REGISTRY_VHOST) clear_vhost(t, key.name);
     if (key.kind == REGISTRY_USER) clear_user(t, key.name);
     registry_remove(t, &key);

@@ -9,9 +9,9 @@ from .values import term
 BOTH = (CTL, DIAGNOSTICS)
 SHOVEL_COLUMNS = ("destination", "destination_protocol", "destination_queue", "last_changed", "name", "source",
                   "source_protocol", "source_queue", "state", "termination_reason", "type", "vhost", "lag_messages",
-                  "lag_seconds")
+                  "lag_seconds", "undeliverable")
 LINK_KEYS = ("error", "exchange", "id", "last_changed", "local_connection", "queue", "status", "type", "upstream",
-             "upstream_exchange", "upstream_queue", "uri", "vhost", "lag_messages", "lag_seconds")
+             "upstream_exchange", "upstream_queue", "uri", "vhost", "lag_messages", "lag_seconds", "undeliverable")
 DOWNSTREAM_KEYS = ("downstream", "exchange", "vhost", "status", "messages", "queue", "node")
 # Where the API has what the column shows.
 SHOVEL_FIELDS = {"destination": "dest_uri", "source": "src_uri", "destination_protocol": "dest_protocol",

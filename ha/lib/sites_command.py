@@ -70,7 +70,8 @@ def print_links(directory):
     for site, cluster in sites.clusters_of(directory).items():
         for link in sites.links(cluster):
             what = link.get("exchange") or link.get("queue")
-            trouble = f"  {link['error']}" if link.get("error") else f"  {link.get('lag_messages', 0)} messages behind"
+            behind = "" if link.get("lag_messages") is None else f"  {link['lag_messages']} messages behind"
+            trouble = f"  {link['error']}" if link.get("error") else behind
             print(f"link into site {site}: {what} from {link['upstream']}, {link['status']} on {link.get('node', '?')}{trouble}")
 
 

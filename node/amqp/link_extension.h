@@ -1,12 +1,30 @@
 /* Warren's extension of AMQP 0-9-1 for shovels and federation links. node/queue/link_port.h describes its effects.
  *
  * A link names itself in its client properties, which other brokers ignore. A broker that applies the extension says so
- * in its capabilities. There are no new methods: after a basic.nack, the link resumes by repeating confirm.select. */
+ * in the reserved field of connection.open-ok, because only then does it know its feature level for certain. There are
+ * no new methods: after a basic.nack, the link resumes by repeating confirm.select. */
 #ifndef WARREN_NODE_AMQP_LINK_EXTENSION_H
 #define WARREN_NODE_AMQP_LINK_EXTENSION_H
 
-#define AMQP_LINK_CAPABILITY "warren_links"
+#include <stdint.h>
+
+#define AMQP_LINK_EXTENSION "warren_links"
 /* A client property: an integer other than 0 that is the same for all connections of one link. */
 #define AMQP_LINK_ID "warren_link_id"
+
+/* An argument of a passive queue.declare. For a stream, the reply's queue name is AMQP_LINK_STREAM_REPLY, followed by
+ * the stream's ID and its next offset in hexadecimal. */
+#define AMQP_LINK_STREAM_END "x-warren-stream-end"
+#define AMQP_LINK_STREAM_REPLY "amq.stream-end."
+enum { AMQP_LINK_STREAM_DIGITS = 16 /* of each number */ };
+
+/* The largest frame that a broker takes from a link. It leaves room for the headers that were added to a message since
+ * it was published, and stays below NET_KEPT_MAX. */
+static inline uint32_t amqp_link_frame_max(uint32_t frame_max)
+{
+    enum { ADDED_HEADERS_MAX = 16 << 10, FRAME_LIMIT = 255 << 10 };
+    if (!frame_max || frame_max >= FRAME_LIMIT) return frame_max;
+    return frame_max + ADDED_HEADERS_MAX < FRAME_LIMIT ? frame_max + ADDED_HEADERS_MAX : FRAME_LIMIT;
+}
 
 #endif

@@ -97,5 +97,7 @@ bool net_socket_is_loopback(const struct net_socket *s);
 uint64_t net_socket_silence_ms(const struct net_socket *s);
 uint64_t net_socket_bytes_in(const struct net_socket *s);
 uint64_t net_socket_bytes_out(const struct net_socket *s);
+/* The bytes out that have left the kernel's send queue. With TCP, the peer's machine has acknowledged them. */
+uint64_t net_socket_bytes_acked(const struct net_socket *s);
 
 #endif

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -191,6 +192,13 @@ uint64_t net_socket_bytes_in(const struct net_socket *s)
 uint64_t net_socket_bytes_out(const struct net_socket *s)
 {
     return s->bytes_out;
+}
+
+uint64_t net_socket_bytes_acked(const struct net_socket *s)
+{
+    int queued = 0;
+    if (ioctl(s->fd, TIOCOUTQ, &queued) || queued < 0) return s->bytes_out;
+    return (uint64_t)queued < s->bytes_out ? s->bytes_out - (uint64_t)queued : 0;
 }
 
 /* TLS answers some messages by itself (an update of its keys): who asks and does not read is not heard any more. */

@@ -482,6 +482,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .read_more = backend_read_more,
         .read_end = backend_read_end,
         .recall = backend_recall,
+        .stream_end = backend_stream_end,
         .store_offset = backend_store_offset,
         .join = backend_join,
         .part = backend_part,

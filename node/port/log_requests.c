@@ -12,6 +12,14 @@ void backend_recall(void *self, struct backend_channel *c, uint32_t group, uint6
     question_ask(c, p, QUESTION_RECALL);
 }
 
+void backend_stream_end(void *self, struct backend_channel *c, uint32_t group, uint64_t queue)
+{
+    (void)self;
+    struct port *p = channel_port(c, group);
+    command_seek_encode(port_write(p), &(struct command_seek){.queue = queue, .from = LOG_NEXT});
+    question_ask(c, p, QUESTION_RECALL);
+}
+
 void backend_store_offset(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, struct slice name,
                           uint64_t offset)
 {

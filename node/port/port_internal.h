@@ -276,6 +276,7 @@ void backend_read_end(void *self, struct backend_channel *c, uint32_t id);
 /* --- log_requests.c --- */
 void backend_recall(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, uint8_t memory,
                     struct slice name);
+void backend_stream_end(void *self, struct backend_channel *c, uint32_t group, uint64_t queue);
 void backend_store_offset(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, struct slice name,
                           uint64_t offset);
 void backend_join(void *self, struct backend_channel *c, uint32_t group, const struct command_join *member);

@@ -165,6 +165,8 @@ struct backend {
     /* Answered: a = what the log keeps under this name (enum log_memory); REPLY_EMPTY: nothing. */
     void (*recall)(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, uint8_t memory,
                    struct slice name);
+    /* Answered: a = the offset of the next message that is published to the stream. */
+    void (*stream_end)(void *self, struct backend_channel *c, uint32_t group, uint64_t queue);
     /* Keeps a reader's place by its name. */
     void (*store_offset)(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, struct slice name,
                          uint64_t offset);

@@ -26,8 +26,7 @@ static void release(struct queue_machine *m, struct machine_port *previous, cons
                     struct effects *effects)
 {
     const struct unacked_item *item;
-    LIST_FOR_SAFE(&previous->consumers, at)
-    {
+    LIST_FOR_SAFE(&previous->consumers, at) {
         struct consumer *c = LIST_ITEM(at, struct consumer, port_link);
         if (c->queue != q) continue;
         consumer_tell_cancelled(c, 0, effects);
@@ -42,8 +41,7 @@ void link_port_take_over(struct queue_machine *m, const struct machine_port *por
 {
     CHECK(port->link.id);
     CHECK(q->consumer_count > 0);
-    LIST_FOR(&m->ports.order, at)
-    {
+    LIST_FOR(&m->ports.order, at) {
         struct machine_port *other = LIST_ITEM(at, struct machine_port, base.link);
         if (other != port && other->link.id == port->link.id) release(m, other, q, effects);
     }

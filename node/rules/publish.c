@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "node/rules/declare.h"
 #include "node/rules/publish_internal.h"
+#include "router/policy.h"
 
 struct cached_name {
     uint8_t size;
@@ -169,6 +170,23 @@ static enum rule_result check_delay(const struct route *route, const struct amqp
     return RULE_DONE;
 }
 
+static enum rule_result check_fits(struct publisher *publisher, uint64_t body_size, struct refusal *refusal)
+{
+    const struct topology *topology = access_topology(publisher->principal);
+    const struct route *route = &publisher->cache->route;
+    publisher->retries = false;
+    for (size_t i = 0; i < route->count; i++) {
+        const struct queue_record *q = topology_queue_by_id(topology, route->targets[i].queue);
+        struct queue_arguments a;
+        if (!q || q->is_log || !policy_queue_arguments(topology, q, &a) || a.overflow == OVERFLOW_DROP_HEAD) continue;
+        if (a.max_length_bytes > 0 && body_size > (uint64_t)a.max_length_bytes)
+            return rule_refuse(refusal, REFUSED_PRECONDITION,
+                               "message size %llu is larger than max-length-bytes %lld of queue '%.*s'",
+                               (unsigned long long)body_size, (long long)a.max_length_bytes, SLICE_ARG(q->name));
+    }
+    return RULE_DONE;
+}
+
 static enum rule_result prepare_routed(struct publisher *publisher, const struct publish_request *request,
                                        const struct amqp_marks *marks, uint64_t now_ms, struct publish_plan *plan,
                                        struct refusal *refusal)
@@ -181,6 +199,7 @@ static enum rule_result prepare_routed(struct publisher *publisher, const struct
     if (result == RULE_DONE && (brief->flags & PUBLISH_INSPECTED_PROPERTIES))
         result = publish_check_properties(publisher->principal, request, &ttl_ms, refusal);
     if (result == RULE_DONE) result = check_delay(&publisher->cache->route, marks, refusal);
+    if (result == RULE_DONE && publisher->retries) result = check_fits(publisher, request->body.size, refusal);
     if (result != RULE_DONE) return result;
     plan->message = (struct outgoing){
         .route = &publisher->cache->route,

@@ -25,6 +25,8 @@ struct publisher {
     struct session_stats *stats;
     struct counts *counts; /* May be NULL if only publish_append() is used. */
     struct confirms confirms;
+    /* The next message is one that a link would send again and again. It is refused if it can never fit into a queue. */
+    bool retries;
     struct publish_cache *cache; /* The last permission and route. Allocated with the first message. */
 };
 

@@ -223,7 +223,9 @@ static void access_request(struct channel *ch)
 static void mark_as_link(struct channel *ch, bool ordered)
 {
     const struct amqp_session *s = ch->session;
-    if (s->offers_links && s->link_id) s->backend->link(s->backend->self, ch->backend, s->link_id, ordered);
+    if (!s->offers_links) return;
+    s->backend->link(s->backend->self, ch->backend, s->link_id, ordered);
+    if (ordered) ch->publisher.retries = true;
 }
 
 static void confirm_select(struct channel *ch, bool no_wait)

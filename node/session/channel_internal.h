@@ -59,6 +59,7 @@ bool channel_queue_may_follow(const struct channel *ch, const struct amqp_frame 
 void channel_queue_purge(struct channel *ch, const struct amqp_method *m);
 void channel_queue_delete(struct channel *ch, const struct amqp_method *m);
 void channel_queue_declared(struct channel *ch, const struct question *q, const struct backend_reply *reply);
+void channel_queue_tell_stream_end(struct channel *ch, const struct question *q, const struct backend_reply *reply);
 void channel_basic_qos(struct channel *ch, const struct amqp_method *m);
 void channel_basic_consume(struct channel *ch, const struct amqp_method *m);
 void channel_basic_attach_reply_consumer(struct channel *ch, const struct question *q,

@@ -151,6 +151,8 @@ void channel_log_consume(struct channel *ch, const struct amqp_method *m, const 
     c->counts = counts_number(&ch->counts, q->id);
     c->group = q->group;
     c->exclusive = consume->exclusive;
+    /* A replay's offsets could equal the places of the queue's own messages. */
+    if (q->is_log) amqp_table_find_bool(consume->arguments, "x-message-identity", &c->identify);
     c->prefetch = ch->prefetch;
     if (consume->arguments.size)
         c->arguments = slice_of(mem_strndup((const char *)consume->arguments.data, consume->arguments.size),

@@ -142,6 +142,9 @@ static void answered(struct channel *ch, const struct question *q, const struct 
         answer_count(ch, q, AMQP_QUEUE_DELETE_OK, reply->a);
         buf_put_slice(&ch->session->output, buf_slice(&q->after));
         break;
+    case QUESTION_STREAM_END:
+        channel_queue_tell_stream_end(ch, q, reply);
+        break;
     case QUESTION_QUEUE_PURGE:
         answer_count(ch, q, AMQP_QUEUE_PURGE_OK, reply->a);
         break;

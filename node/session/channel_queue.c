@@ -45,6 +45,14 @@ void channel_queue_declared(struct channel *ch, const struct question *q, const 
     if (!q->no_wait) send_declare_ok(ch, name, reply->a, reply->b);
 }
 
+void channel_queue_tell_stream_end(struct channel *ch, const struct question *q, const struct backend_reply *reply)
+{
+    char text[TOPOLOGY_NAME_MAX];
+    snprintf(text, sizeof text, AMQP_LINK_STREAM_REPLY "%0*llx%0*llx", AMQP_LINK_STREAM_DIGITS,
+             (unsigned long long)q->queue, AMQP_LINK_STREAM_DIGITS, (unsigned long long)reply->a);
+    send_declare_ok(ch, slice_str(text), 0, 0);
+}
+
 /* Consecutive declares with no-wait are pipelined, so that they share commits. Any other method may need these queues,
  * and waits until they exist. */
 bool channel_queue_may_follow(const struct channel *ch, const struct amqp_frame *f)
@@ -87,6 +95,13 @@ static void declare_passive(struct channel *ch, const struct amqp_method *m, str
     if (!queue) return;
     if (m->queue_declare.no_wait) {
         remember_queue(ch, name);
+        return;
+    }
+    struct amqp_value asked;
+    if (queue->is_log && ch->session->link_id && amqp_table_find(m->queue_declare.arguments, AMQP_LINK_STREAM_END, &asked)) {
+        channel_question_open(ch, QUESTION_STREAM_END, name, false);
+        ch->question.queue = queue->id;
+        backend->stream_end(backend->self, ch->backend, queue->group, queue->id);
         return;
     }
     channel_question_open(ch, QUESTION_QUEUE_DECLARE, name, false);

@@ -111,6 +111,7 @@ enum question_kind {
     QUESTION_REFRESH,       /* then the held method or publish is run again */
     QUESTION_OUTSIDE,       /* the same, when an HTTP server has said what it thinks */
     QUESTION_QUEUE_DECLARE, /* change or stat */
+    QUESTION_STREAM_END,    /* a link's passive declare with AMQP_LINK_STREAM_END */
     QUESTION_QUEUE_DELETE,
     QUESTION_QUEUE_PURGE,
     QUESTION_CHANGE, /* exchange methods and bindings: the answer is the method's -ok */

@@ -63,10 +63,13 @@ size_t amqp_session_input(struct amqp_session *s, const uint8_t *data, size_t si
     s->stalled = s->unread = false;
     if (s->out_of_step && hears_close_ok(data, size)) session_end(s);
     if (size > s->kept) s->received_ms = now_ms; /* what was kept and comes again is no news of the client */
+    if (s->link_id) session_handshake_upgrade_link(s);
     if (s->phase == PHASE_HEADER) used = take_header(s, slice_of(data, size));
     while (s->phase != PHASE_HEADER && s->phase != PHASE_CLOSED && !s->deaf) {
         struct amqp_frame f;
-        enum amqp_parse outcome = amqp_frame_parse(slice_of(data + used, size - used), s->frame_max, &f);
+        bool from_link = s->link_id && s->phase == PHASE_RUNNING;
+        uint32_t frame_max = from_link ? amqp_link_frame_max(s->frame_max) : s->frame_max;
+        enum amqp_parse outcome = amqp_frame_parse(slice_of(data + used, size - used), frame_max, &f);
         if (outcome == AMQP_PARSE_MORE) break;
         if (s->phase == PHASE_RUNNING && session_output_size(s) >= SESSION_OUTPUT_MAX) { /* it does not read what it asks for */
             s->stalled = s->unread = true;

@@ -65,8 +65,6 @@ void session_handshake_send_start(struct amqp_session *s)
     size_t at = amqp_table_open_table(&table, "capabilities");
     for (size_t i = 0; i < sizeof capabilities / sizeof capabilities[0]; i++)
         amqp_table_put_bool(&table, capabilities[i], true);
-    s->offers_links = topology_level(s->backend->topology(s->backend->self)) >= LEVEL_OF_ACCOUNTING;
-    if (s->offers_links) amqp_table_put_bool(&table, AMQP_LINK_CAPABILITY, true);
     amqp_nested_close(&table, at);
     struct cluster_identity cluster;
     cluster_identity_read(s->backend->topology(s->backend->self), s->settings->cluster_name, &cluster);
@@ -116,13 +114,30 @@ static void tune_ok(struct amqp_session *s, const struct amqp_connection_tune *o
     s->phase = PHASE_OPEN;
 }
 
+static bool has_link_extension(const struct amqp_session *s)
+{
+    return topology_level(s->backend->topology(s->backend->self)) >= LEVEL_OF_ACCOUNTING;
+}
+
+void session_handshake_upgrade_link(struct amqp_session *s)
+{
+    if (!s->link_id || s->offers_links || s->phase != PHASE_RUNNING || !has_link_extension(s)) return;
+    s->class_id = s->method_id = 0;
+    session_fail(s, AMQP_CONNECTION_FORCED, "the cluster has reached feature level %d; links reconnect to use it",
+                 LEVEL_OF_ACCOUNTING);
+}
+
 static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_connection_open *open)
 {
     struct refusal refusal;
+    s->offers_links = s->link_id && has_link_extension(s);
+    /* A node that has just started may not know the feature level yet. */
+    if (s->link_id && !s->offers_links && access_when_current(&s->principal, RULE_DONE) == RULE_WAIT) return RULE_WAIT;
     enum rule_result result = access_open_connection(&s->principal, open->virtual_host, &refusal);
     if (result == RULE_REFUSED) session_fail(s, refusal.code, "%s", refusal_reason(&refusal));
     if (result != RULE_DONE) return result;
     struct amqp_method m = amqp_method_of(AMQP_CONNECTION_OPEN_OK);
+    if (s->offers_links) m.connection_open_ok.known_hosts = slice_str(AMQP_LINK_EXTENSION);
     session_handshake_send(s, &m);
     s->phase = PHASE_RUNNING;
     return RULE_DONE;

@@ -52,7 +52,7 @@ struct amqp_session {
     bool unread; /* it did, and was not read since: what the client sends is not heard, so it is not called silent */
     bool cancel_notify; /* the client's capabilities */
     bool hears_blocked;
-    bool offers_links; /* connection.start had AMQP_LINK_CAPABILITY */
+    bool offers_links; /* connection.open-ok had AMQP_LINK_EXTENSION */
     uint64_t link_id;  /* the client's AMQP_LINK_ID; 0: it is no shovel or federation link */
     const char *blocked; /* why publishes wait; NULL: they do not */
     bool blocked_told;   /* connection.blocked was sent */
@@ -169,6 +169,8 @@ void session_print_bytes(struct buf *b, struct slice bytes);
 /* Handles a method on channel 0. Returns false if the frame must wait. */
 bool session_handshake_method(struct amqp_session *s, const struct amqp_method *m);
 void session_handshake_send_start(struct amqp_session *s);
+/* Closes a link's connection that was opened before the cluster had the link extension, once the cluster has it. */
+void session_handshake_upgrade_link(struct amqp_session *s);
 void session_handshake_send(struct amqp_session *s, const struct amqp_method *m);
 
 /* --- login.c. These have already told the client when they return RULE_REFUSED. --- */

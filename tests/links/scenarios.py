@@ -238,6 +238,57 @@ def to_rabbitmq():
             cable.close()
 
 
+def held_between_rabbitmq_queues():
+    """shovels between queues of RabbitMQ: a delivery limit, a full queue, undeliverable messages, a growing window, a stream"""
+    with rabbit("rabbit") as there, warren("warren") as here, kit.connected(there.addresses()[0]) as connection:
+        def start(name, source=there.uri(), **more):
+            here.parameter("shovel", name, {"src-uri": source, "src-queue": name, "dest-uri": there.uri(), **more})
+
+        def status(name):
+            return next((one for one in here.api().get("/shovels") if one["name"] == name), {})
+
+        def arrived(queue, count):
+            return kit.bodies_of(kit.consume(connection, queue, count))
+
+        cable, bodies = Cable(there.all_addresses()), kit.numbered(15000)
+        cable.delay = 0.2
+        queues = {"limited": {"x-queue-type": "quorum", "x-delivery-limit": 0}, "far": {"x-queue-type": "quorum"},
+                  "stream": {"x-queue-type": "stream"}, "mixed": {}, "far.copy": {}, "stream.copy": {},
+                  "full": {"x-max-length": 10, "x-overflow": "reject-publish"},
+                  "small": {"x-max-length-bytes": 1000, "x-overflow": "reject-publish"}}
+        for name, arguments in queues.items():
+            kit.declare(connection, name, arguments=arguments)
+        for name, messages in {"limited": bodies[:100], "far": bodies, "stream": bodies[:100], "mixed": [b"a", b"." * 2000]}.items():
+            kit.publish(connection, name, messages)
+        kit.publish(connection, "mixed", [b"foreign user"], user_id="guest")
+        kit.publish(connection, "mixed", [b"b"])
+        there.put("/users/mover", {"password": "secret", "tags": ""})
+        there.put("/permissions/%2F/mover", {"configure": ".*", "write": ".*", "read": ".*"})
+        copy_stream = {"dest-queue": "stream.copy", "src-consumer-args": {"x-stream-offset": "first"}}
+        start("limited", **{"dest-exchange": "later"})
+        start("far", there.uri(cable), **{"dest-queue": "far.copy"})
+        start("stream", **copy_stream)
+        start("mixed", **{"dest-queue": "small", "dest-uri": there.uri().replace("guest:guest", "mover:secret")})
+
+        kit.wait_for("a larger window", lambda: status("far").get("prefetch_count", 0) > 1000)
+        kit.check_equal(arrived("far.copy", len(bodies)), bodies, "the messages of the quorum queue")
+        kit.check_equal(arrived("stream.copy", 100), bodies[:100], "the messages of the stream")
+        kit.wait_for("no lag", lambda: status("stream").get("lag_messages") == 0)
+        start("stream", paused=True, **copy_stream)
+        kit.wait_for("the pause", lambda: not status("stream"))
+        kit.publish(connection, "stream", [b"new"])
+        start("stream", **copy_stream)
+        kit.check_equal(arrived("stream.copy", 1), [b"new"], "the stream's message after the pause")
+        kit.wait_for("two undeliverable messages", lambda: status("mixed").get("undeliverable") == 2)
+        kit.check_equal(arrived("small", 2), [b"a", b"b"], "the messages that fit")
+        kit.check("later" in status("limited")["reason"], f"the shovel without its exchange: {status('limited')}")
+        connection.call(1, "queue.bind", queue="full", exchange="amq.fanout")    # The new exchange has its route from the start.
+        there.put("/exchanges/%2F/later", {"type": "fanout", "arguments": {"alternate-exchange": "amq.fanout"}})
+        kit.wait_for("refusals", lambda: status("limited").get("state") == "running" and status("limited")["pending"] == 90)
+        kit.check_equal(sorted(arrived("full", 100)), sorted(bodies[:100]), "the messages with a delivery limit")
+        cable.close()
+
+
 def to_rabbitmq_by_our_shovel():
     """a shovel of Warren's delivers to RabbitMQ, which is killed and comes back"""
     with rabbit("rabbit") as down:

@@ -84,7 +84,7 @@ def test_lag():
 
         with kit.connected(node) as connection:
             kit.publish(connection, "in", kit.numbered(300))    # for fifteen seconds
-            behind = kit.wait_for("messages to wait", lambda: state(api, "slow")["lag_messages"] > 50 and state(api, "slow"))
+            behind = kit.wait_for("messages to wait", lambda: (state(api, "slow")["lag_messages"] or 0) > 50 and state(api, "slow"))
             kit.check(behind["lag_messages"] <= 300, f"{behind}")
             kit.wait_for("it to be three seconds behind", lambda: state(api, "slow")["lag_seconds"] > 3)
             kit.check(3 <= figure("lag_seconds") <= 15 and figure("lag_messages") > 0, "the metrics")

@@ -47,6 +47,7 @@ static void expose_each(struct exposition *e, json_t *links, const char *metric,
     if (json_array_size(links)) expose_head(e, metric, "gauge", help);
     json_array_foreach(links, i, link)
     {
+        if (member && !json_is_number(json_object_get(link, member))) continue; /* It is unknown at present. */
         struct slice type = json_text(link, "type"), upstream = json_text(link, "upstream");
         bool federation = upstream.size != 0;
         buf_clear(&labels);
@@ -114,6 +115,8 @@ bool scrape_links(struct scrape *s, struct exposition *e)
     expose_each(&own, links, "link_lag_seconds", "lag_seconds",
                 "How long messages take to cross, or have waited already");
     expose_each(&own, links, "link_lag_messages", "lag_messages", "Messages that wait at the source, and on the way");
+    expose_each(&own, links, "link_undeliverable_messages", "undeliverable",
+                "Messages that the destination rejects, and that stay at the source");
     json_decref(links);
     links = downstreams_here(s->http);
     expose_downstreams(&own, links, "downstream_up", "status",

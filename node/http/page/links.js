@@ -6,8 +6,22 @@ import {vhostNames} from "./exchanges.js";
 const word = value =>
     h("span", {className: value === "running" ? "good" : value === "starting" ? "warn" : "bad"}, value ?? "unknown");
 
+const notes = link => [
+    link.blocked_status && link.blocked_status !== "running" ? h("div", {className: "quiet"}, link.blocked_status) : "",
+    link.undeliverable
+        ? h("div", {className: "warn"}, `${count(link.undeliverable)} undeliverable; the last is ${link.undeliverable_reason}`)
+        : "",
+];
+
 const LAG = [
-    {title: "Owed messages", number: true, cell: l => h("span", {className: l.lag_messages > 0 ? "warn" : ""}, count(l.lag_messages))},
+    {
+        title: "Owed messages",
+        number: true,
+        cell: l =>
+            typeof l.lag_messages === "number"
+                ? h("span", {className: l.lag_messages > 0 ? "warn" : ""}, count(l.lag_messages))
+                : h("span", {className: "quiet"}, "unknown"),
+    },
     {title: "Lag", number: true, cell: l => (typeof l.lag_seconds === "number" ? `${count(Math.round(l.lag_seconds))} s` : "–")},
 ];
 
@@ -18,7 +32,7 @@ const SHOVELS = context => [
         wide: true,
         cell: s => [
             word(s.state),
-            s.blocked_status && s.blocked_status !== "running" ? h("div", {className: "quiet"}, s.blocked_status) : "",
+            ...notes(s),
             s.reason ? h("div", {className: "bad"}, s.reason) : "",
         ],
     },
@@ -64,7 +78,7 @@ const SHOVELS = context => [
 
 const LINKS = context => [
     {title: "Upstream", name: true, cell: l => l.upstream},
-    {title: "State", wide: true, cell: l => [word(l.status), l.error ? h("div", {className: "bad"}, l.error) : ""]},
+    {title: "State", wide: true, cell: l => [word(l.status), ...notes(l), l.error ? h("div", {className: "bad"}, l.error) : ""]},
     ...LAG,
     {title: "Of", name: true, cell: l => (l.queue ? `queue ${l.queue}` : `exchange ${l.exchange}`)},
     {title: "URI", name: true, cell: l => l.uri},

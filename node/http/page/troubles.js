@@ -46,7 +46,7 @@ export async function troubles() {
         if (shovel.state === "terminated" || shovel.reason)
             found.push({
                 level: "warn",
-                text: `Shovel ${shovel.name} does not run; ${about(shovel.lag_messages)} messages wait for it.`,
+                text: `Shovel ${shovel.name} does not run${typeof shovel.lag_messages === "number" ? `; ${about(shovel.lag_messages)} messages wait for it` : ""}.`,
                 href: "#/links",
             });
     for (const link of federation)
@@ -54,6 +54,13 @@ export async function troubles() {
             found.push({
                 level: "warn",
                 text: `Federation link to ${link.upstream} does not run (${link.status})${link.lag_messages ? `; ${about(link.lag_messages)} messages wait for it` : ""}.`,
+                href: "#/links",
+            });
+    for (const link of [...shovels, ...federation])
+        if (link.undeliverable)
+            found.push({
+                level: "warn",
+                text: `${link.upstream ? `Federation link to ${link.upstream}` : `Shovel ${link.name}`} cannot deliver ${count(link.undeliverable)} of its messages.`,
                 href: "#/links",
             });
     for (const one of downstreams)

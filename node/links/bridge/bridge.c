@@ -1,12 +1,7 @@
-#include "node/links/bridge/bridge.h"
-
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "base/mem.h"
-#include "node/amqp/link_extension.h"
-
-enum { TOKEN_LOOKED = 1 << 30 /* none of the types' */, TOKEN_CONSUMING };
+#include "node/links/bridge/bridge_internal.h"
 
 /* A client's events arrive with its end, so that one callback serves both. */
 static void on_source(void *self, const struct client_event *e);
@@ -17,7 +12,7 @@ void bridge_init(struct bridge *l, const struct bridge_type *type, const struct 
 {
     *l = (struct bridge){.host = host, .host_self = host_self, .type = type, .state = BRIDGE_WAITING, .now_ms = now_ms};
     l->since_ms = l->restart_at_ms = now_ms;
-    l->wake_ms = UINT64_MAX;
+    l->wake_ms = l->window_limit = UINT64_MAX;
     l->identity = 1;
     relay_init(&l->relay, RELAY_ON_CONFIRM, now_ms);
 }
@@ -47,6 +42,7 @@ static void connect_end(struct bridge *l, enum bridge_side side)
         .timeout_ms = (uint32_t)uri->timeout_ms,
         .name = l->name,
         .link_id = l->identity,
+        .local = uri->local,
     };
     end->ready = false;
     end->client = client_create(&settings, side == BRIDGE_SOURCE ? on_source : on_dest, l, l->now_ms);
@@ -60,19 +56,10 @@ static void start(struct bridge *l)
     l->failed = false;
     if (!l->taking) l->wake_ms = UINT64_MAX; /* the type's wish was for the time that has ended */
     l->starts++;
+    l->setup_ms = l->now_ms;
     set_state(l, BRIDGE_STARTING);
     if (!l->ends[BRIDGE_SOURCE].client) connect_end(l, BRIDGE_SOURCE);
     connect_end(l, BRIDGE_DEST);
-}
-
-/* The held messages return to the source's queue. */
-static void forget_source(struct bridge *l)
-{
-    l->look_queue = (struct slice){0}; /* the type says it anew */
-    l->taking = false;
-    l->waiting += relay_pending(&l->relay);
-    subscription_close(&l->subscription);
-    relay_forget_source(&l->relay, l->source_counts_returns);
 }
 
 static void disconnect(struct bridge *l, enum bridge_side side)
@@ -84,8 +71,12 @@ static void disconnect(struct bridge *l, enum bridge_side side)
     l->host->disconnect(l->host_self, side);
     end->client = NULL;
     end->ready = false;
-    if (side == BRIDGE_SOURCE) forget_source(l);
-    else relay_forget_dest(&l->relay);
+    if (side == BRIDGE_SOURCE) {
+        bridge_forget_source(l);
+    } else {
+        relay_forget_dest(&l->relay);
+        undeliverable_forget_dest(&l->relay.undeliverable);
+    }
 }
 
 static void disconnect_all(struct bridge *l)
@@ -147,112 +138,40 @@ static void on_event(struct bridge *l, enum bridge_side side, const struct clien
         bridge_fail(l, "%s: %s", side == BRIDGE_SOURCE ? "source" : "destination", reason_of(l, side));
         return;
     case CLIENT_EVENT_CONFIRMED:
-        /* A returned message is confirmed too, after the return has failed the link. */
-        if (side == BRIDGE_DEST && !l->failed) relay_confirmed(&l->relay, e->number, e->multiple, e->ok, l->now_ms);
-        return;
     case CLIENT_EVENT_BLOCKED: /* bridge_turn() looks at it */
     case CLIENT_EVENT_UNBLOCKED:
     case CLIENT_EVENT_WRITABLE:
         return;
     default:
-        if (e->kind == CLIENT_EVENT_ANSWERED && e->token == TOKEN_LOOKED)
-            bridge_looked(l, e->method->queue_declare_ok.message_count);
-        else if (e->kind == CLIENT_EVENT_ANSWERED && e->token == TOKEN_CONSUMING)
-            subscription_started(&l->subscription, l->ends[side].client, BRIDGE_CHANNEL,
-                                 e->method->basic_consume_ok.consumer_tag);
-        else if (side == BRIDGE_SOURCE && e->channel == BRIDGE_LOOK_CHANNEL) return; /* no look this time */
-        else l->type->event(l, side, e);
+        if (e->kind == CLIENT_EVENT_ANSWERED && !l->ends[side].ready) l->setup_ms = l->now_ms;
+        l->type->event(l, side, e);
     }
+}
+
+/* Events arrive between turns, and round trips are measured by them. */
+static void update_time(struct bridge *l, enum bridge_side side)
+{
+    uint64_t now_ms = client_now_ms(l->ends[side].client);
+    if (now_ms > l->now_ms) l->now_ms = now_ms;
 }
 
 static void on_source(void *self, const struct client_event *e)
 {
-    on_event(self, BRIDGE_SOURCE, e);
+    update_time(self, BRIDGE_SOURCE);
+    if (e->channel == BRIDGE_LOOK_CHANNEL) bridge_look_event(self, e);
+    else if (!bridge_source_event(self, e)) on_event(self, BRIDGE_SOURCE, e);
 }
 
 static void on_dest(void *self, const struct client_event *e)
 {
     struct bridge *l = self;
     bool source_fine = !l->failed || l->source_fine;
-    on_event(l, BRIDGE_DEST, e);
+    update_time(l, BRIDGE_DEST);
+    if (!bridge_dest_event(l, e)) on_event(l, BRIDGE_DEST, e);
     l->source_fine = source_fine;
 }
 
-/* --- the lag --- */
-
-void bridge_looked(struct bridge *l, uint64_t waiting)
-{
-    l->waiting = waiting;
-    l->looked_ms = l->now_ms;
-    lag_looked(&l->lag, waiting + relay_pending(&l->relay), l->now_ms);
-}
-
-static bool looks(const struct bridge *l)
-{
-    const struct client *source = l->ends[BRIDGE_SOURCE].client;
-    return l->look_queue.size && !l->failed && source && client_state(source) == CLIENT_OPEN &&
-           client_channel_max(source) >= BRIDGE_LOOK_CHANNEL;
-}
-
-static void look(struct bridge *l)
-{
-    uint64_t passed = l->relay.settled + l->relay.dropped;
-    if (passed > l->passed) lag_settled(&l->lag, passed - l->passed, l->now_ms);
-    l->passed = passed;
-    if (!looks(l) || l->now_ms < l->look_at_ms) return;
-    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
-    m.queue_declare.queue = l->look_queue;
-    m.queue_declare.passive = true;
-    struct client *source = l->ends[BRIDGE_SOURCE].client;
-    if (!client_channel_is_open(source, BRIDGE_LOOK_CHANNEL)) client_channel_open(source, BRIDGE_LOOK_CHANNEL, 0);
-    client_send(source, BRIDGE_LOOK_CHANNEL, &m, TOKEN_LOOKED);
-    l->look_at_ms = l->now_ms + LAG_LOOK_MS;
-}
-
-uint64_t bridge_lag_ms(const struct bridge *l, uint64_t now_ms)
-{
-    return l->state == BRIDGE_FINISHED ? 0 : lag_ms(&l->lag, now_ms);
-}
-
-uint64_t bridge_lag_messages(const struct bridge *l)
-{
-    return l->waiting + relay_pending(&l->relay);
-}
-
 /* --- the turn --- */
-
-static bool source_must_wait(const struct bridge *l)
-{
-    const struct client *dest = l->ends[BRIDGE_DEST].client;
-    return relay_is_full(&l->relay) || (l->rate && !l->rate_left) || (bridge_is_running(l) && client_is_full(dest));
-}
-
-/* The source is read only while the link has room for its messages, and no faster than the rate allows. */
-static void steer_source(struct bridge *l)
-{
-    struct client *source = l->ends[BRIDGE_SOURCE].client;
-    if (l->rate && l->now_ms >= l->rate_at_ms + 1000) {
-        l->rate_at_ms = l->now_ms;
-        l->rate_left = l->rate;
-    }
-    relay_settle(&l->relay, source, BRIDGE_CHANNEL);
-    if (!relay_has_probe(&l->relay)) subscription_start(&l->subscription, source, BRIDGE_CHANNEL, TOKEN_CONSUMING);
-    client_pause(source, source_must_wait(l));
-}
-
-static void steer_dest(struct bridge *l)
-{
-    struct client *dest = l->ends[BRIDGE_DEST].client;
-    if (l->dest_was_full) l->relay.progress_ms = l->now_ms; /* it could not confirm meanwhile */
-    if (relay_stalled(&l->relay, l->now_ms)) {
-        bridge_fail(l, "destination: no confirm for %d s", RELAY_STALL_MS / 1000);
-        l->source_fine = true;
-        return;
-    }
-    relay_send(&l->relay, dest, BRIDGE_CHANNEL, l->now_ms);
-    l->dest_was_full = client_is_full(dest);
-    set_state(l, l->dest_was_full || relay_is_refused(&l->relay) ? BRIDGE_FLOW : BRIDGE_RUNNING);
-}
 
 static bool has_closed(const struct bridge *l, enum bridge_side side)
 {
@@ -261,11 +180,12 @@ static bool has_closed(const struct bridge *l, enum bridge_side side)
 }
 
 /* Closing the source returns the held messages. That is best where it costs nothing, since other consumers can then
- * have them. Elsewhere a destination that fails again and again would use up their delivery limit. */
+ * have them. Elsewhere a destination that fails again and again would use up their delivery limit. The search
+ * for a message that makes the destination close its connection needs the held messages, too. */
 static bool source_stays(const struct bridge *l)
 {
     if (!l->source_fine || l->reconnect_ms == BRIDGE_NEVER || !l->ends[BRIDGE_SOURCE].client) return false;
-    if (l->taking) return l->source_counts_returns && l->ack_mode == RELAY_ON_CONFIRM;
+    if (l->taking) return (l->source_counts_returns || l->rejected) && l->ack_mode == RELAY_ON_CONFIRM;
     return has_closed(l, BRIDGE_DEST);
 }
 
@@ -277,7 +197,7 @@ static void begin_wait(struct bridge *l)
         if (has_closed(l, (enum bridge_side)side)) l->ends[side].uri_at++;
     disconnect(l, BRIDGE_DEST);
     if (!stays) disconnect(l, BRIDGE_SOURCE);
-    l->failed = false;
+    l->failed = l->rejected = false;
     if (!l->taking) l->wake_ms = UINT64_MAX;
     if (l->reconnect_ms == BRIDGE_NEVER) {
         set_state(l, BRIDGE_FINISHED);
@@ -292,11 +212,15 @@ void bridge_turn(struct bridge *l, uint64_t now_ms)
     l->now_ms = now_ms;
     for (int side = 0; side < BRIDGE_SIDES; side++)
         if (l->ends[side].client) client_tick(l->ends[side].client, now_ms);
-    if (l->state == BRIDGE_STARTING && now_ms >= l->since_ms + BRIDGE_SETUP_MS)
-        bridge_fail(l, "setting up did not end within %d s", BRIDGE_SETUP_MS / 1000);
-    if (bridge_is_running(l)) steer_dest(l);
-    if (bridge_may_forward(l)) steer_source(l);
-    look(l);
+    if (l->state == BRIDGE_STARTING && now_ms >= l->setup_ms + BRIDGE_SETUP_MS)
+        bridge_fail(l, "setting up made no progress for %d s", BRIDGE_SETUP_MS / 1000);
+    if (bridge_is_running(l)) bridge_steer_dest(l);
+    if (bridge_is_running(l)) {
+        bool held_up = client_is_full(l->ends[BRIDGE_DEST].client) || relay_is_refused(&l->relay);
+        set_state(l, held_up ? BRIDGE_FLOW : BRIDGE_RUNNING);
+    }
+    bridge_look(l);
+    if (bridge_may_forward(l)) bridge_steer_source(l);
     if (l->state == BRIDGE_FINISHED) disconnect_all(l);
     else if (l->failed) begin_wait(l);
     if (l->state == BRIDGE_WAITING && now_ms >= l->restart_at_ms) {
@@ -322,10 +246,13 @@ uint64_t bridge_deadline_ms(const struct bridge *l)
     uint64_t at = l->wake_ms;
     for (int side = 0; side < BRIDGE_SIDES; side++)
         if (l->ends[side].client) at = earlier(at, client_deadline_ms(l->ends[side].client));
-    if (looks(l)) at = earlier(at, l->look_at_ms);
+    at = earlier(at, bridge_look_deadline_ms(l));
+    if (l->draining) return at;
+    at = earlier(at, subscription_deadline_ms(&l->subscription));
     if (l->taking && l->rate && !l->rate_left) at = earlier(at, l->rate_at_ms + 1000);
     if (l->state == BRIDGE_WAITING) return earlier(at, l->restart_at_ms);
-    if (l->state == BRIDGE_STARTING) return earlier(at, l->since_ms + BRIDGE_SETUP_MS);
+    if (l->state == BRIDGE_STARTING) return earlier(at, l->setup_ms + BRIDGE_SETUP_MS);
+    at = earlier(at, undeliverable_deadline_ms(&l->relay.undeliverable));
     return earlier(at, relay_deadline_ms(&l->relay));
 }
 
@@ -333,7 +260,7 @@ uint64_t bridge_deadline_ms(const struct bridge *l)
 
 static enum relay_order order_of(const struct client *dest)
 {
-    if (client_server_can(dest, AMQP_LINK_CAPABILITY)) return RELAY_ORDERED;
+    if (client_has_link_extension(dest)) return RELAY_ORDERED;
     return client_server_is_warren(dest) ? RELAY_UNORDERED_WITH_SEQUENCES : RELAY_UNORDERED;
 }
 
@@ -347,7 +274,7 @@ void bridge_ready(struct bridge *l, enum bridge_side side)
     set_state(l, BRIDGE_RUNNING);
     if (l->taking) return;
     l->taking = true;
-    l->source_counts_returns = !client_server_can(l->ends[BRIDGE_SOURCE].client, AMQP_LINK_CAPABILITY);
+    l->source_counts_returns = !client_has_link_extension(l->ends[BRIDGE_SOURCE].client);
     l->rate_at_ms = l->now_ms;
     l->rate_left = l->rate;
     l->type->running(l);
@@ -362,39 +289,6 @@ bool bridge_may_forward(const struct bridge *l)
 {
     if (!l->taking || l->state == BRIDGE_FINISHED) return false;
     return !l->failed || (l->source_fine && l->ack_mode == RELAY_ON_CONFIRM);
-}
-
-void bridge_consume(struct bridge *l, const struct bridge_consumer *consumer)
-{
-    CHECK(l->taking);
-    subscription_want(&l->subscription, consumer, l->ack_mode == RELAY_NO_ACK);
-}
-
-void bridge_cancel(struct bridge *l)
-{
-    CHECK(l->taking);
-    subscription_cancel(&l->subscription, l->ends[BRIDGE_SOURCE].client, BRIDGE_CHANNEL);
-}
-
-void bridge_forward(struct bridge *l, uint64_t delivery_tag, const struct amqp_method *publish, struct slice properties,
-                    struct slice body)
-{
-    struct client *dest = l->ends[BRIDGE_DEST].client;
-    CHECK(bridge_may_forward(l));
-    if (l->ack_mode == RELAY_ON_CONFIRM) {
-        relay_hold(&l->relay, delivery_tag, held_message_create(&publish->basic_publish, properties, body));
-        if (bridge_is_running(l)) relay_send(&l->relay, dest, BRIDGE_CHANNEL, l->now_ms);
-    } else {
-        client_publish(dest, BRIDGE_CHANNEL, publish, properties, body);
-        relay_published(&l->relay, delivery_tag);
-    }
-    if (l->rate_left) l->rate_left--;
-    if (source_must_wait(l)) client_pause(l->ends[BRIDGE_SOURCE].client, true);
-}
-
-void bridge_drop(struct bridge *l, uint64_t delivery_tag)
-{
-    relay_dropped(&l->relay, delivery_tag);
 }
 
 const struct client_uri *bridge_uri(const struct bridge *l, enum bridge_side side)

@@ -19,15 +19,18 @@
 
 #include "node/links/bridge/lag.h"
 #include "node/links/bridge/relay.h"
+#include "node/links/bridge/sequences.h"
 #include "node/links/bridge/subscription.h"
+#include "node/links/bridge/window.h"
 #include "node/links/client/client.h"
 
 enum bridge_side { BRIDGE_SOURCE, BRIDGE_DEST };
-enum { BRIDGE_SETUP_MS = 300000 /* from connecting until it runs; longer than that it is tried anew */ };
+enum { BRIDGE_SETUP_MS = 300000 /* without a reply while the link is being set up, until it starts again */ };
 enum {
     BRIDGE_SIDES = 2,
-    BRIDGE_CHANNEL = 1,      /* the one that messages travel on, at both ends */
-    BRIDGE_LOOK_CHANNEL = 7, /* for looks at the source's queue: RabbitMQ's consume-ok may come after a later answer */
+    BRIDGE_CHANNEL = 1,       /* the one that messages travel on, at both ends */
+    BRIDGE_RETRY_CHANNEL = 6, /* at the destination, for undeliverable messages */
+    BRIDGE_LOOK_CHANNEL = 7,  /* for looks at the source's queue: RabbitMQ's consume-ok may come after a later answer */
 };
 enum bridge_state { BRIDGE_STARTING, BRIDGE_RUNNING, BRIDGE_FLOW, BRIDGE_WAITING, BRIDGE_FINISHED };
 
@@ -63,30 +66,48 @@ struct bridge {
     const struct bridge_host *host;
     void *host_self;
     const struct bridge_type *type;
-    const char *name; /* of the connections, borrowed */
+    const char *name;  /* of the connections, borrowed */
     uint64_t identity; /* The same wherever this link runs, and no other link's (node/amqp/link_extension.h). */
     struct bridge_end ends[BRIDGE_SIDES];
     struct relay relay;
     struct subscription subscription;
-    uint8_t state;    /* enum bridge_state */
-    uint8_t ack_mode; /* enum relay_ack_mode */
-    bool failed;      /* The next turn disconnects. */
-    bool source_fine; /* Only the destination has failed. */
-    bool taking;      /* The type may consume from the present connection to the source. */
-    bool dest_was_full; /* in the last turn */
+    struct window window;
+    uint64_t window_limit;  /* The window does not grow beyond the messages that the link still has to move. */
+    uint64_t ack_delay_ms;  /* for which the type delays acks; it counts as part of the round trip */
+    uint64_t aside_counted; /* the total of undeliverable messages when the present consumer was started */
+    struct sequences sequences;
+    struct stream_source stream;
+    bool may_be_stream;         /* The type has set up `stream`. */
+    bool refused_offset;        /* The source has refused x-stream-offset. */
+    struct delivery delivery;   /* the one in hand */
+    bool redelivered;           /* the same */
+    bool keeps_sequences;       /* The destination does not check producer sequences of this link. */
+    bool exchange_varies;       /* Each message names its own exchange at the destination. */
+    bool rejected;              /* The present failure of the destination was caused by a message. */
+    bool draining;              /* See bridge_drain(). */
+    uint8_t state;              /* enum bridge_state */
+    uint8_t ack_mode;           /* enum relay_ack_mode */
+    bool failed;                /* The next turn disconnects. */
+    bool source_fine;           /* Only the destination has failed. */
+    bool taking;                /* The type may consume from the present connection to the source. */
     bool source_counts_returns; /* towards its delivery limit */
-    uint64_t reconnect_ms; /* BRIDGE_NEVER: fail for good */
+    uint64_t reconnect_ms;      /* BRIDGE_NEVER: fail for good */
     uint64_t now_ms, restart_at_ms, since_ms;
-    uint64_t rate; /* messages a second; 0: as fast as they come */
+    uint64_t setup_ms; /* the last progress while STARTING */
+    uint64_t rate;     /* messages a second; 0: as fast as they come */
     uint64_t rate_at_ms, rate_left;
     uint64_t starts;
-    uint64_t wake_ms; /* when the type wants a turn; UINT64_MAX: whenever */
+    uint64_t returned; /* publishes that came back as unroutable */
+    uint64_t wake_ms;  /* when the type wants a turn; UINT64_MAX: whenever */
     struct lag lag;
     struct slice
         look_queue; /* of the source, looked at every LAG_LOOK_MS; empty: by nobody, or by the type. Borrowed */
     uint64_t look_at_ms, looked_ms; /* the next look; when the last one was answered, 0: none was */
     uint64_t waiting, passed;       /* in the queue at that look; by the relay until the last turn */
-    char reason[512];               /* of the last failure */
+    bool looked;                    /* `waiting` is from the present connection to the source. */
+    uint8_t looks_open;             /* unanswered requests on the look channel */
+    uint64_t deliveries, deliveries_at_look, acks_at_look;
+    char reason[512]; /* of the last failure */
 };
 #define BRIDGE_NEVER UINT64_MAX
 
@@ -98,6 +119,11 @@ void bridge_turn(struct bridge *l, uint64_t now_ms);
 uint64_t bridge_deadline_ms(const struct bridge *l);
 void bridge_restart(struct bridge *l, const char *why); /* asked by a person: at once */
 
+/* Prepares the link's end: it sends nothing more, but still acknowledges what the destination confirms. Closing the link
+ * once bridge_is_drained() repeats no message. */
+void bridge_drain(struct bridge *l);
+bool bridge_is_drained(const struct bridge *l);
+
 /* --- for the types --- */
 void bridge_ready(struct bridge *l, enum bridge_side side);
 void bridge_fail(struct bridge *l, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -106,8 +132,8 @@ bool bridge_is_running(const struct bridge *l); /* Both ends are set up. */
 /* Starts the link's consumer, or cancels it. Call these only while bridge_may_forward(). */
 void bridge_consume(struct bridge *l, const struct bridge_consumer *consumer);
 void bridge_cancel(struct bridge *l);
-/* True: pass every delivery to bridge_forward() or bridge_drop(), because one ack covers all earlier deliveries. That
- * can hold while the destination is down. False: ignore deliveries; they return to the source when the link closes. */
+/* True: pass every delivery to bridge_forward(), bridge_drop() or bridge_set_aside(), because one ack covers all earlier
+ * deliveries. That can hold while the destination is down. False: ignore deliveries; they return to the source when the link closes. */
 bool bridge_may_forward(const struct bridge *l);
 /* So many messages wait at the source, besides those on the way. */
 void bridge_looked(struct bridge *l, uint64_t waiting);
@@ -115,9 +141,14 @@ void bridge_looked(struct bridge *l, uint64_t waiting);
 void bridge_forward(struct bridge *l, uint64_t delivery_tag, const struct amqp_method *publish, struct slice properties,
                     struct slice body);
 void bridge_drop(struct bridge *l, uint64_t delivery_tag);
+/* Leaves a message that cannot be forwarded unacknowledged at the source, and reports it. */
+void bridge_set_aside(struct bridge *l, uint64_t delivery_tag, const char *reason);
+/* Returns true and the offset of the oldest message that is not forwarded yet, if the source is a stream. */
+bool bridge_stream_offset(const struct bridge *l, uint64_t *offset);
 const struct client_uri *bridge_uri(const struct bridge *l, enum bridge_side side); /* the one in use */
 uint64_t bridge_lag_ms(const struct bridge *l, uint64_t now_ms); /* see lag.h; 0 when it has finished */
 uint64_t bridge_lag_messages(const struct bridge *l);            /* waiting and on the way, as of the last look */
+bool bridge_lag_is_known(const struct bridge *l);                /* false: the source cannot be asked at present */
 const char *bridge_state_name(const struct bridge *l);           /* starting, running, flow, terminated */
 
 #endif

@@ -9,6 +9,11 @@
 struct held_message {
     size_t size; /* of the whole allocation */
     bool mandatory;
+    bool late;         /* A message with a higher sequence of the same producer was forwarded before it. */
+    uint64_t producer; /* a hash of x-producer-id; 0: the message has no producer sequence */
+    uint64_t sequence;
+    /* A hash of what a destination may object to: the exchange, the user ID and the approximate size. */
+    uint64_t shape;
     struct slice exchange, routing_key, properties, body; /* They point into `bytes`. */
     uint8_t bytes[];
 };
@@ -20,7 +25,12 @@ void held_message_destroy(struct held_message *m); /* Accepts NULL. */
 
 /* Publishes the message and returns the result of client_publish(). */
 uint64_t held_message_publish(const struct held_message *m, struct client *dest, uint16_t channel);
-/* Whether the message has x-producer-id and x-producer-sequence. */
-bool held_message_has_sequence(const struct held_message *m);
+
+/* Renames x-producer-sequence to x-original-sequence, so that the destination neither checks nor records it. */
+void held_message_hide_sequence(struct held_message *m);
+
+/* Returns whether the properties have at most `properties_max` bytes. If they are too large, but would fit without the
+ * headers that brokers and shovels add for information only, it removes those headers. */
+bool held_message_make_fit(struct held_message *m, size_t properties_max);
 
 #endif

@@ -2,7 +2,9 @@
 
 void lag_looked(struct lag *l, uint64_t waiting, uint64_t now_ms)
 {
-    if (l->marked) return; /* the older look counts until its message is through */
+    /* The older look counts until its last message is through, or has left the queue in another way. */
+    if (l->marked && waiting < l->left) l->left = waiting;
+    if (l->marked && waiting) return;
     l->last_ms = waiting ? l->last_ms : 0;
     l->marked = waiting != 0;
     l->left = waiting;

@@ -17,6 +17,7 @@ struct client;
 enum {
     CLIENT_FRAME_MAX = 131072,      /* what we ask for when the server has no limit of its own */
     CLIENT_BODY_MAX = 512 << 20,    /* bytes of a message that a server may send us */
+    CLIENT_HEADER_MAX = 128 << 20,  /* bytes of its properties; brokers deliver them whatever frame_max is */
     CLIENT_CLOSE_TIMEOUT_MS = 5000, /* for the server's close-ok */
     CLIENT_OUTPUT_HIGH = 1 << 20,   /* bytes waiting for the socket above which client_is_full() */
     CLIENT_HEARTBEAT_S = 10,        /* what is asked for when the URI does not say; the lower of both sides counts */
@@ -32,6 +33,7 @@ struct client_settings { /* strings are copied */
     uint32_t timeout_ms; /* for the handshake */
     const char *name;    /* connection_name */
     uint64_t link_id;    /* node/amqp/link_extension.h; 0: the client is no link */
+    bool local;          /* The server is this very node. */
 };
 
 enum client_state {
@@ -80,14 +82,23 @@ void client_mute(struct client *c);
 size_t client_input(struct client *c, const uint8_t *data, size_t size, uint64_t now_ms);
 struct buf *client_output(struct client *c); /* buf_consume() what was written, then client_written() */
 void client_written(struct client *c, uint64_t now_ms);
+/* Bytes have arrived that client_input() cannot be given yet, such as a part of a TLS record. */
+void client_heard(struct client *c, uint64_t now_ms);
+/* How many bytes of this connection the server's machine has acknowledged. Whoever has the socket keeps it current. */
+void client_set_transmitted(struct client *c, uint64_t bytes);
+uint64_t client_transmitted(const struct client *c);
 void client_lost(struct client *c, const char *why); /* the socket broke */
 /* A paused client takes no input: the server's deliveries wait in sockets, and it cannot tell a silent server. Whoever
  * has the socket watches it meanwhile, with client_patience_ms(). */
 void client_pause(struct client *c, bool paused);
 bool client_is_paused(const struct client *c);
 bool client_is_full(const struct client *c); /* above CLIENT_OUTPUT_HIGH, or blocked by the server: publish later */
+bool client_is_blocked(const struct client *c);
+/* The most bytes of properties that the server accepts in a publish. */
+size_t client_properties_max(const struct client *c);
 
 /* --- time --- */
+uint64_t client_now_ms(const struct client *c);      /* the time that it was given last */
 uint64_t client_deadline_ms(const struct client *c); /* UINT64_MAX: never */
 void client_tick(struct client *c, uint64_t now_ms);
 uint64_t client_patience_ms(const struct client *c); /* silence that ends it: two heartbeats; UINT64_MAX: none does */
@@ -96,6 +107,7 @@ enum client_state client_state(const struct client *c);
 const char *client_reason(const struct client *c);             /* why it closed; "" before */
 struct slice client_server_properties(const struct client *c); /* a field table; empty before connection.start */
 bool client_server_can(const struct client *c, const char *capability);
+bool client_has_link_extension(const struct client *c); /* node/amqp/link_extension.h; known once it is open */
 bool client_server_is_warren(const struct client *c);
 
 /* --- channels: numbers from 1, chosen by the caller; CHECKed to be free, within client_channel_max() --- */

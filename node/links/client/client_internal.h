@@ -53,11 +53,15 @@ struct client {
     uint32_t frame_max;
     uint16_t heartbeat_s;
     uint8_t phase; /* enum client_phase */
-    bool paused, blocked;
+    bool paused, blocked, local, link_extension;
     bool was_full;
     bool in_input;
     uint64_t now_ms, deadline_ms; /* deadline: of the handshake or of close-ok */
     uint64_t received_ms, sent_ms;
+    uint64_t transmitted;
+    size_t unused;         /* bytes of the last input, which come again */
+    struct buf oversized;  /* the part that has come of a header frame above frame_max */
+    size_t oversized_size; /* of that whole frame; 0: there is none */
     struct buf output;
     struct buf server_properties;
     struct client_channel **channels; /* by number; NULL: not open */

@@ -16,6 +16,7 @@ struct client *client_create(const struct client_settings *s, client_event_cb ev
     buf_put_slice(&c->vhost, s->vhost);
     c->name = mem_strdup(s->name ? s->name : "");
     c->link_id = s->link_id;
+    c->local = s->local;
     c->mechanisms = s->mechanisms;
     c->heartbeat_wanted_s = s->heartbeat_s;
     c->channel_max = s->channel_max;
@@ -34,6 +35,7 @@ void client_destroy(struct client *c)
     mem_free(c->password);
     buf_close(&c->vhost);
     mem_free(c->name);
+    buf_close(&c->oversized);
     buf_close(&c->output);
     buf_close(&c->server_properties);
     mem_free(c);
@@ -92,18 +94,50 @@ static bool is_protocol_header(struct client *c, struct slice input)
     return true;
 }
 
+/* A broker adds headers to a delivery, and cannot split a header frame. Such a frame may be larger than the socket's
+ * buffer, so it is gathered here. */
+static bool begin_oversized(struct client *c, struct slice input)
+{
+    struct reader r = reader_of(input);
+    uint8_t type = reader_u8(&r);
+    reader_be16(&r);
+    uint32_t size = reader_be32(&r);
+    if (type != AMQP_FRAME_HEADER || size > CLIENT_HEADER_MAX || c->phase < CLIENT_PHASE_RUNNING) return false;
+    c->oversized_size = (size_t)size + AMQP_FRAME_OVERHEAD;
+    return true;
+}
+
+static size_t gather_oversized(struct client *c, struct slice input)
+{
+    struct amqp_frame f;
+    size_t missing = c->oversized_size - c->oversized.size, taken = input.size < missing ? input.size : missing;
+    buf_put(&c->oversized, input.data, taken);
+    if (taken < missing) return taken;
+    if (amqp_frame_parse(buf_slice(&c->oversized), 0, &f) == AMQP_PARSE_DONE) take_frame(c, &f);
+    else client_fail(c, AMQP_FRAME_ERROR, "a frame without its end octet");
+    buf_close(&c->oversized);
+    c->oversized_size = 0;
+    return taken;
+}
+
 size_t client_input(struct client *c, const uint8_t *data, size_t size, uint64_t now_ms)
 {
     size_t used = 0;
-    c->now_ms = c->received_ms = now_ms;
+    c->now_ms = now_ms;
+    if (size > c->unused) c->received_ms = now_ms; /* Bytes that are offered again are no sign of life. */
     CHECK(!c->in_input);
     c->in_input = true;
     while (used < size && c->phase != CLIENT_PHASE_OVER && !c->paused) {
         struct slice rest = slice_of(data + used, size - used);
         struct amqp_frame f;
+        if (c->oversized_size) {
+            used += gather_oversized(c, rest);
+            continue;
+        }
         if (is_protocol_header(c, rest)) break;
         enum amqp_parse got = amqp_frame_parse(rest, c->frame_max ? c->frame_max : CLIENT_FRAME_MAX, &f);
         if (got == AMQP_PARSE_MORE) break;
+        if (got == AMQP_PARSE_TOO_LARGE && begin_oversized(c, rest)) continue;
         if (got != AMQP_PARSE_DONE) {
             client_fail(c, AMQP_FRAME_ERROR, "%s",
                         got == AMQP_PARSE_TOO_LARGE ? "a frame larger than frame_max"
@@ -114,6 +148,7 @@ size_t client_input(struct client *c, const uint8_t *data, size_t size, uint64_t
         take_frame(c, &f);
     }
     c->in_input = false;
+    c->unused = size - used;
     return c->phase == CLIENT_PHASE_OVER ? size : used;
 }
 
@@ -128,6 +163,34 @@ void client_written(struct client *c, uint64_t now_ms)
     if (!c->was_full || client_is_full(c)) return;
     c->was_full = false;
     c->event(c->self, &(struct client_event){.kind = CLIENT_EVENT_WRITABLE});
+}
+
+void client_heard(struct client *c, uint64_t now_ms)
+{
+    c->received_ms = now_ms;
+}
+
+void client_set_transmitted(struct client *c, uint64_t bytes)
+{
+    c->transmitted = bytes;
+}
+
+uint64_t client_transmitted(const struct client *c)
+{
+    return c->transmitted;
+}
+
+bool client_is_blocked(const struct client *c)
+{
+    return c->blocked;
+}
+
+size_t client_properties_max(const struct client *c)
+{
+    enum { BEFORE_PROPERTIES = 12 /* class, weight and body size */ };
+    bool extended = c->link_id && (c->local || c->link_extension);
+    /* Warren and RabbitMQ both compare frame_max with a frame's payload. */
+    return (extended ? amqp_link_frame_max(c->frame_max) : c->frame_max) - BEFORE_PROPERTIES;
 }
 
 bool client_is_full(const struct client *c)
@@ -236,6 +299,7 @@ void client_connection_method(struct client *c, const struct amqp_method *m)
         return;
     case AMQP_CONNECTION_OPEN_OK:
         if (c->phase != CLIENT_PHASE_OPEN_OK) break;
+        c->link_extension = slice_is(m->connection_open_ok.known_hosts, AMQP_LINK_EXTENSION);
         on_running(c);
         return;
     case AMQP_CONNECTION_BLOCKED:
@@ -255,6 +319,11 @@ void client_connection_method(struct client *c, const struct amqp_method *m)
 }
 
 /* --- time --- */
+
+uint64_t client_now_ms(const struct client *c)
+{
+    return c->now_ms;
+}
 
 uint64_t client_deadline_ms(const struct client *c)
 {
@@ -306,6 +375,11 @@ bool client_server_can(const struct client *c, const char *capability)
     bool can = false;
     if (!amqp_table_find(buf_slice(&c->server_properties), "capabilities", &capabilities)) return false;
     return capabilities.type == 'F' && amqp_table_find_bool(capabilities.bytes, capability, &can) && can;
+}
+
+bool client_has_link_extension(const struct client *c)
+{
+    return c->link_extension;
 }
 
 /* `product` can be configured, so it does not tell. */

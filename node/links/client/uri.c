@@ -213,6 +213,20 @@ static int check(struct client_uri *uri, struct err *err)
     return 0;
 }
 
+static char *address_of(const struct client_uri *uri, struct slice host, struct slice path)
+{
+    struct buf b = {0};
+    buf_printf(&b, "%s://", uri->tls ? "amqps" : "amqp");
+    buf_put_slice(&b, host);
+    if (uri->vhost_given) {
+        buf_put_u8(&b, '/');
+        buf_put_slice(&b, path);
+    }
+    char *address = mem_strndup((const char *)b.data, b.size);
+    buf_close(&b);
+    return address;
+}
+
 int client_uri_parse(struct slice text, struct client_uri *uri, struct err *err)
 {
     struct slice rest = text, authority, user, head;
@@ -241,6 +255,7 @@ int client_uri_parse(struct slice text, struct client_uri *uri, struct err *err)
     else if (!code && rest.size && memchr(rest.data, '/', rest.size))
         code = bad(err, "a slash in a vhost is written %2F");
     if (!code && cut_user(&authority, &user)) code = read_user(user, uri, err);
+    uri->address = address_of(uri, authority, rest);
     if (!code) code = read_host(authority, uri, err);
     if (!code) code = path ? take(rest, &uri->vhost, err) : take(slice_str("/"), &uri->vhost, err);
     if (!code) code = check(uri, err);
@@ -250,6 +265,7 @@ int client_uri_parse(struct slice text, struct client_uri *uri, struct err *err)
 
 void client_uri_close(struct client_uri *uri)
 {
+    mem_free(uri->address);
     mem_free(uri->host);
     mem_free(uri->user);
     mem_free(uri->password);
@@ -284,4 +300,10 @@ void client_uri_public(struct buf *b, const struct client_uri *uri)
     if (!strcmp(uri->vhost, "/") && uri->local) return; /* amqp:// */
     buf_put_u8(b, '/');
     put_escaped(b, uri->vhost);
+}
+
+void client_uri_written(struct buf *b, const struct client_uri *uri)
+{
+    if (uri->address && !uri->ambiguous) buf_put_slice(b, slice_str(uri->address));
+    else client_uri_public(b, uri);
 }

@@ -28,6 +28,7 @@ struct client_uri {
      * Then `host`, `port` and `vhost` are pieces of the password, and must not be shown. */
     bool ambiguous;
     uint16_t port;
+    char *address;       /* as it was written, without user, password and query; NULL: it was not parsed */
     char *host;          /* without brackets; "" when local */
     char *user;          /* NULL: none was given; guest on a socket, nobody in particular when local */
     char *password;      /* NULL: as user */
@@ -48,7 +49,9 @@ struct client_uri {
 int client_uri_parse(struct slice text, struct client_uri *uri, struct err *err);
 void client_uri_close(struct client_uri *uri);
 
-/* The URI without user, password and query: for listings, logs and message headers. */
+/* The URI without user, password and query: in a normal form, for message headers. */
 void client_uri_public(struct buf *b, const struct client_uri *uri);
+/* The same as the user wrote it, for listings. */
+void client_uri_written(struct buf *b, const struct client_uri *uri);
 
 #endif

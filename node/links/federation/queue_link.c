@@ -193,7 +193,7 @@ static void forward(struct queue_link *l, const struct client_event *e)
     if (!bridge_may_forward(&l->bridge)) return;
     buf_clear(&l->properties);
     if (!marks_put_queue(&l->properties, e->properties, &source, from->exchange, from->routing_key)) {
-        bridge_fail(&l->bridge, "upstream: the properties of a message cannot be read");
+        bridge_set_aside(&l->bridge, from->delivery_tag, "the properties of a message cannot be read");
         return;
     }
     m.basic_publish.routing_key = slice_str(f->name);

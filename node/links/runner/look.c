@@ -37,6 +37,8 @@ static void make_plans(struct runner *r, const struct topology *t)
     r->statics_listed = static_shovels_read(t, r->settings->node, &r->fixed);
     sources_name_queues(&r->dynamic, r->cluster.id);
     sources_name_queues(&r->fixed, r->cluster.id);
+    progress_load(&r->dynamic, t);
+    progress_load(&r->fixed, t);
     sources_read(&r->sources, t);
     plan_close(&r->cleanup_tasks);
     sources_plan_cleanups(&r->sources, PLAN_SHOVEL, &r->dynamic, &r->cleanup_tasks);
@@ -104,7 +106,8 @@ static uint64_t usable_nodes(struct runner *r)
     struct around a = {.runner = r};
     shard_call_any(node_shard(r->node, 0), see_around, &a);
     bool majority = (unsigned)__builtin_popcountll(a.nodes) > a.members / 2;
-    return majority && !a.stopping && !a.founding ? a.nodes : 0;
+    r->may_save = majority;
+    return majority && !a.stopping && !r->stopping && !a.founding ? a.nodes : 0;
 }
 
 uint64_t look_around(struct runner *r)

@@ -17,6 +17,7 @@ static void close_item(struct plan_item *item)
     mem_free(item->text);
     mem_free(item->entry);
     mem_free(item->queue);
+    mem_free(item->progress);
 }
 
 void plan_close(struct plan *p)

@@ -19,6 +19,7 @@ struct plan_item {
     uint32_t group;  /* of a federated queue: only nodes with a replica run its link; else 0 */
     char *entry;     /* tells items apart that have the same names; "" if that is not needed */
     char *queue;     /* of a shovel from an exchange: its durable queue at the source (sources.h); else NULL */
+    char *progress;  /* of a shovel, as it was saved (router/shovel_progress.h); NULL: nothing was */
     uint64_t nodes;  /* that can run it, a bit each */
     bool is_cleanup; /* It is no shovel, but a task that removes what one has left behind (sources.h). */
 };

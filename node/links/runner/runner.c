@@ -1,5 +1,6 @@
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "base/hash.h"
 #include "base/log_format.h"
@@ -13,6 +14,8 @@
 #include "replication/sys/loop_thread.h"
 #include "router/json.h"
 #include "router/registry.h"
+
+enum { DRAIN_STEP_NS = 10000000 };
 
 /* --- workers --- */
 
@@ -156,14 +159,15 @@ static const struct plan_item *find_item(const struct runner *r, const struct wo
     return NULL;
 }
 
-/* What this node runs and should not (or not so): stopped at once. */
+/* What this node runs and should not (or not so) is drained, and then stopped. */
 static void stop_others(struct runner *r, uint64_t nodes)
 {
     size_t kept = 0;
     for (size_t i = 0; i < r->worker_count; i++) {
         struct worker *w = r->workers[i];
         const struct plan_item *item = find_item(r, w, true);
-        if (item && is_ours(r, item, nodes) && !is_paused(item)) {
+        bool stays = item && is_ours(r, item, nodes) && !is_paused(item) && !worker_is_draining(w);
+        if (stays || !worker_drain(w)) {
             r->workers[kept++] = w;
             continue;
         }
@@ -180,10 +184,11 @@ static void delete_done(struct runner *r)
     for (size_t i = 0; i < r->worker_count; i++) {
         const struct plan_item *item = worker_item(r->workers[i]);
         struct node_change_result result;
-        if (item->kind != PLAN_SHOVEL || !worker_is_done(r->workers[i])) continue;
+        if (item->kind != PLAN_SHOVEL || !worker_is_done(r->workers[i]) || worker_is_draining(r->workers[i])) continue;
         struct topology_command c = registry_clear_command(REGISTRY_PARAMETER, slice_str(item->vhost),
                                                            slice_str("shovel"), slice_str(item->name));
         if (node_change(r->node, &c, &result)) continue; /* it is tried again at the next look */
+        worker_drain(r->workers[i]); /* A new shovel of the same name must not be taken for this one. */
         struct audit_event *e = audit_event_create("parameter.cleared", NULL, true);
         audit_event_put(e, "vhost", c.vhost);
         audit_event_put(e, "component", c.name);
@@ -284,6 +289,7 @@ static void on_look(void *self)
     queue_watch_update(r);
     carry_out_restarts(r);
     delete_done(r);
+    progress_save_one(r);
     cleanups_turn(r, nodes);
     publish_status(r);
     bool idle = !r->worker_count && !r->candidate_count && !r->cleanup_count;
@@ -316,12 +322,14 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
                                           .predeclared = config->shovel_predeclared,
                                           .self = r,
                                           .local = on_local,
-                                          .note = on_note};
+                                          .note = on_note,
+                                          .save = progress_request};
     r->cleanup_host = r->worker_host;
     r->cleanup_host.note = cleanups_note;
     pthread_mutex_init(&r->lock, NULL);
     buf_put_slice(&r->status, slice_str("[]"));
     r->timer = loop_timer_open(r->worker_host.loop, on_look, r);
+    r->save_timer = loop_timer_open(r->worker_host.loop, progress_save_urgent, r);
     loop_timer_start(r->timer, RUNNER_LOOK_MS, 0);
     loop_thread_on_wake(r->thread, queue_watch_tell, r);
     loop_thread_start(r->thread, "links");
@@ -329,9 +337,31 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
     return 0;
 }
 
+struct drain {
+    struct runner *runner;
+    bool done;
+};
+
+static void drain_step(void *arg)
+{
+    struct drain *d = arg;
+    struct runner *r = d->runner;
+    r->stopping = true;
+    stop_others(r, r->worker_count ? look_around(r) : 0);
+    d->done = !r->worker_count;
+}
+
+void runner_drain(struct runner *r)
+{
+    struct drain d = {.runner = r};
+    for (loop_thread_call(r->thread, drain_step, &d); !d.done; loop_thread_call(r->thread, drain_step, &d))
+        nanosleep(&(struct timespec){.tv_nsec = DRAIN_STEP_NS}, NULL);
+}
+
 static void close_all(void *arg)
 {
     struct runner *r = arg;
+    loop_timer_close(r->save_timer, NULL, NULL);
     loop_timer_close(r->timer, NULL, NULL);
     for (size_t i = 0; i < r->worker_count; i++) worker_close(r->workers[i], false);
     r->worker_count = 0;

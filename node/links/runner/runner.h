@@ -27,6 +27,8 @@ enum {
 int runner_check_config(const struct config *config, struct err *err);
 
 int runner_open(struct runner **out, struct node *node, const struct config *config, struct err *err);
+/* Stops all links gracefully, and waits for that for up to WORKER_DRAIN_MS. runner_close() alone is like a crash to them. */
+void runner_drain(struct runner *r);
 void runner_close(struct runner *r);
 
 /* A JSON array with the state of each link that this node runs. */

@@ -37,6 +37,10 @@ struct runner {
     size_t cleanup_count, cleanup_capacity;
     struct queue_watch *queue_watch;
     bool queue_watch_stale; /* The link of a federated queue has started or stopped. */
+    struct loop_timer *save_timer;
+    bool save_requested, may_save;
+    size_t next_saver;
+    bool stopping; /* runner_drain() has begun. */
     struct worker **workers;
     size_t worker_count, worker_capacity;
     struct candidate *candidates;
@@ -61,6 +65,13 @@ void look_for_bindings(struct runner *r); /* tells exchange links, if there is n
 void queue_watch_update(struct runner *r); /* Call after links have started or stopped. */
 void queue_watch_tell(void *runner);       /* Passes the shards' reports to the links. */
 void queue_watch_stop(struct runner *r);
+
+/* progress.c */
+void progress_load(struct plan *p, const struct topology *t); /* Fills in the shovels' `progress`. */
+void progress_request(void *runner);                          /* worker_host.save */
+void progress_save_urgent(void *runner);                      /* Saves for all shovels that are waiting for it. */
+/* Saves for one shovel that can wait, each in its turn. That bounds the load on the meta group. */
+void progress_save_one(struct runner *r);
 
 /* cleanups.c */
 void cleanups_record_sources(struct runner *r); /* Call right after starting links, before they connect. */

@@ -25,6 +25,7 @@ struct transport {
     struct net_socket *socket;
     struct tls *tls;
     struct buf plain; /* what came out of TLS and the client did not take yet */
+    uint64_t measure_ms; /* when measure_progress() asks the kernel next */
     bool inside;      /* transport_flush() is at work: nothing is told */
     bool finishing;   /* the client is ours and waits for its close-ok */
 };
@@ -257,6 +258,7 @@ static size_t decrypt(struct transport *t, const uint8_t *data, size_t size)
 static size_t take(struct transport *t, const uint8_t *data, size_t size)
 {
     if (!t->client) return size;
+    if (t->tls && size && !client_is_paused(t->client)) client_heard(t->client, loop_now_ms(t->loop));
     return t->tls ? decrypt(t, data, size) : client_input(t->client, data, size, loop_now_ms(t->loop));
 }
 
@@ -317,12 +319,21 @@ static void watch_silence(struct transport *t)
     fail(t, text);
 }
 
+/* The kernel's buffer can hold minutes of a slow network, so only the peer's acknowledgements show progress. */
+static void measure_progress(struct transport *t, uint64_t now_ms)
+{
+    if (now_ms < t->measure_ms) return;
+    t->measure_ms = now_ms + TRANSPORT_MEASURE_MS;
+    client_set_transmitted(t->client, net_socket_bytes_acked(t->socket));
+}
+
 void transport_flush(struct transport *t, uint64_t now_ms)
 {
     if (!t->client || !t->socket) return;
     bool was_full = client_is_full(t->client);
     t->inside = true;
     watch_silence(t);
+    measure_progress(t, now_ms);
     write_out(t, now_ms);
     if (was_full && !client_is_full(t->client))
         tell(t); /* the kernel took all at once: there will be no on_drained() */

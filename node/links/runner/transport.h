@@ -23,6 +23,7 @@ enum {
     /* For TCP to connect, unless the URI's timeout is shorter: the kernel would ask less and less often, and learn late
      * that a line is whole again. */
     TRANSPORT_CONNECT_MS = 10000,
+    TRANSPORT_MEASURE_MS = 1000, /* between two updates of client_set_transmitted() */
 };
 
 /* `client` and `uri` are borrowed until transport_finish(). */

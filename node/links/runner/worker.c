@@ -1,35 +1,16 @@
-#include "node/links/runner/worker.h"
-
 #include <stdio.h>
 #include <time.h>
 
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/mem.h"
-#include "node/links/shovel/cleanup.h"
-#include "node/links/shovel/shovel.h"
+#include "node/links/runner/worker_internal.h"
 #include "node/port/connections.h"
 #include "replication/sys/loop.h"
 #include "router/json.h"
 #include "router/link_owner.h"
 
-struct worker {
-    const struct worker_host *host;
-    struct plan plan;      /* one item: ours */
-    struct shovel *shovel; /* one of the four */
-    struct shovel_cleanup *cleanup;
-    struct exchange_link *exchange_link;
-    struct queue_link *queue_link;
-    struct bridge *bridge;
-    struct transport *transports[BRIDGE_SIDES];
-    struct loop_timer *timer;
-    char *owner;
-    struct worker_permissions permissions;
-    bool in_turn, again;
-    uint8_t state_noted; /* enum bridge_state */
-    uint64_t since_wall_s;
-    uint64_t reason_noted; /* hash of the last one in the log; 0: it runs */
-};
+enum { SHORT_RUN_MS = 5000, UNDELIVERABLE_NOTE_MS = 10000 /* between two log lines of a link */ };
 
 static void turn(struct worker *w);
 
@@ -91,13 +72,41 @@ static const struct bridge_host bridge_host = {.connect = on_connect, .disconnec
 
 /* --- the turn --- */
 
+/* Attempts to reconnect belong to one outage. So does a short run in which the destination has accepted nothing. */
+static void note_since(struct worker *w, bool running, uint64_t now_ms)
+{
+    if (running == (w->state_noted == BRIDGE_RUNNING)) return;
+    w->since_wall_s = wall_ms() / 1000;
+    if (running) {
+        w->run_ms = now_ms;
+        w->accepted_before_run = w->bridge->relay.accepted;
+        return;
+    }
+    bool in_vain = now_ms < w->run_ms + SHORT_RUN_MS && w->bridge->relay.accepted == w->accepted_before_run;
+    if (in_vain && w->outage_wall_s) w->since_wall_s = w->outage_wall_s;
+    w->outage_wall_s = w->since_wall_s;
+}
+
+static void note_undeliverable(struct worker *w, uint64_t now_ms)
+{
+    const struct undeliverable *u = &w->bridge->relay.undeliverable;
+    char text[UNDELIVERABLE_REASON_SIZE + 64];
+    if (!u->count || u->total == w->undeliverable_noted) return;
+    if (w->undeliverable_noted && now_ms < w->undeliverable_noted_ms + UNDELIVERABLE_NOTE_MS) return;
+    w->undeliverable_noted = u->total;
+    w->undeliverable_noted_ms = now_ms;
+    snprintf(text, sizeof text, "%llu undeliverable, kept at the source; the last is %s", (unsigned long long)u->count,
+             u->reason);
+    w->host->note(w->host->self, w, true, bridge_state_name(w->bridge), text);
+}
+
 /* A link that fails again and again for the same reason gets one line. */
-static void note_state(struct worker *w)
+static void note_state(struct worker *w, uint64_t now_ms)
 {
     uint8_t state = w->bridge->state == BRIDGE_FLOW ? BRIDGE_RUNNING : w->bridge->state;
     if (state == w->state_noted) return;
+    note_since(w, state == BRIDGE_RUNNING, now_ms);
     w->state_noted = state;
-    w->since_wall_s = wall_ms() / 1000;
     if (state == BRIDGE_STARTING) return;
     bool bad = state != BRIDGE_RUNNING && !worker_is_done(w);
     uint64_t reason = bad ? hash_slice(slice_str(w->bridge->reason)) : 0;
@@ -134,8 +143,10 @@ static void turn(struct worker *w)
             if (w->transports[side]) transport_flush(w->transports[side], now_ms);
     }
     w->in_turn = false;
-    note_state(w);
+    note_state(w, now_ms);
+    note_undeliverable(w, now_ms);
     set_timer(w, now_ms);
+    if (w->shovel && shovel_save_need(w->shovel, now_ms) == SHOVEL_SAVE_NOW) w->host->save(w->host->self);
 }
 
 /* --- life --- */
@@ -155,9 +166,12 @@ static int open_shovel(struct worker *w, const struct plan_item *item, struct er
                                        .vhost = item->vhost,
                                        .cluster_name = w->host->cluster_name,
                                        .exchange_queue = item->queue,
-                                       .is_static = item->kind == PLAN_STATIC_SHOVEL};
+                                       .is_static = item->kind == PLAN_STATIC_SHOVEL,
+                                       .saves_progress = *w->host->cluster_id != 0,
+                                       .progress = item->progress};
     w->shovel = shovel_create(&d, &identity, &bridge_host, w, loop_now_ms(w->host->loop), wall_ms());
     w->bridge = shovel_bridge(w->shovel);
+    w->bridge->keeps_sequences = exemptions_of(w) & EXEMPT_FROM_SEQUENCES;
     return 0;
 }
 
@@ -237,6 +251,26 @@ struct worker *worker_open(const struct plan_item *item, const struct worker_hos
     return w;
 }
 
+bool worker_drain(struct worker *w)
+{
+    uint64_t now_ms = loop_now_ms(w->host->loop);
+    if (!w->drain_until_ms) w->drain_until_ms = now_ms + WORKER_DRAIN_MS;
+    bridge_drain(w->bridge);
+    turn(w);
+    bool saved = !w->shovel || shovel_save_need(w->shovel, now_ms) == SHOVEL_SAVE_NOTHING;
+    return (bridge_is_drained(w->bridge) && saved) || now_ms >= w->drain_until_ms;
+}
+
+bool worker_is_draining(const struct worker *w)
+{
+    return w->drain_until_ms != 0;
+}
+
+struct shovel *worker_shovel(const struct worker *w)
+{
+    return w->shovel;
+}
+
 void worker_close(struct worker *w, bool gone)
 {
     if (w->exchange_link && gone) exchange_link_clean_up(w->exchange_link);
@@ -310,115 +344,4 @@ const struct bridge_end *worker_source(const struct worker *w)
 struct worker_permissions *worker_permissions(struct worker *w)
 {
     return &w->permissions;
-}
-
-/* --- status --- */
-
-static void set_text(json_t *o, const char *key, const char *value)
-{
-    if (value) json_object_set_new(o, key, json_string(value));
-}
-
-static void set_uri(json_t *o, const char *key, const struct client_uri *uri)
-{
-    struct buf b = {0};
-    client_uri_public(&b, uri);
-    json_object_set_new(o, key, json_stringn((const char *)b.data, b.size));
-    buf_close(&b);
-}
-
-static void set_time(json_t *o, uint64_t wall_s)
-{
-    char text[32];
-    time_t t = (time_t)wall_s;
-    struct tm tm;
-    gmtime_r(&t, &tm);
-    strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S", &tm);
-    set_text(o, "timestamp", text);
-}
-
-static void shovel_status(json_t *o, const struct worker *w)
-{
-    const struct plan_item *item = worker_item(w);
-    const struct shovel_definition *d = shovel_definition(w->shovel);
-    const struct bridge *l = w->bridge;
-    bool is_static = item->kind == PLAN_STATIC_SHOVEL;
-    if (!is_static) set_text(o, "vhost", item->vhost);
-    set_text(o, "name", item->name);
-    set_text(o, "type", is_static ? "static" : "dynamic");
-    set_text(o, "state", l->state == BRIDGE_FLOW ? "running" : bridge_state_name(l));
-    set_text(o, "blocked_status", l->state == BRIDGE_FLOW ? "flow" : "running");
-    if (!bridge_is_running(l) && l->reason[0]) set_text(o, "reason", l->reason); /* also while it is tried anew */
-    set_uri(o, "src_uri", bridge_uri(l, BRIDGE_SOURCE));
-    set_uri(o, "dest_uri", bridge_uri(l, BRIDGE_DEST));
-    set_text(o, "src_protocol", "amqp091");
-    set_text(o, "dest_protocol", "amqp091");
-    set_text(o, "src_queue", d->src_queue);
-    set_text(o, "src_exchange", d->src_exchange);
-    set_text(o, "src_exchange_key", d->src_exchange_key);
-    set_text(o, "src_exchange_queue", shovel_warning(w->shovel) ? NULL : item->queue);
-    set_text(o, "warning", shovel_warning(w->shovel));
-    set_text(o, "dest_queue", d->dest_queue);
-    set_text(o, "dest_exchange", d->dest_exchange);
-    set_text(o, "dest_exchange_key", d->dest_exchange_key);
-    if (shovel_remaining(w->shovel) == UINT64_MAX) return;
-    json_object_set_new(o, "remaining", json_integer((json_int_t)shovel_remaining(w->shovel)));
-    json_object_set_new(o, "remaining_unacked", json_integer((json_int_t)relay_pending(&l->relay)));
-}
-
-enum { WORKER_ID_SIZE = 9 };
-
-/* The same on every node and after every restart. */
-static void put_id(const struct plan_item *item, char id[static WORKER_ID_SIZE])
-{
-    struct buf key = {0};
-    buf_printf(&key, "%u|%s|%s|%s", item->kind, item->vhost, item->name, item->upstream);
-    if (*item->entry) buf_printf(&key, "|%s", item->entry);
-    snprintf(id, WORKER_ID_SIZE, "%08x", (unsigned)hash_slice(buf_slice(&key)));
-    buf_close(&key);
-}
-
-static void federation_status(json_t *o, const struct worker *w)
-{
-    const struct plan_item *item = worker_item(w);
-    const struct bridge *l = w->bridge;
-    const struct federated *f =
-        w->queue_link ? queue_link_federated(w->queue_link) : exchange_link_federated(w->exchange_link);
-    const char *kind = w->queue_link ? "queue" : "exchange";
-    struct slice there = federated_upstream_name(f);
-    char id[WORKER_ID_SIZE], upstream_key[32];
-    bool running = l->state == BRIDGE_RUNNING || l->state == BRIDGE_FLOW;
-    put_id(item, id);
-    snprintf(upstream_key, sizeof upstream_key, "upstream_%s", kind);
-    set_text(o, kind, item->name);
-    json_object_set_new(o, upstream_key, json_stringn((const char *)there.data, there.size));
-    set_text(o, "type", kind);
-    set_text(o, "vhost", item->vhost);
-    set_text(o, "upstream", item->upstream);
-    set_text(o, "id", id);
-    if (*item->entry) set_text(o, "set_entry", item->entry);
-    set_text(o, "status", running ? "running" : l->reason[0] ? "error" : "starting");
-    if (!running && l->reason[0]) set_text(o, "error", l->reason);
-    set_uri(o, "uri", bridge_uri(l, BRIDGE_SOURCE));
-    if (running) set_text(o, "local_connection", "amqp://");
-    if (w->queue_link) json_object_set_new(o, "consuming", json_boolean(queue_link_is_consuming(w->queue_link)));
-    if (w->exchange_link)
-        json_object_set_new(o, "bindings", json_integer((json_int_t)exchange_link_binding_count(w->exchange_link)));
-}
-
-json_t *worker_status(const struct worker *w)
-{
-    json_t *o = json_object();
-    if (w->shovel) shovel_status(o, w);
-    else federation_status(o, w);
-    if (*w->owner) set_text(o, "owner", w->owner);
-    set_time(o, w->since_wall_s);
-    uint64_t now_ms = loop_now_ms(w->host->loop), lag_ms = bridge_lag_ms(w->bridge, now_ms);
-    json_object_set_new(o, "lag_seconds", json_real((double)lag_ms / 1000));
-    json_object_set_new(o, "lag_messages", json_integer((json_int_t)bridge_lag_messages(w->bridge)));
-    if (w->bridge->looked_ms)
-        json_object_set_new(o, "lag_age_seconds", json_real((double)(now_ms - w->bridge->looked_ms) / 1000));
-    json_object_set_new(o, "forwarded", json_integer((json_int_t)w->bridge->relay.forwarded));
-    json_object_set_new(o, "pending", json_integer((json_int_t)relay_pending(&w->bridge->relay)));
-    return o;
 }

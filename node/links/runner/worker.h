@@ -11,8 +11,11 @@
 #include "node/links/federation/queue_link.h"
 #include "node/links/runner/plan.h"
 #include "node/links/runner/transport.h"
+#include "node/links/shovel/shovel.h"
 
 struct worker;
+
+enum { WORKER_DRAIN_MS = 1000 /* for outstanding confirms; less than RUNNER_SETTLE_MS */ };
 
 struct worker_host {
     struct uv_loop_s *loop;
@@ -25,10 +28,16 @@ struct worker_host {
     void (*local)(void *self, int fd, const char *owner, unsigned exemptions);
     /* A change of state, for the log. `reason` is NULL if there is none. */
     void (*note)(void *self, const struct worker *w, bool bad, const char *state, const char *reason);
+    /* A shovel is waiting for its progress to be saved. The host does that later, from the loop. */
+    void (*save)(void *self);
 };
 
 /* NULL: the item's text is no sound definition; `err` says why. `host` is borrowed. */
 struct worker *worker_open(const struct plan_item *item, const struct worker_host *host, struct err *err);
+/* Stops forwarding, which cannot be undone. Call it again until it returns true: then worker_close() repeats no
+ * message, or WORKER_DRAIN_MS have passed. */
+bool worker_drain(struct worker *w);
+bool worker_is_draining(const struct worker *w);
 /* `gone`: there is no such link any more, so what it made elsewhere may go. */
 void worker_close(struct worker *w, bool gone);
 
@@ -37,6 +46,7 @@ bool worker_is_unchanged(const struct worker *w, const struct plan_item *item); 
 const struct plan_item *worker_item(const struct worker *w);
 bool worker_is_done(const struct worker *w); /* delete-after came true, or a cleanup has succeeded */
 bool worker_has_finished(const struct worker *w); /* It does nothing more, with or without success. */
+struct shovel *worker_shovel(const struct worker *w); /* NULL: it is none */
 /* --- federation --- */
 /* Exchange links: all bindings of the exchange (exchange_link.h). */
 struct exchange_link *worker_exchange_link(const struct worker *w); /* NULL: it is none */

@@ -112,6 +112,7 @@ int shovel_definition_read(struct shovel_definition *d, const char *name, const 
     *d = (struct shovel_definition){
         .prefetch = PREFETCH, .reconnect_delay_s = RECONNECT_DELAY_S, .ack_mode = ACK_ON_CONFIRM};
     int code = json_read(value, keys, name, d, err);
+    d->prefetch_given = either(value, "src-prefetch-count", "prefetch-count") != NULL;
     if (!code) code = read_delete_after(d, value, err);
     if (!code) code = check(d, err);
     if (!code) code = read_declarations(&d->src_declarations, value, "src-declarations", err);

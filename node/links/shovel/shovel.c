@@ -1,11 +1,13 @@
 #include "node/links/shovel/shovel.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/mem.h"
 #include "node/amqp/frame.h"
 #include "node/links/shovel/declarations.h"
 #include "node/links/shovel/exchange_queue.h"
+#include "node/links/shovel/progress.h"
 #include "node/links/shovel/properties.h"
 #include "node/message/table.h"
 
@@ -14,12 +16,19 @@
 enum { CHANNEL_LOOK = 2, CHANNEL_DECLARE = 3 };
 enum token { TOKEN_NONE, TOKEN_DECLARATIONS, TOKEN_LOOK, TOKEN_DECLARE, TOKEN_LAST };
 
+#define DURATION_S_MAX (UINT64_C(1) << 40) /* as good as never, and the end fits into JSON */
+
 struct shovel {
     struct bridge bridge; /* first: the types' functions get it */
     struct shovel_definition definition;
     char *name, *vhost, *cluster_name, *connection_name;
     bool is_static;
-    uint64_t created_ms, wall_offset_ms;
+    uint64_t wall_offset_ms;
+    uint64_t ends_ms; /* wall time at which src-delete-after-duration is over; 0: never */
+    bool saves;       /* its progress */
+    bool outdated;    /* The stored progress was saved for other settings. */
+    struct shovel_progress saved;
+    uint64_t saved_ms, retry_save_ms;
     uint64_t remaining;         /* to be forwarded; UINT64_MAX: for ever */
     uint64_t remaining_settled; /* to be settled */
     uint64_t settled_before;    /* link.relay.settled that counts already */
@@ -40,6 +49,31 @@ static struct shovel *of(struct bridge *l)
     return (struct shovel *)(void *)l;
 }
 
+static void restore_progress(struct shovel *s, const struct shovel_identity *identity, uint64_t wall_ms)
+{
+    const struct shovel_definition *d = &s->definition;
+    struct shovel_progress *p = &s->saved;
+    shovel_progress_read(p, identity->progress, d);
+    s->saves = identity->saves_progress;
+    if (identity->progress) {
+        char *text = shovel_progress_text(p, d, s->vhost, s->name);
+        s->outdated = strcmp(text, identity->progress) != 0;
+        free(text);
+    }
+    if (p->remaining != PROGRESS_UNLIMITED) {
+        s->remaining = s->remaining_settled = p->remaining;
+        s->counted = true;
+    }
+    uint64_t duration_s = (uint64_t)d->delete_after_duration_s;
+    if (duration_s) s->ends_ms = wall_ms + (duration_s < DURATION_S_MAX ? duration_s : DURATION_S_MAX) * 1000;
+    if (p->ends_ms) s->ends_ms = p->ends_ms;
+    if (p->has_offset) stream_source_advance(&s->bridge.stream, p->offset);
+    s->bridge.stream.id = p->stream_id;
+    if (!s->saves || d->delete_after == SHOVEL_NEVER) return;
+    s->bridge.relay.ack_allowance = 0;
+    s->bridge.ack_delay_ms = SHOVEL_SAVE_COUNT_MS;
+}
+
 struct shovel *shovel_create(struct shovel_definition *definition, const struct shovel_identity *identity,
                              const struct bridge_host *host, void *host_self, uint64_t now_ms, uint64_t wall_ms)
 {
@@ -55,7 +89,6 @@ struct shovel *shovel_create(struct shovel_definition *definition, const struct 
     buf_printf(&text, "Shovel %s", s->name);
     s->connection_name = mem_strndup((const char *)text.data, text.size);
     buf_close(&text);
-    s->created_ms = now_ms;
     s->wall_offset_ms = wall_ms - now_ms;
     bridge_init(&s->bridge, &type, host, host_self, now_ms);
     s->bridge.name = s->connection_name;
@@ -70,9 +103,13 @@ struct shovel *shovel_create(struct shovel_definition *definition, const struct 
     s->bridge.reconnect_ms =
         s->definition.reconnect_delay_s ? (uint64_t)s->definition.reconnect_delay_s * 1000 : BRIDGE_NEVER;
     s->bridge.rate = (uint64_t)s->definition.rate;
+    s->bridge.exchange_varies = !s->definition.dest_exchange && !s->definition.dest_queue;
+    s->bridge.may_be_stream = true;
+    stream_source_init(&s->bridge.stream, buf_slice(&s->definition.src_consumer_args));
     s->remaining = s->remaining_settled = UINT64_MAX;
     if (s->definition.delete_after == SHOVEL_COUNT)
         s->remaining = s->remaining_settled = (uint64_t)s->definition.delete_after_count;
+    restore_progress(s, identity, wall_ms);
     return s;
 }
 
@@ -274,6 +311,7 @@ static void running(struct bridge *l)
     s->settled_before = l->relay.settled;
     finish_if_done(s);
     if (l->state == BRIDGE_FINISHED) return;
+    uint64_t prefetch = (uint64_t)d->prefetch < s->remaining ? (uint64_t)d->prefetch : s->remaining;
     struct buf arguments = {0};
     buf_put_slice(&arguments, buf_slice(&s->definition.src_consumer_args));
     struct amqp_value yes = {.type = 't', .boolean = true};
@@ -281,7 +319,8 @@ static void running(struct bridge *l)
     bridge_consume(l, &(struct bridge_consumer){.queue = source_queue(s),
                                                 .tag = slice_str(d->src_consumer_name ? d->src_consumer_name : ""),
                                                 .arguments = buf_slice(&arguments),
-                                                .prefetch = (uint16_t)d->prefetch});
+                                                .prefetch = (uint16_t)prefetch,
+                                                .adaptive = !d->prefetch_given});
     buf_close(&arguments);
 }
 
@@ -295,7 +334,7 @@ static void forward(struct shovel *s, const struct client_event *e)
     if (s->remaining != UINT64_MAX) s->remaining--;
     buf_clear(&s->properties);
     if (!shovel_properties_put(&s->properties, e->properties, &f)) {
-        bridge_fail(&s->bridge, "source: the properties of a message cannot be read");
+        bridge_set_aside(&s->bridge, from->delivery_tag, "the properties of a message cannot be read");
         return;
     }
     bool to_queue = d->dest_queue && *d->dest_queue;
@@ -336,6 +375,29 @@ static void on_event(struct bridge *l, enum bridge_side side, const struct clien
     }
 }
 
+static void watch_duration(struct shovel *s, uint64_t now_ms)
+{
+    struct bridge *l = &s->bridge;
+    uint64_t wall_ms = now_ms + s->wall_offset_ms;
+    if (wall_ms < s->ends_ms) {
+        l->wake_ms = now_ms + (s->ends_ms - wall_ms);
+        return;
+    }
+    bridge_drain(l);
+    l->wake_ms = now_ms + (s->ends_ms + SHOVEL_DRAIN_MS - wall_ms);
+    if (!bridge_is_drained(l) && wall_ms < s->ends_ms + SHOVEL_DRAIN_MS) return;
+    s->remaining_settled = 0;
+    finish_if_done(s);
+}
+
+/* The earliest time for the next save. Each save is a commit in the meta group, so an adaptive window absorbs a delay. */
+static uint64_t count_save_ms(const struct shovel *s)
+{
+    bool urgent = s->bridge.draining || s->definition.prefetch_given || !s->remaining || !s->saved_ms;
+    if (s->retry_save_ms) return s->retry_save_ms;
+    return urgent ? 0 : s->saved_ms + SHOVEL_SAVE_COUNT_MS;
+}
+
 void shovel_turn(struct shovel *s, uint64_t now_ms)
 {
     struct bridge *l = &s->bridge;
@@ -347,11 +409,61 @@ void shovel_turn(struct shovel *s, uint64_t now_ms)
         s->remaining_settled -= settled < s->remaining_settled ? settled : s->remaining_settled;
         finish_if_done(s);
     }
-    uint64_t duration_ms = (uint64_t)s->definition.delete_after_duration_s * 1000;
-    if (duration_ms && now_ms >= s->created_ms + duration_ms && l->state != BRIDGE_FINISHED) {
-        s->remaining_settled = 0;
-        finish_if_done(s);
-    }
+    l->window_limit = s->remaining;
+    l->wake_ms = UINT64_MAX;
+    if (s->ends_ms && l->state != BRIDGE_FINISHED) watch_duration(s, now_ms);
     if (l->state == BRIDGE_FINISHED) bridge_turn(l, now_ms);
-    else if (duration_ms) l->wake_ms = s->created_ms + duration_ms;
+    uint64_t save_ms = count_save_ms(s);
+    if (!l->relay.ack_allowance && relay_pending(&l->relay) && save_ms > now_ms && save_ms < l->wake_ms)
+        l->wake_ms = save_ms;
+}
+
+/* --- saving progress --- */
+
+/* The count is as it will be once the confirmed messages are acknowledged. */
+static struct shovel_progress progress_of(const struct shovel *s)
+{
+    struct shovel_progress p = {
+        .serial = s->saved.serial + 1, .remaining = s->remaining_settled, .ends_ms = s->ends_ms};
+    if (s->definition.delete_after == SHOVEL_NEVER) p.remaining = PROGRESS_UNLIMITED;
+    uint64_t confirmed = p.remaining == PROGRESS_UNLIMITED ? 0 : relay_settleable(&s->bridge.relay);
+    p.remaining -= confirmed < p.remaining ? confirmed : p.remaining;
+    p.has_offset = bridge_stream_offset(&s->bridge, &p.offset);
+    p.stream_id = p.has_offset ? s->bridge.stream.id : 0;
+    return p;
+}
+
+enum shovel_save_need shovel_save_need(const struct shovel *s, uint64_t now_ms)
+{
+    const struct shovel_progress *saved = &s->saved;
+    const struct relay *relay = &s->bridge.relay;
+    if (!s->saves || now_ms < count_save_ms(s)) return SHOVEL_SAVE_NOTHING;
+    struct shovel_progress p = progress_of(s);
+    bool acks_wait = !relay->ack_allowance && relay_settleable(relay);
+    if (s->outdated || acks_wait || p.remaining != saved->remaining || p.ends_ms != saved->ends_ms ||
+        p.has_offset != saved->has_offset || p.stream_id != saved->stream_id)
+        return SHOVEL_SAVE_NOW;
+    if (!p.has_offset || p.offset == saved->offset) return SHOVEL_SAVE_NOTHING;
+    if (s->bridge.draining) return bridge_is_drained(&s->bridge) ? SHOVEL_SAVE_NOW : SHOVEL_SAVE_NOTHING;
+    return now_ms >= s->saved_ms + SHOVEL_SAVE_OFFSET_MS ? SHOVEL_SAVE_SOON : SHOVEL_SAVE_NOTHING;
+}
+
+char *shovel_save_begin(const struct shovel *s)
+{
+    struct shovel_progress p = progress_of(s);
+    return shovel_progress_text(&p, &s->definition, s->vhost, s->name);
+}
+
+void shovel_save_end(struct shovel *s, enum shovel_save_result result, uint64_t now_ms)
+{
+    struct relay *relay = &s->bridge.relay;
+    s->retry_save_ms = result == SHOVEL_SAVE_FAILED ? now_ms + SHOVEL_SAVE_RETRY_MS : 0;
+    s->saves = result == SHOVEL_SAVED || result == SHOVEL_SAVE_FAILED;
+    if (!s->saves) bridge_drain(&s->bridge);
+    if (result == SHOVEL_SAVE_DELETED) relay->ack_allowance = UINT64_MAX;
+    if (result != SHOVEL_SAVED) return;
+    s->saved = progress_of(s);
+    s->saved_ms = now_ms;
+    s->outdated = false;
+    if (relay->ack_allowance != UINT64_MAX) relay->ack_allowance = relay_settleable(relay);
 }

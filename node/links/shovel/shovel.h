@@ -14,6 +14,8 @@ struct shovel_identity { /* copied */
     const char *cluster_name;
     const char *exchange_queue; /* The durable queue for src-exchange (exchange_queue.h); may be NULL. */
     bool is_static;
+    bool saves_progress;  /* The host stores what shovel_save_begin() returns. */
+    const char *progress; /* as it was stored last; NULL: nothing was */
 };
 
 /* `definition` moves into the shovel. `wall_ms` is the wall clock at now_ms, for headers and durations. */
@@ -30,5 +32,31 @@ const char *shovel_warning(const struct shovel *s);
 uint64_t shovel_remaining(const struct shovel *s);
 /* To be called with bridge_turn(): the deadline of src-delete-after-duration. */
 void shovel_turn(struct shovel *s, uint64_t now_ms);
+
+/* --- Saving progress (progress.h) --- */
+
+enum {
+    SHOVEL_SAVE_COUNT_MS = 50,    /* between two saves of the count, unless the user's prefetch makes acks urgent */
+    SHOVEL_SAVE_OFFSET_MS = 2000, /* between two saves of a stream's offset */
+    SHOVEL_SAVE_RETRY_MS = 1000,
+    SHOVEL_DRAIN_MS = 1000, /* for outstanding confirms, when src-delete-after-duration is over */
+};
+
+enum shovel_save_need {
+    SHOVEL_SAVE_NOTHING, /* at present */
+    SHOVEL_SAVE_SOON,    /* Without the save, a crash would repeat more messages. */
+    SHOVEL_SAVE_NOW,     /* The shovel is waiting for it, or a crash would make it skip messages. */
+};
+enum shovel_save_result {
+    SHOVEL_SAVED,
+    SHOVEL_SAVE_FAILED,  /* It is tried again later. */
+    SHOVEL_SAVE_REFUSED, /* Another node has saved progress. The host has to create the shovel again. */
+    SHOVEL_SAVE_DELETED, /* The shovel's parameter is gone. */
+};
+
+enum shovel_save_need shovel_save_need(const struct shovel *s, uint64_t now_ms);
+/* Returns the text to store, which the caller frees with free(). Call shovel_save_end() before any other function. */
+char *shovel_save_begin(const struct shovel *s);
+void shovel_save_end(struct shovel *s, enum shovel_save_result result, uint64_t now_ms);
 
 #endif

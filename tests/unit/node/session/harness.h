@@ -39,6 +39,7 @@ struct harness {
     uint16_t asker;                   /* channel of the last question */
     struct route_target published_to; /* the first queue of the last publish */
     char published_key[64];           /* that the last publish is known by where repeats are dropped */
+    bool published_sequence;          /* The last publish had a producer sequence. */
     struct buf log;
     size_t log_read;
     struct buf input;
@@ -153,6 +154,7 @@ static inline unsigned fake_publish(void *self, struct backend_channel *c, const
     unsigned groups = 0;
     uint32_t last = 0;
     const struct content *content = &m->content;
+    h->published_sequence = m->marks && m->marks->producer.size;
     if (route->count) h->published_to = route->targets[0];
     snprintf(h->published_key, sizeof h->published_key, "%.*s",
              m->marks ? (int)amqp_mark_slice(&m->marks->key).size : 0,

@@ -48,11 +48,21 @@ static void a_link_that_stands_is_behind_since_it_stopped(void **state)
     assert_int_equal(lag_ms(&l, 10000), 3000); /* what waits, waits longer */
 }
 
+static void messages_that_others_have_taken_are_no_lag(void **state)
+{
+    (void)state;
+    struct lag l = {0};
+    lag_looked(&l, 30, 1000);
+    lag_looked(&l, 0, 6000);
+    assert_int_equal(lag_ms(&l, 7000), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(nothing_that_waits_is_no_lag),
         cmocka_unit_test(the_last_message_of_a_look_says_how_long_it_took),
+        cmocka_unit_test(messages_that_others_have_taken_are_no_lag),
         cmocka_unit_test(a_link_that_stands_is_behind_since_it_stopped),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -38,7 +38,8 @@ static void forward(struct relay *r, struct pair *p, uint64_t first_tag, uint64_
 {
     struct amqp_method m = method_publish("", "q", false);
     for (uint64_t tag = first_tag; tag <= last_tag; tag++)
-        relay_hold(r, tag, held_message_create(&m.basic_publish, slice_of("\0\0", 2), slice_str("x")));
+        relay_hold(r, (struct delivery){.tag = tag},
+                   held_message_create(&m.basic_publish, slice_of("\0\0", 2), slice_str("x")));
     relay_send(r, p->client, 2, now_ms);
     pair_pump(p);
     p->broker.log_read = p->broker.log.size;
@@ -82,12 +83,12 @@ static void dropped_messages_wait_for_earlier_ones(void **state)
     struct pair p;
     struct relay r;
     open_relay(&r, &p, 4);
-    relay_dropped(&r, 1);
+    relay_dropped(&r, (struct delivery){.tag = 1});
     settle(&r, &p);
     asked(&p.broker, "settle group=1 1..1 ack");
     forward(&r, &p, 2, 2, 1000);
-    relay_dropped(&r, 3);
-    relay_dropped(&r, 4);
+    relay_dropped(&r, (struct delivery){.tag = 3});
+    relay_dropped(&r, (struct delivery){.tag = 4});
     settle(&r, &p);
     asked_nothing(&p.broker);
     relay_confirmed(&r, 1, false, true, 1000);
@@ -103,10 +104,9 @@ static void on_publish_does_not_wait(void **state)
     (void)state;
     struct pair p;
     struct relay r;
-    open_source(&p, 2);
-    relay_init(&r, RELAY_ON_PUBLISH, 1000);
-    relay_published(&r, 1);
-    relay_published(&r, 2);
+    open_relay(&r, &p, 2);
+    r.mode = RELAY_ON_PUBLISH;
+    forward(&r, &p, 1, 2, 1000);
     settle(&r, &p);
     asked(&p.broker, "settle group=1 1..2 ack");
     assert_int_equal(relay_pending(&r), 0);
@@ -120,12 +120,32 @@ static void silence_of_the_destination_is_a_stall(void **state)
     struct pair p;
     struct relay r;
     open_relay(&r, &p, 1);
-    assert_false(relay_stalled(&r, 1000000));
-    forward(&r, &p, 1, 1, 5000);
-    assert_false(relay_stalled(&r, 5000 + RELAY_STALL_MS - 1));
-    assert_true(relay_stalled(&r, 5000 + RELAY_STALL_MS));
-    relay_confirmed(&r, 1, false, true, 9000);
-    assert_false(relay_stalled(&r, 1000000));
+    assert_false(relay_check_stall(&r, p.client, 1000000));
+    forward(&r, &p, 1, 1, 1000000);
+    client_set_transmitted(p.client, 96); /* a minute of heartbeats */
+    assert_false(relay_check_stall(&r, p.client, 1000000 + RELAY_STALL_MS - 1));
+    assert_true(relay_check_stall(&r, p.client, 1000000 + RELAY_STALL_MS));
+    /* The next attempt gets twice the time, so that even progress that nobody sees ends with a confirm. */
+    assert_false(relay_check_stall(&r, p.client, 1000000 + 2 * RELAY_STALL_MS - 1));
+    assert_true(relay_check_stall(&r, p.client, 1000000 + 2 * RELAY_STALL_MS));
+    relay_close(&r);
+    pair_close(&p);
+}
+
+static void bytes_that_move_are_progress(void **state)
+{
+    (void)state;
+    struct pair p;
+    struct relay r;
+    uint64_t now_ms = 1000;
+    open_relay(&r, &p, 1);
+    forward(&r, &p, 1, 1, now_ms);
+    for (uint64_t bytes = 1000; bytes < 1000000; bytes += 1000) { /* 200 bytes a second for more than an hour */
+        now_ms += 5000;
+        client_set_transmitted(p.client, bytes);
+        assert_false(relay_check_stall(&r, p.client, now_ms));
+    }
+    assert_true(relay_check_stall(&r, p.client, now_ms + RELAY_STALL_MS));
     relay_close(&r);
     pair_close(&p);
 }
@@ -151,11 +171,9 @@ static void the_rings_grow_in_the_middle(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(messages_are_acknowledged_in_order),
-        cmocka_unit_test(dropped_messages_wait_for_earlier_ones),
-        cmocka_unit_test(on_publish_does_not_wait),
-        cmocka_unit_test(silence_of_the_destination_is_a_stall),
-        cmocka_unit_test(the_rings_grow_in_the_middle),
+        cmocka_unit_test(messages_are_acknowledged_in_order), cmocka_unit_test(dropped_messages_wait_for_earlier_ones),
+        cmocka_unit_test(on_publish_does_not_wait),           cmocka_unit_test(silence_of_the_destination_is_a_stall),
+        cmocka_unit_test(bytes_that_move_are_progress),       cmocka_unit_test(the_rings_grow_in_the_middle),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -139,6 +139,22 @@ static void a_wish_to_go_on_forgives_no_silence(void **state)
     pair_close(&p);
 }
 
+static void only_new_bytes_of_a_frame_are_a_sign_of_life(void **state)
+{
+    (void)state;
+    static const uint8_t frame[] = {AMQP_FRAME_BODY, 0, 1, 0, 0, 1, 0, 'x', 'x'};
+    struct pair p;
+    pair_open(&p);
+    client_input(p.client, frame, sizeof frame - 1, 15000);
+    client_input(p.client, frame, sizeof frame, 30000);
+    client_input(p.client, frame, sizeof frame, 45000); /* The transport offers the same bytes again. */
+    client_tick(p.client, 49999);
+    heard_nothing(&p);
+    client_tick(p.client, 50000);
+    heard(&p, "closed no heartbeat from the server for 20 s");
+    pair_close(&p);
+}
+
 static void heartbeat_zero_means_none(void **state)
 {
     (void)state;
@@ -269,6 +285,7 @@ int main(void)
         cmocka_unit_test(heartbeats_are_sent_and_missed),
         cmocka_unit_test(a_paused_client_takes_nothing_and_calls_nobody_silent),
         cmocka_unit_test(a_wish_to_go_on_forgives_no_silence),
+        cmocka_unit_test(only_new_bytes_of_a_frame_are_a_sign_of_life),
         cmocka_unit_test(heartbeat_zero_means_none),
         cmocka_unit_test(blocked_and_unblocked_are_told),
         cmocka_unit_test(the_servers_close_is_answered),

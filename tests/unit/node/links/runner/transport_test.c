@@ -186,6 +186,31 @@ static void who_was_full_is_told_when_all_left_at_once(void **state)
     teardown(&b);
 }
 
+static void only_bytes_that_the_peer_has_taken_count_as_transmitted(void **state)
+{
+    enum { SIZE = 16 << 20 };
+    static uint8_t waste[1 << 16];
+    struct client_uri uri;
+    struct bench b;
+    (void)state;
+    setup_tcp(&b, &uri);
+    struct buf *out = client_output(b.client);
+    memset(buf_reserve(out, SIZE), 0, SIZE);
+    out->size = SIZE;
+    uint64_t now_ms = uv_now(&b.loop);
+    transport_flush(b.transport, now_ms);
+    transport_flush(b.transport, now_ms += TRANSPORT_MEASURE_MS);
+    uint64_t before = client_transmitted(b.client), received = 0;
+    assert_true(before < SIZE - out->size); /* The rest of what was written waits in the kernel. */
+    while (client_transmitted(b.client) == before && received < SIZE) {
+        received += (uint64_t)recv(b.broker, waste, sizeof waste, 0);
+        run_until_idle(&b);
+        transport_flush(b.transport, now_ms += TRANSPORT_MEASURE_MS);
+    }
+    assert_true(client_transmitted(b.client) > before);
+    teardown(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -193,6 +218,7 @@ int main(void)
         cmocka_unit_test(a_paused_client_is_offered_its_bytes_when_it_goes_on),
         cmocka_unit_test(bytes_are_offered_again_when_their_arrival_ends_the_pause),
         cmocka_unit_test(what_is_half_there_waits_for_its_rest),
+        cmocka_unit_test(only_bytes_that_the_peer_has_taken_count_as_transmitted),
         cmocka_unit_test(who_was_full_is_told_when_all_left_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

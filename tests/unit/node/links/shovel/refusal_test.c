@@ -131,6 +131,20 @@ static void after_losing_its_source_a_refused_link_consumes_only_when_there_is_r
     close_scene(&s);
 }
 
+static void a_link_reconnects_when_its_destination_gains_the_extension(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene(&s, SIMPLE);
+    start_scene(&s);
+    upgrade(&s, BRIDGE_DEST);
+    deliver_letters(&s, "a");
+    two_wait(&s.two, 1000);
+    assert_int_equal(s.bridge->relay.order, RELAY_ORDERED);
+    dest_got(&s, "resume, a");
+    close_scene(&s);
+}
+
 static void held_messages_are_bounded_in_bytes(void **state)
 {
     (void)state;
@@ -159,6 +173,7 @@ int main(void)
         cmocka_unit_test(a_source_that_counts_returns_stays_while_the_destination_fails),
         cmocka_unit_test(a_source_that_does_not_count_returns_gets_its_messages_back),
         cmocka_unit_test(after_losing_its_source_a_refused_link_consumes_only_when_there_is_room),
+        cmocka_unit_test(a_link_reconnects_when_its_destination_gains_the_extension),
         cmocka_unit_test(held_messages_are_bounded_in_bytes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

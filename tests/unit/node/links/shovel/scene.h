@@ -21,7 +21,8 @@ static inline void turn(void *self, uint64_t now_ms)
     shovel_turn(self, now_ms);
 }
 
-static inline void open_scene(struct scene *s, const char *definition)
+/* With `progress`, the test stores the shovel's progress. "" stands for none. */
+static inline void resume_scene(struct scene *s, const char *definition, const char *progress)
 {
     struct shovel_definition d;
     struct err err;
@@ -30,11 +31,20 @@ static inline void open_scene(struct scene *s, const char *definition)
     if (!json || shovel_definition_read(&d, "s1", json, &err)) fail_msg("%s: %s", definition, err.text);
     json_decref(json);
     two_init(&s->two);
-    struct shovel_identity identity = {.name = "s1", .vhost = "/", .cluster_name = "home"};
+    struct shovel_identity identity = {.name = "s1",
+                                       .vhost = "/",
+                                       .cluster_name = "home",
+                                       .saves_progress = progress != NULL,
+                                       .progress = progress && *progress ? progress : NULL};
     s->shovel = shovel_create(&d, &identity, &two_host, &s->two, s->two.now_ms, 1700000000000);
     s->bridge = s->two.bridge = shovel_bridge(s->shovel);
     s->two.turn = turn;
     s->two.turn_self = s->shovel;
+}
+
+static inline void open_scene(struct scene *s, const char *definition)
+{
+    resume_scene(s, definition, NULL);
 }
 
 static inline void close_scene(struct scene *s)
@@ -81,17 +91,33 @@ static inline void deliver_letters(struct scene *s, const char *letters)
     two_pump(&s->two);
 }
 
+static inline void deliver_with(struct scene *s, uint32_t consumer, const struct amqp_properties *p, const char *body)
+{
+    struct buf properties = {0};
+    amqp_properties_encode(&properties, p);
+    deliver_message(s, consumer, buf_slice(&properties), slice_str(body));
+    buf_close(&properties);
+}
+
+/* Closes `headers`. */
+static inline void deliver_headers(struct scene *s, struct buf *headers, const char *body)
+{
+    deliver_with(s, 1, &(struct amqp_properties){.flags = AMQP_HAS_HEADERS, .headers = buf_slice(headers)}, body);
+    two_pump(&s->two);
+    buf_close(headers);
+}
+
+static inline void put_sequence(struct buf *headers, int64_t sequence)
+{
+    amqp_table_put_string(headers, "x-producer-id", slice_str("p"));
+    amqp_table_put_integer(headers, "x-producer-sequence", sequence);
+}
+
 static inline void deliver_sequenced(struct scene *s, const char *body, int64_t sequence)
 {
-    struct buf headers = {0}, properties = {0};
-    amqp_table_put_string(&headers, "x-producer-id", slice_str("p"));
-    amqp_table_put_integer(&headers, "x-producer-sequence", sequence);
-    amqp_properties_encode(&properties,
-                           &(struct amqp_properties){.flags = AMQP_HAS_HEADERS, .headers = buf_slice(&headers)});
-    deliver_message(s, 1, buf_slice(&properties), slice_str(body));
-    two_pump(&s->two);
-    buf_close(&headers);
-    buf_close(&properties);
+    struct buf headers = {0};
+    put_sequence(&headers, sequence);
+    deliver_headers(s, &headers, body);
 }
 
 /* Answers the destination's publishes from `first` on: '+' confirms one, '-' refuses one. */

@@ -1,0 +1,84 @@
+#include "node/links/bridge/stream_source.h"
+
+#include "base/reader.h"
+#include "node/amqp/link_extension.h"
+#include "node/links/bridge/headers.h"
+
+#define OFFSET "x-stream-offset"
+#define REPLAY_FROM "x-replay-from"
+
+void stream_source_init(struct stream_source *s, struct slice arguments)
+{
+    struct amqp_value value, from;
+    *s = (struct stream_source){.replays = amqp_table_find(arguments, REPLAY_FROM, &value),
+                                .named = amqp_table_find(arguments, "x-stream-reference", &value)};
+    bool has_start = amqp_table_find(arguments, s->replays ? REPLAY_FROM : OFFSET, &from);
+    s->starts_next = !has_start || (from.type == 'S' && slice_is(from.bytes, "next"));
+    s->kind = has_start || s->named ? STREAM_CERTAIN : STREAM_UNKNOWN;
+}
+
+void stream_source_rule_out(struct stream_source *s)
+{
+    if (s->replays) return;
+    s->kind = STREAM_NO;
+    s->has_next = s->has_end = false;
+}
+
+static bool read_hexadecimal(struct reader *r, uint64_t *number)
+{
+    struct slice digits = reader_bytes(r, AMQP_LINK_STREAM_DIGITS);
+    *number = 0;
+    for (size_t i = 0; i < digits.size; i++) {
+        uint8_t c = digits.data[i];
+        if ((c < '0' || c > '9') && (c < 'a' || c > 'f')) return false;
+        *number = *number << 4 | (uint64_t)(c <= '9' ? c - '0' : c - 'a' + 10);
+    }
+    return !r->failed;
+}
+
+void stream_source_looked(struct stream_source *s, struct slice reply)
+{
+    struct reader r = reader_of(reply);
+    uint64_t id, end;
+    if (!slice_is(reader_bytes(&r, strlen(AMQP_LINK_STREAM_REPLY)), AMQP_LINK_STREAM_REPLY) ||
+        !read_hexadecimal(&r, &id) || !read_hexadecimal(&r, &end)) {
+        stream_source_rule_out(s);
+        return;
+    }
+    if (s->id && s->id != id) { /* The stream was deleted and declared again, so all its messages are new. */
+        s->has_next = true;
+        s->next = 0;
+    }
+    s->kind = STREAM_CERTAIN;
+    s->id = id;
+    s->end = end;
+    s->has_end = true;
+    if (!s->has_next && s->starts_next) stream_source_advance(s, end);
+}
+
+uint64_t stream_source_next_offset(const struct stream_source *s, struct slice properties)
+{
+    struct amqp_properties_brief brief;
+    int64_t offset;
+    if (s->kind == STREAM_NO || amqp_properties_brief(properties, &brief)) return 0;
+    return amqp_table_find_integer(brief.headers, OFFSET, &offset) && offset >= 0 ? (uint64_t)offset + 1 : 0;
+}
+
+void stream_source_advance(struct stream_source *s, uint64_t next)
+{
+    if (s->kind == STREAM_NO) return;
+    if (s->kind == STREAM_UNKNOWN) s->kind = STREAM_LIKELY;
+    s->has_next = true;
+    s->next = next;
+}
+
+void stream_source_put_arguments(const struct stream_source *s, struct buf *b, struct slice arguments)
+{
+    const char *key = s->replays ? REPLAY_FROM : OFFSET;
+    if (!s->has_next) {
+        buf_put_slice(b, arguments);
+        return;
+    }
+    headers_without(b, arguments, key);
+    amqp_table_put_value(b, slice_str(key), &(struct amqp_value){.type = 'l', .integer = (int64_t)s->next});
+}

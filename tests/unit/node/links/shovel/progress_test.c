@@ -1,0 +1,177 @@
+/* What a shovel remembers across pauses, moves and restarts, and how it stops without duplicates. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "node/links/shovel/progress.h"
+#include "tests/unit/node/links/shovel/scene.h"
+
+#define QUEUES URIS ",\"src-queue\":\"in\",\"dest-queue\":\"out\""
+
+enum { TEXT_SIZE = 512 };
+
+static void save(struct scene *s, char stored[static TEXT_SIZE])
+{
+    assert_int_not_equal(shovel_save_need(s->shovel, s->two.now_ms), SHOVEL_SAVE_NOTHING);
+    char *text = shovel_save_begin(s->shovel);
+    snprintf(stored, TEXT_SIZE, "%s", text);
+    free(text);
+    shovel_save_end(s->shovel, SHOVEL_SAVED, s->two.now_ms);
+    two_pump(&s->two);
+}
+
+static void deliver_at(struct scene *s, int64_t offset)
+{
+    struct buf headers = {0};
+    amqp_table_put_integer(&headers, "x-stream-offset", offset);
+    deliver_headers(s, &headers, "x");
+}
+
+static void the_count_is_saved_before_the_acks(void **state)
+{
+    (void)state;
+    struct scene s;
+    char stored[TEXT_SIZE];
+    resume_scene(&s, "{" QUEUES ",\"src-delete-after\":5}", "");
+    start_scene(&s);
+    deliver_letters(&s, "abc");
+    answer(&s, 1, "++");
+    source_got(&s, "");
+    save(&s, stored);
+    source_got(&s, "1..2 ack");
+    answer(&s, 3, "+");
+    assert_int_equal(bridge_deadline_ms(s.bridge), s.two.now_ms + SHOVEL_SAVE_COUNT_MS);
+    close_scene(&s);
+
+    resume_scene(&s, "{" QUEUES ",\"src-delete-after\":5,\"rate-limit\":100}", stored);
+    assert_int_equal(shovel_remaining(s.shovel), 3);
+    start_scene(&s);
+    deliver_letters(&s, "cdef");
+    dest_got(&s, "c, d, e");
+    answer(&s, 1, "+++");
+    assert_false(shovel_is_done(s.shovel));
+    save(&s, stored);
+    assert_true(shovel_is_done(s.shovel));
+    close_scene(&s);
+
+    resume_scene(&s, "{" QUEUES ",\"src-delete-after\":7}", stored);
+    assert_int_equal(shovel_remaining(s.shovel), 7);
+    close_scene(&s);
+}
+
+static void the_queue_length_is_counted_once(void **state)
+{
+    (void)state;
+    struct scene s;
+    char stored[TEXT_SIZE] = "";
+    for (uint64_t length = 3; length <= 30; length += 27) {
+        resume_scene(&s, "{" QUEUES ",\"src-delete-after\":\"queue-length\"}", stored);
+        harness_queue(&s.two.brokers[BRIDGE_SOURCE], "in");
+        s.two.brokers[BRIDGE_SOURCE].ready = length;
+        two_pump(&s.two);
+        if (!*stored) save(&s, stored);
+        assert_int_equal(shovel_remaining(s.shovel), 3);
+        close_scene(&s);
+    }
+}
+
+static void the_duration_runs_from_the_first_start(void **state)
+{
+    (void)state;
+    struct scene s;
+    struct shovel_progress p;
+    char stored[TEXT_SIZE];
+    resume_scene(&s, "{" QUEUES ",\"src-delete-after-duration\":60}", "");
+    save(&s, stored);
+    shovel_progress_read(&p, stored, shovel_definition(s.shovel));
+    p.ends_ms -= 59000; /* as if it had been saved so much earlier */
+    char *earlier = shovel_progress_text(&p, shovel_definition(s.shovel), "/", "s1");
+    close_scene(&s);
+    resume_scene(&s, "{" QUEUES ",\"src-delete-after-duration\":60}", earlier);
+    free(earlier);
+    two_wait(&s.two, 999);
+    assert_false(shovel_is_done(s.shovel));
+    two_wait(&s.two, 1);
+    assert_true(shovel_is_done(s.shovel));
+    close_scene(&s);
+}
+
+static void a_shovel_that_another_node_has_overtaken_acknowledges_nothing(void **state)
+{
+    (void)state;
+    struct scene s;
+    resume_scene(&s, "{" QUEUES ",\"src-delete-after\":5}", "");
+    start_scene(&s);
+    deliver_letters(&s, "a");
+    answer(&s, 1, "+");
+    shovel_save_end(s.shovel, SHOVEL_SAVE_REFUSED, s.two.now_ms);
+    deliver_letters(&s, "b");
+    dest_got(&s, "a");
+    source_got(&s, "");
+    close_scene(&s);
+}
+
+static void a_stream_continues_at_the_oldest_unconfirmed_message(void **state)
+{
+    (void)state;
+    struct scene s;
+    char stored[TEXT_SIZE];
+    uint64_t offset;
+    resume_scene(&s, SIMPLE, "");
+    start_scene(&s);
+    for (int64_t at = 40; at < 43; at++) deliver_at(&s, at);
+    answer(&s, 1, "+");
+    save(&s, stored);
+    answer(&s, 2, "+");
+    assert_int_equal(shovel_save_need(s.shovel, s.two.now_ms + SHOVEL_SAVE_COUNT_MS), SHOVEL_SAVE_NOTHING);
+    assert_int_equal(shovel_save_need(s.shovel, s.two.now_ms + SHOVEL_SAVE_OFFSET_MS), SHOVEL_SAVE_SOON);
+    two_cut(&s.two, BRIDGE_SOURCE);
+    assert_true(bridge_stream_offset(s.bridge, &offset));
+    assert_int_equal(offset, 42);
+    /* This source is an ordinary queue whose messages only look like a stream's. It refuses the offset once. */
+    two_wait(&s.two, 1000);
+    assert_non_null(strstr(s.bridge->reason, "x-stream-offset"));
+    two_wait(&s.two, 1000);
+    assert_string_equal(bridge_state_name(s.bridge), "running");
+    close_scene(&s);
+
+    resume_scene(&s, SIMPLE, stored);
+    assert_true(bridge_stream_offset(s.bridge, &offset));
+    assert_int_equal(offset, 41);
+    close_scene(&s);
+    resume_scene(&s, "{" QUEUES ",\"src-consumer-args\":{\"x-stream-offset\":\"first\"}}", stored);
+    assert_false(bridge_stream_offset(s.bridge, &offset));
+    close_scene(&s);
+}
+
+static void draining_waits_for_confirms_and_sends_nothing_more(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene(&s, SIMPLE);
+    start_scene(&s);
+    deliver_letters(&s, "a");
+    bridge_drain(s.bridge);
+    deliver_letters(&s, "b");
+    assert_false(bridge_is_drained(s.bridge));
+    answer(&s, 1, "+");
+    assert_true(bridge_is_drained(s.bridge));
+    dest_got(&s, "a");
+    source_got(&s, "1..1 ack");
+    close_scene(&s);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_count_is_saved_before_the_acks),
+        cmocka_unit_test(the_queue_length_is_counted_once),
+        cmocka_unit_test(the_duration_runs_from_the_first_start),
+        cmocka_unit_test(a_shovel_that_another_node_has_overtaken_acknowledges_nothing),
+        cmocka_unit_test(a_stream_continues_at_the_oldest_unconfirmed_message),
+        cmocka_unit_test(draining_waits_for_confirms_and_sends_nothing_more),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
