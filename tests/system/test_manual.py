@@ -98,7 +98,7 @@ def test_recipes() -> None:
     """docs/recipes.md: each recipe does what it promises"""
     said = run_pages({"docs/recipes.md": {"ha/cluster up": f"ha/cluster up --binary {kit.binary()}"}})
     for promise in ("order 1 is cancelled", "first: ann 1", "second: bob 1", "attempt 4", "to nobody is put aside: delivery_limit",
-                    "9 lamps are left"):
+                    "9 lamps are left", "the helper did 30 jobs, and 100 stay at home"):
         kit.check(f"\n{promise}\n" in said, f"{promise!r} was not said:\n{said}")
 
 
