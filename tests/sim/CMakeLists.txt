@@ -14,7 +14,7 @@ target_link_libraries(warren-sim sim_cluster)
 file(GLOB link_sim_sources CONFIGURE_DEPENDS links/*.c ${PROJECT_SOURCE_DIR}/node/links/runner/*.c)
 add_executable(warren-link-sim ${link_sim_sources})
 target_link_libraries(warren-link-sim sim_cluster node_links_shovel node_links_federation node_net config)
-foreach(call socket socketpair connect send recv setsockopt getsockopt ioctl close clock_gettime) # links/syscalls.c
+foreach(call socket socketpair connect send recv setsockopt getsockopt ioctl close clock_gettime nanosleep) # links/syscalls.c
     target_link_options(warren-link-sim PRIVATE LINKER:--wrap=${call})
 endforeach()
 

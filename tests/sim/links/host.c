@@ -80,11 +80,24 @@ void loop_thread_close(struct loop_thread *t)
     (void)t; /* host_close_links() waits until the connections have said goodbye. */
 }
 
+/* Only runner_drain() sleeps, on the main thread, and the links' thread runs meanwhile. */
+void host_sleep(uint64_t ms)
+{
+    struct node *n = (struct node *)loop_current();
+    struct uv_loop_s *loop = &n->thread.loop;
+    for (uint64_t until_ms = loop->now_ms + ms; loop->now_ms < until_ms;) {
+        loop_run_timers(loop);
+        if (n->is_dead) loop->now_ms++;
+        else fiber_pause(n->fiber);
+    }
+}
+
 static void run_thread(struct fiber *fiber, void *arg)
 {
     struct node *n = arg;
     while (n->runner || !n->is_dead) {
         if (n->runner && (n->is_dead || n->is_stopping)) {
+            if (!n->is_dead) runner_drain(n->runner);
             runner_close(n->runner);
             n->runner = NULL;
         }

@@ -12,6 +12,7 @@ enum {
     SPREAD_MS = 300, /* a binding that one node has applied reaches the others of a healthy cluster */
     BURST_PERCENT = 2,
     UNCONFIRMED_MAX = 200,
+    PADDING_OVERHEAD = 40, /* the frame, the content header, and the name and size of the padding */
 };
 
 struct link_publisher {
@@ -72,6 +73,14 @@ void link_publisher_destroy(struct link_publisher *p)
     mem_free(p);
 }
 
+static void pad(struct buf *headers, const struct link_publisher *p)
+{
+    size_t size = p->application.site->cluster.w->session.frame_max - headers->size - PADDING_OVERHEAD;
+    char *padding = mem_zalloc(size);
+    amqp_table_put_string(headers, "pad", slice_of(padding, size));
+    mem_free(padding);
+}
+
 static void put_properties(struct buf *out, const struct link_publisher *p, const struct tracked *message)
 {
     struct buf headers = {0};
@@ -79,6 +88,7 @@ static void put_properties(struct buf *out, const struct link_publisher *p, cons
         amqp_table_put_integer(&headers, "x-producer-id", p->number);
         amqp_table_put_integer(&headers, "x-producer-sequence", message->id);
     }
+    if (!p->is_probing && random_percent(&p->run->random, p->source->padded_percent)) pad(&headers, p);
     struct amqp_properties properties = {.flags = headers.size ? AMQP_HAS_HEADERS : 0, .headers = buf_slice(&headers)};
     amqp_properties_encode(out, &properties);
     buf_close(&headers);

@@ -82,6 +82,8 @@ static void open_site(struct run *r, struct site *s)
     snprintf(s->name, sizeof s->name, r->scenario.same_names ? "warren" : "site-%c", site_letter(s->id));
     w->session.cluster_name = s->name;
     w->session.heartbeat_s = HEARTBEAT_S;
+    s->application_session = w->session;
+    s->application_session.frame_max *= 2;
     for (uint8_t node = 1; node <= w->node_count; node++) w->nodes[node]->data_id[1] = (uint8_t)s->id;
     r->now_ms = w->now_ms;
     list_init(&s->servers);

@@ -26,7 +26,8 @@ struct site {
     char name[8];
     struct node *nodes[SIM_NODES_MAX + 1]; /* the processes that are running: host.c */
     struct list servers;
-    struct uv_loop_s loop; /* of its applications */
+    struct session_settings application_session; /* with larger frames, for the headers that links have added */
+    struct uv_loop_s loop;                       /* of its applications */
     struct site_operator *operator;
 };
 
@@ -59,6 +60,7 @@ void site_trace(const struct site *s, const char *format, ...) __attribute__((fo
 /* --- host.c: the process around a simulated node, which runs the shipped runner --- */
 void hosts_tick(struct site *s);
 bool host_close_links(struct site *s, uint8_t node); /* as swarm_close_links() */
+void host_sleep(uint64_t ms);                        /* in place of nanosleep() */
 void host_node_gone(struct site *s, uint8_t node);
 json_t *hosts_link_status(const struct site *s); /* a new array, as the HTTP API merges it from all nodes */
 void hosts_restart_link(struct site *s, const char *kind, const char *name, const char *upstream);

@@ -8,7 +8,7 @@ enum { CHAIN_MAX = 2 /* links that a message crosses */ };
 
 /* What is likely in this scenario, in percent. Each seed draws these, too, so that some seeds have much of a feature. */
 struct odds {
-    unsigned full, delivery_limit, sequences, keys, chain, count;
+    unsigned full, delivery_limit, sequences, keys, chain, count, padding;
 };
 
 struct drawing {
@@ -89,6 +89,7 @@ static void add_source(struct drawing *d, unsigned place)
                                                           .gap_ms = ONE_OF(d, 80, 200, 400),
                                                           .burst = ONE_OF(d, 0, 0, 20, 80),
                                                           .has_sequence = chance(d, d->odds.sequences),
+                                                          .padded_percent = ONE_OF(d, 0, 0, 0, d->odds.padding),
                                                           .large_percent = ONE_OF(d, 0, 0, 0, 2)};
 }
 
@@ -251,12 +252,12 @@ static void draw_cluster(struct drawing *d, struct plan *cluster, unsigned fault
 }
 
 /* Some clusters are upgraded during the load. Before that, docs/links.md promises less: clusters need names, and
- * sequences, keys and counts do not survive every failure. */
+ * sequences, keys, counts and full headers do not always work. */
 static void begin_at_old_level(struct drawing *d)
 {
     for (unsigned site = 0; site < d->s->site_count; site++) d->s->clusters[site].levels_behind = chance(d, 70);
     d->s->same_names = false;
-    d->odds.sequences = d->odds.keys = d->odds.count = 0;
+    d->odds.sequences = d->odds.keys = d->odds.count = d->odds.padding = 0;
 }
 
 static void draw_crawling_flow(struct drawing *d)
@@ -267,7 +268,7 @@ static void draw_crawling_flow(struct drawing *d)
     s->body_bytes = 20;
     s->large_bytes = 250 << 10;
     s->large_max = 1;
-    d->odds.chain = 0;
+    d->odds.chain = d->odds.padding = 0;
     draw_flow(d);
     for (unsigned i = 0; i < s->source_count; i++) s->sources[i].large_percent = i ? 0 : 20;
 }
@@ -295,6 +296,7 @@ void scenario_draw(struct scenario *s, uint64_t seed)
     d->odds.keys = ONE_OF(d, 0, 30, 80);
     d->odds.chain = ONE_OF(d, 0, 0, 40);
     d->odds.count = 20;
+    d->odds.padding = 3;
     if (chance(d, 8)) begin_at_old_level(d);
     if (chance(d, 2)) draw_crawling_flow(d);
     else

@@ -47,7 +47,8 @@ struct source {
     unsigned place, key;
     unsigned gap_ms, burst;
     bool has_sequence;
-    unsigned large_percent; /* of its messages have `large_bytes` */
+    unsigned padded_percent; /* of its messages have headers that fill a frame, so that a link cannot add any */
+    unsigned large_percent;  /* of its messages have `large_bytes` */
 };
 
 enum link_fault {

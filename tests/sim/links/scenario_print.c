@@ -74,6 +74,7 @@ static void print_source(const struct scenario *s, unsigned number, FILE *out)
     fprintf(out, "  publisher %u -> %c/%s: gap=%u", number, site_letter(p->site), p->name, source->gap_ms);
     if (place_is_exchange(p)) fprintf(out, " key=%s", key_name((int)source->key));
     print_number(out, "burst", source->burst);
+    print_number(out, "padded-percent", source->padded_percent);
     print_number(out, "large-percent", source->large_percent);
     print_flag(out, "sequences", source->has_sequence);
     fprintf(out, "\n");

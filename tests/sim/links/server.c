@@ -28,7 +28,8 @@ static struct server *create(struct site *s, struct tcp_end *end, uint16_t shard
     *c = (struct server){.site = s, .end = end, .shard = shard};
     c->broker = broker_connection_open(engine_broker(w->nodes[end->address.node]->shards[shard].engine));
     if (end->connection->is_pair) broker_connection_hide(c->broker);
-    c->session = session_create(&w->session, broker_connection_backend(c->broker), "sim", true, w->now_ms);
+    const struct session_settings *settings = tcp_peer(end)->address.node ? &w->session : &s->application_session;
+    c->session = session_create(settings, broker_connection_backend(c->broker), "sim", true, w->now_ms);
     broker_connection_attach(c->broker, c->session, touch, c);
     list_append(&s->servers, &c->link);
     return c;

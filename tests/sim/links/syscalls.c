@@ -8,7 +8,7 @@
 #include <time.h>
 
 #include "base/check.h"
-#include "tests/sim/links/loop.h"
+#include "tests/sim/links/run.h"
 
 /* Declares the replacement of a function under the name that the linker expects. */
 #define REPLACES(name) __asm__("__wrap_" #name)
@@ -23,6 +23,7 @@ int sim_getsockopt(int fd, int level, int name, void *value, socklen_t *size) RE
 int sim_ioctl(int fd, unsigned long request, int *value) REPLACES(ioctl);
 int sim_close(int fd) REPLACES(close);
 int sim_clock_gettime(clockid_t clock, struct timespec *time) REPLACES(clock_gettime);
+int sim_nanosleep(const struct timespec *duration, struct timespec *left) REPLACES(nanosleep);
 int real_close(int fd) __asm__("__real_close");
 int real_clock_gettime(clockid_t clock, struct timespec *time) __asm__("__real_clock_gettime");
 
@@ -125,5 +126,13 @@ int sim_clock_gettime(clockid_t clock, struct timespec *time)
     if (!loop) return real_clock_gettime(clock, time);
     uint64_t ms = clock == CLOCK_REALTIME ? loop->wall_ms : loop->now_ms;
     *time = (struct timespec){.tv_sec = (time_t)(ms / 1000), .tv_nsec = (long)(ms % 1000 * 1000000)};
+    return 0;
+}
+
+int sim_nanosleep(const struct timespec *duration, struct timespec *left)
+{
+    (void)left;
+    CHECK(loop_current());
+    host_sleep((uint64_t)duration->tv_sec * 1000 + (uint64_t)(duration->tv_nsec + 999999) / 1000000);
     return 0;
 }
