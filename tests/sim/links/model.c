@@ -257,7 +257,7 @@ static bool check_order(struct model *m, unsigned source, unsigned place)
     return true;
 }
 
-/* Without faults, a shovel with src-delete-after moves exactly that many messages, also across pauses. */
+/* A shovel never takes more messages than its src-delete-after, and without faults exactly that many. */
 static bool check_count(struct model *m, const struct edge *shovel)
 {
     unsigned moved = 0;
@@ -266,7 +266,7 @@ static bool check_count(struct model *m, const struct edge *shovel)
         if (m->scenario->sources[message->source].place != shovel->from) continue;
         moved += message->confirmed_ms && !first_receipt(message, shovel->from);
     }
-    if (m->had_faults || moved == shovel->delete_after) return true;
+    if (moved == shovel->delete_after || (m->had_faults && moved < shovel->delete_after)) return true;
     return report(m, NULL, "a shovel with src-delete-after %u took %u messages", shovel->delete_after, moved);
 }
 
