@@ -19,8 +19,9 @@ foreach(call socket socketpair connect send recv setsockopt getsockopt ioctl clo
 endforeach()
 
 add_test(NAME sim/swarm COMMAND warren-sim --swarm --seeds 1-200)
+add_test(NAME sim/links COMMAND warren-link-sim --seeds 1-100)
 add_test(NAME sim/reverts-apply COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/reverts --check)
-set_tests_properties(sim/swarm sim/reverts-apply PROPERTIES LABELS sim TIMEOUT 900)
+set_tests_properties(sim/swarm sim/links sim/reverts-apply PROPERTIES LABELS sim TIMEOUT 900)
 
 add_test(NAME sim/seeds COMMAND warren-sim --seeds 1-250)
 set_tests_properties(sim/seeds PROPERTIES LABELS sim TIMEOUT 900)

@@ -25,8 +25,11 @@ static const char *check_site(const struct site *site)
                                                               : NULL;
     for (size_t i = 0; i < json_array_size(links) && !problem; i++) {
         const json_t *link = json_array_get(links, i);
+        const json_t *lag = json_object_get(link, "lag_messages");
         if (!is_running(link)) problem = "a link is not running";
-        else if (json_integer_value(json_object_get(link, "lag_messages"))) problem = "an idle link reports a lag";
+        else if (!json_is_integer(lag) && !json_object_get(link, "upstream_queue"))
+            problem = "a link does not know its lag";
+        else if (json_integer_value(lag)) problem = "an idle link reports a lag";
     }
     json_decref(links);
     return problem;
