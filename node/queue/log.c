@@ -245,8 +245,9 @@ void log_append(struct queue_machine *m, struct machine_port *port, const struct
     bool sound = command_append_decode(command->payload, &c) && is_sound(&c);
     struct queue *q = sound ? queue_find(m, c.queue) : NULL;
     bool from_client = port_id_node(port->base.id) != PORT_NODE_GROUP;
-    if (!q || !q->settings.is_log || (q->settings.publishes_paused && from_client)) {
+    if (!q || !q->settings.is_log || (q->settings.publishes_paused && from_client) || port->link.refusing) {
         port_table_refuse(&port->base, command->number, effects); /* a confirm would be a lie */
+        port->link.refusing = port->link.ordered;
         return;
     }
     put_entries(m, q, &c, chunk);

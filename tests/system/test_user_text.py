@@ -83,4 +83,4 @@ def test_passwords_in_uris() -> None:
         shown += [json.dumps(api.get(path)) for path in ("/shovels", "/federation-links", "/parameters", "/cluster/audit")]
         for text in [*shown, kit.read_log(node)]:
             check("Hush" not in text and "Psst" not in text, text)
-        check_equal(api.get("/shovels")[0]["src_uri"], f"amqp://{address}/%2F", "a password with @ does not change the host")
+        check_equal(api.get("/shovels")[0]["src_uri"], f"amqp://{address}", "a password with @ does not change the host")

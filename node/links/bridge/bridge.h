@@ -103,7 +103,7 @@ struct bridge {
     struct slice
         look_queue; /* of the source, looked at every LAG_LOOK_MS; empty: by nobody, or by the type. Borrowed */
     uint64_t look_at_ms, looked_ms; /* the next look; when the last one was answered, 0: none was */
-    uint64_t waiting, passed;       /* in the queue at that look; by the relay until the last turn */
+    uint64_t waiting, passed;       /* in the queue or in hand at that look; by the relay until the last turn */
     bool looked;                    /* `waiting` is from the present connection to the source. */
     uint8_t looks_open;             /* unanswered requests on the look channel */
     uint64_t deliveries, deliveries_at_look, acks_at_look;

@@ -11,7 +11,7 @@ static uint64_t in_hand(const struct bridge *l)
 
 void bridge_looked(struct bridge *l, uint64_t waiting)
 {
-    l->waiting = waiting;
+    l->waiting = waiting + in_hand(l);
     l->looked = true;
     l->looked_ms = l->now_ms;
     lag_looked(&l->lag, waiting + relay_pending(&l->relay), l->now_ms);
@@ -73,11 +73,16 @@ static void on_count(struct bridge *l, uint64_t length)
     l->deliveries_at_look = l->deliveries;
     if (s->kind == STREAM_NO) {
         bridge_looked(l, length);
-    } else if (s->has_end && s->has_next) {
+        return;
+    }
+    /* A filter can keep the last messages of a stream from an idle link. */
+    bool exact = s->has_end && s->has_next;
+    bool caught_up = exact ? idle && s->filtered : idle || (s->has_next && had_room(l));
+    if (caught_up) {
+        bridge_looked(l, 0);
+    } else if (exact) {
         uint64_t unread = s->end > s->next ? s->end - s->next : 0;
         bridge_looked(l, unread < length ? unread : length);
-    } else if (idle || (s->has_next && had_room(l))) {
-        bridge_looked(l, 0);
     } else if (s->kind == STREAM_CERTAIN && s->has_next) {
         l->looked = false;
     } else {
@@ -104,7 +109,7 @@ uint64_t bridge_lag_ms(const struct bridge *l, uint64_t now_ms)
 
 uint64_t bridge_lag_messages(const struct bridge *l)
 {
-    return l->waiting + in_hand(l);
+    return l->waiting > in_hand(l) ? l->waiting : in_hand(l);
 }
 
 /* A federated queue that wants no messages has no consumer upstream, and nothing is owed to it. */

@@ -97,7 +97,7 @@ void bridge_forget_source(struct bridge *l)
     l->look_queue = (struct slice){0}; /* The type names it again. */
     l->taking = l->looked = false;
     l->looks_open = 0;
-    l->waiting += relay_pending(&l->relay) + l->relay.undeliverable.count;
+    l->waiting = bridge_lag_messages(l);
     subscription_close(&l->subscription);
     sequences_close(&l->sequences);
     relay_forget_source(&l->relay, l->source_counts_returns && l->stream.kind != STREAM_CERTAIN);

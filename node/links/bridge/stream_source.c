@@ -12,6 +12,8 @@ void stream_source_init(struct stream_source *s, struct slice arguments)
     struct amqp_value value, from;
     *s = (struct stream_source){.replays = amqp_table_find(arguments, REPLAY_FROM, &value),
                                 .named = amqp_table_find(arguments, "x-stream-reference", &value)};
+    s->filtered =
+        amqp_table_find(arguments, "x-stream-filter", &value) || amqp_table_find(arguments, "x-filter", &value);
     bool has_start = amqp_table_find(arguments, s->replays ? REPLAY_FROM : OFFSET, &from);
     s->starts_next = !has_start || (from.type == 'S' && slice_is(from.bytes, "next"));
     s->kind = has_start || s->named ? STREAM_CERTAIN : STREAM_UNKNOWN;

@@ -21,6 +21,7 @@ struct stream_source {
     uint8_t kind;     /* enum stream_kind */
     bool replays;     /* It is an ordinary queue that is read with x-replay-from. */
     bool named;       /* The broker stores the position (x-stream-reference). */
+    bool filtered;    /* The consumer does not get every message. */
     bool starts_next; /* The arguments ask for new messages only. */
     bool has_next, has_end;
     uint64_t next; /* the offset after the last delivery that the link has taken */

@@ -145,6 +145,22 @@ static void a_link_reconnects_when_its_destination_gains_the_extension(void **st
     close_scene(&s);
 }
 
+static void held_messages_count_once_in_the_lag(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene(&s, SIMPLE);
+    harness_queue(&s.two.brokers[BRIDGE_SOURCE], "in");
+    s.two.brokers[BRIDGE_SOURCE].ready = 5;
+    start_scene(&s);
+    deliver_letters(&s, "abc");
+    assert_int_equal(bridge_lag_messages(s.bridge), 5);
+    s.two.brokers[BRIDGE_SOURCE].ready = 2;
+    two_wait(&s.two, LAG_LOOK_MS);
+    assert_int_equal(bridge_lag_messages(s.bridge), 5);
+    close_scene(&s);
+}
+
 static void held_messages_are_bounded_in_bytes(void **state)
 {
     (void)state;
@@ -174,6 +190,7 @@ int main(void)
         cmocka_unit_test(a_source_that_does_not_count_returns_gets_its_messages_back),
         cmocka_unit_test(after_losing_its_source_a_refused_link_consumes_only_when_there_is_room),
         cmocka_unit_test(a_link_reconnects_when_its_destination_gains_the_extension),
+        cmocka_unit_test(held_messages_count_once_in_the_lag),
         cmocka_unit_test(held_messages_are_bounded_in_bytes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
