@@ -2,7 +2,7 @@
 
 #include "node/message/table.h"
 
-enum { DEDUPLICATION_WINDOW = 100000, CONSUMER_TIMEOUT_MS = 3000 };
+enum { DEDUPLICATION_WINDOW = 100000, CONSUMER_TIMEOUT_MS = 3000, SIZE_LIMIT = 9000 };
 
 /* --- AMQP --- */
 
@@ -11,10 +11,8 @@ static void declare_queue(struct application *a, const struct place *p)
     struct buf arguments = {0};
     struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
     if (p->kind == PLACE_STREAM) amqp_table_put_string(&arguments, "x-queue-type", slice_str("stream"));
-    if (p->max_length) {
-        amqp_table_put_integer(&arguments, "x-max-length", p->max_length);
-        amqp_table_put_string(&arguments, "x-overflow", slice_str("reject-publish"));
-    }
+    if (p->max_length) amqp_table_put_integer(&arguments, "x-max-length", p->max_length);
+    if (p->max_length || p->refuses_large) amqp_table_put_string(&arguments, "x-overflow", slice_str("reject-publish"));
     if (p->delivery_limit) amqp_table_put_integer(&arguments, "x-delivery-limit", p->delivery_limit);
     if (p->has_timeout) amqp_table_put_integer(&arguments, "x-consumer-timeout", CONSUMER_TIMEOUT_MS);
     if (p->has_single_consumer) amqp_table_put_bool(&arguments, "x-single-active-consumer", true);
@@ -180,4 +178,17 @@ unsigned definitions_of_link(const struct scenario *s, unsigned edge, struct lin
     const char *key = r->is_in_set ? "federation-upstream-set" : "federation-upstream";
     define(&out[count++], NULL, name, policy_value(&s->places[r->to], key, name));
     return count;
+}
+
+void definitions_of_size_limit(const struct scenario *s, unsigned site, struct definition *out)
+{
+    struct buf pattern = {0};
+    buf_printf(&pattern, "^(none");
+    for (const struct place *p = s->places; p < s->places + s->place_count; p++)
+        if (p->site == site && p->refuses_large) buf_printf(&pattern, "|%s", p->name);
+    buf_printf(&pattern, ")$");
+    define(out, NULL, "size-limit",
+           json_pack("{s:s%, s:s, s:i, s:{s:i}}", "pattern", (const char *)pattern.data, pattern.size, "apply-to",
+                     "queues", "priority", 0, "definition", "max-length-bytes", SIZE_LIMIT));
+    buf_close(&pattern);
 }

@@ -27,6 +27,8 @@ struct definition {
  * for the second entry of an upstream set. */
 unsigned definitions_of_link(const struct scenario *s, unsigned edge, struct link_changes changes,
                              struct definition out[static DEFINITIONS_PER_LINK]);
+/* The policy for the site's queues that refuse large messages. */
+void definitions_of_size_limit(const struct scenario *s, unsigned site, struct definition *out);
 /* The name of the shovel, or of the federation link's upstream. */
 void definitions_link_name(const struct scenario *s, unsigned edge, char name[static DEFINITION_NAME_SIZE]);
 

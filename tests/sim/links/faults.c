@@ -84,6 +84,12 @@ static void restart_link(struct run *r, unsigned index)
     else hosts_restart_link(&r->sites[edge->site], "federation", r->scenario.places[edge->to].name, name);
 }
 
+void link_faults_restart_all(struct run *r)
+{
+    for (unsigned index = 0; index < r->scenario.edge_count; index++)
+        if (r->scenario.edges[index].kind != EDGE_BINDING) restart_link(r, index);
+}
+
 static void change_link(struct run *r, enum link_fault fault)
 {
     const struct scenario *s = &r->scenario;

@@ -244,7 +244,8 @@ static bool check_order(struct model *m, unsigned source, unsigned place)
     for (size_t i = 0; i < m->message_count && way.exists && !way.is_shared; i++) {
         const struct tracked *message = m->messages[i];
         const struct receipt *r = message->source == source ? first_receipt(message, place) : NULL;
-        if (!r || !message->confirmed_ms || !message->is_owed) continue;
+        bool is_set_aside = m->scenario->has_undeliverable && message->size == m->scenario->large_bytes;
+        if (!r || !message->confirmed_ms || !message->is_owed || is_set_aside) continue;
         const struct receipt *earlier = before ? first_receipt(before, place) : NULL;
         bool is_strict = !way.is_weak && !m->reconnected_ms[place];
         if (earlier && earlier->number > r->number && (is_strict || was_calm(m, before->sent_ms, earlier->at_ms))) {

@@ -3,6 +3,7 @@
 #include "tests/sim/links/definitions.h"
 
 enum { RETRY_MS = 200, TOKEN_LAST = 1 };
+enum { ASKED_VHOST = -1, ASKED_SIZE_LIMIT = -2 };
 
 struct link_state {
     struct link_changes changes;
@@ -15,11 +16,11 @@ struct link_state {
 struct site_operator {
     struct site *site;
     struct run *run;
-    bool has_vhost;
+    bool has_vhost, has_size_limit;
     struct link_state links[EDGES_MAX];
     /* The change of the registry that is under way. */
     const struct sim_node *asked; /* NULL: none */
-    int asked_edge;               /* NONE: the vhost */
+    int asked_edge;               /* or one of the two values above */
     uint64_t next_ms;
     /* AMQP requests. */
     struct application application;
@@ -107,9 +108,10 @@ static void on_changed(void *arg, const struct broker_changed *changed)
     struct site_operator *o = arg;
     if (changed->reply_code == 400) run_fail(o->run, "a definition was refused: %s", changed->text);
     o->asked = NULL;
-    bool was_absent = changed->reply_code == 404 && o->asked_edge != NONE && o->links[o->asked_edge].changes.is_removed;
+    bool was_absent = changed->reply_code == 404 && (o->asked_edge < 0 || o->links[o->asked_edge].changes.is_removed);
     if (changed->reply_code && !was_absent) o->next_ms = run_soon_ms(o->run, RETRY_MS);
-    else if (o->asked_edge == NONE) o->has_vhost = true;
+    else if (o->asked_edge == ASKED_VHOST) o->has_vhost = true;
+    else if (o->asked_edge == ASKED_SIZE_LIMIT) o->has_size_limit = !o->has_size_limit;
     else o->links[o->asked_edge].next_part++;
 }
 
@@ -157,12 +159,31 @@ static void mark_stale(struct link_state *link)
     link->next_part = 0;
 }
 
+static bool wants_size_limit(const struct site_operator *o)
+{
+    return o->run->scenario.has_undeliverable && o->run->phase < RUN_LIFT;
+}
+
+static void change_size_limit(struct site_operator *o)
+{
+    struct definition d;
+    definitions_of_size_limit(&o->run->scenario, o->site->id, &d);
+    struct slice vhost = slice_str(VHOST), name = slice_str(d.name), none = {0};
+    struct topology_command command =
+        o->has_size_limit ? registry_clear_command(REGISTRY_POLICY, vhost, name, none)
+                          : registry_set_command(REGISTRY_POLICY, vhost, name, none, buf_slice(&d.value));
+    ask(o, ASKED_SIZE_LIMIT, &command);
+    buf_close(&d.value);
+}
+
 static void change_registry(struct site_operator *o)
 {
     struct slice none = {0};
     if (!o->has_vhost) {
         struct topology_command c = registry_set_command(REGISTRY_VHOST, none, slice_str(VHOST), none, slice_str("{}"));
-        ask(o, NONE, &c);
+        ask(o, ASKED_VHOST, &c);
+    } else if (o->has_size_limit != wants_size_limit(o)) {
+        change_size_limit(o);
     }
     for (unsigned edge = 0; edge < o->run->scenario.edge_count && o->run->phase > RUN_DECLARE && !o->asked; edge++) {
         struct link_state *link = &o->links[edge];
@@ -241,5 +262,5 @@ bool site_operator_is_done(const struct site_operator *o)
 {
     for (unsigned edge = 0; edge < o->run->scenario.edge_count && o->run->phase > RUN_DECLARE; edge++)
         if (site_operator_is_changing(o, edge)) return false;
-    return !has_requests(o);
+    return !has_requests(o) && o->has_size_limit == wants_size_limit(o);
 }

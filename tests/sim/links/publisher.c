@@ -12,6 +12,7 @@ enum {
     SPREAD_MS = 300, /* a binding that one node has applied reaches the others of a healthy cluster */
     BURST_PERCENT = 2,
     UNCONFIRMED_MAX = 200,
+    FLOOD_PERCENT = 5,
     PADDING_OVERHEAD = 40, /* the frame, the content header, and the name and size of the padding */
 };
 
@@ -25,7 +26,7 @@ struct link_publisher {
     size_t publish_count, publish_capacity, first_unconfirmed;
     unsigned sent, confirmed, large_count;
     uint64_t next_ms;
-    bool is_probing;
+    bool is_probing, has_flooded;
     int holds; /* requests of operators that it waits for */
     uint64_t probing_since_ms, probe_gap_ms;
 };
@@ -132,7 +133,8 @@ bool link_publisher_has_reached_count(const struct link_publisher *p)
 static bool may_publish(const struct link_publisher *p)
 {
     const struct run *r = p->run;
-    if (!p->application.is_open || p->publish_count - p->first_unconfirmed >= UNCONFIRMED_MAX) return false;
+    if (!p->application.is_open || p->publish_count - p->first_unconfirmed >= UNCONFIRMED_MAX + p->source->flood)
+        return false;
     if (p->counting && p->sent + 1 == p->counting->delete_after &&
         site_operator_is_changing(r->sites[p->counting->site].operator, (unsigned)(p->counting - r->scenario.edges)))
         return false;
@@ -146,6 +148,10 @@ void link_publisher_tick(struct link_publisher *p)
     struct run *r = p->run;
     if (r->now_ms >= p->next_ms && may_publish(p)) {
         unsigned count = !p->is_probing && random_percent(&r->random, BURST_PERCENT) ? 1 + p->source->burst : 1;
+        if (p->source->flood && !p->has_flooded && !p->is_probing && random_percent(&r->random, FLOOD_PERCENT)) {
+            p->has_flooded = true;
+            count = p->source->flood;
+        }
         while (count-- && may_publish(p)) publish(p);
         p->next_ms = run_soon_ms(r, p->is_probing ? p->probe_gap_ms : r->phase == RUN_LOAD ? p->source->gap_ms : 20);
         if (p->probe_gap_ms < PROBE_GAP_MAX_MS) p->probe_gap_ms += p->probe_gap_ms / 8;

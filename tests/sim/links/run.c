@@ -213,7 +213,7 @@ static bool collects_at_end(const struct scenario *s)
 {
     for (unsigned place = 0; place < s->place_count; place++)
         if (s->places[place].consumption == CONSUME_AT_END) return true;
-    return false;
+    return s->has_undeliverable;
 }
 
 /* Returns what the current phase is still waiting for, or NULL. */
@@ -224,7 +224,7 @@ static const char *unfinished(struct run *r)
         if (!s->cluster.history.healthy) return "a cluster does not become healthy";
         if (!site_operator_is_done(s->operator)) return "an operator's request does not succeed";
     }
-    if (r->phase == RUN_DECLARE) return NULL;
+    if (r->phase == RUN_DECLARE || r->phase == RUN_LIFT) return NULL;
     for (unsigned i = 0; i < r->scenario.place_count; i++)
         if (r->consumers[i] && !link_consumer_is_done(r->consumers[i])) return "a consumer cannot subscribe";
     for (unsigned i = 0; i < r->scenario.source_count; i++)
@@ -290,6 +290,10 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     apply_load(r);
     heal(r);
     finish_phase(r, RUN_DRAIN);
+    if (r->scenario.has_undeliverable) {
+        finish_phase(r, RUN_LIFT);
+        link_faults_restart_all(r); /* as docs/links.md advises, since large messages are rarely tried again */
+    }
     if (collects_at_end(&r->scenario)) finish_phase(r, RUN_COLLECT);
     if (!r->failed && !model_judge(&r->model, &tally)) run_fail(r, "%s", r->model.finding);
 

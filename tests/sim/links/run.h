@@ -16,6 +16,7 @@ enum run_phase {
     RUN_LINK,    /* they set the links, and probes show when each way works */
     RUN_LOAD,    /* traffic and faults */
     RUN_DRAIN,   /* everything heals; probes must pass again, and the links must empty their sources */
+    RUN_LIFT,    /* the operators lift the size limits that make messages undeliverable */
     RUN_COLLECT, /* consumers take what finished shovels have left behind */
 };
 
@@ -107,6 +108,7 @@ void site_operator_recreate(struct site_operator *o, unsigned place);
 /* --- faults.c: of the WAN and the links; those of each cluster are the swarm's --- */
 void link_faults_init(struct run *r);
 void link_faults_tick(struct run *r);
+void link_faults_restart_all(struct run *r);
 bool link_faults_are_over(const struct run *r);
 
 /* --- status.c --- */

@@ -8,7 +8,7 @@ enum { CHAIN_MAX = 2 /* links that a message crosses */ };
 
 /* What is likely in this scenario, in percent. Each seed draws these, too, so that some seeds have much of a feature. */
 struct odds {
-    unsigned full, delivery_limit, sequences, keys, chain, count, padding;
+    unsigned full, delivery_limit, sequences, keys, chain, count, padding, undeliverable;
 };
 
 struct drawing {
@@ -85,12 +85,13 @@ static struct edge *add_edge(struct drawing *d, enum edge_kind kind, unsigned fr
 static void add_source(struct drawing *d, unsigned place)
 {
     CHECK(d->s->source_count < SOURCES_MAX);
-    d->s->sources[d->s->source_count++] = (struct source){.place = place,
-                                                          .gap_ms = ONE_OF(d, 80, 200, 400),
-                                                          .burst = ONE_OF(d, 0, 0, 20, 80),
-                                                          .has_sequence = chance(d, d->odds.sequences),
-                                                          .padded_percent = ONE_OF(d, 0, 0, 0, d->odds.padding),
-                                                          .large_percent = ONE_OF(d, 0, 0, 0, 2)};
+    d->s->sources[d->s->source_count++] =
+        (struct source){.place = place,
+                        .gap_ms = ONE_OF(d, 80, 200, 400),
+                        .burst = ONE_OF(d, 0, 0, 20, 80),
+                        .has_sequence = chance(d, d->odds.sequences),
+                        .padded_percent = ONE_OF(d, 0, 0, 0, d->odds.padding),
+                        .large_percent = d->odds.undeliverable ? 3 : ONE_OF(d, 0, 0, 0, 2)};
 }
 
 static void add_consumer(struct drawing *d, unsigned place)
@@ -115,6 +116,14 @@ static void draw_source_queue(struct drawing *d, unsigned queue)
 
 static struct edge *add_shovel(struct drawing *d, unsigned from, unsigned depth);
 
+/* Its policy then names the upstream, and a queue has only one. */
+static bool is_federated(const struct scenario *s, unsigned place)
+{
+    for (const struct edge *r = s->edges; r < s->edges + s->edge_count; r++)
+        if (r->kind == EDGE_FEDERATION && r->to == place) return true;
+    return false;
+}
+
 /* Gives a place that messages arrive in a way out: bindings, a consumer, or the next link of a chain. */
 static void add_exit(struct drawing *d, unsigned place, unsigned depth)
 {
@@ -129,6 +138,8 @@ static void add_exit(struct drawing *d, unsigned place, unsigned depth)
         return;
     }
     if (p->kind == PLACE_QUEUE && chance(d, d->odds.full)) p->max_length = ONE_OF(d, 2, 10, 30);
+    p->refuses_large = p->kind == PLACE_QUEUE && !is_federated(d->s, place) && chance(d, d->odds.undeliverable);
+    d->s->has_undeliverable |= p->refuses_large;
     if (depth < CHAIN_MAX && p->kind == PLACE_QUEUE && chance(d, d->odds.chain)) add_shovel(d, place, depth);
     else add_consumer(d, place);
 }
@@ -252,12 +263,12 @@ static void draw_cluster(struct drawing *d, struct plan *cluster, unsigned fault
 }
 
 /* Some clusters are upgraded during the load. Before that, docs/links.md promises less: clusters need names, and
- * sequences, keys, counts and full headers do not always work. */
+ * sequences, keys, counts and oversized messages do not always work. */
 static void begin_at_old_level(struct drawing *d)
 {
     for (unsigned site = 0; site < d->s->site_count; site++) d->s->clusters[site].levels_behind = chance(d, 70);
     d->s->same_names = false;
-    d->odds.sequences = d->odds.keys = d->odds.count = d->odds.padding = 0;
+    d->odds.sequences = d->odds.keys = d->odds.count = d->odds.padding = d->odds.undeliverable = 0;
 }
 
 static void draw_crawling_flow(struct drawing *d)
@@ -268,7 +279,7 @@ static void draw_crawling_flow(struct drawing *d)
     s->body_bytes = 20;
     s->large_bytes = 250 << 10;
     s->large_max = 1;
-    d->odds.chain = d->odds.padding = 0;
+    d->odds.chain = d->odds.padding = d->odds.undeliverable = 0;
     draw_flow(d);
     for (unsigned i = 0; i < s->source_count; i++) s->sources[i].large_percent = i ? 0 : 20;
 }
@@ -295,10 +306,13 @@ void scenario_draw(struct scenario *s, uint64_t seed)
     d->odds.sequences = ONE_OF(d, 0, 30, 80);
     d->odds.keys = ONE_OF(d, 0, 30, 80);
     d->odds.chain = ONE_OF(d, 0, 0, 40);
-    d->odds.count = 20;
     d->odds.padding = 3;
+    d->odds.undeliverable = ONE_OF(d, 0, 0, 0, 0, 70);
+    d->odds.count = d->odds.undeliverable ? 0 : 20; /* A shovel does not end while one of its messages is set aside. */
     if (chance(d, 8)) begin_at_old_level(d);
     if (chance(d, 2)) draw_crawling_flow(d);
     else
         for (unsigned flows = ONE_OF(d, 1, 1, 2, 3); flows; flows--) draw_flow(d);
+    if (s->body_bytes == 20 && !s->wan_crawls && !d->odds.full && !s->has_undeliverable && chance(d, 15))
+        s->sources[0].flood = 3000;
 }

@@ -18,6 +18,7 @@ struct place {
     char name[PLACE_NAME_SIZE];
     unsigned max_length;     /* with reject-publish; 0: none */
     unsigned delivery_limit; /* 0: none */
+    bool refuses_large;      /* by a policy with max-length-bytes, which is lifted at the end */
     bool has_timeout;        /* a short consumer timeout, which must not apply to links */
     bool has_single_consumer;
     bool deduplicates; /* by key, with a window that is longer than the run */
@@ -46,6 +47,7 @@ struct edge {
 struct source {
     unsigned place, key;
     unsigned gap_ms, burst;
+    unsigned flood; /* one burst that is larger than the first window of a link */
     bool has_sequence;
     unsigned padded_percent; /* of its messages have headers that fill a frame, so that a link cannot add any */
     unsigned large_percent;  /* of its messages have `large_bytes` */
@@ -74,6 +76,7 @@ struct scenario {
     struct source sources[SOURCES_MAX];
     unsigned place_count, edge_count, source_count;
     unsigned body_bytes, large_bytes, large_max; /* `large_max` messages of a publisher may be large */
+    bool has_undeliverable;                      /* some queue refuses the large messages */
     bool wan_crawls;                             /* one large message takes longer than any timeout of a link */
     unsigned wan_delay_ms, wan_bytes_per_ms, socket_buffer_bytes;
     bool faults[LINK_FAULT_COUNT];

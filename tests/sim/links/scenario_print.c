@@ -35,6 +35,7 @@ static void print_place(const struct place *p, FILE *out)
     fprintf(out, "  %c/%s: %s", site_letter(p->site), p->name, kinds[p->kind]);
     print_number(out, "max-length", p->max_length);
     print_number(out, "delivery-limit", p->delivery_limit);
+    print_flag(out, "refuses-large", p->refuses_large);
     print_flag(out, "consumer-timeout", p->has_timeout);
     print_flag(out, "single-active-consumer", p->has_single_consumer);
     print_flag(out, "deduplication", p->deduplicates);
@@ -74,6 +75,7 @@ static void print_source(const struct scenario *s, unsigned number, FILE *out)
     fprintf(out, "  publisher %u -> %c/%s: gap=%u", number, site_letter(p->site), p->name, source->gap_ms);
     if (place_is_exchange(p)) fprintf(out, " key=%s", key_name((int)source->key));
     print_number(out, "burst", source->burst);
+    print_number(out, "flood", source->flood);
     print_number(out, "padded-percent", source->padded_percent);
     print_number(out, "large-percent", source->large_percent);
     print_flag(out, "sequences", source->has_sequence);

@@ -19,6 +19,7 @@ static size_t count_links(const struct scenario *s, unsigned site)
 static const char *check_site(const struct site *site)
 {
     json_t *links = hosts_link_status(site);
+    bool may_lag = site->run->scenario.has_undeliverable && site->run->phase != RUN_COLLECT;
     size_t expected = count_links(&site->run->scenario, site->id);
     const char *problem = json_array_size(links) < expected   ? "a link runs on no node"
                           : json_array_size(links) > expected ? "a link runs twice, or a shovel does not delete itself"
@@ -29,7 +30,7 @@ static const char *check_site(const struct site *site)
         if (!is_running(link)) problem = "a link is not running";
         else if (!json_is_integer(lag) && !json_object_get(link, "upstream_queue"))
             problem = "a link does not know its lag";
-        else if (json_integer_value(lag)) problem = "an idle link reports a lag";
+        else if (json_integer_value(lag) && !may_lag) problem = "an idle link reports a lag";
     }
     json_decref(links);
     return problem;
