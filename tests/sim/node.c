@@ -433,6 +433,8 @@ void sim_node_start(struct sim_node *n)
 
 void node_die(struct sim_node *n, enum death how)
 {
+    /* What this node has sent to readers may arrive after its end, so note now what its retention has dropped. */
+    for (unsigned i = 0; i < SIM_LOGS && n->w->log_client_count; i++) log_book_look(n->w->log_books[i]);
     if (!n->running) return;
     uint64_t seed = random_u64(&n->w->random);
     bool power = how == DEATH_OF_MACHINE || (how == DEATH_OF_ANY && seed % 2);
