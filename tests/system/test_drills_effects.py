@@ -24,6 +24,10 @@ def test_effects() -> None:
         check(f"no effect on {node.name} (true node1)" in said and "promises kept" not in said, said)
         check(marker.exists(), "the heal command did not run")
         marker.unlink()
+        idle = ("--address", f"127.0.0.1:{node.amqp_port}", "--target", "each", "--rate", "0.7", "--queues", "1", "--hold", "0")
+        said = drill(*idle, *login(cluster)[2:], "--fault-command", "true curl -u admin:secret", expect=2)
+        check("no effect" in said and "secret" not in said, f"a publisher's own pauses are no effect: {said}")
+        check("--fault-command" in drill(*login(cluster), "--fault-command", "", expect=2), "an empty command")
         pause, resume = f"PASSWORD=secret kill -STOP {node.process.pid()}", f"kill -CONT {node.process.pid()}"
         steps = [{"fault": "command", "hold": 0, "command": pause, "heal": resume},
                  {"fault": "command", "hold": 0, "command": f"touch {marker}", "check": f"test -e {marker}"}]

@@ -180,7 +180,7 @@ def kind_of(options):
 def check(parser, options):
     """Fills in the faults, and refuses what cannot be."""
     options.elsewhere = bool(options.url or options.address)
-    if options.fault_command:
+    if options.fault_command is not None:       # An empty one, from an unset variable, is refused below.
         options.fault = options.fault or "command"
     faults = sites_drill.FAULTS if options.sites == 2 else (*FAULTS, "random", *OUTSIDE)
     options.fault = options.fault or (("haproxy" if options.haproxy else "none") if options.elsewhere else faults[0])

@@ -55,10 +55,11 @@ def lost_connections(traffic: typing.Any) -> Check:
 
 
 def stalled_confirms(traffic: typing.Any) -> Check:
-    """For drills without a management API, which cannot ask the nodes."""
+    """For drills without a management API, which cannot ask the nodes. An idle publisher waits for no confirm."""
     def check() -> list[str]:
-        oldest = min(publisher.last_confirm for publisher in traffic.publishers)
-        return ["confirms stalled"] if time.monotonic() - oldest > SILENCE else []
+        now = time.monotonic()
+        waits = [now - max(publisher.last_confirm, publisher.busy_since or now) for publisher in traffic.publishers]
+        return ["confirms stalled"] if max(waits) > SILENCE else []
     return check
 
 

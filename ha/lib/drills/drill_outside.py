@@ -20,8 +20,9 @@ COMMAND_TIMEOUT = 120.0
 READY_TIMEOUT = 180.0       # a server may have to boot
 ANSWER_TIMEOUT = 10.0
 DEFAULT_HOLD = 3.0
-# What stands before a password in a command: the user of a URL, an option, or a variable.
-PASSWORD = re.compile(r"""(?i)(://[^\s:/@]*:)\S+(?=@)|((?:--password[= ]|sshpass -p ?|\w*(?:pass|password|token|secret)=))"""
+# What stands before a password in a command: the user of a URL or of curl's -u, an option, or a variable.
+PASSWORD = re.compile(r"""(?i)(://[^\s:/@]*:)\S+(?=@)|((?:--password[= ]|sshpass -p ?|\w*(?:pass|password|token|secret)="""
+                      r"""|(?<!\S)(?:-u|--user)[= ]?['"]?[^\s:]+:))"""
                       r"""(?:'[^']*'|"[^"]*"|\S+)""")
 Record = dict[str, typing.Any]
 
