@@ -215,6 +215,9 @@ class Nodes:
     def __init__(self, *running):
         self.running = running
 
+    def find(self, _):
+        return {"members": self.get("/api/nodes")}
+
     def get(self, path):
         if path == "/api/nodes":
             return [{"name": f"n{at}", "running": runs} for at, runs in enumerate(self.running, 1)]
