@@ -81,11 +81,12 @@ bool config_plugin_address(const struct config *c, enum config_plugin_port port,
     return true;
 }
 
-/* Splits an Erlang list of atoms, or names with commas between them. Writes into `text`. */
+/* Splits an Erlang list of atoms, or names with commas between them. Writes into `text`.
+ * People also comment lines out with `#`, and such a line must not open a port. */
 static void split_names(char *text, void (*each)(void *arg, const char *name), void *arg)
 {
     static const char separators[] = "[], '\"\t\r\n.";
-    for (char *comment = strchr(text, '%'); comment; comment = strchr(comment, '%'))
+    for (char *comment = strpbrk(text, "%#"); comment; comment = strpbrk(comment, "%#"))
         memset(comment, ' ', strcspn(comment, "\n"));
     char *rest = NULL;
     for (char *name = strtok_r(text, separators, &rest); name; name = strtok_r(NULL, separators, &rest))

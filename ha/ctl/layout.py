@@ -1,6 +1,8 @@
 """Where rabbitmq-server finds its configuration and data. rabbitmq-plugins edits the same files while no node runs."""
 
+import json
 import os
+import re
 import socket
 import subprocess
 
@@ -19,6 +21,23 @@ SCRIPT_VARIABLES = ("CONFIG_FILE", "CONFIG_FILES", "ENABLED_PLUGINS_FILE", "ADVA
 def system_path(path: str) -> str:
     """RabbitMQ's scripts put SYS_PREFIX in front of their default paths."""
     return os.environ.get("SYS_PREFIX", "") + path
+
+
+def read_text(path: str) -> str:
+    """Reads a file in UTF-8, UTF-16 or UTF-32 with any line ends, as the node does. Raises OSError."""
+    with open(path, "rb") as file:
+        data = file.read()
+    return re.sub(r"\r\n?", "\n", data.decode(json.detect_encoding(data), "replace"))
+
+
+def read_plugins(path: str) -> list[str]:
+    """Returns the names in an enabled_plugins file. A missing file has none."""
+    try:
+        return re.findall(r"\w+", re.sub(r"[%#].*", "", read_text(path)), re.ASCII)
+    except FileNotFoundError:
+        return []
+    except OSError as error:
+        raise Failure(f"{path} cannot be read: {error.strerror}", CONFIGURATION) from None
 
 
 def _etc(name: str = "") -> str:

@@ -4,6 +4,7 @@ Any user can open a socket with such a name, and commands carry passwords. So a 
 trusted, or could have received the command over TCP anyway.
 """
 
+import json
 import os
 import pwd
 import re
@@ -19,6 +20,8 @@ SERVICE_USERS = ("warren", "rabbitmq")
 UNIX_LISTENING, TCP_LISTENING = "00010000", "0A"      # as /proc/net shows them
 WILDCARDS = ("0.0.0.0", "::")
 PROBE_TIMEOUT = 1.0
+LISTENERS_TIMEOUT = 5.0
+PLUGIN_PORT = 15672     # rabbitmq-plugins can open it after the socket got its name
 
 
 class LocalNode(typing.NamedTuple):
@@ -31,6 +34,20 @@ class LocalNode(typing.NamedTuple):
     def connection(self) -> Connection:
         """Returns a connection that refuses any other owner of the socket."""
         return Connection("unix", self.socket_name, 0, owner=self.uid)
+
+
+class Absent(Connection):
+    """Stands for a configured node that was not found, so that no other node gets its commands."""
+
+    def __init__(self, config: str) -> None:
+        super().__init__("unix", "", 0)
+        self.config = config
+
+    def url(self) -> str:
+        return f"the node of {self.config}"
+
+    def request(self, *_: object) -> typing.NoReturn:
+        raise Unreachable(self.url(), "it has no management port in that file, and no local socket that you may use is open")
 
 
 def _rows(table: str, columns: int) -> list[list[str]]:
@@ -71,13 +88,18 @@ def _tcp_listeners(port: int) -> list[tuple[str, int]]:
     return listeners
 
 
-def _owners(host: str, port: int) -> set[int]:
-    """Returns the users that listen at this address."""
+def _accepts(listener: str, host: str) -> bool:
+    """Checks whether a listener on the address `listener` gets the connections to `host`."""
     try:
-        addresses = {str(found[4][0]) for found in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)}
+        addresses = {str(found[4][0]) for found in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)}
     except OSError:
-        return set()
-    return {uid for address, uid in _tcp_listeners(port) if address in addresses or address in WILDCARDS}
+        return False
+    return listener in addresses or listener in WILDCARDS
+
+
+def owners(host: str, port: int) -> set[int]:
+    """Returns the users that listen at this address."""
+    return {uid for address, uid in _tcp_listeners(port) if _accepts(address, host)}
 
 
 def _is_trusted(uid: int) -> bool:
@@ -93,17 +115,33 @@ def trustworthy(addresses: list[tuple[str, int]]) -> list[LocalNode]:
     trusted = [node for node in nodes if _is_trusted(node.uid)]
     if len(trusted) == len(nodes) or any(listening_at(trusted, *address) for address in addresses):
         return trusted
-    owners = next(filter(None, (_owners(*address) for address in addresses)), None)
-    if owners is None:
+    users = next(filter(None, (owners(*address) for address in addresses)), None)
+    if users is None:
         return trusted or nodes
-    return [node for node in nodes if node in trusted or node.uid in owners]
+    return [node for node in nodes if node in trusted or node.uid in users]
+
+
+def _reports_listener(node: LocalNode, host: str, port: int) -> bool:
+    connection = node.connection()
+    try:
+        overview = json.loads(connection.request("GET", "/api/overview", {}, None, LISTENERS_TIMEOUT)[2])
+        return any((one["node"], one["port"]) == (overview["node"], port) and _accepts(one["ip_address"].strip("[]") or "::", host)
+                   for one in overview["listeners"])
+    except (Unreachable, TimedOut, ValueError, KeyError):
+        return False
+    finally:
+        connection.close()
 
 
 def listening_at(nodes: list[LocalNode], host: str, port: int) -> list[LocalNode]:
-    """Returns those of `nodes` that have a listener at this address."""
+    """Returns those of `nodes` that have a listener at this address. A node is asked if its socket's name cannot tell."""
+    users = owners(host, port) if nodes else set()
+    nodes = [node for node in nodes if node.uid in users]
     claiming = [node for node in nodes if port in node.ports]
-    owners = _owners(host, port) if claiming else set()
-    return [node for node in claiming if node.uid in owners]
+    if claiming and len(_tcp_listeners(port)) == 1:
+        return claiming
+    return [node for node in nodes
+            if (node in claiming or (port == PLUGIN_PORT and not node.ports[1])) and _reports_listener(node, host, port)]
 
 
 def open_connection(node: LocalNode) -> Connection | None:
@@ -120,7 +158,7 @@ def open_connection(node: LocalNode) -> Connection | None:
 
 def behind(tcp: Connection) -> Connection | None:
     """Returns a connection to the local socket of the node that answers on `tcp`, if that node runs on this machine."""
-    if not tcp.is_local or len(_tcp_listeners(tcp.port)) != 1:
+    if not tcp.is_local:
         return None
     nodes = listening_at(running(), tcp.host, tcp.port)
     return open_connection(nodes[0]) if len(nodes) == 1 else None

@@ -70,7 +70,7 @@ def resolve(api: Api, wanted: str) -> str | None:
     if not may_be_alias(wanted):
         return wanted
     if is_default(wanted) and api.connection.scheme == "unix":
-        return None
+        return same(wanted, members(api))
     found = member(wanted, members(api))
     prefix, _, host = wanted.partition("@")
     if found or prefix != DEFAULT_PREFIX:

@@ -2,15 +2,16 @@
 
 import json
 
-from .access import list_in_vhost
+from .access import list_in_vhost, no_such_vhost
 from .api import path_of
 from .commands import CTL, DIAGNOSTICS, command
 from .formatters import Rows
 from .outcome import Failure, Refused
-from .users import tags_of
+from .users import limits_by, limits_of, tags_of
 
 SECTION = "Parameters"
 MASK = "***"
+LIMITS = ("vhost-limits", "limits")     # RabbitMQ keeps a vhost's limits as this component and name
 BOTH = (CTL, DIAGNOSTICS)
 
 
@@ -36,11 +37,22 @@ def write(call, path, body):
         call.api.put(path, body)
     except Refused as refused:
         if refused.status == 404 and not call.has_vhost():
-            from .access import no_such_vhost
             raise no_such_vhost(call.vhost) from None
         if refused.status == 400 and not refused.text.startswith("Validation failed"):
             raise Failure(f"Validation failed\n\n{refused.text}\n") from None
         raise
+
+
+def replace_limits(call, limits):
+    """Sets the vhost's limits and removes its other ones. Returns those that it had."""
+    if not call.has_vhost():
+        raise no_such_vhost(call.vhost)
+    before = limits_by(call, "vhost-limits", "vhost").get(call.vhost, {})
+    for limit, value in limits.items():
+        write(call, path_of("vhost-limits", call.vhost, limit), {"value": value})
+    for limit in before.keys() - limits.keys():
+        call.api.find_and_delete(path_of("vhost-limits", call.vhost, limit))
+    return before
 
 
 def value_text(value):
@@ -62,6 +74,9 @@ def value_text(value):
                     "moves messages from here to b")])
 def set_parameter(call):
     component, name, value = call.words
+    if (component, name) == LIMITS:
+        replace_limits(call, limits_of(call))
+        return
     body = {"vhost": call.vhost, "component": component, "name": name, "value": decoded(value)}
     write(call, path_of("parameters", component, call.vhost, name), body)
 
@@ -71,7 +86,10 @@ def set_parameter(call):
          banner=lambda call: (f'Clearing runtime parameter "{call.words[1]}" for component "{call.words[0]}" on vhost '
                               f'"{call.vhost}" ...'))
 def clear_parameter(call):
-    clear(call, path_of("parameters", call.words[0], call.vhost, call.words[1]))
+    if tuple(call.words) != LIMITS:
+        clear(call, path_of("parameters", call.words[0], call.vhost, call.words[1]))
+    elif not replace_limits(call, {}):
+        raise Failure("Parameter does not exist")
 
 
 @command("list_parameters", "[--vhost <vhost>] [--hide-passwords] [--no-table-headers] [--timeout <timeout>]",
@@ -82,6 +100,9 @@ def list_parameters(call):
     """The API has them by component, or all; the virtual host is chosen here."""
     list_in_vhost(call, path_of("vhosts", call.vhost))
     rows = [row for row in call.api.get("/api/parameters") if row["vhost"] == call.vhost]
+    limits = limits_by(call, "vhost-limits", "vhost").get(call.vhost)
+    if limits and not any(row["component"] == LIMITS[0] for row in rows):
+        rows.append({"component": LIMITS[0], "name": LIMITS[1], "value": limits})
     masked = [row for row in rows if MASK in value_text(row["value"])]
     if masked and not call.option("hide-passwords") and "administrator" in tags_of(call.api.get("/api/whoami")):
         for row in masked:      # The API hides passwords in lists only.

@@ -9,7 +9,7 @@ import typing
 from . import layout, node_names, one_node, target
 from .api import Api
 from .call import Call
-from .outcome import CONFIGURATION, Failure, Unreachable
+from .outcome import Unreachable
 
 ROUTE = "/api/this-node/plugins"
 Change = typing.Callable[[list[str]], list[str]]
@@ -18,17 +18,6 @@ Change = typing.Callable[[list[str]], list[str]]
 def warn(text: str) -> None:
     """Prints a warning that does not change the exit code."""
     print(f"Warning: {text}", file=sys.stderr)
-
-
-def read_file(path: str) -> list[str]:
-    """A missing file is an empty list."""
-    try:
-        with open(path, encoding="utf-8-sig", errors="replace") as file:
-            return re.findall(r"\w+", re.sub(r"%.*", "", file.read()))
-    except FileNotFoundError:
-        return []
-    except OSError as error:
-        raise Failure(f"{path} cannot be read: {error.strerror}", CONFIGURATION) from None
 
 
 def write_file(path: str, names: list[str]) -> None:
@@ -47,12 +36,16 @@ def write_file(path: str, names: list[str]) -> None:
         raise
 
 
-def _save_for_node(api: Api, state: dict[str, typing.Any]) -> None:
+def may_write(path: str, names: list[str], expected: str) -> bool:
+    """The node is less privileged than root, so it must not make root create other files or write other text."""
+    known = path == os.path.abspath(expected) or (os.path.basename(path) == "enabled_plugins" and os.path.isfile(path))
+    return known and all(re.fullmatch(r"\w+", name, re.ASCII) for name in names)
+
+
+def _save_for_node(api: Api, state: dict[str, typing.Any], config: str | None) -> None:
     """The node's user often cannot write its configuration, but root on the same machine can."""
     path, reason = state["file"], state.get("reason", "")
-    # The node is less privileged than root, so it must not be able to name just any file.
-    expected = os.path.basename(path) == "enabled_plugins" or path == os.environ.get("RABBITMQ_ENABLED_PLUGINS_FILE")
-    if expected and api.connection.scheme == "unix" and os.path.isdir(os.path.dirname(path)):
+    if api.connection.scheme == "unix" and may_write(path, state["enabled"], layout.plugins_file(config)):
         try:
             write_file(path, state["enabled"])
             if api.get(ROUTE)["saved"]:
@@ -73,7 +66,7 @@ class PluginList:
             if call.option("online") or (target.is_named(call.options) and not call.option("offline")):
                 raise
             self.running, path = False, layout.plugins_file(call.option("config"))
-            state = {"file": path, "enabled": read_file(path)}
+            state = {"file": path, "enabled": layout.read_plugins(path)}
         self.path: str = state["file"] if state else ""
         self.names: list[str] = state["enabled"] if state else []
 
@@ -109,4 +102,4 @@ class PluginList:
         # An unchanged list is sent too, because the file may name a plugin whose port is not open yet.
         state = api.put(ROUTE + ("?offline=true" if self.call.option("offline") else ""), {"enabled": change(state["enabled"])})
         if not state["saved"]:
-            _save_for_node(api, state)
+            _save_for_node(api, state, self.call.option("config"))

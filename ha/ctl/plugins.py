@@ -42,6 +42,11 @@ BUILT_IN = {
     "rabbitmq_stream_management": "Stream connections in the management API",
     "rabbitmq_web_dispatch": "HTTP server",
 }
+# RabbitMQ ships these, so playbooks enable them. They are kept in the list, with a warning, and never run.
+LACKING = frozenset(f"rabbitmq_{name}" for name in (
+    "amqp1_0 auth_backend_internal_loopback auth_backend_ldap auth_backend_oauth2 aws jms_topic_exchange mqtt peer_discovery_aws "
+    "peer_discovery_consul peer_discovery_etcd stomp top tracing trust_store web_mqtt web_mqtt_examples web_stomp "
+    "web_stomp_examples").split())
 SWITCHES = {"enabled": bool, "implicitly-enabled": bool, "minimal": bool, "verbose": bool, "output": str, "online": bool}
 LETTERS = {"E": "enabled", "e": "implicitly-enabled", "m": "minimal", "v": "verbose", "o": "output"}
 WHERE = {"offline": bool, "online": bool, "all": bool}
@@ -55,7 +60,7 @@ class State:
         reported = facts.plugins_of(facts.node_of(call)) if self.saved.running else []
         self.has_event_exchange = EVENT_EXCHANGE in reported
         self.available = sorted({*BUILT_IN, *reported})
-        self.explicit = {name for name in self.saved.names if name in self.available}
+        self.explicit = set(self.saved.names)
         if self.has_event_exchange:
             self.explicit.add(EVENT_EXCHANGE)
         events_on = self.has_event_exchange if self.saved.running else EVENT_EXCHANGE in self.explicit
@@ -66,6 +71,13 @@ class State:
         return "enabled" if name in self.explicit else "implicit" if name in self.enabled else "not_enabled"
 
 
+def warn_of_lacking(state: State, names: list[str]) -> None:
+    """Names each of these plugins whose feature Warren does not have."""
+    for name in names:
+        if name not in state.available:
+            warn(f"{state.saved.path}: the plugin {name} is not available in Warren and is ignored")
+
+
 def shown_plugins(call: Call, state: State) -> list[str]:
     """Applies the pattern and the switches of `list`."""
     try:
@@ -73,7 +85,8 @@ def shown_plugins(call: Call, state: State) -> list[str]:
     except re.error as error:
         raise BadUsage(f"the pattern is not a regular expression: {error}") from None
     kinds = ("enabled", "implicit") if call.option("implicitly-enabled") else ("enabled",) if call.option("enabled") else None
-    return [name for name in state.available if pattern.search(name) and (kinds is None or state.kind(name) in kinds)]
+    return [name for name in sorted({*state.available, *state.explicit})
+            if pattern.search(name) and (kinds is None or state.kind(name) in kinds)]
 
 
 @command("list", "[pattern] [--verbose] [--minimal] [--enabled] [--implicitly-enabled]", "Lists plugins and their state", SECTION,
@@ -85,9 +98,7 @@ def list_plugins(call: Call) -> Report:
         call.formatter = call.option("output")
     state = State(call)
     running, names = state.saved.running, shown_plugins(call, state)
-    for name in state.saved.names:
-        if name not in state.available:
-            warn(f"{state.saved.path}: the plugin {name} is not available in Warren and is ignored")
+    warn_of_lacking(state, state.saved.names)
     version = (call.api.get("/api/overview").get("product_version") or "") if running else ""
     plugins = [{"enabled": state.kind(name), "name": name, "running": running and name in state.enabled, "running_version": version,
                 "version": version} for name in names]
@@ -128,8 +139,9 @@ def banner(call: Call) -> str:
 
 
 def refuse_unknown(call: Call, state: State) -> None:
-    """A script that needs MQTT, for example, must not go on as if it had it."""
-    unknown = [name for name in named(call) if name not in state.available]
+    """As in RabbitMQ, a misspelled name fails. A node that keeps no list cannot record a plugin that it lacks."""
+    known = {*state.available, *state.explicit, *(LACKING if state.saved.path else ())}
+    unknown = [name for name in named(call) if name not in known]
     if unknown:
         warn(f"not available in Warren: {', '.join(unknown)}. 'rabbitmq-plugins list' shows the built-in plugins")
         raise Failure(f"{{:plugins_not_found, [{', '.join(f':{name}' for name in unknown)}]}}", SOFTWARE)
@@ -146,20 +158,22 @@ def apply(call: Call, state: State, change: Change) -> Message:
         return [name for name in change(names) if name != EVENT_EXCHANGE or name in names or not online]
 
     state.saved.change(for_file)
+    warn_of_lacking(state, sorted(after))
     concerns_events = EVENT_EXCHANGE in named(call) or call.command.name == "set"
     switched = online and concerns_events and wants_events != state.has_event_exchange
     if switched:
         call.api.call("PUT" if wants_events else "DELETE", "/api/cluster/event-exchange")
-    started = sorted(after - state.explicit | ({EVENT_EXCHANGE} if switched and wants_events else set()))
+    started = sorted(after.intersection(state.available) - state.explicit | ({EVENT_EXCHANGE} if switched and wants_events else set()))
     stopped = sorted(state.explicit - after)
     lines = [*listed("The following plugins have been configured:", sorted(after)),
              f"Applying plugin configuration to {call.node_or_url()}...",
              *listed("The following plugins have been enabled:", started), *listed("The following plugins have been disabled:", stopped)]
-    if not started and not stopped:
+    if not started and after == state.explicit:
         return Message("\n".join([*lines, "Plugin configuration unchanged."]), "message")
     counts = " and ".join(f"{verb} {len(names)} plugins" for verb, names in (("stopped", stopped), ("started", started)) if names)
+    counts = counts or "started 0 plugins"
     lines += ["", f"{counts}." if online else f"set {len(after)} plugins.\nOffline change; changes will take effect at broker restart."]
-    if online and set(stopped) - {EVENT_EXCHANGE}:
+    if online and set(stopped).intersection(state.available) - {EVENT_EXCHANGE}:
         lines.append("Built-in features remain available. A port that a disabled plugin opened closes when the node restarts.")
     return Message("\n".join(lines), "message")
 

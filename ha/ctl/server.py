@@ -1,5 +1,6 @@
 """rabbitmq-server: starts warrend with RabbitMQ's default files and folders, in the foreground or detached."""
 
+import contextlib
 import os
 import pathlib
 import pwd
@@ -38,6 +39,9 @@ def prepare() -> tuple[list[str], dict[str, str]]:
     config = layout.warren_config()
     if config:
         return ["--config", config], {"data_dir": layout.PACKAGE_DATA, **target.read_settings({"config": config})}
+    if os.geteuid() == 0 and not os.environ.get("RABBITMQ_CONFIG_FILE"):
+        with contextlib.suppress(OSError):      # Without this folder, enabled_plugins is in the data that a reset removes.
+            os.makedirs(layout.system_path("/etc/rabbitmq"), exist_ok=True)
     variables = layout.rabbitmq_variables()
     os.environ.pop("RABBITMQ_CONF_ENV_FILE", None)      # RabbitMQ does not mind if that file is missing.
     os.environ.update(variables)

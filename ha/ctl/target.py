@@ -6,19 +6,20 @@ its configuration (--config, WARREN_CONFIG, /etc/warren/warren.conf); and at las
 none of these knows is looked up among the listeners that the node found so far tells of.
 """
 
+import glob
 import json
 import os
 import pathlib
 import re
 import socket
 
-from . import local_nodes, node_names, one_node
+from . import layout, local_nodes, node_names, one_node
 from .api import Api, split_url
 from .outcome import CONFIGURATION, Failure
 
 DEFAULT_URL = "http://127.0.0.1:15672"
-DEFAULT_CONFIG = "/etc/warren/warren.conf"
-DEFAULT_AMQP_PORT = 5672
+DEFAULT_CONFIG = layout.system_path(layout.PACKAGE_CONFIG)
+DEFAULT_AMQP_PORT, DEFAULT_AMQPS_PORT = 5672, 5671
 DEFAULT_DIR = ".cluster"
 HTTP_OFFSET = 10000        # as in ha/cluster: node I has HTTP on base port + 10000 + I
 ANY_HOSTS = {"0.0.0.0": "127.0.0.1", "::": "::1", "*": "127.0.0.1", "": "127.0.0.1"}
@@ -51,7 +52,14 @@ def locate(options, timeout, changes_one_node=False):
         api = _api(options, connection.url(), timeout, settings)
         api.connection = connection
         return api, None if is_wanted else wanted
-    return _api(options, _url_of(settings) or DEFAULT_URL, timeout, settings), None if wanted == settings.get("node.name") else wanted
+    url = _url_of(settings)
+    api = _api(options, url or DEFAULT_URL, timeout, settings)
+    if url:
+        return api, None if wanted == settings.get("node.name") else wanted
+    config = options.get("config") or os.environ.get("WARREN_CONFIG") or DEFAULT_CONFIG
+    if not _may_have_default_url(config, settings):
+        api.connection = local_nodes.Absent(config)
+    return api, wanted or settings.get("node.name")
 
 
 def open_api(options, url, timeout):
@@ -70,12 +78,29 @@ def _names_config(options):
     return bool(options.get("config") or os.environ.get("WARREN_CONFIG"))
 
 
+def _amqp_addresses(settings):
+    """Returns the configured AMQP listeners. One whose port is not a plain number is left out."""
+    values = [value for key, value in settings.items() if key.startswith("listeners.tcp.")]
+    if not values and settings.get("listeners.tcp") != "none":
+        values = [str(DEFAULT_AMQP_PORT)]
+    values += [value for key, value in settings.items() if key.startswith("listeners.ssl.")]
+    parts = [value.rpartition(":") for value in values]
+    return [(ANY_HOSTS.get(host.strip("[]"), host.strip("[]")), int(port)) for host, _, port in parts if port.isdigit()]
+
+
+def _may_have_default_url(config, settings):
+    """For a configuration without a management port. If it moves the AMQP port, 15672 probably belongs to another node."""
+    amqp = _amqp_addresses(settings)
+    if any(port in (DEFAULT_AMQP_PORT, DEFAULT_AMQPS_PORT) for _, port in amqp):
+        return True
+    plugins = layout.read_plugins(layout.plugins_file(config))
+    return any(name.endswith("_management") for name in plugins) and any(local_nodes.owners(*address) for address in amqp)
+
+
 def _local_node(options, settings, wanted):
     """Returns the local node to ask, or None, and whether it is the one that `wanted` names."""
-    _, host, port = split_url(_tcp_url_of(settings) or DEFAULT_URL)
-    amqp_host, _, amqp_port = settings.get("listeners.tcp.default", "").rpartition(":")
-    amqp = ANY_HOSTS.get(amqp_host.strip("[]"), amqp_host.strip("[]")), int(amqp_port) if amqp_port.isdigit() else DEFAULT_AMQP_PORT
-    nodes = local_nodes.trustworthy([(host, port), amqp])
+    management, amqp = split_url(_tcp_url_of(settings) or DEFAULT_URL)[1:], _amqp_addresses(settings)
+    nodes = local_nodes.trustworthy([management, *amqp])
     name = node_names.same(wanted, [node.name for node in nodes]) if wanted else None
     named = [node for node in nodes if node.name == name]
     if len(named) == 1 and not _names_config(options):
@@ -84,13 +109,16 @@ def _local_node(options, settings, wanted):
         return None, False
     if "node.name" in settings:
         nodes = [node for node in nodes if node.name in (settings["node.name"], "")]
+    addresses = [management, *amqp]
     if _names_config(options):
-        found = local_nodes.listening_at(nodes, *((host, port) if _tcp_url_of(settings) else amqp))
-    else:
+        addresses = [management] if _tcp_url_of(settings) else amqp
+    found = next(filter(None, (local_nodes.listening_at(nodes, *address) for address in addresses)), [])
+    if not found and not _names_config(options):
         # As with RabbitMQ, a node that was renamed and moved to other ports needs -n. Otherwise a second `stop`
-        # would stop the machine's next node.
-        defaults = [node for node in nodes if node_names.is_default(node.name) or node.name == f"warren@{socket.gethostname()}"]
-        found = local_nodes.listening_at(nodes, host, port) or local_nodes.listening_at(nodes, *amqp) or defaults
+        # would stop the machine's next node. Every unnamed node is warren@HOST, so that name is the last resort.
+        found = [node for node in nodes if node_names.is_default(node.name)]
+        if not found and not settings and not any(local_nodes.owners(*address) for address in addresses):
+            found = [node for node in nodes if node.name == f"warren@{socket.gethostname()}"]
     return (found[0], found[0].name == wanted) if len(found) == 1 else (None, False)
 
 
@@ -167,16 +195,16 @@ def answers(url):
 
 
 def read_settings(options):
-    """The keys of a node's configuration file; none when there is no file."""
+    """The keys of a node's configuration file and of conf.d beside it; none when there is no file."""
     named = options.get("config") or os.environ.get("WARREN_CONFIG")
-    settings = {}
+    main, settings = named or DEFAULT_CONFIG, {}
+    more = sorted(glob.glob(os.path.join(glob.escape(os.path.dirname(main)), "conf.d", "*.conf")))
     try:
-        with open(named or DEFAULT_CONFIG, "rb") as file:
-            text = file.read()
-        for line in text.decode(json.detect_encoding(text), "replace").splitlines():
-            key, equals, value = re.split(r"(?:^|\s)#", line)[0].partition("=")
-            if equals:
-                settings[key.strip()] = value.strip().strip("'\"")
+        for path in (main, *(path for path in more if os.access(path, os.R_OK))):
+            for line in layout.read_text(path).splitlines():
+                key, equals, value = re.split(r"(?:^|\s)#", line)[0].partition("=")
+                if equals:
+                    settings[key.strip()] = value.strip().strip("'\"")
     except OSError as error:
         if named:
             raise Failure(f"{named} cannot be read: {error.strerror}", CONFIGURATION) from None

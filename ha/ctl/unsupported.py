@@ -22,8 +22,15 @@ for _verb in ("enable", "disable"):
             "authentication attempts", "it is tracked when management.track_auth_attempt_source says so",
             (DIAGNOSTICS,))
 
+
+def running_node(call):
+    """Scripts use node() to see whether the node is up, so it is asked even if -n has named it."""
+    call.api.get("/api/whoami")
+    return call.node
+
+
 # What scripts evaluate most, answered without Erlang.
-ANSWERS = {"node().": lambda call: call.node, "rabbit:is_running().": lambda call: str(call.is_ready()[0]).lower(),
+ANSWERS = {"node().": running_node, "rabbit:is_running().": lambda call: str(call.is_ready()[0]).lower(),
            "rabbit_nodes:cluster_name().": lambda call: f"<<\"{call.api.get('/api/cluster-name')['name']}\">>"}
 
 

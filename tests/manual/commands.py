@@ -76,6 +76,7 @@ def run(folder: pathlib.Path, script: str, *, changes: Mapping[str, str], patien
         script = script.replace(old, new)
     (folder / "script").write_text(script, encoding="utf-8")
     environment = {key: value for key, value in os.environ.items() if not key.startswith("WARREN_")}
+    environment["SYS_PREFIX"] = str(folder)     # The tools must not find a node in this machine's /etc/warren.
     environment["PATH"] = f"{folder}/bin:{folder}/ha/bin:{environment['PATH']}"
     with open(folder / "output", "w+", encoding="utf-8", errors="replace") as output:
         done = subprocess.run(["bash", "-euo", "pipefail", "-x", "script"], cwd=folder, env=environment, stdin=subprocess.DEVNULL,

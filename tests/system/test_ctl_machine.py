@@ -8,12 +8,13 @@ import signal
 import socket
 import subprocess
 import sys
+import types
 
 import kit
 from kit import check, check_equal
 from own_machine import SMALL_NODE, Machine, listens, machine
 
-from ctl import local_nodes, node_names, plugins
+from ctl import layout, local_nodes, node_names, plugin_list, plugins
 
 SERVICE, OTHER = 65534, 65533
 ASK = """
@@ -122,12 +123,76 @@ def test_several_nodes() -> None:
         check(listens(5673) and listens(5674), "a second shutdown stopped another node")
 
 
+def test_never_another_node() -> None:
+    """A command for a node that is stopped, or has no default socket, does not reach a neighbour instead"""
+    with machine() as here:
+        for folder in ("numbered", "split/conf.d"):
+            (here.root / folder).mkdir(parents=True)
+        (here.root / "numbered/node.conf").write_text(f"{SMALL_NODE}data_dir = unnamed\nlisteners.tcp.1 = 5674\n")
+        (here.root / "split/node.conf").write_text(SMALL_NODE)
+        (here.root / "split/conf.d/ports.conf").write_text("listeners.tcp.default = 5675\n")
+        (here.root / "renamed.conf").write_text("node.name = stopped@x\n")
+        here.start_node("data_dir=main", "node.name=main@x", "management.socket=none", "management.tcp=127.0.0.1:15672",
+                        "listeners.tcp.default=127.0.0.1:5672")
+        here.start_node("data_dir=beside", "node.name=beside@x", "management.tcp=127.0.0.2:15672", "listeners.tcp.default=127.0.0.2:5672")
+        here.start(kit.binary(), "--config", "numbered/node.conf")
+        kit.wait_for("the main node", lambda: listens(15672))
+        here.run("for node in '' '-n beside@x' '--config numbered/node.conf'; do rabbitmqctl $node await_startup -t 30; done")
+        check_equal(node_of(here), "main@x", "the node on the default ports")
+        check_equal(node_of(here, "--config numbered/node.conf"), f"warren@{socket.gethostname()}", "the node of a numbered listener")
+        for stopped in ("--config split/node.conf", "--config renamed.conf", "-n stopped@x"):
+            here.run(f"rabbitmqctl {stopped} add_vhost misplaced", code=69)
+            here.run(f"rabbitmqctl {stopped} eval 'node().'", code=69)
+        # The machine's real /etc/warren may name a socket, and a network namespace does not hide that.
+        (here.root / "etc/warren").mkdir()
+        (here.root / "etc/warren/warren.conf").write_text("management.tcp = 127.0.0.2:15672\n")
+        check_equal(node_of(here), "beside@x", "the node of the configuration below SYS_PREFIX")
+
+
+def test_limits_as_a_parameter() -> None:
+    """The parameter vhost-limits replaces, lists and clears a vhost's limits"""
+    with machine() as here:
+        here.start_node("data_dir=data")
+        here.run("""rabbitmqctl await_startup -t 30; rabbitmqctl set_vhost_limits '{"max-connections": 5}'""")
+        here.run("""rabbitmqctl set_parameter vhost-limits limits '{"max-queues": 3}'""")
+        check_equal(here.run("rabbitmqctl -s list_parameters"), 'vhost-limits\tlimits\t{"max-queues":3}\n', "the parameters")
+        here.run("rabbitmqctl clear_parameter vhost-limits limits")
+        check_equal(here.run("rabbitmqctl -s list_vhost_limits").strip(), "", "the limits")
+        here.run("rabbitmqctl clear_parameter vhost-limits limits", code=69)
+
+
+def test_plugins_file() -> None:
+    """The tool reads enabled_plugins as editors save it, and root writes for a node only names, and only to such a file"""
+    folder = pathlib.Path(os.environ["TMPDIR"])
+    file, elsewhere = folder / "enabled_plugins", str(folder / "other" / "enabled_plugins")
+    for encoding in ("utf-8", "utf-8-sig", "utf-16"):
+        file.write_bytes("% old\r[rabbitmq_shovel,\r\n# rabbitmq_stream,\r\n'rabbitmq_top'].".encode(encoding))
+        check_equal(layout.read_plugins(str(file)), ["rabbitmq_shovel", "rabbitmq_top"], encoding)
+    check(plugin_list.may_write(str(file), ["rabbitmq_top"], elsewhere), "an existing file")
+    check(plugin_list.may_write(elsewhere, ["rabbitmq_top"], elsewhere), "a new file in the expected place")
+    check(not plugin_list.may_write(elsewhere, ["rabbitmq_top"], str(file)), "a new file in another place")
+    check(not plugin_list.may_write(str(file), ["two\nlines"], str(file)), "text that is no name")
+
+
+def test_plugins_outlast_a_reset() -> None:
+    """A node that rabbitmq-server started without any configuration keeps its plugins when it is reset"""
+    with machine() as here:
+        here.etc.rmdir()
+        here.start("rabbitmq-server")
+        here.run("rabbitmqctl await_startup -t 30; rabbitmq-plugins enable rabbitmq_management; rabbitmqctl stop_app; rabbitmqctl reset")
+        check_equal((explicit(here), listens(15672)), (["rabbitmq_management"], True), "the plugin and its port")
+
+
 def test_names() -> None:
     """rabbit@HOST means the member on that host, unless a member has exactly that name or the host has several"""
     names = ["warren@mq1", "warren@mq2.example.org", "a@mq3", "b@mq3", "rabbit@mq4", "warren@mq4"]
     wanted = {"rabbit@mq1": "warren@mq1", "rabbit@mq1.example.org": "warren@mq1", "rabbit@mq2": "warren@mq2.example.org",
               "rabbit@mq3": None, "rabbit@mq4": "rabbit@mq4", "rabbit@mq5": None, "hare@mq1": None}
     check_equal({name: node_names.member(name, names) for name in wanted}, wanted, "members")
+    own = f"rabbit@{socket.gethostname()}"
+    neighbour = types.SimpleNamespace(connection=types.SimpleNamespace(scheme="unix"),
+                                      get=lambda _: {"members": [{"name": "hare@localhost"}, {"name": own}]})
+    check_equal(node_names.resolve(neighbour, "rabbit"), own, "rabbit, when only another member's socket is open")
 
 
 def explicit(here: Machine) -> list[str]:
@@ -146,15 +211,18 @@ def test_plugins() -> None:
         server = here.start("rabbitmq-server")
         here.run("rabbitmqctl await_startup -t 30")
         check_equal(pathlib.Path(f"/proc/{server.pid}").stat().st_uid, SERVICE, "the user of a node that root started")
-        check_equal(explicit(here), [], "explicitly enabled plugins")
+        check_equal(explicit(here), ["rabbitmq_mqtt"], "explicitly enabled plugins")
         check("rabbitmq_mqtt is not available" in here.run("rabbitmq-plugins list"), "the plugin that Warren lacks is not named")
-        check("rabbitmq_stomp" in here.run("rabbitmq-plugins enable rabbitmq_stomp", code=70), "an unknown plugin")
+        check("rabbitmq_stomp is not available" in here.run("rabbitmq-plugins enable rabbitmq_stomp"), "no warning of a lacking plugin")
+        here.run("rabbitmq-plugins is_enabled rabbitmq_stomp", code=69)
+        here.run("rabbitmq-plugins disable rabbitmq_mqtt; rabbitmq-plugins enable rabbitmq_stmop", code=70)
         with socket.create_server(("", 15692)):
             check("15692" in here.run("rabbitmq-plugins enable rabbitmq_prometheus", code=69), "a port that is taken")
         here.run("rabbitmq-plugins enable rabbitmq_stream_management rabbitmq_prometheus rabbitmq_event_exchange")
         check_equal([listens(port) for port in (5552, 15672, 15692)], [True] * 3, "the plugins' ports")
-        check_equal(file.read_text(), "[rabbitmq_mqtt,rabbitmq_stream_management,rabbitmq_prometheus].\n", "the file")
-        check_equal(explicit(here), ["rabbitmq_event_exchange", "rabbitmq_prometheus", "rabbitmq_stream_management"], "the list")
+        check_equal(file.read_text(), "[rabbitmq_stomp,rabbitmq_stream_management,rabbitmq_prometheus].\n", "the file")
+        check_equal(explicit(here), ["rabbitmq_event_exchange", "rabbitmq_prometheus", "rabbitmq_stomp", "rabbitmq_stream_management"],
+                    "the list")
         here.run("rabbitmq-diagnostics check_protocol_listener stream; rabbitmq-plugins set rabbitmq_stream")
         state = json.loads(here.run("curl -s --noproxy '*' -u guest:guest localhost:15672/api/this-node/plugins"))
         check_equal(state["available"], sorted(plugins.BUILT_IN), "the plugins that the node and the tool know")

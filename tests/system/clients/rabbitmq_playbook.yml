@@ -4,8 +4,8 @@
   gather_facts: false
   collections: [community.rabbitmq]
   tasks:
-    - name: Enable plugins, which opens the management port for the tasks below
-      rabbitmq_plugin: {names: "rabbitmq_management,rabbitmq_federation"}
+    - name: Enable plugins, which opens the management port for the tasks below; Warren lacks the last one
+      rabbitmq_plugin: {names: "rabbitmq_management,rabbitmq_federation,rabbitmq_top"}
     - name: Require a feature flag
       rabbitmq_feature_flag: {name: stream_single_active_consumer}
     - name: Add a vhost

@@ -93,7 +93,8 @@ static void without_a_configuration_file_it_is_in_data_dir(void **state)
 
 static void unknown_plugins_are_named_and_comments_are_skipped(void **state)
 {
-    put("enabled_plugins", "[rabbitmq_mqtt, % rabbitmq_stream,\n 'rabbitmq_shovel_management', rabbitmq_stomp].\n");
+    put("enabled_plugins", "[rabbitmq_mqtt, % rabbitmq_stream,\n# rabbitmq_stream,\n"
+                           " 'rabbitmq_shovel_management', rabbitmq_stomp].\n");
     const struct config *c = load(state, "rabbitmq.conf");
     assert_int_equal(c->warning_count, 2);
     assert_non_null(strstr(c->warnings[0], "rabbitmq_mqtt"));
