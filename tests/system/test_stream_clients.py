@@ -20,7 +20,7 @@ import kit
 import places
 from cluster import Cluster
 from cluster_node import Node
-from test_stream_protocol import haproxy
+from test_stream_protocol import haproxy, knows_logs
 
 NODE_MODULES = places.ROOT / "build" / "clients" / "node_modules"
 PACKAGE = "rabbitmq-stream-js-client"
@@ -125,6 +125,22 @@ def test_javascript_whole() -> None:
     """All of them"""
     with made_ready(1, ONE_NODE) as (cluster, place):
         kit.check_equal(failures(place, cluster.nodes[0]), {}, "tests that failed")
+
+
+def test_javascript_reads_dead_letters() -> None:
+    """The JavaScript client reads a dead-lettered message with its history"""
+    with made_ready(1, ONE_NODE) as (cluster, _), kit.connected(cluster.nodes[0]) as connection:
+        knows_logs(cluster)
+        kit.declare(connection, "dead", arguments={"x-queue-type": "stream"})
+        kit.declare(connection, "work", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+        kit.publish(connection, "work", [b"late"], expiration="1")
+        done = subprocess.run(["node", pathlib.Path(__file__).parent / "clients" / "stream_first_message.js", str(STREAM), "dead"],
+                              env={**os.environ, "NODE_PATH": str(NODE_MODULES)}, capture_output=True, text=True,
+                              timeout=kit.PATIENCE, check=False)
+        kit.check(done.returncode == 0, done.stderr)
+        message = json.loads(done.stdout)
+        death, = json.loads(message["annotations"]["x-opt-deaths-json"])
+        kit.check_equal((message["body"], death["queue"], death["reason"], death["ttl"]), ("late", "work", "expired", 1), "the message")
 
 
 # What its tests cannot find behind one address, and why.

@@ -71,7 +71,7 @@ static void a_binary_property_of_a_stream_client_is_read_as_text(void **state)
     done(&t);
 }
 
-static void the_dead_letter_history_is_converted_both_ways(void **state)
+static void the_dead_letter_history_becomes_json(void **state)
 {
     (void)state;
     struct bench t = {0};
@@ -86,15 +86,35 @@ static void the_dead_letter_history_is_converted_both_ways(void **state)
         amqp_table_put_timestamp(&headers, "time", 1700000000);
         amqp_table_put_string(&headers, "exchange", slice_str(""));
         size_t keys = amqp_table_open_array(&headers, "routing-keys");
-        amqp_array_put_string(&headers, slice_str("eu"));
+        amqp_array_put_string(&headers, slice_str("e\"\n"));
         amqp_nested_close(&headers, keys);
         amqp_nested_close(&headers, entry);
     }
     amqp_nested_close(&headers, deaths);
     there_and_back(&t, &(struct amqp_properties){.flags = AMQP_HAS_HEADERS, .headers = buf_slice(&headers)}, BYTES("x"));
     assert_true(amqp10_is_valid(buf_slice(&t.message)));
-    assert_true(slice_equal(t.p.headers, buf_slice(&headers)));
+    struct slice json;
+    assert_true(amqp_table_find_string(t.p.headers, "x-opt-deaths-json", &json));
+    assert_true(slice_is(json, "[{\"queue\":\"orders\",\"reason\":\"expired\",\"exchange\":\"\",\"count\":1,"
+                               "\"first-time\":1700000000000,\"last-time\":1700000000000,\"ttl\":250,"
+                               "\"routing-keys\":[\"e\\u0022\\u000a\"]},"
+                               "{\"queue\":\"orders\",\"reason\":\"rejected\",\"exchange\":\"\",\"count\":2,"
+                               "\"first-time\":1700000000000,\"last-time\":1700000000000,"
+                               "\"routing-keys\":[\"e\\u0022\\u000a\"]}]"));
+    assert_int_equal(t.loss, AMQP10_LOST); /* So the stream keeps the original headers. */
     buf_close(&headers);
+    done(&t);
+}
+
+static void the_history_in_rabbitmqs_form_becomes_x_death(void **state)
+{
+    (void)state;
+    struct bench t = {0};
+    amqp10_content_read(BYTES("\0\x53\x72\xc1\x1f\2\xa3\x0cx-opt-deaths\xe0\x0e\1\xc1\x0b\2\xa3\5queue\xa1\1q"),
+                        slice_of(NULL, 0), &t.scratch, &t.back);
+    assert_int_equal(amqp_properties_decode(t.back.properties, &t.p), 0);
+    assert_true(slice_equal(t.p.headers, BYTES("\7x-deathA\0\0\0\x11"
+                                               "F\0\0\0\x0c\5queueS\0\0\0\1q")));
     done(&t);
 }
 
@@ -264,7 +284,8 @@ int main(void)
         cmocka_unit_test(a_message_has_the_bytes_of_the_standard),
         cmocka_unit_test(what_has_a_place_comes_back),
         cmocka_unit_test(a_binary_property_of_a_stream_client_is_read_as_text),
-        cmocka_unit_test(the_dead_letter_history_is_converted_both_ways),
+        cmocka_unit_test(the_dead_letter_history_becomes_json),
+        cmocka_unit_test(the_history_in_rabbitmqs_form_becomes_x_death),
         cmocka_unit_test(what_has_no_place_is_told),
         cmocka_unit_test(messages_of_other_clients_are_read),
         cmocka_unit_test(a_message_of_rabbitmq_is_read),
