@@ -187,7 +187,7 @@ const struct key keys[] = {
     {"tcp_listen_options.recbuf", KEY_INTEGER, AT(tcp_recbuf), "0", 0, 1 << 30,
      "The kernel's receive buffer for a client, in bytes; 0 leaves it to the kernel."},
     {"tcp_listen_options.linger.on", KEY_BOOLEAN, AT(tcp_linger), "false", 0, 0,
-     "With a timeout of 0, reset closed connections and drop what is unsent (SO_LINGER)."},
+     "With a timeout of 0, reset connections that the client has not closed 5 to 30 s after the last frame (SO_LINGER)."},
     {"tcp_listen_options.linger.timeout", KEY_INTEGER, AT(tcp_linger_s), "0", 0, 3600,
      "Seconds to linger. Above 0 the kernel goes on sending as it does without linger."},
 

@@ -11,6 +11,7 @@
 #include "node/http/definitions/boot.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/routes.h"
+#include "node/http/server/closer.h"
 #include "node/http/server/lobby.h"
 #include "node/http/server/server.h"
 #include "node/http/state/peers.h"
@@ -28,6 +29,7 @@ int http_open(struct http **out, const struct http_params *params, struct err *e
     pthread_mutex_init(&h->plugins_lock, NULL);
     h->guesses = guess_create();
     h->lobby = lobby_create(HTTP_CONNECTIONS_MAX, server_send_away);
+    h->closer = closer_open();
     snprintf(h->address, sizeof h->address, "%s", *params->address ? params->address : params->tls.address);
     h->telemetry = telemetry_open();
     h->history = history_open(h);
@@ -84,6 +86,7 @@ void http_close(struct http *h)
     login_sources_clear(&h->sources);
     guess_destroy(h->guesses);
     lobby_destroy(h->lobby);
+    closer_close(h->closer);
     pthread_mutex_destroy(&h->sources_lock);
     pthread_mutex_destroy(&h->plugins_lock);
     json_decref(h->plugins_unsaved);

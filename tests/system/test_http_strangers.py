@@ -50,3 +50,12 @@ def test_strangers_on_the_management_port():
         kit.check_equal([status for status, _ in tries], [401] * 5, "wrong passwords")
         kit.check(tries[3][1] >= 0.25 and tries[4][1] >= 0.5, f"the fourth and fifth no came after {tries[3][1]} and {tries[4][1]} s")
         kit.check_equal(ask(node, "/api/whoami", "guest:guest")[0], 200, "the right one")
+
+
+def test_last_response_arrives():
+    """A client that keeps sending after its request was refused receives the response, and no reset"""
+    with kit.cluster(nodes=1) as cluster, contextlib.ExitStack() as stack:
+        for head, status in ((b"Connection: close", b"401"), (b"X-Long: " + b"x" * 200000, b"431")):
+            client, = strangers(cluster.nodes[0], 1, b"GET /api/overview HTTP/1.1\r\nHost: x\r\n" + head + b"\r\n\r\n", stack)
+            client.sendall(bytes(SIZE << 20))   # More than the sockets' buffers hold.
+            kit.check_equal(client.makefile("rb").read().split()[1], status, "the status")

@@ -97,6 +97,7 @@ struct http {
     struct login_sources sources; /* attempts on this port; guarded by the lock */
     struct guesses *guesses;      /* the same */
     struct lobby *lobby;          /* connections of all ports but the local one */
+    struct closer *closer;
     atomic_bool closing;
     _Atomic(struct MHD_Daemon *) daemon; /* NULL: no plain port */
     _Atomic(struct https *) https;       /* NULL: no port with TLS */

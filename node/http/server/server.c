@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "config/config.h"
+#include "node/http/server/closer.h"
 #include "node/http/server/lobby.h"
 #include "node/http/server/local.h"
 #include "node/http/server/local_default.h"
@@ -129,10 +130,11 @@ static void on_connection(void *self, struct MHD_Connection *connection, void **
                           enum MHD_ConnectionNotificationCode what)
 {
     struct http *h = self;
+    const union MHD_ConnectionInfo *info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
     if (what == MHD_CONNECTION_NOTIFY_STARTED) {
-        const union MHD_ConnectionInfo *info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
         *state = info ? lobby_enter(h->lobby, info->connect_fd) : NULL;
     } else if (*state) {
+        if (info) closer_linger(h->closer, info->connect_fd);
         lobby_leave(h->lobby, *state);
         *state = NULL;
     }
@@ -144,8 +146,10 @@ static void on_local_connection(void *self, struct MHD_Connection *connection, v
                                 enum MHD_ConnectionNotificationCode what)
 {
     const struct http *h = self;
-    if (what != MHD_CONNECTION_NOTIFY_STARTED || !h->params.default_socket) return;
     const union MHD_ConnectionInfo *info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
+    bool admitted = *state || !h->params.default_socket;
+    if (what == MHD_CONNECTION_NOTIFY_CLOSED && admitted && info) closer_linger(h->closer, info->connect_fd);
+    if (what != MHD_CONNECTION_NOTIFY_STARTED || !h->params.default_socket) return;
     *state = info && local_default_admits(info->connect_fd) ? self : NULL;
     if (info && !*state) server_send_away(info->connect_fd);
 }
