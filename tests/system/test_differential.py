@@ -30,4 +30,6 @@ def test_stream_protocol():
     if result.returncode == EXIT_SKIPPED:
         raise kit.Skip(result.stdout.strip())
     kit.check(result.returncode == 0, f"{result.stdout}{result.stderr}")
+    if "is too old" in result.stdout:
+        raise kit.Skip("in part (ha/setup needs micromamba for a newer RabbitMQ): " + "; ".join(result.stdout.splitlines()))
     print(result.stdout.strip())
