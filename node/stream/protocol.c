@@ -132,7 +132,6 @@ static void drained(struct session *s, uint64_t now_ms)
 static void recalled(struct stream_session *s, const struct stream_question *q, const struct backend_reply *reply)
 {
     bool offset = q->key == STREAM_QUERY_OFFSET, none = reply->code == REPLY_EMPTY;
-    if (offset && !reply->code && reply->a == LOG_BEFORE_FIRST) none = true; /* Nothing has been processed yet. */
     bool refused = reply->reply_code || (reply->code && !none);
     uint16_t code = refused ? STREAM_DOES_NOT_EXIST : none && offset ? STREAM_NO_OFFSET : STREAM_OK;
     if (stream_reply_is_unknown(reply)) code = STREAM_NOT_AVAILABLE;

@@ -73,6 +73,8 @@ def test_both_protocols() -> None:
             events = [connection.poll(kit.PATIENCE) for _ in range(4)]
             kit.check_equal(kit.bodies_of(events), [b"one", b"two", b"three", b"four"], "read over AMQP 0-9-1")
             kit.check_equal([event.fields["routing_key"] for event in events], ["log"] * 4, "their routing keys")
+        client.store_offset("log", "early", 2**64 - 1)
+        kit.check_equal(client.stored_offset("log", "early"), 2**64 - 1, "the offset before the first message")
         client.store_offset("log", "reader", 2)
         kit.check_equal(client.stored_offset("log", "reader"), 2, "stored offset")
         client.close()
