@@ -1,6 +1,7 @@
 """rabbitmq-streams: replicas and status of log queues, stored offsets, super streams."""
 
 import re
+import sys
 import typing
 
 from .api import path_of
@@ -31,6 +32,9 @@ def tracking_of(call: Call, stream: str, text: str) -> dict[str, dict[str, int]]
     found: typing.Optional[dict[str, dict[str, int]]] = call.api.find(path_of("stream", call.vhost, stream, "tracking"))
     if found is None:
         raise Failure(text)
+    if "limit_reached" in found:
+        print(f"Warning: the stream has {found['limit_reached']} offset names or publisher references. "
+              "Each new one replaces the least recently used one.", file=sys.stderr)
     return found
 
 

@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "node/message/properties.h"
+#include "node/message/table.h"
 #include "node/port/publish.h"
 #include "node/queue/link_port.h"
 
@@ -319,7 +320,8 @@ static void backend_link(void *self, struct backend_channel *c, uint64_t id, boo
 
 static void backend_attach(void *self, struct backend_channel *c, uint32_t group, const struct command_attach *attach)
 {
-    (void)self;
+    if (attach->priority == INT32_MAX || attach->priority == INT32_MIN)
+        broker_note(broker_of(self), 1, "node limit_applied key=x-priority limit=%d", attach->priority);
     struct port *p = channel_port(c, group);
     p->attended = true;
     command_attach_encode(port_write(p), attach);
@@ -375,10 +377,23 @@ static void backend_stat(void *self, struct backend_channel *c, uint32_t group, 
     topology_command_encode(&c->question->command, declare);
 }
 
+/* A larger number is not refused, because applications use one to mean all nodes. */
+static void note_replica_limit(struct broker *b, const struct topology_command *command)
+{
+    static const char *const keys[] = {"x-quorum-initial-group-size", "x-quorum-target-group-size",
+                                       "x-initial-cluster-size"};
+    int64_t asked;
+    if (command->type != TOPOLOGY_QUEUE_DECLARE) return;
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
+        if (amqp_table_find_integer(command->arguments, keys[i], &asked) && asked > PLACED_MAX)
+            broker_note(b, 1, "node limit_applied key=%s asked=%lld limit=%d", keys[i], (long long)asked, PLACED_MAX);
+}
+
 static void backend_change(void *self, struct backend_channel *c, const struct topology_command *command,
                            uint8_t delete_flags)
 {
     if (command->type == TOPOLOGY_QUEUE_DECLARE && command->exclusive) owner_begin(c->connection);
+    note_replica_limit(broker_of(self), command);
     question_change(broker_of(self), c, command, delete_flags);
 }
 
@@ -389,6 +404,7 @@ static struct blob *backend_large_blob(void *self, size_t size)
 
 static void backend_declare_ahead(void *self, struct backend_channel *c, const struct topology_command *command)
 {
+    note_replica_limit(broker_of(self), command);
     question_declare_ahead(broker_of(self), c, command);
 }
 

@@ -2,7 +2,7 @@
 #include "node/queue/log.h"
 #include "node/queue/machine_internal.h"
 
-enum { LOG_OFFSETS_MAX = 1 << 14 /* of one log, as many as producers */ };
+enum { LOG_OFFSETS_MAX = DEDUP_PRODUCERS_MAX /* of one log */ };
 
 void command_log_name_encode(struct chunk_writer *w, uint8_t type, const struct command_log_name *c)
 {

@@ -20,7 +20,7 @@ struct address {
 };
 
 struct found {
-    struct address items[ADDRESSES_MAX];
+    struct address items[ADDRESSES_MAX + 1]; /* One more shows that there are too many. */
     size_t count;
 };
 
@@ -51,7 +51,7 @@ static void look_up(const char *name, struct found *f)
     for (size_t i = 0; i < 2 && !f->count; i++) {
         struct addrinfo hints = {.ai_family = families[i], .ai_socktype = SOCK_STREAM}, *list = NULL;
         if (getaddrinfo(name, NULL, &hints, &list)) continue;
-        for (struct addrinfo *at = list; at && f->count < ADDRESSES_MAX; at = at->ai_next) add(f, at);
+        for (struct addrinfo *at = list; at && f->count <= ADDRESSES_MAX; at = at->ai_next) add(f, at);
         freeaddrinfo(list);
     }
     qsort(f->items, f->count, sizeof *f->items, by_bytes);
@@ -138,6 +138,9 @@ static void wait_for_addresses(const struct config *c, size_t wanted, struct fou
 static int found_cluster(struct config *c, const struct found *f, struct err *err)
 {
     size_t own = own_place(c, f);
+    if (f->count > ADDRESSES_MAX)
+        return (int)err_set(err, ERR_INVALID, "cluster_formation.dns.hostname = %s has more than %d addresses",
+                            c->formation_dns, ADDRESSES_MAX);
     if (f->count != (size_t)c->formation_size)
         return (int)err_set(err, ERR_NOT_FOUND,
                             "cluster_formation.dns.hostname = %s has %zu addresses, "

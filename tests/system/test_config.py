@@ -258,6 +258,18 @@ class Resolver:
         return subprocess.Popen(["unshare", "--mount", "sh", "-c", inner, "sh", *command], stderr=subprocess.PIPE, text=True)
 
 
+def test_name_with_too_many_addresses():
+    """dns: a name with more addresses than a cluster has nodes is refused"""
+    directory = pathlib.Path(os.environ["TMPDIR"])
+    resolver = Resolver(directory, "warren.test")
+    resolver.set([f"127.0.1.{number}" for number in range(1, 65)])
+    lines = ("cluster_formation.peer_discovery_backend=dns", "cluster_formation.dns.hostname=warren.test",
+             "cluster_formation.target_cluster_size_hint=63", f"data_dir={directory}/data", "cluster.secret=a secret that is long enough")
+    process = resolver.start(str(kit.binary()), *(word for line in lines for word in ("--set", line)))
+    complaint = process.communicate(timeout=kit.PATIENCE)[1]
+    kit.check("has more than 63 addresses" in complaint, complaint)
+
+
 def test_cluster_from_addresses_of_a_name():
     """dns: nodes wait for all addresses, get their numbers by them, remember that when the name changes; a fourth joins"""
     directory = pathlib.Path(os.environ["TMPDIR"])

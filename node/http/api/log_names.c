@@ -11,6 +11,7 @@
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/leader/offset.h"
+#include "node/queue/dedup.h"
 #include "node/queue/log_command.h"
 
 enum {
@@ -25,6 +26,7 @@ struct look {
     uint64_t offset;
     bool proposes, led, done;
     json_t *offsets, *writers; /* NULL: not wanted */
+    bool full;
 };
 
 static void add_name(void *names, struct slice name, uint64_t value)
@@ -35,6 +37,20 @@ static void add_name(void *names, struct slice name, uint64_t value)
     json_t *key = json_key(name);
     json_put(names, json_string_value(key), json_number(value));
     json_decref(key);
+}
+
+static void count_name(void *count, struct slice name, uint64_t value)
+{
+    (void)name, (void)value;
+    ++*(size_t *)count;
+}
+
+/* Whether one more offset name or publisher reference would replace the least recently used one. */
+static bool is_full(const struct queue_machine *m, uint64_t queue, bool offsets)
+{
+    size_t count = 0;
+    queue_machine_log_names(m, queue, offsets, count_name, &count);
+    return count >= DEDUP_PRODUCERS_MAX;
 }
 
 static void compare_name(void *arg, struct slice name, uint64_t value)
@@ -56,6 +72,7 @@ static void look(struct shard *s, void *arg)
     if (l->proposes) l->led = broker_set_offset(b, q->group, q->id, l->reference, l->offset);
     if (l->offsets) queue_machine_log_names(m, q->id, true, add_name, l->offsets);
     if (l->writers) queue_machine_log_names(m, q->id, false, add_name, l->writers);
+    if (l->offsets) l->full = is_full(m, q->id, true) || is_full(m, q->id, false);
     if (l->reference.data) queue_machine_log_names(m, q->id, true, compare_name, l);
 }
 
@@ -68,6 +85,7 @@ json_t *log_names_here(struct http *h, struct slice id)
     json_t *names = json_object();
     json_put(names, "offsets", l.offsets);
     json_put(names, "writers", l.writers);
+    if (l.full) json_put(names, "limit_reached", json_integer(DEDUP_PRODUCERS_MAX));
     if (l.led) return names;
     json_decref(names);
     return NULL;

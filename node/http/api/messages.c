@@ -257,6 +257,9 @@ void api_queue_messages_get(struct request *r, struct answer *a)
     g.messages = json_array();
     if (fetch(s, r->captures[1], &g, &why)) answer_json(a, json_incref(g.messages));
     else answer_refusal(a, &why);
+    if (g.count > GET_MESSAGES_MAX && json_array_size(g.messages) == GET_MESSAGES_MAX)
+        logger_printf(node_settings(r->http->params.node)->logger, LOG_WARN, -1,
+                      "node limit_applied key=count asked=%lld limit=%d", (long long)g.count, GET_MESSAGES_MAX);
     json_decref(g.messages);
     api_session_close(s);
 }

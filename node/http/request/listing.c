@@ -11,7 +11,7 @@
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 
-enum { PAGE_SIZE_DEFAULT = 100, PAGE_SIZE_MAX = 500, SORT_KEYS_MAX = 4, PATTERN_STEPS_MAX = 100000 };
+enum { PAGE_SIZE_DEFAULT = 100, PAGE_SIZE_MAX = 500, SORT_KEYS_MAX = 16, PATTERN_STEPS_MAX = 100000 };
 
 struct pattern {
     pcre2_code *code;
@@ -81,12 +81,21 @@ static bool read_page(struct listing *l, const char *page, const char *page_size
     return false;
 }
 
+static bool check_sort(const char *order, struct answer *a)
+{
+    size_t keys = 1;
+    for (const char *at = order; at && *at; at++) keys += *at == ',';
+    if (keys > SORT_KEYS_MAX) answer_bad(a, "sort takes at most %d keys", SORT_KEYS_MAX);
+    return keys <= SORT_KEYS_MAX;
+}
+
 bool listing_open(struct listing *l, struct request *r, struct answer *a)
 {
     *l = (struct listing){.columns = request_query(r, "columns"),
                           .sort = request_query(r, "sort"),
                           .name = request_query(r, "name"),
                           .reverse = request_flag(r, "sort_reverse")};
+    if (!check_sort(l->sort, a)) return false;
     if (!read_page(l, request_query(r, "page"), request_query(r, "page_size"), a)) return false;
     if (!l->name || !*l->name || !request_flag(r, "use_regex")) return true;
     l->pattern = pattern_open(l->name);

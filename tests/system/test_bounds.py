@@ -1,0 +1,47 @@
+"""Values beyond a bound are refused. Where programs rely on their being accepted, the bound is reported."""
+
+import kit
+from http_api import Api
+from stream_client import Client
+from test_stream_protocol import create, knows_logs, settings
+
+
+def test_sort_keys() -> None:
+    """A listing is sorted by all of up to 16 keys, and more are refused"""
+    with kit.cluster(nodes=1) as cluster:
+        api = Api(cluster.nodes[0])
+        for name, length in (("a", 2), ("b", 1)):
+            api.put(f"/queues/%2F/{name}", {"arguments": {"x-max-length": length}})
+        path = "/queues?sort=" + "vhost," * 15 + "arguments.x-max-length"
+        kit.check_equal([queue["name"] for queue in api.get(path)], ["b", "a"], "the order")
+        api("GET", path + ",name", expect=400)
+
+
+def test_limits_are_logged() -> None:
+    """A replica count, a consumer priority and an HTTP get that are reduced leave a line in the log"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node, = cluster.nodes
+        knows_logs(cluster)
+        kit.declare(connection, "wide", arguments={"x-queue-type": "quorum", "x-quorum-initial-group-size": 100})
+        connection.call(1, "basic.consume", queue="wide", arguments={"x-priority": 1 << 40})
+        kit.declare(connection, "long", arguments={"x-queue-type": "stream"})
+        kit.publish(connection, "long", kit.numbered(10001))
+        got = Api(node).post("/queues/%2F/long/get", {"count": 20000, "ackmode": "ack_requeue_true", "encoding": "auto", "offset": 0})
+        kit.check_equal(len(got.json), 10000, "messages returned")
+        for line in ("key=x-quorum-initial-group-size asked=100 limit=9", "key=x-priority limit=2147483647",
+                     "key=count asked=20000 limit=10000"):
+            kit.wait_for(line, lambda: f"node limit_applied {line}" in kit.read_log(node))
+
+
+def test_offset_names() -> None:
+    """The tracking of a stream says when the next offset name would replace another one"""
+    base, set_up = settings()
+    with kit.cluster(nodes=1, settings=set_up) as cluster:
+        knows_logs(cluster)
+        client, api = Client("127.0.0.1", base + 1), Api(cluster.nodes[0])
+        create(client, "log")
+        for names, expected in ((range(16383), None), ([16383], 16384)):
+            for name in names:
+                client.store_offset("log", str(name), 1)
+            client.stored_offset("log", str(names[-1]))
+            kit.check_equal(api.get("/stream/%2F/log/tracking").get("limit_reached"), expected, "limit_reached")
