@@ -179,6 +179,8 @@ bool queue_machine_next_consumer(const struct queue_machine *m, uint64_t id, uin
                                     .tag = c->tag,
                                     .prefetch = c->prefetch,
                                     .unacked = c->unacked,
+                                    .port_limit = c->port->limit,
+                                    .port_held = (uint32_t)c->port->held,
                                     .flags = c->flags,
                                     .priority = c->priority,
                                     .active = !q->settings.single_active_consumer || q->active == c};

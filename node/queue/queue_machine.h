@@ -182,6 +182,7 @@ struct consumer_stat {
     uint64_t queue;
     struct slice tag;
     uint32_t prefetch, unacked;
+    uint32_t port_limit, port_held; /* the same for all consumers of its channel (basic.qos with global) */
     uint8_t flags;
     int32_t priority;
     bool active;

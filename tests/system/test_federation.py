@@ -108,6 +108,26 @@ def test_queue_follows_demand() -> None:
             kit.check_equal(sorted(rest), sorted(kit.numbered(jobs)[15:]), "the other jobs")
 
 
+def test_queue_heeds_its_limits() -> None:
+    """A federated queue takes no more than a channel's shared prefetch allows, and no batch overflows its max-length"""
+    with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as here:
+        api, jobs = Api(made.nodes[0]), kit.numbered(300)
+        add_upstream_vhost(api)
+        with kit.connected(made.nodes[0], vhost="up") as there:
+            for queue, arguments in (("jobs.short", {"x-max-length": 3}), ("jobs.shared", {})):
+                kit.declare(there, queue)
+                kit.publish(there, queue, jobs)
+                kit.declare(here, queue, arguments=arguments)
+        federate(api, "^jobs")
+        kit.check_equal(kit.bodies_of(kit.consume(here, "jobs.short", len(jobs), prefetch=10)), jobs, "the jobs")
+        with kit.connected(made.nodes[0]) as slow:
+            slow.call(1, "basic.qos", prefetch_count=5, **{"global": True})
+            slow.call(1, "basic.consume", queue="jobs.shared")
+            kit.check(all(slow.poll(kit.PATIENCE) for _ in range(5)), "the first jobs do not come")
+            waiting = kit.declare(here, "jobs.shared", passive=True).fields["message_count"]
+            kit.check(waiting <= 10, f"{waiting} jobs wait behind a full channel")
+
+
 def test_queue_takes_its_messages_back() -> None:
     """A message with a key and a sequence that returns to its first queue is no duplicate there"""
     with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as here:

@@ -38,6 +38,7 @@ uint16_t demand_begin_batch(struct demand *d, uint16_t prefetch_max, uint64_t no
     else if (waited_ms <= DEMAND_STARVED_MS && d->taken >= window) window *= 2;
     if (window < d->report.capacity) window = d->report.capacity;
     uint16_t limit = prefetch_max ? prefetch_max : UINT16_MAX;
+    if (d->report.max_batch && d->report.max_batch < limit) limit = d->report.max_batch;
     d->window = window < limit ? (uint32_t)window : limit;
     d->taken = 0;
     return (uint16_t)d->window;

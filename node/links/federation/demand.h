@@ -22,6 +22,7 @@ enum {
 struct demand_report {
     uint32_t capacity; /* messages that the consumers can take at once; 0 while the queue has ready messages */
     uint32_t enqueued; /* counts all messages, and wraps around */
+    uint16_t max_batch; /* A larger batch could overflow the queue's max-length; 0: no limit. */
 };
 
 struct demand {

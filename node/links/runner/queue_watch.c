@@ -13,7 +13,8 @@
 struct watched_queue {
     uint32_t group;
     uint64_t id;
-    _Atomic uint64_t report; /* struct demand_report */
+    _Atomic uint64_t report; /* `capacity` and `enqueued` of struct demand_report */
+    _Atomic uint16_t max_batch;
 };
 
 struct watched_group {
@@ -36,6 +37,12 @@ struct queue_watch {
 
 /* --- on a shard's thread --- */
 
+static uint32_t room(uint32_t prefetch, uint32_t unacked)
+{
+    if (!prefetch) return DEMAND_UNLIMITED;
+    return unacked < prefetch ? prefetch - unacked : 0;
+}
+
 /* A consumer with a negative priority is another cluster's link. If it counted, two clusters would pass a message to
  * and fro for ever. */
 static uint32_t capacity_of(const struct queue_machine *m, uint64_t queue)
@@ -44,10 +51,17 @@ static uint32_t capacity_of(const struct queue_machine *m, uint64_t queue)
     uint64_t capacity = 0;
     for (uint64_t cursor = 0; capacity < UINT16_MAX && queue_machine_next_consumer(m, queue, &cursor, &c);) {
         if (c.priority < 0 || !c.active) continue;
-        if (!c.prefetch) return DEMAND_UNLIMITED;
-        if (c.unacked < c.prefetch) capacity += c.prefetch - c.unacked;
+        uint32_t own = room(c.prefetch, c.unacked), shared = room(c.port_limit, c.port_held);
+        if (own == DEMAND_UNLIMITED && shared == DEMAND_UNLIMITED) return DEMAND_UNLIMITED;
+        capacity += own < shared ? own : shared;
     }
     return (uint32_t)capacity;
+}
+
+static uint16_t max_batch_of(const struct queue_settings *s)
+{
+    if (s->max_length < 0 || s->max_length > UINT16_MAX) return 0;
+    return s->max_length ? (uint16_t)s->max_length : 1;
 }
 
 /* Returns true if the link has to hear of the change. */
@@ -56,6 +70,7 @@ static bool check_queue(const struct queue_machine *m, struct watched_queue *q)
     struct queue_stat stat = {0};
     bool empty = m && queue_machine_stat(m, q->id, &stat) && !stat.ready && !stat.deliveries_paused;
     uint64_t capacity = empty ? capacity_of(m, q->id) : 0, report = capacity << 32 | (uint32_t)stat.counts.enqueued;
+    if (empty) atomic_store(&q->max_batch, max_batch_of(queue_machine_settings(m, q->id)));
     uint64_t before = atomic_exchange(&q->report, report);
     return report != before && (capacity || before >> 32);
 }
@@ -153,7 +168,8 @@ void queue_watch_tell(void *runner)
         struct watched_queue key = {.group = queue_link_federated(l)->group, .id = queue_link_federated(l)->queue_id};
         struct watched_queue *q = bsearch(&key, w->queues, w->queue_count, sizeof key, compare_queues);
         uint64_t report = q ? atomic_load(&q->report) : 0;
-        if (queue_link_report(l, (struct demand_report){(uint32_t)(report >> 32), (uint32_t)report}))
+        uint16_t max_batch = q ? atomic_load(&q->max_batch) : 0;
+        if (queue_link_report(l, (struct demand_report){(uint32_t)(report >> 32), (uint32_t)report, max_batch}))
             worker_turn(r->workers[i]);
     }
 }
