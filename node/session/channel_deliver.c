@@ -54,13 +54,18 @@ static const char *identity_prefix(const struct amqp_session *s, struct consumer
     return *c->cluster_id && !old_message ? c->cluster_id : configured;
 }
 
-/* The same whenever the message comes, and no other's: queues' ids are not used again. */
+/* The same whenever the message comes, and no other's: queues' ids are not used again. A cluster that is restored from a
+ * backup does use ids and places again, so a key with the cluster's ID also has a hash of the content. */
 static struct slice identity_of(const struct amqp_session *s, struct consumer *c, const struct session_delivery *d,
                                 char text[static TOPOLOGY_NAME_MAX])
 {
     const char *prefix = identity_prefix(s, c, d->place);
     unsigned long long queue = c->queue, place = d->place;
     int size = snprintf(text, TOPOLOGY_NAME_MAX, "%s/%llx/%llx", prefix, queue, place);
+    if (prefix == c->cluster_id) {
+        uint64_t content = hash_bytes(d->content.body.data, d->content.body.size, hash_slice(d->content.properties));
+        size += snprintf(text + size, TOPOLOGY_NAME_MAX - (size_t)size, "/%llx", (unsigned long long)content);
+    }
     if (size >= TOPOLOGY_NAME_MAX) /* Cutting the end off would give different messages the same key. */
         size = snprintf(text, TOPOLOGY_NAME_MAX, "%llx/%llx/%llx",
                         (unsigned long long)hash_bytes(prefix, strlen(prefix), 0), queue, place);

@@ -1,6 +1,7 @@
 """Clusters with the same name keep their federation queues and deduplication keys apart, also across an upgrade."""
 
 import contextlib
+import shutil
 from collections.abc import Iterator
 
 import kit
@@ -109,6 +110,24 @@ def test_chain_of_one_name() -> None:
         kit.check_equal(kit.bodies_of(kit.consume(connections[2], "seen", 1)), [b"round"], "after two hops")
         kit.publish(connections[2], "", [b"behind it"], exchange="amq.fanout")
         kit.check_equal(kit.bodies_of(kit.consume(connections[0], "seen", 2)), [b"round", b"behind it"], "at the first")
+
+
+def test_restored_from_a_backup() -> None:
+    """A restored cluster numbers its messages as it did before, and the destination still takes none for a duplicate"""
+    with hub_node() as hub, kit.cluster(nodes=1) as made, kit.connected(hub) as at_hub:
+        office = made.nodes[0]
+        link_to_hub(office, hub)
+        kit.terminate(office)
+        shutil.copytree(office.dir / "data", office.dir / "backup", ignore=shutil.ignore_patterns("reserve"))
+        for life in ("first", "second"):
+            kit.start(made, office)
+            sales = kit.numbered(5, life)
+            with kit.connected(office) as connection:
+                kit.publish(connection, "sales", sales)
+            kit.check_equal(kit.bodies_of(kit.consume(at_hub, "sales", len(sales))), sales, "the sales")
+            kit.terminate(office)
+            shutil.rmtree(office.dir / "data")
+            shutil.copytree(office.dir / "backup", office.dir / "data")
 
 
 def keys_in(node: Node, queue: str, count: int) -> list[str]:
