@@ -78,7 +78,7 @@ static bool has_prefix(const struct registry_item *item, struct slice prefix)
 
 void cluster_identity_create(struct topology *t)
 {
-    CHECK(topology_level(t) < LEVEL_OF_ACCOUNTING);
+    CHECK(topology_level(t) < LEVEL_OF_LINKS);
     bool upgraded = has_worked_before(t);
     struct buf value = {0};
     /* An older node does not know that these names are reserved, and may have imported another cluster's. */
@@ -95,7 +95,7 @@ void cluster_identity_create(struct topology *t)
 
 bool cluster_identity_protects(const struct topology *t, const struct registry_item *item)
 {
-    return topology_level(t) >= LEVEL_OF_ACCOUNTING && item->kind == REGISTRY_GLOBAL_PARAMETER &&
+    return topology_level(t) >= LEVEL_OF_LINKS && item->kind == REGISTRY_GLOBAL_PARAMETER &&
            internal_state_name_begins(item->name, INTERNAL_STATE_PREFIX "cluster.") &&
            registry_find(t, item->kind, item->vhost, item->name, item->detail);
 }

@@ -1,6 +1,6 @@
 /* What tells this cluster from every other one, whatever their names are.
  *
- * Every replica derives the identity when the cluster reaches LEVEL_OF_ACCOUNTING, from the random IDs of the members'
+ * Every replica derives the identity when the cluster reaches LEVEL_OF_LINKS, from the random IDs of the members'
  * data directories. It is internal state (router/internal_state.h) and never changes. Links use it for the names of their
  * queues at other brokers, for deduplication keys, and to recognise messages that have been here before.
  *
@@ -19,7 +19,7 @@ enum { CLUSTER_ID_DIGITS = 12, CLUSTER_ID_SIZE = CLUSTER_ID_DIGITS + 1 };
 #define CLUSTER_LINK_NAME_ITEM INTERNAL_STATE_PREFIX "cluster.link-name"
 
 struct cluster_identity {
-    char id[CLUSTER_ID_SIZE]; /* hexadecimal; "" below LEVEL_OF_ACCOUNTING */
+    char id[CLUSTER_ID_SIZE]; /* hexadecimal; "" below LEVEL_OF_LINKS */
     bool upgraded;            /* the cluster worked without an identity before */
     bool had_upstreams;       /* ... and had federation upstreams, which may hold queues under its name alone */
     uint64_t last_old_queue;  /* queues up to this ID were declared before the upgrade */

@@ -2,7 +2,7 @@
  *
  * Each item is a global parameter of the registry whose name begins with INTERNAL_STATE_PREFIX. The HTTP API neither shows
  * nor changes these, so definitions do not carry them to another cluster. Older versions would show them: write them from
- * LEVEL_OF_ACCOUNTING on only.
+ * LEVEL_OF_LINKS on only.
  *
  * Pure. Thread: the topology's owner. */
 #ifndef WARREN_ROUTER_INTERNAL_STATE_H

@@ -193,7 +193,7 @@ static void raise_level(struct topology *t, const struct topology_command *c, bo
     if (c->group < t->members->level || c->group > topology_level_of_members(t))
         refuse(r, 406, "PRECONDITION_FAILED - not every member knows level %u, or the cluster is beyond it", c->group);
     if (r->reply_code || !change) return;
-    if (t->members->level < LEVEL_OF_ACCOUNTING && c->group >= LEVEL_OF_ACCOUNTING) cluster_identity_create(t);
+    if (t->members->level < LEVEL_OF_LINKS && c->group >= LEVEL_OF_LINKS) cluster_identity_create(t);
     t->members->level = (uint16_t)c->group;
     policy_changed(t); /* arguments of queues may mean more from here on */
 }

@@ -22,14 +22,16 @@ enum {
  * cluster works at the lowest level of its members and never goes back; what is newer is proposed only at
  * topology_level() (decision 0011). */
 #ifndef WARREN_LEVEL /* the test of rolling upgrades builds a program of the next level */
-#define WARREN_LEVEL 5
+#define WARREN_LEVEL 6
 #endif
 enum { LEVEL_NOW = WARREN_LEVEL };
 enum { LEVEL_OF_PAUSES = 3, LEVEL_OF_MESSAGE_GROUPS = 3, LEVEL_OF_LOGS = 3,
        LEVEL_OF_SHARDS = 3 /* nodes may have different numbers of them */,
        LEVEL_OF_PLACES = 4 /* a leader says by mail where a reader of a log begins */ };
-/* Everything that the release after df0d79b adds to commands, frames and stored state waits for this feature level. */
+/* The ledger, forwarding between groups, and settings that follow the topology's index. */
 enum { LEVEL_OF_ACCOUNTING = 5 };
+/* The cluster's identity, internal state, ports of links, and all else that commit 0931054 does not understand. */
+enum { LEVEL_OF_LINKS = 6 };
 enum member_state { MEMBER_UNKNOWN, MEMBER_IN, MEMBER_DRAINING, MEMBER_LEAVING, MEMBER_GONE };
 
 struct member {

@@ -40,7 +40,7 @@ static bool shovel_exists(const struct topology *t, const struct registry_item *
 
 bool shovel_progress_may_set(const struct topology *t, const struct registry_item *item, struct topology_result *r)
 {
-    if (topology_level(t) < LEVEL_OF_ACCOUNTING || !is_progress(item)) return true;
+    if (topology_level(t) < LEVEL_OF_LINKS || !is_progress(item)) return true;
     if (!shovel_exists(t, item)) {
         refuse(r, 404, "the shovel has been deleted");
         return false;
@@ -62,7 +62,7 @@ static bool is_progress_in_vhost(const struct registry_item *item, struct slice 
 void shovel_progress_forget(struct topology *t, const struct registry_item *key)
 {
     char name[SHOVEL_PROGRESS_NAME_SIZE];
-    if (topology_level(t) < LEVEL_OF_ACCOUNTING) return;
+    if (topology_level(t) < LEVEL_OF_LINKS) return;
     if (key->kind == REGISTRY_VHOST)
         registry_remove_where(t, REGISTRY_GLOBAL_PARAMETER, is_progress_in_vhost, key->name);
     if (key->kind != REGISTRY_PARAMETER || !slice_is(key->name, "shovel")) return;

@@ -84,8 +84,9 @@ void settings_sync(struct host *h, bool resume)
     CHECK(settings_are_current(h));
     h->sync_wanted = false;
     if (!level_has_sync(h)) return;
-    command_sync_encode(host_system_writer(h),
-                        &(struct command_sync){topology_index(h->broker->params.topology), resume});
+    const struct topology *t = h->broker->params.topology;
+    struct command_sync sync = {topology_index(t), resume, .links = topology_level(t) >= LEVEL_OF_LINKS};
+    command_sync_encode(host_system_writer(h), &sync);
     h->settings_unsent = true;
 }
 

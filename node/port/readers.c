@@ -26,7 +26,7 @@ struct log_reader {
     bool seeks;      /* ... which the leader is asked by mail */
     bool placed;     /* the group has said where it begins */
     bool asked;
-    bool wants_newest, asked_newest; /* replicas tell the newest batch from level 5 on */
+    bool wants_newest, asked_newest; /* replicas tell the newest batch from level 6 on */
     bool deleted;           /* the queue is: its client has to hear of it */
     struct list link;       /* ports.readers */
     struct list dirty_link; /* ports.readers_dirty: it has to ask, or to hear */
@@ -51,7 +51,7 @@ static void ask(struct broker *b, struct log_reader *r)
     buf_put_le64(&what, r->queue);
     buf_put_le64(&what, r->ms);
     buf_put_le32(&what, r->bytes);
-    r->asked_newest = r->wants_newest && topology_level(b->params.topology) >= LEVEL_OF_ACCOUNTING;
+    r->asked_newest = r->wants_newest && topology_level(b->params.topology) >= LEVEL_OF_LINKS;
     if (r->asked_newest) buf_put_u8(&what, 1);
     m->group = r->group;
     m->port = r->key;

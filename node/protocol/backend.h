@@ -119,7 +119,7 @@ struct backend {
     /* basic.qos global: over all consumers of the channel; told to every group the channel talks to, now and later. */
     void (*limit)(void *self, struct backend_channel *c, uint32_t prefetch);
     /* The channel belongs to the shovel or federation link `id` (node/queue/link_port.h). A call with `ordered` also
-     * resumes its publishes after a refusal. From feature level 5 on. */
+     * resumes its publishes after a refusal. From feature level 6 on. */
     void (*link)(void *self, struct backend_channel *c, uint64_t id, bool ordered);
 
     /* --- answered --- */

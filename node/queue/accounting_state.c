@@ -1,4 +1,4 @@
-/* The state that feature level 5 adds, in manifests and digests (docs/formats/manifest.md). */
+/* The state that feature levels 5 and 6 add, in manifests and digests (docs/formats/manifest.md). */
 #include "base/fiber.h"
 #include "base/hash.h"
 #include "node/queue/machine_internal.h"
@@ -51,7 +51,7 @@ static void encode_plain(const struct queue_machine *m, struct buf *b, struct fi
         buf_put_u8(b, q->suspended);
         ledger_encode(&q->ledger, b);
         inbox_encode(&q->inbox, b);
-        encode_upgrade(q, b);
+        if (m->links) encode_upgrade(q, b);
         fiber_worked(f, COST_QUEUE);
     }
 }
@@ -90,7 +90,7 @@ void accounting_restore(struct queue_machine *m, struct reader *r)
         q->suspended = reader_u8(r);
         ledger_decode(&q->ledger, r);
         inbox_decode(&q->inbox, r);
-        restore_upgrade(q, r);
+        if (m->links) restore_upgrade(q, r);
         if (tombstone_exists(m, q->id)) reader_fail(r);
     }
     outbox_restore(m, r);

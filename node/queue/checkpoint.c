@@ -326,7 +326,7 @@ void machine_checkpoint(void *self, struct checkpoint *c)
     CHECK(!m->pending.count && !m->indexed_count);
     m->unsaved_weight = 0;
     struct buf *b = checkpoint_manifest(c);
-    buf_put_u8(b, m->accounting ? MACHINE_VERSION_ACCOUNTING : MACHINE_VERSION);
+    buf_put_u8(b, m->links ? MACHINE_VERSION_LINKS : m->accounting ? MACHINE_VERSION_ACCOUNTING : MACHINE_VERSION);
     buf_put_le64(b, m->now_ms);
     buf_put_le64(b, m->dead_number);
     port_table_encode(&m->ports, b);
@@ -335,7 +335,7 @@ void machine_checkpoint(void *self, struct checkpoint *c)
     {
         const struct machine_port *p = LIST_ITEM(link, struct machine_port, base.link);
         encode_port(b, p, f);
-        if (m->accounting) link_port_encode(&p->link, b);
+        if (m->links) link_port_encode(&p->link, b);
     }
     buf_put_varint(b, m->queue_count);
     for (size_t i = 0; i < m->queue_count; i++) encode_queue(m, c, m->order[i]);

@@ -6,7 +6,11 @@
 #include "base/reader.h"
 #include "replication/store/store.h"
 
-enum { MACHINE_VERSION = 1, MACHINE_VERSION_ACCOUNTING = 2 /* from feature level 5 on */ };
+enum {
+    MACHINE_VERSION = 1,
+    MACHINE_VERSION_ACCOUNTING = 2, /* at feature level 5 */
+    MACHINE_VERSION_LINKS = 3,      /* from feature level 6 on */
+};
 /* What may stand behind the rest, each at most once, in this order. */
 enum section { SECTION_HALVES = 1, SECTION_LOGS = 2, SECTION_TEAMS = 3, SECTION_ACCOUNTING = 4 };
 enum page_kind { PAGE_SLOTTED = 0, PAGE_INDEXED = 1, PAGE_INDEXED_KEYED = 2 };

@@ -58,7 +58,7 @@ enum command_type {
     COMMAND_ROUTE = 30,     /* forward_command.h */
     COMMAND_FORWARD = 31,   /* forward_command.h */
     COMMAND_FORWARDED = 32, /* forward_command.h */
-    /* from ports, from level 5 on */
+    /* from ports, from level 6 on */
     COMMAND_LINK = 33, /* link_port.h; not replied */
     /* meta group (node/meta): payload is a router/topology_command */
     COMMAND_TOPOLOGY = 64, /* replied */

@@ -88,7 +88,8 @@ static void delete_in_topology(const struct command_delete *d, struct effects *e
 static bool is_empty(const struct queue_machine *m, const struct queue *q)
 {
     if (q->ready || q->delayed_count) return false;
-    return !m->accounting || !(queue_stream_messages(q) || has_moves_pending(m, q));
+    if (m->accounting && queue_stream_messages(q)) return false;
+    return !m->links || !has_moves_pending(m, q);
 }
 
 static void delete_queue(struct queue_machine *m, struct machine_port *port, const struct command *command,

@@ -69,7 +69,7 @@ static inline uint64_t half_question(uint32_t asked, uint64_t after_ms)
     return after_ms << HALF_QUESTION_BITS | asked;
 }
 
-/* Set in the place of a delivery if its queue is older than feature level 5, and its message is not. Such a message gets a
+/* Set in the place of a delivery if its queue is older than feature level 6, and its message is not. Such a message gets a
  * deduplication key with the cluster's ID, while older ones keep the keys that they may have been sent with. */
 #define DELIVER_PLACE_AFTER_UPGRADE ((uint64_t)1 << 55)
 

@@ -18,7 +18,7 @@ void link_port_apply(struct queue_machine *m, struct machine_port *port, const s
     uint64_t id = reader_le64(&r);
     uint8_t flags = reader_u8(&r);
     if (r.failed || reader_left(&r) || !id) return;
-    machine_begin_accounting(m);
+    machine_begin_links(m);
     port->link = (struct link_port){.id = id, .ordered = flags & LINK_ORDERED};
 }
 

@@ -1,4 +1,4 @@
-/* Ports of shovels and federation links (docs/links.md), from feature level 5 on.
+/* Ports of shovels and federation links (docs/links.md), from feature level 6 on.
  *
  * A link only carries messages, so a queue treats its port differently from an application's:
  *

@@ -40,7 +40,7 @@ bool command_seek_decode(struct slice payload, struct command_seek *c);
 
 /* What a log keeps by name: the highest id of a producer, the offset that a reader stored. */
 enum log_memory { LOG_PRODUCER = 1, LOG_OFFSET_OF };
-/* From level 5 on, this stored offset means that the reader continues at offset 0. */
+/* From level 6 on, this stored offset means that the reader continues at offset 0. */
 #define LOG_BEFORE_FIRST UINT64_MAX
 struct command_log_name {
     uint64_t queue;

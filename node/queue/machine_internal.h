@@ -73,7 +73,7 @@ struct queue {
     struct ledger_counts ledger;
     struct inbox inbox;
     uint64_t topology_index; /* that the settings come from */
-    bool upgraded;           /* It existed when the group reached feature level 5. */
+    bool upgraded;           /* It existed when the group reached feature level 6. */
     bool suspended;          /* the settings may be outdated (topology_sync.h) */
 };
 
@@ -222,6 +222,7 @@ struct queue_machine {
     struct ledger_counts ledger;
     /* From feature level 5 on (accounting_state.c) */
     bool accounting;
+    bool links; /* The group has reached feature level 6, which implies `accounting`. */
     uint64_t term;           /* of the last entry */
     uint64_t topology_index; /* the newest that the group has acted on */
     uint64_t legacy_number;  /* dead_number when the group reached level 5 */

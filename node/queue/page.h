@@ -77,7 +77,7 @@ struct level {
     uint64_t next;       /* number of the next message */
     uint64_t front;      /* no ready message has a lower number */
     uint64_t ready;
-    uint64_t upgrade_next; /* `next` when the group reached feature level 5 */
+    uint64_t upgrade_next; /* `next` when the group reached feature level 6 */
     uint64_t scanned;     /* message groups have looked at all below it; 0 in other queues ... */
     uint64_t passed;      /* ... and of that so many are ready */
     struct page **expiry; /* heap of the pages in which something ready expires */

@@ -97,7 +97,7 @@ static void restore_port(struct queue_machine *m, struct reader *r)
         uint32_t consumer = (uint32_t)reader_varint(r);
         consumer_keep_cancelled(p, (struct cancelled){consumer, reader_varint(r)});
     }
-    if (m->accounting) link_port_decode(&p->link, r);
+    if (m->links) link_port_decode(&p->link, r);
 }
 
 /* --- queues --- */
@@ -375,9 +375,10 @@ int machine_restore(void *self, struct slice manifest, struct err *err)
     machine_clear(m, false);
     struct reader r = reader_of(manifest);
     uint8_t version = reader_u8(&r);
-    if (version != MACHINE_VERSION && version != MACHINE_VERSION_ACCOUNTING)
+    if (version < MACHINE_VERSION || version > MACHINE_VERSION_LINKS)
         return (int)err_set(err, ERR_VERSION, "queue machine: a format version that this build does not read");
-    m->accounting = version == MACHINE_VERSION_ACCOUNTING;
+    m->accounting = version >= MACHINE_VERSION_ACCOUNTING;
+    m->links = version >= MACHINE_VERSION_LINKS;
     m->now_ms = reader_le64(&r);
     m->dead_number = reader_le64(&r);
     if (!port_table_decode(&m->ports, &r)) reader_fail(&r);

@@ -2,7 +2,7 @@
 
 #include "node/queue/machine_internal.h"
 
-enum { SYNC_RESUME = 1, SYNC_REWIND = 2, SYNC_SUSPEND = 4 };
+enum { SYNC_RESUME = 1, SYNC_REWIND = 2, SYNC_SUSPEND = 4, SYNC_LINKS = 8 };
 
 void machine_begin_accounting(struct queue_machine *m)
 {
@@ -13,13 +13,23 @@ void machine_begin_accounting(struct queue_machine *m)
     /* A lease may have run out in the outage of the upgrade, and lease.c of the leader can no longer renew it. */
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
-        q->upgraded = true;
-        for (unsigned level = 0; level < q->level_count; level++)
-            if (q->levels[level]) q->levels[level]->upgrade_next = q->levels[level]->next;
         if (!q->unused_told || (q->settings.auto_delete && q->had_consumers)) continue;
         q->unused_told = false;
         q->used_ms = m->now_ms;
         timer_set(m, q);
+    }
+}
+
+void machine_begin_links(struct queue_machine *m)
+{
+    if (m->links) return;
+    machine_begin_accounting(m);
+    m->links = true;
+    for (size_t i = 0; i < m->queue_count; i++) {
+        struct queue *q = m->order[i];
+        q->upgraded = true;
+        for (unsigned level = 0; level < q->level_count; level++)
+            if (q->levels[level]) q->levels[level]->upgrade_next = q->levels[level]->next;
     }
 }
 
@@ -82,8 +92,8 @@ void command_sync_encode(struct chunk_writer *w, const struct command_sync *c)
 {
     chunk_writer_begin_command(w, 0, COMMAND_SYNC, 9);
     buf_put_le64(&w->bytes, c->topology_index);
-    buf_put_u8(&w->bytes,
-               (c->resume ? SYNC_RESUME : 0) | (c->rewind ? SYNC_REWIND : 0) | (c->suspend ? SYNC_SUSPEND : 0));
+    buf_put_u8(&w->bytes, (c->resume ? SYNC_RESUME : 0) | (c->rewind ? SYNC_REWIND : 0) |
+                              (c->suspend ? SYNC_SUSPEND : 0) | (c->links ? SYNC_LINKS : 0));
 }
 
 void sync_apply(struct queue_machine *m, const struct command *command, struct effects *effects)
@@ -93,6 +103,7 @@ void sync_apply(struct queue_machine *m, const struct command *command, struct e
     uint8_t flags = reader_u8(&r);
     c.resume = flags & SYNC_RESUME;
     if (r.failed || reader_left(&r)) return;
+    if (flags & SYNC_LINKS) machine_begin_links(m);
     if (flags & SYNC_SUSPEND) sync_suspend(m);
     if (flags & SYNC_REWIND) rewind_to(m, c.topology_index);
     if (c.topology_index < m->topology_index) return;

@@ -19,6 +19,7 @@ struct command_sync {
     bool resume;  /* the meta group has confirmed that this topology is current */
     bool suspend; /* the leader has lost the meta group */
     bool rewind;  /* it is current, but older than one the group has acted on: the meta group was recovered by force */
+    bool links;   /* the cluster has reached feature level 6 */
 };
 void command_sync_encode(struct chunk_writer *w, const struct command_sync *c);
 
@@ -38,6 +39,8 @@ void forget_apply(struct queue_machine *m, const struct command *command);
 /* Switches to the behaviour and the manifest of feature level 5, unless that has happened before. Every command that
  * only level 5 can produce calls this, so all replicas switch at the same entry. */
 void machine_begin_accounting(struct queue_machine *m);
+/* The same for feature level 6. It also notes which messages are older, because they keep their deduplication keys. */
+void machine_begin_links(struct queue_machine *m);
 
 /* Suspends all queues until a SYNC command resumes them. */
 void sync_suspend(struct queue_machine *m);

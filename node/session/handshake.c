@@ -116,7 +116,7 @@ static void tune_ok(struct amqp_session *s, const struct amqp_connection_tune *o
 
 static bool has_link_extension(const struct amqp_session *s)
 {
-    return topology_level(s->backend->topology(s->backend->self)) >= LEVEL_OF_ACCOUNTING;
+    return topology_level(s->backend->topology(s->backend->self)) >= LEVEL_OF_LINKS;
 }
 
 void session_handshake_upgrade_link(struct amqp_session *s)
@@ -124,7 +124,7 @@ void session_handshake_upgrade_link(struct amqp_session *s)
     if (!s->link_id || s->offers_links || s->phase != PHASE_RUNNING || !has_link_extension(s)) return;
     s->class_id = s->method_id = 0;
     session_fail(s, AMQP_CONNECTION_FORCED, "the cluster has reached feature level %d; links reconnect to use it",
-                 LEVEL_OF_ACCOUNTING);
+                 LEVEL_OF_LINKS);
 }
 
 static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_connection_open *open)

@@ -78,6 +78,8 @@ def test_kept_folders() -> None:
     for archive in kept_archives():
         with opened(archive) as node:
             check(node, archive)
+            with kit.connected(node) as connection:
+                kit.check(bool(connection.server_properties.get("cluster_id")), f"{archive.name} has got no cluster ID")
 
 
 def test_kept_folders_with_other_shards() -> None:

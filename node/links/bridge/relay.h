@@ -40,7 +40,7 @@ enum relay_ack_mode {
 enum relay_order {
     RELAY_UNORDERED, /* It may accept them (RabbitMQ). */
     /* It may accept them, and then drops the refused one as a duplicate if both have producer sequences (Warren below
-     * feature level 5). Only one such message is in flight at a time. */
+     * feature level 6). Only one such message is in flight at a time. */
     RELAY_UNORDERED_WITH_SEQUENCES,
     RELAY_ORDERED, /* It refuses them until it gets confirm.select again (node/queue/link_port.h). */
 };

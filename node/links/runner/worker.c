@@ -218,7 +218,7 @@ static char *owner_of(const struct plan_item *item, bool federation)
     return copy;
 }
 
-/* A cluster has no ID below feature level 5. The start time stands in for it then, so that a link cannot be mistaken for
+/* A cluster has no ID below feature level 6. The start time stands in for it then, so that a link cannot be mistaken for
  * another cluster's link of the same name. */
 static uint64_t identity_of(const struct plan_item *item, const struct worker_host *host)
 {

@@ -20,7 +20,7 @@ enum { WORKER_DRAIN_MS = 1000 /* for outstanding confirms; less than RUNNER_SETT
 struct worker_host {
     struct uv_loop_s *loop;
     const char *cluster_name;
-    const char *cluster_id; /* "" below feature level 5 (router/cluster_identity.h) */
+    const char *cluster_id; /* "" below feature level 6 (router/cluster_identity.h) */
     bool predeclared;       /* the default of a shovel's src-predeclared and dest-predeclared */
     void *self;
     /* As transport_host.local. The connection has the permissions of `owner`; empty: those of the node.

@@ -281,7 +281,7 @@ void plan_draw(struct plan *plan, uint64_t seed)
     plan->replicas = plan->nodes == 1 || random_percent(&random, 10) ? 1 : 3;
     plan->groups = (unsigned)DRAW(&random, 1, 2, 3, 3);
     plan->shards = (unsigned)DRAW(&random, 1, 1, 1, 2, 3, 0);
-    plan->levels_behind = random_percent(&random, 10) ? (unsigned)DRAW(&random, 1, 1, 2) : 0;
+    plan->levels_behind = random_percent(&random, 10) ? (unsigned)DRAW(&random, 1, 2, 2, 3) : 0;
 
     plan->publish_gap_ms = (unsigned)DRAW(&random, 40, 80, 200);
     plan->body_bytes = (unsigned)DRAW(&random, 20, 300, 300, 3000);

@@ -35,8 +35,8 @@ static void a_new_cluster_has_its_id_in_the_default_name(void **state)
 {
     (void)state;
     struct topology *one = topology_create(1), *other = topology_create(1);
-    reach_level(one, "0123456789abcdef", LEVEL_OF_ACCOUNTING);
-    reach_level(other, "fedcba9876543210", LEVEL_OF_ACCOUNTING);
+    reach_level(one, "0123456789abcdef", LEVEL_OF_LINKS);
+    reach_level(other, "fedcba9876543210", LEVEL_OF_LINKS);
     struct cluster_identity first = identity_of(one, "warren"), second = identity_of(other, "north");
     assert_int_equal(strlen(first.id), CLUSTER_ID_DIGITS);
     assert_string_not_equal(first.id, second.id);
@@ -50,7 +50,7 @@ static void a_new_cluster_has_its_id_in_the_default_name(void **state)
 static void an_upgraded_cluster_keeps_its_name_and_takes_no_imported_identity(void **state)
 {
     (void)state;
-    for (int old_level = 0; old_level < LEVEL_OF_ACCOUNTING; old_level += LEVEL_OF_ACCOUNTING - 1) {
+    for (int old_level = 0; old_level < LEVEL_OF_LINKS; old_level += LEVEL_OF_LINKS - 1) {
         struct topology *t = topology_create(1);
         struct slice vhost = slice_str("/");
         if (old_level) reach_level(t, "0123456789abcdef", (uint16_t)old_level);
@@ -60,7 +60,7 @@ static void an_upgraded_cluster_keeps_its_name_and_takes_no_imported_identity(vo
                                       slice_str("{}")));
         assert_int_equal(apply(t, internal_state_command(CLUSTER_LINK_NAME_ITEM, "\"imported\"")), 0);
         assert_string_equal(identity_of(t, "warren").id, "");
-        reach_level(t, "0123456789abcdef", LEVEL_OF_ACCOUNTING);
+        reach_level(t, "0123456789abcdef", LEVEL_OF_LINKS);
         struct cluster_identity identity = identity_of(t, "warren");
         assert_true(identity.upgraded && identity.had_upstreams);
         assert_int_equal(identity.last_old_queue, 1);
@@ -74,7 +74,7 @@ static void the_identity_cannot_be_changed(void **state)
 {
     (void)state;
     struct topology *t = topology_create(1);
-    reach_level(t, "0123456789abcdef", LEVEL_OF_ACCOUNTING);
+    reach_level(t, "0123456789abcdef", LEVEL_OF_LINKS);
     assert_int_equal(apply(t, internal_state_command(INTERNAL_STATE_PREFIX "cluster.identity", NULL)), 409);
     assert_int_equal(apply(t, internal_state_command(CLUSTER_LINK_NAME_ITEM, "\"first\"")), 0);
     assert_int_equal(apply(t, internal_state_command(CLUSTER_LINK_NAME_ITEM, "\"second\"")), 409);

@@ -21,9 +21,9 @@ static struct topology *create_with_shovel(void)
     struct slice none = {0}, vhost = slice_str("v");
     struct topology *t = topology_create(1);
     struct topology_command tell = member_tell_command(1, slice_str("a"), none, none, none);
-    tell.group = LEVEL_OF_ACCOUNTING;
+    tell.group = LEVEL_OF_LINKS;
     assert_int_equal(apply(t, tell), 0);
-    assert_int_equal(apply(t, members_level_command(LEVEL_OF_ACCOUNTING)), 0);
+    assert_int_equal(apply(t, members_level_command(LEVEL_OF_LINKS)), 0);
     assert_int_equal(apply(t, registry_set_command(REGISTRY_VHOST, none, vhost, none, slice_str("{}"))), 0);
     assert_int_equal(
         apply(t, registry_set_command(REGISTRY_PARAMETER, vhost, slice_str("shovel"), slice_str("s"), slice_str("{}"))),

@@ -19,7 +19,7 @@ static inline void end_system(struct bench *b)
 
 static inline void sync_to(struct bench *b, uint64_t topology_index, bool resume)
 {
-    command_sync_encode(begin_system(b), &(struct command_sync){topology_index, resume});
+    command_sync_encode(begin_system(b), &(struct command_sync){topology_index, resume, .links = true});
     end_system(b);
 }
 

@@ -506,7 +506,7 @@ static void only_one_upgraded_cluster_inherits_a_queue(void **state)
     (void)state;
     struct scene s;
     open_scene(&s, SIMPLE);
-    LINK_FROM(&s, QUEUE, .name = "south"); /* below feature level 5 */
+    LINK_FROM(&s, QUEUE, .name = "south"); /* below feature level 6 */
     LINK_FROM(&s, QUEUE "-new", .id = "new", .name = "south");
     LINK_FROM(&s, QUEUE, .id = "aaa", .name = "south", .had_upstreams = true);
     LINK_FROM(&s, QUEUE "-bbb", .id = "bbb", .name = "south", .had_upstreams = true);

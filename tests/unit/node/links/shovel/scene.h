@@ -1,4 +1,4 @@
-/* A shovel between two sessions whose queues the test plays. Both brokers start below feature level 5. */
+/* A shovel between two sessions whose queues the test plays. Both brokers start below feature level 6. */
 #ifndef WARREN_TESTS_UNIT_NODE_LINKS_SHOVEL_SCENE_H
 #define WARREN_TESTS_UNIT_NODE_LINKS_SHOVEL_SCENE_H
 
@@ -59,8 +59,8 @@ static inline void upgrade(struct scene *s, enum bridge_side side)
     struct topology_result result;
     struct slice none = {0};
     struct topology_command tell = member_tell_command(1, slice_str("warren@test"), none, none, none);
-    struct topology_command raise = members_level_command(LEVEL_OF_ACCOUNTING);
-    tell.group = LEVEL_OF_ACCOUNTING;
+    struct topology_command raise = members_level_command(LEVEL_OF_LINKS);
+    tell.group = LEVEL_OF_LINKS;
     harness_apply(&s->two.brokers[side], &tell, &result);
     harness_apply(&s->two.brokers[side], &raise, &result);
 }
