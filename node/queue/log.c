@@ -303,7 +303,7 @@ static uint64_t place_of(const struct queue_machine *m, const struct queue_log *
 {
     uint64_t first = log_first(l);
     const struct recall_entry *stored = c->name.size ? recall_find(&l->offsets, c->name) : NULL;
-    if (stored && stored->value == LOG_BEFORE_FIRST && m->accounting) return first;
+    if (stored && stored->value == LOG_BEFORE_FIRST && m->links) return first;
     if (stored) return within(l, stored->value + (stored->value < UINT64_MAX));
     switch (c->from) {
     case LOG_FIRST:
