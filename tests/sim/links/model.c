@@ -103,7 +103,7 @@ struct way {
     bool forks;           /* an exchange passes the message to several queues */
     bool has_keys;        /* the first link adds deduplication keys, which later links keep */
 
-    bool is_weak;   /* a link has no confirms, or one of its ends begins below feature level 5 */
+    bool is_weak;   /* a link has no confirms, or one of its ends begins below feature level 6 */
     bool is_shared; /* a queue has both a link and a consumer, or is federated in both directions */
 };
 
@@ -136,7 +136,7 @@ bool model_needs_probe(const struct model *m, unsigned source)
     return find_way(m, start_of(m, source), NONE).leaves_exchange;
 }
 
-/* A lost connection of a consumer counts towards the delivery limit, but that of a link only before feature level 5
+/* A lost connection of a consumer counts towards the delivery limit, but that of a link only before feature level 6
  * (docs/links.md, "A full destination"). */
 static bool may_exceed_delivery_limit(const struct model *m, const struct tracked *message, const struct place *queue)
 {
@@ -145,7 +145,7 @@ static bool may_exceed_delivery_limit(const struct model *m, const struct tracke
            count_between(&m->disconnects[queue->site], message->sent_ms, UINT64_MAX) > queue->delivery_limit;
 }
 
-/* docs/links.md promises safety only for on-confirm, and for a shovel from an exchange only from feature level 5 on. */
+/* docs/links.md promises safety only for on-confirm, and for a shovel from an exchange only from feature level 6 on. */
 static bool may_lose(const struct model *m, const struct edge *r)
 {
     bool reads_exchange = r->kind == EDGE_SHOVEL && place_is_exchange(&m->scenario->places[r->from]);
