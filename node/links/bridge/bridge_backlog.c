@@ -90,6 +90,19 @@ static void on_count(struct bridge *l, uint64_t length)
     }
 }
 
+/* If the stream was replaced between a look and basic.consume, the consumer has started at an offset of the old stream
+ * and may have skipped messages. The link reconnects, and its first look then finds the new stream. */
+static void on_stream_end(struct bridge *l, struct slice reply)
+{
+    struct stream_source seen = l->stream;
+    stream_source_looked(&seen, reply);
+    bool has_consumer = l->subscription.state != SUBSCRIPTION_NONE && l->subscription.state != SUBSCRIPTION_WANTED;
+    bool is_replaced = l->stream.id && seen.id != l->stream.id;
+    if (is_replaced && (has_consumer || in_hand(l)))
+        bridge_fail(l, "source: the stream was deleted and declared again");
+    else l->stream = seen;
+}
+
 void bridge_look_event(struct bridge *l, const struct client_event *e)
 {
     if (e->kind == CLIENT_EVENT_CHANNEL_CLOSED) {
@@ -98,7 +111,7 @@ void bridge_look_event(struct bridge *l, const struct client_event *e)
     }
     if (e->kind != CLIENT_EVENT_ANSWERED || e->token == TOKEN_NONE) return;
     l->looks_open--;
-    if (e->token == TOKEN_STREAM_END) stream_source_looked(&l->stream, e->method->queue_declare_ok.queue);
+    if (e->token == TOKEN_STREAM_END) on_stream_end(l, e->method->queue_declare_ok.queue);
     else if (l->look_queue.size) on_count(l, e->method->queue_declare_ok.message_count);
 }
 

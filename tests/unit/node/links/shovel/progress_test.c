@@ -5,6 +5,8 @@
 
 #include <cmocka.h>
 
+#include "node/amqp/link_extension.h"
+#include "node/links/bridge/bridge_internal.h"
 #include "node/links/shovel/progress.h"
 #include "tests/unit/node/links/shovel/scene.h"
 
@@ -146,6 +148,36 @@ static void a_stream_continues_at_the_oldest_unconfirmed_message(void **state)
     close_scene(&s);
 }
 
+static void look_finds(struct scene *s, const char *reply)
+{
+    enum { TOKEN_STREAM_END = 2 };
+    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE_OK);
+    m.queue_declare_ok.queue = slice_str(reply);
+    s->bridge->looks_open++;
+    bridge_look_event(s->bridge,
+                      &(struct client_event){.kind = CLIENT_EVENT_ANSWERED, .token = TOKEN_STREAM_END, .method = &m});
+    shovel_turn(s->shovel, s->two.now_ms);
+}
+
+static void a_stream_that_is_replaced_under_its_consumer_is_read_from_the_start(void **state)
+{
+    (void)state;
+    static const char old_stream[] = AMQP_LINK_STREAM_REPLY "00000000000000070000000000000028";
+    static const char new_stream[] = AMQP_LINK_STREAM_REPLY "00000000000000080000000000000030";
+    struct scene s;
+    uint64_t offset;
+    open_scene(&s, SIMPLE);
+    start_scene(&s);
+    look_finds(&s, old_stream);
+    deliver_at(&s, 40);
+    look_finds(&s, new_stream);
+    assert_string_equal(s.bridge->reason, "source: the stream was deleted and declared again");
+    look_finds(&s, new_stream); /* the first look of the next connection */
+    assert_true(bridge_stream_offset(s.bridge, &offset));
+    assert_int_equal(offset, 0);
+    close_scene(&s);
+}
+
 static void draining_waits_for_confirms_and_sends_nothing_more(void **state)
 {
     (void)state;
@@ -171,6 +203,7 @@ int main(void)
         cmocka_unit_test(the_duration_runs_from_the_first_start),
         cmocka_unit_test(a_shovel_that_another_node_has_overtaken_acknowledges_nothing),
         cmocka_unit_test(a_stream_continues_at_the_oldest_unconfirmed_message),
+        cmocka_unit_test(a_stream_that_is_replaced_under_its_consumer_is_read_from_the_start),
         cmocka_unit_test(draining_waits_for_confirms_and_sends_nothing_more),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
