@@ -243,7 +243,7 @@ static unsigned publish_exempt(struct publishing *publishing, const struct route
     struct amqp_marks marks = *original->marks;
     struct publish m = *original;
     m.marks = &marks;
-    if (connection->exemptions & EXEMPT_FROM_SEQUENCES) marks.producer.size = 0;
+    if (publishing->channel->link_id || connection->exemptions & EXEMPT_FROM_SEQUENCES) marks.producer.size = 0;
     if (is_exempt_from_keys(connection->exemptions, m.content.properties)) {
         if (knows_flag) m.flags |= ENQUEUE_JUDGED;
         else marks.key.size = 0;
@@ -255,7 +255,7 @@ static unsigned backend_publish(void *self, struct backend_channel *c, const str
                                 const struct publish *m, uint64_t tag)
 {
     struct publishing publishing = {c, tag};
-    if (m->marks && !m->half && c->connection->exemptions) return publish_exempt(&publishing, route, m);
+    if (m->marks && !m->half && (c->link_id || c->connection->exemptions)) return publish_exempt(&publishing, route, m);
     if (!m->half) return publish_shares(route, m, true, publish_share, &publishing);
     CHECK(route->store_count == 1);
     struct route_store store = route->stores[0];
@@ -309,7 +309,6 @@ static void backend_limit(void *self, struct backend_channel *c, uint32_t prefet
 
 static void backend_link(void *self, struct backend_channel *c, uint64_t id, bool ordered)
 {
-    if (c->link_id && !ordered) return;
     c->link_id = id;
     c->link_ordered = ordered;
     for (uint32_t group = 1; group < broker_of(self)->params.group_count; group++) {

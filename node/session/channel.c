@@ -4,6 +4,14 @@
 static void content_frame(struct channel *ch, const struct amqp_frame *f);
 static void dispatch(struct channel *ch, const struct amqp_method *m);
 
+static void mark_as_link(struct channel *ch, bool ordered)
+{
+    const struct amqp_session *s = ch->session;
+    if (!s->offers_links) return;
+    s->backend->link(s->backend->self, ch->backend, s->link_id, ordered);
+    if (ordered) ch->publisher.retries = true;
+}
+
 struct channel *channel_open(struct amqp_session *s, uint16_t number)
 {
     struct channel *ch = mem_zalloc(sizeof *ch);
@@ -20,6 +28,7 @@ struct channel *channel_open(struct amqp_session *s, uint16_t number)
     s->open_channel_count++;
     ch->stats.channels_opened = 1;
     ch->backend = s->backend->channel_open(s->backend->self, number);
+    mark_as_link(ch, false);
     publisher_init(&ch->publisher, &s->principal, ch->backend, number, &ch->stats, &ch->counts);
     return ch;
 }
@@ -220,14 +229,6 @@ static void access_request(struct channel *ch)
     channel_send(ch, &ok);
 }
 
-static void mark_as_link(struct channel *ch, bool ordered)
-{
-    const struct amqp_session *s = ch->session;
-    if (!s->offers_links) return;
-    s->backend->link(s->backend->self, ch->backend, s->link_id, ordered);
-    if (ordered) ch->publisher.retries = true;
-}
-
 static void confirm_select(struct channel *ch, bool no_wait)
 {
     if (ch->tx.selected) {
@@ -285,14 +286,12 @@ static void dispatch(struct channel *ch, const struct amqp_method *m)
         channel_basic_qos(ch, m);
         break;
     case AMQP_BASIC_CONSUME:
-        mark_as_link(ch, false);
         channel_basic_consume(ch, m);
         break;
     case AMQP_BASIC_CANCEL:
         channel_basic_cancel(ch, m);
         break;
     case AMQP_BASIC_GET:
-        mark_as_link(ch, false);
         channel_basic_get(ch, m);
         break;
     case AMQP_BASIC_RECOVER:

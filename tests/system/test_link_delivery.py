@@ -86,6 +86,34 @@ def test_full_destination():
                 kit.check_equal(kit.bodies_of(got), bodies, f"the messages in {queue}")
 
 
+def test_sequences_out_of_order():
+    """a destination drops no message of a link for its producer sequence, and still drops a client's repeats"""
+    def headers(number):
+        return {"x-producer-id": "p", "x-producer-sequence": number}
+
+    with kit.cluster(nodes=1) as made:
+        node, api = made.nodes[0], Api(made.nodes[0])
+        add_vhost(api, "far")
+        remote = f"amqp://guest:guest@{node.host}:{node.amqp_port}/far"
+        with kit.connected(node) as there, kit.connected(node, vhost="far") as here:
+            kit.declare(there, "in", arguments={"x-max-priority": 5})
+            bind_federated(there, here)
+            for number in range(4):
+                kit.publish(there, "in", [b"%d" % number], headers=headers(number), priority=number)
+            # Each shovel moves one message, and the highest sequence comes first.
+            for name, uri, mode in (("a", remote, "on-confirm"), ("b", remote, "on-confirm"), ("c", remote, "on-publish"),
+                                    ("d", "amqp:///far", "on-confirm")):
+                set_shovel(api, name, dest_uri=uri, dest_queue="bound", ack_mode=mode, src_delete_after=1)
+            wait_ready(here, "bound", 4)
+            # The producer has changed sites, and is there before its last message.
+            federate(api, "amqp:///%2F")
+            kit.wait_for("the federation link", lambda: link(api).get("status") == "running")
+            kit.publish(here, "", [b"5", b"repeat"], "fed", headers=headers(5))
+            kit.publish(there, "", [b"4"], "fed", headers=headers(4))
+            wait_ready(here, "bound", 6)
+            kit.check_equal(sorted(kit.bodies_of(kit.consume(here, "bound", 6))), [b"%d" % n for n in range(6)], "what arrived")
+
+
 def test_undeliverable_messages():
     """messages that the destination rejects stay at the source and are reported; the others pass, each once"""
     with kit.cluster(nodes=1) as made:

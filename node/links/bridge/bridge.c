@@ -258,10 +258,14 @@ uint64_t bridge_deadline_ms(const struct bridge *l)
 
 /* --- for the types --- */
 
-static enum relay_order order_of(const struct client *dest)
+/* A link cannot keep producer sequences in order: its source may have priorities, retries or other consumers, and the
+ * producer may reach the destination by another way. So the destination must not check them, or it would confirm and
+ * drop messages that it has never had. Warren knows that of local links, and of all links once it has the extension. */
+static void learn_dest(struct bridge *l)
 {
-    if (client_has_link_extension(dest)) return RELAY_ORDERED;
-    return client_server_is_warren(dest) ? RELAY_UNORDERED_WITH_SEQUENCES : RELAY_UNORDERED;
+    const struct client *dest = l->ends[BRIDGE_DEST].client;
+    l->relay.ordered = client_has_link_extension(dest);
+    l->relay.hides_sequences = client_server_is_warren(dest) && !l->relay.ordered && !bridge_uri(l, BRIDGE_DEST)->local;
 }
 
 void bridge_ready(struct bridge *l, enum bridge_side side)
@@ -270,7 +274,7 @@ void bridge_ready(struct bridge *l, enum bridge_side side)
     if (l->state != BRIDGE_STARTING && l->state != BRIDGE_WAITING) return;
     l->ends[side].ready = true;
     if (l->failed || l->state == BRIDGE_WAITING || !l->ends[BRIDGE_SOURCE].ready || !l->ends[BRIDGE_DEST].ready) return;
-    l->relay.order = (uint8_t)order_of(l->ends[BRIDGE_DEST].client);
+    learn_dest(l);
     set_state(l, BRIDGE_RUNNING);
     if (l->taking) return;
     l->taking = true;

@@ -19,7 +19,6 @@
 
 #include "node/links/bridge/lag.h"
 #include "node/links/bridge/relay.h"
-#include "node/links/bridge/sequences.h"
 #include "node/links/bridge/subscription.h"
 #include "node/links/bridge/window.h"
 #include "node/links/client/client.h"
@@ -75,13 +74,10 @@ struct bridge {
     uint64_t window_limit;  /* The window does not grow beyond the messages that the link still has to move. */
     uint64_t ack_delay_ms;  /* for which the type delays acks; it counts as part of the round trip */
     uint64_t aside_counted; /* the total of undeliverable messages when the present consumer was started */
-    struct sequences sequences;
     struct stream_source stream;
     bool may_be_stream;         /* The type has set up `stream`. */
     bool refused_offset;        /* The source has refused x-stream-offset. */
     struct delivery delivery;   /* the one in hand */
-    bool redelivered;           /* the same */
-    bool keeps_sequences;       /* The destination does not check producer sequences of this link. */
     bool exchange_varies;       /* Each message names its own exchange at the destination. */
     bool rejected;              /* The present failure of the destination was caused by a message. */
     bool draining;              /* See bridge_drain(). */

@@ -99,7 +99,6 @@ void bridge_forget_source(struct bridge *l)
     l->looks_open = 0;
     l->waiting = bridge_lag_messages(l);
     subscription_close(&l->subscription);
-    sequences_close(&l->sequences);
     relay_forget_source(&l->relay, l->source_counts_returns && l->stream.kind != STREAM_CERTAIN);
 }
 
@@ -115,7 +114,6 @@ bool bridge_source_event(struct bridge *l, const struct client_event *e)
     if (e->channel && e->channel != BRIDGE_CHANNEL) return false;
     if (e->kind == CLIENT_EVENT_DELIVERED) {
         l->deliveries++;
-        l->redelivered = e->method->basic_deliver.redelivered;
         l->delivery.next_offset = stream_source_next_offset(&l->stream, e->properties);
     } else if (e->kind == CLIENT_EVENT_ANSWERED && e->token == SUBSCRIPTION_TOKEN) {
         subscription_answered(&l->subscription, source_of(l), BRIDGE_CHANNEL, e->method, l->now_ms);
@@ -135,19 +133,10 @@ static struct delivery take_delivery(struct bridge *l, uint64_t tag)
     return l->delivery;
 }
 
-/* A Warren source has removed its publishers' duplicates already. From another broker, a lower sequence is such a
- * duplicate unless the message is redelivered. */
-static bool is_late(struct bridge *l, const struct held_message *m)
-{
-    if (!m->producer || l->keeps_sequences || !sequences_is_late(&l->sequences, m->producer, m->sequence)) return false;
-    return l->redelivered || client_server_is_warren(source_of(l));
-}
-
 void bridge_forward(struct bridge *l, uint64_t delivery_tag, const struct amqp_method *publish, struct slice properties,
                     struct slice body)
 {
     struct held_message *m = held_message_create(&publish->basic_publish, properties, body);
-    m->late = is_late(l, m);
     relay_hold(&l->relay, take_delivery(l, delivery_tag), m);
     /* A message that needs no ack cannot return to the source, so it is sent while the link drains, too. */
     if (bridge_is_running(l) && (!l->draining || l->ack_mode == RELAY_NO_ACK))
@@ -175,7 +164,8 @@ void bridge_steer_dest(struct bridge *l)
         l->source_fine = true;
     } else if (!l->draining) {
         relay_send(&l->relay, dest_of(l), BRIDGE_CHANNEL, l->now_ms);
-        undeliverable_retry(&l->relay.undeliverable, dest_of(l), BRIDGE_RETRY_CHANNEL, l->now_ms);
+        undeliverable_retry(&l->relay.undeliverable, dest_of(l), BRIDGE_RETRY_CHANNEL, l->relay.hides_sequences,
+                            l->now_ms);
     }
 }
 

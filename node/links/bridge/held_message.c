@@ -3,7 +3,6 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "node/links/bridge/headers.h"
-#include "node/message/marks.h"
 
 enum { SMALL_BODY_MAX = 256, SIZE_CLASS_BITS = 3 };
 
@@ -26,13 +25,9 @@ static uint64_t size_class(size_t size)
 static void inspect(struct held_message *m)
 {
     struct amqp_properties_brief brief;
-    struct amqp_marks marks;
     m->shape = hash_bytes(m->exchange.data, m->exchange.size, size_class(m->body.size));
     if (amqp_properties_brief(m->properties, &brief)) return;
     if (brief.user_id.size) m->shape = hash_bytes(brief.user_id.data, brief.user_id.size, m->shape);
-    if (!brief.headers.size || !amqp_marks_find(brief.headers, &marks) || !marks.producer.size) return;
-    m->producer = hash_slice(amqp_mark_slice(&marks.producer)) | 1;
-    m->sequence = marks.sequence;
 }
 
 struct held_message *held_message_create(const struct amqp_basic_publish *publish, struct slice properties,
@@ -76,11 +71,9 @@ void held_message_hide_sequence(struct held_message *m)
     struct amqp_properties_brief brief;
     struct slice key;
     struct amqp_value value;
-    if (!m->producer) return;
-    CHECK(amqp_properties_brief(m->properties, &brief) == 0);
+    if (amqp_properties_brief(m->properties, &brief)) return;
     for (struct reader r = reader_of(brief.headers); amqp_table_next(&r, &key, &value);)
         if (slice_is(key, shown)) overwrite(m, key.data, slice_str(hidden));
-    m->producer = 0;
 }
 
 static bool is_informative(struct slice key)

@@ -9,9 +9,6 @@
 struct held_message {
     size_t size; /* of the whole allocation */
     bool mandatory;
-    bool late;         /* A message with a higher sequence of the same producer was forwarded before it. */
-    uint64_t producer; /* a hash of x-producer-id; 0: the message has no producer sequence */
-    uint64_t sequence;
     /* A hash of what a destination may object to: the exchange, the user ID and the approximate size. */
     uint64_t shape;
     struct slice exchange, routing_key, properties, body; /* They point into `bytes`. */

@@ -102,8 +102,6 @@ void relay_forget_source(struct relay *r, bool keep_probe)
     struct relay_entry *oldest = r->first < r->next ? relay_entry(r, r->first) : NULL;
     bool kept = keep_probe && r->backoff_ms && oldest && oldest->message && oldest->was_sent;
     if (kept) oldest->delivery.tag = 0;
-    /* The undeliverable messages come again first, and a higher sequence must not overtake theirs. */
-    if (kept && r->undeliverable.sequenced) held_message_hide_sequence(oldest->message);
     for (uint64_t place = r->first + kept; place < r->next; place++)
         held_message_destroy(relay_release(r, relay_entry(r, place)));
     undeliverable_close(&r->undeliverable);

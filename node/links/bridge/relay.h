@@ -36,20 +36,14 @@ enum relay_ack_mode {
     RELAY_NO_ACK,     /* It is never acknowledged. A failure of either end loses what is in flight. */
 };
 
-/* What a destination does with the messages that follow a refused one. */
-enum relay_order {
-    RELAY_UNORDERED, /* It may accept them (RabbitMQ). */
-    /* It may accept them, and then drops the refused one as a duplicate if both have producer sequences (Warren below
-     * feature level 6). Only one such message is in flight at a time. */
-    RELAY_UNORDERED_WITH_SEQUENCES,
-    RELAY_ORDERED, /* It refuses them until it gets confirm.select again (node/queue/link_port.h). */
-};
-
 struct relay_entry;
 
 struct relay {
-    uint8_t mode;  /* enum relay_ack_mode */
-    uint8_t order; /* enum relay_order */
+    uint8_t mode; /* enum relay_ack_mode */
+    /* After a refusal, the destination refuses all messages until it gets confirm.select again
+     * (node/queue/link_port.h). An unordered one may accept them. */
+    bool ordered;
+    bool hides_sequences; /* The destination would drop a message whose producer sequence is out of order. */
 
     /* A ring of the deliveries `first` .. `next` - 1. None before `send_at` waits to be sent, unless `halted`. */
     struct relay_entry *entries;
@@ -63,7 +57,6 @@ struct relay {
     size_t flight_capacity;
     uint64_t flight_first, flight_next;
     uint64_t in_flight, in_flight_max;
-    uint64_t sequenced; /* the unanswered publish that has a producer sequence; 0: none */
 
     bool halted;         /* A publish was refused. Nothing is sent until `resume_ms`. */
     uint32_t backoff_ms; /* 0 unless the destination has accepted nothing since its last refusal */

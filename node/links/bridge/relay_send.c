@@ -55,7 +55,7 @@ static bool seems_too_large(const struct relay *r, uint64_t place, uint64_t now_
 {
     const struct relay_entry *e = relay_entry(r, place);
     size_t size = e->message->body.size;
-    if (r->order == RELAY_ORDERED || !r->backoff_ms || !r->refusing_since_ms || !e->was_sent) return false;
+    if (r->ordered || !r->backoff_ms || !r->refusing_since_ms || !e->was_sent) return false;
     if (now_ms < r->refusing_since_ms + RELAY_TOO_LARGE_MS || size <= 2 * r->largest_accepted) return false;
     const struct relay_entry *after = next_waiting(r, place + 1);
     return after ? size > 2 * after->message->body.size : !e->delivery.tag && size >= LARGE_PROBE_BYTES;
@@ -85,7 +85,7 @@ static void resume(struct relay *r, struct client *dest, uint16_t channel)
     r->halted = false;
     r->send_at = r->first;
     r->in_flight_max = 1;
-    if (r->order != RELAY_ORDERED) return;
+    if (!r->ordered) return;
     struct amqp_method m = amqp_method_of(AMQP_CONFIRM_SELECT);
     m.confirm_select.no_wait = true;
     client_send(dest, channel, &m, 0);
@@ -102,7 +102,6 @@ static bool must_wait(struct relay *r, const struct held_message *m)
     uint64_t bit;
     if (!r->in_flight) return false;
     if (r->in_flight >= r->in_flight_max || r->send_at <= r->singly_until) return true;
-    if (r->order == RELAY_UNORDERED_WITH_SEQUENCES && m->producer && r->sequenced) return true;
     return !(*shape_word(r, m, &bit) & bit);
 }
 
@@ -115,7 +114,6 @@ static void note_in_flight(struct relay *r, const struct held_message *m, uint64
                                   r->flight_first, r->flight_next);
     *flight(r, r->flight_next++) = r->send_at;
     if (!r->in_flight++) r->progress_ms = now_ms;
-    if (m->producer) r->sequenced = number;
     if (r->timed) return;
     r->timed = number;
     r->timed_ms = now_ms;
@@ -145,8 +143,7 @@ static bool send_one(struct relay *r, struct client *dest, uint16_t channel, uin
         set_aside(r, e, true, "the destination keeps refusing it, and it may exceed max-length-bytes", now_ms);
         return true;
     }
-    /* While an earlier sequence is undeliverable, the destination must not record a higher one. */
-    if (r->order != RELAY_UNORDERED && (m->late || r->undeliverable.sequenced)) held_message_hide_sequence(m);
+    if (r->hides_sequences) held_message_hide_sequence(m);
     uint64_t number = held_message_publish(m, dest, channel);
     r->forwarded += !e->was_sent;
     e->was_sent = true;
@@ -176,7 +173,7 @@ static void on_accepted(struct relay *r, struct relay_entry *e, uint64_t now_ms)
     if (r->halted) return;
     r->backoff_ms = 0;
     /* One more for each confirm doubles the messages in flight with each round trip. */
-    bool may_grow = r->order == RELAY_ORDERED || !r->refused || now_ms >= r->refused_ms + RELAY_CALM_MS;
+    bool may_grow = r->ordered || !r->refused || now_ms >= r->refused_ms + RELAY_CALM_MS;
     if (may_grow && r->in_flight_max != UINT64_MAX) r->in_flight_max++;
 }
 
@@ -199,7 +196,6 @@ static void on_answer(struct relay *r, uint64_t number, bool ok, uint64_t now_ms
     CHECK(e->state == ENTRY_SENT);
     *flight(r, number) = 0;
     r->in_flight--;
-    if (number == r->sequenced) r->sequenced = 0;
     if (number == r->timed) {
         r->round_trip_ms = least(now_ms - r->timed_ms + 1, r->round_trip_ms ? r->round_trip_ms : UINT64_MAX);
         r->timed = 0;
@@ -225,7 +221,7 @@ void relay_forget_dest(struct relay *r)
     for (uint64_t n = r->flight_first; n < r->flight_next; n++)
         if (*flight(r, n)) relay_entry(r, *flight(r, n))->state = ENTRY_WAITING;
     r->flight_first = r->flight_next = 1;
-    r->in_flight = r->sequenced = r->timed = r->round_trip_ms = 0;
+    r->in_flight = r->timed = r->round_trip_ms = 0;
     r->in_flight_max = r->backoff_ms ? 1 : UINT64_MAX;
     r->send_at = r->first;
     r->halted = false;

@@ -10,13 +10,11 @@ struct undeliverable_item {
     struct undeliverable_item *next;
     struct delivery delivery;
     struct held_message *message; /* NULL: it is not retried */
-    bool sequenced;
 };
 
 static void item_destroy(struct undeliverable *u, struct undeliverable_item *item)
 {
     u->count--;
-    u->sequenced -= item->sequenced;
     if (item->message) u->bytes -= item->message->size;
     held_message_destroy(item->message);
     mem_free(item);
@@ -37,7 +35,7 @@ static void append(struct undeliverable *u, struct delivery delivery, struct hel
                    const char *reason, uint64_t now_ms)
 {
     struct undeliverable_item *item = mem_alloc(sizeof *item);
-    *item = (struct undeliverable_item){.delivery = delivery, .sequenced = message && message->producer};
+    *item = (struct undeliverable_item){.delivery = delivery};
     if (message && retried && u->bytes + message->size <= UNDELIVERABLE_BYTES_MAX) {
         item->message = message;
         u->bytes += message->size;
@@ -54,7 +52,6 @@ static void append(struct undeliverable *u, struct delivery delivery, struct hel
     u->last = item;
     u->count++;
     u->total++;
-    u->sequenced += item->sequenced;
     snprintf(u->reason, sizeof u->reason, "%s", reason);
     for (char *c = u->reason; *c; c++) /* It quotes parts of the message, and goes into JSON and the log. */
         if (*c < ' ' || *c > '~') *c = '?';
@@ -86,7 +83,8 @@ static void end_round(struct undeliverable *u, uint64_t now_ms)
     u->tried = NULL;
 }
 
-void undeliverable_retry(struct undeliverable *u, struct client *dest, uint16_t channel, uint64_t now_ms)
+void undeliverable_retry(struct undeliverable *u, struct client *dest, uint16_t channel, bool hide_sequences,
+                         uint64_t now_ms)
 {
     struct undeliverable_item *item;
     if (u->in_flight || (!u->retrying && now_ms < undeliverable_deadline_ms(u))) return;
@@ -102,6 +100,7 @@ void undeliverable_retry(struct undeliverable *u, struct client *dest, uint16_t 
     m.confirm_select.no_wait = true;
     if (!client_channel_is_open(dest, channel)) client_channel_open(dest, channel, 0);
     client_send(dest, channel, &m, 0);
+    if (hide_sequences) held_message_hide_sequence(item->message);
     held_message_publish(item->message, dest, channel);
     u->round_bytes += item->message->size;
     u->in_flight = true;

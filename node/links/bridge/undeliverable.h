@@ -30,7 +30,6 @@ struct undeliverable {
     bool retrying;                           /* A round of retries is running. */
     struct undeliverable_item *tried;        /* the last item that this round is done with; NULL: none */
     uint64_t count, bytes;
-    uint64_t sequenced;   /* items that have a producer sequence */
     uint64_t total;       /* ever added */
     bool in_flight;       /* The item after `tried` is published. */
     bool returned;        /* It came back as unroutable. */
@@ -49,8 +48,9 @@ void undeliverable_add(struct undeliverable *u, struct delivery delivery, struct
 void undeliverable_ban(struct undeliverable *u, struct delivery delivery, struct held_message *message,
                        const char *reason, uint64_t now_ms);
 
-/* Publishes the next message if a retry is due. */
-void undeliverable_retry(struct undeliverable *u, struct client *dest, uint16_t channel, uint64_t now_ms);
+/* Publishes the next message if a retry is due. For `hide_sequences`, see held_message_hide_sequence(). */
+void undeliverable_retry(struct undeliverable *u, struct client *dest, uint16_t channel, bool hide_sequences,
+                         uint64_t now_ms);
 /* Takes an event of the retry channel. Returns true if a message is delivered; the caller then acknowledges `*tag`. */
 bool undeliverable_event(struct undeliverable *u, const struct client_event *e, uint64_t *tag);
 /* The destination's connection has ended. */

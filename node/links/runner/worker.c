@@ -36,22 +36,21 @@ static bool all_are_local(const struct json_uris *uris, const char *vhost)
 }
 
 /* A shovel out of a queue that stays within one vhost is a move, and deduplication has applied to its messages before.
- * Keys still count where the shovel asks for that. A federated queue's link moves messages too: they come in any
- * order, and can return to a queue that remembers their key. */
-static unsigned exemptions_of(const struct worker *w)
+ * Keys still count where the shovel asks for that. A federated queue's link moves messages too, and they can return to
+ * a queue that remembers their key. */
+static unsigned key_exemptions_of(const struct worker *w)
 {
-    if (w->queue_link) return EXEMPT_FROM_SEQUENCES | EXEMPT_FROM_KEYS_ON_RETURN;
+    if (w->queue_link) return EXEMPT_FROM_KEYS_ON_RETURN;
     const struct shovel_definition *d = w->shovel ? shovel_definition(w->shovel) : NULL;
-    if (!d || !d->src_queue || !d->src_uris.count) return 0;
+    if (!d || !d->src_queue || !d->src_uris.count || d->add_deduplication) return 0;
     const char *vhost = d->src_uris.uris[0].vhost;
-    if (!all_are_local(&d->src_uris, vhost) || !all_are_local(&d->dest_uris, vhost)) return 0;
-    return d->add_deduplication ? EXEMPT_FROM_SEQUENCES : EXEMPT_FROM_SEQUENCES | EXEMPT_FROM_KEYS;
+    return all_are_local(&d->src_uris, vhost) && all_are_local(&d->dest_uris, vhost) ? EXEMPT_FROM_KEYS : 0;
 }
 
 static void on_local(void *self, int fd)
 {
     struct worker *w = self;
-    w->host->local(w->host->self, fd, w->owner, exemptions_of(w));
+    w->host->local(w->host->self, fd, w->owner, EXEMPT_FROM_SEQUENCES | key_exemptions_of(w));
 }
 
 static void on_connect(void *self, enum bridge_side side, struct client *client, const struct client_uri *uri)
@@ -171,7 +170,6 @@ static int open_shovel(struct worker *w, const struct plan_item *item, struct er
                                        .progress = item->progress};
     w->shovel = shovel_create(&d, &identity, &bridge_host, w, loop_now_ms(w->host->loop), wall_ms());
     w->bridge = shovel_bridge(w->shovel);
-    w->bridge->keeps_sequences = exemptions_of(w) & EXEMPT_FROM_SEQUENCES;
     return 0;
 }
 

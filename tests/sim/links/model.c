@@ -152,13 +152,6 @@ static bool may_lose(const struct model *m, const struct edge *r)
     return r->ack_mode != ACK_ON_CONFIRM || (reads_exchange && m->scenario->clusters[r->site].levels_behind);
 }
 
-/* A message that a competing consumer returns reaches a shovel late, and the destination drops a producer sequence that
- * is out of order (docs/exactly-once.md, "Messages that Warren forwards"). */
-static bool may_be_out_of_sequence(const struct model *m, const struct tracked *message, const struct edge *r)
-{
-    return r->kind == EDGE_SHOVEL && m->scenario->sources[message->source].has_sequence && m->reconnected_ms[r->from];
-}
-
 /* A queue gives a message to one of its exits. An exchange or a stream gives it to all of them. */
 static bool arrives(const struct model *m, const struct tracked *message, struct position at, bool with_excuses)
 {
@@ -167,8 +160,7 @@ static bool arrives(const struct model *m, const struct tracked *message, struct
     FOR_EDGES(r, m, at.place)
     {
         if (!takes(at, r)) continue;
-        bool passed = (with_excuses && (may_lose(m, r) || may_be_out_of_sequence(m, message, r))) ||
-                      arrives(m, message, after(at, r), with_excuses);
+        bool passed = (with_excuses && may_lose(m, r)) || arrives(m, message, after(at, r), with_excuses);
         any |= passed;
         all &= passed;
     }

@@ -60,20 +60,6 @@ static void an_unordered_destination_gets_one_message_at_a_time_while_it_refuses
     close_scene(&s);
 }
 
-static void an_older_warren_gets_one_producer_sequence_at_a_time(void **state)
-{
-    (void)state;
-    struct scene s;
-    open_scene(&s, SIMPLE);
-    start_scene(&s);
-    deliver_sequenced(&s, "one", 1);
-    deliver_sequenced(&s, "two", 2);
-    dest_got(&s, "one");
-    answer(&s, 1, "+");
-    dest_got(&s, "two");
-    close_scene(&s);
-}
-
 static void a_source_that_counts_returns_stays_while_the_destination_fails(void **state)
 {
     (void)state;
@@ -140,7 +126,7 @@ static void a_link_reconnects_when_its_destination_gains_the_extension(void **st
     upgrade(&s, BRIDGE_DEST);
     deliver_letters(&s, "a");
     two_wait(&s.two, 1000);
-    assert_int_equal(s.bridge->relay.order, RELAY_ORDERED);
+    assert_true(s.bridge->relay.ordered);
     dest_got(&s, "resume, a");
     close_scene(&s);
 }
@@ -185,7 +171,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(refused_messages_are_held_and_sent_again_in_order),
         cmocka_unit_test(an_unordered_destination_gets_one_message_at_a_time_while_it_refuses),
-        cmocka_unit_test(an_older_warren_gets_one_producer_sequence_at_a_time),
         cmocka_unit_test(a_source_that_counts_returns_stays_while_the_destination_fails),
         cmocka_unit_test(a_source_that_does_not_count_returns_gets_its_messages_back),
         cmocka_unit_test(after_losing_its_source_a_refused_link_consumes_only_when_there_is_room),

@@ -157,34 +157,21 @@ static void an_unusually_large_message_that_is_always_refused_lets_the_others_pa
     close_scene(&s);
 }
 
-static void no_sequence_is_recorded_ahead_of_an_undeliverable_one(void **state)
+/* Its source may have delivered a higher sequence on an earlier connection, or to another link. */
+static void sequences_are_hidden_from_a_warren_that_would_check_them(void **state)
 {
     (void)state;
-    struct scene s;
-    struct buf headers = {0};
-    run_scene(&s, SIMPLE);
-    deliver_sequenced(&s, "one", 1);
-    assert_true(s.two.brokers[BRIDGE_DEST].published_sequence);
-    put_sequence(&headers, 2);
-    put_padding(&headers, "trace", 300 << 10);
-    deliver_headers(&s, &headers, "two");
-    deliver_sequenced(&s, "three", 3);
-    dest_got(&s, "one, three");
-    assert_false(s.two.brokers[BRIDGE_DEST].published_sequence);
-    close_scene(&s);
-}
-
-static void a_sequence_that_the_source_delivers_late_is_not_checked(void **state)
-{
-    (void)state;
-    struct scene s;
-    run_scene(&s, SIMPLE);
-    deliver_sequenced(&s, "urgent", 5);
-    deliver_sequenced(&s, "ordinary", 4);
-    assert_false(s.two.brokers[BRIDGE_DEST].published_sequence);
-    deliver_sequenced(&s, "next", 6);
-    assert_true(s.two.brokers[BRIDGE_DEST].published_sequence);
-    close_scene(&s);
+    for (int extension = 0; extension <= 1; extension++) {
+        struct scene s;
+        open_scene(&s, "{\"src-uri\":\"amqp://\",\"dest-uri\":\"amqp://far\",\"src-queue\":\"in\",\"dest-queue\":\"out\"}");
+        if (extension) upgrade(&s, BRIDGE_DEST);
+        two_pump(&s.two);
+        two_forget(&s.two);
+        deliver_sequenced(&s, "one", 1);
+        dest_got(&s, "one");
+        assert_int_equal(s.two.brokers[BRIDGE_DEST].published_sequence, extension);
+        close_scene(&s);
+    }
 }
 
 int main(void)
@@ -197,8 +184,7 @@ int main(void)
         cmocka_unit_test(added_headers_do_not_stop_a_message),
         cmocka_unit_test(a_message_that_closes_the_connection_is_not_sent_again),
         cmocka_unit_test(an_unusually_large_message_that_is_always_refused_lets_the_others_pass),
-        cmocka_unit_test(no_sequence_is_recorded_ahead_of_an_undeliverable_one),
-        cmocka_unit_test(a_sequence_that_the_source_delivers_late_is_not_checked),
+        cmocka_unit_test(sequences_are_hidden_from_a_warren_that_would_check_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
