@@ -4,7 +4,7 @@
  *     delivery mode, priority, expiration      header: durable, priority, ttl
  *     exchange, routing key, type              annotations x-exchange, x-routing-key, x-basic-type
  *     headers x-...                            annotations of the same names
- *     header x-death                           annotation x-opt-deaths-json (deaths.h)
+ *     header x-death                           annotation x-opt-deaths (deaths.h)
  *     message id, correlation id, user id,     properties of the same names; the user id is binary, the two content
  *     content type, content encoding             ones are symbols
  *     reply-to q                               reply-to /queues/q, percent-encoded

@@ -40,7 +40,7 @@ static bool is_annotation(struct slice key)
 static bool is_reserved(struct slice key)
 {
     return slice_is(key, ANNOTATION_EXCHANGE) || slice_is(key, ANNOTATION_ROUTING_KEY) ||
-           slice_is(key, ANNOTATION_TYPE) || slice_is(key, ANNOTATION_DEATHS_JSON);
+           slice_is(key, ANNOTATION_TYPE) || slice_is(key, ANNOTATION_DEATHS);
 }
 
 static bool has_place(struct slice key, const struct amqp_value *v)

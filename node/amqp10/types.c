@@ -425,3 +425,33 @@ void amqp10_close(struct buf *b, size_t at, uint32_t count)
     buf_set_be32(b, at + 1, (uint32_t)(size + sizeof count));
     buf_set_be32(b, at + 5, count);
 }
+
+size_t amqp10_open_array(struct buf *b, enum amqp10_type items)
+{
+    CHECK(items == AMQP10_STRING || items == AMQP10_MAP);
+    size_t at = b->size;
+    buf_put_u8(b, CODE_ARRAY_32);
+    buf_put_be64(b, 0);
+    buf_put_u8(b, items == AMQP10_STRING ? CODE_STRING_32 : CODE_MAP_32);
+    return at;
+}
+
+void amqp10_array_put_string(struct buf *b, struct slice text)
+{
+    buf_put_be32(b, (uint32_t)text.size);
+    buf_put_slice(b, text);
+}
+
+void amqp10_array_put_map(struct buf *b, struct slice items, uint32_t count)
+{
+    buf_put_be32(b, (uint32_t)(items.size + sizeof count));
+    buf_put_be32(b, count);
+    buf_put_slice(b, items);
+}
+
+void amqp10_close_array(struct buf *b, size_t at, uint32_t count)
+{
+    CHECK(b->size - at <= UINT32_MAX);
+    buf_set_be32(b, at + 1, (uint32_t)(b->size - at - HEAD_LONG + sizeof count));
+    buf_set_be32(b, at + 5, count);
+}

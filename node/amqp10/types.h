@@ -92,4 +92,11 @@ size_t amqp10_open_list(struct buf *b);
 size_t amqp10_open_map(struct buf *b);
 void amqp10_close(struct buf *b, size_t at, uint32_t count);
 
+/* An array of strings or of maps, always in the long form: open it, put its items, and close it with their number. The
+ * `items` of a map are its encoded keys and values, and `count` is their number. */
+size_t amqp10_open_array(struct buf *b, enum amqp10_type items);
+void amqp10_array_put_string(struct buf *b, struct slice text);
+void amqp10_array_put_map(struct buf *b, struct slice items, uint32_t count);
+void amqp10_close_array(struct buf *b, size_t at, uint32_t count);
+
 #endif

@@ -2,6 +2,8 @@
  * the credit for all of it: every chunk costs one credit. */
 #include <zlib.h>
 
+#include "node/amqp10/deaths.h"
+#include "node/message/table.h"
 #include "node/stream/message.h"
 #include "node/stream/session_internal.h"
 
@@ -97,6 +99,31 @@ static struct range next_chunk(struct stream_subscription *u, size_t size_max)
     return range;
 }
 
+/* Whether the client's library fails on a message with the array of maps in x-opt-deaths. */
+static bool needs_json_deaths(const struct stream_session *s)
+{
+    struct slice platform;
+    return amqp_table_find_string(buf_slice(&s->client_properties), "platform", &platform) &&
+           (slice_is(platform, "javascript") || slice_is(platform, "Golang") || slice_is(platform, ".NET"));
+}
+
+/* Copies the entries to `converted`, with their dead-letter histories as JSON, and points the range to the copy. */
+static void convert_deaths(struct range *range, struct buf *converted)
+{
+    struct reader r = reader_of(range->entries);
+    struct stream_message m;
+    if (range->chunk.has_batch) return; /* Only stream clients publish sub-batches, and they may be compressed. */
+    while (stream_entry_next(&r, &m)) {
+        size_t at = converted->size;
+        buf_put_be32(converted, 0);
+        amqp10_put_with_json_deaths(converted, m.bytes);
+        buf_set_be32(converted, at, (uint32_t)(converted->size - at - sizeof(uint32_t)));
+    }
+    range->entries = buf_slice(converted);
+    range->chunk.size = (uint32_t)converted->size;
+    range->chunk.crc = (uint32_t)crc32(0, converted->data, range->chunk.size);
+}
+
 static void send_chunk(struct stream_session *s, uint8_t id, const struct range *range)
 {
     struct stream_subscription *u = s->subscriptions[id];
@@ -137,8 +164,11 @@ void stream_deliver(struct stream_session *s, uint8_t id)
     if (!u || !u->begun || u->unheard) return;
     size_t size_max = s->frame_max > DELIVER_OVERHEAD ? s->frame_max - DELIVER_OVERHEAD : 0;
     while (u->piece.lines && can_deliver(s, u)) {
-        struct range range = next_chunk(u, size_max);
+        struct buf converted = {0};
+        struct range range = next_chunk(u, u->converts_deaths ? size_max / AMQP10_JSON_DEATHS_GROWTH : size_max);
+        if (u->converts_deaths) convert_deaths(&range, &converted);
         if (range.chunk.entries) send_chunk(s, id, &range);
+        buf_close(&converted);
         if (u->line == u->piece.lines) stream_drop_piece(u);
     }
     if (u->piece.lines || u->asked || !can_deliver(s, u)) return;
@@ -170,6 +200,7 @@ void stream_piece(struct stream_session *s, uint8_t id, struct part bytes, uint6
     if (run_piece_open(bytes, &piece)) {
         u->piece = piece;
         u->committed = committed;
+        u->converts_deaths = needs_json_deaths(s) && amqp10_may_have_deaths(part_slice(bytes));
         blob_ref(bytes.blob);
     }
     stream_deliver(s, id);

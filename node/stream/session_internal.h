@@ -81,6 +81,7 @@ struct stream_subscription {
     uint64_t consumed;
     struct run_piece piece; /* read, but not yet delivered in full; holds a reference. No lines: there is none. */
     uint32_t line;          /* the next one of the piece */
+    bool converts_deaths;   /* the piece may have dead-letter histories that the client needs as JSON */
     uint64_t committed;     /* the offset at which the stream's newest chunk began when the piece was read */
     uint64_t (*filters)[2];                  /* bits of the wanted values (node/queue/log_filter.h); owned */
     size_t filter_count;                     /* 0: everything is wanted */

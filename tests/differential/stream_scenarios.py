@@ -8,12 +8,12 @@ import urllib.parse
 from collections.abc import Callable
 
 import amqp
-from amqp10_values import dead_letter_history_of
+from amqp10_values import decode
 from amqp_codec import FRAME_METHOD, encode_frame, encode_method
 from stream_wire import (CLOSE, CONSUMER_UPDATE, CREATE, CREDIT, DELETE, DELETE_PUBLISHER, DELETE_SUPER, DELIVER, ERROR, FIRST,
                          HEARTBEAT, LAST, METADATA, METADATA_UPDATE, NEXT, OPEN, PARTITIONS, PEER_PROPERTIES, PUBLISH, QUERY_OFFSET,
                          RESPONSE, ROUTE, SASL_AUTHENTICATE, SEQUENCE, STATS, STORE_OFFSET, SUBSCRIBE, TIMEOUT_S, UNSUBSCRIBE, VERSIONS,
-                         Broker, Connection, listed, pairs, sized, text, texts)
+                         Broker, Connection, Fields, listed, pairs, sized, text, texts)
 
 Scenario = Callable[[Broker], None]
 # Scenarios by name, each with the oldest RabbitMQ that it is compared with.
@@ -373,7 +373,7 @@ def dead_letter_history(b: Broker) -> None:
     connection.flush()
     c.ignored.add(DELIVER)  # The brokers encode messages differently.
     c.subscribe(0, b.name)
-    c.note(repr(dead_letter_history_of(c.until(DELIVER))))
+    c.note(repr(decode(Fields(c.until(DELIVER).partition(b"x-opt-deaths")[2]))))
 
 
 def random_requests(seed: int) -> Scenario:

@@ -1,6 +1,7 @@
 // room: node_amqp10
 /* Messages of AMQP 1.0: any bytes become a message for 0-9-1 readers; what that becomes in turn loses nothing unsaid. */
 #include "node/amqp10/content.h"
+#include "node/amqp10/deaths.h"
 #include "node/amqp10/message.h"
 #include "node/message/properties.h"
 #include "node/message/table.h"
@@ -38,6 +39,16 @@ static void put_and_read(const struct amqp10_content *c)
     buf_close(&scratch);
 }
 
+static void convert_deaths(struct slice bytes)
+{
+    struct buf converted = {0};
+    struct amqp10_message m;
+    amqp10_put_with_json_deaths(&converted, bytes);
+    CHECK(converted.size <= AMQP10_JSON_DEATHS_GROWTH * bytes.size);
+    CHECK(amqp10_message_read(buf_slice(&converted), &m) == amqp10_message_read(bytes, &m));
+    buf_close(&converted);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct slice bytes = slice_of(data, size);
@@ -47,6 +58,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     amqp10_content_read(bytes, slice_of(NULL, 0), &scratch, &c);
     CHECK(amqp_properties_decode(c.properties, &p) == 0);
     put_and_read(&c);
+    convert_deaths(bytes);
     if (amqp_properties_decode(bytes, &p) == 0)
         put_and_read(&(struct amqp10_content){slice_str("e"), slice_str("k"), bytes, slice_str("body")});
     buf_close(&scratch);

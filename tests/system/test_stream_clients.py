@@ -20,6 +20,7 @@ import kit
 import places
 from cluster import Cluster
 from cluster_node import Node
+from stream_client import Client
 from test_stream_protocol import haproxy, knows_logs
 
 NODE_MODULES = places.ROOT / "build" / "clients" / "node_modules"
@@ -141,6 +142,11 @@ def test_javascript_reads_dead_letters() -> None:
         message = json.loads(done.stdout)
         death, = json.loads(message["annotations"]["x-opt-deaths-json"])
         kit.check_equal((message["body"], death["queue"], death["reason"], death["ttl"]), ("late", "work", "expired", 1), "the message")
+        other = Client("127.0.0.1", STREAM)
+        other.subscribe(0, "dead", 0)
+        kit.check(b"\xa3\x0cx-opt-deaths\xf0" in other.messages()[0].body, "other clients get RabbitMQ's array")
+        other.close()
+        kit.check_equal([message["annotations"][f"x-{which}-death-queue"] for which in ("first", "last")], ["work"] * 2, "the queues")
 
 
 # What its tests cannot find behind one address, and why.

@@ -5,6 +5,7 @@
 #include <cmocka.h>
 
 #include "node/amqp10/content.h"
+#include "node/amqp10/deaths.h"
 #include "node/amqp10/message.h"
 #include "node/message/properties.h"
 #include "node/message/table.h"
@@ -71,7 +72,33 @@ static void a_binary_property_of_a_stream_client_is_read_as_text(void **state)
     done(&t);
 }
 
-static void the_dead_letter_history_becomes_json(void **state)
+static void check_history_as_json(struct slice message)
+{
+    struct bench t = {0};
+    struct slice json;
+    amqp10_put_with_json_deaths(&t.message, message);
+    assert_true(amqp10_is_valid(buf_slice(&t.message)));
+    amqp10_content_read(buf_slice(&t.message), slice_of(NULL, 0), &t.scratch, &t.back);
+    assert_int_equal(amqp_properties_decode(t.back.properties, &t.p), 0);
+    assert_true(slice_is(t.back.body, "x"));
+    assert_true(amqp_table_find_string(t.p.headers, "x-opt-deaths-json", &json));
+    assert_true(slice_is(json, "[{\"queue\":\"orders\",\"reason\":\"expired\",\"exchange\":\"\",\"count\":1,"
+                               "\"first-time\":1700000000000,\"last-time\":1700000000000,\"ttl\":250,"
+                               "\"routing-keys\":[\"e\\u0022\\u000a\"]},"
+                               "{\"queue\":\"orders\",\"reason\":\"rejected\",\"exchange\":\"\",\"count\":2,"
+                               "\"first-time\":1700000000000,\"last-time\":1700000000000,"
+                               "\"routing-keys\":[\"e\\u0022\\u000a\"]}]"));
+    for (size_t size = 0; size < message.size; size++) { /* A cut message is copied, unless it is still valid. */
+        struct amqp10_message m;
+        struct slice cut = slice_of(message.data, size);
+        buf_clear(&t.message);
+        amqp10_put_with_json_deaths(&t.message, cut);
+        assert_true(amqp10_message_read(cut, &m) || slice_equal(buf_slice(&t.message), cut));
+    }
+    done(&t);
+}
+
+static void the_dead_letter_history_is_converted_both_ways(void **state)
 {
     (void)state;
     struct bench t = {0};
@@ -93,28 +120,9 @@ static void the_dead_letter_history_becomes_json(void **state)
     amqp_nested_close(&headers, deaths);
     there_and_back(&t, &(struct amqp_properties){.flags = AMQP_HAS_HEADERS, .headers = buf_slice(&headers)}, BYTES("x"));
     assert_true(amqp10_is_valid(buf_slice(&t.message)));
-    struct slice json;
-    assert_true(amqp_table_find_string(t.p.headers, "x-opt-deaths-json", &json));
-    assert_true(slice_is(json, "[{\"queue\":\"orders\",\"reason\":\"expired\",\"exchange\":\"\",\"count\":1,"
-                               "\"first-time\":1700000000000,\"last-time\":1700000000000,\"ttl\":250,"
-                               "\"routing-keys\":[\"e\\u0022\\u000a\"]},"
-                               "{\"queue\":\"orders\",\"reason\":\"rejected\",\"exchange\":\"\",\"count\":2,"
-                               "\"first-time\":1700000000000,\"last-time\":1700000000000,"
-                               "\"routing-keys\":[\"e\\u0022\\u000a\"]}]"));
-    assert_int_equal(t.loss, AMQP10_LOST); /* So the stream keeps the original headers. */
+    assert_true(slice_equal(t.p.headers, buf_slice(&headers)));
+    check_history_as_json(buf_slice(&t.message));
     buf_close(&headers);
-    done(&t);
-}
-
-static void the_history_in_rabbitmqs_form_becomes_x_death(void **state)
-{
-    (void)state;
-    struct bench t = {0};
-    amqp10_content_read(BYTES("\0\x53\x72\xc1\x1f\2\xa3\x0cx-opt-deaths\xe0\x0e\1\xc1\x0b\2\xa3\5queue\xa1\1q"),
-                        slice_of(NULL, 0), &t.scratch, &t.back);
-    assert_int_equal(amqp_properties_decode(t.back.properties, &t.p), 0);
-    assert_true(slice_equal(t.p.headers, BYTES("\7x-deathA\0\0\0\x11"
-                                               "F\0\0\0\x0c\5queueS\0\0\0\1q")));
     done(&t);
 }
 
@@ -284,8 +292,7 @@ int main(void)
         cmocka_unit_test(a_message_has_the_bytes_of_the_standard),
         cmocka_unit_test(what_has_a_place_comes_back),
         cmocka_unit_test(a_binary_property_of_a_stream_client_is_read_as_text),
-        cmocka_unit_test(the_dead_letter_history_becomes_json),
-        cmocka_unit_test(the_history_in_rabbitmqs_form_becomes_x_death),
+        cmocka_unit_test(the_dead_letter_history_is_converted_both_ways),
         cmocka_unit_test(what_has_no_place_is_told),
         cmocka_unit_test(messages_of_other_clients_are_read),
         cmocka_unit_test(a_message_of_rabbitmq_is_read),
