@@ -1,6 +1,7 @@
 #include "node/net/linger.h"
 
 #include <errno.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -49,9 +50,20 @@ static void on_ready(void *self, unsigned events)
     loop_timer_start(l->timer, left_ms < l->set->idle_ms ? left_ms : l->set->idle_ms, 0);
 }
 
+/* Every shard has a set, and a node stops if it has no descriptors left for its data files. */
+static size_t sockets_max(void)
+{
+    struct rlimit files;
+    rlim_t share =
+        getrlimit(RLIMIT_NOFILE, &files) ? NET_LINGER_SOCKETS_MAX : files.rlim_cur / NET_LINGER_FILES_DIVISOR;
+    if (share > NET_LINGER_SOCKETS_MAX) return NET_LINGER_SOCKETS_MAX;
+    return share ? (size_t)share : 1;
+}
+
 void net_linger_init(struct net_linger *set, struct uv_loop_s *loop)
 {
     *set = (struct net_linger){.loop = loop, .idle_ms = NET_LINGER_IDLE_MS, .total_ms = NET_LINGER_TOTAL_MS};
+    set->count_max = sockets_max();
     list_init(&set->sockets);
 }
 
@@ -63,7 +75,7 @@ void net_linger_add(struct net_linger *set, int fd)
         mem_free(l);
         return;
     }
-    if (set->count == NET_LINGER_SOCKETS_MAX) finish(LIST_ITEM(set->sockets.next, struct lingering, link));
+    if (set->count == set->count_max) finish(LIST_ITEM(set->sockets.next, struct lingering, link));
     l->set = set;
     l->fd = fd;
     l->until_ms = loop_now_ms(set->loop) + set->total_ms;

@@ -1,4 +1,6 @@
 /* Lingering close, over real loopback connections. */
+#include <sys/resource.h>
+
 #include "node/net/linger.h"
 #include "tests/unit/node/net/socket_bench.h"
 
@@ -62,6 +64,28 @@ static void closing_the_set_closes_its_sockets(void **state)
     teardown(b); /* It fails if the loop still has a handle. */
 }
 
+static void a_low_limit_of_open_files_bounds_the_set(void **state)
+{
+    (void)state;
+    enum { KEPT = 2 };
+    struct rlimit before;
+    struct net_linger linger;
+    int pairs[KEPT][2];
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
+    struct rlimit low = {(rlim_t)KEPT * NET_LINGER_FILES_DIVISOR, before.rlim_max};
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &low), 0);
+    struct bench *b = close_after_last_frame(&linger, WAIT_MS, WAIT_MS);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &before), 0);
+    for (int i = 0; i < KEPT; i++) {
+        assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pairs[i]), 0);
+        net_linger_add(&linger, pairs[i][0]);
+    }
+    assert_int_equal(linger.count, KEPT);
+    net_linger_close(&linger);
+    for (int i = 0; i < KEPT; i++) close(pairs[i][1]);
+    teardown(b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -69,6 +93,7 @@ int main(void)
         cmocka_unit_test(a_silent_peer_is_not_waited_for),
         cmocka_unit_test(a_peer_that_keeps_writing_is_not_waited_for),
         cmocka_unit_test(closing_the_set_closes_its_sockets),
+        cmocka_unit_test(a_low_limit_of_open_files_bounds_the_set),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
