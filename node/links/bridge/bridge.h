@@ -71,9 +71,10 @@ struct bridge {
     struct relay relay;
     struct subscription subscription;
     struct window window;
-    uint64_t window_limit;  /* The window does not grow beyond the messages that the link still has to move. */
-    uint64_t ack_delay_ms;  /* for which the type delays acks; it counts as part of the round trip */
-    uint64_t aside_counted; /* the total of undeliverable messages when the present consumer was started */
+    uint64_t window_limit;     /* The window does not grow beyond the messages that the link still has to move. */
+    uint64_t ack_delay_ms;     /* for which the type delays acks; it counts as part of the round trip */
+    uint64_t aside_counted;    /* the total of undeliverable messages when the present consumer was started */
+    uint64_t taken_at_replace; /* relay.next when the consumer was last replaced */
     struct stream_source stream;
     bool may_be_stream;         /* The type has set up `stream`. */
     bool refused_offset;        /* The source has refused x-stream-offset. */

@@ -42,15 +42,26 @@ static uint32_t wanted_prefetch(struct bridge *l)
     return window_update(&l->window, sample(l), round_trip_ms, l->window_limit);
 }
 
+/* Messages that the destination will not take have used up the prefetch, and keep it from getting the others. */
+static bool is_clogged(const struct bridge *l, uint64_t set_aside)
+{
+    uint16_t prefetch = l->subscription.prefetch;
+    if (!prefetch || relay_is_full(&l->relay)) return false;
+    if (2 * set_aside >= prefetch) return true;
+    bool is_full = relay_pending(&l->relay) >= prefetch && l->relay.next - l->taken_at_replace >= prefetch;
+    return is_full && relay_wants_lookahead(&l->relay, l->now_ms);
+}
+
 static void steer_consumer(struct bridge *l)
 {
     struct subscription *s = &l->subscription;
     uint64_t set_aside = l->relay.undeliverable.total - l->aside_counted;
     if (s->state == SUBSCRIPTION_ACTIVE) {
         uint32_t prefetch = wanted_prefetch(l);
-        bool clogged = s->prefetch && 2 * set_aside >= s->prefetch && !relay_is_full(&l->relay);
-        if (clogged || prefetch != s->prefetch)
+        if (is_clogged(l, set_aside) || prefetch != s->prefetch) {
             subscription_replace(s, source_of(l), BRIDGE_CHANNEL, &l->stream, (uint16_t)prefetch, l->now_ms);
+            l->taken_at_replace = l->relay.next;
+        }
     }
     /* The first look tells whether the source is a stream, and whether it is still the same one. */
     bool awaits_look = l->stream.kind != STREAM_NO && l->looks_open && !l->looked;

@@ -25,6 +25,7 @@ enum {
     RELAY_CALM_MS = 2000, /* without a refusal, until an unordered destination gets more than one message at a time */
     /* After so long, a message that an unordered destination keeps refusing is set aside if it is unusually large. */
     RELAY_TOO_LARGE_MS = 10000,
+    RELAY_LOOKAHEAD_MAX = 32, /* held messages, from which on relay_wants_lookahead() is false */
     /* Without progress while confirms are outstanding, until the link reconnects. It doubles with each such reconnect. */
     RELAY_STALL_MS = 60000,
     RELAY_SHAPE_BITS = 4096,
@@ -130,6 +131,9 @@ bool relay_check_stall(struct relay *r, const struct client *dest, uint64_t now_
 uint64_t relay_pending(const struct relay *r); /* unacknowledged deliveries, without the undeliverable ones */
 bool relay_is_full(const struct relay *r);
 bool relay_is_refused(const struct relay *r);
+/* Returns true if the oldest message may be too large for the destination, and the relay needs later messages to compare
+ * it with, even if they exceed the prefetch count. */
+bool relay_wants_lookahead(const struct relay *r, uint64_t now_ms);
 /* When relay_send() or relay_check_stall() has to be called; UINT64_MAX: never. */
 uint64_t relay_deadline_ms(const struct relay *r);
 

@@ -42,23 +42,36 @@ static void set_aside(struct relay *r, struct relay_entry *e, bool retried, cons
     else undeliverable_ban(&r->undeliverable, e->delivery, m, text, now_ms);
 }
 
-static const struct relay_entry *next_waiting(const struct relay *r, uint64_t place)
+static bool holds_smaller(const struct relay *r, uint64_t after, size_t size)
 {
-    for (; place < r->next; place++)
-        if (relay_entry(r, place)->state == ENTRY_WAITING) return relay_entry(r, place);
-    return NULL;
+    for (uint64_t place = after + 1; place < r->next; place++) {
+        const struct relay_entry *e = relay_entry(r, place);
+        if (e->state == ENTRY_WAITING && size > 2 * e->message->body.size) return true;
+    }
+    return false;
 }
 
 /* basic.nack does not say whether a queue is full, or its max-length-bytes is below the message's size. Warren rejects
  * the latter in so many words. Elsewhere the link has to guess; a wrong guess costs order, but no message. */
+static bool may_be_too_large(const struct relay *r, const struct relay_entry *e, uint64_t now_ms)
+{
+    if (r->ordered || !r->backoff_ms || !r->refusing_since_ms || !e->was_sent) return false;
+    return now_ms >= r->refusing_since_ms + RELAY_TOO_LARGE_MS && e->message->body.size > 2 * r->largest_accepted;
+}
+
 static bool seems_too_large(const struct relay *r, uint64_t place, uint64_t now_ms)
 {
     const struct relay_entry *e = relay_entry(r, place);
     size_t size = e->message->body.size;
-    if (r->ordered || !r->backoff_ms || !r->refusing_since_ms || !e->was_sent) return false;
-    if (now_ms < r->refusing_since_ms + RELAY_TOO_LARGE_MS || size <= 2 * r->largest_accepted) return false;
-    const struct relay_entry *after = next_waiting(r, place + 1);
-    return after ? size > 2 * after->message->body.size : !e->delivery.tag && size >= LARGE_PROBE_BYTES;
+    if (!may_be_too_large(r, e, now_ms)) return false;
+    return holds_smaller(r, place, size) || (!e->delivery.tag && size >= LARGE_PROBE_BYTES);
+}
+
+bool relay_wants_lookahead(const struct relay *r, uint64_t now_ms)
+{
+    if (!r->held || r->held >= RELAY_LOOKAHEAD_MAX || relay_is_full(r)) return false;
+    const struct relay_entry *e = relay_entry(r, r->first);
+    return e->message && may_be_too_large(r, e, now_ms) && !holds_smaller(r, r->first, e->message->body.size);
 }
 
 void relay_rejected(struct relay *r, enum relay_rejection how, const char *reason, uint64_t now_ms)

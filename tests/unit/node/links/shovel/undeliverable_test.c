@@ -157,6 +157,40 @@ static void an_unusually_large_message_that_is_always_refused_lets_the_others_pa
     close_scene(&s);
 }
 
+/* Refuses all publishes for `ms`. */
+static void refuse_for(struct scene *s, uint64_t *number, uint64_t ms)
+{
+    for (uint64_t end_ms = s->two.now_ms + ms; s->two.now_ms < end_ms;) {
+        if (s->bridge->relay.in_flight) answer(s, (*number)++, "-");
+        two_wait(&s->two, RELAY_BACKOFF_MAX_MS);
+    }
+}
+
+static void a_link_with_prefetch_1_looks_past_large_messages_that_are_always_refused(void **state)
+{
+    (void)state;
+    struct scene s;
+    uint64_t number = 1;
+    open_scene(&s, "{" URIS ",\"src-queue\":\"in\",\"dest-queue\":\"out\",\"src-prefetch-count\":1}");
+    start_scene(&s);
+    deliver_message(&s, 1, slice_of("\0\0", 2), slice_str("larger"));
+    two_pump(&s.two);
+    refuse_for(&s, &number, 2 * (uint64_t)RELAY_TOO_LARGE_MS);
+    source_got(&s, "consume, cancel");
+    deliver_message(&s, 2, slice_of("\0\0", 2), slice_str("as large"));
+    two_pump(&s.two);
+    source_got(&s, "consume, cancel");
+    assert_int_equal(s.bridge->relay.undeliverable.count, 0);
+    deliver_message(&s, 3, slice_of("\0\0", 2), slice_str("a"));
+    two_pump(&s.two);
+    for (int i = 0; i < 30 && s.bridge->relay.undeliverable.count < 2; i++) refuse_for(&s, &number, 1);
+    assert_int_equal(s.bridge->relay.undeliverable.count, 2);
+    two_forget(&s.two);
+    answer(&s, number, "+");
+    source_got(&s, "3..3 ack");
+    close_scene(&s);
+}
+
 /* Its source may have delivered a higher sequence on an earlier connection, or to another link. */
 static void sequences_are_hidden_from_a_warren_that_would_check_them(void **state)
 {
@@ -184,6 +218,7 @@ int main(void)
         cmocka_unit_test(added_headers_do_not_stop_a_message),
         cmocka_unit_test(a_message_that_closes_the_connection_is_not_sent_again),
         cmocka_unit_test(an_unusually_large_message_that_is_always_refused_lets_the_others_pass),
+        cmocka_unit_test(a_link_with_prefetch_1_looks_past_large_messages_that_are_always_refused),
         cmocka_unit_test(sequences_are_hidden_from_a_warren_that_would_check_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
