@@ -9,7 +9,7 @@
 enum { CHANGE_PATIENCE_MS = 2000 /* beyond the time after which the broker itself gives up */ };
 
 /* Whoever of the two lets go last frees it: the thread that waits, or the broker that answers. */
-struct change {
+struct node_pending_change {
     const struct topology_command *command;
     struct node_change_result result;
     pthread_mutex_t lock;
@@ -17,16 +17,16 @@ struct change {
     bool done, abandoned;
 };
 
-static struct change *change_create(const struct topology_command *c)
+static struct node_pending_change *change_create(const struct topology_command *c)
 {
-    struct change *w = mem_zalloc(sizeof *w);
+    struct node_pending_change *w = mem_zalloc(sizeof *w);
     w->command = c;
     pthread_mutex_init(&w->lock, NULL);
     wait_init(&w->answered);
     return w;
 }
 
-static void change_destroy(struct change *w)
+static void change_destroy(struct node_pending_change *w)
 {
     pthread_cond_destroy(&w->answered);
     pthread_mutex_destroy(&w->lock);
@@ -35,7 +35,7 @@ static void change_destroy(struct change *w)
 
 static void changed(void *arg, const struct broker_changed *answer)
 {
-    struct change *w = arg;
+    struct node_pending_change *w = arg;
     pthread_mutex_lock(&w->lock);
     bool abandoned = w->abandoned;
     w->done = true;
@@ -71,7 +71,7 @@ static bool fits_level(struct shard *s, const struct topology_command *c, struct
 
 static void ask(struct shard *s, void *arg)
 {
-    struct change *w = arg;
+    struct node_pending_change *w = arg;
     if (!fits_level(s, w->command, &w->result)) {
         w->done = true;
         return;
@@ -88,14 +88,13 @@ static void ask(struct shard *s, void *arg)
     turn_soon(s);
 }
 
-static bool wait_for(struct change *w, uint64_t ms)
+static bool wait_for(struct node_pending_change *w, uint64_t ms)
 {
     struct timespec until = wait_end(ms);
     pthread_mutex_lock(&w->lock);
     int code = 0;
     while (!w->done && !code) code = pthread_cond_timedwait(&w->answered, &w->lock, &until);
     bool done = w->done;
-    w->abandoned = !done;
     pthread_mutex_unlock(&w->lock);
     return done;
 }
@@ -112,17 +111,37 @@ static bool patterns_compile(const struct topology_command *c, struct node_chang
     return false;
 }
 
+struct node_pending_change *node_change_begin(struct node *n, const struct topology_command *c)
+{
+    struct node_pending_change *w = change_create(c);
+    shard_call_any(node_shard(n, 0), ask, w);
+    return w;
+}
+
+bool node_change_poll(struct node_pending_change *w, uint16_t *reply_code)
+{
+    pthread_mutex_lock(&w->lock);
+    bool done = w->done;
+    *reply_code = w->result.reply_code;
+    pthread_mutex_unlock(&w->lock);
+    return done;
+}
+
+void node_change_end(struct node_pending_change *w)
+{
+    pthread_mutex_lock(&w->lock);
+    bool done = w->done;
+    w->abandoned = !done;
+    pthread_mutex_unlock(&w->lock);
+    if (done) change_destroy(w);
+}
+
 static int ask_and_wait(struct node *n, const struct topology_command *c, struct node_change_result *r)
 {
-    struct change *w = change_create(c);
-    struct shard *s = node_shard(n, 0);
-    shard_call_any(s, ask, w);
-    if (wait_for(w, s->settings->session.publish_timeout_ms + CHANGE_PATIENCE_MS)) {
-        *r = w->result;
-        change_destroy(w);
-    } else {
-        *r = (struct node_change_result){.reply_code = 541, .text = "the node did not answer in time"};
-    }
+    struct node_pending_change *w = node_change_begin(n, c);
+    if (wait_for(w, node_shard(n, 0)->settings->session.publish_timeout_ms + CHANGE_PATIENCE_MS)) *r = w->result;
+    else *r = (struct node_change_result){.reply_code = 541, .text = "the node did not answer in time"};
+    node_change_end(w);
     return r->reply_code;
 }
 

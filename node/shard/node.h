@@ -41,8 +41,8 @@ uint8_t node_cut_off_from_any(struct node *n);
 /* The disk has not answered for several seconds (node/engine/stall.c). */
 bool node_disk_hangs_any(struct node *n);
 uint64_t node_disk_stalls_any(struct node *n); /* how often it has stalled since the start */
-void node_serve(struct shard *s);   /* from shard 0's thread */
-void node_removed(struct shard *s); /* from shard 0's thread: the cluster let this node go */
+void node_serve(struct shard *s);              /* from shard 0's thread */
+void node_removed(struct shard *s);            /* from shard 0's thread: the cluster let this node go */
 bool node_removed_any(const struct node *n);
 
 /* --- while it runs: any thread that is no shard's --- */
@@ -89,5 +89,12 @@ struct node_change_result {
  * change, at most for the publish timeout. A registry value must be canonical (registry_canonical()); its expressions
  * are checked here. Returns the reply code. */
 int node_change(struct node *n, const struct topology_command *c, struct node_change_result *r);
+
+/* The same without waiting, for changes of internal state. Poll until the reply has come, which takes the publish timeout
+ * at most. node_change_end() frees the change at any time; it may still take effect afterwards. */
+struct node_pending_change;
+struct node_pending_change *node_change_begin(struct node *n, const struct topology_command *c);
+bool node_change_poll(struct node_pending_change *w, uint16_t *reply_code); /* Returns true if the reply has come. */
+void node_change_end(struct node_pending_change *w);
 
 #endif

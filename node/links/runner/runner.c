@@ -361,6 +361,7 @@ void runner_drain(struct runner *r)
 static void close_all(void *arg)
 {
     struct runner *r = arg;
+    progress_stop(r);
     loop_timer_close(r->save_timer, NULL, NULL);
     loop_timer_close(r->timer, NULL, NULL);
     for (size_t i = 0; i < r->worker_count; i++) worker_close(r->workers[i], false);

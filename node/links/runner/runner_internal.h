@@ -16,6 +16,14 @@ struct candidate {
     bool seen;
 };
 
+enum { RUNNER_SAVES_MAX = 32 /* at a time; further shovels wait */ };
+
+/* A shovel's progress that is being saved. Its worker stays until the reply has come. */
+struct save {
+    struct worker *worker;
+    struct node_pending_change *change;
+};
+
 struct runner {
     struct node *node;
     const struct node_settings *settings;
@@ -38,7 +46,9 @@ struct runner {
     struct queue_watch *queue_watch;
     bool queue_watch_stale; /* The link of a federated queue has started or stopped. */
     struct loop_timer *save_timer;
-    bool save_requested, may_save;
+    struct save saves[RUNNER_SAVES_MAX];
+    size_t save_count;
+    bool save_timer_runs, save_requested, may_save;
     size_t next_saver;
     bool stopping; /* runner_drain() has begun. */
     struct worker **workers;
@@ -69,9 +79,10 @@ void queue_watch_stop(struct runner *r);
 /* progress.c */
 void progress_load(struct plan *p, const struct topology *t); /* Fills in the shovels' `progress`. */
 void progress_request(void *runner);                          /* worker_host.save */
-void progress_save_urgent(void *runner);                      /* Saves for all shovels that are waiting for it. */
+void progress_save_urgent(void *runner);                      /* Ends answered saves, and begins the urgent ones. */
 /* Saves for one shovel that can wait, each in its turn. That bounds the load on the meta group. */
 void progress_save_one(struct runner *r);
+void progress_stop(struct runner *r); /* Abandons the unanswered saves. */
 
 /* cleanups.c */
 void cleanups_record_sources(struct runner *r); /* Call right after starting links, before they connect. */

@@ -255,8 +255,9 @@ bool worker_drain(struct worker *w)
     if (!w->drain_until_ms) w->drain_until_ms = now_ms + WORKER_DRAIN_MS;
     bridge_drain(w->bridge);
     turn(w);
-    bool saved = !w->shovel || shovel_save_need(w->shovel, now_ms) == SHOVEL_SAVE_NOTHING;
-    return (bridge_is_drained(w->bridge) && saved) || now_ms >= w->drain_until_ms;
+    enum shovel_save_need need = w->shovel ? shovel_save_need(w->shovel, now_ms) : SHOVEL_SAVE_NOTHING;
+    if (need == SHOVEL_SAVE_PENDING) return false; /* The messages that it counts have to be acknowledged. */
+    return (bridge_is_drained(w->bridge) && need == SHOVEL_SAVE_NOTHING) || now_ms >= w->drain_until_ms;
 }
 
 bool worker_is_draining(const struct worker *w)

@@ -35,7 +35,7 @@ struct worker_host {
 /* NULL: the item's text is no sound definition; `err` says why. `host` is borrowed. */
 struct worker *worker_open(const struct plan_item *item, const struct worker_host *host, struct err *err);
 /* Stops forwarding, which cannot be undone. Call it again until it returns true: then worker_close() repeats no
- * message, or WORKER_DRAIN_MS have passed. */
+ * message, or WORKER_DRAIN_MS have passed. It is false in any case while a shovel's progress is being saved. */
 bool worker_drain(struct worker *w);
 bool worker_is_draining(const struct worker *w);
 /* `gone`: there is no such link any more, so what it made elsewhere may go. */

@@ -27,7 +27,8 @@ struct shovel {
     uint64_t ends_ms; /* wall time at which src-delete-after-duration is over; 0: never */
     bool saves;       /* its progress */
     bool outdated;    /* The stored progress was saved for other settings. */
-    struct shovel_progress saved;
+    bool is_saving;
+    struct shovel_progress saved, saving;
     uint64_t saved_ms, retry_save_ms;
     uint64_t remaining;         /* to be forwarded; UINT64_MAX: for ever */
     uint64_t remaining_settled; /* to be settled */
@@ -437,6 +438,7 @@ enum shovel_save_need shovel_save_need(const struct shovel *s, uint64_t now_ms)
 {
     const struct shovel_progress *saved = &s->saved;
     const struct relay *relay = &s->bridge.relay;
+    if (s->is_saving) return SHOVEL_SAVE_PENDING;
     if (!s->saves || now_ms < count_save_ms(s)) return SHOVEL_SAVE_NOTHING;
     struct shovel_progress p = progress_of(s);
     bool acks_wait = !relay->ack_allowance && relay_settleable(relay);
@@ -448,22 +450,34 @@ enum shovel_save_need shovel_save_need(const struct shovel *s, uint64_t now_ms)
     return now_ms >= s->saved_ms + SHOVEL_SAVE_OFFSET_MS ? SHOVEL_SAVE_SOON : SHOVEL_SAVE_NOTHING;
 }
 
-char *shovel_save_begin(const struct shovel *s)
+char *shovel_save_begin(struct shovel *s)
 {
-    struct shovel_progress p = progress_of(s);
-    return shovel_progress_text(&p, &s->definition, s->vhost, s->name);
+    CHECK(!s->is_saving);
+    s->is_saving = true;
+    s->saving = progress_of(s);
+    return shovel_progress_text(&s->saving, &s->definition, s->vhost, s->name);
+}
+
+/* The confirmed messages that the saved count includes. More may have been confirmed while it was being saved. */
+static uint64_t counted_confirms(const struct shovel *s)
+{
+    uint64_t confirmed = relay_settleable(&s->bridge.relay);
+    if (s->remaining_settled == PROGRESS_UNLIMITED) return confirmed;
+    uint64_t counted = s->remaining_settled > s->saved.remaining ? s->remaining_settled - s->saved.remaining : 0;
+    return counted < confirmed ? counted : confirmed;
 }
 
 void shovel_save_end(struct shovel *s, enum shovel_save_result result, uint64_t now_ms)
 {
     struct relay *relay = &s->bridge.relay;
+    s->is_saving = false;
     s->retry_save_ms = result == SHOVEL_SAVE_FAILED ? now_ms + SHOVEL_SAVE_RETRY_MS : 0;
     s->saves = result == SHOVEL_SAVED || result == SHOVEL_SAVE_FAILED;
     if (!s->saves) bridge_drain(&s->bridge);
     if (result == SHOVEL_SAVE_DELETED) relay->ack_allowance = UINT64_MAX;
     if (result != SHOVEL_SAVED) return;
-    s->saved = progress_of(s);
+    s->saved = s->saving;
     s->saved_ms = now_ms;
     s->outdated = false;
-    if (relay->ack_allowance != UINT64_MAX) relay->ack_allowance = relay_settleable(relay);
+    if (relay->ack_allowance != UINT64_MAX) relay->ack_allowance = counted_confirms(s);
 }

@@ -46,6 +46,7 @@ enum shovel_save_need {
     SHOVEL_SAVE_NOTHING, /* at present */
     SHOVEL_SAVE_SOON,    /* Without the save, a crash would repeat more messages. */
     SHOVEL_SAVE_NOW,     /* The shovel is waiting for it, or a crash would make it skip messages. */
+    SHOVEL_SAVE_PENDING, /* A save has begun and not ended. */
 };
 enum shovel_save_result {
     SHOVEL_SAVED,
@@ -55,8 +56,8 @@ enum shovel_save_result {
 };
 
 enum shovel_save_need shovel_save_need(const struct shovel *s, uint64_t now_ms);
-/* Returns the text to store, which the caller frees with free(). Call shovel_save_end() before any other function. */
-char *shovel_save_begin(const struct shovel *s);
+/* Returns the text to store, which the caller frees with free(). The shovel goes on until shovel_save_end(). */
+char *shovel_save_begin(struct shovel *s);
 void shovel_save_end(struct shovel *s, enum shovel_save_result result, uint64_t now_ms);
 
 #endif

@@ -234,6 +234,40 @@ int node_change(struct node *n, const struct topology_command *c, struct node_ch
     return r->reply_code;
 }
 
+/* Freed by the later of the broker's reply and node_change_end(). */
+struct node_pending_change {
+    uint16_t reply_code;
+    bool done, abandoned;
+};
+
+static void on_pending_changed(void *arg, const struct broker_changed *changed)
+{
+    struct node_pending_change *w = arg;
+    w->reply_code = changed->reply_code;
+    w->done = true;
+    if (w->abandoned) mem_free(w);
+}
+
+struct node_pending_change *node_change_begin(struct node *n, const struct topology_command *c)
+{
+    struct node_pending_change *w = mem_zalloc(sizeof *w);
+    if (n->is_dead) on_pending_changed(w, &(struct broker_changed){.reply_code = 541});
+    else broker_change(node_broker(n->sim), c, on_pending_changed, w);
+    return w;
+}
+
+bool node_change_poll(struct node_pending_change *w, uint16_t *reply_code)
+{
+    *reply_code = w->reply_code;
+    return w->done;
+}
+
+void node_change_end(struct node_pending_change *w)
+{
+    if (w->done) mem_free(w);
+    else w->abandoned = true;
+}
+
 void node_report_event(struct node *n, struct audit_event *e)
 {
     (void)n;

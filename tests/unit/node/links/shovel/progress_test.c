@@ -63,6 +63,26 @@ static void the_count_is_saved_before_the_acks(void **state)
     close_scene(&s);
 }
 
+static void a_confirm_during_a_save_waits_for_the_next_save(void **state)
+{
+    (void)state;
+    struct scene s;
+    char stored[TEXT_SIZE];
+    resume_scene(&s, "{" QUEUES ",\"src-delete-after\":5,\"src-prefetch-count\":5}", "");
+    start_scene(&s);
+    deliver_letters(&s, "abc");
+    answer(&s, 1, "+");
+    free(shovel_save_begin(s.shovel));
+    answer(&s, 2, "++");
+    assert_int_equal(shovel_save_need(s.shovel, s.two.now_ms), SHOVEL_SAVE_PENDING);
+    shovel_save_end(s.shovel, SHOVEL_SAVED, s.two.now_ms);
+    two_pump(&s.two);
+    source_got(&s, "1..1 ack");
+    save(&s, stored);
+    source_got(&s, "2..3 ack");
+    close_scene(&s);
+}
+
 static void the_queue_length_is_counted_once(void **state)
 {
     (void)state;
@@ -199,6 +219,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_count_is_saved_before_the_acks),
+        cmocka_unit_test(a_confirm_during_a_save_waits_for_the_next_save),
         cmocka_unit_test(the_queue_length_is_counted_once),
         cmocka_unit_test(the_duration_runs_from_the_first_start),
         cmocka_unit_test(a_shovel_that_another_node_has_overtaken_acknowledges_nothing),
