@@ -89,7 +89,7 @@ static void note_since(struct worker *w, bool running, uint64_t now_ms)
 static void note_undeliverable(struct worker *w, uint64_t now_ms)
 {
     const struct undeliverable *u = &w->bridge->relay.undeliverable;
-    char text[UNDELIVERABLE_REASON_SIZE + 64];
+    char text[UNDELIVERABLE_REASON_SIZE + 96];
     if (!u->count || u->total == w->undeliverable_noted) return;
     if (w->undeliverable_noted && now_ms < w->undeliverable_noted_ms + UNDELIVERABLE_NOTE_MS) return;
     w->undeliverable_noted = u->total;
