@@ -197,7 +197,8 @@ static void sequences_are_hidden_from_a_warren_that_would_check_them(void **stat
     (void)state;
     for (int extension = 0; extension <= 1; extension++) {
         struct scene s;
-        open_scene(&s, "{\"src-uri\":\"amqp://\",\"dest-uri\":\"amqp://far\",\"src-queue\":\"in\",\"dest-queue\":\"out\"}");
+        open_scene(&s,
+                   "{\"src-uri\":\"amqp://\",\"dest-uri\":\"amqp://far\",\"src-queue\":\"in\",\"dest-queue\":\"out\"}");
         if (extension) upgrade(&s, BRIDGE_DEST);
         two_pump(&s.two);
         two_forget(&s.two);
