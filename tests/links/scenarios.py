@@ -253,7 +253,7 @@ def held_between_rabbitmq_queues():
         cable, bodies = Cable(there.all_addresses()), kit.numbered(15000)
         cable.delay = 0.2
         queues = {"limited": {"x-queue-type": "quorum", "x-delivery-limit": 0}, "far": {"x-queue-type": "quorum"},
-                  "stream": {"x-queue-type": "stream"}, "mixed": {}, "far.copy": {}, "stream.copy": {},
+                  "stream": {"x-queue-type": "stream"}, "mixed": {}, "single": {}, "far.copy": {}, "stream.copy": {},
                   "full": {"x-max-length": 10, "x-overflow": "reject-publish"},
                   "small": {"x-max-length-bytes": 1000, "x-overflow": "reject-publish"}}
         for name, arguments in queues.items():
@@ -262,6 +262,7 @@ def held_between_rabbitmq_queues():
             kit.publish(connection, name, messages)
         kit.publish(connection, "mixed", [b"foreign user"], user_id="guest")
         kit.publish(connection, "mixed", [b"b"])
+        kit.publish(connection, "single", bodies[:40])
         there.put("/users/mover", {"password": "secret", "tags": ""})
         there.put("/permissions/%2F/mover", {"configure": ".*", "write": ".*", "read": ".*"})
         copy_stream = {"dest-queue": "stream.copy", "src-consumer-args": {"x-stream-offset": "first"}}
@@ -269,8 +270,12 @@ def held_between_rabbitmq_queues():
         start("far", there.uri(cable), **{"dest-queue": "far.copy"})
         start("stream", **copy_stream)
         start("mixed", **{"dest-queue": "small", "dest-uri": there.uri().replace("guest:guest", "mover:secret")})
+        # Each of these messages costs a new consumer. Without a reconnect delay, a failure of the link is final.
+        start("single", **{"dest-queue": "small", "dest-uri": "amqp://", "dest-publish-properties": {"expiration": "soon"},
+                           "src-prefetch-count": 1, "reconnect-delay": 0})
 
         kit.wait_for("a larger window", lambda: status("far").get("prefetch_count", 0) > 1000)
+        kit.wait_for("40 undeliverable messages", lambda: status("single").get("undeliverable") == 40)
         kit.check_equal(arrived("far.copy", len(bodies)), bodies, "the messages of the quorum queue")
         kit.check_equal(arrived("stream.copy", 100), bodies[:100], "the messages of the stream")
         kit.wait_for("no lag", lambda: status("stream").get("lag_messages") == 0)

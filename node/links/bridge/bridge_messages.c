@@ -129,11 +129,14 @@ bool bridge_source_event(struct bridge *l, const struct client_event *e)
     } else if (e->kind == CLIENT_EVENT_ANSWERED && e->token == SUBSCRIPTION_TOKEN) {
         subscription_answered(&l->subscription, source_of(l), BRIDGE_CHANNEL, e->method, l->now_ms);
         return true;
+    } else if (e->kind == CLIENT_EVENT_ANSWERED && e->token == SUBSCRIPTION_CANCEL_TOKEN) {
+        subscription_cancelled(&l->subscription);
+        return true;
     } else if (e->reply_code && l->stream.kind == STREAM_LIKELY && mentions(e->text, "x-stream-offset")) {
         stream_source_rule_out(&l->stream);
         l->refused_offset = true;
     }
-    return e->token == SUBSCRIPTION_REPLACED_TOKEN;
+    return false;
 }
 
 static struct delivery take_delivery(struct bridge *l, uint64_t tag)

@@ -29,11 +29,12 @@ void subscription_want(struct subscription *s, const struct bridge_consumer *con
     buf_set(&s->arguments, consumer->arguments);
 }
 
-static void send_cancel(const struct subscription *s, struct client *source, uint16_t channel, uint64_t token)
+static void send_cancel(struct subscription *s, struct client *source, uint16_t channel, uint64_t token)
 {
     struct amqp_method m = amqp_method_of(AMQP_BASIC_CANCEL);
     m.basic_cancel.consumer_tag = buf_slice(&s->tag);
     client_send(source, channel, &m, token);
+    s->cancels += token == SUBSCRIPTION_CANCEL_TOKEN;
 }
 
 void subscription_cancel(struct subscription *s, struct client *source, uint16_t channel)
@@ -95,7 +96,7 @@ void subscription_turn(struct subscription *s, struct client *source, uint16_t c
                        const struct stream_source *stream, uint64_t unacked, uint64_t now_ms)
 {
     bool filled = s->state == SUBSCRIPTION_FILLING && (unacked >= s->prefetch || now_ms >= s->asked_ms);
-    if (filled || s->state == SUBSCRIPTION_WANTED) send_consume(s, source, channel, stream, now_ms);
+    if (!s->cancels && (filled || s->state == SUBSCRIPTION_WANTED)) send_consume(s, source, channel, stream, now_ms);
 }
 
 void subscription_answered(struct subscription *s, struct client *source, uint16_t channel,
@@ -108,11 +109,17 @@ void subscription_answered(struct subscription *s, struct client *source, uint16
     CHECK(s->state == SUBSCRIPTION_STARTING);
     uint64_t took_ms = now_ms - s->asked_ms + 1;
     if (!s->round_trip_ms || took_ms < s->round_trip_ms) s->round_trip_ms = took_ms;
-    if (s->replacing) send_cancel(s, source, channel, SUBSCRIPTION_REPLACED_TOKEN);
+    if (s->replacing) send_cancel(s, source, channel, SUBSCRIPTION_CANCEL_TOKEN);
     s->replacing = false;
     s->state = SUBSCRIPTION_ACTIVE;
     buf_set(&s->tag, reply->basic_consume_ok.consumer_tag);
     if (s->unwanted) subscription_cancel(s, source, channel);
+}
+
+void subscription_cancelled(struct subscription *s)
+{
+    CHECK(s->cancels > 0);
+    s->cancels--;
 }
 
 bool subscription_holds_acks(const struct subscription *s)
@@ -122,5 +129,5 @@ bool subscription_holds_acks(const struct subscription *s)
 
 uint64_t subscription_deadline_ms(const struct subscription *s)
 {
-    return s->state == SUBSCRIPTION_FILLING ? s->asked_ms : UINT64_MAX;
+    return s->state == SUBSCRIPTION_FILLING && !s->cancels ? s->asked_ms : UINT64_MAX;
 }

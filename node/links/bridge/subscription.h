@@ -36,7 +36,7 @@ enum subscription_state {
 
 enum {
     SUBSCRIPTION_TOKEN = 1 << 30, /* of the replies that subscription_answered() takes */
-    SUBSCRIPTION_REPLACED_TOKEN,  /* of the basic.cancel-ok for a replaced consumer, which needs no action */
+    SUBSCRIPTION_CANCEL_TOKEN,    /* of the basic.cancel-ok for a replaced consumer */
 };
 
 struct subscription {
@@ -46,6 +46,9 @@ struct subscription {
     bool replacing; /* STARTING: the consumer `tag` is still there. */
     uint16_t prefetch, next_prefetch;
     uint32_t replacements;
+    /* Outstanding replies with SUBSCRIPTION_CANCEL_TOKEN. The next consumer waits for them, because RabbitMQ can answer
+     * basic.qos before an earlier basic.cancel. */
+    uint32_t cancels;
     uint64_t asked_ms;      /* STARTING: when basic.consume was sent. FILLING: when to stop waiting. */
     uint64_t round_trip_ms; /* the shortest from basic.consume to its reply, plus 1; 0: none was measured */
     struct buf queue, wanted_tag, arguments;
@@ -56,7 +59,8 @@ void subscription_close(struct subscription *s);
 
 /* Records what to consume. If a consumer exists already, it stays. */
 void subscription_want(struct subscription *s, const struct bridge_consumer *consumer, bool no_ack);
-/* Cancels the consumer, if there is one. Deliveries that are in flight still arrive. */
+/* Cancels the consumer, if there is one. Deliveries that are in flight still arrive. The caller gets the reply, with
+ * token 0, and waits for it before it wants another consumer. */
 void subscription_cancel(struct subscription *s, struct client *source, uint16_t channel);
 /* Begins to replace the active consumer by one with `prefetch`. */
 void subscription_replace(struct subscription *s, struct client *source, uint16_t channel,
@@ -68,6 +72,7 @@ void subscription_turn(struct subscription *s, struct client *source, uint16_t c
 /* Takes a reply with SUBSCRIPTION_TOKEN. */
 void subscription_answered(struct subscription *s, struct client *source, uint16_t channel,
                            const struct amqp_method *reply, uint64_t now_ms);
+void subscription_cancelled(struct subscription *s); /* Takes a reply with SUBSCRIPTION_CANCEL_TOKEN. */
 
 bool subscription_holds_acks(const struct subscription *s);
 uint64_t subscription_deadline_ms(const struct subscription *s); /* UINT64_MAX: never */
