@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "node/shard/agent.h"
+#include "node/shard/descriptors.h"
 #include "node/shard/shard_internal.h"
 
 struct listener {
@@ -111,6 +112,10 @@ static void on_client(void *self, int fd)
     struct node *n = l->node;
     uint16_t to = n->next_shard;
     if (!node_serving_any(n)) { /* it would not know what is there */
+        close(fd);
+        return;
+    }
+    if (!descriptors_admit(n->settings.logger, fd, DESCRIPTORS_MESSAGING)) {
         close(fd);
         return;
     }

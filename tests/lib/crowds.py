@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 SETTINGS = {"heartbeat": "0"}   # of the nodes: warren-crowd sends none
-SPARE_FILES = 500       # that a process has open besides
+SPARE_FILES = 2500      # that a node has open besides, or keeps in reserve
 PIONEERS = 1800         # they take what there is once: samples of the past are kept for the first 1,000 things of a node
 PUBLISH_EVERY = 100     # each hundredth client publishes ...
 RATE = 20               # ... so many messages a second

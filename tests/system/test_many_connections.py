@@ -52,8 +52,8 @@ def memory(node):
 
 
 def room_for(count):
-    if resource.getrlimit(resource.RLIMIT_NOFILE)[1] < count + 500:
-        raise kit.Skip(f"fewer than {count + 500} descriptors are allowed here (ulimit -Hn)")
+    if resource.getrlimit(resource.RLIMIT_NOFILE)[1] < count + 2500:
+        raise kit.Skip(f"fewer than {count + 2500} descriptors are allowed here (ulimit -Hn)")
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 

@@ -1,7 +1,9 @@
 /* Requests in, answers out, by libmicrohttpd. Which path goes to whom: node/http/route_table.c.
  *
  * Each connection has a thread, because a request may wait for a majority or for a peer; health checks must not. */
+#include <limits.h>
 #include <stdlib.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include <microhttpd.h>
@@ -13,6 +15,7 @@
 #include "node/http/server/local.h"
 #include "node/http/server/local_default.h"
 #include "node/http/server/server.h"
+#include "node/shard/descriptors.h"
 #include "replication/sys/socket.h"
 
 static enum MHD_Result send_answer(const struct request *r, const struct answer *a)
@@ -125,6 +128,19 @@ static void on_completed(void *self, struct MHD_Connection *connection, void **s
     *state = NULL;
 }
 
+/* A connection that is refused here is closed at once. The library does not show its descriptor, so the next free one
+ * stands in for it. */
+static enum MHD_Result may_connect(void *self, const struct sockaddr *peer, socklen_t size)
+{
+    const struct http *h = self;
+    (void)peer;
+    (void)size;
+    int next = eventfd(0, EFD_CLOEXEC);
+    if (next >= 0) close(next);
+    struct logger *logger = node_settings(h->params.node)->logger;
+    return descriptors_admit(logger, next >= 0 ? next : INT_MAX, DESCRIPTORS_HTTP) ? MHD_YES : MHD_NO;
+}
+
 /* The socket of this machine is not crowded by strangers. */
 static void on_connection(void *self, struct MHD_Connection *connection, void **state,
                           enum MHD_ConnectionNotificationCode what)
@@ -175,7 +191,7 @@ static struct MHD_Daemon *start(struct http *h, MHD_AccessHandlerCallback handle
     struct MHD_OptionItem listen[] = {{listener < 0 ? MHD_OPTION_END : MHD_OPTION_LISTEN_SOCKET, listener, NULL},
                                       {MHD_OPTION_END, 0, NULL}};
     return MHD_start_daemon(
-        flags, 0, NULL, NULL, handler, h, MHD_OPTION_CONNECTION_LIMIT,
+        flags, 0, handler == on_local ? NULL : may_connect, h, handler, h, MHD_OPTION_CONNECTION_LIMIT,
         (unsigned)(HTTP_CONNECTIONS_MAX + HTTP_LEAVING_MAX), MHD_OPTION_NOTIFY_CONNECTION,
         handler == on_local ? on_local_connection : on_connection, h, MHD_OPTION_CONNECTION_TIMEOUT,
         (unsigned)HTTP_TIMEOUT_S, MHD_OPTION_UNESCAPE_CALLBACK, keep_escapes, NULL, MHD_OPTION_NOTIFY_COMPLETED, on_completed, NULL,

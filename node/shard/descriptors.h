@@ -1,0 +1,28 @@
+/* The reserve of file descriptors. A node stops if it cannot open a data file, so clients must not take them all.
+ *
+ * The kernel gives out the lowest free number. Refusing clients that get one of the highest numbers therefore keeps
+ * those for data files and peers, and nothing has to be counted.
+ *
+ * Thread: any. */
+#ifndef WARREN_NODE_SHARD_DESCRIPTORS_H
+#define WARREN_NODE_SHARD_DESCRIPTORS_H
+
+#include <stdbool.h>
+
+struct logger;
+
+enum {
+    DESCRIPTORS_RESERVE_DIVISOR = 4, /* The reserve is this fraction of the limit of open files, */
+    DESCRIPTORS_RESERVE_MAX = 2048,  /* up to this number. */
+};
+
+enum descriptors_use {
+    DESCRIPTORS_MESSAGING, /* AMQP and stream clients get none of the reserve. */
+    DESCRIPTORS_HTTP,      /* HTTP clients get half of it, so that a full node still answers health checks. */
+};
+
+/* Returns whether a newly accepted client may keep `fd`. If not, the caller closes it. Refusals are logged, at most
+ * once in ten seconds. */
+bool descriptors_admit(struct logger *logger, int fd, enum descriptors_use use);
+
+#endif

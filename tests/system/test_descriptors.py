@@ -1,0 +1,39 @@
+"""Clients cannot take the file descriptors that a node needs for its data."""
+
+import contextlib
+import resource
+import socket
+
+import kit
+
+FILES = 256
+
+
+def crowd(stack: contextlib.ExitStack, port: int) -> None:
+    """Opens more idle connections than the node has descriptors, and waits until the last one is refused."""
+    for _ in range(FILES):
+        last = stack.enter_context(socket.create_connection(("127.0.0.1", port), kit.PATIENCE))
+    kit.check_equal(last.recv(1), b"", "what a refused client reads")
+
+
+def test_reserve() -> None:
+    """Idle clients are refused before the descriptors run out, and the node still creates and writes streams"""
+    with kit.cluster(nodes=1, settings={"shards": "1", "cluster.groups": "1"}) as cluster:
+        node = cluster.nodes[0]
+        with kit.connected(node) as connection, contextlib.ExitStack() as idle:
+            resource.prlimit(node.process.pid(), resource.RLIMIT_NOFILE, (FILES, FILES))
+            crowd(idle, node.amqp_port)
+            kit.check(node.get_json("/api/overview"), "the API answers while AMQP clients are refused")
+            crowd(idle, node.http_port)
+            for name in kit.numbered(4, "stream"):
+                kit.declare(connection, name.decode(), arguments={"x-queue-type": "stream"})
+                kit.publish(connection, name.decode(), kit.numbered(10))
+            kit.wait_for("the warning", lambda: f"node out_of_descriptors limit={FILES} reserve=64 " in kit.read_log(node))
+            kit.check(kit.read_log(node).count("out_of_descriptors") < 10, "refusals flood the log")
+
+        def admits() -> bool:
+            with contextlib.suppress(Exception), kit.connected(node):
+                return True
+            return False
+
+        kit.wait_for("a client after the others have left", admits)
