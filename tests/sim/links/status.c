@@ -1,4 +1,6 @@
 /* Checks what the nodes report about their links once everything has healed and the sources are empty. */
+#include "router/registry.h"
+#include "tests/sim/links/definitions.h"
 #include "tests/sim/links/run.h"
 
 static bool is_running(const json_t *link)
@@ -16,13 +18,30 @@ static size_t count_links(const struct scenario *s, unsigned site)
     return count;
 }
 
+/* A shovel that has no status may also be one that no node has started yet. */
+static bool has_counting_shovel(const struct site *site)
+{
+    const struct scenario *s = &site->run->scenario;
+    const struct sim_node *node = site->cluster.w->nodes[1];
+    char name[DEFINITION_NAME_SIZE];
+    for (unsigned edge = 0; edge < s->edge_count; edge++) {
+        if (s->edges[edge].site != site->id || !s->edges[edge].delete_after) continue;
+        definitions_link_name(s, edge, name);
+        if (!node->running || registry_find(node_topology(node), REGISTRY_PARAMETER, slice_str(VHOST),
+                                            slice_str("shovel"), slice_str(name)))
+            return true;
+    }
+    return false;
+}
+
 static const char *check_site(const struct site *site)
 {
+    if (has_counting_shovel(site)) return "a shovel does not delete itself";
     json_t *links = hosts_link_status(site);
     bool may_lag = site->run->scenario.has_undeliverable && site->run->phase != RUN_COLLECT;
     size_t expected = count_links(&site->run->scenario, site->id);
     const char *problem = json_array_size(links) < expected   ? "a link runs on no node"
-                          : json_array_size(links) > expected ? "a link runs twice, or a shovel does not delete itself"
+                          : json_array_size(links) > expected ? "a link runs twice, or after its deletion"
                                                               : NULL;
     for (size_t i = 0; i < json_array_size(links) && !problem; i++) {
         const json_t *link = json_array_get(links, i);
