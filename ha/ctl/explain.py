@@ -7,7 +7,7 @@ from .api import path_of
 from .cluster import members_of
 from .commands import OWN, command
 from .formatters import Message, Report, Rows
-from .outcome import DATA, TEMPORARY, BadUsage, Failure
+from .outcome import DATA, TEMPORARY, UNAVAILABLE, BadUsage, Failure
 
 SECTION = "Monitoring, observability and health checks"
 KINDS = {"queue": (1, 1), "node": (0, 1), "message": (1, 2)}
@@ -143,6 +143,9 @@ def explain_node(call):
     wanted = call.words[1] if len(call.words) > 1 else call.node
     members = {member["name"]: member for member in members_of(call) or []}
     if not members:
+        status, answer = call.api.exchange("GET", "/health/ready")
+        if status == 503:   # Root's login succeeds through the local socket, so it has not given the reason.
+            raise Failure(f"the node is not ready: {json.loads(answer).get('reason')}", UNAVAILABLE)
         raise Failure("the node that was asked does not know the cluster's members yet: it has just begun, or sees no majority", TEMPORARY)
     named = [member for member in members.values() if wanted in (member["name"], member["name"].rpartition("@")[2], str(member["id"]))]
     if len(named) != 1:
