@@ -218,8 +218,10 @@ static bool publish_in_place(struct port *p, uint8_t flags, const struct publish
 static void publish_share(void *arg, const struct publish *m, const struct publish_share *share)
 {
     struct publishing *publishing = arg;
-    struct port *p = channel_port(publishing->channel, share->group);
+    struct backend_channel *c = publishing->channel;
+    struct port *p = channel_port(c, share->group);
     uint8_t flags = publish_flags(p->broker->params.topology, m, share);
+    if (c->link_ordered && c->connection->exemptions & EXEMPT_FROM_DROP_HEAD) flags |= ENQUEUE_NO_DROP_HEAD;
     if (publish_in_place(p, flags, m, share, publishing->tag)) return;
     if (share->of_log) port_append(p, share->queues[0], &m->content);
     else

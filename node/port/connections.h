@@ -16,10 +16,11 @@ struct broker_connection *broker_connection_open(struct broker *b);
 struct broker_connection *broker_connection_open_local(struct broker *b);
 void broker_connection_hide(struct broker_connection *c); /* a conversation of this process: its login is not counted */
 /* What a connection's publishes are exempt from, because they only pass on messages that a client has published. */
-enum dedup_exemption {
+enum publish_exemption {
     EXEMPT_FROM_SEQUENCES = 1,
     EXEMPT_FROM_KEYS = 2,
     EXEMPT_FROM_KEYS_ON_RETURN = 4, /* if the message has crossed several federation links, and may have been here */
+    EXEMPT_FROM_DROP_HEAD = 8,      /* A full queue refuses a link's confirmed publish, which the link then repeats. */
 };
 void broker_connection_exempt(struct broker_connection *c, unsigned exemptions);
 const struct backend *broker_connection_backend(struct broker_connection *c);

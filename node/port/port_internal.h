@@ -144,7 +144,7 @@ struct broker_connection {
     struct audit_event *actor;        /* holds what broker_connection_set_actor() was given; NULL: a client */
     struct audit_event *opened_event; /* kept to describe its end; NULL: none was reported */
     bool hidden;
-    uint8_t exemptions; /* enum dedup_exemption */
+    uint8_t exemptions; /* enum publish_exemption */
     bool behind;    /* a port has deliveries in hand that are not received */
     bool lost;      /* the client has gone without a word */
     bool has_owned; /* it has declared an exclusive queue */

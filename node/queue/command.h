@@ -95,6 +95,8 @@ enum {
     /* From level 5 on */
     ENQUEUE_JUDGED = 32,      /* it has been in a queue before, so its key does not make it a duplicate */
     ENQUEUE_WITH_ACKS = 64,   /* of a transaction whose acks follow: a key that its port holds unacked is free */
+    /* From level 6 on, and only from a link's ordered port (link_port.h) */
+    ENQUEUE_NO_DROP_HEAD = 128, /* a queue refuses it rather than drop another message for it */
     ENQUEUE_QUEUES_MAX = 4096 /* queues of one group in one command, without that flag */
 };
 

@@ -222,6 +222,12 @@ static void refuse(struct machine_port *port, const struct command *command, str
     port->link.refusing = port->link.ordered;
 }
 
+/* An empty queue drops no other message. A message that is larger than the limit therefore does not wait for ever. */
+static bool would_drop_head(const struct queue *q, uint32_t body)
+{
+    return q->settings.overflow == OVERFLOW_DROP_HEAD && q->ready && is_full(q, body);
+}
+
 /* A link sends a refused message again, so a queue that took it now, or dead-lettered it, would get it twice. */
 static bool link_may_enqueue(struct queue_machine *m, const struct machine_port *port, const struct command_enqueue *c,
                              uint32_t body)
@@ -231,6 +237,7 @@ static bool link_may_enqueue(struct queue_machine *m, const struct machine_port 
     for (uint32_t i = 0; i < c->queue_count; i++) {
         struct queue *q = queue_find(m, reader_le64(&ids));
         if (!q || is_closed(q, port) || !would_take(m, q, c, body, is_windowed(c, i))) return false;
+        if ((c->flags & ENQUEUE_NO_DROP_HEAD) && would_drop_head(q, body)) return false;
     }
     return true;
 }

@@ -28,7 +28,7 @@ struct connection {
     bool over_high_water;
     uint8_t speaks; /* enum shard_speaks */
     bool hidden;    /* a conversation of this process: neither listed nor counted */
-    uint8_t exemptions; /* of that link: enum dedup_exemption */
+    uint8_t exemptions; /* of that link: enum publish_exemption */
     bool trusted;   /* the local end of a link between clusters */
     bool ended;     /* the socket broke or was told to close */
     bool closing;   /* net_socket_close() was called */

@@ -108,7 +108,7 @@ bool shard_ask(struct shard *s, uint8_t node, uint64_t id, struct slice question
 enum question_outcome { QUESTION_SENT, QUESTION_LATER, QUESTION_NOBODY };
 enum question_outcome shard_answer(struct shard *s, uint8_t node, uint64_t id, bool last, struct slice part);
 /* Takes over `fd`, a socket whose peer is the local end of a shovel or federation link. It acts as `owner`
- * (session_trust()), and is neither listed nor counted. `exemptions` has bits of enum dedup_exemption. */
+ * (session_trust()), and is neither listed nor counted. `exemptions` has bits of enum publish_exemption. */
 void shard_open_link(struct shard *s, int fd, struct slice owner, unsigned exemptions);
 enum alarm { ALARM_DISK = 1, ALARM_MEMORY = 2 };
 uint8_t shard_alarms(const struct shard *s, uint8_t node); /* of a node, as last heard */

@@ -109,17 +109,19 @@ def test_queue_follows_demand() -> None:
 
 
 def test_queue_heeds_its_limits() -> None:
-    """A federated queue takes no more than a channel's shared prefetch allows, and no batch overflows its max-length"""
+    """A federated queue takes no more than a channel's shared prefetch allows, and no batch overflows its length limits"""
     with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as here:
         api, jobs = Api(made.nodes[0]), kit.numbered(300)
         add_upstream_vhost(api)
         with kit.connected(made.nodes[0], vhost="up") as there:
-            for queue, arguments in (("jobs.short", {"x-max-length": 3}), ("jobs.shared", {})):
+            for queue, arguments in (("jobs.short", {"x-max-length": 3}), ("jobs.small", {"x-max-length-bytes": 30}),
+                                     ("jobs.shared", {})):
                 kit.declare(there, queue)
                 kit.publish(there, queue, jobs)
                 kit.declare(here, queue, arguments=arguments)
         federate(api, "^jobs")
-        kit.check_equal(kit.bodies_of(kit.consume(here, "jobs.short", len(jobs), prefetch=10)), jobs, "the jobs")
+        for queue in "jobs.short", "jobs.small":
+            kit.check_equal(kit.bodies_of(kit.consume(here, queue, len(jobs), prefetch=10)), jobs, f"the jobs of {queue}")
         with kit.connected(made.nodes[0]) as slow:
             slow.call(1, "basic.qos", prefetch_count=5, **{"global": True})
             slow.call(1, "basic.consume", queue="jobs.shared")

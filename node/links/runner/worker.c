@@ -37,10 +37,10 @@ static bool all_are_local(const struct json_uris *uris, const char *vhost)
 
 /* A shovel out of a queue that stays within one vhost is a move, and deduplication has applied to its messages before.
  * Keys still count where the shovel asks for that. A federated queue's link moves messages too, and they can return to
- * a queue that remembers their key. */
-static unsigned key_exemptions_of(const struct worker *w)
+ * a queue that remembers their key. It fetches them for waiting consumers, so none may push another out of the queue. */
+static unsigned exemptions_of(const struct worker *w)
 {
-    if (w->queue_link) return EXEMPT_FROM_KEYS_ON_RETURN;
+    if (w->queue_link) return EXEMPT_FROM_KEYS_ON_RETURN | EXEMPT_FROM_DROP_HEAD;
     const struct shovel_definition *d = w->shovel ? shovel_definition(w->shovel) : NULL;
     if (!d || !d->src_queue || !d->src_uris.count || d->add_deduplication) return 0;
     const char *vhost = d->src_uris.uris[0].vhost;
@@ -50,7 +50,7 @@ static unsigned key_exemptions_of(const struct worker *w)
 static void on_local(void *self, int fd)
 {
     struct worker *w = self;
-    w->host->local(w->host->self, fd, w->owner, EXEMPT_FROM_SEQUENCES | key_exemptions_of(w));
+    w->host->local(w->host->self, fd, w->owner, EXEMPT_FROM_SEQUENCES | exemptions_of(w));
 }
 
 static void on_connect(void *self, enum bridge_side side, struct client *client, const struct client_uri *uri)

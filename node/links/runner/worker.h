@@ -24,7 +24,7 @@ struct worker_host {
     bool predeclared;       /* the default of a shovel's src-predeclared and dest-predeclared */
     void *self;
     /* As transport_host.local. The connection has the permissions of `owner`; empty: those of the node.
-     * `exemptions` has bits of enum dedup_exemption. */
+     * `exemptions` has bits of enum publish_exemption. */
     void (*local)(void *self, int fd, const char *owner, unsigned exemptions);
     /* A change of state, for the log. `reason` is NULL if there is none. */
     void (*note)(void *self, const struct worker *w, bool bad, const char *state, const char *reason);
