@@ -231,7 +231,7 @@ void bridge_turn(struct bridge *l, uint64_t now_ms)
         l->restart_at_ms = now_ms; /* not 0: only a person's wish makes it that */
         start(l);
     }
-    lag_running(&l->lag, l->state == BRIDGE_RUNNING || l->state == BRIDGE_FLOW, now_ms);
+    lag_running(&l->lag, bridge_is_running(l) && !bridge_is_backed_up(l), now_ms);
 }
 
 static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)

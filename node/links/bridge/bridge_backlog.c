@@ -23,6 +23,11 @@ static bool source_is_open(const struct bridge *l)
     return source && client_state(source) == CLIENT_OPEN;
 }
 
+bool bridge_is_backed_up(const struct bridge *l)
+{
+    return l->state == BRIDGE_FLOW && source_is_open(l) && client_is_paused(l->ends[BRIDGE_SOURCE].client);
+}
+
 uint64_t bridge_look_deadline_ms(const struct bridge *l)
 {
     bool looks = l->look_queue.size && !l->failed && !l->looks_open && source_is_open(l) &&
@@ -129,5 +134,6 @@ uint64_t bridge_lag_messages(const struct bridge *l)
 bool bridge_lag_is_known(const struct bridge *l)
 {
     bool wants_nothing = l->taking && !l->look_queue.size && l->subscription.state == SUBSCRIPTION_NONE;
-    return source_is_open(l) && (l->looked || wants_nothing);
+    bool is_stale = bridge_is_backed_up(l) && l->now_ms >= l->looked_ms + 2 * (uint64_t)LAG_LOOK_MS;
+    return source_is_open(l) && ((l->looked && !is_stale) || wants_nothing);
 }

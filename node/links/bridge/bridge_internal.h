@@ -18,6 +18,8 @@ void bridge_forget_source(struct bridge *l);
 
 /* --- bridge_backlog.c --- */
 
+/* Whether the link does not read its source because the destination takes nothing. No look is answered meanwhile. */
+bool bridge_is_backed_up(const struct bridge *l);
 /* Asks the source for its backlog if that is due. */
 void bridge_look(struct bridge *l);
 /* Takes an event of BRIDGE_LOOK_CHANNEL. */

@@ -220,6 +220,13 @@ static void a_destination_that_stays_blocked_is_waited_for(void **state)
     two_wait(&s.two, RELAY_STALL_MS + 1000);
     assert_string_equal(bridge_state_name(s.bridge), "flow");
     assert_true(bridge_deadline_ms(s.bridge) > s.two.now_ms);
+    assert_false(bridge_lag_is_known(s.bridge));
+    assert_true(bridge_lag_ms(s.bridge, s.two.now_ms) >= RELAY_STALL_MS);
+    session_block(s.two.brokers[BRIDGE_DEST].session, NULL);
+    two_pump(&s.two);
+    two_wait(&s.two, LAG_LOOK_MS);
+    assert_true(bridge_lag_is_known(s.bridge));
+    assert_true(bridge_lag_ms(s.bridge, s.two.now_ms) < RELAY_STALL_MS);
     close_scene(&s);
 }
 
