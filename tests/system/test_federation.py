@@ -109,7 +109,7 @@ def test_queue_follows_demand() -> None:
 
 
 def test_queue_heeds_its_limits() -> None:
-    """A federated queue takes no more than a channel's shared prefetch allows, and no batch overflows its length limits"""
+    """A federated queue takes no more than a channel's shared prefetch allows, and never overflows its limits"""
     with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as here:
         api, jobs = Api(made.nodes[0]), kit.numbered(300)
         add_upstream_vhost(api)
@@ -121,7 +121,7 @@ def test_queue_heeds_its_limits() -> None:
                 kit.declare(here, queue, arguments=arguments)
         federate(api, "^jobs")
         for queue in "jobs.short", "jobs.small":
-            kit.check_equal(kit.bodies_of(kit.consume(here, queue, len(jobs), prefetch=10)), jobs, f"the jobs of {queue}")
+            kit.check_equal(kit.bodies_of(kit.consume(here, queue, len(jobs), prefetch=10)), jobs, queue)
         with kit.connected(made.nodes[0]) as slow:
             slow.call(1, "basic.qos", prefetch_count=5, **{"global": True})
             slow.call(1, "basic.consume", queue="jobs.shared")

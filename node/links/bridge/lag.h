@@ -4,7 +4,8 @@
  *     look: 30 wait            30 more are settled
  *     |<------------- lag ---------->|
  *
- * A link that does not run, or has stopped reading for its destination, is behind since then, if that is longer. Pure. */
+ * A link that does not run, or has stopped reading for its destination, is behind since then, if that is longer.
+ * Pure. */
 #ifndef WARREN_NODE_LINKS_BRIDGE_LAG_H
 #define WARREN_NODE_LINKS_BRIDGE_LAG_H
 

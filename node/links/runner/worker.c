@@ -37,7 +37,7 @@ static bool all_are_local(const struct json_uris *uris, const char *vhost)
 
 /* A shovel out of a queue that stays within one vhost is a move, and deduplication has applied to its messages before.
  * Keys still count where the shovel asks for that. A federated queue's link moves messages too, and they can return to
- * a queue that remembers their key. It fetches them for waiting consumers, so none may push another out of the queue. */
+ * a queue that remembers their key. Consumers wait for them, so none may push another out of the queue. */
 static unsigned exemptions_of(const struct worker *w)
 {
     if (w->queue_link) return EXEMPT_FROM_KEYS_ON_RETURN | EXEMPT_FROM_DROP_HEAD;
