@@ -222,10 +222,10 @@ static void refuse(struct machine_port *port, const struct command *command, str
     port->link.refusing = port->link.ordered;
 }
 
-/* An empty queue drops no other message. A message that is larger than the limit therefore does not wait for ever. */
+/* A message that goes straight to a consumer needs no room, so one that exceeds the limit does not wait for ever. */
 static bool would_drop_head(const struct queue *q, uint32_t body)
 {
-    return q->settings.overflow == OVERFLOW_DROP_HEAD && q->ready && is_full(q, body);
+    return q->settings.overflow == OVERFLOW_DROP_HEAD && is_full(q, body) && (q->ready || !next_consumer(q));
 }
 
 /* A link sends a refused message again, so a queue that took it now, or dead-lettered it, would get it twice. */

@@ -115,12 +115,12 @@ def test_queue_heeds_its_limits() -> None:
         add_upstream_vhost(api)
         with kit.connected(made.nodes[0], vhost="up") as there:
             for queue, arguments in (("jobs.short", {"x-max-length": 3}), ("jobs.small", {"x-max-length-bytes": 30}),
-                                     ("jobs.shared", {})):
+                                     ("jobs.tiny", {"x-max-length-bytes": 3}), ("jobs.shared", {})):
                 kit.declare(there, queue)
                 kit.publish(there, queue, jobs)
                 kit.declare(here, queue, arguments=arguments)
         federate(api, "^jobs")
-        for queue in "jobs.short", "jobs.small":
+        for queue in "jobs.short", "jobs.small", "jobs.tiny":
             kit.check_equal(kit.bodies_of(kit.consume(here, queue, len(jobs), prefetch=10)), jobs, queue)
         with kit.connected(made.nodes[0]) as slow:
             slow.call(1, "basic.qos", prefetch_count=5, **{"global": True})
