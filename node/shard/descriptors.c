@@ -17,17 +17,35 @@ static bool is_warning_due(void)
     return now_ns >= due_ns && atomic_compare_exchange_strong(&next_ns, &due_ns, now_ns + WARNING_INTERVAL_NS);
 }
 
+/* Read each time, because prlimit can raise it while the node runs. */
+static rlim_t current_limit(void)
+{
+    struct rlimit files;
+    return getrlimit(RLIMIT_NOFILE, &files) ? RLIM_INFINITY : files.rlim_cur;
+}
+
+static rlim_t reserve_of(rlim_t limit)
+{
+    rlim_t reserve = limit / DESCRIPTORS_RESERVE_DIVISOR;
+    return reserve < DESCRIPTORS_RESERVE_MAX ? reserve : DESCRIPTORS_RESERVE_MAX;
+}
+
+bool descriptors_may_keep(int fd, enum descriptors_use use)
+{
+    rlim_t limit = current_limit(), reserve = reserve_of(limit), share = 0;
+    if (use == DESCRIPTORS_LINK) share = reserve / 4;
+    if (use == DESCRIPTORS_HTTP) share = reserve / 2;
+    return (rlim_t)fd < limit - reserve + share;
+}
+
 bool descriptors_admit(struct logger *logger, int fd, enum descriptors_use use)
 {
-    struct rlimit files; /* Read each time, because prlimit can raise it while the node runs. */
-    if (getrlimit(RLIMIT_NOFILE, &files)) return true;
-    rlim_t reserve = files.rlim_cur / DESCRIPTORS_RESERVE_DIVISOR;
-    if (reserve > DESCRIPTORS_RESERVE_MAX) reserve = DESCRIPTORS_RESERVE_MAX;
-    if ((rlim_t)fd < files.rlim_cur - (use == DESCRIPTORS_HTTP ? reserve / 2 : reserve)) return true;
+    if (descriptors_may_keep(fd, use)) return true;
+    rlim_t limit = current_limit();
     if (is_warning_due())
         logger_printf(logger, LOG_WARN, -1,
                       "node out_of_descriptors limit=%llu reserve=%llu "
                       "action=\"new connections are refused; raise the limit of open files\"",
-                      (unsigned long long)files.rlim_cur, (unsigned long long)reserve);
+                      (unsigned long long)limit, (unsigned long long)reserve_of(limit));
     return false;
 }

@@ -18,8 +18,12 @@ enum {
 
 enum descriptors_use {
     DESCRIPTORS_MESSAGING, /* AMQP and stream clients get none of the reserve. */
+    DESCRIPTORS_LINK,      /* Shovels and federation links get a quarter of it, so that they can still reconnect. */
     DESCRIPTORS_HTTP,      /* HTTP clients get half of it, so that a full node still answers health checks. */
 };
+
+/* Returns whether the new descriptor `fd` is outside the part of the reserve that `use` must leave alone. */
+bool descriptors_may_keep(int fd, enum descriptors_use use);
 
 /* Returns whether a newly accepted client may keep `fd`. If not, the caller closes it. Refusals are logged, at most
  * once in ten seconds. */

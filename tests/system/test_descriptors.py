@@ -1,10 +1,11 @@
-"""Clients cannot take the file descriptors that a node needs for its data."""
+"""Clients and links cannot take the file descriptors that a node needs for its data."""
 
 import contextlib
 import resource
 import socket
 
 import kit
+from http_api import Api
 
 FILES = 256
 
@@ -37,3 +38,23 @@ def test_reserve() -> None:
             return False
 
         kit.wait_for("a client after the others have left", admits)
+
+
+def test_links() -> None:
+    """Links fail before the descriptors run out, and run when the limit is raised"""
+    with kit.cluster(nodes=1, settings={"shards": "1", "cluster.groups": "1"}) as cluster:
+        node, api, links = cluster.nodes[0], Api(cluster.nodes[0]), FILES // 4
+        with kit.connected(node) as connection:
+            resource.prlimit(node.process.pid(), resource.RLIMIT_NOFILE, (FILES, 2 * FILES))
+            for name in kit.numbered(links, "jobs"):
+                kit.declare(connection, name.decode())
+            api.put("/vhosts/up")
+            api.put("/permissions/up/guest", {"configure": ".*", "write": ".*", "read": ".*"}, expect=None)
+            api.put("/parameters/federation-upstream/%2F/up", {"value": {"uri": "amqp:///up", "reconnect-delay": 1}})
+            api.put("/policies/%2F/federated", {"pattern": "^jobs", "definition": {"federation-upstream": "up"}})
+            kit.wait_for("a link that fails", lambda: "local broker: Too many open files" in kit.read_log(node))
+            kit.check_equal(node.get("/health/ready")[0], 200, "the health check")
+            kit.declare(connection, "stream", arguments={"x-queue-type": "stream"})
+            kit.publish(connection, "stream", kit.numbered(10))
+        resource.prlimit(node.process.pid(), resource.RLIMIT_NOFILE, (2 * FILES, 2 * FILES))
+        kit.wait_for("all links", lambda: [link["status"] for link in api.get("/federation-links")] == ["running"] * links)

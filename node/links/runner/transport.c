@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "node/net/net.h"
+#include "node/shard/descriptors.h"
 #include "replication/sys/loop.h"
 #include "replication/sys/socket.h"
 #include "replication/sys/tls.h"
@@ -133,7 +134,8 @@ static void connect_to(struct transport *t, const struct sockaddr *address, sock
     }
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
-    int failed = connect(fd, address, size) && errno != EINPROGRESS ? errno : 0;
+    int failed = descriptors_may_keep(fd, DESCRIPTORS_LINK) ? 0 : EMFILE;
+    if (!failed && connect(fd, address, size) && errno != EINPROGRESS) failed = errno;
     if (!failed) failed = loop_watch_open(&t->watch, t->loop, fd, on_connect, t);
     if (failed) {
         close(fd);
@@ -163,6 +165,12 @@ static void open_local(struct transport *t)
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends)) {
         fail_errno(t, errno);
+        return;
+    }
+    if (!descriptors_may_keep(ends[1], DESCRIPTORS_LINK)) { /* It has the higher number. */
+        close(ends[0]);
+        close(ends[1]);
+        fail_errno(t, EMFILE);
         return;
     }
     t->host.local(t->host.self, ends[1]);

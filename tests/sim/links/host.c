@@ -5,6 +5,7 @@
 #include "base/fiber.h"
 #include "node/links/runner/runner.h"
 #include "node/shard/audit.h"
+#include "node/shard/descriptors.h"
 #include "replication/sys/loop_thread.h"
 #include "router/members.h"
 #include "tests/sim/links/run.h"
@@ -327,4 +328,12 @@ uint32_t shard_replicas(struct shard *s, uint32_t group, uint8_t nodes[static GR
     const struct placed *placed = topology_placed(engine_topology(engine_of(s)), group);
     for (uint32_t i = 0; i < placed->count; i++) nodes[i] = placed->nodes[i];
     return placed->count;
+}
+
+/* Simulated sockets have no limit of open files. */
+bool descriptors_may_keep(int fd, enum descriptors_use use)
+{
+    (void)fd;
+    (void)use;
+    return true;
 }
