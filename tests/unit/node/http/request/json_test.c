@@ -23,7 +23,7 @@ static void expect_same(const char *text)
     json_t *before = parse(text);
     assert_true(table_of_json(&table, before));
     assert_int_equal(amqp_table_validate(buf_slice(&table)), 0);
-    json_t *after = json_table(buf_slice(&table));
+    json_t *after = json_table_for_export(buf_slice(&table));
     assert_true(json_equal(before, after));
     json_decref(before);
     json_decref(after);

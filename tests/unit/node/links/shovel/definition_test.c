@@ -120,7 +120,7 @@ static void nonsense_is_refused_in_rabbitmqs_words(void **state)
     refused("{" ENDS ",\"src-queue\":\"q\",\"src-protocol\":\"amqp10\"}",
             "AMQP 1.0 (amqp10) is not supported; use amqp091 or local");
     refused("{" ENDS ",\"src-queue\":\"q\",\"src-declarations\":{}}", "src-declarations should be list");
-    refused("{" ENDS ",\"src-queue\":\"q\",\"src-declarations\":[{\"method\":\"queue.delete\"}]}",
+    refused("{" ENDS ",\"src-queue\":\"q\",\"src-declarations\":[{\"method\":\"basic.get\"}]}",
             "src-declarations should have a method of queue.declare, exchange.declare, queue.bind or exchange.bind, or "
             "one that unbinds, purges or deletes");
     refused("{" ENDS ",\"src-queue\":\"q\",\"dest-declarations\":[{\"method\":\"queue.bind\",\"color\":1}]}",
