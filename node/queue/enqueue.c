@@ -223,21 +223,24 @@ static void refuse(struct machine_port *port, const struct command *command, str
 }
 
 /* A message that goes straight to a consumer needs no room, so one that exceeds the limit does not wait for ever. */
-static bool would_drop_head(const struct queue *q, uint32_t body)
+static bool would_drop_head(const struct queue *q, const struct content *message)
 {
-    return q->settings.overflow == OVERFLOW_DROP_HEAD && is_full(q, body) && (q->ready || !next_consumer(q));
+    if (q->settings.overflow != OVERFLOW_DROP_HEAD || !is_full(q, (uint32_t)message->body.size)) return false;
+    if (q->ready || !next_consumer(q)) return true;
+    return q->groups && !groups_may_deliver(q, group_key(q->settings.message_group, message->properties));
 }
 
 /* A link sends a refused message again, so a queue that took it now, or dead-lettered it, would get it twice. */
 static bool link_may_enqueue(struct queue_machine *m, const struct machine_port *port, const struct command_enqueue *c,
-                             uint32_t body)
+                             const struct content *message)
 {
     struct reader ids = reader_of(c->queue_ids);
+    uint32_t body = (uint32_t)message->body.size;
     if (port->link.refusing) return false;
     for (uint32_t i = 0; i < c->queue_count; i++) {
         struct queue *q = queue_find(m, reader_le64(&ids));
         if (!q || is_closed(q, port) || !would_take(m, q, c, body, is_windowed(c, i))) return false;
-        if ((c->flags & ENQUEUE_NO_DROP_HEAD) && would_drop_head(q, body)) return false;
+        if ((c->flags & ENQUEUE_NO_DROP_HEAD) && would_drop_head(q, message)) return false;
     }
     return true;
 }
@@ -256,7 +259,7 @@ void enqueue(struct queue_machine *m, struct machine_port *port, const struct co
     bool refused = false;
     if (command->payload.size <= SMALL_MESSAGE_MAX) m->small_bytes += command->payload.size;
     if (((c.flags & ENQUEUE_WHOLE) && !all_would_take(m, &c, content.body)) ||
-        (port && port->link.ordered && !link_may_enqueue(m, port, &c, content.body))) {
+        (port && port->link.ordered && !link_may_enqueue(m, port, &c, &parsed))) {
         refuse(port, command, effects);
         return;
     }

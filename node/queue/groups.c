@@ -459,6 +459,12 @@ static bool may_have(const struct search *s, uint64_t key, struct consumer **con
     return *consumer && consumer_can_take(*consumer);
 }
 
+bool groups_may_deliver(const struct queue *q, uint64_t key)
+{
+    struct consumer *consumer;
+    return may_have(&(struct search){.groups = q->groups}, key, &consumer);
+}
+
 /* Looks on from where it has looked to, but no further than `before`. */
 static bool look_on(struct queue_machine *m, struct queue *q, struct search *s, uint64_t before)
 {

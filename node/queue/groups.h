@@ -75,6 +75,8 @@ struct group_choice {
     uint8_t level;
 };
 bool groups_next(struct queue_machine *m, struct queue *q, struct machine_port *getter, struct group_choice *choice);
+/* Returns whether the group `key` is free, or held by a consumer that can take another message. */
+bool groups_may_deliver(const struct queue *q, uint64_t key);
 /* Of those that were passed over one can go: machine_check() asks, after all that could have gone. */
 bool groups_forgot(struct queue_machine *m, struct queue *q);
 

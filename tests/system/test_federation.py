@@ -108,6 +108,25 @@ def test_queue_follows_demand() -> None:
             kit.check_equal(sorted(rest), sorted(kit.numbered(jobs)[15:]), "the other jobs")
 
 
+def test_oversized_message_waits_for_its_group() -> None:
+    """A message above a federated queue's limit is not dropped while its group's consumer is busy and another is free"""
+    with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as here:
+        api, jobs, received = Api(made.nodes[0]), kit.numbered(10), []
+        add_upstream_vhost(api)
+        with kit.connected(made.nodes[0], vhost="up") as there:
+            kit.declare(there, "jobs")
+            kit.publish(there, "jobs", jobs, headers={"customer": "ada"})
+        kit.declare(here, "jobs", arguments={"x-max-length-bytes": 1, "x-message-group": "customer"})
+        here.call(1, "basic.qos", prefetch_count=1)
+        for _ in range(2):
+            here.call(1, "basic.consume", queue="jobs")
+        federate(api, "^jobs$")
+        while len(received) < len(jobs) and (job := here.poll(kit.PATIENCE)):
+            received.append(job.body)
+            here.ack(1, job.fields["delivery_tag"])
+        kit.check_equal(received, jobs, "the jobs")
+
+
 def test_queue_heeds_its_limits() -> None:
     """A federated queue takes no more than a channel's shared prefetch allows, and never overflows its limits"""
     with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as here:
