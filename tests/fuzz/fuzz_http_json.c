@@ -18,7 +18,7 @@ static void table(const json_t *value)
     struct buf made = {0}, again = {0};
     if (table_of_json(&made, value)) {
         CHECK(amqp_table_validate(buf_slice(&made)) == 0);
-        json_t *back = json_table(buf_slice(&made));
+        json_t *back = json_table_for_export(buf_slice(&made));
         CHECK(json_is_object(back));
         CHECK(table_of_json(&again, back));
         CHECK(slice_equal(buf_slice(&made), buf_slice(&again)));
