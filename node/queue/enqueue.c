@@ -223,10 +223,12 @@ static void refuse(struct machine_port *port, const struct command *command, str
 }
 
 /* A message that goes straight to a consumer needs no room, so one that exceeds the limit does not wait for ever. */
-static bool would_drop_head(const struct queue *q, const struct content *message)
+static bool would_drop_head(struct queue_machine *m, struct queue *q, const struct content *message)
 {
     if (q->settings.overflow != OVERFLOW_DROP_HEAD || !is_full(q, (uint32_t)message->body.size)) return false;
-    if (q->ready || !next_consumer(q)) return true;
+    if (q->ready) return true;
+    pump(m, q, NULL); /* It delivers nothing, but completes a pending change of the single active consumer. */
+    if (!next_consumer(q)) return true;
     return q->groups && !groups_may_deliver(q, group_key(q->settings.message_group, message->properties));
 }
 
@@ -240,7 +242,7 @@ static bool link_may_enqueue(struct queue_machine *m, const struct machine_port 
     for (uint32_t i = 0; i < c->queue_count; i++) {
         struct queue *q = queue_find(m, reader_le64(&ids));
         if (!q || is_closed(q, port) || !would_take(m, q, c, body, is_windowed(c, i))) return false;
-        if ((c->flags & ENQUEUE_NO_DROP_HEAD) && would_drop_head(q, message)) return false;
+        if ((c->flags & ENQUEUE_NO_DROP_HEAD) && would_drop_head(m, q, message)) return false;
     }
     return true;
 }

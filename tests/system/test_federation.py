@@ -127,6 +127,29 @@ def test_oversized_message_waits_for_its_group() -> None:
         kit.check_equal(received, jobs, "the jobs")
 
 
+def test_queue_follows_a_new_active_consumer() -> None:
+    """A link goes on when a single active consumer yields to one of a higher priority while the queue is empty"""
+    with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as first, kit.connected(made.nodes[0]) as second:
+        api, jobs = Api(made.nodes[0]), kit.numbered(5)
+        add_upstream_vhost(api)
+        federate(api, "^jobs")
+        for queue, limit in ("jobs.plain", {}), ("jobs.tiny", {"x-max-length-bytes": 1}):
+            kit.declare(first, queue, arguments={"x-single-active-consumer": True, **limit})
+            with kit.connected(made.nodes[0], vhost="up") as there:
+                kit.declare(there, queue)
+                kit.publish(there, queue, jobs[:1])
+                first.call(1, "basic.consume", queue=queue)
+                held = first.poll(kit.PATIENCE)
+                kit.check(held, "the first job does not come")
+                second.call(1, "basic.consume", queue=queue, arguments={"x-priority": 5})
+                first.ack(1, held.fields["delivery_tag"])
+                kit.declare(first, queue, passive=True)
+                kit.publish(there, queue, jobs[1:])
+            for body in jobs[1:]:
+                job = second.poll(kit.PATIENCE)
+                kit.check_equal(job and job.body, body, queue)
+
+
 def test_queue_heeds_its_limits() -> None:
     """A federated queue takes no more than a channel's shared prefetch allows, and never overflows its limits"""
     with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as here:
