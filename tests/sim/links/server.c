@@ -21,12 +21,33 @@ static void touch(void *arg)
     ((struct server *)arg)->touched = true;
 }
 
+/* A publish that times out is nacked, but may still take effect, so its repetition can be a duplicate
+ * (docs/exactly-once.md). A session asks its backend just before that, and the call has no argument for the run. */
+static struct run *watched_run;
+static bool (*shipped_moves)(void *self, struct backend_channel *channel);
+
+static bool note_publish_timeout(void *self, struct backend_channel *channel)
+{
+    bool moves = shipped_moves(self, channel);
+    if (!moves) model_note(&watched_run->model.disturbances, watched_run->now_ms);
+    return moves;
+}
+
+static void watch_publish_timeouts(struct server *c)
+{
+    struct backend *backend = (struct backend *)(uintptr_t)broker_connection_backend(c->broker);
+    watched_run = c->site->run;
+    shipped_moves = backend->moves;
+    backend->moves = note_publish_timeout;
+}
+
 static struct server *create(struct site *s, struct tcp_end *end, uint16_t shard)
 {
     struct world *w = s->cluster.w;
     struct server *c = mem_zalloc(sizeof *c);
     *c = (struct server){.site = s, .end = end, .shard = shard};
     c->broker = broker_connection_open(engine_broker(w->nodes[end->address.node]->shards[shard].engine));
+    watch_publish_timeouts(c);
     if (end->connection->is_pair) broker_connection_hide(c->broker);
     const struct session_settings *settings = tcp_peer(end)->address.node ? &w->session : &s->application_session;
     c->session = session_create(settings, broker_connection_backend(c->broker), "sim", true, w->now_ms);
