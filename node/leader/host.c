@@ -120,6 +120,12 @@ static void hello(struct host *h, struct mail *m)
     mail_destroy(m);
 }
 
+/* No later chunk may pass one that creates queues or changes their settings: a publish would meet a lifted limit. */
+static bool configures_queues(const struct mail *m)
+{
+    return !m->port && m->a;
+}
+
 /* True: the mail is done with (proposed or refused for good). A port's chunks stay in order: what follows a large one waits
  * until all of that is on its way. What makes queues goes before all that comes after it. */
 static bool offer(struct host *h, struct mail *m)
@@ -135,7 +141,7 @@ static bool offer(struct host *h, struct mail *m)
     if (code == ERR_BUSY) return false;
     if (!busy && group_sends_pieces(h->group)) {
         h->large_port = m->port;
-        h->large_makes_queues = !m->port && m->a;
+        h->large_makes_queues = configures_queues(m);
     }
     if (code == 0) m->part.blob = NULL; /* the reference moved */
     mail_destroy(m);
@@ -154,7 +160,7 @@ static void offer_again(struct host *h)
         list_remove(&m->link);
         if (offer(h, m)) continue;
         list_insert_before(link_next, link);
-        if (!group_sends_pieces(h->group) && !backpressure_holds(h, m)) break;
+        if (configures_queues(m) || (!group_sends_pieces(h->group) && !backpressure_holds(h, m))) break;
         map_u64_set(&stayed, m->port, m);
     }
     map_u64_close(&stayed);
@@ -183,12 +189,12 @@ void host_mail(struct host *h, struct mail *m)
 }
 
 /* Takes over the reference. */
-void host_propose(struct host *h, struct blob *chunk, bool makes_queues)
+void host_propose(struct host *h, struct blob *chunk, bool configures)
 {
     struct mail *m = mail_create(MAIL_CHUNK);
     m->group = h->id;
     m->term = h->term;
-    m->a = makes_queues;
+    m->a = configures;
     m->part = (struct part){chunk, 0, chunk->size};
     host_mail(h, m);
 }
@@ -198,8 +204,9 @@ void host_system_flush(struct host *h)
     if (!h->leads) return;
     if (births_wait(h)) births_propose(h);
     if (chunk_writer_empty(&h->system)) return;
+    bool has_settings = h->settings_unsent;
     h->settings_unsent = false;
-    host_propose(h, chunk_writer_finish(&h->system, 0), false);
+    host_propose(h, chunk_writer_finish(&h->system, 0), has_settings);
 }
 
 /* Most groups of a shard are idle in most of its turns, so those that are not have a list. */

@@ -141,7 +141,7 @@ void committed_abandon(struct host *h);
 void host_answer_hello(struct host *h, const struct mail *m); /* now, whatever is under way */
 void host_take_chunk(struct host *h, struct mail *m); /* proposes it, now or when there is room; moves */
 void host_wake(struct host *h); /* it has turns again; by who puts something where a turn looks for it */
-void host_propose(struct host *h, struct blob *chunk, bool makes_queues); /* of the system; moves */
+void host_propose(struct host *h, struct blob *chunk, bool configures); /* of the system; moves */
 
 /* backpressure.c */
 void backpressure_look(struct host *h); /* after each entry, and in each turn while it is holding */
