@@ -75,6 +75,10 @@ static bool applies_to(const struct run *r, enum link_fault fault, const struct 
     case LINK_EDIT:
         return edge->kind != EDGE_BINDING && !edge->delete_after;
     case LINK_BINDING_CHANGE:
+        /* Any binding of a fanout lets a probe through, so the probe would not prove that the link has repaired the
+         * lasting one (docs/links.md: what is published before the repair is not federated). */
+        if (r->scenario.faults[LINK_SOURCE_RECREATED] && r->scenario.places[edge->from].kind == PLACE_FANOUT)
+            return false;
         return edge->kind == EDGE_BINDING;
     case LINK_SOURCE_RECREATED:
         return may_recreate(&r->scenario, edge);
