@@ -3,6 +3,7 @@
 #include <stdarg.h>
 
 #include "base/fiber.h"
+#include "node/amqp/spec.h"
 #include "node/links/runner/runner.h"
 #include "node/shard/audit.h"
 #include "node/shard/descriptors.h"
@@ -259,8 +260,10 @@ struct node_pending_change *node_change_begin(struct node *n, const struct topol
 
 bool node_change_poll(struct node_pending_change *w, uint16_t *reply_code)
 {
-    *reply_code = w->reply_code;
-    return w->done;
+    /* A real process would have exited. Here its links have to wind down, so the change fails. */
+    bool is_dead = ((const struct node *)loop_current())->is_dead;
+    *reply_code = !w->done && is_dead ? AMQP_INTERNAL_ERROR : w->reply_code;
+    return w->done || is_dead;
 }
 
 void node_change_end(struct node_pending_change *w)
