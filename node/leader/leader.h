@@ -40,8 +40,8 @@ void leaders_look_for_births(struct broker *b); /* all of the topology may be ne
 
 /* The queues that this shard leads go by the policies that its topology has: what comes after this meets them. */
 bool leaders_settled(const struct broker *b);
-/* The process was frozen and may have missed changes: suspends the queues that this shard leads until the topology
- * is confirmed again. */
+/* The process was frozen, or the meta group's leader is silent, so this node may have missed changes. Suspends the
+ * queues that this shard leads until the topology is confirmed again. */
 void leaders_suspend(struct broker *b);
 /* The topology lost queues or exchanges: leaders look soon for what went with them. */
 void leaders_look_for_deleted(struct broker *b);

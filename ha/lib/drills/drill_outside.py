@@ -1,5 +1,5 @@
 """Faults that need no process of this machine: a command of the user's for each node, and HAProxy that takes a node out. Each breaks,
-sees the fault take effect, mends, and waits until the cluster is whole."""
+sees the fault take effect, undoes it, and waits until the cluster is healthy."""
 
 from __future__ import annotations
 

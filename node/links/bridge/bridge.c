@@ -224,7 +224,7 @@ void bridge_turn(struct bridge *l, uint64_t now_ms)
     if (l->state == BRIDGE_FINISHED) disconnect_all(l);
     else if (l->failed) begin_wait(l);
     if (l->state == BRIDGE_WAITING && now_ms >= l->restart_at_ms) {
-        if (!l->restart_at_ms) { /* a person wants it all anew */
+        if (!l->restart_at_ms) { /* an operator has restarted the link */
             disconnect_all(l);
             relay_forget_source(&l->relay, false);
         }

@@ -44,7 +44,7 @@ static void shovel_status(json_t *o, const struct worker *w)
     set_text(o, "name", item->name);
     set_text(o, "type", is_static ? "static" : "dynamic");
     set_text(o, "state", l->state == BRIDGE_FLOW ? "running" : bridge_state_name(l));
-    if (!bridge_is_running(l) && l->reason[0]) set_text(o, "reason", l->reason); /* also while it is tried anew */
+    if (!bridge_is_running(l) && l->reason[0]) set_text(o, "reason", l->reason); /* also during a retry */
     set_uri(o, "src_uri", bridge_uri(l, BRIDGE_SOURCE));
     set_uri(o, "dest_uri", bridge_uri(l, BRIDGE_DEST));
     set_text(o, "src_protocol", "amqp091");
