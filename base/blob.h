@@ -2,7 +2,7 @@
  * segment.
  *
  * Thread:   any. The count is atomic, so one chunk serves the session that keeps it for a retry, the group's shard, the
- *           log's thread and the checkpoint's thread without a copy (docs/decisions/0002-shared-blobs.md). There is one
+ *           log's thread and the checkpoint's thread without a copy (docs/internals/decisions/0002-shared-blobs.md). There is one
  *           blob per chunk or entry, never one per message.
  * Lifetime: blob_create() gives one reference; the memory goes with the last blob_unref(). The bytes must not change
  *           after the blob was shared for the first time. */

@@ -2,7 +2,7 @@
  *
  * Small control structures come from here: running out of memory for them stops the node (the other nodes carry on), so
  * callers have no error path. Big and client-controlled memory is bounded by named limits before it is asked for.
- * docs/decisions/0001-allocation.md says why. Any thread. */
+ * docs/internals/decisions/0001-allocation.md says why. Any thread. */
 #ifndef WARREN_BASE_MEM_H
 #define WARREN_BASE_MEM_H
 

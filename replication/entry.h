@@ -1,7 +1,7 @@
 /* One Raft entry: the chunks of a turn, as references to the blobs they came in.
  *
  * On the leader an entry is a header part and one part per chunk; on a follower (and after a restart) it is one part with
- * the same bytes. Both read alike through entry_cursor. Layout: docs/formats/entry.md
+ * the same bytes. Both read alike through entry_cursor. Layout: docs/internals/formats/entry.md
  *
  *     u8 version (1) | u8 flags | le48 wall_ms | le64 time_ms | chunk | chunk | ...        each chunk starts with le32 its size
  *

@@ -52,7 +52,7 @@ struct binding {
     struct slice arguments;
 };
 
-/* --- commands (codec in topology_command.c; logged inside COMMAND_TOPOLOGY; docs/formats/topology.md) --- */
+/* --- commands (codec in topology_command.c; logged inside COMMAND_TOPOLOGY; docs/internals/formats/topology.md) --- */
 enum topology_command_type {
     TOPOLOGY_EXCHANGE_DECLARE = 1,
     TOPOLOGY_EXCHANGE_DELETE,

@@ -1,4 +1,4 @@
-/* The whole topology as bytes, in the order things were made; digest and check. docs/formats/topology.md */
+/* The whole topology as bytes, in the order things were made; digest and check. docs/internals/formats/topology.md */
 #include "base/check.h"
 #include "base/fiber.h"
 #include "base/hash.h"

@@ -1,4 +1,4 @@
-/* The bytes of a command: docs/formats/topology.md. */
+/* The bytes of a command: docs/internals/formats/topology.md. */
 #include "router/topology.h"
 
 enum { VERSION = 1 };

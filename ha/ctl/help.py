@@ -18,7 +18,7 @@ First steps:
    warrenctl explain node                              what this node leads, and what its stop would cost
    warrenctl help add_user                             any command, its options, examples"""
 
-DOCS = "docs/command-line.md of Warren tells how the commands work together."
+DOCS = "docs/reference/command-line.md of Warren tells how the commands work together."
 
 
 def usage_line(call_tool, command):

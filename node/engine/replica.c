@@ -12,7 +12,7 @@ static void on_store_failed(void *arg, const struct err *err)
 {
     struct engine *e = arg;
     engine_note(e, LOG_ERROR,
-                "store read_failed error=\"%s\" action=\"this node stops; the others carry on; see docs/recovery.md, "
+                "store read_failed error=\"%s\" action=\"this node stops; the others carry on; see docs/operate/recovery.md, "
                 "a damaged disk\"",
                 err->text);
     e->io->fail(e->io->self, 74);

@@ -1,4 +1,4 @@
-/* What a shard does about a disk that hangs (docs/decisions/0023-stalled-disks.md).
+/* What a shard does about a disk that hangs (docs/internals/decisions/0023-stalled-disks.md).
  *
  * All shards of a node share one disk, so a stall that one of them notices counts for all. The groups act on it in
  * replication/group/stall.c. */

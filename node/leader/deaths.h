@@ -3,7 +3,7 @@
  * A client that consumes a dead letter may publish it anew with its headers. Its counts go on from there, as in RabbitMQ
  * 3, but what the client sends anew is new: only deaths since then can be a cycle, as in RabbitMQ 4. Since a death moves
  * its entry to the front, those are the first so many: a number that travels with the message where no client sees it, as
- * the first item of its blind copies (docs/formats/command.md). */
+ * the first item of its blind copies (docs/internals/formats/command.md). */
 #ifndef WARREN_NODE_LEADER_DEATHS_H
 #define WARREN_NODE_LEADER_DEATHS_H
 

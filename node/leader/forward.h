@@ -1,4 +1,4 @@
-/* The leader's part of the forwarding protocol (docs/forwarding.md). forward_route.c decides where each message goes
+/* The leader's part of the forwarding protocol (docs/internals/forwarding.md). forward_route.c decides where each message goes
  * and has the decision committed; forward_send.c sends the lanes that result. Nothing here has to survive a change of
  * leader.
  *

@@ -1,6 +1,6 @@
 /* Forwarding below feature level 5, and for the messages that were pending when the group reached it. The leader routes
  * each message and publishes it through a port of the group itself, with the message's number as the command's number,
- * so that a new leader repeats nothing. docs/forwarding.md says what this protocol lacks. */
+ * so that a new leader repeats nothing. docs/internals/forwarding.md says what this protocol lacks. */
 #include "node/leader/forward_message.h"
 #include "node/leader/leader_internal.h"
 #include "node/port/publish.h"

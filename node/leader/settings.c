@@ -1,5 +1,5 @@
 /* Keeps the settings in a group's machine in step with the policies in the topology, and never goes back to older ones
- * (docs/decisions/0026-topology-and-queue-groups.md).
+ * (docs/internals/decisions/0026-topology-and-queue-groups.md).
  *
  * A change of a policy is answered when each leader has proposed what follows from it (node/broker/topology_spread.c).
  * A leader that was out of reach then holds the chunks of nodes that know the change until it has caught up. */

@@ -71,7 +71,7 @@ void mail_destroy(struct mail *m);
 /* Copies an effect into a mail, holding what it points to. */
 void mail_add_effect(struct mail *m, const struct effect *e);
 
-/* --- the link's form (docs/formats/mail.md) --- */
+/* --- the link's form (docs/internals/formats/mail.md) --- */
 enum {
     MAIL_FRAME = 16,   /* type of the link's frame */
     MAIL_GROUP_AT = 4, /* where its le32 group stands */

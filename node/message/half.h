@@ -1,4 +1,4 @@
-/* Headers of half messages: those that wait until their transaction is over (docs/decisions/0017-half-messages.md).
+/* Headers of half messages: those that wait until their transaction is over (docs/internals/decisions/0017-half-messages.md).
  * Pure; any thread; no allocation. */
 #ifndef WARREN_NODE_MESSAGE_HALF_H
 #define WARREN_NODE_MESSAGE_HALF_H

@@ -1,4 +1,4 @@
-/* A message of AMQP 0-9-1 as an entry of a log, and back (docs/formats/run.md). Pure; any thread. */
+/* A message of AMQP 0-9-1 as an entry of a log, and back (docs/internals/formats/run.md). Pure; any thread. */
 #ifndef WARREN_NODE_PORT_LOG_ENTRY_H
 #define WARREN_NODE_PORT_LOG_ENTRY_H
 

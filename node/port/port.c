@@ -1,5 +1,5 @@
 /* A port: this shard's end of a conversation with one group. Numbers commands, keeps chunks until they are applied,
- * sends them again after a change of leader (docs/architecture.md, "Ports"). */
+ * sends them again after a change of leader (docs/internals/architecture.md, "Ports"). */
 #include "base/check.h"
 #include "base/circular.h"
 #include "node/port/port_internal.h"

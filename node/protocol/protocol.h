@@ -1,6 +1,6 @@
 /* The functions that a protocol implements. Each does for its sessions what session.h says of session_NAME().
  *
- * A protocol is a codec and a session (docs/adding-a-protocol.md). The session's struct begins with `struct session`, and
+ * A protocol is a codec and a session (docs/internals/adding-a-protocol.md). The session's struct begins with `struct session`, and
  * the protocol's own function creates it when a client sends its first byte. */
 #ifndef WARREN_NODE_PROTOCOL_PROTOCOL_H
 #define WARREN_NODE_PROTOCOL_PROTOCOL_H

@@ -1,4 +1,4 @@
-/* The state that feature levels 5 and 6 add, in manifests and digests (docs/formats/manifest.md). */
+/* The state that feature levels 5 and 6 add, in manifests and digests (docs/internals/formats/manifest.md). */
 #include "base/fiber.h"
 #include "base/hash.h"
 #include "node/queue/machine_internal.h"

@@ -1,5 +1,5 @@
 /* The machine's part of a checkpoint: the state is encoded, and each content that has no segment is given a place as the
- * walk reaches it (docs/formats/manifest.md has the layout).
+ * walk reaches it (docs/internals/formats/manifest.md has the layout).
  *
  * A new place goes into the manifest and into queue_machine.pending, and nowhere else. Messages learn it only when the
  * checkpoint is durable (checkpoint_done.c), so a checkpoint that fails leaves nothing to undo. */

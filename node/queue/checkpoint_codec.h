@@ -1,4 +1,4 @@
-/* The numbers that checkpoint.c and restore.c share (docs/formats/manifest.md). */
+/* The numbers that checkpoint.c and restore.c share (docs/internals/formats/manifest.md). */
 #ifndef WARREN_NODE_QUEUE_CHECKPOINT_CODEC_H
 #define WARREN_NODE_QUEUE_CHECKPOINT_CODEC_H
 

@@ -1,4 +1,4 @@
-/* The wall clock of a queue group, and the downtime that it proves (docs/decisions/0024-two-clocks.md).
+/* The wall clock of a queue group, and the downtime that it proves (docs/internals/decisions/0024-two-clocks.md).
  *
  * A group counts durations in elapsed time, `now_ms`, which stands still while all its replicas are down. Each entry
  * also carries the leader's wall time. After an outage, the wall clock is therefore further ahead of the elapsed time

@@ -1,4 +1,4 @@
-/* Commands: wishes to a group's machine, as plain bytes that are logged (docs/formats/command.md).
+/* Commands: wishes to a group's machine, as plain bytes that are logged (docs/internals/formats/command.md).
  *
  * A port packs the commands of a turn into a chunk:
  *

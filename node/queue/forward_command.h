@@ -1,4 +1,4 @@
-/* The commands of the forwarding protocol (docs/forwarding.md), from feature level 5 on. All are system commands, and
+/* The commands of the forwarding protocol (docs/internals/forwarding.md), from feature level 5 on. All are system commands, and
  * each is safe to repeat. Decoded slices borrow from the payload. Pure; any thread. */
 #ifndef WARREN_NODE_QUEUE_FORWARD_COMMAND_H
 #define WARREN_NODE_QUEUE_FORWARD_COMMAND_H

@@ -1,4 +1,4 @@
-/* The target's side of the forwarding protocol (docs/forwarding.md). For each source group a target remembers one
+/* The target's side of the forwarding protocol (docs/internals/forwarding.md). For each source group a target remembers one
  * number: that of the last message it has taken. It remembers no refusals.
  *
  * Thread: the machine's. A zeroed inbox is empty. */

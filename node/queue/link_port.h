@@ -1,4 +1,4 @@
-/* Ports of shovels and federation links (docs/links.md), from feature level 6 on.
+/* Ports of shovels and federation links (docs/operate/links.md), from feature level 6 on.
  *
  * A link only carries messages, so a queue treats its port differently from an application's:
  *
@@ -6,7 +6,7 @@
  * - A new consumer of a link replaces the one from the link's previous connection. The broker may not have noticed yet
  *   that this connection is dead, and newer messages would overtake those that it holds.
  * - After one refused publish, an ordered port's later publishes are refused too, until the link resumes. A queue has
- *   therefore always taken a gapless prefix of what the link sent, as in docs/forwarding.md.
+ *   therefore always taken a gapless prefix of what the link sent, as in docs/internals/forwarding.md.
  *
  * Pure; part of the replicated state. */
 #ifndef WARREN_NODE_QUEUE_LINK_PORT_H

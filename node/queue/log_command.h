@@ -1,4 +1,4 @@
-/* Commands of log queues (docs/formats/command.md), from level 3 on. Pure; any thread. */
+/* Commands of log queues (docs/internals/formats/command.md), from level 3 on. Pure; any thread. */
 #ifndef WARREN_NODE_QUEUE_LOG_COMMAND_H
 #define WARREN_NODE_QUEUE_LOG_COMMAND_H
 

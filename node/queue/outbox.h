@@ -1,4 +1,4 @@
-/* The source's side of the forwarding protocol (docs/forwarding.md): messages whose targets are decided, in one FIFO
+/* The source's side of the forwarding protocol (docs/internals/forwarding.md): messages whose targets are decided, in one FIFO
  * lane for each target. A message stays here until every target has taken it or is deleted.
  *
  * Thread: the machine's. Lifetime: outbox_init(), then outbox_clear() any number of times. */

@@ -1,4 +1,4 @@
-/* The bytes of a queue's settings: docs/formats/command.md. */
+/* The bytes of a queue's settings: docs/internals/formats/command.md. */
 #include "base/mem.h"
 #include "node/queue/command.h"
 

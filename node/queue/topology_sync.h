@@ -1,4 +1,4 @@
-/* How a queue group follows the topology, from feature level 5 on (docs/decisions/0026-topology-and-queue-groups.md).
+/* How a queue group follows the topology, from feature level 5 on (docs/internals/decisions/0026-topology-and-queue-groups.md).
  *
  * The group records the newest topology index that it has acted on, and ignores settings that come from an older one.
  * After a change of leader its queues are suspended: limits and timers remove no message until the new leader has

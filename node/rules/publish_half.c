@@ -1,4 +1,4 @@
-/* Half messages, and the commits and rollbacks that end their transactions (docs/decisions/0017-half-messages.md).
+/* Half messages, and the commits and rollbacks that end their transactions (docs/internals/decisions/0017-half-messages.md).
  * The settings of status checks come from the message's headers, then the exchange's arguments, then its policy. */
 #include "node/rules/publish_internal.h"
 #include "router/members.h"

@@ -203,7 +203,7 @@ int identity_retire(const struct node_settings *s, struct err *err)
     return fs_write_file(fs_posix(), path, slice_str("removed from its cluster\n"), err);
 }
 
-/* The number and its checksum: docs/formats/epoch.md. */
+/* The number and its checksum: docs/internals/formats/epoch.md. */
 static size_t epoch_text(uint32_t epoch, char text[EPOCH_TEXT_MAX])
 {
     int digits = snprintf(text, EPOCH_TEXT_MAX, "%u", epoch);

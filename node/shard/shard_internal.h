@@ -20,7 +20,7 @@
 
 enum {
     LINK_FRAME_ALARM = ENGINE_FRAME_GROUP + 1,    /* u8 enum alarm, u8 bound of disk_room.h */
-    LINK_FRAME_QUESTION = ENGINE_FRAME_GROUP + 2, /* docs/formats/mail.md */
+    LINK_FRAME_QUESTION = ENGINE_FRAME_GROUP + 2, /* docs/internals/formats/mail.md */
     LINK_FRAME_ANSWER = ENGINE_FRAME_GROUP + 3,
 };
 

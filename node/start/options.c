@@ -23,7 +23,7 @@ static const char help[] =
     "  --force-lost-majority TEXT [--groups 3,7]\n"
     "                     when most nodes are lost for good: makes this one, stopped, the only member of all groups "
     "(or of\n"
-    "                     these) that it has a replica of. docs/recovery.md says what that loses; TEXT must be\n"
+    "                     these) that it has a replica of. docs/operate/recovery.md says what that loses; TEXT must be\n"
     "                     \"confirmed messages may be lost\"\n"
     "  --version, --help\n"
     "\n"

@@ -6,7 +6,7 @@
  *
  *     warren shards 2 side b        shard-0.b/, shard-1.b/, reached-0.b, reached-1.b
  *
- * Side a has the names without an end: those of a node that never changed its number. Format: docs/formats/shards.md.
+ * Side a has the names without an end: those of a node that never changed its number. Format: docs/internals/formats/shards.md.
  * Thread: any; all functions block. Before the shards open. */
 #ifndef WARREN_REPLICATION_CLUSTER_LAYOUT_H
 #define WARREN_REPLICATION_CLUSTER_LAYOUT_H

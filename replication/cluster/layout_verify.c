@@ -19,7 +19,7 @@ static int mismatch(const struct verification *v, const char *path, const char *
 {
     return (int)err_set(err, ERR_CORRUPT,
                         "the files shards and identity say that this node has %u shards on side %c, but %s %s. Nothing "
-                        "was deleted. Put the right files back (docs/recovery.md), or replace the node",
+                        "was deleted. Put the right files back (docs/operate/recovery.md), or replace the node",
                         v->layout->shards, v->layout->side == LAYOUT_B ? 'b' : 'a', path, what);
 }
 

@@ -1,4 +1,4 @@
-/* The two times that a leader writes into its entries (docs/decisions/0024-two-clocks.md).
+/* The two times that a leader writes into its entries (docs/internals/decisions/0024-two-clocks.md).
  *
  * Elapsed time is what the machine counts durations by. The leader adds the time that has passed to that of the last
  * entry, so a wall clock that steps changes nothing. Every replica knows when the last entry arrived, and continues

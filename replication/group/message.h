@@ -1,4 +1,4 @@
-/* Raft's messages as bytes (docs/formats/link.md): a head, then the entries' bytes as they are. Pure.
+/* Raft's messages as bytes (docs/internals/formats/link.md): a head, then the entries' bytes as they are. Pure.
  *
  *   u8 version | u8 type | u8 raft version | u8 flags | le64 term | the type's fields as varints
  *   append entries: per entry u8 type, varint term, varint size; the entries' bytes follow in order */

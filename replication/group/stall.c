@@ -1,5 +1,5 @@
 /* What a replica does while its node's disk hangs, and what a leader does for such a follower
- * (docs/decisions/0023-stalled-disks.md). */
+ * (docs/internals/decisions/0023-stalled-disks.md). */
 #include "replication/group/group_internal.h"
 
 enum {

@@ -1,4 +1,4 @@
-/* Frames of a link, as bytes (docs/formats/link.md):
+/* Frames of a link, as bytes (docs/internals/formats/link.md):
  *
  *     0         4         8      9
  *     +---------+---------+------+---------

@@ -1,4 +1,4 @@
-/* What two nodes tell each other before a link is up (docs/formats/link.md):
+/* What two nodes tell each other before a link is up (docs/internals/formats/link.md):
  *
  *     dialler                      listener
  *        | HELLO  ------------------> |   who I am, which cluster, a nonce

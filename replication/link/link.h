@@ -2,7 +2,7 @@
  *
  * Thread:   the shard's loop. Lifetime: link_open() .. link_close() (asynchronous, over in `closed`).
  * Promise:  per peer first in, first out, nothing twice; what was sent on a link that broke is lost, and told by
- * `down`. Each life of a link has a generation; frames of an old one never arrive. Frames:   docs/formats/link.md. The
+ * `down`. Each life of a link has a generation; frames of an old one never arrive. Frames:   docs/internals/formats/link.md. The
  * handshake proves knowledge of the cluster secret both ways (HMAC-SHA256 over both nonces), and that cluster, shard
  * count and group count agree; a refusal is noted in clear words on both sides. */
 #ifndef WARREN_REPLICATION_LINK_LINK_H
@@ -36,7 +36,7 @@ struct link_params {
     struct uv_loop_s *loop;
     uint8_t node;
     uint32_t epoch; /* of this node's life; told to peers */
-    uint16_t shard, shard_count; /* of the line that these links are, and of this node; docs/formats/link.md */
+    uint16_t shard, shard_count; /* of the line that these links are, and of this node; docs/internals/formats/link.md */
     uint32_t group_count;
     const char *node_name;
     const char *listen_address; /* host:port told to peers ("call me here"); the port for shard s is the same: the

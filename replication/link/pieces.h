@@ -1,4 +1,4 @@
-/* A large frame travels in pieces, so that others need not wait for its end (docs/formats/link.md):
+/* A large frame travels in pieces, so that others need not wait for its end (docs/internals/formats/link.md):
  *
  *     FIRST  u8 slot | u8 type | le32 size | bytes         a frame of this type and size begins in the slot
  *     NEXT   u8 slot | bytes                               it goes on

@@ -2,7 +2,7 @@
  *
  * Thread:   the shard's; writing and syncing happen on the executor given (a thread of its own) while the loop goes on.
  * Lifetime: log_open() (blocking: recovers) .. log_close().
- * Files:    preallocated, recycled; docs/formats/log.md. Each flush is framed so that recovery can tell a torn tail
+ * Files:    preallocated, recycled; docs/internals/formats/log.md. Each flush is framed so that recovery can tell a torn tail
  * (dropped) from a hole in the middle (refused, ERR_CORRUPT, with file and offset). */
 #ifndef WARREN_REPLICATION_LOG_LOG_H
 #define WARREN_REPLICATION_LOG_LOG_H

@@ -1,4 +1,4 @@
-/* Inside the log: records, files, trails. Layout: docs/formats/log.md. */
+/* Inside the log: records, files, trails. Layout: docs/internals/formats/log.md. */
 #ifndef WARREN_REPLICATION_LOG_INTERNAL_H
 #define WARREN_REPLICATION_LOG_INTERNAL_H
 

@@ -1,4 +1,4 @@
-/* The manifest: a checkpoint's root (docs/formats/manifest.md). One file, whole or not at all.
+/* The manifest: a checkpoint's root (docs/internals/formats/manifest.md). One file, whole or not at all.
  *
  *     "WMAN" | le32 version | le64 index | le64 term | le64 configuration index | counted configuration
  *     le32 lineage | le32 next segment | varint count, then per segment le32 id, le32 size, le64 identity |

@@ -1,6 +1,6 @@
 /* Runs: what log queues are made of. A run is a piece of one log in two files: the data, which holds entries as readers get
  * them, and the index, with a line for each batch. Any neighbouring lines are one range of the data
- * (docs/formats/run.md, decision 0016).
+ * (docs/internals/formats/run.md, decision 0016).
  *
  * The machine says when a run begins and ends, so all replicas have the same. What it appends is written soon, by a job;
  * a checkpoint syncs the files before its manifest names their length. Later bytes come again from the log after a crash.

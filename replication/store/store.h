@@ -4,8 +4,8 @@
  * A checkpoint writes the live messages that have no segment yet to new segment files, syncs them, writes a manifest
  * (which names index, term, configuration, segments and holds the machine's part), syncs, and makes it current by
  * rename. A segment's file is unlinked when the machine needs nothing of it any more AND the current manifest does not
- * either. Segments with few live bytes are rewritten by the next checkpoint. docs/formats/segment.md,
- * docs/formats/manifest.md
+ * either. Segments with few live bytes are rewritten by the next checkpoint. docs/internals/formats/segment.md,
+ * docs/internals/formats/manifest.md
  *
  * Thread:   the group's shard; files are written and read on the executor given, except page indexes (cheap, said
  * below). Lifetime: store_open() (blocking) .. store_close(). */

@@ -1,4 +1,4 @@
-/* Small text files that carry a checksum (docs/formats/files.md). The text is followed by
+/* Small text files that carry a checksum (docs/internals/formats/files.md). The text is followed by
  *
  *     # checksum 0123456789abcdef
  *

@@ -1,7 +1,7 @@
 /* Bulk work makes way for small messages. A node's `foreground` says whether any have come lately. While they do, whoever moves
  * a large message or removes a large file does so in small steps, and its `throttle` says how long to pause after each:
  * some times as long as the step took, so the share that it takes of a disk or a processor is the same on every machine.
- * Without small messages there are no pauses. docs/decisions/0020-bulk-work-is-throttled.md has the reasons.
+ * Without small messages there are no pauses. docs/internals/decisions/0020-bulk-work-is-throttled.md has the reasons.
  *
  * Thread:   a foreground is shared by all; a throttle belongs to one at a time.
  * Lifetime: both are plain values. A throttle without a foreground never pauses. */

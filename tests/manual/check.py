@@ -61,8 +61,11 @@ def is_long(page: pathlib.Path) -> bool:
 
 def made_tables(program: str) -> dict[pathlib.Path, str]:
     """The pages with tables that are made from the source, as they should be."""
-    made = {"configuration.md": keys.tables(keys.printed(program)), "architecture.md": rooms.table(ROOT),
-            "README.md": rooms.decisions(ROOT)}
+    made = {
+        "reference/configuration.md": keys.tables(keys.printed(program)),
+        "internals/folders.md": rooms.table(ROOT),
+        "internals/decisions/README.md": rooms.decisions(ROOT),
+    }
     found = {}
     for name, tables in made.items():
         page = ROOT / "docs" / name

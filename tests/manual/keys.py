@@ -1,4 +1,4 @@
-"""The tables of keys in docs/configuration.md, made from what `warrend --print-keys` says of config/keys.c."""
+"""The tables of keys in docs/reference/configuration.md, made from what `warrend --print-keys` says of config/keys.c."""
 
 from __future__ import annotations
 

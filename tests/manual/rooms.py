@@ -18,18 +18,18 @@ def first_sentence(readme: pathlib.Path) -> str:
 
 def table(root: pathlib.Path) -> str:
     """Markdown: a row for each folder that has a README, in the order of the layers."""
-    lines = ["| Folder | |", "| --- | --- |"]
+    lines = ["| Folder | Contents |", "| --- | --- |"]
     for layer in LAYERS:
         for readme in sorted((root / layer).rglob("README.md")):
             folder = readme.parent.relative_to(root)
-            lines.append(f"| [{folder}](../{folder}/README.md) | {first_sentence(readme)} |")
+            lines.append(f"| [{folder}](../../{folder}/README.md) | {first_sentence(readme)} |")
     return "\n".join(lines) + "\n"
 
 
 def decisions(root: pathlib.Path) -> str:
     """Markdown: a row for each decision."""
-    lines = ["| | |", "| --- | --- |"]
-    for page in sorted((root / "docs" / "decisions").glob("*.md")):
+    lines = ["| Number | Decision |", "| --- | --- |"]
+    for page in sorted((root / "docs" / "internals" / "decisions").glob("0*.md")):
         title = re.sub(r"^#\s+(?:Decision\s+)?(?:\d+[.:]?\s+)?", "", page.read_text(encoding="utf-8").partition("\n")[0])
-        lines.append(f"| [{page.name[:4]}](decisions/{page.name}) | {title} |")
+        lines.append(f"| [{page.name[:4]}]({page.name}) | {title} |")
     return "\n".join(lines) + "\n"

@@ -1,4 +1,4 @@
-"""The figures in docs/performance.md and on README's first screen, from what `tests/bench/run --json FILE` has measured."""
+"""The figures in docs/reference/performance.md and on README's first screen, from what `tests/bench/run --json FILE` has measured."""
 
 from __future__ import annotations
 
@@ -64,6 +64,6 @@ def headlines(page: str, bench: dict[str, Any]) -> str:
 def write(measured: pathlib.Path) -> None:
     """Puts what was measured into both pages."""
     bench = json.loads(measured.read_text(encoding="utf-8"))
-    performance, readme = ROOT / "docs" / "performance.md", ROOT / "README.md"
+    performance, readme = ROOT / "docs" / "reference" / "performance.md", ROOT / "README.md"
     performance.write_text(wrap(between_marks(performance.read_text(encoding="utf-8"), table(bench))), encoding="utf-8")
     readme.write_text(headlines(readme.read_text(encoding="utf-8"), bench), encoding="utf-8")

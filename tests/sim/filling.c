@@ -115,7 +115,7 @@ bool filling_is_drained(const struct world *w)
 }
 
 /* What was on its way when another program took the disk goes to the log before any ack. For that the product has one file made
- * ahead; where it was more, it promises only to go on when there is room (docs/recovery.md), and the program gives up. */
+ * ahead; where it was more, it promises only to go on when there is room (docs/operate/recovery.md), and the program gives up. */
 void filling_tick(struct world *w)
 {
     for (uint8_t node = 1; node <= w->node_count && w->others_stay_from_ms != UINT64_MAX; node++) {

@@ -1,5 +1,5 @@
 """A whole deployment by the command line: from nothing to a cluster that has changed its nodes. The commands of
-docs/command-line.md themselves are run by test_manual.py."""
+docs/reference/command-line.md themselves are run by test_manual.py."""
 
 import json
 import os

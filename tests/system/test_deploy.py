@@ -123,7 +123,7 @@ def test_debian_package():
         checked = subprocess.run([str(root / "usr/bin/warrend"), "--config", str(folder / "warren.conf"), "--check-config"], capture_output=True, text=True, check=False)
         kit.check(checked.returncode == 0 and "warning" not in checked.stderr, checked.stdout + checked.stderr)
         run_installed(root, folder)
-        for place in ("usr/lib/systemd/system/warren.service", "usr/lib/sysusers.d/warren.conf", "etc/logrotate.d/warren", "usr/share/doc/warren/README.md", "usr/share/doc/warren/docs/install.md"):
+        for place in ("usr/lib/systemd/system/warren.service", "usr/lib/sysusers.d/warren.conf", "etc/logrotate.d/warren", "usr/share/doc/warren/README.md", "usr/share/doc/warren/docs/operate/install.md"):
             kit.check((root / place).is_file(), f"the package has no {place}")
         verify_unit(root / "usr/lib/systemd/system/warren.service", root / "usr/bin/warrend", folder)
 

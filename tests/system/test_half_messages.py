@@ -23,10 +23,10 @@ INSIDE = 24    # moments within the client library
 
 
 class OrderService:
-    """The program of docs/recipes.md, in a folder with its database."""
+    """The program of docs/use/recipes.md, in a folder with its database."""
 
     def __init__(self, folder: pathlib.Path, cluster: Any) -> None:
-        page = (ROOT / "docs" / "recipes.md").read_text(encoding="utf-8")
+        page = (ROOT / "docs" / "use" / "recipes.md").read_text(encoding="utf-8")
         self.folder, self.cluster, self.orders, self.python = folder, cluster, 0, python_with_pika()
         (folder / "orders.py").write_text(next(text for text in commands.blocks(page, "python") if "x-half-message" in text))
 

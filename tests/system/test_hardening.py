@@ -1,4 +1,4 @@
-"""The steps of docs/security.md, all at once: a cluster that was hardened does its work, and what was closed is closed."""
+"""The steps of docs/operate/security.md, all at once: a cluster that was hardened does its work, and what was closed is closed."""
 
 import base64
 import http.client

@@ -9,7 +9,7 @@ from http_api import Api
 from test_exchange_shovels import shovel_queues
 from test_links import wait_state
 
-MANUAL = pathlib.Path(__file__).resolve().parent.parent.parent / "docs" / "links.md"
+MANUAL = pathlib.Path(__file__).resolve().parent.parent.parent / "docs" / "operate" / "links.md"
 BOTH_FORMS = """
 [{rabbitmq_shovel, [{shovels, [
   {'from.exchange', [

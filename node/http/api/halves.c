@@ -1,4 +1,4 @@
-/* /api/half-messages: messages that wait until their transaction is over (docs/decisions/0017-half-messages.md): since
+/* /api/half-messages: messages that wait until their transaction is over (docs/internals/decisions/0017-half-messages.md): since
  * when, for whom, and what the broker does about it. */
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"

@@ -1,4 +1,4 @@
-/* The "ledger" objects of the API: how many messages were accepted, and why they have left (docs/monitoring.md).
+/* The "ledger" objects of the API: how many messages were accepted, and why they have left (docs/operate/monitoring.md).
  *
  * Thread: the request's. Each function returns a new reference. */
 #ifndef WARREN_NODE_HTTP_API_LEDGER_JSON_H

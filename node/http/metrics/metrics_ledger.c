@@ -1,4 +1,4 @@
-/* Accepted, removed and discarded messages of each Raft group (docs/monitoring.md, "Discarded messages").
+/* Accepted, removed and discarded messages of each Raft group (docs/operate/monitoring.md, "Discarded messages").
  *
  * The counts are replicated, so only a group's leader exports them: the sum over all nodes counts each message once.
  * They are not added up per node, because that sum would jump whenever a leadership moves. With the group as a label,

@@ -1,6 +1,6 @@
 /* What other nodes know: a listing shows the whole cluster, whichever node is asked.
  *
- * Each node answers questions about itself on a thread of its own (docs/formats/mail.md); the asker waits for all nodes
+ * Each node answers questions about itself on a thread of its own (docs/internals/formats/mail.md); the asker waits for all nodes
  * that are linked, for PEERS_PATIENCE_MS at most, and shows what has come.
  * Thread: requests' (peers_ask), shard 0's (events), and the answering thread. */
 #ifndef WARREN_NODE_HTTP_STATE_PEERS_H

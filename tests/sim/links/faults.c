@@ -56,7 +56,7 @@ static bool may_have_ended(const struct run *r, const struct edge *link)
     return false;
 }
 
-/* docs/links.md: a cluster that has no upstream when it is upgraded does not take over the queues that it has left. */
+/* docs/operate/links.md: a cluster that has no upstream when it is upgraded does not take over the queues that it has left. */
 static bool may_abandon_queue(const struct run *r, const struct edge *link)
 {
     const struct swarm *cluster = &r->sites[link->site].cluster;
@@ -76,7 +76,7 @@ static bool applies_to(const struct run *r, enum link_fault fault, const struct 
         return edge->kind != EDGE_BINDING && !edge->delete_after;
     case LINK_BINDING_CHANGE:
         /* Any binding of a fanout lets a probe through, so the probe would not prove that the link has repaired the
-         * lasting one (docs/links.md: what is published before the repair is not federated). */
+         * lasting one (docs/operate/links.md: what is published before the repair is not federated). */
         if (r->scenario.faults[LINK_SOURCE_RECREATED] && r->scenario.places[edge->from].kind == PLACE_FANOUT)
             return false;
         return edge->kind == EDGE_BINDING;

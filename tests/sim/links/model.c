@@ -137,7 +137,7 @@ bool model_needs_probe(const struct model *m, unsigned source)
 }
 
 /* A lost connection of a consumer counts towards the delivery limit, but that of a link only before feature level 6
- * (docs/links.md, "A full destination"). */
+ * (docs/operate/links.md, "A full destination"). */
 static bool may_exceed_delivery_limit(const struct model *m, const struct tracked *message, const struct place *queue)
 {
     bool counts = queue->consumption == CONSUME_ALWAYS || m->scenario->clusters[queue->site].levels_behind;
@@ -145,7 +145,7 @@ static bool may_exceed_delivery_limit(const struct model *m, const struct tracke
            count_between(&m->disconnects[queue->site], message->sent_ms, UINT64_MAX) > queue->delivery_limit;
 }
 
-/* docs/links.md promises safety only for on-confirm, and for a shovel from an exchange only from feature level 6 on. */
+/* docs/operate/links.md promises safety only for on-confirm, and for a shovel from an exchange only from feature level 6 on. */
 static bool may_lose(const struct model *m, const struct edge *r)
 {
     bool reads_exchange = r->kind == EDGE_SHOVEL && place_is_exchange(&m->scenario->places[r->from]);
@@ -226,7 +226,7 @@ static bool check_receipts(struct model *m, const struct tracked *message, struc
     return true;
 }
 
-/* A publisher's confirmed messages arrive in order, whatever fails (docs/links.md, "A full destination"). A weak way
+/* A publisher's confirmed messages arrive in order, whatever fails (docs/operate/links.md, "A full destination"). A weak way
  * keeps the order only while nothing fails, and so does a consumer that has lost its own connection. */
 static bool check_order(struct model *m, unsigned source, unsigned place)
 {

@@ -262,7 +262,7 @@ static void draw_cluster(struct drawing *d, struct plan *cluster, unsigned fault
     }
 }
 
-/* Some clusters are upgraded during the load. Before that, docs/links.md promises less: clusters need names, and
+/* Some clusters are upgraded during the load. Before that, docs/operate/links.md promises less: clusters need names, and
  * sequences, keys, counts and oversized messages do not always work. */
 static void begin_at_old_level(struct drawing *d)
 {

@@ -22,7 +22,7 @@ static void touch(void *arg)
 }
 
 /* A publish that times out is nacked, but may still take effect, so its repetition can be a duplicate
- * (docs/exactly-once.md). A session asks its backend just before that, and the call has no argument for the run. */
+ * (docs/use/deduplication.md). A session asks its backend just before that, and the call has no argument for the run. */
 static struct run *watched_run;
 static bool (*shipped_moves)(void *self, struct backend_channel *channel);
 

@@ -108,7 +108,7 @@ static bool may_repeat_key(const struct search *s, enum exchange_kind exchange, 
     return false;
 }
 
-/* docs/exactly-once.md: a sequence number that a queue did not take may come again "as long as no later one was taken". */
+/* docs/use/deduplication.md: a sequence number that a queue did not take may come again "as long as no later one was taken". */
 static bool may_be_overtaken(const struct search *s, enum exchange_kind exchange, unsigned queue)
 {
     const struct message *m = s->message;
@@ -127,7 +127,7 @@ static bool may_be_duplicate(const struct search *s, enum exchange_kind exchange
 
 static bool is_dead_lettered(struct search *s, struct place place, bool rejected, uint64_t until_ms);
 
-/* The table of docs/forwarding.md: what happens to a delayed message whose queue is full. */
+/* The table of docs/internals/forwarding.md: what happens to a delayed message whose queue is full. */
 static bool delayed_message_overflows(struct search *s, struct place place)
 {
     if (history_at_old_level(s->h, place.at_ms)) return may_refuse(s->h, place.queue, place.at_ms, NEVER);
@@ -163,7 +163,7 @@ static bool passes_exchange(struct search *s, enum exchange_kind exchange, enum 
 }
 
 /* The message leaves its queue as a dead letter between `place.at_ms` and `until_ms`. It may be routed later, and then
- * meets the settings and bindings of that moment (docs/forwarding.md). */
+ * meets the settings and bindings of that moment (docs/internals/forwarding.md). */
 static bool is_dead_lettered(struct search *s, struct place place, bool rejected, uint64_t until_ms)
 {
     unsigned source = place.queue;

@@ -1,4 +1,4 @@
-/* The forwarding protocol (docs/forwarding.md), with the test in the place of the source's leader. */
+/* The forwarding protocol (docs/internals/forwarding.md), with the test in the place of the source's leader. */
 #include "tests/unit/node/queue/accounting.h"
 
 enum { SOURCE = 1, TARGET = 2, OTHER = 3, SOURCE_GROUP = 7, READER = 1 };

@@ -1,4 +1,4 @@
-/* A queue group and a topology that may be outdated (docs/decisions/0026-topology-and-queue-groups.md). */
+/* A queue group and a topology that may be outdated (docs/internals/decisions/0026-topology-and-queue-groups.md). */
 #include "tests/unit/node/queue/accounting.h"
 
 enum { QUEUE = 1 };

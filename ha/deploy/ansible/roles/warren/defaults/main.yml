@@ -1,5 +1,5 @@
 ---
-# ha/deploy/servers reads these, too: one plain value a line. docs/deploy.md says what they mean.
+# ha/deploy/servers reads these, too: one plain value a line. docs/operate/deploy.md says what they mean.
 warren_package: warren
 warren_user: admin
 warren_cluster_name: ""

@@ -255,7 +255,7 @@ while [ $# -gt 0 ]; do
     shift
 done
 [ "$(id -u)" = 0 ] || fail "this needs root"
-command -v apt-get >/dev/null || fail "this is not Debian: see docs/install.md"
+command -v apt-get >/dev/null || fail "this is not Debian: see docs/operate/install.md"
 step=$1
 shift
 case $step in

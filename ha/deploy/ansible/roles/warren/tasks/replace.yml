@@ -14,7 +14,7 @@
     that:
       - warren_survivor | length > 0
       - inventory_hostname != warren_dead or warren_there.runs != 'yes' or warren_there.data_of == warren_id | string
-    fail_msg: No other server runs, so nobody can give {{ warren_dead }} up (docs/recovery.md), or {{ warren_dead }} itself runs
+    fail_msg: No other server runs, so nobody can give {{ warren_dead }} up (docs/operate/recovery.md), or {{ warren_dead }} itself runs
     quiet: true
 
 - name: Give the dead node up
