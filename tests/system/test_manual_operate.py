@@ -11,7 +11,7 @@ import subprocess
 import sys
 
 import kit
-from manual_pages import commands, own_network, run_pages, start_cluster
+from manual_pages import commands, own_network, run_pages
 from places import ROOT
 
 sys.path.insert(0, str(ROOT / "tests" / "links"))
@@ -36,11 +36,10 @@ QUEUES = {"classic": {}, "mirrored": {}, "quorum": {"x-queue-type": "quorum"}}
 
 
 @kit.limit(240)
-def test_install_and_drills() -> None:
-    """A node runs from the source tree, and a drill passes"""
+def test_install() -> None:
+    """A node runs from the source tree"""
     own_tree = {"cmake -S . -B build -G Ninja && ninja -C build warrend": f"mkdir build && ln -s {kit.binary()} build/warrend"}
-    said = run_pages({"docs/operate/install.md": own_tree, "docs/operate/drills.md": {}}, {"docs/operate/drills.md": start_cluster()})
-    kit.check("all promises kept" in said, f"the drill says:\n{said[-3000:]}")
+    run_pages({"docs/operate/install.md": own_tree})
 
 
 def node_of(folder: pathlib.Path, configuration: str, number: int) -> subprocess.Popen[bytes]:

@@ -1,0 +1,15 @@
+"""The commands on the manual's page about drills do what the page says."""
+
+from __future__ import annotations
+
+import kit
+from manual_pages import run_pages, start_cluster
+
+PAGE = "docs/operate/drills.md"
+
+
+@kit.limit(240)
+def test_first_drill() -> None:
+    """A user with the permissions of docs/operate/drills.md can run a drill, and the drill passes"""
+    output = run_pages({PAGE: {}}, {PAGE: start_cluster()})
+    kit.check("all promises kept" in output, f"the drill printed:\n{output[-3000:]}")
