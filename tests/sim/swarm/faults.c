@@ -30,6 +30,7 @@ struct faults {
     uint8_t rolling_next;     /* the next node of a rolling restart; 0: none is under way */
     uint64_t rolling_ms;
     uint64_t wrong_clocks_ms; /* for how long any clock has been wrong in this run */
+    bool clock_error_is_over; /* see faults_outlast_clock_error() */
     struct node_faults nodes[SIM_NODES_MAX + 1];
 };
 
@@ -361,6 +362,16 @@ void faults_tick(struct faults *f)
     }
     f->wrong_clocks_ms += clocks_wrong;
     continue_outage(f);
+}
+
+bool faults_outlast_clock_error(struct faults *f)
+{
+    if (!f->wrong_clocks_ms || f->clock_error_is_over) return false;
+    f->clock_error_is_over = true;
+    f->wrong_clocks_ms = WRONG_CLOCKS_BUDGET_MS;
+    record(f, FAULT_LONG_OUTAGE);
+    f->outage_ms = f->w->now_ms + 2 * (uint64_t)CLOCK_ERROR_MS; /* more than all downtime plus the largest error */
+    return true;
 }
 
 bool faults_are_over(const struct faults *f)

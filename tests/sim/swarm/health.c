@@ -119,6 +119,18 @@ uint64_t health_backlog(const struct swarm *s)
     return backlog;
 }
 
+uint64_t health_postponed(const struct swarm *s)
+{
+    uint64_t postponed = 0;
+    for (uint32_t group = 1; group < s->w->placement.group_count; group++) {
+        const struct queue_machine *machine = leading_machine(s, group);
+        struct queue_stat q;
+        if (machine) postponed += queue_machine_postponed(machine);
+        for (uint64_t cursor = 0; machine && queue_machine_next(machine, &cursor, &q);) postponed += q.delayed;
+    }
+    return postponed;
+}
+
 static void print_removals(const struct ledger_counts *ledger, FILE *out)
 {
     fprintf(out, "; accepted=%" PRIu64, ledger->accepted);

@@ -146,6 +146,8 @@ static void finish_phase(struct swarm *s, enum swarm_phase phase)
         if (deliveries != s->history.delivery_count)
             deliveries = s->history.delivery_count, progress_ms = ms, quiet = 0;
         if (health_disk_is_behind(s)) progress_ms = ms;
+        if (ms > progress_ms + STALL_MS && health_postponed(s) && faults_outlast_clock_error(s->faults))
+            progress_ms = ms;
         if (reason && (ms > progress_ms + STALL_MS || ms > DRAIN_MAX_MS)) world_fail(s->w, "%s", reason);
     }
 }

@@ -88,6 +88,10 @@ struct faults *faults_create(struct swarm *s);
 void faults_destroy(struct faults *f);
 void faults_tick(struct faults *f);
 void faults_inject(struct faults *f, enum fault fault);
+/* A wrong clock after an outage can lengthen a delay by the clock's error or by the downtime
+ * (docs/internals/decisions/0024-two-clocks.md). Lets that much time pass in an outage with correct clocks. Returns
+ * false if no clock was wrong in this run, or if the time has passed already. */
+bool faults_outlast_clock_error(struct faults *f);
 bool faults_are_over(const struct faults *f);
 
 /* --- health.c: the only place that looks into the brokers --- */
@@ -100,6 +104,7 @@ bool health_disk_is_behind(const struct swarm *s);
 bool health_is_forwarding(const struct swarm *s, uint32_t group);
 /* Messages that are still queued, delayed, open or being forwarded, outside streams. */
 uint64_t health_backlog(const struct swarm *s);
+uint64_t health_postponed(const struct swarm *s); /* the part of the backlog that waits for a delay to end */
 void health_print(const struct swarm *s, FILE *out);
 
 #endif
