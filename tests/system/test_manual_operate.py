@@ -11,7 +11,7 @@ import subprocess
 import sys
 
 import kit
-from manual_pages import commands, own_network, run_pages
+from manual_pages import commands, own_network, run_pages, start_cluster
 from places import ROOT
 
 sys.path.insert(0, str(ROOT / "tests" / "links"))
@@ -42,8 +42,15 @@ def test_install() -> None:
     run_pages({"docs/operate/install.md": own_tree})
 
 
+@kit.limit(240)
+def test_rolling_restart() -> None:
+    """The rolling restart of the manual restarts each of three nodes"""
+    output = run_pages({"docs/operate/upgrade.md": {}}, {"docs/operate/upgrade.md": start_cluster()})
+    kit.check_equal(output.count("successfully shut down"), 3, "nodes that were restarted")
+
+
 def node_of(folder: pathlib.Path, configuration: str, number: int) -> subprocess.Popen[bytes]:
-    """A server of docs/operate/cluster.md: its configuration for node 1 or 4, changed as the page says for the others."""
+    """Starts a server with a configuration from the manual, adapted to its node ID as the manual describes."""
     place = folder / f"server-{number}"
     place.mkdir()
     own = re.sub(r"(?m)^(node\.id = )\d+$", rf"\g<1>{number}", configuration)
@@ -59,13 +66,15 @@ def node_of(folder: pathlib.Path, configuration: str, number: int) -> subprocess
 
 @kit.limit(240)
 def test_three_servers() -> None:
-    """docs/operate/cluster.md: three servers from its configuration, one that dies for good, another one that takes its place"""
+    """Three servers form a cluster as the manual describes, a failed one is replaced, and HAProxy accepts its configuration"""
     own_network()
     for number in range(1, 5):
         subprocess.run(["ip", "address", "add", f"10.0.0.{number}/32", "dev", "lo"], check=True)
-    page = (ROOT / "docs/operate/cluster.md").read_text(encoding="utf-8")
-    founders, joiner = commands.blocks(page, "ini")
-    first, forget, joined, haproxy = commands.blocks(page, "sh")
+    cluster, membership, balancing = ((ROOT / name).read_text(encoding="utf-8")
+                                      for name in ("docs/operate/cluster.md", "docs/operate/membership.md", "docs/operate/haproxy.md"))
+    (founders,), (joiner,) = commands.blocks(cluster, "ini"), commands.blocks(membership, "ini")
+    first, haproxy = commands.script_of(cluster), commands.script_of(balancing)
+    forget, joined = commands.blocks(membership, "sh")
     login = first.partition("\n")[0] + "\n"
     with commands.folder_of_a_reader() as folder:
         servers = [node_of(folder, founders, number) for number in (1, 2, 3)]
@@ -112,7 +121,7 @@ def test_migrate() -> None:
         raise kit.Skip("RabbitMQ is not installed; ha/setup test does it")
     own_network()
     page = (ROOT / "docs/operate/migration.md").read_text(encoding="utf-8")
-    there, _, back = page.partition("## The way back")
+    there, _, back = page.partition("## Roll back")
     with rabbitmq.running_node() as rabbit, kit.cluster(settings={"cluster.groups": 4}) as warren, commands.folder_of_a_reader() as folder:
         prepare_rabbitmq(rabbit)
         (folder / "bin").mkdir()
