@@ -8,9 +8,9 @@ from .users import no_such_user
 
 SECTION = "Access Control"
 BOTH = (CTL, DIAGNOSTICS)
-PATTERNS = [("<conf>", "regular expression of the names that the user may declare and delete"),
-            ("<write>", "... publish to, bind queues and exchanges to"),
-            ("<read>", "... consume from, purge, bind from")]
+PATTERNS = [("<conf>", "regular expression for the queues and exchanges that the user can declare and delete"),
+            ("<write>", "regular expression for the exchanges that the user can publish to, and for the destinations of bindings"),
+            ("<read>", "regular expression for the queues that the user can consume from and purge, and for the sources of bindings")]
 
 
 def no_such_vhost(vhost):
@@ -42,9 +42,10 @@ def list_in_vhost(call, path):
 @command("set_permissions", "[--vhost <vhost>] <username> <conf> <write> <read>", "Sets user permissions for a vhost",
          SECTION, words=(4, 4), details=PATTERNS,
          banner=lambda call: f'Setting permissions for user "{call.words[0]}" in vhost "{call.vhost}" ...',
-         examples=[("set_permissions -p shop app '.*' '.*' '.*'", "app may do everything in the virtual host shop"),
-                   ("set_permissions reader '' '' '^orders'", "reader may only read what begins with orders"),
-                   ("set_permissions app '^(app-.*|amq.gen-.*)$' '.*' '.*'", "app makes queues of its own only")])
+         examples=[("set_permissions -p shop app '.*' '.*' '.*'", "give app full permissions in the virtual host shop"),
+                   ("set_permissions reader '' '' '^orders'", "give reader read permission only, on names that begin with orders"),
+                   ("set_permissions app '^(app-.*|amq.gen-.*)$' '.*' '.*'",
+                    "let app declare and delete only app-* and server-named objects")])
 def set_permissions(call):
     user, configure, write, read = call.words
     body = {"configure": configure, "write": write, "read": read}
@@ -109,10 +110,10 @@ def of_user(call, kind):
          banner=lambda call: (f'Setting topic permissions on "{call.words[1]}" for user "{call.words[0]}" in vhost '
                               f'"{call.vhost}" ...'),
          details=[("<write>",
-                   "regular expression of the routing keys to publish with; {username}, {vhost} and {client_id} stand "
-                              "for the user's own"), ("<read>", "... to bind a queue with")],
+                   "regular expression for the routing keys that the user can publish with; {username}, {vhost} "
+                   "and {client_id} are expanded"), ("<read>", "regular expression for the routing keys that the user can bind with")],
          examples=[("set_topic_permissions app amq.topic '^{username}[.]' '.*'",
-                    "app publishes below its own name only")])
+                    "let app publish only with routing keys that begin with its user name")])
 def set_topic_permissions(call):
     user, exchange, write, read = call.words
     body = {"exchange": exchange, "write": write, "read": read}

@@ -10,8 +10,8 @@ from .http_client import Connection
 from .outcome import CONFIGURATION, Failure, Refused, TimedOut
 
 # Where a request was made for something that the node's version does not offer.
-NOT_OFFERED = ("the node at {url} does not offer {method} {path}: either its version is older than this tool, or the "
-               "feature is not there")
+NOT_OFFERED = ("the node at {url} does not offer {method} {path}: either the node is older than this tool, or Warren "
+               "does not have this feature")
 _SAFE = frozenset(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~")
 
 
@@ -45,7 +45,7 @@ def split_url(url):
     else:
         host, _, port = rest.partition(":")
     if scheme not in ("http", "https") or not host or (port and not port.isdigit()):
-        raise Failure(f"'{without_password(url)}' is not a URL like http://host:15672", CONFIGURATION)
+        raise Failure(f"'{without_password(url)}' is not a valid management URL; use the form http://host:15672", CONFIGURATION)
     return scheme, host, int(port or (15671 if scheme == "https" else 15672))
 
 
@@ -106,18 +106,18 @@ class Api:
             error = reason = None
         text = reason if isinstance(reason, str) else json.dumps(reason) if reason else error
         if status == 401 and self.username is None:
-            return (f"{text or 'access refused'}: {self.url} is for root and the user that the node runs as; name another "
-                    "user with --username and --password")
+            return (f"{text or 'access refused'}: only root and the node's system user can use {self.url} without a password; log in with "
+                    "--username and --password")
         if status == 401:
-            return (f"{text or 'access refused'}: the node at {self.url} does not let user '{self.username}' use this "
-                    "tool. Name another one with --username and --password, or WARREN_USERNAME and WARREN_PASSWORD; on a "
-                    "node's own machine root needs neither, without --url or with --url unix: and the path of its "
-                    "management.socket")
+            return (f"{text or 'access refused'}: the node at {self.url} refused user '{self.username}'. Check the user's password and "
+                    "tags, or log in as another user with --username and --password (or WARREN_USERNAME and WARREN_PASSWORD). On the "
+                    "node's machine, root needs no password: omit --url, or use --url unix:PATH with the path in management.socket")
         if status == 403:
-            return f"{text or 'access refused'}: user '{self.username}' may not do this"
+            return (f"{text or 'access refused'}: user '{self.username}' is not authorized for this operation; check the "
+                    "user's tags and permissions")
         if status in (404, 405) and (status == 405 or not error):
             return NOT_OFFERED.format(url=self.url, method=method, path=path.split("?")[0])
-        return text or f"the node answers {method} {path} with HTTP status {status}"
+        return text or f"{method} {path} failed with HTTP status {status}; see the node's log"
 
     def get(self, path):
         return self.call("GET", path)

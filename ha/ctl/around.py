@@ -21,18 +21,19 @@ HTTP_KINDS = ("http", "https")
 
 def check_mode(call):
     if call.option("mode", "balance") not in MODES:
-        raise BadUsage(f"mode '{call.option('mode')}' is not known; try balance or warren")
+        raise BadUsage(f"unknown mode '{call.option('mode')}'; use balance or warren")
 
 
 @command("haproxy-config", "[--mode <balance | warren>] [--listen <host:port>] [--listen-http <host:port>]",
          "Prints an HAProxy configuration for the nodes of the cluster", "Cluster", OWN,
          switches={"mode": str, "listen": str, "listen-http": str}, check=check_mode,
-         details=[("--mode balance", "a new connection goes to the node with the fewest; every node serves every queue"),
-                  ("--mode warren", "one node takes all clients, the others stand by"),
-                  ("--listen <host:port>", "where clients connect, '*:5672' unless named"),
-                  ("--listen-http <host:port>", "where the management page is, none unless named")],
-         examples=[("haproxy-config > haproxy.cfg && haproxy -c -f haproxy.cfg", "ha/haproxy/README.md explains each line"),
-                   ("haproxy-config --mode warren --listen 10.0.0.9:5672", "an address of its own")])
+         details=[("--mode balance", "send each new connection to the node with the fewest connections (default)"),
+                  ("--mode warren", "send all connections to one node, and keep the other nodes on standby"),
+                  ("--listen <host:port>", "address for AMQP clients (default: *:5672, or *:5671 if the nodes accept only TLS)"),
+                  ("--listen-http <host:port>", "address for the management page and HTTP API (default: none)")],
+         examples=[("haproxy-config > haproxy.cfg && haproxy -c -f haproxy.cfg",
+                    "write the configuration and validate it; ha/haproxy/README.md explains each line"),
+                   ("haproxy-config --mode warren --listen 10.0.0.9:5672", "use active/standby mode, and listen on one address only")])
 def haproxy_config(call):
     amqp, http, nodes = ports_of(call)
     words = [str(HA / "haproxy" / "generate"), "--mode", call.option("mode", "balance"),
@@ -53,7 +54,7 @@ def ports_of(call):
     up = [node["name"] for node in facts.running_nodes(call)]
     missing = [node["name"] for node in call.api.get("/api/nodes") if node["name"] not in up]
     if missing:
-        raise Failure(f"{', '.join(missing)} cannot be asked where it listens: start it first")
+        raise Failure(f"cannot read the listeners of {', '.join(missing)}: not running. Start all nodes and try again")
     hosts = {member["name"]: member["address"].rpartition(":")[0] for member in members_of(call) or []}
     found = {}
     for listener in call.api.get("/api/overview")["listeners"]:
@@ -72,20 +73,21 @@ def common_to(nodes, kinds, what):
     for kind in kinds:
         if all(kind in ports for ports in nodes.values()):
             return kind
-    raise Failure(f"the nodes have no {what} of the same kind, {' or '.join(kinds)}: {nodes}", CONFIGURATION)
+    raise Failure(f"all nodes need the same kind of {what} ({' or '.join(kinds)}); their listeners are {nodes}", CONFIGURATION)
 
 
 # --- drills ---
 
 @command("drill", "[run] <options of ha/drill>",
-         "Runs marked traffic, breaks something, and reports what was lost, repeated or reordered, and how long it took",
+         "Injects a failure under test traffic, and reports lost, duplicated and reordered messages and the recovery time",
          "Operations", OWN, words=(0, None), raw=True,
-         details=[("--help", "all faults and options")],
-         examples=[("drill --fault kill-leader --rounds 5", "on a cluster of its own, which is taken down at the end"),
-                   ("drill --fault rolling-restart --dir .cluster", "on the one that ha/cluster has started"),
+         details=[("--help", "list all faults and options")],
+         examples=[("drill --fault kill-leader --rounds 5", "run on a temporary cluster that the drill starts and removes"),
+                   ("drill --fault rolling-restart --dir .cluster", "run on the cluster that ha/cluster started"),
                    ("drill --url http://mq1:15672 --haproxy /run/haproxy/admin.sock --html drill.html",
-                    "on any that one may log into"),
-                   ("drill --plan monthly.json --json december.json --compare november.json", "several faults, by a file")])
+                    "run on a remote cluster, and write an HTML report"),
+                   ("drill --plan monthly.json --json december.json --compare november.json",
+                    "run the faults in a plan file, and compare the result with an earlier report")])
 def drill(call):
     words = call.words[1:] if call.words[:1] == ["run"] else call.words
     os.execv(HA / "drill", [str(HA / "drill"), *words])
@@ -93,51 +95,51 @@ def drill(call):
 
 # --- upgrades ---
 
-@command("upgrade", "plan", "Tells the steps of a rolling upgrade of this cluster, and what stands against it now", "Upgrade", OWN,
+@command("upgrade", "plan", "Prints the steps of a rolling upgrade, and any problems that block it", "Upgrade", OWN,
          words=(1, 1), check=lambda call: check_plan(call),
-         examples=[("upgrade plan", "exit code 69 while a step would cost a majority, or something else is wrong")])
+         examples=[("upgrade plan", "exits with 69 if a problem blocks the upgrade, such as a stopped node or an alarm")])
 def upgrade(call):
     members = members_of(call) or []
     against = list(objections(call, members))
     leader = call.api.get("/api/cluster/members").get("leader")
     order = sorted(members, key=lambda member: (member["id"] == leader, member["id"]))
-    lines = ["Before:", "  rabbitmqctl export_definitions definitions.json",
-             "  read the new version's notes; nodes of two versions stay together only as long as this takes", ""]
+    lines = ["Before the upgrade:", "  rabbitmqctl export_definitions definitions.json",
+             "  read the release notes of the new version; run mixed versions only for the duration of the upgrade", ""]
     for number, member in enumerate(order, 1):
-        last = " (it leads the meta group: the last one)" if member["id"] == leader and len(order) > 1 else ""
+        last = " (leader of the meta group, so it is upgraded last)" if member["id"] == leader and len(order) > 1 else ""
         lines += [f"{number}. {member['name']}{last}:",
                   f"  rabbitmq-upgrade -n {member['name']} await_online_quorum_plus_one -t 300",
                   f"  rabbitmq-upgrade -n {member['name']} drain",
-                  "  on its machine: install the package, systemctl restart warren",
+                  "  on that server: install the package, then run systemctl restart warren",
                   f"  rabbitmq-upgrade -n {member['name']} revive",
                   f"  rabbitmqctl -n {member['name']} await_startup -t 300", ""]
-    lines += ["After:", "  rabbitmq-upgrade post_upgrade"]
+    lines += ["After the upgrade:", "  rabbitmq-upgrade post_upgrade"]
     if against:
-        raise Failure("\n".join(lines + ["", "Not now:", *(f"  {reason}" for reason in against)]))
+        raise Failure("\n".join(lines + ["", "These problems block a rolling upgrade:", *(f"  {reason}" for reason in against)]))
     return Message("\n".join(lines))
 
 
 def check_plan(call):
     if call.words[0] != "plan":
-        raise BadUsage(f"'{call.words[0]}' is not known; try plan", USAGE)
+        raise BadUsage(f"unknown subcommand '{call.words[0]}'; use plan", USAGE)
 
 
 def objections(call, members):
     """What stands against stopping nodes one after the other."""
     for member in members:
         if not member["running"]:
-            yield f"{member['name']} is down: start it, or forget it"
+            yield f"{member['name']} is down: start it, or remove it with forget_cluster_node"
         elif member["state"] != "member":
-            yield f"{member['name']} is {member['state']}"
+            yield f"{member['name']} is in state '{member['state']}'"
     if 1 < len(members) < 3:
-        yield "two nodes have no spare: while one is stopped nobody is served"
+        yield "the cluster has two nodes: it loses its quorum while either node is stopped"
     elif len(members) == 1:
-        yield "there is one node: nobody is served while it restarts"
+        yield "the cluster has one node: it is unavailable while that node restarts"
     for group in call.api.get("/api/cluster/groups"):
         if not group["leader"]:
-            yield f"group {group['group']} has no leader"
+            yield f"Raft group {group['group']} has no leader"
         elif len(members) > 2 and len(group["placement"]) < 3:
-            yield f"group {group['group']} has {len(group['placement'])} replicas: wait until it has three"
+            yield f"Raft group {group['group']} has only {len(group['placement'])} of the 3 replicas that a rolling restart needs"
     for node in facts.running_nodes(call):
         for resource in facts.alarms_of(node):
-            yield f"{node['name']} is short of {resource}"
+            yield f"{node['name']} has a {resource} alarm"

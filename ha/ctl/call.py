@@ -137,5 +137,5 @@ class Call:
                     progress.end()
                 raise TimedOut()
             if progress:
-                progress.show(text.splitlines()[0] if text else "not yet")
+                progress.show(text.splitlines()[0] if text else "not ready yet")
             time.sleep(POLL_INTERVAL)

@@ -49,7 +49,7 @@ def check_running(call):
     return Message(text, "message")
 
 
-@check("is_running", "", "Checks if the node serves clients; the exit code is 0 either way",
+@check("is_running", "", "Reports whether the node is serving clients; exits with 0 in both cases",
        lambda call: f"Asking node {call.node_or_url()} for its status ...")
 def is_running(call):
     call.api.exchange("GET", "/health/live")
@@ -57,7 +57,7 @@ def is_running(call):
     return Report(text, {"message": text, "result": good})
 
 
-@check("is_booting", "", "Checks if the node is up and does not serve clients yet",
+@check("is_booting", "", "Reports whether the node is running but not yet serving clients",
        lambda call: f"Asking node {call.node_or_url()} for its boot status ...")
 def is_booting(call):
     call.api.exchange("GET", "/health/live")
@@ -68,8 +68,8 @@ def is_booting(call):
     return Report(text, {"message": text, "result": booting})
 
 
-@command("node_health_check", "[--timeout <timeout>]", "DEPRECATED. Checks that the node serves, and its alarms. "
-         "See check_running and check_local_alarms", "Deprecated", ("rabbitmqctl", DIAGNOSTICS), default_timeout=70.0,
+@command("node_health_check", "[--timeout <timeout>]", "DEPRECATED. Use check_running and check_local_alarms instead",
+         "Deprecated", ("rabbitmqctl", DIAGNOSTICS), default_timeout=70.0,
          banner=lambda call: ("This command is DEPRECATED and will be removed in a future version.\nUse check_running, "
                               "check_local_alarms and check_port_connectivity instead.\n"
                               f"Timeout: {int(call.timeout)} seconds ...\nChecking health of node "
@@ -163,8 +163,7 @@ def check_port_connectivity(call):
 
 
 @check("check_port_listener", "<port>",
-       "Health check that exits with a non-zero code if target node does not have an active listener "
-       "for given port",
+       "Health check that exits with a non-zero code if the node has no listener on the given port",
        lambda call: f"Asking node {call.node_or_url()} if there's an active listener on port {call.words[0]} ...",
        words=(1, 1))
 def check_port_listener(call):
@@ -180,8 +179,7 @@ def check_port_listener(call):
 
 
 @check("check_protocol_listener", "<protocol>",
-       "Health check that exits with a non-zero code if target node does not have an active "
-       "listener for given protocol",
+       "Health check that exits with a non-zero code if the node has no listener for the given protocol",
        lambda call: (f"Asking node {call.node_or_url()} if there's an active listener for protocol "
                                                    f"{call.words[0]} ..."), words=(1, 1))
 def check_protocol_listener(call):
@@ -198,7 +196,7 @@ def check_protocol_listener(call):
 
 # What the node checks itself
 
-@check("check_virtual_hosts", "", "Health check that checks if all vhosts are running in the target node",
+@check("check_virtual_hosts", "", "Health check that exits with a non-zero code if a virtual host is not running on the node",
        lambda call: f"Checking if all vhosts are running on node {call.node_or_url()} ...")
 def check_virtual_hosts(call):
     good, answer = health(call, "/api/health/checks/virtual-hosts")
@@ -233,27 +231,25 @@ def critical(name, path, about, banner, good_text, tools=(DIAGNOSTICS, QUEUES)):
         good, answer = health(call, path)
         if not good:
             queues = [queue.get("readable_name") or queue.get("name") for queue in answer.get("queues", [])]
-            raise Failure("\n".join([f"Error:\n{answer.get('reason', 'the node is critical')}", *map(format, queues)]),
+            raise Failure("\n".join([f"Error:\n{answer.get('reason', 'the node is quorum critical')}", *map(format, queues)]),
                           bare=True)
         return Message(good_text.format(node=call.node), "message")
     return run
 
 
 critical("check_if_node_is_quorum_critical", "/api/health/checks/node-is-quorum-critical",
-         "Health check that exits with a non-zero code if there are queues with minimum online quorum (queues that "
-         "would lose their "
-         "quorum if the target node is shut down)",
+         "Health check that exits with a non-zero code if stopping the node would leave a queue without a quorum",
          lambda call: f"Checking if node {call.node_or_url()} is critical for quorum of any quorum queues ...",
          "Node {node} reported no quorum queues with minimum quorum")
 critical("check_if_node_is_mirror_sync_critical", "/api/health/checks/node-is-mirror-sync-critical",
-         "Health check that exits with a non-zero code if there are queues without online synchronised mirrors",
+         "Health check that exits with a non-zero code if the node has the only up-to-date replica of a queue",
          lambda call: f"Checking if node {call.node_or_url()} is critical for data safety of any classic mirrored "
                       f"queues ...",
          "Node {node} reported no classic mirrored queues without online synchronised mirrors")
 
 
 @check("check_for_quorum_queues_without_an_elected_leader", "[--vhost <vhost>] [--across-all-vhosts] [<pattern>]",
-       "Checks for queues that have no leader now",
+       "Health check that exits with a non-zero code if any queue has no leader",
        lambda call: (f"Checking for queues without an elected leader in "
                      f"{'all virtual hosts' if call.option('across-all-vhosts') else f'virtual host {call.vhost!r}'}"),
        words=(0, 1), switches={"across-all-vhosts": bool})
@@ -292,7 +288,7 @@ metadata_store("check_if_metadata_store_is_initialized_with_data", True)
 
 
 @check("check_if_node_is_in_service", "",
-       "Health check that exits with a non-zero code while the node is being drained",
+       "Health check that exits with a non-zero code if the node is in maintenance mode",
        lambda call: f"Checking if node {call.node_or_url()} is in service ...")
 def check_if_node_is_in_service(call):
     try:

@@ -40,8 +40,8 @@ def cluster_data(call):
 @command("cluster_status", "[--timeout <timeout>]",
          "Displays all the nodes in the cluster grouped by node type, together with the currently running nodes",
          SECTION, (CTL, DIAGNOSTICS), banner=lambda call: f"Cluster status of node {call.node_or_url()} ...",
-         examples=[("cluster_status", "who is in it, who is up, who is being drained, which alarms there are"),
-                   ("-q cluster_status --formatter json", "for programs: running_nodes, disk_nodes, alarms ...")])
+         examples=[("cluster_status", "show the members, running nodes, maintenance status and alarms"),
+                   ("-q cluster_status --formatter json", "print JSON with fields such as running_nodes, disk_nodes and alarms")])
 def cluster_status(call):
     data = cluster_data(call)
     flags = [f"Flag: {flag['name']}, state: {flag['state']}" for flag in data["feature_flags"]]
@@ -99,7 +99,7 @@ def number_of(call, wanted):
     """A member's number, from its name or the number itself."""
     members = members_of(call)
     if members is None:
-        raise Failure("this node does not offer changes of membership (/api/cluster/members)")
+        raise Failure("this node does not support membership changes (it has no /api/cluster/members)")
     for member in members:
         if wanted in (member.get("name"), str(member.get("id"))):
             return member["id"]
@@ -107,13 +107,12 @@ def number_of(call, wanted):
 
 
 @command("forget_cluster_node", "[--offline] [--force] <existing_cluster_member_node>",
-         "Removes a dead node from the cluster",
+         "Removes a failed node from the cluster and rebuilds its replicas on other nodes",
          SECTION, words=(1, 1), switches={"all-in-khepri": bool, "force": bool}, default_timeout=MOVE_TIMEOUT,
-         details=[("--force", "also when groups of queues have no majority without it, and may be lost for good by that")],
+         details=[("--force", "remove the node even if some Raft groups have no quorum without it; their queues can be lost permanently")],
          banner=lambda call: f"Removing node {call.words[0]} from the cluster",
          examples=[("forget_cluster_node warren@c",
-                    "a node that is dead for good: its replicas are made anew on others, and its "
-                    "number is not used again")])
+                    "remove a node that has failed permanently; its node ID cannot be used again")])
 def forget_cluster_node(call):
     path = path_of("cluster", "members", number_of(call, call.words[0]))
     try:
@@ -124,9 +123,9 @@ def forget_cluster_node(call):
         raise
 
 
-@command("leave_cluster", "", "Makes a node that runs leave the cluster: its replicas move first", SECTION,
-         default_timeout=MOVE_TIMEOUT, banner=lambda call: f"Node {call.node_or_url()} leaves the cluster ...",
-         examples=[("leave_cluster -n warren@c", "it stops at the end, and its number is not used again")])
+@command("leave_cluster", "", "Moves a running node's replicas to other nodes, then removes the node from the cluster", SECTION,
+         default_timeout=MOVE_TIMEOUT, banner=lambda call: f"Removing node {call.node_or_url()} from the cluster ...",
+         examples=[("leave_cluster -n warren@c", "the node stops when its replicas have moved; its node ID cannot be used again")])
 def leave_cluster(call):
     """The node stops by itself at the end: nobody answers then, and that is what is waited for."""
     number, name = number_of(call, call.node), call.node
@@ -137,18 +136,18 @@ def leave_cluster(call):
             left = [member for member in members_of(call) or [] if member["id"] == number]
         except Unreachable:
             return True, ""
-        return not left, f"it has {left[0].get('replicas')} replicas" if left else ""
+        return not left, f"{left[0].get('replicas')} remaining" if left else ""
     call.wait(question, Progress("waiting for the replicas to move", call.quiet))
-    return Message(f"Node {name} has left", "message")
+    return Message(f"Node {name} has left the cluster", "message")
 
 
-JOIN = ("a node joins when it starts: give it 'cluster.join = HOST:PORT' of any member, the cluster's secret and a "
-        "node.id that was "
-        "never used, and start it; on one machine: ha/cluster join")
+JOIN = ("join_cluster cannot add a running node, because a Warren node joins a cluster when it starts. In the new node's configuration, "
+        "set 'cluster.join = HOST:PORT' (any member), the cluster's secret and a node.id that has never been used. Then start the node. "
+        "For a local test cluster, run ha/cluster join")
 
 
 @command("join_cluster", "[--disc|--ram] <existing_cluster_member>",
-         "Instructs the node to become a member of the cluster that the specified node is in", SECTION, words=(1, 1),
+         "Succeeds if the node is already in the given node's cluster. A new node joins through cluster.join", SECTION, words=(1, 1),
          switches={"disc": bool, "ram": bool},
          banner=lambda call: f"Clustering node {call.node_or_url()} with {call.words[0]}")
 def join_cluster(call):
@@ -162,19 +161,19 @@ def join_cluster(call):
 def refused(name, usage, about, instead, words=(0, None), switches=None, section=SECTION):
     @command(name, usage, about, section, words=words, switches=switches)
     def run(call):
-        raise Failure(f"{about[0].lower()}{about[1:]}: {instead}")
+        raise Failure(f"{name} is not supported: {instead}")
     return run
 
 
-refused("force_boot", "", "Starts a node although its peers are not there",
-        "not needed, a node always starts, and serves as soon "
-        "as a majority is up. A majority that is lost for good: docs/operate/recovery.md, 'A majority is lost for good'", (0, 0))
-refused("force_standalone_khepri_boot", "", "Makes one node a cluster of its own", "docs/operate/recovery.md, 'A majority is lost for good'",
+refused("force_boot", "", "Not supported. A node starts without waiting for its peers",
+        "a node starts without waiting for its peers, and serves clients as soon as a majority is running. If a majority is lost "
+        "permanently, see docs/operate/recovery.md", (0, 0))
+refused("force_standalone_khepri_boot", "", "Not supported. Use warrend --force-lost-majority to recover from a lost majority",
+        "to recover from the permanent loss of a majority, see docs/operate/recovery.md",
         (0, 0))
-refused("rename_cluster_node", "<oldnode1> <newnode1> [...]", "Renames cluster nodes in the local database",
-        "not needed, a node is "
-        "its node.id; change node.name in its configuration and restart it")
-refused("update_cluster_nodes", "<seed_node>", "Makes a node learn the members anew",
-        "not needed, the members are replicated", (1, 1))
-refused("change_cluster_node_type", "<disc | ram>", "Changes the type of the cluster node",
-        "every node keeps its data on disk", (1, 1))
+refused("rename_cluster_node", "<oldnode1> <newnode1> [...]", "Not supported. Change node.name and restart the node",
+        "Warren identifies a node by its node.id. To rename a node, change node.name in its configuration and restart it")
+refused("update_cluster_nodes", "<seed_node>", "Not supported. The list of members is replicated automatically",
+        "the list of members is replicated to every node automatically", (1, 1))
+refused("change_cluster_node_type", "<disc | ram>", "Not supported. Every node is a disk node",
+        "every Warren node stores its data on disk", (1, 1))

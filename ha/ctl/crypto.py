@@ -61,7 +61,7 @@ def cipher_run(encrypting, cipher, key, iv, data):
     finally:
         lib.EVP_CIPHER_CTX_free(context)
     if not good:
-        raise Failure("OpenSSL does not offer this cipher")
+        raise Failure("the OpenSSL library on this machine does not support the cipher; choose another one with --cipher")
     return out.raw[:size.value]
 
 
@@ -124,8 +124,8 @@ def encrypting(name, about):
              about, SECTION,
              words=(1, 2), switches=SWITCHES, check=check_switches, banner=lambda call: "Encrypting value ...",
              local=True,
-             details=[("<passphrase>", "read from standard input when it is not given")],
-             examples=[(f"{name} 'a secret' < passphrase-file", "what comes out may stand in a configuration file")])
+             details=[("<passphrase>", "read from standard input if omitted")],
+             examples=[(f"{name} 'a secret' < passphrase-file", "print the encrypted value, for use in a configuration file")])
     def run(call):
         if call.option("decode"):
             text = decoded(call)

@@ -31,7 +31,7 @@ def check_format(call):
     if wanted not in FORMATS:
         raise BadUsage(f"Format {wanted} is not supported. Supported formats: json")
     if wanted == "erlang":
-        raise BadUsage("Erlang's term format is not supported here; json is", DATA)
+        raise BadUsage("The Erlang term format is not supported. Use --format json", DATA)
 
 
 def check_export(call):
@@ -48,8 +48,8 @@ def check_export(call):
                               if call.words[0] != "-" else None),     # programs read that
          details=[("<file>", "Local file path to export to. Pass a dash (-) for stdout.")],
          examples=[("export_definitions /var/backups/definitions.json",
-                    "users, rights, policies, queues ...: all but messages"),
-                   ("export_definitions - | jq .queues[].name", "for a program")])
+                    "export users, permissions, policies, queues and all other definitions; messages are not included"),
+                   ("export_definitions - | jq .queues[].name", "pipe the definitions to another program")])
 def export_definitions(call):
     found = call.api.get("/api/definitions")
     text = json.dumps(found, separators=(",", ":"), ensure_ascii=False)
@@ -61,7 +61,7 @@ def export_definitions(call):
             file.write(text)
         os.replace(part, path)      # never half a file under the name that was asked for
     except OSError as error:
-        raise Failure(f"{path} cannot be written: {error.strerror}", DATA) from None
+        raise Failure(f"cannot write {path}: {error.strerror}", DATA) from None
     return None
 
 
@@ -87,7 +87,7 @@ def read_document(call):
     except (ValueError, OSError) as error:
         raise Failure(f"Failed to deserialise input (format: JSON) (error: {error})", DATA) from None
     if not isinstance(document, dict):
-        raise Failure("Failed to deserialise input (format: JSON) (error: definitions are a JSON object)", DATA)
+        raise Failure("Failed to deserialise input (format: JSON) (error: the definitions must be a JSON object)", DATA)
     return document
 
 
@@ -98,14 +98,15 @@ def read_document(call):
          switches={"format": str, "skip-if-unchanged": bool, "skip-refused": bool, "keep-login": bool},
          check=check_import, banner=import_banner, default_timeout=IMPORT_TIMEOUT, explains=True,
          details=[("<file>", "Local file path to import from. If omitted will be read from standard input"),
-                  ("--skip-if-unchanged", "do nothing when all of it is there already"),
-                  ("--skip-refused", "do the rest when something is refused; without it nothing is done then"),
-                  ("--keep-login", "leave the password and tags of the user who runs the import as they are"),
-                  ("--dry-run", "show what would be made, changed or refused, and do nothing")],
+                  ("--skip-if-unchanged", "skip the import if the cluster already has all of these definitions"),
+                  ("--skip-refused",
+                   "skip definitions that are refused and import the others; by default, one refusal cancels the whole import"),
+                  ("--keep-login", "keep the current password and tags of the user who runs the import"),
+                  ("--dry-run", "show what would be created, changed or refused, without importing anything")],
          examples=[("import_definitions definitions.json",
-                    "files of RabbitMQ 3.6 to 4.x too; what is there and not in the file stays"),
-                   ("import_definitions --dry-run definitions.json", "the difference first"),
-                   ("import_definitions < definitions.json", "from standard input")])
+                    "import a file from Warren or RabbitMQ 3.6 to 4.x; objects that are not in the file are kept"),
+                   ("import_definitions --dry-run definitions.json", "preview the changes"),
+                   ("import_definitions < definitions.json", "read the definitions from standard input")])
 def import_definitions(call):
     document, absent = read_document(call), []
     own = take_own_user(call, document)
@@ -249,7 +250,7 @@ def difference_of(there, wanted, absent=()):
             before = known.get(identity(kind, entry))
             reason = reasons.get((kind, entry.get("vhost"), entry.get("name")))
             if kind == "bindings" and needs_one_of(missing, entry):
-                reason = "what it binds is left out"
+                reason = "its queue or exchange is left out"
             if reason:
                 changes.append({"change": "left out", "what": name_of(kind, entry), "reason": reason})
                 continue

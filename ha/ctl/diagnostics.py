@@ -20,14 +20,15 @@ def diagnostic(name, usage, about, banner=None, tools=ONLY, section=SECTION, **m
     return command(name, usage, about, section, tools, banner=banner, **more)
 
 
-@diagnostic("server_version", "", "Displays server version on the target node",
+@diagnostic("server_version", "", "Displays the RabbitMQ version that the node reports to clients and tools",
             lambda call: f"Asking node {call.node_or_url()} for its RabbitMQ version...")
 def server_version(call):
     version = call.api.get("/api/overview")["rabbitmq_version"]
     return Report(version, {"result": "ok", "value": version})
 
 
-@diagnostic("erlang_version", "[--details | --offline]", "Displays Erlang/OTP version on the target node",
+@diagnostic("erlang_version", "[--details | --offline]",
+            "Displays the Erlang/OTP version that the node reports for compatibility. Warren does not run on Erlang",
             lambda call: f"Asking node {call.node_or_url()} for its Erlang/OTP version...", switches={"details": bool})
 def erlang_version(call):
     """Tools compare it. Warren is written in C and tells what its answers pretend."""
@@ -70,7 +71,7 @@ def local_settings(call):
     """What stands in the node's configuration file, when node and file are on this machine."""
     words = process_words(call)
     if "--config" not in words[:-1]:
-        raise Failure(f"{call.node} was started without a configuration file; its command line: {' '.join(words)}")
+        raise Failure(f"{call.node} was started without a configuration file; its command line is: {' '.join(words)}")
     return target.read_settings({"config": words[words.index("--config") + 1]})
 
 
@@ -79,15 +80,14 @@ def process_words(call):
     try:
         words = pathlib.Path(f"/proc/{pid}/cmdline").read_text(encoding="utf-8").split("\0")
     except OSError:
-        raise Failure(f"process {pid} of {call.node} is not on this machine: ask there") from None
+        raise Failure(f"process {pid} of {call.node} is not on this machine; run the command on the node's machine") from None
     return [word for word in words if word]
 
 
 @command("report", "",
-         "Generate a server status report containing a concatenation of all server status information for support "
-         "purposes", SECTION, (CTL, DIAGNOSTICS),
+         "Prints a combined status report of the node and the cluster, for use in a support request", SECTION, (CTL, DIAGNOSTICS),
          banner=lambda call: f"Reporting server status of node {call.node_or_url()} ...\n",
-         examples=[("report > report.txt", "all that helps somebody else to help")])
+         examples=[("report > report.txt", "save a report to attach to a support request")])
 def report(call):
     """What fails is said in its place: a report is written when things do not work."""
     from . import commands
@@ -112,7 +112,7 @@ def report(call):
 # Network and TLS, as seen from here
 
 @diagnostic("resolve_hostname", "<hostname> [--address-family <ipv4 | ipv6>]",
-            "Resolves a hostname to a set of addresses, on this machine",
+            "Resolves a hostname to a set of addresses, on the machine where the tool runs",
             lambda call: (f"Asking node {call.node_or_url()} to resolve hostname {call.words[0]} to "
                           f"{call.option('address-family', 'IPv4')} addresses..."), section=ENVIRONMENT, words=(1, 1),
             switches={"address-family": str})
@@ -126,16 +126,16 @@ def resolve_hostname(call):
     return Message("\n".join(dict.fromkeys(entry[4][0] for entry in found)))
 
 
-@diagnostic("resolver_info", "", "Displays hostname resolver configuration, of this machine", section=ENVIRONMENT,
+@diagnostic("resolver_info", "", "Displays the hostname resolver configuration of the machine where the tool runs", section=ENVIRONMENT,
             local=True)
 def resolver_info(call):
-    lines = [bright("Hostname Resolver Settings"), "", "Lookup order: as /etc/nsswitch.conf says",
+    lines = [bright("Hostname Resolver Settings"), "", "Lookup order: see /etc/nsswitch.conf",
              "Hosts file: /etc/hosts",
              "Resolver conf file: /etc/resolv.conf"]
     return Message("\n".join(lines))
 
 
-@diagnostic("list_network_interfaces", "", "Lists network interfaces (NICs), of this machine", local=True)
+@diagnostic("list_network_interfaces", "", "Lists the network interfaces (NICs) of the machine where the tool runs", local=True)
 def list_network_interfaces(call):
     return Message("\n".join(f"{bright('Interface ' + name)}" for _, name in socket.if_nameindex()))
 
@@ -169,7 +169,7 @@ def certificates(call):
     return Message("\n".join(found) or "no listener uses TLS")
 
 
-@diagnostic("os_env", "", "Lists RabbitMQ-specific environment variables, of this tool", section=ENVIRONMENT,
+@diagnostic("os_env", "", "Lists the WARREN_ and RABBITMQ_ variables in the tool's own environment", section=ENVIRONMENT,
             local=True)
 def os_env(call):
     return Message("\n".join(f"{name}={value}" for name, value in sorted(os.environ.items())
@@ -191,7 +191,7 @@ def discover_peers(call):
     return Message("\n".join(["Discovered peer nodes:", *others]) if others else "No peers discovered")
 
 
-@diagnostic("metadata_store_status", "", "Displays status of the metadata store: the meta group's replicas",
+@diagnostic("metadata_store_status", "", "Displays the status of the metadata store (the meta group) on each node",
             lambda call: f"Status of metadata store on node {call.node_or_url()} ...")
 def metadata_store_status(call):
     rows = [{"Node Name": node["name"], "Running": bool(node.get("running", True)),
@@ -208,7 +208,7 @@ SIZES = ("below 100B", "between 100B and 1KB", "between 1KB and 10KB", "between 
 @diagnostic("message_size_stats", "",
             "Displays message size distribution statistics aggregated across all cluster nodes",
             lambda call: f"Gathering message size statistics from cluster via {call.node_or_url()} ...", (CTL, DIAGNOSTICS),
-            examples=[("message_size_stats", "messages that clients have published since the nodes started")])
+            examples=[("message_size_stats", "show the sizes of the messages published since the nodes started")])
 def message_size_stats(call):
     counts = [0] * len(SIZES)
     for node in facts.running_nodes(call):
@@ -230,12 +230,12 @@ def sizes_of(api):
     found = [int(float(line.rpartition(" ")[2])) for line in body.decode().splitlines()
              if line.startswith("rabbitmq_message_size_bytes_bucket")] if status == 200 else []
     if len(found) != len(SIZES):
-        raise Failure(f"the node at {api.url} keeps no statistics of message sizes")
+        raise Failure(f"the node at {api.url} did not return message size statistics from /metrics")
     return found
 
 
-@diagnostic("maybe_stuck", "", "Lists queues whose group has no leader, and what the node says of itself",
-            lambda call: f"Asking node {call.node_or_url()} what does not make progress...")
+@diagnostic("maybe_stuck", "", "Lists queues that have no leader, and reports if the node is not ready",
+            lambda call: f"Checking node {call.node_or_url()} for stuck queues...")
 def maybe_stuck(call):
     from .listing import pages
     ready, why = call.is_ready()
@@ -249,21 +249,19 @@ def maybe_stuck(call):
 def erlang_only(name, about, instead):
     @diagnostic(name, "", about, words=(0, None), switches={"sample-interval": int, "interval": int})
     def run(call):
-        raise Failure(f"'{name}' looks into Erlang's runtime, and Warren has none: {instead}")
+        raise Failure(f"{name} is not supported, because Warren does not run on Erlang: {instead}")
     return run
 
 
-erlang_only("observer", "Starts a CLI observer interface on the target node",
-            "the page on the management port shows the node's state")
-erlang_only("remote_shell", "Starts an interactive Erlang shell on the target node",
-            "the HTTP API and this tool show and change state")
-erlang_only("runtime_thread_stats", "Provides a breakdown of runtime thread activity stats on the target node",
-            "top -H -p PID shows "
-            "the threads; shards are named")
-erlang_only("erlang_cookie_hash", "Displays a hash of the Erlang cookie used by the target node",
-            "nodes know each other by "
-            "cluster.secret_file, and this tool logs in with a user")
-erlang_only("erlang_cookie_sources", "Display Erlang cookie source",
-            "this tool logs in with a user: --username, WARREN_USERNAME")
-erlang_only("schema_info", "Lists schema database tables and their properties",
-            "export_definitions - shows what is replicated")
+erlang_only("observer", "Not supported. Use the management page",
+            "use the management page to see the node's state")
+erlang_only("remote_shell", "Not supported. Use this tool or the HTTP API",
+            "use this tool's other commands or the HTTP API")
+erlang_only("runtime_thread_stats", "Not supported. Use top -H -p PID",
+            "run top -H -p PID to see the node's threads, including each shard by name")
+erlang_only("erlang_cookie_hash", "Not supported. Nodes authenticate each other with cluster.secret_file",
+            "nodes authenticate each other with cluster.secret_file, and this tool logs in as a user")
+erlang_only("erlang_cookie_sources", "Not supported. This tool does not use an Erlang cookie",
+            "this tool logs in as a user; set --username or WARREN_USERNAME")
+erlang_only("schema_info", "Not supported. Use export_definitions",
+            "run 'export_definitions -' to see the replicated metadata")

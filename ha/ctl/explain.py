@@ -13,23 +13,23 @@ SECTION = "Monitoring, observability and health checks"
 KINDS = {"queue": (1, 1), "node": (0, 1), "message": (1, 2)}
 # What of a queue's settings answers questions: (key of an argument, of a policy, the sentence).
 SETTINGS = (
-    ("x-message-ttl", "message-ttl", "messages go after {} ms"),
-    ("x-expires", "expires", "the queue goes after {} ms without use"),
-    ("x-max-length", "max-length", "at most {} messages wait"),
-    ("x-max-length-bytes", "max-length-bytes", "at most {} bytes wait"),
-    ("x-overflow", "overflow", "when it is full: {}"),
-    ("x-dead-letter-exchange", "dead-letter-exchange", "what is rejected or expires goes to the exchange '{}'"),
-    ("x-delivery-limit", "delivery-limit", "a message is delivered again at most {} times"),
-    ("x-single-active-consumer", None, "one consumer at a time gets messages"),
-    ("x-message-group", "message-group", "messages with the same header '{}' go to one consumer at a time, in order"),
-    ("x-max-priority", "max-priority", "{} priorities"),
+    ("x-message-ttl", "message-ttl", "messages expire after {} ms"),
+    ("x-expires", "expires", "the queue is deleted after {} ms without use"),
+    ("x-max-length", "max-length", "the queue holds at most {} ready messages"),
+    ("x-max-length-bytes", "max-length-bytes", "the queue holds at most {} bytes of ready messages"),
+    ("x-overflow", "overflow", "the overflow behaviour is {}"),
+    ("x-dead-letter-exchange", "dead-letter-exchange", "rejected and expired messages are dead-lettered to exchange '{}'"),
+    ("x-delivery-limit", "delivery-limit", "a message is redelivered at most {} times"),
+    ("x-single-active-consumer", None, "only one consumer is active at a time"),
+    ("x-message-group", "message-group", "messages with the same value of header '{}' are delivered in order, to one consumer at a time"),
+    ("x-max-priority", "max-priority", "the maximum priority is {}"),
 )
 
 
 def check_words(call):
     kind = call.words[0]
     if kind not in KINDS:
-        raise BadUsage(f"'{kind}' cannot be explained; try queue, node or message")
+        raise BadUsage(f"unknown subcommand '{kind}'; use queue, node or message")
     least, most = KINDS[kind]
     if len(call.words) - 1 < least:
         raise BadUsage("not enough arguments.")
@@ -44,20 +44,21 @@ def headers_of(call):
     except ValueError:
         found = None
     if not isinstance(found, dict):
-        raise BadUsage("--headers takes a JSON object, as '{\"colour\":\"red\"}'", DATA)
+        raise BadUsage("--headers must be a JSON object, for example '{\"colour\":\"red\"}'", DATA)
     return found
 
 
 @command("explain", "queue <queue> | node [<node>] | message <exchange> [<routing key>] [--headers <json>]",
-         "Tells in sentences where something is, what becomes of it, and why it does not move", SECTION, OWN, words=(1, 3),
+         "Describes the state of a queue or node, or shows how a message would be routed", SECTION, OWN, words=(1, 3),
          switches={"headers": str}, check=check_words,
-         details=[("queue <queue>", "its group and replicas, what waits and why, its limits and where they come from"),
-                  ("node [<node>]", "what it leads and keeps, whether it serves, what its stop would cost"),
-                  ("message <exchange> [<routing key>]", "which queues would get it; nothing is published"),
-                  ("--headers <json>", "of that message, for headers exchanges")],
-         examples=[("explain queue orders -p shop", "the first question when messages do not arrive"),
-                   ("explain message amq.topic orders.eu.new", "did I bind what I think I bound?"),
-                   ("explain node warren@b", "before maintenance")])
+         details=[("queue <queue>",
+                   "show the queue's replicas, backlog, consumers, limits and bindings, and why messages are not being delivered"),
+                  ("node [<node>]", "show the node's state, its replicas and leaders, and whether it is safe to stop"),
+                  ("message <exchange> [<routing key>]", "list the queues that would receive the message, without publishing it"),
+                  ("--headers <json>", "headers of the message, for routing through headers exchanges")],
+         examples=[("explain queue orders -p shop", "find out why consumers receive no messages"),
+                   ("explain message amq.topic orders.eu.new", "check the bindings for a routing key"),
+                   ("explain node warren@b", "check a node before maintenance")])
 def explain(call):
     lines, data = {"queue": explain_queue, "node": explain_node, "message": explain_message}[call.words[0]](call)
     return Report("\n".join(lines), data)
@@ -79,62 +80,64 @@ def explain_queue(call):
 def where_it_is(queue):
     members, online = queue.get("members") or [], queue.get("online") or []
     away = [name for name in members if name not in online]
-    yield f"Its group {queue.get('group')} has replicas on {', '.join(members)}."
+    yield f"The queue is in Raft group {queue.get('group')}, which has replicas on {', '.join(members)}."
     if queue.get("leader"):
-        yield f"{queue['leader']} leads it: publishing and consuming go there, from whatever node a client is connected to."
+        yield f"The leader is {queue['leader']}. Clients can publish and consume through any node."
     else:
-        yield "It has no leader: nothing can be published or consumed until a majority of these nodes is up."
+        yield "The queue has no leader. Clients cannot publish or consume until a majority of these nodes is running."
     if away:
-        yield f"Not up: {', '.join(away)}."
+        yield f"Replicas that are down: {', '.join(away)}."
     spare = len(online) - (len(members) // 2 + 1)
     if queue.get("leader") and len(members) > 1:
-        yield (f"{spare} of the nodes that are up may fail, and it still serves." if spare > 0 else
-               "If one more of them fails, it serves nobody until one is back.")
+        yield (f"The queue stays available if {spare} of its running replicas {'fails' if spare == 1 else 'fail'}." if spare > 0 else
+               "If one more replica fails, the queue loses its quorum and is unavailable until a replica returns.")
 
 
-PAUSED = {"deliveries": "Its deliveries are paused: consumers and basic.get get nothing until resume_queue.",
-          "publishes": "Its publishes are paused: clients' messages are refused with a nack until resume_queue."}
+PAUSED = {"deliveries": "Deliveries are paused: consumers and basic.get receive no messages until you run resume_queue.",
+          "publishes": "Publishing is paused: new messages are rejected with a nack until you run resume_queue."}
 
 
 def what_waits(queue):
     yield from (sentence for part, sentence in PAUSED.items() if queue.get("paused") in (part, "both"))
     ready, unacked = queue.get("messages_ready", 0), queue.get("messages_unacknowledged", 0)
     consumers, active = queue.get("consumers", 0), queue.get("active_consumers", 0)
-    yield f"{ready} messages are ready, {unacked} are with consumers and not acknowledged."
+    yield f"Messages: {ready} ready, {unacked} delivered but not yet acknowledged."
     if queue.get("messages_delayed"):
-        yield f"{queue['messages_delayed']} wait for their next try."
+        yield f"Messages waiting for a delayed retry: {queue['messages_delayed']}."
     if ready and queue.get("paused") in ("deliveries", "both"):
         return
     if ready and not consumers:
-        yield "Nobody consumes: what is ready waits for a consumer."
+        yield "The queue has no consumers, so the ready messages are not being delivered."
     elif ready and unacked:
-        yield (f"{consumers} consumers ({active} active) hold what they have not acknowledged; if ready ones do not move, "
-               "they are at their prefetch, or slow.")
+        yield (f"Consumers: {consumers} ({active} active). If the backlog does not shrink, the consumers are slow or have "
+               "reached their prefetch limit.")
     elif ready:
-        yield f"{consumers} consumers are there ({active} active) and hold nothing: they do not read, or a delivery is on its way."
+        yield (f"Consumers: {consumers} ({active} active), with no unacknowledged messages. Either they are not reading from their "
+               "connections, or deliveries are in transit.")
     elif not consumers:
-        yield "It is idle: no messages, no consumers." if not unacked else "basic.get has taken what is not acknowledged."
+        yield ("The queue is idle: it has no messages and no consumers." if not unacked else
+               "The unacknowledged messages were fetched with basic.get.")
 
 
 def limits_of(queue):
     arguments, policy = queue.get("arguments") or {}, queue.get("effective_policy_definition") or {}
     for argument, key, sentence in SETTINGS:
         if argument in arguments:
-            yield f"By its argument {argument}: {sentence.format(arguments[argument])}."
+            yield f"Set by the argument {argument}: {sentence.format(arguments[argument])}."
         elif key in policy:
             names = [name for name in (queue.get("policy"), queue.get("operator_policy")) if name]
-            yield f"By the policy {' and '.join(map(format, names))}: {sentence.format(policy[key])}."
+            yield f"Set by the policy {' and '.join(map(format, names))}: {sentence.format(policy[key])}."
 
 
 def bound_to(call, queue):
     bindings = [binding for binding in call.api.get(path_of("queues", call.vhost, queue["name"], "bindings"))
                 if binding["source"]]
     if not bindings:
-        yield "No exchange is bound to it: it gets what is published to the default exchange with its name."
+        yield "The queue has no bindings. It receives only messages published to the default exchange with its name as the routing key."
     for binding in bindings[:10]:
-        yield f"It gets from exchange '{binding['source']}' what has the key '{binding['routing_key']}'."
+        yield f"The queue is bound to exchange '{binding['source']}' with the key '{binding['routing_key']}'."
     if len(bindings) > 10:
-        yield f"... and {len(bindings) - 10} more bindings: list_bindings."
+        yield f"... and {len(bindings) - 10} more. Run list_bindings to see all bindings."
 
 
 # --- a node ---
@@ -146,11 +149,12 @@ def explain_node(call):
         status, answer = call.api.exchange("GET", "/health/ready")
         if status == 503:   # Root's login succeeds through the local socket, so it has not given the reason.
             raise Failure(f"the node is not ready: {json.loads(answer).get('reason')}", UNAVAILABLE)
-        raise Failure("the node that was asked does not know the cluster's members yet: it has just begun, or sees no majority", TEMPORARY)
+        raise Failure("the node does not know the cluster's members yet: it is still starting, or it cannot reach a majority. Try again, "
+                      "or connect to another node", TEMPORARY)
     named = [member for member in members.values() if wanted in (member["name"], member["name"].rpartition("@")[2], str(member["id"]))]
     if len(named) != 1:
-        raise Failure(f"'{wanted}' is {'not' if not named else 'more than one node'} in the cluster; its nodes are "
-                      f"{', '.join(members)}", DATA)
+        raise Failure(f"'{wanted}' matches {'no node' if not named else 'more than one node'} in the cluster; the "
+                      f"nodes are {', '.join(members)}", DATA)
     member, groups = named[0], call.api.get("/api/cluster/groups")
     led = [group["group"] for group in groups if group["leader"] == member["id"]]
     kept = [group["group"] for group in groups if member["id"] in group["placement"]]
@@ -169,26 +173,27 @@ def critical_for(member, groups, members):
 def sentences_of_node(call, member, data):
     zone = f", in zone {member['zone']}" if member.get("zone") else ""
     address = f", at {member['address']}" if member["address"] else ""
-    yield f"Node {member['name']} is number {member['id']}{address}{zone}."
+    yield f"Node {member['name']} has node ID {member['id']}{address}{zone}."
     if not member["running"]:
-        yield "It is down, or cannot be reached from the node that was asked."
+        yield "The node is down, or unreachable from the node that answered this command."
     if member["state"] == "draining":
-        yield "It is drained: it leads nothing, and load balancers send it no clients; 'revive' ends that."
+        yield ("The node is in maintenance mode: it leads no Raft groups, and load balancers send it no clients. Run "
+               "'revive' to return it to service.")
     elif member["state"] == "leaving":
-        yield f"It leaves: {member['replicas']} replicas have to move yet."
+        yield f"The node is leaving the cluster. Replicas that still have to move: {member['replicas']}."
     led = [group for group in data["leads"] if group]
-    yield (f"It keeps replicas of {len(data['keeps'])} groups, and leads {len(led)} of queues (placement wants "
-           f"{member['preferred_leader_of']}){' and the meta group' if 0 in data['leads'] else ''}.")
+    yield (f"Raft groups with a replica on this node: {len(data['keeps'])}. Queue groups that it leads: {len(led)} (preferred leader of "
+           f"{member['preferred_leader_of']}).{' It also leads the meta group.' if 0 in data['leads'] else ''}")
     node = call.api.find(path_of("nodes", member["name"])) or {}
     for resource in facts.alarms_of(node):
-        yield f"It is short of {resource}: publishers of the whole cluster wait."
+        yield f"The node has a {resource} alarm, so publishers are blocked on all nodes."
     if data["critical_for"] and member["running"]:
-        yield (f"If it stopped now, {len(data['critical_for'])} groups would serve nobody until another node is back: "
-               "shutdown would refuse.")
+        yield (f"The node is not safe to stop: {len(data['critical_for'])} of its Raft groups would lose quorum until another node "
+               "returns. shutdown refuses to stop it without --force.")
     elif data["critical_for"]:
-        yield f"{len(data['critical_for'])} groups have no majority without it."
+        yield f"Raft groups that have no quorum without this node: {len(data['critical_for'])}."
     elif member["running"] and len(data["keeps"]):
-        yield "It may stop once the other replicas are up to date; await_online_quorum_plus_one on it waits for that."
+        yield "The node is safe to stop once the other replicas are up to date. Run await_online_quorum_plus_one on it to wait for that."
 
 
 # --- a message ---
@@ -200,35 +205,36 @@ def explain_message(call):
         raise Failure(f"exchange '{exchange}' not found in vhost '{call.vhost}'", DATA)
     found = call.api.post(f"{path}/route", {"routing_key": key, "headers": headers_of(call)})
     name = f"exchange '{exchange}'" if exchange and exchange != "amq.default" else "the default exchange"
-    lines = [f"A message to {name} with the key '{key}' goes to {len(found['queues'])} queues"
-             f"{':' if found['queues'] else '.'}", *(f"  {queue}" for queue in found["queues"])]
-    lines += [f"The exchange '{store['exchange']}' keeps it "
-              f"{'for its delay, when it has one' if store['kind'] == 'delay' else 'for queues that are bound later'}."
+    lines = [f"A message published to {name} with the routing key '{key}' is routed to {len(found['queues'])} "
+             f"{'queue' if len(found['queues']) == 1 else 'queues'}{':' if found['queues'] else '.'}",
+             *(f"  {queue}" for queue in found["queues"])]
+    lines += [f"Exchange '{store['exchange']}' stores the message "
+              f"{'until its delay, if any, has passed' if store['kind'] == 'delay' else 'for queues that are bound later'}."
               for store in found["kept_by"]]
     if found["by_chance"]:
-        lines.append("An exchange on the way chooses by chance: another message may go elsewhere.")
+        lines.append("An exchange on this route picks a destination at random, so another message may be routed differently.")
     if found["by_properties"]:
-        lines.append("An exchange on the way looks at properties of a message, which were taken as empty.")
+        lines.append("An exchange on this route uses message properties. This check assumed that they are empty.")
     if not found["routed"]:
-        lines.append("Nobody gets it: it is dropped, or returned to a publisher that asked for that (mandatory).")
+        lines.append("The message is unroutable: it is dropped, or returned to the publisher if the mandatory flag is set.")
     return lines, found
 
 
 # --- placement ---
 
-@command("placement", "show | plan", "Shows where the groups of queues have their replicas, and what will change",
+@command("placement", "show | plan", "Shows the leader and replicas of each Raft group, or the pending moves",
          "Replication", OWN, words=(1, 1), check=lambda call: check_placement(call),
-         details=[("show", "a line for each group: who leads it, where its replicas are, how many queues it has"),
-                  ("plan", "what the cluster does by itself next: replicas that move, leaders that go back")],
-         examples=[("placement show", "are leaders spread? who has what?"),
-                   ("placement plan", "after a join, a leave or a restart: is it done?")])
+         details=[("show", "list each Raft group with its leader, its replicas and its number of queues"),
+                  ("plan", "list the replica moves and leader transfers that the cluster will make automatically")],
+         examples=[("placement show", "check how leaders and replicas are distributed over the nodes"),
+                   ("placement plan", "check whether rebalancing has finished after a membership change or a restart")])
 def placement(call):
     return show_placement(call) if call.words[0] == "show" else plan_placement(call)
 
 
 def check_placement(call):
     if call.words[0] not in ("show", "plan"):
-        raise BadUsage(f"'{call.words[0]}' is not known; try show or plan")
+        raise BadUsage(f"unknown subcommand '{call.words[0]}'; use show or plan")
 
 
 def show_placement(call):
@@ -247,17 +253,16 @@ def plan_placement(call):
     found = call.api.get("/api/cluster/members")
     names = {member["id"]: member["name"] for member in found["members"]}
     moves = open_moves(call, found)
-    lines = [f"{moves} groups have replicas to move." if moves else "All replicas are where they belong." if moves == 0 else
-             f"Only {names.get(found.get('leader'), 'the leader of the meta group')} knows which replicas have to move."]
+    lines = [f"Raft groups with pending replica moves: {moves}." if moves else "No replica moves are pending." if moves == 0 else
+             f"Pending replica moves are unknown: cannot reach {names.get(found.get('leader'), 'the leader of the meta group')}."]
     away = {member["id"] for member in found["members"] if not member["running"] or member["state"] != "member"}
     for group in call.api.get("/api/cluster/groups"):
         order = [group["ordered_leader"]] if group.get("ordered_leader") in group["placement"] else []
         wanted = next((number for number in order + group["placement"] if number not in away), None)
         if not group["leader"]:
-            lines.append(f"Group {group['group']} has no leader.")
+            lines.append(f"Raft group {group['group']} has no leader.")
         elif wanted is not None and group["placement"] and group["leader"] != (order + group["placement"])[0] == wanted:
-            lines.append(f"Group {group['group']}: {names.get(wanted)} will lead it again, now "
-                         f"{names.get(group['leader'])} does.")
+            lines.append(f"Raft group {group['group']}: {names.get(wanted)} will take over as leader from {names.get(group['leader'])}.")
     return Message("\n".join(lines), "message")
 
 

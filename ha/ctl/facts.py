@@ -22,7 +22,7 @@ def node_of(call, name=None):
 def program_of(node):
     """Which program a node runs, whatever version clients are told. Releases before this fact was known name none."""
     if not node.get("warren_version"):
-        return "an earlier Warren"
+        return "Warren (version not reported)"
     return f"Warren {node['warren_version']} (commit {node['warren_commit']}, level {node['warren_level']})"
 
 

@@ -61,7 +61,8 @@ def check_if_cluster_has_classic_queue_mirroring_policy(call):
     found = [policy["name"] for path in ("/api/policies", "/api/operator-policies") for policy in call.api.get(path)
              if "ha-mode" in policy["definition"]]
     if found:
-        raise Failure(f"Policies that ask for mirrors, which every queue has here anyway: {', '.join(map(format, found))}",
+        raise Failure("These policies enable classic queue mirroring, which Warren does not need because it replicates every queue: "
+                      f"{', '.join(map(format, found))}",
                       bare=True)
 
 

@@ -6,19 +6,19 @@ from .outcome import USAGE, Failure
 
 # RabbitMQ's names print what RabbitMQ's tools print; ours may begin with a word to those who come for the first time.
 FIRST_STEPS = """\
-Asks one node over its management API, which answers for the whole cluster. Without -n or --url that is the cluster of
-ha/cluster in ./.cluster, else the node of this machine's configuration, else http://127.0.0.1:15672.
+warrenctl manages a Warren cluster through the management API of any one node. Without -n or --url, it connects to the
+cluster that ha/cluster started in ./.cluster, or else to the node on this machine, or else to http://127.0.0.1:15672.
 
 First steps:
 
-   warrenctl cluster_status                            who is there, who leads what, alarms
-   warrenctl list_queues name messages leader members  where queues are, and what waits in them
-   warrenctl explain queue orders                      why its messages wait, in sentences
-   warrenctl explain message EXCHANGE KEY              who would get a message; nothing is published
-   warrenctl explain node                              what this node leads, and what its stop would cost
-   warrenctl help add_user                             any command, its options, examples"""
+   warrenctl cluster_status                            show the nodes, their state and any alarms
+   warrenctl list_queues name messages leader members  show the backlog, leader and replicas of each queue
+   warrenctl explain queue orders                      find out why a queue's messages are not being delivered
+   warrenctl explain message EXCHANGE KEY              show how a message would be routed, without publishing it
+   warrenctl explain node                              check whether the node is safe to stop
+   warrenctl help add_user                             show the options and examples of a command"""
 
-DOCS = "docs/reference/command-line.md of Warren tells how the commands work together."
+DOCS = "For more information, see docs/reference/command-line.md in the Warren manual."
 
 
 def usage_line(call_tool, command):
@@ -66,7 +66,9 @@ def unknown(tool, name):
 @commands.command("help", "[<command>] [--list-commands]", "Displays usage information for a command", "Help",
                   commands.TOOLS,
                   words=(0, 1), switches={"list-commands": bool}, local=True,
-                  examples=[("help add_user", "what add_user does"), ("help --list-commands", "all names, one a line")])
+                  examples=[("help add_user",
+                             "show the options and examples of add_user"), ("help --list-commands",
+                                                                            "list all command names, one per line")])
 def help_command(call):
     if call.option("list-commands"):
         return Message("\n".join(sorted(commands.of_tool(call.tool))))
@@ -80,20 +82,21 @@ def help_command(call):
 
 @commands.command("version", "", "Displays CLI tools version", "Help", commands.TOOLS, local=True,
                   switches={"nodes": bool},
-                  details=[("--nodes", "which program each node runs, and what it tells clients that it is")])
+                  details=[("--nodes", "show the Warren version of each node, and the version that it reports to clients")])
 def version_command(call):
     from . import facts
     from .version import tool_version
     if not call.option("nodes"):
         return Message(tool_version())
     told = call.api.get("/api/overview")
-    return Message("\n".join(f"{node['name']}: {facts.program_of(node)}; clients hear {told['product_name']} {told['product_version']}"
+    return Message("\n".join(f"{node['name']}: {facts.program_of(node)}; reported to clients as {told['product_name']} "
+                             f"{told['product_version']}"
                              for node in call.api.get("/api/nodes") if node.get("running")))
 
 
 @commands.command("autocomplete", "<prefix>", "Provides command name autocomplete variants", "Help", commands.TOOLS,
                   words=(0, 1), local=True,
-                  examples=[("autocomplete list_", "every command whose name begins so; for completion in a shell")])
+                  examples=[("autocomplete list_", "list the commands that begin with list_, for shell completion")])
 def autocomplete_command(call):
     prefix = call.words[0] if call.words else ""
     names = sorted(name for name in commands.of_tool(call.tool) if name.startswith(prefix))

@@ -13,14 +13,14 @@ READ_SIZE = 256 * 1024
 CONNECT_TIMEOUT = 5.0      # seconds, at most the command's own limit
 
 OTHER_PROTOCOLS = (     # how an answer begins that is not HTTP
-    (b"AMQP", "this port is for AMQP; the management API has one of its own, 15672 by habit"),
-    (b"\x15\x03", "this port wants TLS: write https://"),
+    (b"AMQP", "this port is for AMQP; use the management port, 15672 by default"),
+    (b"\x15\x03", "this port requires TLS; use https:// in the URL"),
 )
-NO_ANSWER = "the connection was closed without an answer: if this port wants TLS, write https://"
+NO_ANSWER = "the connection was closed without a response; if this port requires TLS, use https:// in the URL"
 TLS_REFUSALS = {        # by OpenSSL's names
-    "WRONG_VERSION_NUMBER": "this port does not speak TLS: write http://",
-    "UNEXPECTED_EOF_WHILE_READING": "the TLS handshake was broken off: if this port does not speak TLS, write http://",
-    "CERTIFICATE_VERIFY_FAILED": "its certificate is not trusted here: name the authority with --ca-file ({})",
+    "WRONG_VERSION_NUMBER": "this port does not use TLS; use http:// in the URL",
+    "UNEXPECTED_EOF_WHILE_READING": "the TLS handshake was interrupted; if this port does not use TLS, use http:// in the URL",
+    "CERTIFICATE_VERIFY_FAILED": "the node's certificate could not be verified ({}); pass the CA certificate with --ca-file",
 }
 
 
@@ -120,13 +120,13 @@ class Connection:
     def _read_response(self, method):
         while b"\r\n\r\n" not in self.rest:
             if len(self.rest) > HEAD_MAX:
-                raise Unreachable(self.url(), "it does not speak HTTP")
+                raise Unreachable(self.url(), "the response is not HTTP; check that this is the management port")
             self._more()
         head, _, self.rest = self.rest.partition(b"\r\n\r\n")
         first, *lines = head.decode("latin-1").split("\r\n")
         words = first.split(" ", 2)
         if len(words) < 2 or not words[0].startswith("HTTP/") or not words[1].isdigit():
-            raise Unreachable(self.url(), "it does not speak HTTP")
+            raise Unreachable(self.url(), "the response is not HTTP; check that this is the management port")
         headers = {name.strip().lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
         status = int(words[1])
         if status == 100:
@@ -192,4 +192,4 @@ class Connection:
         for beginning, why in OTHER_PROTOCOLS:
             if self.rest.startswith(beginning):
                 return why
-        return "the connection was closed in the middle of an answer"
+        return "the connection was closed before the response was complete"

@@ -9,14 +9,14 @@ from .outcome import UNAVAILABLE, Failure
 TOTALS = ("accepted", "stored", "removed", "discarded")
 
 
-@command("message_totals", "[--no-table-headers]", "Shows how many messages the cluster has accepted, and why they have left",
+@command("message_totals", "[--no-table-headers]", "Shows how many messages the cluster has accepted, stored and removed, by reason",
          SECTION, OWN, banner=lambda call: "Listing message totals of the cluster ...",
-         details=[("total", "accepted = stored + removed; discarded messages are among the removed ones"),
-                  ("passed_on", "removed because a consumer acknowledged them or another queue has them"),
-                  ("discarded", "removed for any other reason; reasons without messages are left out"),
-                  ("not_accepted", "publishes that matched no queue, counted since each node started")],
-         examples=[("message_totals", "all virtual hosts, including queues that have been deleted"),
-                   ("list_queues name messages_discarded discarded_by_reason", "the same for each queue")])
+         details=[("total", "accepted = stored + removed; removed includes discarded messages"),
+                  ("passed_on", "messages that a consumer acknowledged, or that were passed to another queue"),
+                  ("discarded", "messages removed for any other reason; reasons with a count of 0 are omitted"),
+                  ("not_accepted", "unroutable messages, counted since each node started")],
+         examples=[("message_totals", "show the totals of all virtual hosts, including deleted queues"),
+                   ("list_queues name messages_discarded discarded_by_reason", "show the discarded messages of each queue")])
 def message_totals(call: Call) -> Rows:
     overview = call.api.get("/api/overview")
     ledger = overview.get("ledger")

@@ -9,7 +9,7 @@ SECTION = "Configuration and Environment"
 # RabbitMQ's units: those with an i and the bare letters are powers of 1024.
 UNITS = {"": 1, **{f"{letter}{ending}": base ** power for power, letter in enumerate("kmgtp", 1)
                    for ending, base in (("", 1024), ("b", 1000), ("i", 1024), ("ib", 1024))}}
-LASTS = "until the node stops: write it into its configuration as well"
+LASTS = "the change lasts until the node stops; to keep it, also set it in the configuration file"
 
 
 def bytes_of(text):
@@ -45,8 +45,8 @@ def watermark(call):
          SECTION, (CTL, DIAGNOSTICS), words=(1, 2), check=watermark,
          banner=lambda call: f"Setting memory threshold on {call.node_or_url()} to {call.words[-1]}"
                              f"{' bytes' if call.words[0] == 'absolute' else ''} ...",
-         details=[("<fraction>", "of the machine's memory, 0.0 to 1.0; 0: no alarm"),
-                  ("absolute <value>", "bytes, or with a unit, as 2GB")],
+         details=[("<fraction>", "fraction of the machine's memory, from 0.0 to 1.0; 0 disables the alarm"),
+                  ("absolute <value>", "limit in bytes, or with a unit, for example 2GB")],
          examples=[("set_vm_memory_high_watermark 0.5", LASTS), ("set_vm_memory_high_watermark absolute 2GB", LASTS)])
 def set_vm_memory_high_watermark(call):
     call.api.put("/api/this-node/limits", {"vm_memory_high_watermark": watermark(call)})
@@ -66,8 +66,8 @@ def disk_limit(call):
          (CTL, DIAGNOSTICS), words=(1, 2), check=disk_limit,
          banner=lambda call: f"Setting disk free limit on {call.node_or_url()} to {call.words[-1]} "
                              f"{'times the total RAM' if call.words[0] == 'mem_relative' else 'bytes'} ...",
-         details=[("<disk_limit>", "New limit as an absolute value with units, e.g. 1GB; 0: no alarm"),
-                  ("mem_relative <fraction>", "New limit as a multiple of the machine's memory")],
+         details=[("<disk_limit>", "limit in bytes, or with a unit, for example 1GB; 0 disables the alarm"),
+                  ("mem_relative <fraction>", "limit as a multiple of the machine's memory")],
          examples=[("set_disk_free_limit 5GB", LASTS)])
 def set_disk_free_limit(call):
     call.api.put("/api/this-node/limits", {"disk_free_limit": disk_limit(call)})
@@ -76,7 +76,7 @@ def set_disk_free_limit(call):
 def disk_monitoring(name, word, on):
     @command(name, "", f"{word}s free disk space monitoring", SECTION, (CTL, DIAGNOSTICS),
              banner=lambda call: f"{word[:-1]}ing free disk space monitoring on node {call.node_or_url()} ...",
-             examples=[(name, "until the node stops")])
+             examples=[(name, "the change lasts until the node stops")])
     def run(call):
         call.api.put("/api/this-node/limits", {"disk_monitoring": on})
     return run

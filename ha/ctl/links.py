@@ -24,9 +24,9 @@ def shovel_row(shovel):
     return {column: "" if value is None else value for column, value in found.items()}
 
 
-@command("shovel_status", "[--no-table-headers]", "Displays status of Shovel on a node", "Shovel", BOTH,
+@command("shovel_status", "[--no-table-headers]", "Displays the status of all shovels in the cluster", "Shovel", BOTH,
          banner=lambda call: f"Shovel status on node {call.node_or_url()}",
-         examples=[("shovel_status", "every shovel of the cluster, with its state and why it ended")])
+         examples=[("shovel_status", "list each shovel with its state and, if it has terminated, the reason")])
 def shovel_status(call):
     return Rows(SHOVEL_COLUMNS, [shovel_row(shovel) for shovel in call.api.get("/api/shovels")], listing=True)
 
@@ -71,8 +71,7 @@ def downstreams(call):
          banner=lambda call: ("Listing federation links which are down on node " if call.option("only-down") else
                               "Listing federation links on node ") + f"{call.node_or_url()}...",
          details=[("--only-down", "only display links that failed or are not currently connected"),
-                  ("--downstreams", "the other end: clusters whose links take messages from exchanges here, and how many "
-                                    "messages wait for each")])
+                  ("--downstreams", "list the downstream clusters that federate exchanges from this cluster, with the backlog of each")])
 def federation_status(call):
     if call.option("downstreams"):
         return downstreams(call)

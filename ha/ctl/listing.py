@@ -77,36 +77,39 @@ def queues_banner(call):
 listing("list_queues", "Lists queues and their properties", "[--online] [--offline] [--local] ", columns.QUEUE,
         ("name", "messages"), "queues", queues_banner, select=queue_is_wanted,
         switches={"online": bool, "offline": bool, "local": bool},
-        details=[("--online", "lists only queues that have a leader now"),
-                 ("--offline", "lists only queues that have none"),
-                 ("--local", "only queues that the asked node leads")],
-        examples=[("list_queues name messages consumers", "how much waits, and for whom"),
-                  ("list_queues -p shop name leader members online", "where the replicas are, and which are up"),
-                  ("list_queues name messages_discarded discarded_by_reason", "which queues discard messages, and why"),
-                  ("list_queues -q --formatter json name arguments", "for a program")])
+        details=[("--online", "list only queues that have a leader"),
+                 ("--offline", "list only queues that have no leader"),
+                 ("--local", "list only queues whose leader is on the target node")],
+        examples=[("list_queues name messages consumers", "show the backlog and the number of consumers of each queue"),
+                  ("list_queues -p shop name leader members online",
+                   "show each queue's leader, its replicas, and the replicas that are online"),
+                  ("list_queues name messages_discarded discarded_by_reason", "show which queues have discarded messages, and why"),
+                  ("list_queues -q --formatter json name arguments", "print JSON for a script")])
 listing("list_exchanges", "Lists exchanges", "", columns.EXCHANGE, ("name", "type"), "exchanges",
         lambda call: f"Listing exchanges for vhost {call.vhost} ...")
 listing("list_bindings", "Lists all bindings on a vhost", "", columns.BINDING, BINDING_DEFAULT, "bindings",
         lambda call: f"Listing bindings for vhost {call.vhost}...", order=BINDING_DEFAULT)
-listing("list_connections", "Lists AMQP 0.9.1 connections for the node", "", columns.CONNECTION,
+listing("list_connections", "Lists the client connections of all nodes", "", columns.CONNECTION,
         ("user", "peer_host", "peer_port", "state"), "connections", lambda call: "Listing connections ...",
         in_vhost=False,
-        examples=[("list_connections pid user peer_host client_properties", "pid is what close_connection takes")])
-listing("list_channels", "Lists all channels in the node", "", columns.CHANNEL,
+        examples=[("list_connections pid user peer_host client_properties",
+                   "include the pid column, which close_connection takes as its argument")])
+listing("list_channels", "Lists the channels of all nodes", "", columns.CHANNEL,
         ("pid", "user", "consumer_count", "messages_unacknowledged"), "channels", lambda call: "Listing channels ...",
         in_vhost=False)
 listing("list_consumers", "Lists all consumers for a vhost", "", columns.CONSUMER, CONSUMER_DEFAULT, "consumers",
         lambda call: f"Listing consumers in vhost {call.vhost} ...", order=CONSUMER_ORDER)
 
 
-listing("list_half_messages", "Lists half messages whose transactions are open", "", columns.HALF_MESSAGE,
+listing("list_half_messages", "Lists half messages that have not been committed or rolled back", "", columns.HALF_MESSAGE,
         ("id", "user", "exchange", "routing_key", "age_ms", "check_queue", "asked", "checks", "next_ms"), "half-messages",
         lambda call: f"Listing half messages for vhost {call.vhost} ...",
-        details=[("age_ms, next_ms", "how long it has waited; when the next question is due, or its end after the last one")])
+        details=[("age_ms, next_ms", "age of the message; time until its next status check or, after the last check, until it "
+                                     "expires (both in milliseconds)")])
 
 
 @command("list_unresponsive_queues", "[--local] [--queue-timeout <milliseconds>] [<column> ...]",
-         "Tests queues to respond within timeout. Lists those which did not respond", SECTION, BOTH, words=(0, None),
+         "Lists queues that are unavailable because they have no leader", SECTION, BOTH, words=(0, None),
          switches={"local": bool, "all": bool, "queue-timeout": int},
          check=lambda call: check_columns(call, columns.QUEUE),
          banner=lambda call: f"Listing unresponsive queues for vhost {call.vhost} ...")

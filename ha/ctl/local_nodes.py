@@ -47,7 +47,8 @@ class Absent(Connection):
         return f"the node of {self.config}"
 
     def request(self, *_: object) -> typing.NoReturn:
-        raise Unreachable(self.url(), "it has no management port in that file, and no local socket that you may use is open")
+        raise Unreachable(self.url(), "that file sets no management port, and no local socket is open to your user; check that the node is "
+                                      "running, and run this command as root or as the node's user")
 
 
 def _rows(table: str, columns: int) -> list[list[str]]:

@@ -46,7 +46,7 @@ def plain(line):
 @command("log_tail", "[--number|-N <number>]", "Prints the last N lines of the log on the node", SECTION, (DIAGNOSTICS,),
          switches={"number": int}, letters={"N": "number"},
          banner=lambda call: f"Last {call.option('number', LINES)} log lines on node {call.node_or_url()} ...",
-         examples=[("log_tail -n warren@b -N 200", "a node keeps its last 512 lines in memory")])
+         examples=[("log_tail -n warren@b -N 200", "print the last 200 lines; a node keeps 512 lines in memory")])
 def log_tail(call):
     if call.option("number", LINES) < 1:
         raise BadUsage("Bad argument: the number of lines must be positive", DATA)
@@ -73,17 +73,17 @@ def streaming(call):
 
 @command("log_tail_stream", "[--duration|-d <seconds>]", "Streams logs from a running node for a period of time", SECTION,
          (DIAGNOSTICS,), switches={"duration": float}, letters={"d": "duration"}, banner=streaming,
-         examples=[("log_tail_stream -d 60", "lines as they come, for a minute")])
+         examples=[("log_tail_stream -d 60", "follow the log for one minute")])
 def log_tail_stream(call):
     follow(call, lambda line: print(escape.output(plain(line)), flush=True))
 
 
 @command("consume_event_stream", "[--duration|-d <seconds>] [--pattern <pattern>]",
-         "Streams events from a running node: its log lines as JSON, one a line. Output is jq-compatible", SECTION,
+         "Streams the log of a running node as JSON, one object per line", SECTION,
          (DIAGNOSTICS,), switches={"duration": float, "pattern": str}, letters={"d": "duration"}, banner=streaming,
          check=lambda call: pattern_of(call),
-         details=[("--pattern <pattern>", "a regular expression that the line's text has to match")],
-         examples=[("-q consume_event_stream --pattern '^connection'", "who comes and goes")])
+         details=[("--pattern <pattern>", "print only lines whose text matches this regular expression")],
+         examples=[("-q consume_event_stream --pattern '^connection'", "follow connection events")])
 def consume_event_stream(call):
     pattern = pattern_of(call)
 
@@ -97,7 +97,7 @@ def pattern_of(call):
     try:
         return re.compile(call.option("pattern", ".*"))
     except re.error as error:
-        raise BadUsage(f"Bad argument: the pattern is no regular expression: {error}", DATA) from None
+        raise BadUsage(f"Bad argument: the pattern is not a valid regular expression: {error}", DATA) from None
 
 
 def level_of(call):
@@ -111,16 +111,16 @@ def level_of(call):
          (CTL, DIAGNOSTICS), words=(1, 2),
          banner=lambda call: f'Setting log level to "{call.words[-1]}" ...',
          details=[("<log_level>", "debug, info, warning, error or none"),
-                  ("<category>", "only of these lines: connection, federation, shovel, ra or default (not in RabbitMQ)")],
-         examples=[("set_log_level debug", "until the node stops; log.level in its configuration keeps it"),
-                   ("set_log_level connection warning", "clients that come and go leave no line")])
+                  ("<category>", "set the level of one category only: connection, federation, shovel, ra or default (a Warren extension)")],
+         examples=[("set_log_level debug", "the change lasts until the node stops; to keep it, set log.level in the configuration file"),
+                   ("set_log_level connection warning", "stop logging connections that open and close normally")])
 def set_log_level(call):
     call.api.put("/api/this-node/log/levels", level_of(call))
 
 
-@command("rotate_logs", "", "Makes the node begin a new log file, as its log.file.rotation keys say; "
-         "without them it opens the name anew", "Nodes", (CTL,),
+@command("rotate_logs", "", "Rotates the log file as set by log.file.rotation.*, or reopens it if rotation is not configured",
+         "Nodes", (CTL,),
          banner=lambda call: f"Rotating logs for node {call.node_or_url()} ...",
-         examples=[("rotate_logs", "after something has moved the file away; SIGHUP does the same")])
+         examples=[("rotate_logs", "reopen the log file after another program has moved it; SIGHUP also does this")])
 def rotate_logs(call):
     call.api.post("/api/this-node/log/rotate")

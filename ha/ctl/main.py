@@ -15,7 +15,7 @@ Error: unable to perform an operation on node '{node}'. Please see diagnostics i
 Most common reasons for this are:
 
  * Target node is not running
- * Its management API listens elsewhere: name it with --url, or the cluster of ha/cluster with --dir
+ * Its management API is at another address (pass it with --url, or use --dir for a cluster started by ha/cluster)
  * Target node is unreachable (hostname resolution, TCP connection, firewall)
 
 DIAGNOSTICS
@@ -106,7 +106,7 @@ def run_command(tool, command, words):
     except (KeyError, TypeError, ValueError) as error:
         if os.environ.get("WARREN_DEBUG"):
             raise
-        complain(f"Error:\nthe node's answer was not understood ({error!r}); WARREN_DEBUG=1 shows where")
+        complain(f"Error:\nunexpected response from the node ({error!r}); set WARREN_DEBUG=1 to see the traceback")
         return SOFTWARE
 
 
@@ -117,7 +117,7 @@ def validate(call):
     if command.words_max is not None and len(words) > command.words_max:
         raise BadUsage("too many arguments.")
     if call.formatter is not None and call.formatter not in formatters.NAMES:
-        raise BadUsage(f"formatter '{call.formatter}' is not known; try one of {', '.join(formatters.NAMES)}")
+        raise BadUsage(f"unknown formatter '{call.formatter}'; use one of {', '.join(formatters.NAMES)}")
     if command.check:
         command.check(call)
 

@@ -17,21 +17,21 @@ CALM_LOOKS = 6          # in a row: a member that has just come is not in the pl
 AWAIT_TIMEOUT = 300.0
 
 
-@command("await_startup", "[--timeout <timeout>]", "Waits for the node to serve clients", SECTION,
+@command("await_startup", "[--timeout <timeout>]", "Waits until the node is ready to serve clients", SECTION,
          default_timeout=AWAIT_TIMEOUT,
          examples=[("await_startup -n warren@a -t 60",
-                    "until the node has a leader for every group; exit code 75 after a minute")])
+                    "wait until the node knows a leader for every Raft group; exit with 75 after one minute")])
 def await_startup(call):
     call.wait_for_start(call.is_ready, Progress("waiting for the node", call.quiet))
 
 
-@command("await_online_nodes", "<count> [--timeout <timeout>]", "Waits for <count> nodes to join the cluster",
+@command("await_online_nodes", "<count> [--timeout <timeout>]", "Waits until at least <count> cluster nodes are running",
          "Cluster",
          words=(1, 1), default_timeout=AWAIT_TIMEOUT, check=lambda call: count_of(call),
          banner=lambda call: f"Will wait for at least {call.words[0]} nodes to join the cluster of "
                              f"{call.node_or_url()}. "
                              f"Timeout: {int(call.timeout)} seconds.",
-         examples=[("await_online_nodes 3 -t 120", "for scripts that start all nodes at once")])
+         examples=[("await_online_nodes 3 -t 120", "wait up to two minutes for three nodes, for example after starting them all at once")])
 def await_online_nodes(call):
     def question():
         online = len(facts.running_nodes(call))
@@ -40,10 +40,11 @@ def await_online_nodes(call):
 
 
 @command("await_settled", "[--timeout <timeout>]",
-         "Waits until every replica is where it belongs, after nodes came or went", "Cluster",
+         "Waits until all replica moves have finished after a membership change", "Cluster",
          default_timeout=AWAIT_TIMEOUT,
          banner=lambda call: f"Will wait for replicas to settle in the cluster of {call.node_or_url()} ...",
-         examples=[("await_settled -t 3600", "after a node was replaced; 75: more time is needed, 69: ask another node")])
+         examples=[("await_settled -t 3600",
+                    "wait after replacing a node; exit code 75 means that more time is needed, and 69 that this node cannot tell")])
 def await_settled(call):
     """Any node may be asked. One that reaches no majority cannot know: that ends with 69 as soon as it is no election."""
     alone_since, calm = None, 0
@@ -54,14 +55,14 @@ def await_settled(call):
         if not found.get("leader"):
             alone_since = alone_since or time.monotonic()
             if time.monotonic() - alone_since > ELECTION_PATIENCE:
-                raise Failure("this node reaches no majority of the cluster: ask another one, with --node or --url")
-            return False, "no leader is known"
+                raise Failure("this node cannot reach a majority of the cluster; connect to another node with --node or --url")
+            return False, "the meta group has no known leader"
         alone_since = None
         moves = found.get("moves_open")
         if moves is None:
-            return False, "the leader has not answered yet"
+            return False, "the leader of the meta group has not replied yet"
         calm = calm + 1 if found["settled"] and not moves else 0
-        return calm >= CALM_LOOKS, f"{moves} groups have replicas to move"
+        return calm >= CALM_LOOKS, f"Raft groups with pending moves: {moves}"
     call.wait(question, Progress("waiting for replicas", call.quiet))
 
 
@@ -72,11 +73,11 @@ def count_of(call):
 
 
 @command("wait", "[<pidfile>] [--pid|-P <pid>] [--timeout <timeout>]",
-         "Waits for the node to serve; the process is not looked at. "
-         "See also 'rabbitmqctl await_startup'", SECTION, BOTH, words=(0, 1), switches={"pid": int},
+         "Waits until the node is ready, without checking the process ID. See also await_startup",
+         SECTION, BOTH, words=(0, 1), switches={"pid": int},
          letters={"P": "pid"},
          default_timeout=AWAIT_TIMEOUT,
-         banner=lambda call: f"Waiting for node '{call.option('node') or call.url}' to serve")
+         banner=lambda call: f"Waiting for node '{call.option('node') or call.url}' to become ready")
 def wait(call):
     if not call.words and call.option("pid") is None:
         raise BadUsage("not enough arguments.")
@@ -92,14 +93,13 @@ def pid_file_is_there(call, path):
     if os.path.exists(path):
         return True, ""
     is_of_node = ending == ".pid" and "@" in name and call.member_name(name) == call.node
-    return is_of_node, f"{path} is not there yet"
+    return is_of_node, f"{path} does not exist yet"
 
 
-@command("ping", "[--timeout <timeout>]", "Checks that the node's process is up and that this tool can talk to it",
+@command("ping", "[--timeout <timeout>]", "Checks that the node's process is running and reachable from this tool",
          MONITORING, BOTH,
-         banner=lambda call: (f"Will ping {call.option('node') or call.url}. This only checks that the process "
-                              f"answers. "
-                              f"Timeout: {int(call.timeout * 1000)} ms."))
+         banner=lambda call: (f"Will ping {call.option('node') or call.url}. This only checks that the process responds. Timeout: "
+                              f"{int(call.timeout * 1000)} ms."))
 def ping(call):
     try:
         status, _ = call.api.exchange("GET", "/health/live")
@@ -141,8 +141,8 @@ def status_data(call):
 @command("status", "[--unit <bytes | mb | gb>] [--timeout <timeout>]", "Displays status of a node", MONITORING, BOTH,
          switches={"unit": str}, check=lambda call: unit_of(call),
          banner=lambda call: f"Status of node {call.node_or_url()} ...",
-         examples=[("status -n warren@a", "memory, disk, listeners, alarms of one node"),
-                   ("status --formatter json", "for programs")])
+         examples=[("status -n warren@a", "show the memory use, disk space, listeners and alarms of one node"),
+                   ("status --formatter json", "print JSON for a script")])
 def status(call):
     data = status_data(call)
     return Report(status_text(call, data), data)

@@ -15,8 +15,8 @@ class Balanced(Failure):
     """The command would change whichever node the load balancer picks."""
 
     def __init__(self, url: str, names: list[str]) -> None:
-        super().__init__(f"{url} is a load balancer, and this command changes one node. Nothing was changed. "
-                         f"Name the node with -n: {', '.join(names)}", USAGE)
+        super().__init__(f"{url} is a load balancer, and this command changes one node. Nothing was changed. Select the node "
+                         f"with -n: {', '.join(names)}", USAGE)
 
 
 class Identity(typing.NamedTuple):
@@ -87,8 +87,9 @@ def reach(api: Api, name: str, open_api: typing.Callable[[str], Api]) -> Api:
         except Unreachable as error:
             problems.append(error.text)
     if problems:
-        raise Unreachable(api.url, f"node '{name}' cannot be reached directly ({'; '.join(problems)}); name its address with --url")
-    raise Unreachable(api.url, f"the cluster that answers here does not know where node '{name}' is; name it with --url")
+        raise Unreachable(api.url, f"node '{name}' cannot be reached directly ({'; '.join(problems)}); pass its management URL with --url")
+    raise Unreachable(api.url, f"the cluster at this address knows no management address for node '{name}'; check the name and that the "
+                               "node is running, or pass its URL with --url")
 
 
 def pin(api: Api, wanted: str | None, open_api: typing.Callable[[str], Api]) -> Api:

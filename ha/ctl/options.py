@@ -14,19 +14,20 @@ LETTERS = {"n": "node", "p": "vhost", "t": "timeout", "q": "quiet", "s": "silent
            "h": "help"}
 # What the global switches mean, for the help: (switch, text).
 DESCRIPTIONS = [
-    ("-n, --node <node>", "the node: a name of the cluster, a number of ha/cluster, or host:port"),
-    ("    --url <url>", "its management API, http://127.0.0.1:15672 or unix:/run/warren/warren.sock (WARREN_URL)"),
-    ("    --dir <directory>", "the cluster that ha/cluster has started there (WARREN_DIR, else .cluster)"),
-    ("    --username, --password", "who asks (WARREN_USERNAME, WARREN_PASSWORD, else guest)"),
-    ("    --ca-file <file>, --insecure", "for https: who signs for the node; or that nobody has to"),
-    ("-p, --vhost <vhost>", "the virtual host, '/' unless named"),
-    ("-t, --timeout <seconds>", "give up after this time, with exit code 75"),
-    ("-q, --quiet", "no line that says what is being done"),
-    ("-s, --silent", "nor the heads of tables"),
-    ("    --formatter <name>", "json, csv, table, pretty_table or erlang"),
-    ("    --no-table-headers", "tables without their heads"),
-    ("    --dry-run", "say what would be done, and do nothing"),
-    ("-?, --help", "what a command does, with examples"),
+    ("-n, --node <node>", "target node: a node name, a node number of ha/cluster, or host:port"),
+    ("    --url <url>", "management API, such as http://127.0.0.1:15672 or unix:/run/warren/warren.sock (WARREN_URL)"),
+    ("    --dir <directory>", "directory of a cluster started by ha/cluster (WARREN_DIR; default: .cluster)"),
+    ("    --config <file>", "configuration file of a node on this machine (WARREN_CONFIG; default: /etc/warren/warren.conf)"),
+    ("    --username, --password", "credentials (WARREN_USERNAME, WARREN_PASSWORD; default: guest)"),
+    ("    --ca-file <file>, --insecure", "for HTTPS: verify the node's certificate with this CA file, or skip verification"),
+    ("-p, --vhost <vhost>", "virtual host (default: /)"),
+    ("-t, --timeout <seconds>", "exit with code 75 if the command takes longer"),
+    ("-q, --quiet", "suppress informational messages"),
+    ("-s, --silent", "suppress informational messages and table headers"),
+    ("    --formatter <name>", "output format: json, csv, table, pretty_table or erlang"),
+    ("    --no-table-headers", "omit table headers"),
+    ("    --dry-run", "print what the command would do, without doing it"),
+    ("-?, --help", "show a command's options and examples"),
 ]
 
 

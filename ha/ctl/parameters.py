@@ -64,14 +64,14 @@ def value_text(value):
          words=(3, 3),
          banner=lambda call: (f'Setting runtime parameter "{call.words[1]}" for component "{call.words[0]}" to '
                               f'"{call.words[2]}" in vhost "{call.vhost}" ...'),
-         details=[("<component_name>", "shovel, federation-upstream, federation-upstream-set ..."),
-                  ("<name>", "of the one that is set"),
-                  ("<value>", "JSON")],
+         details=[("<component_name>", "component, such as shovel, federation-upstream or federation-upstream-set"),
+                  ("<name>", "name of the parameter"),
+                  ("<value>", "value of the parameter, in JSON")],
          examples=[("set_parameter federation-upstream east '{\"uri\":\"amqp://east\"}'",
-                    "a cluster to take messages from"),
+                    "define a federation upstream"),
                    ("set_parameter shovel s1 "
                     "'{\"src-uri\":\"amqp://\",\"src-queue\":\"a\",\"dest-uri\":\"amqp://b\",\"dest-queue\":\"a\"}'",
-                    "moves messages from here to b")])
+                    "create a shovel that moves the messages of the local queue a to the broker b")])
 def set_parameter(call):
     component, name, value = call.words
     if (component, name) == LIMITS:
@@ -94,7 +94,7 @@ def clear_parameter(call):
 
 @command("list_parameters", "[--vhost <vhost>] [--hide-passwords] [--no-table-headers] [--timeout <timeout>]",
          "Lists runtime parameters for a virtual host", SECTION, BOTH, switches={"hide-passwords": bool},
-         details=[("--hide-passwords", "show *** for the passwords in URIs, as users who are not administrators always see")],
+         details=[("--hide-passwords", "replace passwords in URIs with ***; they are always hidden from users who are not administrators")],
          banner=lambda call: f'Listing runtime parameters for vhost "{call.vhost}" ...')
 def list_parameters(call):
     """The API has them by component, or all; the virtual host is chosen here."""
@@ -110,7 +110,7 @@ def list_parameters(call):
     return Rows(("component", "name", "value"), [{**row, "value": value_text(row["value"])} for row in rows])
 
 
-@command("set_global_parameter", "<name> <value>", "Sets a runtime parameter", SECTION, words=(2, 2),
+@command("set_global_parameter", "<name> <value>", "Sets a global runtime parameter", SECTION, words=(2, 2),
          banner=lambda call: f'Setting global runtime parameter "{call.words[0]}" to "{call.words[1]}" ...')
 def set_global_parameter(call):
     name, value = call.words

@@ -92,7 +92,7 @@ def shown_plugins(call: Call, state: State) -> list[str]:
 @command("list", "[pattern] [--verbose] [--minimal] [--enabled] [--implicitly-enabled]", "Lists plugins and their state", SECTION,
          (PLUGINS,), words=(0, 1), switches=SWITCHES, letters=LETTERS,
          banner=lambda call: f'Listing plugins with pattern "{call.words[0] if call.words else ".*"}" ...',
-         examples=[("list", "every plugin whose feature is built in"), ("list -E -m -q", "the names in enabled_plugins")])
+         examples=[("list", "list all built-in plugins"), ("list -E -m -q", "print only the names of explicitly enabled plugins")])
 def list_plugins(call: Call) -> Report:
     if call.option("output"):
         call.formatter = call.option("output")
@@ -180,7 +180,7 @@ def apply(call: Call, state: State, change: Change) -> Message:
 
 @command("enable", "<plugin1> [ <plugin2>] | --all [--offline] [--online]", "Enables one or more plugins", SECTION, (PLUGINS,),
          words=(0, None), switches=WHERE, check=named, banner=banner,
-         examples=[("enable rabbitmq_stream", "opens port 5552, unless the node has a stream listener")])
+         examples=[("enable rabbitmq_stream", "open port 5552, unless the node already has a stream listener")])
 def enable(call: Call) -> Message:
     state = State(call)
     refuse_unknown(call, state)

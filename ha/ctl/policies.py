@@ -28,20 +28,20 @@ def family(prefix, path, noun, noun_in_banner, default_to):
                                   f'"{call.words[2]}" '
                                   f'with priority "{call.option("priority", 0)}" for vhost "{call.vhost}" ...'),
              details=[("<pattern>",
-                       "regular expression that the names match; of the matching policies the one of the highest "
-                                    "priority counts"),
-                      ("<definition>", "a JSON object of settings"),
+                       "regular expression for queue or exchange names; if several policies match, the one with "
+                       "the highest priority applies"),
+                      ("<definition>", "policy keys and their values, as a JSON object"),
                       ("--apply-to <queues | exchanges | all | classic_queues | quorum_queues | streams>",
-                       "what it is for")],
+                       "the kind of object that the policy applies to (default: all)")],
              examples=[(f"set_{prefix}policy short '^tmp' '{{\"max-length\":1000,\"message-ttl\":60000}}' --apply-to "
                         f"queues",
-                        "at most 1000 messages, none older than a minute")])
+                        "limit queues whose names begin with tmp to 1000 messages, with a message TTL of one minute")])
     def set_policy(call):
         name, pattern, definition = call.words
         body = {"vhost": call.vhost, "name": name, "pattern": pattern, "definition": decoded(definition),
                 "priority": call.option("priority", 0), "apply-to": call.option("apply-to", default_to)}
         if not isinstance(body["definition"], dict):
-            raise Failure("Validation failed\n\na definition is a JSON object\n")
+            raise Failure("Validation failed\n\nthe definition must be a JSON object\n")
         if not call.has_vhost():
             raise no_such_vhost(call.vhost)
         write(call, path_of(path, call.vhost, name), body)

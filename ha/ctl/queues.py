@@ -26,7 +26,7 @@ def queue_of(call, name, code=None, text="not_found"):
 @command("purge_queue", "[--vhost <vhost>] <queue>", "Purges a queue (removes all messages in it)", SECTION,
          words=(1, 1),
          banner=lambda call: f"Purging queue '{call.words[0]}' in vhost '{call.vhost}' ...",
-         examples=[("purge_queue -p shop orders", "what waits is gone; what is delivered and not acked stays")])
+         examples=[("purge_queue -p shop orders", "delete the ready messages; unacknowledged messages are kept")])
 def purge_queue(call):
     queue_of(call, call.words[0])
     call.api.delete(path_of("queues", call.vhost, call.words[0], "contents"))
@@ -69,7 +69,7 @@ PARTS = ("deliveries", "publishes", "both")
 
 def check_part(call: Call) -> None:
     if len(call.words) > 1 and call.words[1] not in PARTS:
-        raise BadUsage(f"'{call.words[1]}' cannot be paused; {', '.join(PARTS[:2])} and both can")
+        raise BadUsage(f"unknown argument '{call.words[1]}'; use {', '.join(PARTS[:2])} or both")
 
 
 def stopping(name: str, action: str, about: str, verb: str, otherwise: str, details: list[tuple[str, str]],
@@ -85,18 +85,18 @@ def stopping(name: str, action: str, about: str, verb: str, otherwise: str, deta
         call.api.post(path_of("queues", call.vhost, call.words[0], "actions"),
                       {"action": action, "what": (*call.words, otherwise)[1]})
         paused = queue_of(call, call.words[0]).get("paused")
-        return Message(f"Paused: {paused}" if paused else "Nothing of it is paused", "message")
+        return Message(f"Paused: {paused}" if paused else "The queue is not paused", "message")
 
 
-stopping("pause_queue", "pause", "Stops deliveries of a queue, or publishes, until resume_queue", "Pausing", "deliveries",
-         [("deliveries", "consumers and basic.get get nothing; what they hold they may settle. This is meant without a word"),
-          ("publishes", "clients' messages are refused: who uses confirms gets a nack, others lose them"),
-          ("both", "either of them")],
-         [("pause_queue orders", "after a bad release of its consumers: messages wait"),
-          ("pause_queue orders both", "nothing comes in or out")])
-stopping("resume_queue", "resume", "Lets a paused queue go on", "Resuming", "both",
-         [("deliveries|publishes|both", "what goes on; without a word all that is paused")],
-         [("resume_queue orders", "consumers get what has waited, in its order")])
+stopping("pause_queue", "pause", "Pauses deliveries from a queue, publishing to it, or both", "Pausing", "deliveries",
+         [("deliveries", "consumers and basic.get receive no messages, but can acknowledge those already delivered (default)"),
+          ("publishes", "new messages are rejected: publishers that use confirms receive a nack, and other publishers lose the messages"),
+          ("both", "pause deliveries and publishing")],
+         [("pause_queue orders", "keep messages in the queue while you fix a faulty consumer"),
+          ("pause_queue orders both", "stop deliveries and reject new messages")])
+stopping("resume_queue", "resume", "Resumes a paused queue", "Resuming", "both",
+         [("deliveries|publishes|both", "what to resume (default: both)")],
+         [("resume_queue orders", "deliver the backlog to consumers, in order")])
 
 
 def wanted_headers(call: Call) -> dict[str, typing.Any]:
@@ -106,18 +106,20 @@ def wanted_headers(call: Call) -> dict[str, typing.Any]:
     except ValueError:
         found = None
     if not isinstance(found, dict):
-        raise BadUsage("--headers takes a JSON object, as '{\"release\":\"1.7\"}'", DATA)
+        raise BadUsage("--headers must be a JSON object, for example '{\"release\":\"1.7\"}'", DATA)
     return found
 
 
 @command("move_messages", "[--vhost <vhost>] <queue> <target> [--headers <json>]",
-         "Moves the messages that wait in a queue into another one, each once", SECTION, OWN, words=(2, 2),
+         "Moves the ready messages of a queue to another queue, without loss or duplicates", SECTION, OWN, words=(2, 2),
          switches={"headers": str}, check=wanted_headers,
          banner=lambda call: f"Moving messages from queue '{call.words[0]}' to '{call.words[1]}' in vhost '{call.vhost}' ...",
-         details=[("<target>", "gets them as they were, in their order, without exchange or binding"),
-                  ("--headers <json>", "only those whose headers have all of this; numbers count by value")],
-         examples=[("move_messages orders orders.parked", "all; after a break the same command moves the rest"),
-                   ("move_messages orders orders.parked --headers '{\"release\":\"1.7\"}'", "what a bad release has published")])
+         details=[("<target>", "queue that receives the messages, unchanged and in order; no exchange or binding is used"),
+                  ("--headers <json>", "select only messages that have all of these headers; numbers are compared by value")],
+         examples=[("move_messages orders orders.parked",
+                    "move all ready messages; if the command is interrupted, run it again to move the rest"),
+                   ("move_messages orders orders.parked --headers '{\"release\":\"1.7\"}'",
+                    "move only the messages whose header release is 1.7")])
 def move_messages(call: Call) -> Message:
     queue, target = call.words
     queue_of(call, queue)
@@ -125,9 +127,10 @@ def move_messages(call: Call) -> Message:
     asked = {"action": "move", "to": target, "headers": wanted_headers(call)}
     progress, moved, looked_at = Progress(f"{queue} to {target}", call.option("silent")), 0, 0
     while True:
-        answer = moved_slice(call, queue, asked, f"queue '{queue}' has no leader; the same command moves the rest later")
+        answer = moved_slice(call, queue, asked,
+                             f"queue '{queue}' has no leader; when it has one, run the same command again to move the rest")
         moved, looked_at = moved + answer["moved"], looked_at + answer["looked_at"]
-        progress.show(f"{moved} moved, {looked_at} looked at")
+        progress.show(f"{moved} moved, {looked_at} examined")
         if answer["next"] is None:
             progress.end()
             return Message(f"{moved} messages were moved", "message")
@@ -153,19 +156,22 @@ def place_of(call: Call, option: str) -> int | str | None:
     return int(said) if said and said.isdigit() else said
 
 
-@command("replay_messages", "[--vhost <vhost>] <queue> <target> [--from <place>] [--until <place>] [--headers <json>] [--id <id>] "
-         "[--dry-run]", "Copies what a stream has, or a queue has kept, into another queue, each message once", SECTION, OWN, words=(2, 2),
+@command("replay_messages", "[--vhost <vhost>] <queue> <target> [--from <position>] [--until <position>] [--headers <json>] [--id <id>] "
+         "[--dry-run]", "Copies messages from a stream, or from a queue's replay history, to another queue without duplicates",
+         SECTION, OWN, words=(2, 2),
          switches={"from": str, "until": str, "headers": str, "id": str}, check=wanted_headers, explains=True,
          banner=lambda call: f"Replaying messages of queue '{call.words[0]}' into '{call.words[1]}' in vhost '{call.vhost}' ...",
-         details=[("<queue>", "a stream, or a queue with a policy that has replay-age or replay-bytes"),
-                  ("<target>", "gets the copies as they were, in their order, without exchange or binding"),
-                  ("--from <place>", "a time as 2026-08-31T12:00:00Z, an age as 2h, or an offset; else all that is kept"),
-                  ("--until <place>", "the same; what came from then on is left out"),
-                  ("--headers <json>", "only those whose headers have all of this; numbers count by value"),
-                  ("--id <id>", "goes on with a replay that broke off, which told its name"),
-                  ("--dry-run", "say how many messages that would be, and copy nothing")],
-         examples=[("replay_messages orders orders.again --from 2h --dry-run", "how many came in the last two hours"),
-                   ("replay_messages orders orders.again --from 2026-08-31T12:00:00Z --until 2026-08-31T13:00:00Z", "one hour of August")])
+         details=[("<queue>", "a stream, or a queue whose policy sets replay-age or replay-bytes"),
+                  ("<target>", "queue that receives the copies, unchanged and in order; no exchange or binding is used"),
+                  ("--from <position>",
+                   "start at a time (2026-08-31T12:00:00Z), an age (2h) or an offset (default: the oldest retained message)"),
+                  ("--until <position>", "stop before this time, age or offset"),
+                  ("--headers <json>", "select only messages that have all of these headers; numbers are compared by value"),
+                  ("--id <id>", "resume an interrupted replay, using the ID from its error message"),
+                  ("--dry-run", "count the matching messages without copying them")],
+         examples=[("replay_messages orders orders.again --from 2h --dry-run", "count the messages that arrived in the last two hours"),
+                   ("replay_messages orders orders.again --from 2026-08-31T12:00:00Z --until 2026-08-31T13:00:00Z",
+                    "copy the messages that arrived in one particular hour")])
 def replay_messages(call: Call) -> Message:
     queue, target = call.words
     queue_of(call, queue)
@@ -180,13 +186,15 @@ def replay_messages(call: Call) -> Message:
     progress, found, looked_at, compressed = Progress(f"{queue} to {target}", call.option("silent")), 0, 0, 0
     while True:
         where = "".join(f" --{key} {asked[key]}" for key in ("from", "until") if asked[key] is not None)
-        answer = moved_slice(call, queue, asked, f"queue '{queue}' has no leader; it goes on with --id {name}{where}")
+        answer = moved_slice(call, queue, asked,
+                             f"queue '{queue}' has no leader; when it has one, resume the replay with --id {name}{where}")
         found, looked_at = found + answer["messages" if dry else "copied"], looked_at + answer["looked_at"]
         compressed += answer.get("compressed", 0)   # a node of an earlier release does not say
         progress.count(looked_at, looked_at + answer["left"])
         if answer["next"] is None:
             progress.end()
-            left_out = f"; {compressed} were left out: only clients of the stream protocol can read them" if compressed else ""
+            left_out = (f"; {compressed} compressed messages were skipped, because only stream "
+                        "protocol clients can read them") if compressed else ""
             return Message(f"{found} messages {'would be' if dry else 'were'} copied{left_out}", "message")
         asked["from"], asked["until"] = answer["next"], answer["until"]
 
@@ -200,9 +208,9 @@ def mirrors(name, about, banner, text):
     return run
 
 
-mirrors("sync_queue", "Instructs a mirrored queue with unsynchronised mirrors (follower replicas) to synchronise them",
+mirrors("sync_queue", "Has no effect. Replicas synchronise automatically",
         lambda call: f"Synchronising queue '{call.words[0]}' in vhost '{call.vhost}' ...",
-        "Replicas catch up by themselves; nothing has to be done")
-mirrors("cancel_sync_queue", "Instructs a synchronising mirrored queue to stop synchronising itself",
+        "Replicas synchronise automatically; no action is needed")
+mirrors("cancel_sync_queue", "Has no effect. Replicas synchronise automatically",
         lambda call: f"Stopping synchronising queue '{call.words[0]}' in vhost '{call.vhost}' ...",
-        "Replicas catch up by themselves and in the background; nothing had to be stopped")
+        "Replicas synchronise automatically in the background; there is nothing to cancel")

@@ -18,10 +18,10 @@ TYPES = ("all", "classic", "quorum", "stream")
 PATTERNS = {"vhost-pattern": str, "queue-pattern": str, "errors-only": bool}
 
 
-@command("quorum_status", "[--vhost <vhost>] <queue>", "Displays quorum status of a queue: its replicas", MONITORING,
+@command("quorum_status", "[--vhost <vhost>] <queue>", "Displays the Raft state of each replica of a queue", MONITORING,
          (QUEUES, DIAGNOSTICS), words=(1, 1),
          banner=lambda call: f"Status of quorum queue {call.words[0]} on node {call.node_or_url()} ...",
-         examples=[("quorum_status orders", "which node leads the queue, which follow, which are away")])
+         examples=[("quorum_status orders", "show the queue's leader, its followers, and any replicas that are down")])
 def quorum_status(call):
     queue = queue_of(call, call.words[0])
     try:
@@ -63,7 +63,7 @@ def check_type(call):
          switches=PATTERNS, check=check_type,
          banner=lambda call: (f"Re-balancing leaders of {call.words[0] if call.words[0] == 'all' else call.words[0]} "
                               f"queues..."),
-         examples=[("rebalance all", "after a rolling restart; leaders also go back by themselves")])
+         examples=[("rebalance all", "rebalance leaders after a rolling restart; the cluster also does this automatically")])
 def rebalance(call):
     """Leaders are those of groups, and a group has many queues: patterns choose what is counted, not what moves."""
     call.api.post("/api/rebalance/queues")
@@ -90,20 +90,20 @@ def change_replica(call, queue, node, verb):
 def with_neighbours(answer, what):
     """Replicas and leaders are those of a group; the other queues of the group go where one of them is told to go."""
     others = (answer or {}).get("queues_of_the_group", 1) - 1
-    return Message(f"{what}, and {others} other queues of its group go along", "message") if others > 0 else None
+    return Message(f"{what}. The change also applies to the other queues in its Raft group ({others})", "message") if others > 0 else None
 
 
 @command("add_member", "[--vhost <vhost>] <queue> <node>",
          "Adds a replica of a queue on the given node", "Replication", (QUEUES,), words=(2, 2),
          banner=lambda call: f"Adding a replica for queue {call.words[0]} on node {call.words[1]}...",
-         details=[("<queue>", "the group of the queue gets the replica, and with it the group's other queues")])
+         details=[("<queue>", "the replica is added to the queue's Raft group, so it affects all queues in that group")])
 def add_member(call):
     name, node = call.words
     queue = queue_of(call, name)
     if node in (queue.get("members") or []):
         return None
     check_node(call, node)
-    return with_neighbours(change_replica(call, queue, node, "add"), f"Queue {name} gets a replica on {node}")
+    return with_neighbours(change_replica(call, queue, node, "add"), f"Adding a replica of queue {name} on {node}")
 
 
 @command("delete_member", "[--vhost <vhost>] <queue> <node>", "Removes a replica of a queue from the given node",
@@ -118,7 +118,7 @@ def delete_member(call):
         raise Failure("last_node")
     if node not in members:
         return None
-    return with_neighbours(change_replica(call, queue, node, "delete"), f"Queue {name} gives up its replica on {node}")
+    return with_neighbours(change_replica(call, queue, node, "delete"), f"Removing the replica of queue {name} from {node}")
 
 
 def result_rows(call, queues, node, verb, result_size):
@@ -159,14 +159,14 @@ def grow(call):
          "Removes the replicas of all matching queues from the given node", "Cluster", (QUEUES, STREAMS), words=(1, 1),
          switches=PATTERNS,
          banner=lambda call: f"Shrinking {kind_of(call)} on {call.words[0]}...",
-         examples=[("shrink warren@c", "before it is taken away; forget_cluster_node does it too")])
+         examples=[("shrink warren@c", "remove a node's replicas before you remove the node; forget_cluster_node also does this")])
 def shrink(call):
     node = call.words[0]
     return result_rows(call, matching(call, lambda queue: node in (queue.get("members") or [])), node, "delete", -1)
 
 
 @command("grow_to_count", "<node_count> [--vhost-pattern <pattern>] [--queue-pattern <pattern>] [--errors-only]",
-         "Gives all matching queues so many replicas", "Cluster", (QUEUES,), words=(1, 1), switches=PATTERNS,
+         "Adds replicas until each matching queue has the given number of replicas", "Cluster", (QUEUES,), words=(1, 1), switches=PATTERNS,
          banner=lambda call: f"Growing quorum queues to {call.words[0]} replicas...")
 def grow_to_count(call):
     if not call.words[0].isdigit() or int(call.words[0]) < 1:
@@ -183,10 +183,10 @@ def grow_to_count(call):
     return Rows(("vhost", "name", "size", "result"), rows)
 
 
-@command("transfer_leadership", "[--vhost <vhost>] <queue> <node>", "Makes another node lead a queue", "Replication",
+@command("transfer_leadership", "[--vhost <vhost>] <queue> <node>", "Transfers the leadership of a queue to another node", "Replication",
          (QUEUES,),
          words=(2, 2),
-         details=[("<node>", "leads the whole group of the queue, until 'rebalance' spreads leaders again")],
+         details=[("<node>", "becomes the leader of the queue's whole Raft group, until you run rebalance")],
          banner=lambda call: f"Transferring leadership of queue {call.words[0]} to node {call.words[1]}...")
 def transfer_leadership(call):
     name, node = call.words
@@ -196,7 +196,7 @@ def transfer_leadership(call):
     if queue.get("leader") == node:
         return None
     path = path_of("queues", "quorum", call.vhost, name, "leader")
-    return with_neighbours(call.api.post(path, {"node": node}), f"Queue {name} is led by {node}")
+    return with_neighbours(call.api.post(path, {"node": node}), f"Transferring the leadership of queue {name} to {node}")
 
 
 def check_position(call):
@@ -210,7 +210,8 @@ def check_position(call):
          banner=lambda call: f"Peeking at quorum queue {call.words[0]} at position {call.words[1]} on node "
                              f"{call.node_or_url()} ...",
          details=[("<position>",
-                   "starts at 1; the messages before it are fetched and put back, and count as redelivered")])
+                   "position in the queue, starting at 1; the messages up to it are fetched and requeued, which "
+                   "marks them as redelivered")])
 def peek(call):
     name, position = call.words[0], int(call.words[1])
     queue_of(call, name, text=f"Target queue was not found in virtual host '{call.vhost}'")
@@ -231,18 +232,18 @@ def nothing_to_do(name, about, banner):
     @command(name, "[--vhost <vhost>] <queue>", about, "Operations", (QUEUES, DIAGNOSTICS), words=(1, 1), banner=banner)
     def run(call):
         queue_of(call, call.words[0])
-        return Message("Checkpoints are written and memory is given back by the node itself", "message")
+        return Message("No action is needed: the node writes checkpoints and releases memory automatically", "message")
     return run
 
 
-nothing_to_do("reclaim_quorum_memory", "Nothing: a node gives memory back by itself",
+nothing_to_do("reclaim_quorum_memory", "Has no effect. A node releases memory automatically",
               lambda call: f"Will flush Raft WAL of quorum queue {call.words[0]} ...")
-nothing_to_do("force_checkpoint", "Nothing: checkpoints are written when the log has grown",
+nothing_to_do("force_checkpoint", "Has no effect. A node writes checkpoints automatically as its write-ahead log grows",
               lambda call: f"Forcing checkpoint for queue {call.words[0]} ...")
 
 
 @command("check_if_new_quorum_queue_replicas_have_finished_initial_sync", "",
-         "Health check that exits with a non-zero code while replicas are away or catch up for the first time",
+         "Health check that exits with a non-zero code if replicas on the node are offline or in their initial synchronisation",
          MONITORING, (QUEUES, DIAGNOSTICS),
          banner=lambda call: f"Checking if replicas on node {call.node_or_url()} have caught up ...")
 def check_if_new_quorum_queue_replicas_have_finished_initial_sync(call):

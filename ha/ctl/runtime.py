@@ -30,10 +30,10 @@ def header_text(text):
 @command("close_connection", "<connection pid> <explanation>", "Instructs the broker to close a connection", SECTION,
          words=(2, 2),
          banner=lambda call: f"Closing connection {call.words[0]}, reason: {call.words[1]}...",
-         details=[("<connection pid>", "as the column pid of list_connections has it; its name will do as well"),
-                  ("<explanation>", "told to the client with the code 320")],
+         details=[("<connection pid>", "the connection's pid or name, as shown by list_connections"),
+                  ("<explanation>", "reason that is sent to the client with reply code 320")],
          examples=[("close_connection '<warren@node1.2871.40.0>' 'moved to another cluster'",
-                    "one connection, on any node")])
+                    "close one connection, whichever node it is on")])
 def close_connection(call):
     wanted, reason = call.words
     found = [connection for connection in pages(call, "/api/connections", COLUMNS)
@@ -53,14 +53,14 @@ def all_banner(call):
 
 @command("close_all_connections",
          "[--vhost <vhost> --limit <limit>] [-n <node> --global] [--per-connection-delay <delay>] <explanation>",
-         "Instructs the broker to close all connections for the specified vhost or entire RabbitMQ node", SECTION,
+         "Closes all connections in a virtual host, or all connections of one node", SECTION,
          words=(1, 1),
          switches={"global": bool, "limit": int, "per-connection-delay": int}, banner=all_banner,
-         details=[("--global", "consider connections across all virtual hosts, of the asked node"),
+         details=[("--global", "close the target node's connections in all virtual hosts"),
                   ("--limit <number>", "close up to this many connections"),
                   ("--per-connection-delay <milliseconds>", "inject a delay between closures")],
          examples=[("close_all_connections --global -n warren@a --per-connection-delay 10 'maintenance'",
-                    "clients of one node come back to the others one by one")])
+                    "close one node's connections 10 ms apart, so that its clients reconnect gradually")])
 def close_all_connections(call):
     found = [connection for connection in pages(call, "/api/connections", COLUMNS)
              if (connection["node"] == call.node if call.option("global") else connection["vhost"] == call.vhost)]
@@ -86,8 +86,8 @@ def close_all_user_connections(call):
 
 
 @command("force_gc", "",
-         "Makes all Erlang processes on the target node perform/schedule a full sweep garbage collection", SECTION,
-         (CTL, DIAGNOSTICS), banner=lambda call: f"Node {call.node_or_url()} has no garbage to collect")
+         "Has no effect. Warren has no garbage collector", SECTION,
+         (CTL, DIAGNOSTICS), banner=lambda call: f"Node {call.node_or_url()} has no garbage collector; no action is needed")
 def force_gc(call):
     call.node_or_url()
 

@@ -17,10 +17,10 @@ HELP = """\
 usage: rabbitmq-server [-detached] [-APPLICATION KEY VALUE ...]
 
 Starts a Warren node with RabbitMQ's configuration: the RABBITMQ_ variables, and the files in /etc/rabbitmq.
-Without either, it uses /etc/warren/warren.conf if that exists.
+If neither is present, it uses /etc/warren/warren.conf if that file exists.
 
   -detached               check the configuration, start the node in the background, and exit
-  -rabbit KEY VALUE       a setting, as in RABBITMQ_SERVER_START_ARGS
+  -rabbit KEY VALUE       set a configuration value, as in RABBITMQ_SERVER_START_ARGS
 
 To wait for a detached node: rabbitmqctl await_startup. To stop it: rabbitmqctl shutdown."""
 
@@ -30,7 +30,7 @@ def program() -> str:
     nearby = (HA.parent / "build" / "warrend", HA.parent.parent.parent / "bin" / "warrend")
     found = os.environ.get("WARREN_BINARY") or next((str(path) for path in nearby if path.is_file()), None) or shutil.which("warrend")
     if not found:
-        raise Failure("warrend was not found: install the package, or name the program in WARREN_BINARY", CONFIGURATION)
+        raise Failure("warrend was not found: install the package, or set WARREN_BINARY to its path", CONFIGURATION)
     return found
 
 

@@ -20,15 +20,14 @@ SETTLE = 5.0            # seconds in which nodes that were just started may find
 POLL_INTERVAL = 0.2
 LOCAL = ("127.0.0.1", "::1", "localhost")       # hosts whose processes are this machine's
 FORCE = {"force": bool}
-FORCE_DETAILS = [("--force", "also when groups of queues lose their majority by it: they serve nobody until another node "
-                             "is back")]
+FORCE_DETAILS = [("--force", "proceed even if some Raft groups lose their quorum; their queues are unavailable until another node returns")]
 
 
 def wait_until_it_leads_nothing(call, number):
     """There is nobody else to lead while no other node runs."""
     def question():
         led = sum(group["leader"] == number for group in call.api.get("/api/cluster/groups"))
-        return not led, f"{led} groups are led here"
+        return not led, f"Raft groups still led by this node: {led}"
     if len(facts.running_nodes(call)) > 1:
         call.wait(question, Progress("waiting for leaders to move", call.quiet))
 
@@ -52,12 +51,12 @@ def way_out(call):
     nodes = call.api.get("/api/nodes")
     down = [node["name"] for node in nodes if not node.get("running", True)]
     if down:
-        return f"Wait until {', '.join(down)} is up, or say --force"
+        return f"Start {', '.join(down)} first, or use --force"
     if len(nodes) == 2:
-        return ("Two nodes are a majority only together, so this is so each time: --force accepts that queues serve nobody "
-                "until both are up again; with a third node each of them could be spared")
-    return ("All nodes are up, but some replicas are still catching up or being moved, or a group has fewer than three "
-            "replicas (warrenctl placement show). Wait with await_online_quorum_plus_one, or say --force")
+        return ("A two-node cluster always loses its quorum when one node stops. Use --force to accept that queues are unavailable until "
+                "both nodes are running, or add a third node")
+    return ("All nodes are running, but some replicas are still catching up or being moved, or a Raft group has fewer than three replicas "
+            "(see warrenctl placement show). Run await_online_quorum_plus_one first, or use --force")
 
 
 def check_spare(call):
@@ -91,12 +90,12 @@ def wait_for_end(call, pid):
 
     def question():
         if local:
-            return not _runs(commands), f"process {pid} runs"
+            return not _runs(commands), f"process {pid} is still running"
         try:
             call.api.exchange("GET", "/health/live")
         except (Unreachable, EOFError, OSError):
             return True, ""
-        return False, "it answers"
+        return False, "the node is still responding"
     call.wait(question, Progress("waiting for the node to stop", call.quiet))
 
 
@@ -108,13 +107,12 @@ def _runs(path):
 
 
 @command("shutdown", "[--wait] [--force]",
-         "Stops the node: leaders are handed over first, clients are told, everything is synced", SECTION,
+         "Stops the node gracefully: transfers leadership, closes client connections and syncs data to disk", SECTION,
          switches={"wait": bool, **FORCE}, default_timeout=STOP_TIMEOUT,
-         details=[("--wait, --no-wait", "whether to wait until it has stopped; it does unless told otherwise")]
+         details=[("--wait, --no-wait", "whether to wait until the node has stopped (default: wait)")]
          + FORCE_DETAILS,
-         examples=[("shutdown -n warren@b", "a service manager that restarts what ends has to be told by itself: "
-                                            "systemctl stop warren"),
-                   ("shutdown -n warren@b --no-wait", "does not wait for the end")])
+         examples=[("shutdown -n warren@b", "stop the node; under systemd, use systemctl stop warren instead, or the node is restarted"),
+                   ("shutdown -n warren@b --no-wait", "return without waiting for the node to stop")])
 def shutdown(call):
     if not call.option("wait", True):
         ask_to_stop(call)
@@ -133,12 +131,13 @@ def say(call, line):
         print(line, flush=True)
 
 
-@command("stop", "[--idempotent] [--force] [<pidfile>]", "Stops the node, and with a pid file waits for its end", SECTION,
+@command("stop", "[--idempotent] [--force] [<pidfile>]",
+         "Stops the node gracefully. With a pid file, waits until the process has exited", SECTION,
          words=(0, 1), switches={"idempotent": bool, **FORCE}, default_timeout=STOP_TIMEOUT,
          banner=lambda call: f"Stopping and halting node {call.node_or_url()} ...",
-         details=[("<pidfile>", "wait until this process is gone, too"),
-                  ("--idempotent", "it is no failure that the node does not run")] + FORCE_DETAILS,
-         examples=[("stop -n warren@b", "as SIGTERM does, and it refuses where that would cost a majority")])
+         details=[("<pidfile>", "wait until the process has exited and this file has been removed"),
+                  ("--idempotent", "succeed if the node is already stopped")] + FORCE_DETAILS,
+         examples=[("stop -n warren@b", "stop the node as SIGTERM does, but refuse if a Raft group would lose its quorum")])
 def stop(call):
     try:
         pid = ask_to_stop(call)
@@ -148,7 +147,7 @@ def stop(call):
         raise
     if call.words:
         wait_for_end(call, pid)
-        call.wait(lambda: (not os.path.exists(call.words[0]), f"{call.words[0]} is there"))
+        call.wait(lambda: (not os.path.exists(call.words[0]), f"{call.words[0]} still exists"))
     return None
 
 
@@ -159,10 +158,11 @@ def own_connections(call):
             if connection["node"] == call.node]
 
 
-@command("stop_app", "", "Takes the node out of service: it hears no clients, leads nothing, and its process goes on",
+@command("stop_app", "",
+         "Closes the node's client connections, suspends its listeners and transfers its leadership. The process keeps running",
          SECTION, default_timeout=STOP_TIMEOUT, banner=lambda call: f"Stopping rabbit application on node "
                                                                     f"{call.node_or_url()} ...",
-         examples=[("stop_app -n warren@b", "its replicas stay and count, so this costs no majority; start_app ends it")])
+         examples=[("stop_app -n warren@b", "take the node out of service until start_app; its replicas still count towards quorum")])
 def stop_app(call):
     number = number_of(call, call.node)
     call.api.post("/api/this-node/listeners/suspend")
@@ -179,7 +179,7 @@ def stop_app(call):
 
 @command("start_app", "", "Puts the node back into service after stop_app", SECTION, default_timeout=START_TIMEOUT,
          banner=lambda call: f"Starting node {call.node_or_url()} ...",
-         examples=[("start_app -n warren@b", "a node whose process has ended is started by its service manager")])
+         examples=[("start_app -n warren@b", "resume service; this does not start a stopped process, which needs the service manager")])
 def start_app(call):
     call.api.post("/api/this-node/listeners/resume")
     if len(members_of(call) or []) > 1:
@@ -191,13 +191,13 @@ def start_app(call):
          "Operations", (CTL, UPGRADE),
          banner=lambda call: f"Will suspend client connection listeners on node {call.node_or_url()}. "
                              "The node will no longer accept client connections!",
-         examples=[("suspend_listeners -n warren@b", "clients that are there stay; it ends with resume_listeners, or "
-                                                     "with the process")])
+         examples=[("suspend_listeners -n warren@b",
+                    "refuse new connections until resume_listeners or a restart; existing connections stay open")])
 def suspend_listeners(call):
     call.api.post("/api/this-node/listeners/suspend")
 
 
-@command("resume_listeners", "", "Resumes client connection listeners making them accept client connections again",
+@command("resume_listeners", "", "Resumes suspended listeners, so that the node accepts client connections again",
          "Operations", (CTL, UPGRADE),
          banner=lambda call: f"Will resume client connection listeners on node {call.node_or_url()}. "
                              "The node will now accept client connections")
@@ -214,9 +214,9 @@ RUNNING = ("this command requires the 'rabbit' app to be stopped on the target n
 def resetting(name, banner, about):
     @command(name, "", about, "Cluster", default_timeout=START_TIMEOUT,
              banner=lambda call: f"{banner} node {call.node_or_url()} ...",
-             details=[("the data", "is not deleted: it is moved to DATA_DIR.aside-1, -2 and so on")],
-             examples=[("stop_app; reset; start_app", "a node that is alone begins anew, as its configuration says. One of "
-                        "several leaves for good instead: leave_cluster")])
+             details=[("the data directory", "is not deleted, but moved to DATA_DIR.aside-1, DATA_DIR.aside-2 and so on")],
+             examples=[("stop_app; reset; start_app",
+                        "restart a standalone node without its data; a node in a larger cluster refuses, and must use leave_cluster")])
     def run(call):
         try:
             call.api.post("/api/this-node/reset")
@@ -226,5 +226,5 @@ def resetting(name, banner, about):
     return run
 
 
-resetting("reset", "Resetting", "Returns a node that is a cluster of its own to its virgin state")
-resetting("force_reset", "Forcefully resetting", "The same as reset")
+resetting("reset", "Resetting", "Resets a standalone node to its initial, empty state")
+resetting("force_reset", "Forcefully resetting", "Same as reset")

@@ -91,7 +91,7 @@ listing("list_stream_publishers", "Lists all stream publishers for a vhost", "[-
 listing("list_stream_consumers", "Lists all stream consumers for a vhost", "[--vhost <vhost>]", CONSUMER,
         ("subscription_id", "stream", "messages_consumed", "offset", "offset_lag", "credits", "active", "activity_status",
          "properties"), "Listing stream consumers ...", of_vhost("consumers"),
-        examples=[("list_stream_consumers stream offset_lag properties", "who is behind, and by how many messages")])
+        examples=[("list_stream_consumers stream offset_lag properties", "show how many messages each consumer lags behind")])
 
 
 # --- groups of readers that share a name: one of them is active ---
@@ -140,11 +140,11 @@ listing("list_stream_group_consumers", "Lists consumers of a stream consumer gro
         check=check_group, switches=GROUP_SWITCHES)
 
 
-@command("activate_stream_consumer", GROUP, "Tells whether a group of single active consumers has an active one", SECTION,
+@command("activate_stream_consumer", GROUP, "Checks that a single-active-consumer group has an active consumer", SECTION,
          (CTL, STREAMS), switches=GROUP_SWITCHES, check=check_group,
          banner=lambda call: "Activating a consumer in the group ...",
-         details=[("--reference <reference>", "the name of the group; the stream's leader activates the next one by itself")])
+         details=[("--reference <reference>", "name of the consumer group; the stream's leader activates the next consumer automatically")])
 def activate_stream_consumer(call: Call) -> Message:
     if not any(row["active"] for row in group_of(call)):
-        raise Failure("No consumer of the group is active yet: the one whose turn it is has not answered")
+        raise Failure("The group has no active consumer yet: the next consumer has not responded to its activation")
     return Message("OK", "message")

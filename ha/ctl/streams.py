@@ -24,7 +24,7 @@ def stream_of(call: Call) -> Found:
     if found is None:
         raise Failure(NOT_FOUND, DATA, bare=True)
     if found.get("type") != "stream":
-        raise Failure(f"Cannot do this with a {found.get('type', 'classic')} queue")
+        raise Failure(f"'{call.words[0]}' is a {found.get('type', 'classic')} queue, but this command requires a stream")
     return found
 
 
@@ -43,14 +43,14 @@ def tracking_of(call: Call, stream: str, text: str) -> dict[str, dict[str, int]]
 @command("add_replica", "[--vhost <vhost>] <stream> <node>", "Adds a stream replica on the given node", REPLICATION,
          (STREAMS,), words=(2, 2),
          banner=lambda call: f"Adding a replica for stream {call.words[0]} on node {call.words[1]}...",
-         details=[("<node>", "the group of the stream gets the replica, and with it the group's other streams")])
+         details=[("<node>", "the replica is added to the stream's Raft group, so it affects all queues and streams in that group")])
 def add_replica(call: Call) -> typing.Optional[Message]:
     stream, node = stream_of(call), call.words[1]
     if node in (stream.get("members") or []):
         return None
     check_node(call, node)
     told: typing.Optional[Message] = with_neighbours(change_replica(call, stream, node, "add"),
-                                                     f"Stream {call.words[0]} gets a replica on {node}")
+                                                     f"Adding a replica of stream {call.words[0]} on {node}")
     return told
 
 
@@ -65,14 +65,14 @@ def delete_replica(call: Call) -> typing.Optional[Message]:
     if node not in members:
         return None
     told: typing.Optional[Message] = with_neighbours(change_replica(call, stream, node, "delete"),
-                                                     f"Stream {call.words[0]} gives up its replica on {node}")
+                                                     f"Removing the replica of stream {call.words[0]} from {node}")
     return told
 
 
 @command("restart_stream", "[--vhost <vhost>] <stream> [--preferred-leader-node <node>]",
-         "Tells which node leads a stream, and makes another one lead it if asked", REPLICATION, (STREAMS,), words=(1, 1),
+         "Prints the leader of a stream, and optionally transfers the leadership to another node", REPLICATION, (STREAMS,), words=(1, 1),
          switches={"preferred-leader-node": str}, banner=lambda call: f"Restarting stream {call.words[0]}...",
-         details=[("--preferred-leader-node <node>", "leads the stream from now on; there is nothing else to restart here")])
+         details=[("--preferred-leader-node <node>", "node that becomes the leader; nothing is restarted")])
 def restart_stream(call: Call) -> Message:
     stream, node = stream_of(call), call.option("preferred-leader-node")
     if not node or node == stream.get("leader"):
@@ -86,7 +86,7 @@ def restart_stream(call: Call) -> Message:
 @command("stream_status", "[--vhost <vhost>] [--tracking] <stream>", "Displays the status of a stream", MONITORING,
          (STREAMS, QUEUES, DIAGNOSTICS), words=(1, 1), switches={"tracking": bool},
          banner=lambda call: f"Status of stream {call.words[0]} on node {call.node_or_url()} ...",
-         details=[("--tracking", "what its readers stored, and how far its publishers have got, instead of its replicas")])
+         details=[("--tracking", "show stored consumer offsets and publisher sequence numbers instead of the replicas")])
 def stream_status(call: Call) -> Rows:
     stream = stream_of(call)
     if call.option("tracking"):
@@ -107,7 +107,8 @@ def stream_status(call: Call) -> Rows:
                 pretty=True)
 
 
-@command("coordinator_status", "", "Displays raft status of the group that knows all streams", MONITORING, (STREAMS,),
+@command("coordinator_status", "", "Displays the Raft status of the meta group, which holds the metadata of all streams",
+         MONITORING, (STREAMS,),
          banner=lambda call: "Status of stream coordinator ...")
 def coordinator_status(call: Call) -> Rows:
     """There is no coordinator: streams are declared in the group of the topology, as all queues are."""
@@ -126,8 +127,8 @@ KINDS = {"writer": "writers", "offset": "offsets"}
          "Lists tracking information for a stream", SECTION, (CTL, STREAMS), words=(1, 1),
          switches={"all": bool, "offset": bool, "writer": bool},
          banner=lambda call: f"Listing tracking information for stream {call.words[0]} ...",
-         details=[("--offset", "only where readers want to go on, by their names"),
-                  ("--writer", "only the highest ids of publishers, by their references")])
+         details=[("--offset", "list only the stored offsets, by consumer name"),
+                  ("--writer", "list only the highest publishing IDs, by publisher reference")])
 def list_stream_tracking(call: Call) -> Rows:
     names = tracking_of(call, call.words[0], "The stream does not exist.")
     asked = [kind for kind in KINDS if call.option(kind) and not call.option("all")] or list(KINDS)
@@ -148,8 +149,9 @@ GROUP_SWITCHES = {"stream": str, "reference": str}
 @command("reset_offset", f"{GROUP} [--offset <offset>]", "Resets the stored offset for a consumer name on a stream", SECTION,
          (CTL, STREAMS), switches={**GROUP_SWITCHES, "offset": int}, check=check_group,
          banner=lambda call: "Resetting stored offset ...",
-         details=[("--offset <offset>", "where its readers go on when they start next; 0 without it")],
-         examples=[("reset_offset --stream log --reference billing --offset 1000", "billing reads again from there")])
+         details=[("--offset <offset>", "offset to store, from which the consumers continue when they next start (default: 0)")],
+         examples=[("reset_offset --stream log --reference billing --offset 1000",
+                    "set the stored offset of the consumer billing to 1000")])
 def reset_offset(call: Call) -> Message:
     stream, reference = call.option("stream"), call.option("reference")
     if reference not in tracking_of(call, stream, "The stream does not exist")["offsets"]:
@@ -179,8 +181,8 @@ def age_of(text: str) -> str:
     found = DURATION.fullmatch(text)
     seconds = sum(int(part or 0) * each for part, each in zip(found.groups(), DURATION_SECONDS)) if found else 0
     if not seconds:
-        raise BadUsage("Invalid value for --max-age, the value must a ISO 8601 duration, e.g. e.g. PT10M30S for 10 minutes "
-                       "30 seconds, P5DT8H for 5 days 8 hours.")
+        raise BadUsage("Invalid value for --max-age, the value must be an ISO 8601 duration, e.g. PT10M30S for 10 minutes 30 seconds, "
+                       "P5DT8H for 5 days 8 hours.")
     return f"{seconds}s"
 
 
@@ -207,14 +209,15 @@ def super_stream(call: Call) -> Found:
          switches={"partitions": int, "binding-keys": str, "max-length-bytes": str, "max-age": str,
                    "stream-max-segment-size-bytes": str, "leader-locator": str, "initial-cluster-size": int},
          banner=lambda call: "Adding a super stream...",
-         details=[("--partitions <partitions>", "how many, 3 without a word; not together with --binding-keys"),
-                  ("--binding-keys <binding-keys>", "one partition for each, with commas between them"),
-                  ("--max-length-bytes <size>", "of each partition, as 20gb or 500mb"),
-                  ("--max-age <duration>", "of what partitions keep, in ISO 8601: PT10M30S, P5DT8H"),
-                  ("--stream-max-segment-size-bytes <size>", "as 500mb"),
+         details=[("--partitions <partitions>", "number of partitions (default: 3); cannot be combined with --binding-keys"),
+                  ("--binding-keys <binding-keys>", "comma-separated binding keys; one partition is created for each key"),
+                  ("--max-length-bytes <size>", "maximum size of each partition, for example 20gb or 500mb"),
+                  ("--max-age <duration>", "retention period as an ISO 8601 duration, for example PT10M30S or P5DT8H"),
+                  ("--stream-max-segment-size-bytes <size>", "maximum size of a stream segment, for example 500mb"),
                   ("--leader-locator <locator>", "client-local or balanced"),
-                  ("--initial-cluster-size <count>", "replicas of each partition")],
-         examples=[("add_super_stream invoices --partitions 5 --max-age P7D", "five streams, each keeps a week")])
+                  ("--initial-cluster-size <count>", "number of replicas of each partition")],
+         examples=[("add_super_stream invoices --partitions 5 --max-age P7D",
+                    "create five partitions with a retention period of one week")])
 def add_super_stream(call: Call) -> Message:
     try:
         call.api.put(path_of("stream", "super-streams", call.vhost, call.words[0]), super_stream(call))
@@ -233,8 +236,10 @@ def delete_super_stream(call: Call) -> Message:
     return Message(f"Super stream {call.words[0]} has been deleted", "message")
 
 
-@command("set_stream_retention_policy", "[--vhost <vhost>] <stream> <policy>", "What to do instead: a policy", SECTION,
+@command("set_stream_retention_policy", "[--vhost <vhost>] <stream> <policy>",
+         "Not supported. Use set_policy with max-age or max-length-bytes", SECTION,
          (STREAMS,), words=(1, None))
 def set_stream_retention_policy(call: Call) -> None:
     queue_of(call, call.words[0])
-    raise Failure("how long a stream keeps its messages is said by a policy with max-age or max-length-bytes: set_policy")
+    raise Failure("set_stream_retention_policy is not supported: to set a stream's retention, use set_policy with "
+                  "max-age or max-length-bytes")

@@ -153,7 +153,8 @@ def cluster_directory(options):
         return directory, json.loads((directory / "cluster.json").read_text())
     except FileNotFoundError:
         if named:
-            raise Failure(f"there is no cluster in {directory}; ha/cluster up starts one", CONFIGURATION) from None
+            raise Failure(f"there is no cluster in {directory}; check --dir or WARREN_DIR, or start a cluster with ha/cluster up",
+                          CONFIGURATION) from None
         return directory, None
     except (OSError, ValueError) as error:
         raise Failure(f"{directory / 'cluster.json'} cannot be read: {error}", CONFIGURATION) from None

@@ -12,14 +12,15 @@ def instead(name, usage, about, text, tools=(CTL,), section="Operations"):
     return run
 
 
-CODE = "there is no Erlang here to evaluate code: read and change state with this tool's commands or over the HTTP API"
-instead("eval_file", "<file path>", "Evaluates a file that contains a snippet of Erlang code on the target node", CODE)
-instead("exec", "<expr>", "Evaluates a snippet of Elixir code on the CLI node", CODE)
+CODE = "cannot evaluate this code, because Warren does not run on Erlang; use this tool's other commands or the HTTP API"
+instead("eval_file", "<file path>", "Not supported. Warren cannot evaluate Erlang code", CODE)
+instead("exec", "<expr>", "Not supported. Warren cannot evaluate Elixir code", CODE)
 
 for _verb in ("enable", "disable"):
     instead(f"{_verb}_auth_attempt_source_tracking", "",
-            f"{_verb.capitalize()}s the tracking of peer IP address and username of "
-            "authentication attempts", "it is tracked when management.track_auth_attempt_source says so",
+            "Not supported. Set management.track_auth_attempt_source in the configuration",
+            "source tracking cannot be changed at run time; set management.track_auth_attempt_source in the "
+            "configuration and restart the node",
             (DIAGNOSTICS,))
 
 
@@ -34,7 +35,7 @@ ANSWERS = {"node().": running_node, "rabbit:is_running().": lambda call: str(cal
            "rabbit_nodes:cluster_name().": lambda call: f"<<\"{call.api.get('/api/cluster-name')['name']}\">>"}
 
 
-@command("eval", "<expression>", "Answers a few expressions of Erlang that scripts use: " + " ".join(ANSWERS),
+@command("eval", "<expression>", "Evaluates only these Erlang expressions, which scripts often use: " + " ".join(ANSWERS),
          "Operations", words=(1, 1))
 def evaluate(call):
     known = ANSWERS.get("".join(call.words[0].split()))

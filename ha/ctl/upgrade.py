@@ -14,13 +14,13 @@ SECTION = "Upgrade"
 DRAIN_TIMEOUT = 300.0
 
 
-@command("drain", "[--force]", "Puts the node in maintenance mode. Such nodes lead no queues, and HAProxy sends them no clients",
+@command("drain", "[--force]", "Puts the node in maintenance mode, in which it leads no queues and HAProxy sends it no clients",
          SECTION, (UPGRADE,),
          default_timeout=DRAIN_TIMEOUT, switches=FORCE, details=FORCE_DETAILS,
          banner=lambda call: f"Will put node {call.node_or_url()} into maintenance mode. The node will no longer "
                              f"serve any client traffic!",
-         examples=[("drain -n warren@a", "then stop it, replace what is to be replaced, start it, and revive it"),
-                   ("drain -n warren@a -t 60", "exit code 75 when it still leads something after a minute")])
+         examples=[("drain -n warren@a", "prepare the node for maintenance; run revive when the work is done"),
+                   ("drain -n warren@a -t 60", "exit with 75 if the node still leads a Raft group after one minute")])
 def drain(call):
     """What is drained is about to be stopped: where that would cost a majority it is better known now."""
     if len(members_of(call) or []) == 1:    # No other node can lead, so maintenance only ends client traffic.
@@ -33,9 +33,7 @@ def drain(call):
 
 
 @command("revive", "",
-         "Puts the node out of maintenance and into regular operating mode. Such nodes will again serve client "
-         "traffic and "
-         "host primary queue replicas", SECTION, (UPGRADE,),
+         "Takes the node out of maintenance mode, so that it serves clients and leads queues again", SECTION, (UPGRADE,),
          banner=lambda call: (f"Will put node {call.node_or_url()} back into regular operating mode. The node will "
                               f"again serve client "
                               "traffic and host primary queue replicas."))
@@ -55,13 +53,12 @@ def revive(call):
 
 
 @command("await_online_quorum_plus_one", "[--timeout <timeout>]",
-         "Waits for all queues to have an above minimum online quorum. This makes "
-         "sure that no queues would lose their quorum if the target node is shut down", SECTION, (UPGRADE,),
+         "Waits until the node can be stopped without any queue losing its quorum", SECTION, (UPGRADE,),
          default_timeout=120.0,
          banner=lambda call: (f"Will wait for a quorum + 1 of nodes to be online for all quorum queues for "
                               f"{int(call.timeout)} "
                               "seconds..."),
-         examples=[("await_online_quorum_plus_one -t 300", "between two nodes of a rolling restart")])
+         examples=[("await_online_quorum_plus_one -t 300", "wait up to five minutes before stopping the next node in a rolling restart")])
 def await_online_quorum_plus_one(call):
     if len(call.api.get("/api/nodes")) == 1:
         return Message("Target node seems to be the only one in a single node cluster, the command does not apply",
@@ -72,16 +69,16 @@ def await_online_quorum_plus_one(call):
             call.api.get("/api/health/checks/node-is-quorum-critical")
         except Refused as refused:
             if refused.status == 503:
-                return False, "stopping the node would cost a majority"
+                return False, "stopping the node would cause a loss of quorum"
             raise Failure(refused.text) from None
         return True, ""
-    call.wait(question, Progress("waiting for a spare node", call.quiet))
+    call.wait(question, Progress("waiting for quorum plus one", call.quiet))
     return None
 
 
 @command("await_online_synchronized_mirror", "[--timeout <timeout>]",
-         "The same as await_online_quorum_plus_one: every queue is mirrored "
-         "in the same way", SECTION, (UPGRADE,), default_timeout=120.0,
+         "Same as await_online_quorum_plus_one, because Warren replicates all queues in the same way",
+         SECTION, (UPGRADE,), default_timeout=120.0,
          banner=lambda call: (f"Will wait for a synchronised mirror be online for all classic mirrored queues for "
                               f"{int(call.timeout)} "
                               "seconds..."))
@@ -89,14 +86,14 @@ def await_online_synchronized_mirror(call):
     return await_online_quorum_plus_one(call)
 
 
-@command("post_upgrade", "", "Runs post-upgrade tasks: spreads the leaders", SECTION, (UPGRADE,),
+@command("post_upgrade", "", "Runs post-upgrade tasks: rebalances queue leaders", SECTION, (UPGRADE,),
          banner=lambda call: "Executing post upgrade tasks...\nRebalancing queue masters...")
 def post_upgrade(call):
     return rebalance(call)
 
 
 @command("has_reached_target_cluster_size", "",
-         "Health check that exits with a non-zero code while nodes of the cluster are down",
+         "Health check that exits with a non-zero code if any cluster node is down",
          SECTION, (UPGRADE, "rabbitmq-diagnostics"),
          banner=lambda call: f"Checking if the cluster of node {call.node_or_url()} has all its nodes ...")
 def has_reached_target_cluster_size(call):

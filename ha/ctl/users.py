@@ -39,7 +39,7 @@ def line_of(data, encoding):
     try:
         return data.decode(encoding).replace("\r", "\n").partition("\n")[0]
     except UnicodeDecodeError:
-        raise Failure("the password is not in UTF-8: save its file anew", DATA) from None
+        raise Failure("the password is not valid UTF-8; save the password file as UTF-8", DATA) from None
 
 
 def secret_of(call, at, prompt="Password: "):
@@ -89,10 +89,10 @@ def change(call, name, **fields):
          "default",
          SECTION, words=(1, 2), switches={"pre-hashed-password": bool},
          banner=lambda call: f'Adding user "{call.words[0]}" ...',
-         details=[("<password>", "read from standard input when it is not given; '' lets nobody log in by password"),
-                  ("--pre-hashed-password", "what is given is a hash, as hash_password prints it")],
-         examples=[("add_user app 'a secret'", "a user app; give it rights next: set_permissions app '.*' '.*' '.*'"),
-                   ("add_user app < secret-file", "the same; the password is not seen in the list of processes")])
+         details=[("<password>", "read from standard input if omitted; an empty password disables password login"),
+                  ("--pre-hashed-password", "treat the password as a hash from hash_password")],
+         examples=[("add_user app 'a secret'", "create the user app; then grant permissions with set_permissions app '.*' '.*' '.*'"),
+                   ("add_user app < secret-file", "read the password from a file, so that it does not appear in the process list")])
 def add_user(call):
     name = call.words[0]
     if call.has_user(name):
@@ -107,7 +107,7 @@ def add_user(call):
 
 @command("delete_user", "<username>", "Removes a user from the internal database", SECTION, words=(1, 1),
          banner=lambda call: f'Deleting user "{call.words[0]}" ...',
-         examples=[("delete_user guest", "the user, its permissions and limits; its connections are closed")])
+         examples=[("delete_user guest", "delete the user with its permissions and limits, and close its connections")])
 def delete_user(call):
     name = call.words[0]
     try:
@@ -120,7 +120,7 @@ def delete_user(call):
 
 @command("change_password", "<username> [<password>]", "Changes the user password", SECTION, words=(1, 2),
          banner=lambda call: f'Changing password for user "{call.words[0]}" ...',
-         examples=[("change_password app", "the new password comes from standard input")])
+         examples=[("change_password app", "read the new password from standard input")])
 def change_password(call):
     change(call, call.words[0], password=secret_of(call, 1))
 
@@ -134,7 +134,7 @@ def clear_password(call):
 @command("authenticate_user", "<username> [<password>]",
          "Attempts to authenticate a user. Exits with a non-zero code if authentication fails", SECTION, words=(1, 2),
          banner=lambda call: f'Authenticating user "{call.words[0]}" ...',
-         details=[("<password>", "read from standard input when it is not given")])
+         details=[("<password>", "read from standard input if omitted")])
 def authenticate_user(call):
     name, password = call.words[0], secret_of(call, 1)
     user = call.api.find(path_of("users", name))
@@ -145,18 +145,19 @@ def authenticate_user(call):
 
 @command("set_user_tags", "<username> <tag> [...]", "Sets user tags", SECTION, words=(1, None),
          banner=lambda call: f'Setting tags for user "{call.words[0]}" to [{", ".join(call.words[1:])}] ...',
-         details=[("<tag>", "administrator, monitoring, policymaker, management or impersonator; none takes all away")],
-         examples=[("set_user_tags ops administrator", "ops may do everything over HTTP and with this tool"),
-                   ("set_user_tags ops", "ops has no tags any more")])
+         details=[("<tag>", "administrator, monitoring, policymaker, management or impersonator; omit the tags to remove all of them")],
+         examples=[("set_user_tags ops administrator", "give ops full access to the HTTP API and this tool"),
+                   ("set_user_tags ops", "remove all tags from ops")])
 def set_user_tags(call):
     tags = call.words[1:]
     change(call, call.words[0], tags=",".join(tags))
     strange = [tag for tag in tags if tag not in TAGS_WITH_RIGHTS]
     if strange:
-        print(f"Note: no rights come with {', '.join(strange)}; they come with {', '.join(TAGS_WITH_RIGHTS)}", file=sys.stderr)
+        print(f"Note: these tags grant no access: {', '.join(strange)}. The tags that grant access are {', '.join(TAGS_WITH_RIGHTS)}",
+              file=sys.stderr)
 
 
-@command("list_users", "[--no-table-headers] [--timeout <timeout>]", "List user names and tags", SECTION, BOTH,
+@command("list_users", "[--no-table-headers] [--timeout <timeout>]", "Lists user names and tags", SECTION, BOTH,
          banner=lambda call: "Listing users ...")
 def list_users(call):
     return Rows(("user", "tags"), [{"user": user["name"], "tags": tags_of(user)}
@@ -166,7 +167,7 @@ def list_users(call):
 @command("hash_password", "[<cleartext_password>]", "Hashes a plaintext password", SECTION, words=(0, 1), local=True,
          banner=lambda call: "Will hash the given password",
          examples=[("-q hash_password < secret-file",
-                    "only the hash: salt and SHA-256, for add_user --pre-hashed-password")])
+                    "print only the salted SHA-256 hash, for add_user --pre-hashed-password")])
 def hash_password(call):
     return Message(hash_of(secret_of(call, 0)))
 
@@ -179,15 +180,15 @@ def limits_of(call):
     except ValueError as error:
         raise Failure(f"JSON decoding error. Reason: {error}") from None
     if not isinstance(limits, dict):
-        raise Failure("a definition of limits is a JSON object, for example '{\"max-connections\": 64}'")
+        raise Failure("the limits must be a JSON object, for example '{\"max-connections\": 64}'")
     return limits
 
 
 @command("set_user_limits", "<username> <definition>", "Sets user limits", SECTION, words=(2, 2),
          banner=lambda call: f'Setting user limits to "{call.words[1]}" for user "{call.words[0]}" ...',
-         details=[("<definition>", "a JSON object of max-connections and max-channels; -1: no limit")],
+         details=[("<definition>", "a JSON object with max-connections, max-channels or both; -1 means no limit")],
          examples=[("set_user_limits app '{\"max-connections\": 64, \"max-channels\": 500}'",
-                    "what app may open in the cluster")])
+                    "limit the connections and channels of app across the cluster")])
 def set_user_limits(call):
     name, limits = call.words[0], limits_of(call)
     if not call.has_user(name):

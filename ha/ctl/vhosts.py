@@ -25,12 +25,12 @@ def words_of(tags):
          "Creates a virtual host", SECTION, words=(1, 1),
          switches={"description": str, "tags": str, "default-queue-type": str},
          banner=lambda call: f'Adding vhost "{call.words[0]}" ...',
-         details=[("--description <description>", "a sentence for listings"),
-                  ("--tags <tags>", "words, separated by commas"),
+         details=[("--description <description>", "description to show in listings"),
+                  ("--tags <tags>", "comma-separated list of tags"),
                   ("--default-queue-type <quorum|classic|stream>",
-                   "for queues that are declared without x-queue-type")],
+                   "type of the queues that are declared without x-queue-type")],
          examples=[("add_vhost shop --description 'orders of the shop'",
-                    "users need permissions in it: set_permissions -p shop")])
+                    "create the virtual host shop; then grant access with set_permissions -p shop")])
 def add_vhost(call):
     body = {}
     if call.option("description") is not None:
@@ -49,7 +49,7 @@ def add_vhost(call):
 
 @command("delete_vhost", "<vhost>", "Deletes a virtual host", SECTION, words=(1, 1),
          banner=lambda call: f'Deleting vhost "{call.words[0]}" ...',
-         examples=[("delete_vhost shop", "with its queues and their messages, exchanges, policies and permissions")])
+         examples=[("delete_vhost shop", "delete the virtual host with all its queues, messages, exchanges, policies and permissions")])
 def delete_vhost(call):
     try:
         call.api.delete(path_of("vhosts", call.words[0]))
@@ -63,7 +63,7 @@ def delete_vhost(call):
          BOTH,
          words=(0, None), check=lambda call: check_columns(call, COLUMNS), banner=lambda call: "Listing vhosts ...",
          details=[("<column>", "must be one of " + ", ".join(sorted(COLUMNS)))],
-         examples=[("list_vhosts name tags default_queue_type", "three columns")])
+         examples=[("list_vhosts name tags default_queue_type", "show the name, tags and default queue type of each virtual host")])
 def list_vhosts(call):
     return Rows(check_columns(call, COLUMNS) or ("name",), [row_of(vhost) for vhost in call.api.get("/api/vhosts")])
 
@@ -110,7 +110,7 @@ def update_vhost_metadata(call):
     call.api.put(path_of("vhosts", call.words[0]), {**body, **{key: of for key, of in given.items() if of is not None}})
 
 
-@command("restart_vhost", "[--vhost <vhost>]", "Restarts a failed vhost data stores and queues", SECTION,
+@command("restart_vhost", "[--vhost <vhost>]", "Has no effect, except to check that the virtual host exists", SECTION,
          banner=lambda call: f"Trying to restart vhost '{call.vhost}' on node '{call.node_or_url()}' ...")
 def restart_vhost(call):
     if not call.has_vhost():
@@ -120,7 +120,7 @@ def restart_vhost(call):
     return Message(f"Vhost '{call.vhost}' is already running on node '{call.node}'", "message")
 
 
-@command("reconcile_vhosts", "", "Makes sure all virtual hosts were initialized on all reachable cluster nodes",
+@command("reconcile_vhosts", "", "Has no effect. Virtual hosts are replicated to all nodes automatically",
          SECTION,
          banner=lambda call: "Will try to initiate virtual host reconciliation on all reachable cluster nodes...")
 def reconcile_vhosts(call):
@@ -128,7 +128,7 @@ def reconcile_vhosts(call):
 
 
 def protection(name, words, switch):
-    @command(name, "<vhost>", f"{words} a virtual host against deletion", SECTION, words=(1, 1),
+    @command(name, "<vhost>", f"{'Enables' if switch else 'Disables'} deletion protection for a virtual host", SECTION, words=(1, 1),
              banner=lambda call: f'{words} vhost "{call.words[0]}" against deletion ...')
     def set_protection(call):
         path = path_of("vhosts", call.words[0], "deletion", "protection")
@@ -146,7 +146,7 @@ protection("disable_vhost_deletion_protection", "No longer protecting", False)
 
 
 def tracing(name, word, done, switch):
-    @command(name, "[--vhost <vhost>]", f"{word} message tracing in a virtual host", SECTION,
+    @command(name, "[--vhost <vhost>]", f"{'Enables' if switch else 'Disables'} message tracing in a virtual host", SECTION,
              banner=lambda call: f'{word} tracing for vhost "{call.vhost}" ...')
     def set_tracing(call):
         if not call.has_vhost():
@@ -164,8 +164,8 @@ tracing("trace_off", "Stopping", "disabled", False)
 
 @command("set_vhost_limits", "[--vhost <vhost>] <definition>", "Sets virtual host limits", SECTION, words=(1, 1),
          banner=lambda call: f'Setting vhost limits to "{call.words[0]}" for vhost "{call.vhost}" ...',
-         details=[("<definition>", "a JSON object of max-connections and max-queues; -1: no limit")],
-         examples=[("set_vhost_limits -p shop '{\"max-queues\": 1000}'", "at most a thousand queues in shop")])
+         details=[("<definition>", "a JSON object with max-connections, max-queues or both; -1 means no limit")],
+         examples=[("set_vhost_limits -p shop '{\"max-queues\": 1000}'", "allow at most 1000 queues in the virtual host shop")])
 def set_vhost_limits(call):
     limits = limits_of(call)
     if not call.has_vhost():

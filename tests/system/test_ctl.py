@@ -90,7 +90,7 @@ def test_users_and_rights():
         tools.ctl("clear_user_limits", "app", "all")
         # This tool is a client of the API: it can be anybody who may use it.
         tools.ctl("list_users", "--username", "ops", "--password", "from standard input")
-        check("does not let user" in tools.ctl("list_users", "--username", "app", "--password", "second", code=69),
+        check("refused user" in tools.ctl("list_users", "--username", "app", "--password", "second", code=69),
               "app is no operator")
         tools.ctl("clear_permissions", "app")
         check_equal(tools.rows("list_user_permissions", "app"), [], "permissions that were cleared")
@@ -375,7 +375,7 @@ def test_names_and_targets():
                                                  "WARREN_URL": f"http://127.0.0.1:{cluster.nodes[0].http_port}"})):
             got = json.loads(tools.ctl(*words, "status", "--formatter", "json", **more))
             check_equal(got["pid"], node.process.pid(), f"the node that {words} {more} means")
-        check("not know where" in tools.ctl("-n", "warren@nowhere", "status", code=69), "a name that nobody has")
+        check("knows no management address" in tools.ctl("-n", "warren@nowhere", "status", code=69), "a name that nobody has")
 
 
 def test_links():

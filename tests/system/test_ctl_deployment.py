@@ -1,5 +1,5 @@
 """A whole deployment by the command line: from nothing to a cluster that has changed its nodes. The commands of
-docs/reference/command-line.md themselves are run by test_manual.py."""
+docs/operate/scripting.md themselves are run by test_manual_reference.py."""
 
 import json
 import os

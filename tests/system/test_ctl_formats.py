@@ -69,7 +69,7 @@ def test_usage():
             (("list_users", "--nonsense"), 64, "Invalid options for this command:\n--nonsense : "),
             (("set_policy", "a", "b", "{}", "--priority", "high"), 64, "--priority : high"),
             (("list_queues", "name", "nonsense"), 64, "Info key(s) nonsense are not supported"),
-            (("list_users", "--formatter", "yaml"), 64, "formatter 'yaml' is not known"),
+            (("list_users", "--formatter", "yaml"), 64, "unknown formatter 'yaml'"),
             (("set_disk_free_limit", "lots"), 65, "Bad argument"),
             (("import_definitions", "/nonexistent"), 65, "File /nonexistent does not exist")):
         _, complaint = tool(*words, code=code)
@@ -237,7 +237,7 @@ def drain_refused(*running):
 
 def test_drain_says_why_not():
     """drain that would cost a majority says which node is missing, or that of two neither can be spared, and that --force is the way"""
-    for running, words in (((True, True), "Two nodes are a majority only together"), ((True, False), "Wait until n2 is up"),
+    for running, words in (((True, True), "A two-node cluster always loses its quorum"), ((True, False), "Start n2 first"),
                            ((True, True, True), "fewer than three replicas")):
         said = drain_refused(*running)
         check(said.startswith("Warning: There are 1 groups") and words in said and "--force" in said, f"with {running}: {said}")

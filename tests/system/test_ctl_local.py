@@ -43,7 +43,7 @@ def test_no_password_on_the_socket():
     with one_node() as (cluster, path):
         tools, node, local = Tools(cluster), cluster.nodes[0], ("--url", f"unix:{path}")
         tools.ctl("delete_user", "guest")
-        check("does not let user" in tools.ctl("list_users", code=69), "guest is still there")
+        check("refused user" in tools.ctl("list_users", code=69), "guest is still there")
         check_equal(json.loads(tools.ctl(*local, "list_users", "--formatter", "json")), [], "users")
         tools.ctl(*local, "add_vhost", "shop")
         check_equal(json.loads(tools.ctl(*local, "list_permissions", "-p", "shop", "--formatter", "json")), [],

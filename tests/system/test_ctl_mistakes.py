@@ -29,8 +29,8 @@ def test_wrong_ports() -> None:
                 "management.ssl.keyfile": str(key)}
     with kit.cluster(nodes=1, settings=settings) as made:
         node = made.nodes[0]
-        for url, wanted in ((f"http://{node.host}:{node.amqp_port}", "for AMQP"), (f"http://127.0.0.1:{secure}", "write https://"),
-                            (f"https://{node.host}:{node.http_port}", "write http://"), (f"https://127.0.0.1:{secure}", "--ca-file")):
+        for url, wanted in ((f"http://{node.host}:{node.amqp_port}", "for AMQP"), (f"http://127.0.0.1:{secure}", "use https://"),
+                            (f"https://{node.host}:{node.http_port}", "use http://"), (f"https://127.0.0.1:{secure}", "--ca-file")):
             said = warrenctl(url, "status", expect=UNREACHABLE)
             kit.check(wanted in said, f"{url}: {said}")
 
@@ -41,7 +41,7 @@ def test_a_tag_without_rights() -> None:
     with kit.cluster(nodes=1, settings={"management.socket": str(path)}) as made:
         url = f"http://{made.nodes[0].host}:{made.nodes[0].http_port}"
         said = warrenctl(url, "set_user_tags", "guest", "admin")
-        kit.check("no rights come with admin" in said and "administrator" in said, said)
+        kit.check("grant no access: admin." in said and "administrator" in said, said)
         said = warrenctl(url, "set_user_tags", "guest", "administrator", expect=UNREACHABLE)
         kit.check("--url unix:" in said, said)
         warrenctl(f"unix:{path}", "set_user_tags", "guest", "administrator")

@@ -39,26 +39,26 @@ def test_explain():
             kit.publish(connection, "orders", kit.numbered(3))
         kit.wait_for("3 messages are counted", lambda: api.get("/queues/%2F/orders").get("messages_ready") == 3)
         said = own(tools, "explain", "queue", "orders")
-        for words in ("3 messages are ready", "Nobody consumes", "By the policy short: at most 100 messages wait", "leads it",
-                      "exchange 'amq.topic' what has the key '*.eu'", "may fail, and it still serves"):
+        for words in ("Messages: 3 ready", "has no consumers", "Set by the policy short: the queue holds at most 100 ready messages",
+                      "The leader is", "exchange 'amq.topic' with the key '*.eu'", "stays available if 1 of its running replicas"):
             check(words in said, f"{words!r} is missing in {said}")
-        check("No exchange is bound" not in said and "argument" not in said, said)
+        check("has no bindings" not in said and "argument" not in said, said)
         own(tools, "explain", "queue", "nothing", code=65)
         own(tools, "explain", "nothing", "orders", code=64)
 
         for key, queues in (("orders.us", ["audit", "orders"]), ("x.eu", ["audit", "orders"]), ("x.us", ["audit"])):
             found = json.loads(own(tools, "explain", "message", "amq.topic", key, "--formatter", "json"))
             check_equal(sorted(found["queues"]), queues, f"queues of {key}")
-        check("Nobody gets it" in own(tools, "explain", "message", "amq.direct", "x"), "a message that nobody gets")
-        check("to 1 queues:\n  audit" in own(tools, "explain", "message", "", "audit"), "the default exchange")
+        check("is unroutable" in own(tools, "explain", "message", "amq.direct", "x"), "a message that nobody gets")
+        check("to 1 queue:\n  audit" in own(tools, "explain", "message", "", "audit"), "the default exchange")
         check_equal(kit.queue_facts(first, "audit")["messages"], 0, "messages that explain has published")
         own(tools, "explain", "message", "nothing", code=65)
 
-        check("It may stop" in own(tools, "explain", "node", third.name), "a cluster with a spare")
+        check("is safe to stop" in own(tools, "explain", "node", third.name), "a cluster with a spare")
         kit.kill(third)
-        kit.wait_for("the others notice", lambda: "It is down" in own(tools, "explain", "node", third.name))
-        check("5 groups would serve nobody" in own(tools, "explain", "node", first.name), "a cluster without a spare")
-        check("it serves nobody until one is back" in own(tools, "explain", "queue", "orders"), "a queue without a spare")
+        kit.wait_for("the others notice", lambda: "The node is down" in own(tools, "explain", "node", third.name))
+        check("5 of its Raft groups would lose quorum" in own(tools, "explain", "node", first.name), "a cluster without a spare")
+        check("unavailable until a replica returns" in own(tools, "explain", "queue", "orders"), "a queue without a spare")
 
 
 def test_headers_decide():
@@ -68,7 +68,7 @@ def test_headers_decide():
         kit.declare(connection, "red")
         connection.call(1, "queue.bind", "queue.bind-ok", queue="red", exchange="amq.headers", routing_key="",
                         arguments={"x-match": "all", "colour": "red"})
-        check("to 1 queues" in own(tools, "explain", "message", "amq.headers", "--headers", '{"colour":"red"}'), "red")
+        check("to 1 queue:" in own(tools, "explain", "message", "amq.headers", "--headers", '{"colour":"red"}'), "red")
         check("to 0 queues" in own(tools, "explain", "message", "amq.headers", "--headers", '{"colour":"blue"}'), "blue")
         own(tools, "explain", "message", "amq.headers", "--headers", "red", code=65)
 
@@ -93,13 +93,13 @@ def test_placement_and_plans():
             check_equal(sorted(line.split()[1].strip(":") for line in steps), names, "nodes of the plan")
             return leader in steps[-1]
 
-        kit.wait_for("the plan of a cluster that is settled", lambda: "where they belong" in own(tools, "placement", "plan"))
+        kit.wait_for("the plan of a cluster that is settled", lambda: "No replica moves" in own(tools, "placement", "plan"))
         kit.wait_for("the meta group's leader to be the last one in the plan", last_is_the_leader)
         kit.kill(cluster.nodes[1])
         kit.wait_for("the node is seen to be away", lambda: not cluster.nodes[0].get_json(f"/api/nodes/{names[1]}")["running"])
         check(f"{names[1]} is down" in own(tools, "upgrade", "plan", code=69), "a plan while a node is down")
-        check(f"{names[1]} will lead" not in own(tools, "placement", "plan"), "a node that is down will lead nothing")
-        check("start it first" in own(tools, "haproxy-config", code=69), "a configuration without a node")
+        check(f"{names[1]} will take over" not in own(tools, "placement", "plan"), "a node that is down will lead nothing")
+        check("Start all nodes" in own(tools, "haproxy-config", code=69), "a configuration without a node")
 
 
 def test_haproxy_config():

@@ -55,7 +55,7 @@ def test_an_empty_disk_is_told():
             why = reason()  # asked again: the others may have learnt whose disk it was, and then put it another way
             return why and why in warrenctl(lost, "explain", "node", expect=69)
         kit.wait_for("the login to give the same reason", login_says_it)
-        kit.check("It is down" in warrenctl(made.nodes[0], "explain", "node", "node3"), "a node by its short name")
+        kit.check("The node is down" in warrenctl(made.nodes[0], "explain", "node", "node3"), "a node by its short name")
 
 
 def test_certificates_by_name():
