@@ -8,6 +8,7 @@ import re
 import subprocess
 from collections.abc import Iterator
 
+import ctl_commands
 import keys
 import rooms
 from wrap import wrap
@@ -63,6 +64,7 @@ def made_tables(program: str) -> dict[pathlib.Path, str]:
     """The pages with tables that are made from the source, as they should be."""
     made = {
         "reference/configuration.md": keys.tables(keys.printed(program)),
+        "reference/command-line.md": ctl_commands.tables(),
         "internals/folders.md": rooms.table(ROOT),
         "internals/decisions/README.md": rooms.decisions(ROOT),
     }

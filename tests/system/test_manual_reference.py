@@ -1,4 +1,4 @@
-"""The commands on the pages in docs/reference do what the pages say."""
+"""The commands in the command line reference and in the scripting guide do what the pages say."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from manual_pages import run_pages
 
 @kit.limit(300)
 def test_command_line() -> None:
-    """A whole deployment by the tools: set-up, a node more, a rolling restart, two nodes less"""
-    said = run_pages({"docs/reference/command-line.md": {}})
-    kit.check("to 1 queues:\n  orders" in said and "nothing would change" in said, f"what was said:\n{said}")
+    """A whole deployment with the command line tools: set-up, adding a node, removing two nodes, and plugins"""
+    output = run_pages({"docs/reference/command-line.md": {}, "docs/operate/scripting.md": {}})
+    for expected in ("to 1 queue:\n  orders", "nothing would change", "has left the cluster", "rabbitmq_federation\nrabbitmq_shovel\n"):
+        kit.check(expected in output, f"{expected!r} is missing in:\n{output}")
