@@ -104,7 +104,7 @@ def upgrade(call):
     leader = call.api.get("/api/cluster/members").get("leader")
     order = sorted(members, key=lambda member: (member["id"] == leader, member["id"]))
     lines = ["Before the upgrade:", "  rabbitmqctl export_definitions definitions.json",
-             "  read the release notes of the new version; run mixed versions only for the duration of the upgrade", ""]
+             "  read docs/operate/upgrade.md of the new version; run mixed versions only for the duration of the upgrade", ""]
     for number, member in enumerate(order, 1):
         last = " (leader of the meta group, so it is upgraded last)" if member["id"] == leader and len(order) > 1 else ""
         lines += [f"{number}. {member['name']}{last}:",
