@@ -1,5 +1,5 @@
-# Alert rules for Prometheus: name this file under rule_files. Each fires for a node, for one of its links or for a
-# cluster, and says what to do.
+# Prometheus alert rules for Warren. List this file under rule_files in the Prometheus configuration.
+# docs/operate/monitoring.md describes each alert.
 groups:
   - name: warren
     rules:
@@ -8,29 +8,29 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} sees only {{ $value }} members of its cluster, which is no majority: it serves nobody'
-          description: 'Start the members that are missing, and it goes on by itself: warrenctl cluster_status names them. If they are lost for good: docs/operate/recovery.md#a-majority-is-lost-for-good'
+          summary: '{{ $labels.instance }} has lost quorum and cannot serve clients (reachable members: {{ $value }})'
+          description: 'Run warrenctl cluster_status to find the missing nodes, and start them or repair the network. The cluster then recovers automatically. If the nodes are permanently lost, see docs/operate/recovery.md#lost-majority'
       - alert: WarrenMajorityAtRisk
         expr: warren_members_up - 1 <= warren_members / 2 and warren_members_up > warren_members / 2 and warren_members > 2
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'Seen from {{ $labels.instance }}: if one more node fails, the cluster serves nobody'
-          description: 'Touch no other node before the missing ones are back: warrenctl cluster_status names them. A server that is lost: docs/operate/cluster.md#replace-a-server'
+          summary: '{{ $labels.instance }} reports that one more node failure would stop the cluster'
+          description: 'Do not stop or restart any other node. Run warrenctl cluster_status to find the missing nodes, and start them. If a server is permanently lost, see docs/operate/membership.md#replace-a-failed-server'
       - alert: WarrenMemberMissing
         expr: warren_members - warren_members_up > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} misses {{ $value }} of the members'
-          description: 'warrenctl cluster_status names it. Start it, or if its server is lost: docs/operate/cluster.md#replace-a-server'
+          summary: '{{ $labels.instance }} cannot reach {{ $value }} of the cluster members'
+          description: 'Run warrenctl cluster_status to find the missing nodes, and start them. If a server is permanently lost, see docs/operate/membership.md#replace-a-failed-server'
       - alert: WarrenPublishersBlocked
         expr: rabbitmq_alarms_free_disk_space_watermark == 1 or rabbitmq_alarms_memory_used_watermark == 1
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} is short of disk or memory: publishers of the whole cluster wait'
-          description: 'Consumers go on and make room, so see that they run: warrenctl list_queues name messages consumers. More ways: docs/operate/recovery.md#a-full-disk'
+          summary: '{{ $labels.instance }} is low on disk space or memory, so publishers are blocked on all nodes'
+          description: 'Free disk space or memory, or let consumers drain the queues. Run warrenctl list_queues name messages consumers to find backlogs. See docs/operate/disk-failures.md#full-disk'
       - alert: WarrenDiskFills
         expr: >-
           rabbitmq_disk_space_available_bytes < 4 * rabbitmq_disk_space_available_limit_bytes
@@ -39,14 +39,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The disk of {{ $labels.instance }} is nearly full, or will be within a day'
-          description: 'See whose messages wait: warrenctl list_queues name message_bytes consumers. What happens when it is full: docs/operate/recovery.md#a-full-disk'
+          description: 'Add disk space or reduce the backlog. Run warrenctl list_queues name message_bytes consumers to find the largest queues. See docs/operate/disk-failures.md#full-disk'
       - alert: WarrenDiskStalled
         expr: warren_disk_stalled == 1
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: 'The disk of {{ $labels.instance }} does not respond'
-          description: 'Queues with a majority of replicas on other nodes continue. Check the disk: docs/operate/recovery.md#a-hanging-disk'
+          summary: 'The disk of {{ $labels.instance }} is not responding'
+          description: 'Check the disk. Queues with a majority of their replicas on other nodes remain available. See docs/operate/disk-failures.md#stalled-disk'
       # These reasons usually mean a missing binding, a poison message or consumers that are too slow. The other reasons
       # are routine: a client, an operator, a TTL or a retention setting asked for exactly that removal.
       # A Raft group's counter moves to another instance with its leader. increase() would miss what was discarded during
@@ -59,9 +59,9 @@ groups:
           ) > 0
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} messages were discarded in the last 10 minutes, for the reason {{ $labels.reason }}'
-          description: 'warrenctl list_queues name discarded_by_reason names the queues, and warrenctl message_totals also covers delayed and half messages. What each reason means: docs/operate/monitoring.md#discarded-messages'
-      # A burst of duplicates after a reconnect is deduplication at work. A steady flow may be new messages being lost.
+          summary: '{{ $value }} messages were discarded in the last 10 minutes (reason: {{ $labels.reason }})'
+          description: 'Run warrenctl list_queues name discarded_by_reason to find the queues. For delayed messages and half messages, run warrenctl message_totals. See docs/operate/missing-messages.md#warren-discarded-the-message'
+      # A burst of duplicates after a reconnect is normal. A steady flow can mean that new messages are being dropped.
       - alert: WarrenDuplicatesPersist
         expr: >-
           sum by (cluster_id) (
@@ -72,31 +72,31 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Confirmed publishes have been dropped as duplicates for 30 minutes'
-          description: 'warrenctl list_queues name discarded_by_reason names the queues. Check whether a producer has restarted its sequence or reuses keys: docs/use/deduplication.md#by-producer-and-sequence'
+          description: 'Run warrenctl list_queues name discarded_by_reason to find the queues. Check whether a producer has reset its sequence or reuses deduplication keys. See docs/use/deduplication.md'
       - alert: WarrenCertificateEnds
         expr: warren_certificate_not_after_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
-          summary: 'The certificate of {{ $labels.protocol }} at {{ $labels.address }} on {{ $labels.instance }} ends in {{ $value | humanizeDuration }}'
-          description: 'Put the new files in the place of the old ones: the node takes them within seconds, without a restart'
+          summary: 'The certificate of the {{ $labels.protocol }} listener {{ $labels.address }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
+          description: 'Replace the certificate and key files. The node loads them within 3 seconds, without a restart. See docs/operate/tls.md#how-do-i-rotate-certificates'
       - alert: WarrenLinkDown
         expr: warren_link_up == 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: 'The {{ $labels.kind }} link {{ $labels.name }} of {{ $labels.instance }} does not run'
-          description: 'warrenctl shovel_status and warrenctl federation_status say why. Nothing is lost meanwhile: docs/operate/links.md#state-and-lag'
+          summary: 'The {{ $labels.kind }} link {{ $labels.name }} on {{ $labels.instance }} is not running'
+          description: 'Run warrenctl shovel_status or warrenctl federation_status to see the reason. Queued messages wait at the source until the link recovers. See docs/operate/link-status.md'
       - alert: WarrenLinkLags
         expr: warren_link_lag_seconds > 60
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'The {{ $labels.kind }} link {{ $labels.name }} of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind'
-          description: 'warrenctl shovel_status and warrenctl federation_status say what waits. The line or the other side is slow: docs/operate/links.md#state-and-lag'
+          summary: 'The {{ $labels.kind }} link {{ $labels.name }} on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind'
+          description: 'Run warrenctl shovel_status or warrenctl federation_status to see the backlog. Check the network and whether the destination is full or slow. See docs/operate/link-status.md'
       - alert: WarrenDownstreamAway
         expr: warren_downstream_up == 0 and warren_downstream_messages > 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: 'Cluster {{ $labels.downstream }} does not fetch what waits for it from exchange {{ $labels.exchange }}'
-          description: 'The link runs at that cluster: look there. warrenctl federation_status --downstreams says what waits here: docs/operate/links.md#state-and-lag'
+          summary: 'Downstream cluster {{ $labels.downstream }} is disconnected and has a backlog from exchange {{ $labels.exchange }}'
+          description: 'Check the federation link in the downstream cluster. Run warrenctl federation_status --downstreams in this cluster to see the backlog. See docs/operate/link-status.md'

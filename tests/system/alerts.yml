@@ -11,15 +11,15 @@ tests:
       - {eval_time: 9m, alertname: WarrenMajorityAtRisk}
       - eval_time: 12m
         alertname: WarrenMajorityAtRisk
-        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'Seen from a: if one more node fails, the cluster serves nobody', description: 'Touch no other node before the missing ones are back: warrenctl cluster_status names them. A server that is lost: docs/operate/cluster.md#replace-a-server'}}]
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a reports that one more node failure would stop the cluster', description: 'Do not stop or restart any other node. Run warrenctl cluster_status to find the missing nodes, and start them. If a server is permanently lost, see docs/operate/membership.md#replace-a-failed-server'}}]
       - {eval_time: 12m, alertname: WarrenMajorityLost}
       - {eval_time: 25m, alertname: WarrenMajorityAtRisk}
       - eval_time: 25m
         alertname: WarrenMajorityLost
-        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a sees only 1 members of its cluster, which is no majority: it serves nobody', description: 'Start the members that are missing, and it goes on by itself: warrenctl cluster_status names them. If they are lost for good: docs/operate/recovery.md#a-majority-is-lost-for-good'}}]
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a has lost quorum and cannot serve clients (reachable members: 1)', description: 'Run warrenctl cluster_status to find the missing nodes, and start them or repair the network. The cluster then recovers automatically. If the nodes are permanently lost, see docs/operate/recovery.md#lost-majority'}}]
       - eval_time: 18m
         alertname: WarrenMemberMissing
-        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'a misses 1 of the members', description: 'warrenctl cluster_status names it. Start it, or if its server is lost: docs/operate/cluster.md#replace-a-server'}}]
+        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'a cannot reach 1 of the cluster members', description: 'Run warrenctl cluster_status to find the missing nodes, and start them. If a server is permanently lost, see docs/operate/membership.md#replace-a-failed-server'}}]
   - name: one of five is away, and a node alone has nobody to miss
     interval: 1m
     input_series:
@@ -47,31 +47,31 @@ tests:
       - {eval_time: 4m, alertname: WarrenLinkDown}
       - eval_time: 8m
         alertname: WarrenLinkDown
-        exp_alerts: [{exp_labels: {instance: a, kind: shovel, name: s, severity: warning}, exp_annotations: {summary: 'The shovel link s of a does not run', description: 'warrenctl shovel_status and warrenctl federation_status say why. Nothing is lost meanwhile: docs/operate/links.md#state-and-lag'}}]
+        exp_alerts: [{exp_labels: {instance: a, kind: shovel, name: s, severity: warning}, exp_annotations: {summary: 'The shovel link s on a is not running', description: 'Run warrenctl shovel_status or warrenctl federation_status to see the reason. Queued messages wait at the source until the link recovers. See docs/operate/link-status.md'}}]
       - {eval_time: 8m, alertname: WarrenLinkLags}
       - eval_time: 15m
         alertname: WarrenLinkLags
-        exp_alerts: [{exp_labels: {instance: a, kind: shovel, name: s, severity: warning}, exp_annotations: {summary: 'The shovel link s of a is 10m 0s behind', description: 'warrenctl shovel_status and warrenctl federation_status say what waits. The line or the other side is slow: docs/operate/links.md#state-and-lag'}}]
+        exp_alerts: [{exp_labels: {instance: a, kind: shovel, name: s, severity: warning}, exp_annotations: {summary: 'The shovel link s on a is 10m 0s behind', description: 'Run warrenctl shovel_status or warrenctl federation_status to see the backlog. Check the network and whether the destination is full or slow. See docs/operate/link-status.md'}}]
       - {eval_time: 9m, alertname: WarrenDownstreamAway}
       - eval_time: 15m
         alertname: WarrenDownstreamAway
-        exp_alerts: [{exp_labels: {instance: a, exchange: x, downstream: south, severity: warning}, exp_annotations: {summary: 'Cluster south does not fetch what waits for it from exchange x', description: 'The link runs at that cluster: look there. warrenctl federation_status --downstreams says what waits here: docs/operate/links.md#state-and-lag'}}]
+        exp_alerts: [{exp_labels: {instance: a, exchange: x, downstream: south, severity: warning}, exp_annotations: {summary: 'Downstream cluster south is disconnected and has a backlog from exchange x', description: 'Check the federation link in the downstream cluster. Run warrenctl federation_status --downstreams in this cluster to see the backlog. See docs/operate/link-status.md'}}]
       - {eval_time: 4m, alertname: WarrenCertificateEnds}
       - eval_time: 15m
         alertname: WarrenCertificateEnds
-        exp_alerts: [{exp_labels: {instance: a, protocol: https, address: p, severity: warning}, exp_annotations: {summary: 'The certificate of https at p on a ends in 13d 23h 50m 0s', description: 'Put the new files in the place of the old ones: the node takes them within seconds, without a restart'}}]
+        exp_alerts: [{exp_labels: {instance: a, protocol: https, address: p, severity: warning}, exp_annotations: {summary: 'The certificate of the https listener p on a expires in 13d 23h 50m 0s', description: 'Replace the certificate and key files. The node loads them within 3 seconds, without a restart. See docs/operate/tls.md#how-do-i-rotate-certificates'}}]
       - {eval_time: 9m, alertname: WarrenDiskStalled}
       - eval_time: 15m
         alertname: WarrenDiskStalled
-        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'The disk of a does not respond', description: 'Queues with a majority of replicas on other nodes continue. Check the disk: docs/operate/recovery.md#a-hanging-disk'}}]
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'The disk of a is not responding', description: 'Check the disk. Queues with a majority of their replicas on other nodes remain available. See docs/operate/disk-failures.md#stalled-disk'}}]
       - {eval_time: 5m, alertname: WarrenDiskFills}
       - eval_time: 25m
         alertname: WarrenDiskFills
-        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'The disk of a is nearly full, or will be within a day', description: 'See whose messages wait: warrenctl list_queues name message_bytes consumers. What happens when it is full: docs/operate/recovery.md#a-full-disk'}}]
+        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'The disk of a is nearly full, or will be within a day', description: 'Add disk space or reduce the backlog. Run warrenctl list_queues name message_bytes consumers to find the largest queues. See docs/operate/disk-failures.md#full-disk'}}]
       - {eval_time: 9m, alertname: WarrenPublishersBlocked}
       - eval_time: 15m
         alertname: WarrenPublishersBlocked
-        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a is short of disk or memory: publishers of the whole cluster wait', description: 'Consumers go on and make room, so see that they run: warrenctl list_queues name messages consumers. More ways: docs/operate/recovery.md#a-full-disk'}}]
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a is low on disk space or memory, so publishers are blocked on all nodes', description: 'Free disk space or memory, or let consumers drain the queues. Run warrenctl list_queues name messages consumers to find backlogs. See docs/operate/disk-failures.md#full-disk'}}]
   - name: old discards, a leader that moves and returns, routine reasons and a second cluster raise no alert
     interval: 1m
     input_series:
@@ -93,11 +93,11 @@ tests:
     alert_rule_test:
       - eval_time: 6m
         alertname: WarrenMessagesDiscarded
-        exp_alerts: [{exp_labels: {cluster_id: north, reason: length_limit, severity: warning}, exp_annotations: {summary: '3 messages were discarded in the last 10 minutes, for the reason length_limit', description: 'warrenctl list_queues name discarded_by_reason names the queues, and warrenctl message_totals also covers delayed and half messages. What each reason means: docs/operate/monitoring.md#discarded-messages'}}]
+        exp_alerts: [{exp_labels: {cluster_id: north, reason: length_limit, severity: warning}, exp_annotations: {summary: '3 messages were discarded in the last 10 minutes (reason: length_limit)', description: 'Run warrenctl list_queues name discarded_by_reason to find the queues. For delayed messages and half messages, run warrenctl message_totals. See docs/operate/missing-messages.md#warren-discarded-the-message'}}]
       - {eval_time: 18m, alertname: WarrenMessagesDiscarded}
       - eval_time: 22m
         alertname: WarrenMessagesDiscarded
-        exp_alerts: [{exp_labels: {cluster_id: north, reason: unroutable, severity: warning}, exp_annotations: {summary: '2 messages were discarded in the last 10 minutes, for the reason unroutable', description: 'warrenctl list_queues name discarded_by_reason names the queues, and warrenctl message_totals also covers delayed and half messages. What each reason means: docs/operate/monitoring.md#discarded-messages'}}]
+        exp_alerts: [{exp_labels: {cluster_id: north, reason: unroutable, severity: warning}, exp_annotations: {summary: '2 messages were discarded in the last 10 minutes (reason: unroutable)', description: 'Run warrenctl list_queues name discarded_by_reason to find the queues. For delayed messages and half messages, run warrenctl message_totals. See docs/operate/missing-messages.md#warren-discarded-the-message'}}]
       - {eval_time: 35m, alertname: WarrenMessagesDiscarded}
   - name: a steady flow of duplicates, and a burst in another cluster
     interval: 1m
@@ -108,4 +108,4 @@ tests:
       - {eval_time: 20m, alertname: WarrenDuplicatesPersist}
       - eval_time: 35m
         alertname: WarrenDuplicatesPersist
-        exp_alerts: [{exp_labels: {cluster_id: north, severity: warning}, exp_annotations: {summary: 'Confirmed publishes have been dropped as duplicates for 30 minutes', description: 'warrenctl list_queues name discarded_by_reason names the queues. Check whether a producer has restarted its sequence or reuses keys: docs/use/deduplication.md#by-producer-and-sequence'}}]
+        exp_alerts: [{exp_labels: {cluster_id: north, severity: warning}, exp_annotations: {summary: 'Confirmed publishes have been dropped as duplicates for 30 minutes', description: 'Run warrenctl list_queues name discarded_by_reason to find the queues. Check whether a producer has reset its sequence or reuses deduplication keys. See docs/use/deduplication.md'}}]

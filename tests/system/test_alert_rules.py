@@ -34,7 +34,7 @@ def test_they_say_what_to_do():
     kit.check_equal(len(described), rules.count("- alert: "), "rules with a description")
     for page, heading in re.findall(r"(docs/\S+\.md)#([a-z-]+)", "\n".join(described)):
         headings = re.findall(r"^#+ (.*)", (places.ROOT / page).read_text(), re.MULTILINE)
-        kit.check(heading in [text.lower().replace(" ", "-") for text in headings], f"{page} has no heading {heading}")
+        kit.check(heading in [text.lower().replace(" ", "-").rstrip("?") for text in headings], f"{page} has no heading {heading}")
     for name in set(re.findall(r"warrenctl ([a-z_]+)", "\n".join(described))):
         done = subprocess.run([places.ROOT / "ha" / "warrenctl", "help", name], capture_output=True, text=True, check=False)
         kit.check(done.returncode == 0 and name in done.stdout, f"warrenctl {name}: {done}")

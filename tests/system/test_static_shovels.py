@@ -9,7 +9,7 @@ from http_api import Api
 from test_exchange_shovels import shovel_queues
 from test_links import wait_state
 
-MANUAL = pathlib.Path(__file__).resolve().parent.parent.parent / "docs" / "operate" / "links.md"
+MANUAL = pathlib.Path(__file__).resolve().parent.parent.parent / "docs" / "operate" / "static-shovels.md"
 BOTH_FORMS = """
 [{rabbitmq_shovel, [{shovels, [
   {'from.exchange', [
@@ -33,7 +33,7 @@ BOTH_FORMS = """
 
 
 def example(language: str) -> str:
-    found = re.search(rf"### Static shovels.*?```{language}\n(.*?)```", MANUAL.read_text(encoding="utf-8"), re.DOTALL)
+    found = re.search(rf"```{language}\n(.*?)```", MANUAL.read_text(encoding="utf-8"), re.DOTALL)
     assert found
     return found[1]
 
