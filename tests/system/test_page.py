@@ -1,10 +1,12 @@
 """The management page in a real Chromium."""
 
 import contextlib
+import math
 import os
 import pathlib
 import subprocess
 import threading
+import time
 
 import kit
 from stream_client import Client
@@ -16,17 +18,20 @@ PICTURES = "WARREN_PICTURES"   # a folder: the screenshots of docs/ are made by 
 
 
 @contextlib.contextmanager
-def traffic(node):
-    """A publisher and a consumer, so that there is something to see."""
+def traffic(node, with_audit):
+    """A publisher whose rate rises and falls, and a steady consumer. Queue "audit" gets messages once `with_audit` is set."""
     over = threading.Event()
 
     def publish():
         with kit.connected(node, heartbeat=60, name="shop") as connection:
             books = kit.Publisher(connection)
-            while not over.wait(0.005):
+            began = time.monotonic()
+            while not over.wait(0.05):
                 with contextlib.suppress(*kit.LOSSES):
-                    books.send("orders", b"an order")
-                    books.send("audit", b"who ordered what")
+                    for _ in range(round(10 + 4 * math.sin((time.monotonic() - began) / 10))):
+                        books.send("orders", b"an order")
+                        if with_audit.is_set():
+                            books.send("audit", b"who ordered what")
                     books.settle(50)
 
     def consume():
@@ -37,6 +42,7 @@ def traffic(node):
                 event = connection.poll(0.1)
                 if event is not None and event.name == "basic.deliver":
                     connection.send(1, "basic.ack", delivery_tag=event.fields["delivery_tag"], multiple=False)
+                    over.wait(0.004)
 
     threads = [threading.Thread(target=target, daemon=True) for target in (publish, consume)]
     for thread in threads:
@@ -61,13 +67,16 @@ def test_an_operators_tour():
         kit.publish(connection, "orders", [b"%d" % at for at in range(500)])
         node = cluster.nodes[0]
         stack = contextlib.ExitStack()
-        stack.enter_context(traffic(node))
+        with_audit = threading.Event()
+        stack.enter_context(traffic(node, with_audit))
         command = ["/usr/bin/python3", str(TOUR), f"http://127.0.0.1:{node.http_port}", *filter(None, [os.environ.get(PICTURES)])]
         program = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         try:
             lines = []
             for line in program.stdout:
                 lines.append(line.strip())
+                if line.startswith("ok: overview"):     # Until here the cluster has no problem to show in the README's picture.
+                    with_audit.set()
                 if line.startswith("kill a node now"):
                     kit.kill(cluster.nodes[2])
                     program.stdin.write("done\n")

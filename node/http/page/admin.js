@@ -46,12 +46,12 @@ function userList(list, rights, context) {
         table(list, [
             {title: "Name", name: true, cell: u => u.name},
             {title: "Tags", cell: u => words(u.tags)},
-            {title: "May enter", cell: u => tags(rights.filter(r => r.user === u.name).map(r => r.vhost))},
-            {title: "Password", cell: u => yes(u.password_hash, "set")},
+            {title: "Can access virtual hosts", cell: u => tags(rights.filter(r => r.user === u.name).map(r => r.vhost))},
+            {title: "Has password", cell: u => yes(u.password_hash, "yes")},
             {title: "", cell: u => remove(path("users", u.name), `Delete user ${u.name}?`, context)},
         ]),
         form(
-            "Add or change a user",
+            "Add / update a user",
             [
                 {name: "name", label: "Name", required: true},
                 {name: "password", label: "Password", type: "password"},
@@ -60,21 +60,21 @@ function userList(list, rights, context) {
             "Save user",
             async v => {
                 await call("PUT", path("users", v.name), {password: v.password, tags: v.tags});
-                return "Saved. Without permissions the user may enter no virtual host.";
+                return "User saved. A user needs permissions to access a virtual host.";
             },
         ),
     ];
 }
 
 const RIGHTS = [
-    {name: "configure", label: "Configure", value: ".*"},
-    {name: "write", label: "Write", value: ".*"},
-    {name: "read", label: "Read", value: ".*"},
+    {name: "configure", label: "Configure regexp", value: ".*"},
+    {name: "write", label: "Write regexp", value: ".*"},
+    {name: "read", label: "Read regexp", value: ".*"},
 ];
 const TOPIC_RIGHTS = [
     {name: "exchange", label: "Exchange", required: true},
-    {name: "write", label: "Write", value: ".*"},
-    {name: "read", label: "Read", value: ".*"},
+    {name: "write", label: "Write regexp", value: ".*"},
+    {name: "read", label: "Read regexp", value: ".*"},
 ];
 
 /** A table of one kind of permissions, and the form that sets one; `fields` are the columns behind user and vhost. */
@@ -88,7 +88,7 @@ function rightsOf(kind, title, fields, rows, users, vhosts, context) {
             ...fields.map(({name, label}) => ({title: label, cell: r => r[name]})),
             {
                 title: "",
-                cell: r => remove(path(kind, r.vhost, r.user), `Take ${r.user}'s ${what} in ${r.vhost}?`, context),
+                cell: r => remove(path(kind, r.vhost, r.user), `Clear the ${what} of ${r.user} in ${r.vhost}?`, context),
             },
         ]),
         form(
@@ -101,7 +101,7 @@ function rightsOf(kind, title, fields, rows, users, vhosts, context) {
             `Set ${what}`,
             async v => {
                 await call("PUT", path(kind, v.vhost, v.user), Object.fromEntries(fields.map(f => [f.name, v[f.name]])));
-                return "Set.";
+                return "Permissions set.";
             },
         ),
     ];
@@ -122,26 +122,26 @@ async function vhosts(context) {
                 title: "",
                 cell: v =>
                     v.protected_from_deletion
-                        ? "protected"
-                        : remove(path("vhosts", v.name), `Delete ${v.name} with all its queues and messages?`, context),
+                        ? "protected from deletion"
+                        : remove(path("vhosts", v.name), `Delete virtual host ${v.name} and all its queues and messages?`, context),
             },
         ]),
         form(
-            "Add a virtual host",
+            "Add a new virtual host",
             [
                 {name: "name", label: "Name", required: true},
                 {name: "description", label: "Description"},
                 {name: "tags", label: "Tags"},
                 {name: "type", label: "Default queue type", options: ["", "classic", "quorum"]},
             ],
-            "Add",
+            "Add virtual host",
             async v => {
                 await call("PUT", path("vhosts", v.name), {
                     description: v.description,
                     tags: v.tags,
                     ...(v.type ? {default_queue_type: v.type} : {}),
                 });
-                return "Added.";
+                return "Virtual host added.";
             },
         ),
     ];
@@ -162,10 +162,10 @@ async function policies(context) {
                 cell: p => Object.entries(p.definition ?? {}).map(([k, v]) => h("div", {}, `${k}: ${plain(v)}`)),
             },
             {title: "Priority", number: true, cell: p => plain(p.priority)},
-            {title: "", cell: p => remove(path(kind, p.vhost, p.name), `Delete ${p.name}?`, context)},
+            {title: "", cell: p => remove(path(kind, p.vhost, p.name), `Delete policy ${p.name}?`, context)},
         ]),
         form(
-            kind === "policies" ? "Add or change a policy" : "Add or change an operator policy",
+            kind === "policies" ? "Add / update a policy" : "Add / update an operator policy",
             [
                 {name: "vhost", label: "Virtual host", options: names, value: "/"},
                 {name: "name", label: "Name", required: true},
@@ -178,7 +178,7 @@ async function policies(context) {
                 {name: "priority", label: "Priority", type: "number", value: 0},
                 {name: "definition", label: "Definition", type: "lines", hint: "max-length=10000\nmessage-ttl=60000"},
             ],
-            "Save",
+            "Save policy",
             async v => {
                 await call("PUT", path(kind, v.vhost, v.name), {
                     pattern: v.pattern,
@@ -186,7 +186,7 @@ async function policies(context) {
                     priority: Number(v.priority),
                     definition: readArguments(v.definition),
                 });
-                return "Saved.";
+                return "Policy saved.";
             },
         ),
     ];
@@ -205,38 +205,38 @@ async function limits(context) {
         {title: kind === "vhost-limits" ? "Virtual host" : "User", cell: r => r.of},
         {title: "Limit", cell: r => r.limit},
         {title: "Value", number: true, cell: r => plain(r.value)},
-        {title: "", cell: r => remove(path(kind, r.of, r.limit), `Remove ${r.limit}?`, context)},
+        {title: "", cell: r => remove(path(kind, r.of, r.limit), `Clear the limit ${r.limit} of ${r.of}?`, context)},
     ];
     const ofVhosts = rows(await tryGet("vhost-limits", []), "vhost"),
         ofUsers = rows(await tryGet("user-limits", []), "user");
     const set = kind => async v => {
         await call("PUT", path(kind, v.of, v.limit), {value: Number(v.value)});
-        return "Set.";
+        return "Limit set.";
     };
     return [
         h("h1", {}, "Limits"),
-        h("h2", {}, "Of virtual hosts"),
+        h("h2", {}, "Virtual host limits"),
         table(ofVhosts, columns("vhost-limits")),
         form(
-            "Limit a virtual host",
+            "Set / update a virtual host limit",
             [
                 {name: "of", label: "Virtual host", options: names},
                 {name: "limit", label: "Limit", options: ["max-connections", "max-queues"]},
                 {name: "value", label: "Value", type: "number", required: true},
             ],
-            "Set",
+            "Set limit",
             set("vhost-limits"),
         ),
-        h("h2", {}, "Of users"),
+        h("h2", {}, "User limits"),
         table(ofUsers, columns("user-limits")),
         form(
-            "Limit a user",
+            "Set / update a user limit",
             [
                 {name: "of", label: "User", required: true},
                 {name: "limit", label: "Limit", options: ["max-connections", "max-channels"]},
                 {name: "value", label: "Value", type: "number", required: true},
             ],
-            "Set",
+            "Set limit",
             set("user-limits"),
         ),
     ];
@@ -257,10 +257,10 @@ async function cluster(context) {
             "Rename",
             async v => {
                 await call("PUT", "cluster-name", {name: v.name});
-                return "Renamed.";
+                return "Cluster renamed.";
             },
         ),
-        button("Spread leaders", () => call("POST", "rebalance/queues", {})),
+        button("Rebalance queue leaders", () => call("POST", "rebalance/queues", {})),
         h("h2", {}, "Feature flags"),
         table(flags, [
             {title: "Name", cell: f => f.name},

@@ -32,7 +32,7 @@ export async function call(method, path, body, headers = {}) {
             body: body === undefined ? undefined : JSON.stringify(body),
         });
     } catch {
-        throw new Refused(0, "This node does not answer.");
+        throw new Refused(0, "Cannot reach the node. Check that it is running and that your network connection works.");
     }
     const text = await response.text();
     let value;

@@ -18,7 +18,7 @@ const TABS = [
     ["channels", "Channels"],
     ["exchanges", "Exchanges"],
     ["queues", "Queues"],
-    ["links", "Links"],
+    ["links", "Shovels and federation"],
     ["drills", "Drills"],
     ["admin", "Admin"],
 ];
@@ -53,7 +53,7 @@ function drawTop(whole) {
     put(
         place("foot"),
         whole
-            ? `${whole.product_name ?? "Warren"} ${whole.product_version ?? ""} · program ${whole.warren_version} (${whole.warren_commit}) · node ${whole.node} · refreshed ${new Date().toLocaleTimeString("sv")}`
+            ? `Warren ${whole.warren_version} (${whole.warren_commit}) · reported to clients as ${whole.product_name ?? "Warren"} ${whole.product_version ?? ""} · node ${whole.node} · refreshed ${new Date().toLocaleTimeString("sv")}`
             : "",
     );
 }
@@ -83,7 +83,7 @@ function askToSignIn(message) {
                     start();
                 },
             },
-            h("label", {htmlFor: "user"}, "User"),
+            h("label", {htmlFor: "user"}, "Username"),
             user,
             h("label", {htmlFor: "password"}, "Password"),
             password,
@@ -145,12 +145,12 @@ async function drawBanner() {
     const told = JSON.stringify(wrong),
         worst = wrong.some(t => t.level === "bad") ? "bad" : "warn";
     state.className = `state ${wrong.length ? worst : "good"}`;
-    state.textContent = wrong.length ? `${wrong.length} ${wrong.length > 1 ? "problems" : "problem"}` : "all is well";
+    state.textContent = wrong.length ? `${wrong.length} ${wrong.length > 1 ? "problems" : "problem"}` : "healthy";
     if (place("banner").dataset.told === told) return; // a screen reader would read it out again
     place("banner").dataset.told = told;
     put(
         place("banner"),
-        wrong.map(t => h("div", {className: t.level}, t.text, " ", t.href && h("a", {href: t.href}, "Look"))),
+        wrong.map(t => h("div", {className: t.level}, t.text, " ", t.href && h("a", {href: t.href}, "Details"))),
     );
 }
 
@@ -167,11 +167,11 @@ async function draw(fresh) {
         }
         await drawBanner();
     } catch (error) {
-        if (error.status === 401) return askToSignIn("The session is not valid any more.");
+        if (error.status === 401) return askToSignIn("Your credentials are no longer valid. Log in again.");
         if (mine !== shown) return;
         delete place("banner").dataset.told;
         put(place("banner"), h("div", {className: "bad"}, error.message));
-        if (fresh) put(place("main"), h("p", {className: "quiet"}, "Trying again every few seconds."));
+        if (fresh) put(place("main"), h("p", {className: "quiet"}, "Retrying every 5 seconds."));
     }
 }
 

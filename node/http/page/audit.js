@@ -13,7 +13,7 @@ function details(entry) {
 const COLUMNS = [
     {title: "Time", cell: entry => when(entry.at)},
     {title: "User", name: true, cell: entry => entry.user},
-    {title: "From", cell: entry => [entry.source, entry.protocol].filter(Boolean).join(", ")},
+    {title: "Source", cell: entry => [entry.source, entry.protocol].filter(Boolean).join(", ")},
     {title: "Action", cell: entry => entry.action},
     {title: "Virtual host", name: true, cell: entry => entry.object.vhost ?? ""},
     {title: "Name", name: true, cell: entry => entry.object.name ?? ""},
@@ -26,7 +26,7 @@ export async function audit() {
     if (!entries) return [h("h1", {}, "Audit trail"), h("p", {className: "quiet"}, "Only administrators can see the audit trail.")];
     return [
         h("h1", {}, "Audit trail"),
-        h("p", {className: "quiet"}, `The latest ${SHOWN_MAX} actions that running nodes remember. Older ones are in the nodes' logs.`),
-        table(entries.slice(-SHOWN_MAX).reverse(), COLUMNS, undefined, "Nothing has been changed since the nodes started."),
+        h("p", {className: "quiet"}, `The latest ${SHOWN_MAX} entries that running nodes have in memory. See their logs for more.`),
+        table(entries.slice(-SHOWN_MAX).reverse(), COLUMNS, undefined, "No audit entries since the nodes started."),
     ];
 }

@@ -13,9 +13,9 @@ const worst = (list, sort, columns) =>
 function reasons(q) {
     const growth = q.messages_details?.rate ?? 0;
     return [
-        q.messages && !q.consumers && ["bad", "nobody consumes"],
-        growth >= GROWS && ["warn", `grows by ${rate(q.messages_details)}`],
-        growth <= -GROWS && ["good", `shrinks by ${rate({rate: -growth})}`],
+        q.messages && !q.consumers && ["bad", "no consumers"],
+        growth >= GROWS && ["warn", `growing by ${rate(q.messages_details)}`],
+        growth <= -GROWS && ["good", `shrinking by ${rate({rate: -growth})}`],
         q.messages_unacknowledged > WAITS && ["warn", `${count(q.messages_unacknowledged)} unacked`],
     ].filter(Boolean);
 }
@@ -34,10 +34,10 @@ export async function queuesToBlame() {
         [
             {title: "Queue", name: true, cell: q => [queueLink(q.vhost, q.name), q.vhost !== "/" && h("div", {className: "quiet"}, q.vhost)]},
             {title: "Messages", number: true, cell: q => count(q.messages)},
-            {title: "Why it stands out", wide: true, cell: q => reasons(q).map(([level, text]) => h("div", {className: level}, text))},
+            {title: "Status", wide: true, cell: q => reasons(q).map(([level, text]) => h("div", {className: level}, text))},
         ],
         undefined,
-        "No queue is long, grows, or lacks a consumer.",
+        "No queue has a large or growing backlog, or messages without a consumer.",
     );
 }
 
@@ -57,10 +57,10 @@ export async function connectionsToBlame() {
                 name: true,
                 cell: c => [link(c), c.state !== "running" && h("div", {className: "warn"}, c.state), h("div", {className: "quiet"}, c.user)],
             },
-            {title: "Sends", number: true, cell: c => flow(c.recv_oct_details)},
-            {title: "Receives", number: true, cell: c => flow(c.send_oct_details)},
+            {title: "From client", number: true, cell: c => flow(c.recv_oct_details)},
+            {title: "To client", number: true, cell: c => flow(c.send_oct_details)},
         ],
         undefined,
-        "Nobody is connected.",
+        "No connections.",
     );
 }

@@ -118,7 +118,7 @@ export function timeChart({title, series, span: [from, to], marks = [], gap, for
             .map(mark => h("i", {className: `mark ${mark.level}`, style: across(mark.at), title: `${clock(mark.at, true)} ${mark.text}`})),
         gap && gap.until > from && hatch(gap, x),
         needle,
-        times.length < 2 && h("span", {className: "none"}, "The first samples come within a minute."),
+        times.length < 2 && h("span", {className: "none"}, "No data yet. The first samples appear within a minute."),
     );
     plot.follow = () => {
         const ms = pointed === null ? to : Math.max(from, Math.min(to, pointed));

@@ -13,7 +13,7 @@ const CONNECTION_COLUMNS = [
         cell: c => [link(c.name), c.user_provided_name ? h("div", {className: "quiet"}, c.user_provided_name) : ""],
     },
     {title: "Virtual host", sort: "vhost", cell: c => c.vhost},
-    {title: "User", sort: "user", cell: c => c.user},
+    {title: "User name", sort: "user", cell: c => c.user},
     {title: "Node", sort: "node", cell: c => c.node},
     {
         title: "State",
@@ -46,7 +46,7 @@ const CONNECTION_COLUMNS = [
 const CHANNEL_COLUMNS = [
     {title: "Channel", sort: "name", name: true, cell: c => c.name},
     {title: "Connection", name: true, cell: c => (c.connection_details?.name ? link(c.connection_details.name) : "")},
-    {title: "User", sort: "user", cell: c => c.user},
+    {title: "User name", sort: "user", cell: c => c.user},
     {title: "Virtual host", sort: "vhost", cell: c => c.vhost},
     {title: "Mode", cell: c => tags([c.confirm && "confirm", c.transactional && "tx"])},
     {title: "State", sort: "state", cell: c => c.state},
@@ -85,18 +85,18 @@ export async function connection([name], context) {
     return [
         h("h1", {}, `Connection ${c.name}`),
         facts({
-            "Client's name": c.user_provided_name,
+            "Client-provided name": c.user_provided_name,
             Node: c.node,
-            User: c.user,
+            "User name": c.user,
             "Virtual host": c.vhost,
             State: c.state,
             Protocol: c.protocol,
-            Mechanism: c.auth_mechanism,
+            "Authentication mechanism": c.auth_mechanism,
             TLS: c.ssl ? `${c.ssl_protocol ?? ""} ${c.ssl_cipher ?? ""}` : "no",
-            Certificate: c.peer_cert_subject,
+            "Peer certificate subject": c.peer_cert_subject,
             "Connected at": when(c.connected_at),
             Heartbeat: c.timeout ? `${c.timeout} s` : "none",
-            "Largest frame": bytes(c.frame_max),
+            "Frame max": bytes(c.frame_max),
             Channels: `${count(c.channels)} of ${count(c.channel_max)}`,
             "From client": bytes(c.recv_oct),
             "To client": bytes(c.send_oct),
@@ -112,7 +112,7 @@ export async function connection([name], context) {
             "p",
             {},
             button(
-                "Close this connection",
+                "Force close",
                 async () => {
                     await call("DELETE", path("connections", name), undefined, {
                         "X-Reason": "Closed via management page",
@@ -120,7 +120,7 @@ export async function connection([name], context) {
                     location.hash = "#/connections";
                 },
                 true,
-                `Close ${name}?`,
+                `Close connection ${name}? Its unacknowledged messages will be requeued.`,
             ),
         ),
     ];

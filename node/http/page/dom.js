@@ -71,7 +71,7 @@ export const card = (title, value, note) =>
 
 // `columns`: [{title, cell(row), sort: key of the API or undefined, number}]; `order`: {sort, reverse, change(sort, reverse)}.
 // On a narrow screen each row is a card (page.css): so cells carry their titles, and all carry their roles.
-export function table(rows, columns, order, none = "There is nothing here.") {
+export function table(rows, columns, order, none = "No entries.") {
     const head = columns.map(column => {
         const sorts = order && column.sort,
             sorted = sorts && order.sort === column.sort;
@@ -191,7 +191,7 @@ export function readArguments(text) {
         .map(l => l.trim())
         .filter(Boolean)) {
         const at = line.indexOf("=");
-        if (at < 1) throw new Error(`"${line}" is not of the form name=value`);
+        if (at < 1) throw new Error(`Invalid line "${line}". Write each entry as name=value.`);
         const value = line.slice(at + 1).trim();
         const typed = /^(-?\d+|true|false|[[{].*|".*")$/.test(value);
         object[line.slice(0, at).trim()] = typed ? JSON.parse(value) : value;

@@ -5,8 +5,8 @@ import {button, card, count, facts, h, plain, table, when} from "./dom.js";
 
 const verdict = report =>
     report.broken_promises.length
-        ? h("span", {className: "bad"}, `${report.broken_promises.length} broken`)
-        : h("span", {className: "good"}, "all kept");
+        ? h("span", {className: "bad"}, `failed (${report.broken_promises.length} broken)`)
+        : h("span", {className: "good"}, "passed");
 
 async function reports() {
     const found = await tryGet("cluster/drills", []);
@@ -33,7 +33,7 @@ function add() {
         }
     };
     return [
-        h("label", {className: "tools"}, "Add a report ", h("input", {type: "file", accept: ".json,application/json", onchange: take})),
+        h("label", {className: "tools"}, "Upload a report ", h("input", {type: "file", accept: ".json,application/json", onchange: take})),
         said,
     ];
 }
@@ -42,14 +42,14 @@ export async function drills() {
     const columns = [
         {title: "Drill", name: true, cell: d => h("a", {href: `#/drill/${encodeURIComponent(d.name)}`}, d.report.title)},
         {title: "Date", cell: d => when(Date.parse(d.report.date))},
-        {title: "Promises", cell: d => verdict(d.report)},
+        {title: "Result", cell: d => verdict(d.report)},
         {title: "Rounds", number: true, cell: d => count(d.report.rounds)},
-        {title: "Longest pause", number: true, cell: d => (typeof d.report.longest_pause_ms === "number" ? `${count(d.report.longest_pause_ms)} ms` : "–")},
+        {title: "Longest confirm pause", number: true, cell: d => (typeof d.report.longest_pause_ms === "number" ? `${count(d.report.longest_pause_ms)} ms` : "–")},
     ];
     return [
         h("h1", {}, "Drills"),
-        table(await reports(), columns, undefined, "No report is kept here."),
-        h("p", {}, "A drill breaks something on purpose, and reports what clients saw:"),
+        table(await reports(), columns, undefined, "No drill reports."),
+        h("p", {}, "A drill injects a fault and reports its effect on clients. With --share, the report appears here:"),
         h("pre", {}, `warrenctl drill --url ${location.origin} --username drill --target leader --share`),
         add(),
     ];
@@ -65,20 +65,20 @@ function charts(report) {
     const marks = (report.faults ?? []).flatMap(fault => [
         {at: at(fault.from_s), level: "bad",
             text: fault.what + (fault.node ? ` on ${fault.node}` : "") + (fault.command ? `: ${fault.command}` : "")},
-        {at: at(fault.to_s), level: "good", text: `${fault.what}: over`},
+        {at: at(fault.to_s), level: "good", text: `${fault.what}: recovered`},
     ]);
     const lines = members => members.map(([member, name]) => ({name, points: timeline.map(one => [at(one.second), one[member] ?? 0])}));
     const span = [at(timeline[0].second), at(timeline.at(-1).second)];
     const confirms = lines([["confirmed", "confirms"]]),
         waits = lines([
-            ["p50_ms", "half of all"],
-            ["p99_ms", "99 of 100"],
+            ["p50_ms", "median"],
+            ["p99_ms", "99th percentile"],
         ]);
     return h(
         "div",
         {className: "charts"},
-        timeChart({title: "Confirms a second", span, marks, series: confirms}),
-        timeChart({title: "Wait for a confirm", span, marks, series: waits, format: value => `${count(value)} ms`}),
+        timeChart({title: "Confirms per second", span, marks, series: confirms}),
+        timeChart({title: "Confirm latency", span, marks, series: waits, format: value => `${count(value)} ms`}),
     );
 }
 
@@ -87,7 +87,7 @@ const readable = object => Object.fromEntries(Object.entries(object ?? {}).map((
 
 export async function drill([name], context) {
     const found = (await reports()).find(one => one.name === name);
-    if (!found) return [h("h1", {}, "Drill"), h("p", {className: "bad"}, "This report is not kept here.")];
+    if (!found) return [h("h1", {}, "Drill"), h("p", {className: "bad"}, "Report not found. It may have been deleted.")];
     const {report} = found;
     const forget = async () => {
         await call("DELETE", path("global-parameters", name));
@@ -96,26 +96,26 @@ export async function drill([name], context) {
     };
     const promised = [
         {title: "Promise", name: true, cell: p => words(p.promise)},
-        {title: "At most", number: true, cell: p => count(p.at_most)},
+        {title: "Limit", number: true, cell: p => count(p.at_most)},
         {title: "Measured", number: true, cell: p => count(p.measured)},
-        {title: "Outcome", cell: p => (p.kept ? h("span", {className: "good"}, "kept") : h("span", {className: "bad"}, "broken"))},
+        {title: "Result", cell: p => (p.kept ? h("span", {className: "good"}, "kept") : h("span", {className: "bad"}, "broken"))},
     ];
     return [
         h("h1", {}, report.title),
         h(
             "div",
             {className: "cards"},
-            card("promises", verdict(report)),
+            card("result", verdict(report)),
             card("rounds", count(report.rounds)),
-            card("published", count(report.published)),
-            card("confirmed", count(report.confirmed)),
+            card("messages published", count(report.published)),
+            card("messages confirmed", count(report.confirmed)),
             card("date", when(Date.parse(report.date))),
         ),
         charts(report),
         h(
             "div",
             {className: "panels"},
-            h("section", {}, h("h2", {}, "Promised and measured"), table(report.promised ?? [], promised)),
+            h("section", {}, h("h2", {}, "Promises"), table(report.promised ?? [], promised)),
             h("section", {}, h("h2", {}, "Cluster and traffic"), facts(readable({...report.cluster, ...report.traffic}))),
         ),
         h("p", {className: "tools"}, button("Delete this report", forget, true, `Delete the report ${report.title}?`)),

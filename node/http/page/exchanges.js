@@ -29,7 +29,7 @@ export const features = x =>
     tags([
         x.durable && "D",
         x.auto_delete && "AD",
-        x.exclusive && "excl",
+        x.exclusive && "Excl",
         x.internal && "I",
         x.policy && `policy ${x.policy}`,
         x.operator_policy && `operator policy ${x.operator_policy}`,
@@ -41,8 +41,8 @@ const COLUMNS = [
     {title: "Name", sort: "name", name: true, cell: x => exchangeLink(x.vhost, x.name)},
     {title: "Type", sort: "type", cell: x => x.type},
     {title: "Features", cell: features},
-    {title: "In", number: true, cell: x => rate(x.message_stats?.publish_in_details)},
-    {title: "Out", number: true, cell: x => rate(x.message_stats?.publish_out_details)},
+    {title: "Message rate in", number: true, cell: x => rate(x.message_stats?.publish_in_details)},
+    {title: "Message rate out", number: true, cell: x => rate(x.message_stats?.publish_out_details)},
 ];
 
 const HALF_COLUMNS = [
@@ -51,10 +51,10 @@ const HALF_COLUMNS = [
     {title: "User", cell: x => x.user},
     {title: "Exchange", cell: x => exchangeLink(x.vhost, x.exchange)},
     {title: "Routing key", cell: x => x.routing_key},
-    {title: "Waits for", number: true, cell: x => duration(x.age_ms)},
-    {title: "Who is asked", cell: x => (x.check_queue ? queueLink(x.vhost, x.check_queue) : "nobody")},
-    {title: "Questions", number: true, cell: x => `${x.asked} of ${x.checks}`},
-    {title: "Next in", number: true, cell: x => duration(x.next_ms)},
+    {title: "Age", number: true, cell: x => duration(x.age_ms)},
+    {title: "Status check queue", cell: x => (x.check_queue ? queueLink(x.vhost, x.check_queue) : "none")},
+    {title: "Status checks", number: true, cell: x => `${x.asked} of ${x.checks}`},
+    {title: "Next check in", number: true, cell: x => duration(x.next_ms)},
 ];
 
 // Those that hang longest come first; there may be very many.
@@ -74,13 +74,13 @@ export async function exchanges(parts, context) {
         await paged("exchanges", "exchanges", COLUMNS, context),
         await halfMessages(),
         form(
-            "Add an exchange",
+            "Add a new exchange",
             [
                 {name: "vhost", label: "Virtual host", options: await vhostNames(), value: "/"},
                 {name: "name", label: "Name", required: true},
                 {name: "type", label: "Type", options: TYPES, value: "direct"},
                 {name: "durable", label: "Durable", type: "check", value: true},
-                {name: "auto_delete", label: "Auto-delete", type: "check"},
+                {name: "auto_delete", label: "Auto delete", type: "check"},
                 {name: "internal", label: "Internal", type: "check"},
                 {name: "arguments", label: "Arguments", type: "lines", hint: "alternate-exchange=other"},
             ],
@@ -160,7 +160,7 @@ export async function exchange([vhost, name], context) {
         }),
         h("h2", {}, "Bindings"),
         isDefault
-            ? h("p", {className: "quiet"}, "Every queue is bound to the default exchange with its name.")
+            ? h("p", {className: "quiet"}, "Every queue is bound to the default exchange, with its name as the routing key.")
             : [
                   h("p", {className: "quiet"}, "To this exchange:"),
                   bindingTable(incoming, false, context),
@@ -188,7 +188,7 @@ export async function exchange([vhost, name], context) {
                               routing_key: v.key,
                               arguments: readArguments(v.arguments),
                           });
-                          return "Bound.";
+                          return "Binding added.";
                       },
                   ),
               ],
@@ -213,7 +213,7 @@ export async function exchange([vhost, name], context) {
 
 export function publishForm(vhost, exchangeName, key) {
     return form(
-        "Publish a message",
+        "Publish message",
         [
             {name: "key", label: "Routing key", value: key},
             {name: "persistent", label: "Persistent", type: "check", value: true},
@@ -221,7 +221,7 @@ export function publishForm(vhost, exchangeName, key) {
             {name: "properties", label: "Properties", type: "lines", hint: "content_type=text/plain"},
             {name: "payload", label: "Payload", type: "lines"},
         ],
-        "Publish",
+        "Publish message",
         async v => {
             const properties = {
                 ...readArguments(v.properties),
@@ -234,8 +234,8 @@ export function publishForm(vhost, exchangeName, key) {
                 payload: v.payload,
                 payload_encoding: "string",
             });
-            if (!answer.routed) throw new Error("Published, but not routed to any queue.");
-            return "Published and routed.";
+            if (!answer.routed) throw new Error("Message published, but not routed to any queue.");
+            return "Message published.";
         },
     );
 }

@@ -5,9 +5,9 @@ import {h} from "./dom.js";
 // Seconds: how far back, and from one sample to the next.
 const RANGES = [
     {name: "10 minutes", age: 600, step: 10},
-    {name: "Hour", age: 3600, step: 60},
+    {name: "1 hour", age: 3600, step: 60},
     {name: "8 hours", age: 28800, step: 600},
-    {name: "Day", age: 86400, step: 1800},
+    {name: "1 day", age: 86400, step: 1800},
 ];
 const FINE = RANGES[1]; // the end of a longer range has these samples, so that it tells of the last minutes, too
 const KEY = "warren.range";
@@ -28,7 +28,7 @@ export function rangePicker({overview, redraw}, kind = "global") {
     const {kept, chosen: here} = rangesOf(overview, kind);
     return h(
         "div",
-        {className: "ranges", role: "group", "aria-label": "Time that the charts show"},
+        {className: "ranges", role: "group", "aria-label": "Chart time range"},
         kept.map(range =>
             h(
                 "button",
@@ -135,7 +135,7 @@ export function gapOf(nodes, column, marks) {
         .sort((a, b) => a.ms - b.ms);
     const late = firsts.filter(first => first.ms - firsts[0].ms > GAP_MS);
     const short = shortNames(Object.keys(nodes));
-    return late.length ? {since: firsts[0].ms, until: late.at(-1).ms, text: `without ${late.map(first => short(first.name)).join(", ")}`} : undefined;
+    return late.length ? {since: firsts[0].ms, until: late.at(-1).ms, text: `no data from ${late.map(first => short(first.name)).join(", ")}`} : undefined;
 }
 
 /** Adds up what nodes say of the same moments, up to the last one that all who still tell have reached. */
@@ -169,15 +169,15 @@ export function shortNames(names) {
 
 const WORDS = {
     started: ["warn", e => `${e.node} started`],
-    down: ["bad", e => `${e.node} went away`],
-    back: ["good", e => `${e.node} is back`],
-    leads: ["lead", e => `${e.from} → ${e.node}: lead of ${e.groups} ${e.groups > 1 ? "groups" : "group"}`],
-    disk_alarm: ["bad", e => `${e.node} is low on disk: publishers are blocked`],
-    disk_alarm_over: ["good", e => `${e.node} has room on its disk again`],
-    memory_alarm: ["bad", e => `${e.node} is above its memory limit: publishers are blocked`],
-    memory_alarm_over: ["good", e => `${e.node} is below its memory limit again`],
-    drained: ["warn", e => `${e.node} is drained`],
-    revived: ["good", e => `${e.node} serves again after a drain`],
+    down: ["bad", e => `${e.node} went down`],
+    back: ["good", e => `${e.node} is back up`],
+    leads: ["lead", e => `${e.groups} Raft ${e.groups > 1 ? "leaders" : "leader"} moved: ${e.from} → ${e.node}`],
+    disk_alarm: ["bad", e => `Disk alarm on ${e.node}: publishers are blocked`],
+    disk_alarm_over: ["good", e => `Disk alarm on ${e.node} cleared`],
+    memory_alarm: ["bad", e => `Memory alarm on ${e.node}: publishers are blocked`],
+    memory_alarm_over: ["good", e => `Memory alarm on ${e.node} cleared`],
+    drained: ["warn", e => `${e.node} was drained for maintenance`],
+    revived: ["good", e => `${e.node} was revived and is back in service`],
 };
 
 const SAME_MS = 60000;
@@ -220,7 +220,7 @@ export function happenings(list) {
                       h("li", {className: event.level}, h("time", {dateTime: new Date(event.at).toISOString()}, clock(event.at)), event.text),
                   ),
               )
-            : h("p", {className: "quiet"}, "No restart, no change of leader, no alarm."),
-        list.length > shown.length && h("p", {className: "quiet"}, `and ${list.length - shown.length} before`),
+            : h("p", {className: "quiet"}, "No restarts, leader changes or alarms in this time range."),
+        list.length > shown.length && h("p", {className: "quiet"}, `Earlier events not shown: ${list.length - shown.length}`),
     ];
 }

@@ -9,13 +9,13 @@ const word = value =>
 const notes = link => [
     link.blocked_status && link.blocked_status !== "running" ? h("div", {className: "quiet"}, link.blocked_status) : "",
     link.undeliverable
-        ? h("div", {className: "warn"}, `${count(link.undeliverable)} undeliverable; the last is ${link.undeliverable_reason}`)
+        ? h("div", {className: "warn"}, `${count(link.undeliverable)} undeliverable; latest reason: ${link.undeliverable_reason}`)
         : "",
 ];
 
 const LAG = [
     {
-        title: "Owed messages",
+        title: "Backlog (messages)",
         number: true,
         cell: l =>
             typeof l.lag_messages === "number"
@@ -38,12 +38,12 @@ const SHOVELS = context => [
     },
     ...LAG,
     {
-        title: "From",
+        title: "Source",
         name: true,
         cell: s => [s.src_uri, h("div", {className: "quiet"}, s.src_queue ?? s.src_exchange ?? "")],
     },
     {
-        title: "To",
+        title: "Destination",
         name: true,
         cell: s => [s.dest_uri, h("div", {className: "quiet"}, s.dest_queue ?? s.dest_exchange ?? "")],
     },
@@ -51,7 +51,7 @@ const SHOVELS = context => [
     {title: "Node", cell: s => s.node},
     {title: "Remaining", number: true, cell: s => plain(s.remaining)},
     {title: "Pending", number: true, cell: s => count(s.pending)},
-    {title: "Since", cell: s => s.timestamp},
+    {title: "Last changed", cell: s => s.timestamp},
     {
         title: "",
         cell: s =>
@@ -80,11 +80,11 @@ const LINKS = context => [
     {title: "Upstream", name: true, cell: l => l.upstream},
     {title: "State", wide: true, cell: l => [word(l.status), ...notes(l), l.error ? h("div", {className: "bad"}, l.error) : ""]},
     ...LAG,
-    {title: "Of", name: true, cell: l => (l.queue ? `queue ${l.queue}` : `exchange ${l.exchange}`)},
+    {title: "Exchange / queue", name: true, cell: l => (l.queue ? `queue ${l.queue}` : `exchange ${l.exchange}`)},
     {title: "URI", name: true, cell: l => l.uri},
     {title: "Virtual host", cell: l => l.vhost},
     {title: "Node", cell: l => l.node},
-    {title: "Since", cell: l => l.timestamp},
+    {title: "Last changed", cell: l => l.timestamp},
     {
         title: "",
         cell: l =>
@@ -98,8 +98,8 @@ const LINKS = context => [
 const DOWNSTREAMS = [
     {title: "Cluster", name: true, cell: d => d.downstream ?? ""},
     {title: "State", cell: d => word(d.status)},
-    {title: "Owed messages", number: true, cell: d => h("span", {className: d.messages > 0 ? "warn" : ""}, count(d.messages))},
-    {title: "Takes from exchange", name: true, cell: d => d.exchange},
+    {title: "Backlog (messages)", number: true, cell: d => h("span", {className: d.messages > 0 ? "warn" : ""}, count(d.messages))},
+    {title: "Exchange", name: true, cell: d => d.exchange},
     {title: "Virtual host", cell: d => d.vhost},
     {title: "Node", cell: d => d.node},
 ];
@@ -143,7 +143,7 @@ async function addShovel(v) {
             "reconnect-delay": number(v.delay),
         }),
     });
-    return "Added.";
+    return "Shovel added.";
 }
 
 export async function links(parts, context) {
@@ -155,11 +155,11 @@ export async function links(parts, context) {
         vhostNames(),
     ]);
     return [
-        h("h1", {}, "Links to other clusters"),
+        h("h1", {}, "Shovels and federation"),
         h("h2", {}, "Shovels"),
-        table(shovels, SHOVELS(context), undefined, "No shovel."),
+        table(shovels, SHOVELS(context), undefined, "No shovels."),
         form(
-            "Add a shovel",
+            "Add a new shovel",
             [
                 {name: "vhost", label: "Virtual host", options: vhosts, value: "/"},
                 {name: "name", label: "Name", required: true},
@@ -167,22 +167,22 @@ export async function links(parts, context) {
                 {name: "src_queue", label: "Source queue", required: true},
                 {name: "dest_uri", label: "Destination URI", value: "amqp://", required: true},
                 {name: "dest_queue", label: "Destination queue"},
-                {name: "dest_exchange", label: "or exchange"},
-                {name: "ack", label: "Ack mode", options: ["on-confirm", "on-publish", "no-ack"]},
-                {name: "prefetch", label: "Prefetch", type: "number", hint: "1000"},
+                {name: "dest_exchange", label: "Or destination exchange"},
+                {name: "ack", label: "Acknowledgement mode", options: ["on-confirm", "on-publish", "no-ack"]},
+                {name: "prefetch", label: "Prefetch count", type: "number", hint: "1000"},
                 {name: "delay", label: "Reconnect delay (s)", type: "number", hint: "5"},
             ],
             "Add shovel",
             addShovel,
         ),
         h("h2", {}, "Federation links"),
-        table(federation, LINKS(context), undefined, "No link: an upstream and a policy make one."),
-        h("h2", {}, "Clusters that take messages from here"),
-        table(downstreams, DOWNSTREAMS, undefined, "No cluster."),
+        table(federation, LINKS(context), undefined, "No federation links. To create one, add an upstream and a matching policy."),
+        h("h2", {}, "Federation downstreams"),
+        table(downstreams, DOWNSTREAMS, undefined, "No other cluster federates an exchange from this cluster."),
         h("h2", {}, "Federation upstreams"),
-        table(upstreams, UPSTREAMS(context), undefined, "No upstream."),
+        table(upstreams, UPSTREAMS(context), undefined, "No federation upstreams."),
         form(
-            "Add an upstream",
+            "Add a new upstream",
             [
                 {name: "vhost", label: "Virtual host", options: vhosts, value: "/"},
                 {name: "name", label: "Name", required: true},
@@ -201,7 +201,7 @@ export async function links(parts, context) {
                 await call("PUT", path("parameters", "federation-upstream", v.vhost, v.name), {
                     value: {uri: v.uri, ...settings},
                 });
-                return "Added. A policy with federation-upstream-set=all makes use of it.";
+                return "Upstream added. To use it, add a policy with federation-upstream-set=all.";
             },
         ),
     ];

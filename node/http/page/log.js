@@ -13,10 +13,10 @@ export function logCards(q) {
     return [
         card("messages", count(q.messages)),
         card("first offset", count(q.first_offset), `${age(q.first_timestamp)} old`),
-        card("next offset", count(q.next_offset), `the last came ${age(q.last_timestamp)} ago`),
-        card("bytes", bytes(q.message_bytes), `${count(q.segments)} segments`),
-        card("readers", count(q.consumers)),
-        card("furthest behind", behind(q.max_offset_lag), "messages"),
+        card("next offset", count(q.next_offset), `last message ${age(q.last_timestamp)} ago`),
+        card("size", bytes(q.message_bytes), `${count(q.segments)} segments`),
+        card("consumers", count(q.consumers)),
+        card("maximum offset lag", behind(q.max_offset_lag), "messages"),
     ];
 }
 
@@ -31,10 +31,10 @@ const connection = c =>
     );
 
 const READERS = [
-    {title: "Reader", name: true, cell: reader},
-    {title: "Behind", number: true, cell: c => behind(c.offset_lag)},
+    {title: "Consumer", name: true, cell: reader},
+    {title: "Offset lag", number: true, cell: c => behind(c.offset_lag)},
     {title: "Offset", number: true, cell: c => count(c.offset)},
-    {title: "State", cell: c => c.activity_status ?? ""},
+    {title: "Activity status", cell: c => c.activity_status ?? ""},
     {title: "Connection", name: true, cell: connection},
     {title: "Node", cell: c => c.channel_details.node},
     {title: "Arguments", name: true, cell: c => (Object.keys(c.arguments ?? {}).length ? plain(c.arguments) : "")},
@@ -45,14 +45,14 @@ export async function logReaders(q) {
         stored = Object.entries(tracking.offsets ?? {}).map(([name, offset]) => ({name, offset})),
         rows = [...(q.consumer_details ?? [])].sort((a, b) => (b.offset_lag ?? 0) - (a.offset_lag ?? 0));
     return [
-        h("h2", {}, `Readers (${count(q.consumers)})`),
-        table(rows, READERS, undefined, "Nobody reads at the moment."),
+        h("h2", {}, `Consumers (${count(q.consumers)})`),
+        table(rows, READERS, undefined, "No consumers."),
         stored.length && [
             h("h2", {}, "Stored offsets"),
             table(stored, [
                 {title: "Name", name: true, cell: s => s.name},
                 {title: "Offset", number: true, cell: s => count(s.offset)},
-                {title: "Behind", number: true, cell: s => behind(Math.max(0, q.next_offset - 1 - s.offset))},
+                {title: "Offset lag", number: true, cell: s => behind(Math.max(0, q.next_offset - 1 - s.offset))},
             ]),
         ],
     ];
@@ -62,10 +62,10 @@ export function readForm(place) {
     return form(
         "Get messages",
         [
-            {name: "offset", label: "From", value: "first", hint: "first, last, an offset, 2h, or 2026-08-31T12:00:00Z"},
-            {name: "count", label: "How many", type: "number", value: 10},
+            {name: "offset", label: "Start offset", value: "first", hint: "first, last, an offset, 2h, or 2026-08-31T12:00:00Z"},
+            {name: "count", label: "Messages", type: "number", value: 10},
         ],
-        "Get",
+        "Get messages",
         async v => {
             const messages = await call("POST", `${place}/get`, {
                 count: Number(v.count),
@@ -74,7 +74,7 @@ export function readForm(place) {
                 encoding: "auto",
                 truncate: 50000,
             });
-            return messages.length ? h("div", {}, messages.map(messageView)) : "There is no message from there on.";
+            return messages.length ? h("div", {}, messages.map(messageView)) : "No messages at or after this offset.";
         },
     );
 }

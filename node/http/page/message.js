@@ -11,9 +11,9 @@ export function messageView(m) {
             Redelivered: m.redelivered ? "yes" : "no",
             Properties: plain(m.properties),
             Offset: m.properties.headers?.["x-stream-offset"],
-            "Left in the queue": m.properties.headers?.["x-stream-offset"] === undefined && count(m.message_count),
+            "Messages remaining": m.properties.headers?.["x-stream-offset"] === undefined && count(m.message_count),
         }),
-        h("div", {className: "quiet"}, `Payload, ${bytes(m.payload_bytes)}, ${m.payload_encoding}`),
+        h("div", {className: "quiet"}, `Payload: ${bytes(m.payload_bytes)}, encoding: ${m.payload_encoding}`),
         h("pre", {}, m.payload),
     );
 }

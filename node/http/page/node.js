@@ -12,12 +12,12 @@ export const nodeLink = name => h("a", {href: `#/node/${encodeURIComponent(name)
 
 const CHARTS = [
     {title: "Memory", lines: [["mem_used", "used"]], format: bytes, thousand: 1024},
-    {title: "Free disk", lines: [["disk_free", "free"]], format: bytes, thousand: 1024},
+    {title: "Free disk space", lines: [["disk_free", "free"]], format: bytes, thousand: 1024},
     {
-        title: "Messages through this node",
+        title: "Message rates",
         lines: [
             ["message_stats.publish", "publish"],
-            ["message_stats.deliver_get", "deliver + get"],
+            ["message_stats.deliver_get", "deliver / get"],
         ],
         format: value => (typeof value === "number" ? rate({rate: value}) : "–"),
         shape: perSecond,
@@ -54,18 +54,18 @@ function actions(member, name, context) {
         {className: "tools"},
         standing(member),
         resting && button("Revive", act("revive")),
-        !resting && button("Drain", act("drain"), false, `Drain ${name}? It hands over all that it leads, and takes no new clients until it is revived.`),
+        !resting && button("Drain", act("drain"), false, `Drain ${name}? Until you revive it, other nodes take over its leaderships and load balancers send it no new clients.`),
         member.state !== "leaving" &&
             member.running &&
-            button("Leave", act("leave"), true, `Let ${name} leave the cluster? Its replicas move to the other nodes, then it stops.`),
-        !member.running && button("Forget", forget, true, `Forget ${name} for good? The cluster makes new replicas of what it held.`),
+            button("Leave cluster", act("leave"), true, `Remove ${name} from the cluster? Its replicas move to other nodes, and then it stops.`),
+        !member.running && button("Forget node", forget, true, `Permanently remove ${name} from the cluster? Its replicas are rebuilt on other nodes.`),
     );
 }
 
 const STATES = {
-    member: ["good", "member of the cluster"],
-    draining: ["warn", "drained: it leads nothing, and goes on holding its replicas"],
-    leaving: ["warn", "leaving: its replicas move to other nodes"],
+    member: ["good", "Cluster member"],
+    draining: ["warn", "Drained for maintenance: the node keeps its replicas but is not a leader"],
+    leaving: ["warn", "Leaving the cluster: replicas are moving to other nodes"],
 };
 
 function standing(member) {
@@ -80,13 +80,13 @@ function moves(nodes, name) {
     return table(
         all.filter(move => move.node === name),
         [
-            {title: "Group of queues", number: true, cell: m => count(m.group)},
-            {title: "Direction", cell: m => (m.direction === "in" ? "comes here" : "goes away")},
-            {title: "Led by", cell: m => nodeLink(m.leader)},
-            {title: "Entries to go", number: true, cell: m => count(m.entries_left)},
+            {title: "Raft group", number: true, cell: m => count(m.group)},
+            {title: "Direction", cell: m => (m.direction === "in" ? "incoming" : "outgoing")},
+            {title: "Leader", cell: m => nodeLink(m.leader)},
+            {title: "Log entries remaining", number: true, cell: m => count(m.entries_left)},
         ],
         undefined,
-        "No replica comes or goes.",
+        "No replicas are moving to or from this node.",
     );
 }
 
@@ -95,10 +95,10 @@ function moves(nodes, name) {
 const LEVELS = {error: "bad", warning: "warn", info: "", debug: "quiet"};
 
 function log(answer) {
-    if (!answer) return h("p", {className: "quiet"}, "Administrators see the log of a node that runs.");
+    if (!answer) return h("p", {className: "quiet"}, "The log is shown only to administrators, and only while the node is running.");
     return h(
         "ol",
-        {className: "log", tabIndex: 0, "aria-label": "Log, the newest line first"},
+        {className: "log", tabIndex: 0, "aria-label": "Log, newest line first"},
         answer.lines.toReversed().map(line =>
             h(
                 "li",
@@ -120,7 +120,7 @@ export async function node([name], context) {
     ]);
     const found = nodes.find(one => one.name === name),
         member = members.find(one => one.name === name);
-    if (!found) return [h("h1", {}, `Node ${name}`), h("p", {className: "bad"}, "There is no such node.")];
+    if (!found) return [h("h1", {}, `Node ${name}`), h("p", {className: "bad"}, "This node is not a member of the cluster.")];
     const marks = (await events(past.span)).filter(event => event.node === name);
     return [
         h("div", {className: "title"}, h("h1", {}, `Node ${name}`), rangePicker(context)),
@@ -129,30 +129,30 @@ export async function node([name], context) {
             {className: "cards"},
             card("state", found.running ? h("span", {className: "good"}, "running") : h("span", {className: "bad"}, "down")),
             card("uptime", found.running ? duration(found.uptime) : "–"),
-            card("groups led", count(found.groups_led)),
+            card("Raft groups led", count(found.groups_led)),
             card("replicas", count(member?.replicas)),
             card("connections", count(found.connections)),
-            card("memory", bytes(found.mem_used), found.mem_limit && `of ${bytes(found.mem_limit)}`),
-            card("free disk", bytes(found.disk_free), found.disk_free_limit && `alarm below ${bytes(found.disk_free_limit)}`),
+            card("memory", bytes(found.mem_used), found.mem_limit && `${bytes(found.mem_limit)} high watermark`),
+            card("free disk space", bytes(found.disk_free), found.disk_free_limit && `${bytes(found.disk_free_limit)} low watermark`),
         ),
         member && actions(member, name, context),
         h("div", {className: "charts"}, charts(past.nodes[name], past.span, marks)),
         h(
             "div",
             {className: "panels"},
-            h("section", {}, h("h2", {}, "What happened"), happenings(marks)),
-            h("section", {}, h("h2", {}, "Replicas on the move"), moves(nodes, name)),
+            h("section", {}, h("h2", {}, "Recent events"), happenings(marks)),
+            h("section", {}, h("h2", {}, "Replica moves"), moves(nodes, name)),
             h(
                 "section",
                 {},
                 h("h2", {}, "Details"),
                 facts({
-                    Program: found.warren_version && `${found.warren_version} (${found.warren_commit})`,
+                    Version: found.warren_version && `${found.warren_version} (${found.warren_commit})`,
                     Address: member?.address,
                     Zone: member?.zone,
                     Cores: count(found.processors),
-                    Descriptors: found.fd_total && `${count(found.fd_used)} of ${count(found.fd_total)}`,
-                    "On disk": bytes(found.segment_bytes),
+                    "File descriptors": found.fd_total && `${count(found.fd_used)} of ${count(found.fd_total)}`,
+                    "Segment files": bytes(found.segment_bytes),
                 }),
             ),
         ),

@@ -37,11 +37,11 @@ const LENGTHS = [
 ];
 const FLOWS = [
     ["message_stats.publish", "publish"],
-    ["message_stats.deliver_get", "deliver + get"],
+    ["message_stats.deliver_get", "deliver / get"],
     ["message_stats.ack", "ack"],
     ["message_stats.redeliver", "redelivered"],
-    ["message_stats.return_unroutable", "returned"],
-    ["message_stats.drop_unroutable", "unroutable, dropped"],
+    ["message_stats.return_unroutable", "unroutable (return)"],
+    ["message_stats.drop_unroutable", "unroutable (drop)"],
 ];
 const perSecondText = value => (typeof value === "number" ? rate({rate: value}) : "–");
 
@@ -67,9 +67,9 @@ const NODE_COLUMNS = [
         title: "State",
         cell: n => (n.running ? h("span", {className: "good"}, "running") : h("span", {className: "bad"}, "down")),
     },
-    {title: "Leads", number: true, cell: n => count(n.groups_led)},
+    {title: "Raft groups led", number: true, cell: n => count(n.groups_led)},
     {
-        title: "Lag (entries)",
+        title: "Replication lag (entries)",
         number: true,
         cell: n => (n.running ? h("span", {className: n.lag > LAG_TO_WORRY ? "warn" : ""}, count(n.lag)) : "–"),
     },
@@ -78,18 +78,18 @@ const NODE_COLUMNS = [
         number: true,
         cell: n => [
             h("span", {className: n.mem_alarm ? "bad" : ""}, bytes(n.mem_used)),
-            n.mem_limit ? h("div", {className: "quiet"}, `of ${bytes(n.mem_limit)}`) : "",
+            n.mem_limit ? h("div", {className: "quiet"}, `${bytes(n.mem_limit)} high watermark`) : "",
         ],
     },
     {
-        title: "Free disk",
+        title: "Free disk space",
         number: true,
         cell: n => [
             h("span", {className: n.disk_free_alarm ? "bad" : ""}, bytes(n.disk_free)),
-            n.disk_free_limit ? h("div", {className: "quiet"}, `alarm below ${bytes(n.disk_free_limit)}`) : "",
+            n.disk_free_limit ? h("div", {className: "quiet"}, `${bytes(n.disk_free_limit)} low watermark`) : "",
         ],
     },
-    {title: "Descriptors", number: true, cell: n => [count(n.fd_used), share(n.fd_used, n.fd_total)]},
+    {title: "File descriptors", number: true, cell: n => [count(n.fd_used), share(n.fd_used, n.fd_total)]},
     {title: "Sockets", number: true, cell: n => count(n.sockets_used)},
     {title: "Uptime", number: true, cell: n => (n.running ? duration(n.uptime) : "–")},
     {title: "Cores", number: true, cell: n => count(n.processors)},
@@ -127,13 +127,13 @@ function churn(o) {
         row("Queues", "queue_declared", "queue_deleted"),
     ];
     return folded(
-        "Churn",
+        "Churn statistics",
         table(rows, [
-            {title: "", cell: r => r.name},
-            {title: "Opened", number: true, cell: r => count(r.made)},
-            {title: "Opened a second", number: true, cell: r => rate(r.madeRate)},
-            {title: "Closed", number: true, cell: r => count(r.gone)},
-            {title: "Closed a second", number: true, cell: r => rate(r.goneRate)},
+            {title: "Object", cell: r => r.name},
+            {title: "Created", number: true, cell: r => count(r.made)},
+            {title: "Creation rate", number: true, cell: r => rate(r.madeRate)},
+            {title: "Closed / deleted", number: true, cell: r => count(r.gone)},
+            {title: "Close / delete rate", number: true, cell: r => rate(r.goneRate)},
         ]),
     );
 }
@@ -145,12 +145,12 @@ async function save() {
         download: `warren_definitions_${new Date().toISOString().slice(0, 10)}.json`,
     });
     link.click();
-    return "The file is in the browser's downloads.";
+    return "Definitions exported. The file is in your browser's downloads.";
 }
 
 async function load(values) {
     await call("POST", "definitions", JSON.parse(values.text));
-    return "Imported.";
+    return "Definitions imported.";
 }
 
 export async function overview(parts, context) {
@@ -169,8 +169,8 @@ export async function overview(parts, context) {
         h(
             "div",
             {className: "panels"},
-            h("section", {}, h("h2", {}, "What happened"), happenings(marks)),
-            h("section", {}, h("h2", {}, "Queues that stand out"), queues),
+            h("section", {}, h("h2", {}, "Recent events"), happenings(marks)),
+            h("section", {}, h("h2", {}, "Queues with a backlog"), queues),
             h("section", {}, h("h2", {}, "Busiest connections"), connections),
         ),
         h("h2", {}, "Nodes"),
@@ -178,7 +178,7 @@ export async function overview(parts, context) {
         removals(context.overview.ledger),
         churn(context.overview),
         ports(context.overview),
-        form("Export definitions", [], "Download", save),
+        form("Export definitions", [], "Download definitions", save),
         form("Import definitions", [{name: "text", label: "Definitions (JSON)", type: "lines", required: true}], "Import", load),
     ];
 }

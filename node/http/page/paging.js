@@ -38,9 +38,9 @@ export async function paged(list, place, columns, context) {
         : answer;
     const filter = h("input", {
         type: "search",
-        placeholder: "filter by name",
+        placeholder: "Filter by name",
         value: look.name,
-        "aria-label": "filter by name",
+        "aria-label": "Filter by name",
         onchange: event => change({name: event.target.value, page: 1}),
     });
     const regex = h(
@@ -51,7 +51,7 @@ export async function paged(list, place, columns, context) {
             checked: look.regex,
             onchange: event => change({regex: event.target.checked, page: 1}),
         }),
-        " regex",
+        " Regex",
     );
     const turn = (to, word) =>
         h(
@@ -66,9 +66,9 @@ export async function paged(list, place, columns, context) {
             filter,
             regex,
             turn(look.page - 1, "◀"),
-            h("span", {}, `page ${whole.page} of ${Math.max(1, whole.page_count)}`),
+            h("span", {}, `Page ${whole.page} of ${Math.max(1, whole.page_count)}`),
             turn(look.page + 1, "▶"),
-            h("span", {className: "quiet"}, `${count(whole.filtered_count)} of ${count(whole.total_count)}`),
+            h("span", {className: "quiet"}, `${count(whole.filtered_count)} of ${count(whole.total_count)} items`),
             refusal && h("span", {className: "bad"}, refusal),
         ),
         table(whole.items, columns, {

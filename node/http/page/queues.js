@@ -23,13 +23,13 @@ import {messageView} from "./message.js";
 import {nodeLink} from "./node.js";
 import {paged} from "./paging.js";
 
-const PAUSED = {deliveries: "deliveries paused", publishes: "publishes paused", both: "paused"};
+const PAUSED = {deliveries: "deliveries paused", publishes: "publishes paused", both: "deliveries and publishes paused"};
 
 function state(q) {
     const online = q.online?.length,
         members = q.members?.length;
     if (!q.leader && members) return h("span", {className: "bad"}, "no leader");
-    if (members && online < members) return h("span", {className: "warn"}, `${online} of ${members} replicas`);
+    if (members && online < members) return h("span", {className: "warn"}, `${online} of ${members} replicas online`);
     if (q.paused) return h("span", {className: "warn"}, PAUSED[q.paused]);
     return h("span", {className: "good"}, q.state ?? "running");
 }
@@ -44,9 +44,9 @@ const COLUMNS = [
     {title: "Unacked", sort: "messages_unacknowledged", number: true, cell: q => count(q.messages_unacknowledged)},
     {title: "Total", sort: "messages", number: true, cell: q => count(q.messages)},
     {title: "Consumers", sort: "consumers", number: true, cell: q => count(q.consumers)},
-    {title: "Behind", sort: "max_offset_lag", number: true, cell: q => (isLog(q) ? behind(q.max_offset_lag) : "")},
+    {title: "Offset lag", sort: "max_offset_lag", number: true, cell: q => (isLog(q) ? behind(q.max_offset_lag) : "")},
     {
-        title: "In",
+        title: "Incoming",
         sort: "message_stats.publish_details.rate",
         number: true,
         cell: q => rate(q.message_stats?.publish_details),
@@ -65,12 +65,12 @@ export async function queues(parts, context) {
         h("h1", {}, "Queues"),
         await paged("queues", "queues", COLUMNS, context),
         form(
-            "Add a queue",
+            "Add a new queue",
             [
                 {name: "vhost", label: "Virtual host", options: await vhostNames(), value: "/"},
                 {name: "name", label: "Name", required: true},
                 {name: "durable", label: "Durable", type: "check", value: true},
-                {name: "auto_delete", label: "Auto-delete", type: "check"},
+                {name: "auto_delete", label: "Auto delete", type: "check"},
                 {
                     name: "arguments",
                     label: "Arguments",
@@ -95,7 +95,7 @@ export async function queues(parts, context) {
 
 const RATES = [
     ["publish", "publish"],
-    ["deliver_get", "deliver + get"],
+    ["deliver_get", "deliver / get"],
     ["ack", "ack"],
     ["redeliver", "redelivered"],
 ];
@@ -141,7 +141,7 @@ function consumers(q) {
     return [
         h("h2", {}, `Consumers (${count(q.consumers)})`),
         table(q.consumer_details ?? [], [
-            {title: "Tag", name: true, cell: c => c.consumer_tag},
+            {title: "Consumer tag", name: true, cell: c => c.consumer_tag},
             {
                 title: "Channel",
                 name: true,
@@ -154,10 +154,10 @@ function consumers(q) {
                           )
                         : (c.channel_details?.name ?? ""),
             },
-            {title: "Acks", cell: c => (c.ack_required ? "yes" : "no")},
+            {title: "Ack required", cell: c => (c.ack_required ? "yes" : "no")},
             {title: "Exclusive", cell: c => (c.exclusive ? "yes" : "no")},
-            {title: "Prefetch", number: true, cell: c => count(c.prefetch_count)},
-            {title: "State", cell: c => c.activity_status ?? (c.active === false ? "waiting" : "up")},
+            {title: "Prefetch count", number: true, cell: c => count(c.prefetch_count)},
+            {title: "Activity status", cell: c => c.activity_status ?? (c.active === false ? "waiting" : "up")},
             {
                 title: "Arguments",
                 name: true,
@@ -169,27 +169,27 @@ function consumers(q) {
 
 function getForm(vhost, name) {
     const MODES = [
-        ["ack_requeue_true", "Nack, put back"],
-        ["ack_requeue_false", "Ack, take away"],
-        ["reject_requeue_true", "Reject, put back"],
-        ["reject_requeue_false", "Reject, dead-letter or drop"],
+        ["ack_requeue_true", "Nack and requeue"],
+        ["ack_requeue_false", "Automatic ack (removes the messages)"],
+        ["reject_requeue_true", "Reject and requeue"],
+        ["reject_requeue_false", "Reject without requeue (dead-letters or drops the messages)"],
     ];
     return [
         form(
             "Get messages",
             [
-                {name: "ackmode", label: "What becomes of them", options: MODES, value: "ack_requeue_true"},
+                {name: "ackmode", label: "Ack mode", options: MODES, value: "ack_requeue_true"},
                 {
                     name: "encoding",
-                    label: "Payload as",
+                    label: "Encoding",
                     options: [
-                        ["auto", "text, else base64"],
+                        ["auto", "Auto string / base64"],
                         ["base64", "base64"],
                     ],
                 },
-                {name: "count", label: "How many", type: "number", value: 1},
+                {name: "count", label: "Messages", type: "number", value: 1},
             ],
-            "Get",
+            "Get messages",
             async v => {
                 const messages = await call("POST", `${path("queues", vhost, name)}/get`, {
                     count: Number(v.count),
@@ -207,10 +207,10 @@ function moveForm(place) {
     return form(
         "Move messages to another queue",
         [
-            {name: "to", label: "Queue", required: true},
-            {name: "headers", label: "Only with these headers", type: "lines"},
+            {name: "to", label: "Destination queue", required: true},
+            {name: "headers", label: "Only messages with these headers", type: "lines"},
         ],
-        "Move",
+        "Move messages",
         async v => {
             const asked = {action: "move", to: v.to, headers: readArguments(v.headers)};
             let moved = 0,
@@ -220,7 +220,7 @@ function moveForm(place) {
                 moved += answer.moved;
                 asked.from = answer.next;
             } while (answer.next !== null);
-            return `${moved} messages were moved.`;
+            return `Messages moved: ${moved}.`;
         },
     );
 }
@@ -235,7 +235,7 @@ function pausing(q, what, effect, place, context) {
             context.redraw();
         },
         false,
-        paused ? undefined : `Pause ${what} of ${q.name}? ${effect}`,
+        paused ? undefined : `Pause ${what} for queue ${q.name}? ${effect}`,
     );
 }
 
@@ -255,7 +255,7 @@ export async function queue([vhost, name], context) {
                       card("ready", count(q.messages_ready)),
                       card("unacked", count(q.messages_unacknowledged)),
                       card("total", count(q.messages)),
-                      card("bytes", bytes(q.message_bytes)),
+                      card("size", bytes(q.message_bytes)),
                       card("consumers", count(q.consumers)),
                   ],
             discardedCard(q.ledger),
@@ -270,14 +270,14 @@ export async function queue([vhost, name], context) {
             Arguments: plain(q.arguments),
             Policy: q.policy,
             "Operator policy": q.operator_policy,
-            "Effective policy": Object.keys(q.effective_policy_definition ?? {}).length
+            "Effective policy definition": Object.keys(q.effective_policy_definition ?? {}).length
                 ? plain(q.effective_policy_definition)
                 : undefined,
-            "Exclusive to": q.owner_pid_details?.name,
-            "Consumer utilisation":
+            "Exclusive owner": q.owner_pid_details?.name,
+            "Consumer capacity":
                 typeof q.consumer_capacity === "number" ? `${Math.round(q.consumer_capacity * 100)} %` : undefined,
-            "Bytes ready / unacked": !isLog(q) && `${bytes(q.message_bytes_ready)} / ${bytes(q.message_bytes_unacknowledged)}`,
-            "Kept for replays": q.kept_messages && `${count(q.kept_messages)} messages, ${bytes(q.kept_message_bytes)}`,
+            "Size ready / unacked": !isLog(q) && `${bytes(q.message_bytes_ready)} / ${bytes(q.message_bytes_unacknowledged)}`,
+            "Retained for replay": q.kept_messages && `${count(q.kept_messages)} messages, ${bytes(q.kept_message_bytes)}`,
             "Idle since": q.idle_since ? when(Date.parse(q.idle_since)) : undefined,
         }),
         removals(q.ledger),
@@ -298,7 +298,7 @@ export async function queue([vhost, name], context) {
                     routing_key: v.key,
                     arguments: readArguments(v.arguments),
                 });
-                return "Bound.";
+                return "Binding added.";
             },
         ),
         publishForm(vhost, "", name),
@@ -306,23 +306,23 @@ export async function queue([vhost, name], context) {
         h(
             "p",
             {className: "tools"},
-            pausing(q, "deliveries", "Consumers get nothing until you resume deliveries.", place, context),
+            pausing(q, "deliveries", "Consumers receive no messages until you resume deliveries.", place, context),
             pausing(
                 q,
                 "publishes",
-                "Clients' messages are refused: those with confirms get a nack, others lose them.",
+                "New messages are rejected. Publishers that use confirms receive a nack; messages from other publishers are lost.",
                 place,
                 context,
             ),
             !isLog(q) &&
                 button(
-                    "Purge",
+                    "Purge messages",
                     async () => {
                         await call("DELETE", `${place}/contents`);
                         context.redraw();
                     },
                     true,
-                    `Throw away all ready messages of ${name}?`,
+                    `Delete all ready messages in queue ${name}?`,
                 ),
             button(
                 "Delete this queue",
@@ -331,7 +331,7 @@ export async function queue([vhost, name], context) {
                     location.hash = "#/queues";
                 },
                 true,
-                `Delete queue ${name} with its messages?`,
+                `Delete queue ${name} and all its messages?`,
             ),
         ),
     ];

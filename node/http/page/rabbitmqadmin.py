@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Manages a broker over its management HTTP API, with the command line of RabbitMQ's rabbitmqadmin.
+"""Manages a broker through its HTTP API. The command line is the same as that of RabbitMQ's rabbitmqadmin.
 
-    rabbitmqadmin [options] list queues [COLUMN ...]        exchanges, bindings, users, vhosts, policies, connections ...
+    rabbitmqadmin [options] list queues [COLUMN ...]        also: exchanges, bindings, users, vhosts, policies, connections ...
     rabbitmqadmin [options] show overview [COLUMN ...]
     rabbitmqadmin [options] declare queue name=orders durable=true arguments='{"x-max-length": 10}'
-    rabbitmqadmin [options] delete queue name=orders        binding: source= destination_type= destination= properties_key=
+    rabbitmqadmin [options] delete queue name=orders        for a binding: source= destination_type= destination= properties_key=
     rabbitmqadmin [options] publish exchange=amq.default routing_key=orders payload=hello
     rabbitmqadmin [options] get queue=orders count=5 ackmode=ack_requeue_false
     rabbitmqadmin [options] purge queue name=orders | close connection name=NAME
@@ -77,12 +77,12 @@ def main():
         print(f"*** {error}", file=sys.stderr)
         return 1
     except ValueError as error:
-        print(f"*** not JSON, or not a number: {error}", file=sys.stderr)
+        print(f"*** invalid JSON or number: {error}", file=sys.stderr)
         return 1
 
 
 def read_options():
-    parser = argparse.ArgumentParser(usage="rabbitmqadmin [options] COMMAND ...", epilog="rabbitmqadmin help shows the commands")
+    parser = argparse.ArgumentParser(usage="rabbitmqadmin [options] COMMAND ...", epilog="Run 'rabbitmqadmin help' to list the commands.")
     for names, more in ((("-c", "--config"), {"default": os.path.expanduser("~/.rabbitmqadmin.conf")}),
                         (("-N", "--node"), {"default": "default", "help": "section of the configuration file"}),
                         (("-H", "--host"), {}), (("-P", "--port"), {"type": int}), (("--path-prefix",), {"default": ""}),
@@ -139,7 +139,7 @@ def ask(options, method, path, body=None):
         reply = connection.getresponse()
         answer = reply.read().decode()
     except socket.timeout as error:
-        raise Problem(f"no answer from {host}:{port} within {timeout} s") from error
+        raise Problem(f"no response from {host}:{port} within {timeout} s") from error
     finally:
         connection.close()
     if reply.status == 401:
@@ -156,7 +156,7 @@ def pairs(words):
     for word in words:
         name, equals, value = word.partition("=")
         if not equals:
-            raise Problem(f"{word!r} is not of the form name=value")
+            raise Problem(f"invalid argument {word!r}; expected name=value")
         given[name] = json.loads(value) if name in JSON_WORDS else value
     return given
 
@@ -184,7 +184,7 @@ def say(options, text):
 def do_list(options, words):
     what, columns = words[0] if words else "", words[1:]
     if what not in LISTS:
-        raise Problem(f"list what? One of {', '.join(LISTS)}")
+        raise Problem(f"list requires one of: {', '.join(LISTS)}")
     path = "/" + what.replace("_", "-") + ("/" + quote(options.vhost, safe="") if options.vhost and what in OF_VHOST and
                                            what != "parameters" else "")
     query = [f"sort={options.sort}"] if options.sort else []
@@ -196,14 +196,14 @@ def do_list(options, words):
 
 def do_show(options, words):
     if words[:1] != ["overview"]:
-        raise Problem("show what? overview")
+        raise Problem("usage: show overview [COLUMN ...]")
     FORMATS[options.format]([ask(options, "GET", "/overview")], words[1:] or DEFAULT_COLUMNS["overview"])
 
 
 def do_declare(options, words):
     what = words[0] if words else ""
     if what not in DECLARE:
-        raise Problem(f"declare what? One of {', '.join(DECLARE)}")
+        raise Problem(f"declare requires one of: {', '.join(DECLARE)}")
     path, needed, optional = DECLARE[what]
     given = pairs(words[1:])
     unknown = set(given) - needed - set(optional) - {"vhost"}
@@ -223,7 +223,7 @@ def do_declare(options, words):
 def do_delete(options, words):
     what = words[0] if words else ""
     if what not in DELETE:
-        raise Problem(f"delete what? One of {', '.join(DELETE)}")
+        raise Problem(f"delete requires one of: {', '.join(DELETE)}")
     given = pairs(words[1:])
     if what == "binding":
         given = {"destination_type": "queue", "properties_key": "~", **given}
@@ -262,14 +262,14 @@ def do_get(options, words):
 
 def do_purge(options, words):
     if words[:1] != ["queue"]:
-        raise Problem("purge what? queue name=NAME")
+        raise Problem("usage: purge queue name=NAME")
     ask(options, "DELETE", fill("/queues/{vhost}/{name}/contents", pairs(words[1:]), options.vhost)[0])
     say(options, "queue purged")
 
 
 def do_close(options, words):
     if words[:1] != ["connection"]:
-        raise Problem("close what? connection name=NAME")
+        raise Problem("usage: close connection name=NAME")
     ask(options, "DELETE", fill("/connections/{name}", pairs(words[1:]), options.vhost)[0])
     say(options, "connection closed")
 
@@ -280,7 +280,7 @@ def definitions_path(options):
 
 def do_export(options, words):
     if len(words) != 1:
-        raise Problem("export FILE")
+        raise Problem("usage: export FILE")
     with open(words[0], "w", encoding="utf-8") as out:
         json.dump(ask(options, "GET", definitions_path(options)), out)
     say(options, f'Exported definitions for {options.host or "localhost"} to "{words[0]}"')
@@ -288,7 +288,7 @@ def do_export(options, words):
 
 def do_import(options, words):
     if len(words) != 1:
-        raise Problem("import FILE")
+        raise Problem("usage: import FILE")
     with open(words[0], "rb") as file:
         ask(options, "POST", definitions_path(options), json.load(file))
     say(options, f'Uploaded definitions from "{words[0]}" to {options.host or "localhost"}.')

@@ -12,13 +12,13 @@ function ofNode(node) {
     if (node.disk_free_alarm)
         found.push({
             level: "bad",
-            text: `Node ${node.name} is low on disk (${bytes(node.disk_free)} free): publishers of the whole cluster are blocked.`,
+            text: `Disk alarm on ${node.name} (${bytes(node.disk_free)} free). Publishers are blocked on all nodes.`,
             href,
         });
     if (node.mem_alarm)
         found.push({
             level: "bad",
-            text: `Node ${node.name} is above its memory limit (${bytes(node.mem_used)}): publishers of the whole cluster are blocked.`,
+            text: `Memory alarm on ${node.name} (${bytes(node.mem_used)} used). Publishers are blocked on all nodes.`,
             href,
         });
     if (node.being_drained)
@@ -39,21 +39,21 @@ export async function troubles() {
     if (nodes.length && down * 2 >= nodes.length)
         found.unshift({
             level: "bad",
-            text: `${down} of ${nodes.length} nodes are down: there is no majority, nothing is confirmed.`,
+            text: `${down} of ${nodes.length} nodes are down. The cluster has lost its quorum and cannot confirm messages.`,
         });
     if (health) found.push({level: "bad", text: health, href: "#/queues"});
     for (const shovel of shovels)
         if (shovel.state === "terminated" || shovel.reason)
             found.push({
                 level: "warn",
-                text: `Shovel ${shovel.name} does not run${typeof shovel.lag_messages === "number" ? `; ${about(shovel.lag_messages)} messages wait for it` : ""}.`,
+                text: `Shovel ${shovel.name} is not running${typeof shovel.lag_messages === "number" ? `; its backlog is about ${about(shovel.lag_messages)} messages` : ""}.`,
                 href: "#/links",
             });
     for (const link of federation)
         if (link.status && link.status !== "running")
             found.push({
                 level: "warn",
-                text: `Federation link to ${link.upstream} does not run (${link.status})${link.lag_messages ? `; ${about(link.lag_messages)} messages wait for it` : ""}.`,
+                text: `Federation link to ${link.upstream} is not running (${link.status})${link.lag_messages ? `; its backlog is about ${about(link.lag_messages)} messages` : ""}.`,
                 href: "#/links",
             });
     for (const link of [...shovels, ...federation])
@@ -67,7 +67,7 @@ export async function troubles() {
         if (one.status !== "running")
             found.push({
                 level: "warn",
-                text: `Cluster ${one.downstream} does not take its messages from exchange ${one.exchange}: ${about(one.messages)} wait.`,
+                text: `Downstream cluster ${one.downstream} is not consuming from exchange ${one.exchange}; its backlog is about ${about(one.messages)} messages.`,
                 href: "#/links",
             });
     return found;
@@ -78,6 +78,6 @@ async function leaderless() {
         await tryGet("health/checks/quorum-queues-without-elected-leaders/all-vhosts/", null);
         return "";
     } catch (error) {
-        return error.status === 503 ? `There are queues without a leader: ${error.message}` : "";
+        return error.status === 503 ? `Some queues have no leader: ${error.message}` : "";
     }
 }

@@ -8,7 +8,8 @@ import sys
 
 from page_tour import Tour
 
-SHOWN = ("13 accepted = 4 stored + 9 removed, of which 5 discarded", "unroutable 3 discarded", "duplicate 2 discarded", "acked 4 passed on")
+SHOWN = ("13 accepted = 4 stored + 9 removed, of which 5 discarded", "unroutable 3 discarded", "duplicate 2 discarded",
+         "acked 4 consumed or forwarded")
 
 
 def main() -> None:

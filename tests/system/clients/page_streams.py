@@ -14,9 +14,9 @@ def look(tour: Tour) -> None:
     tour.log_in("guest")
     tour.shows("Overview")
     tour.go("queues", "Queues")
-    tour.shows("Behind", "190")
+    tour.shows("Offset lag", "190")
     tour.go("queue/%2F/log", "Queue log")
-    tour.shows("first offset", "next offset", "300", "furthest behind", "Readers (1)", "slow", "Stored offsets", "app", "250")
+    tour.shows("first offset", "next offset", "300", "maximum offset lag", "Consumers (1)", "slow", "Stored offsets", "app", "250")
     tour.picture("log-queue")
     assert "Purge" not in tour.text(), "a log queue cannot be purged"
     got = tour.fill("Get messages", offset="298", count="10")

@@ -18,6 +18,7 @@ from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 
 WAIT = 30.0
+CHART_SECONDS = 100   # of traffic before the first picture, so that the charts have a history
 REPORT = pathlib.Path(__file__).parent / "drill_report.json"   # of `ha/drill --json`
 
 
@@ -26,7 +27,7 @@ class Tour:
         options = webdriver.ChromeOptions()
         for option in ("--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--window-size=1360,900",
                        "--disable-background-networking", "--disable-component-update", "--disable-sync", "--no-first-run",
-                       "--disable-quic"):
+                       "--disable-quic", "--hide-scrollbars"):
             options.add_argument(option)
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
         options.add_argument("--no-proxy-server")
@@ -155,18 +156,23 @@ def step_overview(tour):
     tour.shows("running", "connections", "queues")
     # Someone publishes all the while: the rate must get from the nodes to the chart.
     tour.until("a rate of publishes", lambda: re.search(r"publish [1-9]", tour.text()))
+    if tour.pictures:
+        time.sleep(CHART_SECONDS)
+        tour.look(height=1100)
+        tour.picture("overview")
+        tour.look()
 
 
 def step_blame(tour):
     """Which queue: "audit" only grows, and nobody consumes it."""
     tour.go("overview", "Overview")
-    tour.shows("Queues that stand out", "audit", "nobody consumes", "Busiest connections", "shop")
+    tour.shows("Queues with a backlog", "audit", "no consumers", "Busiest connections", "shop")
 
 
 def step_charts(tour):
     """Other times; and by keys alone, which a refresh does not interrupt."""
     tour.go("overview", "Overview")
-    for name in ("Day", "10 minutes"):
+    for name in ("1 day", "10 minutes"):
         tour.press(name)
         tour.until(f"charts of {name}", lambda name=name: tour.browser.find_element(By.CSS_SELECTOR, "[aria-pressed=true]").text == name)
     tour.until("a chart with samples, in focus", lambda: tour.browser.execute_script(
@@ -183,11 +189,11 @@ def step_node(tour):
     tour.go("overview", "Overview")
     tour.on("the second node", lambda: next(a for a in tour.browser.find_elements(By.CSS_SELECTOR, "td.name a") if "node2" in a.text),
             lambda link: link.click())
-    tour.shows("Replicas on the move", "member of the cluster", "serves_clients")
+    tour.shows("Replica moves", "Cluster member", "serves_clients")
     tour.press("Drain")
-    tour.shows("drained: it leads nothing", "Revive")
+    tour.shows("Drained for maintenance", "Revive")
     tour.press("Revive")
-    tour.shows("member of the cluster", "What happened")
+    tour.shows("Cluster member", "Recent events")
     tour.picture("node")
 
 
@@ -195,7 +201,7 @@ def step_phone(tour):
     """On a telephone nothing is wider than the screen; in the dark the ground is dark."""
     tour.look(width=390, height=844)
     for place, heading in (("overview", "Overview"), ("connections", "Connections"), ("channels", "Channels"), ("exchanges", "Exchanges"),
-                           ("queues", "Queues"), ("queue/%2F/tour", "Queue tour"), ("links", "Links to other clusters"), ("admin/users", "Users")):
+                           ("queues", "Queues"), ("queue/%2F/tour", "Queue tour"), ("links", "Shovels and federation"), ("admin/users", "Users")):
         tour.go(place, heading)
         width = tour.browser.execute_script("return document.documentElement.scrollWidth")
         assert width <= 390, f"{heading} is {width} pixels wide"
@@ -211,14 +217,16 @@ def step_phone(tour):
 
 def step_queue(tour):
     tour.go("queues", "Queues")
-    answer = tour.fill("Add a queue", name="tour", arguments="x-max-length=100")
+    answer = tour.fill("Add a new queue", name="tour", arguments="x-max-length=100")
     assert "tour" in answer, answer
     tour.go("queues", "Queues")
     tour.shows("tour", "max-length")
+    tour.look(height=400)
     tour.picture("queues")
+    tour.look()
     tour.go("queue/%2F/tour", "Queue tour")
-    answer = tour.fill("Publish a message", payload="<b>hello</b> from the page")   # the routing key is the queue's name
-    assert answer == "Published and routed.", answer
+    answer = tour.fill("Publish message", payload="<b>hello</b> from the page")   # the routing key is the queue's name
+    assert answer == "Message published.", answer
     tour.shows("Replicas", "leader")
 
 
@@ -229,16 +237,16 @@ def step_get(tour):
     assert "<b>hello</b> from the page" in got, got
     assert not tour.browser.find_elements(By.CSS_SELECTOR, ".said b"), "a payload became a part of the page"
     if tour.pictures:
-        time.sleep(12)   # samples for the charts
-    tour.picture("queue")
+        tour.go("queue/%2F/orders", "Queue orders")
+        tour.picture("queue")
 
 
 def step_exchange(tour):
     tour.go("exchanges", "Exchanges")
     tour.shows("amq.topic")
-    assert "tourists" in tour.fill("Add an exchange", name="tourists", type="fanout")
+    assert "tourists" in tour.fill("Add a new exchange", name="tourists", type="fanout")
     tour.go("exchange/%2F/tourists", "Exchange tourists")
-    assert "Bound" in tour.fill("Add a binding from this exchange", to="tour", key="")
+    assert "Binding added" in tour.fill("Add a binding from this exchange", to="tour", key="")
     tour.browser.get("about:blank")
     tour.go("exchange/%2F/tourists", "Exchange tourists")
     tour.shows("tour (queue)")
@@ -248,7 +256,7 @@ def step_connections(tour):
     tour.go("connections", "Connections")
     tour.shows("guest", "AMQP 0-9-1")
     tour.on("a connection", lambda: tour.browser.find_element(By.CSS_SELECTOR, "td.name a"), lambda name: name.click())
-    tour.shows("Client properties", "Close this connection")
+    tour.shows("Client properties", "Force close")
     tour.go("channels", "Channels")
     tour.shows("Unacked")
 
@@ -257,12 +265,12 @@ def step_admin(tour):
     for part, heading in (("users", "Users"), ("vhosts", "Virtual hosts"), ("policies", "Policies"), ("limits", "Limits"), ("cluster", "Cluster")):
         tour.go(f"admin/{part}", heading)
     tour.go("admin/users", "Users")
-    assert "Saved" in tour.fill("Add or change a user", name="tourist", password="secret", tags="monitoring")
+    assert "User saved" in tour.fill("Add / update a user", name="tourist", password="secret", tags="monitoring")
     tour.go("admin/vhosts", "Virtual hosts")
     tour.go("admin/users", "Users")
     tour.shows("tourist", "monitoring")
     tour.go("admin/policies", "Policies")
-    assert "Saved" in tour.fill("Add or change a policy", name="short", pattern="^tour$", definition="max-length=50")
+    assert "Policy saved" in tour.fill("Add / update a policy", name="short", pattern="^tour$", definition="max-length=50")
     tour.go("queue/%2F/tour", "Queue tour")
     tour.shows("policy short")
     tour.go("admin/audit", "Audit trail")
@@ -273,14 +281,14 @@ def step_drills(tour):
     """A report is kept for all, with its charts; what it says is text."""
     tour.go("drills", "Drills")
     tour.browser.find_element(By.CSS_SELECTOR, "input[type=file]").send_keys(str(REPORT))
-    tour.shows("Monthly drill", "<b>shop</b>", "Promised and measured", "duplicated unflagged", "Confirms a second")
+    tour.shows("Monthly drill", "<b>shop</b>", "Promises", "duplicated unflagged", "Confirms per second")
     tour.picture("drill")
     tour.press("Delete this report")
-    tour.shows("No report is kept here")
+    tour.shows("No drill reports")
 
 
 def step_links(tour):
-    tour.go("links", "Links to other clusters")
+    tour.go("links", "Shovels and federation")
     tour.shows("Shovels", "Federation")
 
 
@@ -294,7 +302,7 @@ def step_delete(tour):
 def step_node_down(tour):
     """The caller has killed a node before; the banner must say so."""
     tour.go("overview", "Overview")
-    tour.shows("is down", "went away")
+    tour.shows("is down", "went down")
     tour.picture("overview-node-down")
 
 
@@ -310,9 +318,6 @@ def main():
         for name, step in STEPS.items():
             step(tour)
             print(f"ok: {name}", flush=True)
-            if name == "overview" and pictures:
-                time.sleep(6)   # a second sample for the charts
-                tour.picture("overview")
         print("kill a node now", flush=True)
         sys.stdin.readline()
         step_node_down(tour)
