@@ -1,6 +1,7 @@
-# Three nodes and HAProxy: WARREN_PASSWORD=... docker compose -f ha/deploy/compose.yaml up
-# A new cluster has the user `warren` with that password: guest could only come from inside of a container.
-# The secret: head -c 32 /dev/urandom | base64 > secret
+# Three nodes and HAProxy. Create the cluster secret, then start the containers:
+#   head -c 32 /dev/urandom | base64 > ha/deploy/secret
+#   WARREN_PASSWORD=... docker compose -f ha/deploy/compose.yaml up
+# A new cluster creates the user `warren` with that password, because guest could log in only from inside a container.
 x-node: &node
   image: warren
   build: {context: ../.., dockerfile: ha/deploy/Containerfile}
@@ -9,7 +10,7 @@ x-node: &node
   secrets: [warren]
   environment:
     RABBITMQ_DEFAULT_USER: warren
-    RABBITMQ_DEFAULT_PASS: ${WARREN_PASSWORD:?WARREN_PASSWORD=... is missing}
+    RABBITMQ_DEFAULT_PASS: ${WARREN_PASSWORD:?set WARREN_PASSWORD to the password of the first user}
 
 services:
   warren1:

@@ -2,7 +2,7 @@
 # `made` where files are put together.
 # A program in /usr has its configuration in /etc; another prefix keeps all to itself.
 if(NOT made)
-    message(FATAL_ERROR "the build folder is older than this file: build again first")
+    message(FATAL_ERROR "the build directory is out of date; rebuild before installing")
 endif()
 set(prefix ${CMAKE_INSTALL_PREFIX})
 set(etc ${prefix}/etc)

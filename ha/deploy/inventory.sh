@@ -20,11 +20,11 @@ unquoted() {
 # read_server GROUP LINE: a name, and KEY=VALUE words behind it that may be quoted.
 read_server() {
     local words word name
-    words=$(xargs printf '%s\n' <<<"${2%%[[:space:]]#*}" 2>/dev/null) || die "a quote is not closed: $2"
+    words=$(xargs printf '%s\n' <<<"${2%%[[:space:]]#*}" 2>/dev/null) || die "unclosed quote in the inventory: $2"
     name=${words%%$'\n'*}
-    case $name in *[[*?]*) die "$name: write each server on a line of its own" ;; esac
+    case $name in *[[*?]*) die "$name: host ranges and patterns are not supported; list each server on its own line" ;; esac
     if [ "$1" = warren ]; then
-        case " ${servers[*]} " in *" $name "*) die "$name stands twice in [warren]" ;; esac
+        case " ${servers[*]} " in *" $name "*) die "$name is listed twice in [warren]" ;; esac
         servers+=("$name")
     else
         proxies+=("$name")
@@ -44,7 +44,7 @@ plain() {
 
 read_inventory() {
     local line section=""
-    [ -r "$1" ] || die "there is no list of servers $1"
+    [ -r "$1" ] || die "cannot read the inventory $1"
     while IFS= read -r line || [ -n "$line" ]; do
         line=$(trimmed "$line")
         case $line in

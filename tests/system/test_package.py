@@ -108,7 +108,7 @@ def test_fresh_systems() -> None:
         kit.check((root / "usr/bin/rabbitmq-server").exists(), "the package has no rabbitmq-server")
         subprocess.run(["chroot", root, "python3", "-m", "compileall", "-q", "/usr/share/warren/ha/ctl/api.py"], check=True)
         purged = subprocess.run(["chroot", root, "apt-get", "purge", "-y", "warren"], capture_output=True, text=True, check=False)
-        kit.check("/var/lib/warren stays" in purged.stdout and (root / "var/lib/warren/identity").exists(), purged.stdout)
+        kit.check("/var/lib/warren was not removed" in purged.stdout and (root / "var/lib/warren/identity").exists(), purged.stdout)
         kit.check(not (root / "usr/bin/rabbitmqctl").is_symlink(), "a tool without its package")
         kit.check(not (root / "usr/share/warren").exists(), f"the purge left {list((root / 'usr/share/warren').rglob('*'))}")
 

@@ -189,19 +189,19 @@ def test_mistakes() -> None:
     listed = "a ansible_host=127.0.0.1 ansible_port={port} warren_id=1\n"
     inventory, port = pathlib.Path(os.environ["TMPDIR"], "servers.ini"), free_base_port()
     for text, word, wanted, code in (
-            ("", "up", "no group [warren]", 64),
-            (listed + "a warren_id=2\n", "up", "a stands twice", 64),
+            ("", "up", "no servers in the group [warren]", 64),
+            (listed + "a warren_id=2\n", "up", "a is listed twice", 64),
             (listed + "b warren_id=1\n", "up", "b: another server has warren_id=1", 64),
             (listed + "b ansible_host=127.0.0.1 warren_id=2\n", "up", "b: another server has the address", 64),
-            (listed + "b\n", "up", "b: warren_id is its number", 64),
+            (listed + "b\n", "up", "b: set warren_id to a node ID", 64),
             ("".join(f"s{at} warren_id={at}\n" for at in range(1, 11)), "up", "at most 9 servers", 64),
-            (listed + "b[1:3]\n", "up", "a line of its own", 64),
-            (listed + "b note='open\n", "up", "a quote is not closed", 64),
-            (listed + "[all:vars]\nwarren_cluster_name=$(HOME)\n", "up", "warren_cluster_name may not contain", 64),
+            (listed + "b[1:3]\n", "up", "on its own line", 64),
+            (listed + "b note='open\n", "up", "unclosed quote", 64),
+            (listed + "[all:vars]\nwarren_cluster_name=$(HOME)\n", "up", "warren_cluster_name must not contain", 64),
             (listed, "upp", "unknown command 'upp'", 64),
-            (listed, "replace", "replace which server?", 64),
+            (listed, "replace", "replace requires the name", 64),
             (listed + "[all:vars]\nwarren_packge=x.deb\n", "up", "warren_packge in", 1),
-            (listed, "up", "these servers cannot be used", 1)):
+            (listed, "up", "cannot read the state of these servers", 1)):
         inventory.write_text("[warren]\n" + text.format(port=port) if text else "")
         done = run([DEPLOY / "servers", "--dry-run", inventory, word])
         kit.check(wanted in done.stderr and done.returncode == code, f"{word} {text!r}: {done}")

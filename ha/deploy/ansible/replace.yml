@@ -1,15 +1,15 @@
 ---
 # ansible-playbook -i servers.ini -e warren_dead=SERVER ha/deploy/ansible/replace.yml [--check]
-- name: Give the dead server up
+- name: Remove the failed server from the cluster
   hosts: warren
   become: true
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Forget it
+    - name: Remove the failed node
       ansible.builtin.include_role:
         name: warren
         tasks_from: replace
 
-- name: Let the new one join
+- name: Join the replacement server to the cluster
   ansible.builtin.import_playbook: up.yml

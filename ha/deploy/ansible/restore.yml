@@ -1,6 +1,6 @@
 ---
 # ansible-playbook -i servers.ini -e warren_copy=FOLDER ha/deploy/ansible/restore.yml [--check]
-- name: Put a copy back on all servers
+- name: Restore a backup on all servers
   hosts: warren
   become: true
   gather_facts: false
@@ -8,7 +8,7 @@
   vars:
     warren_verb: restore
   tasks:
-    - name: Do it
+    - name: Restore the data directory
       ansible.builtin.include_role:
         name: warren
         tasks_from: copy

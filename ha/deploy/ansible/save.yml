@@ -1,6 +1,6 @@
 ---
 # ansible-playbook -i servers.ini -e warren_copy=FOLDER ha/deploy/ansible/save.yml [--check]
-- name: Copy the data of all servers, which stop meanwhile
+- name: Back up all servers (stops the cluster during the backup)
   hosts: warren
   become: true
   gather_facts: false
@@ -8,7 +8,7 @@
   vars:
     warren_verb: save
   tasks:
-    - name: Do it
+    - name: Back up the data directory
       ansible.builtin.include_role:
         name: warren
         tasks_from: copy

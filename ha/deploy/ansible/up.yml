@@ -1,6 +1,6 @@
 ---
 # ansible-playbook -i servers.ini ha/deploy/ansible/up.yml [--check]
-- name: Warren on every server
+- name: Install and configure Warren
   hosts: warren
   become: true
   gather_facts: false
@@ -8,12 +8,12 @@
   roles:
     - warren
 
-- name: HAProxy, where the inventory asks for it
+- name: Install and configure HAProxy
   hosts: haproxy
   become: true
   gather_facts: false
   tasks:
-    - name: Set it up
+    - name: Set up HAProxy
       ansible.builtin.include_role:
         name: warren
         tasks_from: haproxy

@@ -1,6 +1,6 @@
 ---
 # ansible-playbook -i servers.ini ha/deploy/ansible/upgrade.yml [--check]
-- name: A new version, one server after the other
+- name: Upgrade Warren, one server at a time
   hosts: warren
   become: true
   gather_facts: false
@@ -9,7 +9,7 @@
   vars:
     warren_one_by_one: true
   tasks:
-    - name: Upgrade
+    - name: Upgrade the server
       ansible.builtin.include_role:
         name: warren
         tasks_from: upgrade

@@ -1,15 +1,16 @@
-# A cluster of three on Kubernetes: kubectl apply -f warren.yaml
-# Before: kubectl create secret generic warren-cluster --from-literal=secret="$(head -c 32 /dev/urandom | base64)" --from-literal=password=...
-# A new cluster has the user `warren` with that password: guest could only come from inside of a pod.
+# A three-node cluster on Kubernetes. Create the secret, then apply this file:
+#   kubectl create secret generic warren-cluster --from-literal=secret="$(head -c 32 /dev/urandom | base64)" --from-literal=password=...
+#   kubectl apply -f warren.yaml
+# A new cluster creates the user `warren` with that password, because guest could log in only from inside a pod.
 #
-# All pods start at once (a majority makes the cluster, in any order), each keeps its name, its number and its disk. All of them may be
-# lost at once and come back: what was confirmed is on their disks.
+# The pods start in parallel, and any majority forms the cluster. Each pod keeps its name, node ID and volume. Confirmed messages
+# are stored on the volumes, so they survive even if all pods are lost at the same time.
 apiVersion: v1
 kind: Service
 metadata: {name: warren-nodes, labels: {app: warren}}
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true # nodes find each other before any is ready
+  publishNotReadyAddresses: true # Nodes must resolve each other's names before they can become ready.
   selector: {app: warren}
   ports:
     - {name: link, port: 25672}
@@ -71,7 +72,7 @@ spec:
           startupProbe: {httpGet: {path: /health/live, port: management}, periodSeconds: 1, failureThreshold: 300}
           livenessProbe: {httpGet: {path: /health/live, port: management}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 3}
           readinessProbe: {httpGet: {path: /health/ready, port: management}, periodSeconds: 2, timeoutSeconds: 2}
-          lifecycle:    # A restarted pod is ready before its replicas have caught up, so the next pod waits for them.
+          lifecycle:    # A restarted pod is ready before its replicas have caught up, so wait for them before stopping.
             preStop: {exec: {command: [warrenctl, --quiet, await_online_quorum_plus_one, -t, "300"]}}
           volumeMounts:
             - {name: data, mountPath: /var/lib/warren}

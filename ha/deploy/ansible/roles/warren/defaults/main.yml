@@ -1,5 +1,5 @@
 ---
-# ha/deploy/servers reads these, too: one plain value a line. docs/operate/deploy.md says what they mean.
+# docs/operate/deploy.md describes these variables. ha/deploy/servers also reads this file, so keep one plain value per line.
 warren_package: warren
 warren_user: admin
 warren_cluster_name: ""

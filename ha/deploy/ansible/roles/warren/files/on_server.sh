@@ -70,7 +70,7 @@ apt_install() {
     DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends -o Dpkg::Options::=--force-confold \
         -o Dpkg::Use-Pty=0 "$1" >/tmp/warren-apt.log 2>&1 || {
         tail -n 15 /tmp/warren-apt.log >&2
-        fail "apt could not install $1"
+        fail "apt could not install $1; see /tmp/warren-apt.log on the server"
     }
 }
 
@@ -79,26 +79,26 @@ install_package() {
     have=$(installed_version) want=$1
     if [ "$want" = apt ]; then
         want=$(apt-cache policy "$2" 2>/dev/null | sed -n 's/^ *Candidate: //p')
-        case $want in "" | "(none)") fail "apt here knows no package $2: name a file" ;; esac
+        case $want in "" | "(none)") fail "apt cannot find the package $2; set warren_package to a .deb file" ;; esac
     fi
     [ "$have" != "$want" ] || return 0
     if [ -n "$have" ] && dpkg --compare-versions "$want" lt "$have"; then
-        fail "warren $have is installed, which is newer than $want"
+        fail "warren $have is installed, which is newer than $want; downgrades are not supported"
     fi
-    if change "installs warren $want${have:+ in place of $have}"; then
+    if change "install warren $want${have:+ (replaces $have)}"; then
         apt_install "$2"
     fi
 }
 
 restart_for() {
-    case $1 in *.conf) if runs; then echo ", for which the service restarts"; fi ;; esac
+    case $1 in *.conf) if runs; then echo " (requires a service restart)"; fi ;; esac
 }
 
 # put MODE FILE: the file's new text comes on standard input. Root owns it, and the service may read it.
 put() {
     new=$(mktemp)
     cat >"$new"
-    if ! cmp -s "$new" "$2" && change "writes $2$(restart_for "$2")"; then
+    if ! cmp -s "$new" "$2" && change "write $2$(restart_for "$2")"; then
         mkdir -p "$(dirname "$2")"
         chmod "$1" "$new"
         if getent group warren >/dev/null; then chgrp warren "$new"; fi
@@ -111,12 +111,12 @@ put() {
 check_settings() {
     warrend --config "$settings" --check-config >/dev/null 2>/tmp/warren-check.log || {
         cat /tmp/warren-check.log >&2
-        fail "the configuration is wrong; the service was left as it is"
+        fail "the configuration is invalid; the service was not started or restarted"
     }
 }
 
 start() {
-    if ! runs && change "starts the service"; then
+    if ! runs && change "start the service"; then
         $service enable warren
         $service start warren
     fi
@@ -126,7 +126,7 @@ wait_until_ready() {
     [ "$dry_run" = no ] || return 0
     if ! warrenctl --quiet await_startup -t "${1:-120}" >/dev/null 2>&1; then
         tail -n 5 "$log" >&2 || true
-        fail "the node does not serve after ${1:-120} seconds; above are the last lines of $log"
+        fail "the node is not ready after ${1:-120} seconds; the last lines of $log are shown above"
     fi
 }
 
@@ -141,11 +141,11 @@ is_outdated() {
 # A node that is drained is not ready, so this comes first after its start; until it has found a leader nobody can do it.
 end_drain() {
     [ -e "$drained" ] || return 0
-    change "puts the node back into service" || return 0
+    change "revive the drained node" || return 0
     attempts=0
     until warrenctl --quiet revive >/dev/null 2>&1; do
         attempts=$((attempts + 1))
-        [ "$attempts" -lt 60 ] || fail "the node stays drained: 'warrenctl revive' does not succeed"
+        [ "$attempts" -lt 60 ] || fail "the node is still drained: 'warrenctl revive' failed 60 times; see $log"
         sleep 1
     done
     rm -f "$drained"
@@ -156,16 +156,17 @@ drain() {
     # shellcheck disable=SC2046 # one word for each member
     set -- $(members)
     [ $# -gt 2 ] || return 0
-    warrenctl --quiet await_online_quorum_plus_one -t 300 || fail "another node is away or still catching up, so this one cannot be spared"
+    warrenctl --quiet await_online_quorum_plus_one -t 300 ||
+        fail "cannot restart this node safely: another node is down or still catching up"
     if warrenctl --quiet check_if_node_is_in_service >/dev/null 2>&1; then touch "$drained"; fi
-    warrenctl --quiet drain -t 300 || fail "the node could not hand over what it leads"
+    warrenctl --quiet drain -t 300 || fail "cannot drain the node: its leaderships were not transferred; see $log"
 }
 
 # A restart that clients of three servers do not notice. A drain outlasts it, and a run that was cut off: the next one ends it.
 restart() {
     runs || return 0
     end_drain
-    if is_outdated && change "restarts the service with what is new"; then
+    if is_outdated && change "restart the service to apply the changes"; then
         drain
         $service restart warren
         end_drain
@@ -174,7 +175,7 @@ restart() {
 }
 
 stop() {
-    if runs; then change "stops the service" || return 0; fi
+    if runs; then change "stop the service" || return 0; fi
     # Also one that does not answer: the data must be nobody's afterwards.
     [ "$dry_run" = yes ] || $service stop warren
 }
@@ -185,7 +186,7 @@ forget() {
         *" warren@$1 "*) ;;
         *) return 0 ;;
     esac
-    if change "gives up warren@$1, which will not come back"; then
+    if change "permanently remove warren@$1 from the cluster"; then
         warrenctl --quiet forget_cluster_node "warren@$1"
     fi
 }
@@ -194,29 +195,29 @@ forget() {
 put_aside() {
     have=$(node_in "$data/identity")
     if [ -z "$have" ] || [ "$have" = "$1" ]; then return 0; fi
-    if change "moves the data of node $have aside"; then
+    if change "move the data of node $have aside"; then
         $service stop warren
         warrend --config "$settings" --reset-only
     fi
 }
 
-has_no_copy() { [ ! -e "$1/warren.tar" ] || fail "$1 has a copy already: name another folder"; }
+has_no_copy() { [ ! -e "$1/warren.tar" ] || fail "$1 already contains a backup; choose another directory"; }
 
 # save FOLDER: a copy of the data, whole because all nodes are stopped. What was once put aside stays behind.
 save() {
     has_no_copy "$1"
-    if change "copies $data to $1/warren.tar"; then
+    if change "back up $data to $1/warren.tar"; then
         mkdir -p "$1"
         (umask 077 && tar -C / --exclude="${data#/}/aside-*" -cf "$1/warren.tar.part" "${data#/}" "${membership#/}")
         mv "$1/warren.tar.part" "$1/warren.tar"
     fi
 }
 
-has_copy() { [ -f "$1/warren.tar" ] || fail "there is no $1/warren.tar"; }
+has_copy() { [ -f "$1/warren.tar" ] || fail "the backup $1/warren.tar does not exist"; }
 
 restore() {
     has_copy "$1"
-    change "puts $1/warren.tar back, and moves the present data aside" || return 0
+    change "move the current data aside and restore $1/warren.tar" || return 0
     if [ -e "$data/identity" ]; then warrend --config "$settings" --reset-only; fi
     tar -C / -xpf "$1/warren.tar"
 }
@@ -230,12 +231,12 @@ proxy_is_ours() {
 
 # proxy: the configuration comes on standard input.
 proxy() {
-    proxy_is_ours || fail "$proxy_settings is somebody else's; add what 'warrenctl haproxy-config' prints by hand"
+    proxy_is_ours || fail "$proxy_settings has local changes and was not overwritten; add the output of 'warrenctl haproxy-config' to it"
     new=$(mktemp)
-    { echo "$proxy_mark: its next run writes this file again."; cat; } >"$new"
-    if ! cmp -s "$new" "$proxy_settings" && change "sets up HAProxy"; then
+    { echo "$proxy_mark. The next run overwrites this file."; cat; } >"$new"
+    if ! cmp -s "$new" "$proxy_settings" && change "configure and restart HAProxy"; then
         [ -n "$(installed_version haproxy)" ] || apt_install haproxy
-        haproxy -q -c -f "$new" || fail "HAProxy refuses the configuration"
+        haproxy -q -c -f "$new" || fail "HAProxy rejected the generated configuration; $proxy_settings was not changed"
         cat "$new" >"$proxy_settings"
         $service enable haproxy
         $service restart haproxy
@@ -254,8 +255,8 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-[ "$(id -u)" = 0 ] || fail "this needs root"
-command -v apt-get >/dev/null || fail "this is not Debian: see docs/operate/install.md"
+[ "$(id -u)" = 0 ] || fail "deployment requires root; connect as root or as a user with passwordless sudo"
+command -v apt-get >/dev/null || fail "deployment supports only Debian; for other systems, see docs/operate/install.md"
 step=$1
 shift
 case $step in

@@ -1,9 +1,9 @@
 ---
-# `warren_verb` is save or restore, `warren_copy` the folder on each server. Whatever happens to the copy, all start again.
-- name: Look first
+# `warren_verb` is save or restore. `warren_copy` is the backup directory on each server. The nodes are restarted even if copying fails.
+- name: Inspect the servers
   ansible.builtin.import_tasks: look.yml
 
-- name: See that the folder is right on all servers
+- name: Check the backup directory on all servers
   ansible.builtin.command:
     argv: "{{ warren_run + ['has_no_copy' if warren_verb == 'save' else 'has_copy', warren_copy] }}"
     stdin: "{{ warren_code }}"
@@ -12,7 +12,7 @@
   changed_when: false
   check_mode: false
 
-- name: Stop all
+- name: Stop all nodes
   ansible.builtin.command:
     argv: "{{ warren_run + ['stop'] }}"
     stdin: "{{ warren_code }}"
@@ -21,7 +21,7 @@
   changed_when: warren_told.stdout is search('(changed|would). ')
   check_mode: false
 
-- name: Copy, then start
+- name: Copy the data and start the nodes
   block:
     - name: Copy the data
       ansible.builtin.command:
@@ -32,7 +32,7 @@
       changed_when: warren_told.stdout is search('(changed|would). ')
       check_mode: false
   always:
-    - name: Start all
+    - name: Start all nodes
       ansible.builtin.command:
         argv: "{{ warren_run + ['start'] }}"
         stdin: "{{ warren_code }}"
@@ -41,7 +41,7 @@
       changed_when: warren_told.stdout is search('(changed|would). ')
       check_mode: false
 
-    - name: Wait until they serve
+    - name: Wait until the nodes are ready
       ansible.builtin.command:
         argv: "{{ warren_run + ['wait_until_ready'] }}"
         stdin: "{{ warren_code }}"

@@ -1,6 +1,6 @@
 ---
-# HAProxy on the servers of the group [haproxy]; the cluster itself says where its nodes are.
-- name: Ask the cluster
+# Sets up HAProxy on the servers of the group [haproxy]. The node addresses are read from the running cluster.
+- name: Generate the HAProxy configuration
   ansible.builtin.command:
     argv: "{{ ['warrenctl', '--quiet', 'haproxy-config', '--listen', warren_haproxy_listen]
       + (['--listen-http', warren_haproxy_listen_http] if warren_haproxy_listen_http else []) }}"
@@ -8,7 +8,7 @@
   changed_when: false
   delegate_to: "{{ groups['warren'][0] }}"
 
-- name: Set up HAProxy
+- name: Install HAProxy and apply the configuration
   ansible.builtin.command:
     argv: "{{ warren_run + ['proxy'] }}"
     stdin: "{{ warren_code ~ warren_haproxy.stdout ~ '\n' }}"

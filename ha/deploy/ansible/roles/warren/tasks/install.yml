@@ -1,12 +1,12 @@
 ---
-- name: Bring the package to the server
+- name: Copy the package to the server
   ansible.builtin.copy:
     src: "{{ warren_package }}"
     dest: "{{ warren_place }}"
     mode: "0644"
   when: warren_is_file and warren_there.version != warren_wanted and not warren_dry
 
-- name: Install it
+- name: Install the package
   ansible.builtin.command:
     argv: "{{ warren_run + ['install', warren_wanted, warren_place] }}"
     stdin: "{{ warren_code }}"

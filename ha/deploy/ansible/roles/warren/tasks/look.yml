@@ -1,11 +1,11 @@
 ---
-# What is on the servers, and whether the inventory is what somebody meant. ha/deploy/servers asks the same.
-- name: Remember what the inventory says
+# Validates the inventory and reads the state of each server. ha/deploy/servers performs the same checks.
+- name: Set the server address and the dry-run flag
   ansible.builtin.set_fact:
     warren_dry: "{{ ansible_check_mode }}"
     warren_address: "{{ warren_address | default(ansible_host) | default(inventory_hostname) }}"
 
-- name: See that each server has a number and an address of its own
+- name: Check the number of servers and their node IDs
   ansible.builtin.assert:
     that:
       - ansible_play_hosts_all | length == groups['warren'] | length or warren_one_by_one | default(false)
@@ -13,11 +13,11 @@
       - warren_id | int >= 1 and warren_id | int <= 63
       - groups['warren'] | map('extract', hostvars, 'warren_id') | map('int') | unique | length == groups['warren'] | length
     fail_msg: >-
-      [warren] has one to nine servers, all of them are in the play (no --limit), and each has a warren_id of its own: its number
-      in the cluster, 1 to 63, which stays the same for ever
+      The group [warren] must have 1 to 9 servers, and the play must include all of them (do not use --limit). Each server needs a
+      unique warren_id from 1 to 63. This is its node ID, which must never change.
     quiet: true
 
-- name: Look at the server
+- name: Read the state of the server
   ansible.builtin.command:
     argv: "{{ warren_run + ['facts'] }}"
     stdin: "{{ warren_code }}"
@@ -26,6 +26,6 @@
   changed_when: false
   check_mode: false
 
-- name: Keep what was found
+- name: Store the state of the server
   ansible.builtin.set_fact:
     warren_there: "{{ dict(warren_told.stdout_lines | map('split', '=', 1)) }}"

@@ -1,9 +1,9 @@
 ---
-# Brings up the servers of the group, or changes them to what the inventory says; the order of steps is that of ha/deploy/servers.
-- name: Look first
+# Sets up the servers of the group, or updates them to match the inventory. The steps run in the same order as in ha/deploy/servers.
+- name: Inspect the servers
   ansible.builtin.import_tasks: look.yml
 
-- name: See that nothing stands against it
+- name: Check the preconditions
   ansible.builtin.assert:
     that: item.good | bool
     fail_msg: "{{ inventory_hostname }}: {{ item.otherwise }}"
@@ -12,15 +12,15 @@
     - good: "{{ groups['warren'] | map('extract', hostvars, 'warren_address') | unique | length == groups['warren'] | length }}"
       otherwise: two servers have the same address
     - good: "{{ warren_founded | length > 0 or warren_password | length > 0 }}"
-      otherwise: a new cluster needs a password for its first user, in WARREN_PASSWORD or warren_password
+      otherwise: a new cluster needs a password for its first user; set WARREN_PASSWORD or warren_password
     - good: "{{ warren_password is not search(warren_unfit) }}"
-      otherwise: the first password may not contain ' or $(
+      otherwise: the password of the first user must not contain ' or $(
     - good: "{{ warren_cluster_name | string is not search(warren_unfit) }}"
-      otherwise: warren_cluster_name may not contain ' or $(
+      otherwise: warren_cluster_name must not contain ' or $(
     - good: "{{ warren_there.data_of in ['', warren_id | string] }}"
-      otherwise: "it has the data of node {{ warren_there.data_of }}, and warren_id is {{ warren_id }}: replace.yml gives the old one up"
+      otherwise: "the data belongs to node {{ warren_there.data_of }}, but warren_id is {{ warren_id }}; correct it or run replace.yml"
     - good: "{{ warren_there.runs != 'yes' or not warren_is_file or warren_there.version == warren_wanted }}"
-      otherwise: "warren {{ warren_there.version }} runs, and the package is another version: upgrade.yml goes from server to server"
+      otherwise: "warren {{ warren_there.version }} is running, but the package has a different version; run upgrade.yml"
   loop_control:
     label: "{{ item.otherwise }}"
 
@@ -28,7 +28,7 @@
   ansible.builtin.import_tasks: install.yml
   when: warren_there.runs != 'yes'
 
-- name: Look for the cluster's secret
+- name: Read the existing cluster secret
   ansible.builtin.command:
     argv: "{{ warren_run + ['secret'] }}"
     stdin: "{{ warren_code }}"
@@ -38,7 +38,7 @@
   check_mode: false
   no_log: true
 
-- name: Agree on the secret
+- name: Select or generate the cluster secret
   ansible.builtin.set_fact:
     warren_secret: >-
       {{ (warren_founded + groups['warren']) | map('extract', hostvars) | map(attribute='warren_secrets.stdout') | select | first
@@ -46,7 +46,7 @@
   run_once: true
   no_log: true
 
-- name: Write the secret
+- name: Write the cluster secret
   ansible.builtin.command:
     argv: "{{ warren_run + ['put', '0640', '/etc/warren/secret'] }}"
     stdin: "{{ warren_code ~ warren_secret ~ '\n' }}"
@@ -56,7 +56,7 @@
   check_mode: false
   no_log: true
 
-- name: Write certificate and key
+- name: Write the TLS certificate and key
   ansible.builtin.command:
     argv: "{{ warren_run + ['put', '0640', item.file] }}"
     stdin: "{{ warren_code ~ lookup('file', item.source, rstrip=false) }}"
@@ -70,7 +70,7 @@
     - {file: /etc/warren/server.key, source: "{{ warren_tls_key }}"}
   when: warren_tls_certificate | length > 0
 
-- name: Write keys of the operator's own
+- name: Write the additional settings from warren_settings
   ansible.builtin.command:
     argv: "{{ warren_run + ['put', '0640', '/etc/warren/conf.d/settings.conf'] }}"
     stdin: "{{ warren_code ~ lookup('file', warren_settings, rstrip=false) }}"
@@ -80,7 +80,7 @@
   check_mode: false
   when: warren_settings | length > 0
 
-- name: Write the node's place in the cluster
+- name: Write the membership configuration
   ansible.builtin.command:
     argv: "{{ warren_run + ['put', '0640', '/etc/warren/conf.d/membership.conf'] }}"
     stdin: "{{ warren_code ~ lookup('template', 'membership.conf.j2') }}"
@@ -119,7 +119,7 @@
   changed_when: warren_told.stdout is search('(changed|would). ')
   check_mode: false
 
-- name: Wait until the node serves
+- name: Wait until the node is ready
   ansible.builtin.command:
     argv: "{{ warren_run + ['wait_until_ready'] }}"
     stdin: "{{ warren_code }}"
@@ -128,7 +128,7 @@
   changed_when: false
   check_mode: false
 
-- name: Restart with what is new, one server after the other
+- name: Restart nodes that have changes, one at a time
   ansible.builtin.command:
     argv: "{{ warren_run + ['restart'] }}"
     stdin: "{{ warren_code }}"
@@ -138,7 +138,7 @@
   check_mode: false
   throttle: 1
 
-- name: Wait until every replica is where it belongs
+- name: Wait until all replica moves have finished
   ansible.builtin.command:
     argv: "{{ warren_run + ['settle'] }}"
     stdin: "{{ warren_code }}"

@@ -1,23 +1,25 @@
 ---
-# Gives the dead server `warren_dead` up; the tasks of main.yml then let the new one join.
-- name: Look first
+# Removes the failed server `warren_dead` from the cluster. The tasks of main.yml then join its replacement.
+- name: Inspect the servers
   ansible.builtin.import_tasks: look.yml
 
-- name: See who can speak for the cluster
+- name: Select a running node
   ansible.builtin.set_fact:
     warren_survivor: >-
       {{ groups['warren'] | difference([warren_dead]) | map('extract', hostvars) | selectattr('warren_there.runs', 'equalto', 'yes')
       | map(attribute='inventory_hostname') | first | default('') }}
 
-- name: See that the cluster lives and the server does not
+- name: Check that another node is running and the failed node is not
   ansible.builtin.assert:
     that:
       - warren_survivor | length > 0
       - inventory_hostname != warren_dead or warren_there.runs != 'yes' or warren_there.data_of == warren_id | string
-    fail_msg: No other server runs, so nobody can give {{ warren_dead }} up (docs/operate/recovery.md), or {{ warren_dead }} itself runs
+    fail_msg: >-
+      Cannot remove {{ warren_dead }}. Either it is still running (stop it first), or no other node is running
+      (see docs/operate/recovery.md).
     quiet: true
 
-- name: Give the dead node up
+- name: Remove the failed node from the cluster
   ansible.builtin.command:
     argv: "{{ warren_run + ['forget', warren_dead] }}"
     stdin: "{{ warren_code }}"
@@ -27,7 +29,7 @@
   check_mode: false
   when: inventory_hostname == warren_survivor
 
-- name: Move its old data aside
+- name: Move the failed node's data aside
   ansible.builtin.command:
     argv: "{{ warren_run + ['put_aside', warren_id | string] }}"
     stdin: "{{ warren_code }}"

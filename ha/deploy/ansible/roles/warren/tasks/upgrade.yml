@@ -1,12 +1,12 @@
 ---
-# One server, while the others serve: the play has `serial: 1`.
-- name: Look first
+# Upgrades one server while the others stay in service. The play sets `serial: 1`.
+- name: Inspect the server
   ansible.builtin.import_tasks: look.yml
 
 - name: Install the new version
   ansible.builtin.import_tasks: install.yml
 
-- name: Restart with it
+- name: Restart the node with the new version
   ansible.builtin.command:
     argv: "{{ warren_run + ['restart'] }}"
     stdin: "{{ warren_code }}"
@@ -15,7 +15,7 @@
   changed_when: warren_told.stdout is search('(changed|would). ')
   check_mode: false
 
-- name: Wait until every replica is where it belongs
+- name: Wait until all replica moves have finished
   ansible.builtin.command:
     argv: "{{ warren_run + ['settle'] }}"
     stdin: "{{ warren_code }}"

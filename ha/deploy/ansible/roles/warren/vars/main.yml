@@ -1,5 +1,5 @@
 ---
-# on_server.sh is what happens on a server. It travels in front of the data for standard input, as ha/deploy/servers sends it.
+# on_server.sh runs each step on the server. As in ha/deploy/servers, it is sent on standard input, followed by the step's data.
 warren_code: "{{ lookup('file', 'on_server.sh', rstrip=false) }}"
 warren_run: >-
   {{ ['bash', '-c', 'eval "$(head -c ' ~ (warren_code | length) ~ ')"', 'on_server.sh']
@@ -11,7 +11,7 @@ warren_peer_lines: |-
   {% for name in groups['warren'] %}
   cluster.peers.{{ hostvars[name].warren_id }} = {{ hostvars[name].warren_address }}:25672
   {% endfor %}
-# Two members to ask, for a server that comes to a cluster that exists.
+# Up to two existing members that a new server contacts to join the cluster.
 warren_join: >-
   {{ (warren_founded | difference([inventory_hostname]))[:2] | map('extract', hostvars, 'warren_address')
   | map('regex_replace', '$', ':25672') | join(',') }}
