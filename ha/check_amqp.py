@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Sends one message through a broker to a durable queue, waits for the confirm, and gets it back.
+"""Publishes one message to a durable queue, waits for the confirm, and reads the message back.
 
     ha/check_amqp.py [HOST:PORT] [--queue NAME] [--timeout SECONDS]
 
-Exit code 0 when the same message came back; needs nothing besides Python. The queue is deleted at the end.
+Exits with 0 if the same message was received. The queue is purged first and deleted at the end. Only Python is required.
 """
 
 import argparse
@@ -27,11 +27,11 @@ def round_trip(host, port, queue, user="guest", password="guest", timeout=10.0):
         connection.publish(1, "", queue, body, mandatory=True, delivery_mode=2)
         answer = connection.poll(timeout)
         if answer is None or answer.name != "basic.ack":
-            raise RuntimeError(f"the message was not confirmed: {answer.name if answer else 'silence'}")
+            raise RuntimeError(f"the message was not confirmed: {answer.name if answer else 'no reply'}")
         confirmed = time.monotonic()
         got = connection.call(1, "basic.get", "basic.get-ok", "basic.get-empty", queue=queue, timeout=timeout)
         if got.body != body:
-            raise RuntimeError("the queue gave another message, or none")
+            raise RuntimeError("the queue returned a different message or was empty")
         connection.ack(1, got.fields["delivery_tag"])
         back = time.monotonic()
         connection.call(1, "queue.delete", queue=queue, timeout=timeout)
@@ -50,7 +50,7 @@ def main():
     except (RuntimeError, *amqp.LOSSES) as error:
         print(f"{options.address}: {error}", file=sys.stderr)
         return 1
-    print(f"{options.address}: confirmed in {confirm_ms:.1f} ms, back in {back_ms:.1f} ms")
+    print(f"{options.address}: confirmed in {confirm_ms:.1f} ms, received in {back_ms:.1f} ms")
     return 0
 
 

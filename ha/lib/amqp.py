@@ -136,7 +136,7 @@ class Connection:
         while self._out:
             left = limit - time.monotonic()
             if left <= 0:
-                raise TimedOut("the broker does not read")
+                raise TimedOut("timed out while sending: the broker is not reading from the connection")
             self._turn(left)
 
     def _await(self, channel, names, limit):
@@ -145,7 +145,7 @@ class Connection:
             while True:
                 event = self.poll(limit - time.monotonic())
                 if event is None:
-                    raise TimedOut(f"no {' or '.join(names)} in time")
+                    raise TimedOut(f"timed out waiting for {' or '.join(names)}")
                 if event.channel == channel and event.name in names:
                     return event
                 if event.channel == channel and event.name == "channel.close":
@@ -209,7 +209,7 @@ class Connection:
         elif kind in (FRAME_HEADER, FRAME_BODY):
             part = self._partial.get(channel)
             if part is None:
-                raise Malformed("content without a method")
+                raise Malformed("content frame without a preceding method")
             if kind == FRAME_HEADER:
                 part[2], part[3] = decode_header(payload)
             else:
@@ -218,7 +218,7 @@ class Connection:
                 del self._partial[channel]
                 self.events.append(Event(channel, part[0], part[1], part[3], bytes(part[4])))
         elif kind != FRAME_HEARTBEAT:
-            raise Malformed(f"frame type {kind}")
+            raise Malformed(f"unknown frame type {kind}")
 
     def _take_method(self, channel, name, fields):
         if name == "connection.close":
@@ -250,5 +250,5 @@ class Connection:
 
     def abort(self):
         """Drops the connection without a word."""
-        self._closed = self._closed or Closed(0, "closed here")
+        self._closed = self._closed or Closed(0, "connection closed by the client")
         self._socket.close()

@@ -153,7 +153,7 @@ def to_text(value):
 def encode_shortstr(value):
     data = to_bytes(value)
     if len(data) > 255:
-        raise ValueError("a short string has at most 255 bytes")
+        raise ValueError("a short string must not exceed 255 bytes")
     return bytes((len(data),)) + data
 
 
@@ -205,7 +205,7 @@ class Reader:
     def take(self, count):
         end = self.at + count
         if end > len(self.data):
-            raise Malformed("a field runs over the end")
+            raise Malformed("a field extends past the end of the frame")
         part = self.data[self.at:end]
         self.at = end
         return part
@@ -309,7 +309,7 @@ def encode_header(size, properties):
     flags, out = 0, b""
     unknown = set(properties) - {name for name, _ in PROPERTIES}
     if unknown:
-        raise ValueError(f"no content property {', '.join(sorted(unknown))}")
+        raise ValueError(f"unknown content property {', '.join(sorted(unknown))}")
     for at, (name, kind) in enumerate(PROPERTIES):
         if name in properties:
             flags |= 1 << (15 - at)

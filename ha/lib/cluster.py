@@ -58,8 +58,8 @@ class Cluster:
             there = json.loads(path.read_text())
             for key, words in (("base_port", "base port"), ("hosts", "number of nodes")):
                 if there[key] != state[key]:
-                    raise Problem(f"the cluster in {directory} has another {words}; take it down with --wipe first, "
-                                  "or name another --dir and --base-port")
+                    raise Problem(f"the cluster in {directory} has a different {words}; remove it with ha/cluster down --wipe, "
+                                  "or choose another --dir and --base-port")
             state = {**there, **state, "settings": {**there["settings"], **state["settings"]}}
         path.write_text(json.dumps(state, indent=1) + "\n")
         secret = directory / "secret"
@@ -118,7 +118,7 @@ class Cluster:
                 if found.get("moves_open") is not None:
                     return found
             if time.monotonic() > limit:
-                raise Problem("no node says that it leads the cluster")
+                raise Problem("no node reports that it leads the meta group; check with ha/cluster status that a majority is running")
             time.sleep(0.1)
 
     def wait_settled(self, timeout, wanted=None, progress=None):
@@ -131,9 +131,10 @@ class Cluster:
             calm = calm + 1 if present == wanted and not found["moves_open"] else 0
             if progress and found["moves_open"] != told:
                 told = found["moves_open"]
-                progress(f"{told} groups have replicas to move")
+                progress(f"Raft groups with replicas to move: {told}")
             if time.monotonic() > limit:
-                raise Problem(f"not settled after {timeout:.0f} s: members {present}, {found['moves_open']} groups to move")
+                raise Problem(f"the membership change did not finish within {timeout:.0f} s: the members are {present}, "
+                              f"and {found['moves_open']} Raft groups still have replicas to move")
             time.sleep(0.25)
 
     def helper(self, number):
@@ -141,7 +142,7 @@ class Cluster:
         for node in self.nodes:
             if node.number != number and node.process.state() == "up":
                 return node
-        raise Problem("no other node is up")
+        raise Problem("no other node is running; start one with ha/cluster start")
 
     def lock(self):
         """Keeps a second command that changes the cluster out until this one has ended."""
@@ -167,8 +168,8 @@ class Cluster:
                 try:
                     probe.bind((host, port))
                 except OSError as error:
-                    raise Problem(f"{who} needs {host}:{port}: {error.strerror}; "
-                                  "stop who has it, or choose another --base-port") from None
+                    raise Problem(f"{who} cannot listen on {host}:{port}: {error.strerror}; "
+                                  "stop the process that uses the port, or choose another --base-port") from None
 
     def wait_ready(self, timeout, numbers=None, progress=None):
         """Waits until the named nodes (all by default) serve. A node whose process ended raises Problem at once."""
@@ -178,15 +179,15 @@ class Cluster:
             for number in list(waiting):
                 node = self.node(number)
                 if node.process.pid() is None:
-                    raise Problem(f"{node.name} has ended; its last words:\n{node.process.last_output()}")
+                    raise Problem(f"{node.name} has exited; its last output was:\n{node.process.last_output()}")
                 ready, waiting[number] = node.health(timeout=1.0)
                 if ready:
                     del waiting[number]
                     if progress:
-                        progress(f"{node.name} serves")
+                        progress(f"{node.name} is ready")
             if waiting and time.monotonic() > limit:
                 reasons = "; ".join(f"{self.node(number).name}: {why}" for number, why in waiting.items())
-                raise Problem(f"not ready after {timeout:.0f} s: {reasons}")
+                raise Problem(f"nodes not ready after {timeout:.0f} s: {reasons}")
             if waiting:
                 time.sleep(0.05)
 
@@ -214,7 +215,7 @@ class Cluster:
         limit = time.monotonic() + timeout
         while True:
             if self.haproxy.pid() is None:
-                raise Problem(f"HAProxy has ended; its last words:\n{self.haproxy.last_output()}")
+                raise Problem(f"HAProxy has exited; its last output was:\n{self.haproxy.last_output()}")
             try:
                 with socket.create_connection(("127.0.0.1", self.base_port), timeout=2) as probe:
                     probe.sendall(b"AMQP\x00\x00\x09\x01")
@@ -223,7 +224,7 @@ class Cluster:
             except OSError:
                 pass
             if time.monotonic() > limit:
-                raise Problem(f"nobody answers through HAProxy on port {self.base_port}; see {self.haproxy.output_file}")
+                raise Problem(f"no node responds through HAProxy on port {self.base_port}; see {self.haproxy.output_file}")
             time.sleep(0.05)
 
     def wait_serving(self, timeout):
@@ -247,7 +248,7 @@ class Cluster:
         no such queue is believed when all nodes say so: one that was just started may not know it yet."""
         path = f"/api/queues/{urllib.parse.quote(vhost, safe='')}/{urllib.parse.quote(queue, safe='')}"
         names = {node.name: node for node in self.nodes}
-        limit, reason = time.monotonic() + timeout, "no node is up"
+        limit, reason = time.monotonic() + timeout, "no node is running"
         while True:
             told = set()
             for node in self.nodes:
@@ -265,12 +266,12 @@ class Cluster:
                     reason = f"there is no queue '{queue}' in vhost '{vhost}'"
                     continue
                 if status != 200:
-                    reason = f"{node.name} gives {status} {body[:200]!r}"
+                    reason = f"{node.name} returned HTTP {status} {body[:200]!r}"
                     continue
                 leader = names.get(json.loads(body).get("leader"))
                 if leader and leader.process.state() == "up":
                     return leader
-                reason = f"queue '{queue}' has no leader now"
+                reason = f"queue '{queue}' currently has no leader"
             if time.monotonic() > limit or told == {404}:
                 raise Problem(reason)
             time.sleep(0.02)

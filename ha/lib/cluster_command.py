@@ -23,32 +23,39 @@ from program import DEFAULT_BINARY, build_node, settings_of
 READY_TIMEOUT = 60.0
 
 DESCRIPTION = """\
-A Warren cluster on this machine: nodes on loopback, HAProxy in front.
+Runs a local Warren cluster for development and testing. The nodes listen on loopback, behind HAProxy.
 
-  ha/cluster up                    installs, builds, starts three nodes and HAProxy, sends a message through
-  ha/cluster status                who runs where, and who is ready
-  ha/cluster leader orders         number of the node that leads the queue 'orders'
-  ha/cluster kill $(ha/cluster leader orders)      kill -9: power cut; another node takes over
-  ha/cluster start 2               a killed or stopped node comes back and catches up by itself
-  ha/cluster pause 1; ha/cluster resume 1          a node that hangs (SIGSTOP), and goes on
-  ha/cluster join                  one more node: it asks to be a member, and gets its share of replicas
-  ha/cluster drain 2               hands over what node 2 leads, for maintenance; ha/cluster revive 2 ends that
-  ha/cluster leave 4               its replicas move to the others, then it stops and is a member no more
-  ha/cluster forget 3              the same for a node that is dead for good
-  ha/cluster down                  stops everything that `up` started; data stays for the next `up`
-  ha/cluster down --wipe           ... and removes the cluster's directory
+  ha/cluster up                    install dependencies, build, start three nodes and HAProxy, and send a test message
+  ha/cluster status                show the state and addresses of each node
+  ha/cluster leader orders         print the ID of the node that leads the queue 'orders'
+  ha/cluster kill $(ha/cluster leader orders)      kill that node with SIGKILL to cause a failover
+  ha/cluster start 2               start a killed or stopped node; it catches up automatically
+  ha/cluster pause 1; ha/cluster resume 1          suspend a node with SIGSTOP to simulate a hang, then resume it
+  ha/cluster join                  add a node and move its share of the replicas to it
+  ha/cluster drain 2               transfer the leaderships of node 2 for maintenance; undo with ha/cluster revive 2
+  ha/cluster leave 4               move the replicas of node 4 to other nodes, then stop it and remove it from the cluster
+  ha/cluster forget 3              remove a permanently failed node and rebuild its replicas on other nodes
+  ha/cluster down                  stop all nodes and HAProxy, and keep the data for the next `up`
+  ha/cluster down --wipe           also delete the cluster's directory, with all data
 
-With base port P: HAProxy has AMQP on P and HTTP on P+10000; node I has AMQP on P+I, HTTP on P+10000+I and its link to
-the other nodes on P+20000+I. The stream protocol is on P-120 (5552 by default) and P-120+I. User and password are guest.
-Several clusters run side by side:
+The user and the password are both guest. With base port P (default 5672), the ports are:
+
+  Listener                 HAProxy    Node I
+  AMQP                     P          P+I
+  HTTP                     P+10000    P+10000+I
+  stream protocol          P-120      P-120+I
+  peer connections (link)  none       P+20000+I
+
+To run several clusters on one machine, give each its own directory and base port:
 
   ha/cluster up --dir /var/tmp/second --base-port 7000
   ha/cluster status --dir /var/tmp/second
 
-Two data centres: two clusters, in DIR/site-1 and DIR/site-2, the second one on ports 100 higher, linked both ways by federation.
+To simulate two data centres, use --sites 2. It creates two clusters, in DIR/site-1 and DIR/site-2, and federates them in both
+directions. The ports of site 2 are 100 higher.
 
-  ha/cluster up --sites 2          starts both, links them, sends a message from each to the other
-  ha/cluster kill 1 --site 2       every verb for one of them; status and down without --site mean both
+  ha/cluster up --sites 2          start and federate both clusters, and send a test message in each direction
+  ha/cluster kill 1 --site 2       run a command on one site; without --site, status and down apply to both
 """
 
 NEXT_STEPS = """
@@ -57,9 +64,9 @@ Try next:
   amqp-publish --url amqp://127.0.0.1:{port} -p -r orders -b hello
   amqp-get --url amqp://127.0.0.1:{port} -q orders
   {me} status{options}
-  {me} kill $({me} leader orders{options}){options}      and publish again: nothing is lost
-  {me} start N{options}
-  ha/drill --fault kill-leader{drill_options}      the same under load, with proof
+  {me} kill $({me} leader orders{options}){options}      # kill the leader; no confirmed message is lost
+  {me} start N{options}      # restart the node that you killed
+  ha/drill --fault kill-leader{drill_options}      # test a failover under load
 """
 
 progress_began = time.monotonic()
@@ -74,40 +81,41 @@ def parse_arguments():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     common = argparse.ArgumentParser(add_help=False)
     common.add_argument("--dir", default=".cluster", help="the cluster's directory (default %(default)s)")
-    common.add_argument("--site", type=int, choices=sites.SITES, help="this one of two sites")
-    verbs = parser.add_subparsers(dest="verb", required=True, metavar="VERB")
+    common.add_argument("--site", type=int, choices=sites.SITES, help="with two sites: the site to act on")
+    verbs = parser.add_subparsers(dest="verb", required=True, metavar="COMMAND")
 
-    up = verbs.add_parser("up", parents=[common], help="start the cluster; what runs already stays as it is")
-    up.add_argument("--nodes", type=int, help="default 3")
-    up.add_argument("--base-port", type=int, help="default 5672")
-    up.add_argument("--no-haproxy", action="store_true", help="nodes only")
-    up.add_argument("--mode", choices=("balance", "warren"), help="HAProxy: all nodes (balance, the default) or one "
-                                                                  "master with backups (warren)")
-    up.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a line for every node's configuration")
-    up.add_argument("--binary", help="use this warrend instead of building one")
-    up.add_argument("--sites", type=int, choices=(1, 2), help="2: two clusters, linked both ways")
-    up.add_argument("--federate", metavar="REGEX", help="exchanges that the sites share (default " +
+    up = verbs.add_parser("up", parents=[common], help="start the cluster; running nodes are not restarted")
+    up.add_argument("--nodes", type=int, help="number of nodes (default 3)")
+    up.add_argument("--base-port", type=int, help="port from which all other ports are derived (default 5672)")
+    up.add_argument("--no-haproxy", action="store_true", help="do not start HAProxy")
+    up.add_argument("--mode", choices=("balance", "warren"), help="HAProxy mode: balance uses all nodes (the default); "
+                                                                  "warren uses one active node, with the others as backups")
+    up.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="set a configuration key on every node")
+    up.add_argument("--binary", help="use this warrend binary instead of building one")
+    up.add_argument("--sites", type=int, choices=(1, 2), help="number of sites; 2 starts two federated clusters")
+    up.add_argument("--federate", metavar="REGEX", help="pattern of the exchanges to federate between the sites (default " +
                     sites.DEFAULT_PATTERN + ")")
 
-    down = verbs.add_parser("down", parents=[common], help="stop what `up` started")
-    down.add_argument("--wipe", action="store_true", help="remove the directory with all data too")
-    status = verbs.add_parser("status", parents=[common], help="who runs where, and who is ready")
-    status.add_argument("--json", action="store_true")
-    for verb, text in (("kill", "kill -9 a node"), ("term", "stop a node in good order, and wait for its end"),
-                       ("start", "start a node that does not run, and wait until it serves"),
-                       ("pause", "SIGSTOP: the node hangs"), ("resume", "SIGCONT: it goes on")):
+    down = verbs.add_parser("down", parents=[common], help="stop all nodes and HAProxy")
+    down.add_argument("--wipe", action="store_true", help="also delete the cluster's directory, with all data")
+    status = verbs.add_parser("status", parents=[common], help="show the state and addresses of each node")
+    status.add_argument("--json", action="store_true", help="print the status as JSON")
+    for verb, text in (("kill", "kill a node with SIGKILL"), ("term", "stop a node gracefully and wait until it exits"),
+                       ("start", "start a stopped node and wait until it is ready"),
+                       ("pause", "suspend a node with SIGSTOP"), ("resume", "resume a suspended node with SIGCONT")):
         verbs.add_parser(verb, parents=[common], help=text).add_argument("node", type=int, metavar="I")
-    verbs.add_parser("join", parents=[common], help="one more node joins")
-    for verb, text in (("leave", "replicas move away, then the node stops and is a member no more"),
-                       ("forget", "a dead node is a member no more; its replicas are made anew on others"),
-                       ("drain", "the node leads nothing, and HAProxy sends it no clients"), ("revive", "ends drain")):
+    verbs.add_parser("join", parents=[common], help="add a node to the cluster")
+    for verb, text in (("leave", "move a node's replicas to other nodes, then stop and remove it"),
+                       ("forget", "remove a failed node and rebuild its replicas on other nodes"),
+                       ("drain", "transfer a node's leaderships and stop HAProxy from sending it clients"),
+                       ("revive", "return a drained node to service")):
         verbs.add_parser(verb, parents=[common], help=text).add_argument("node", type=int, metavar="I")
-    leader = verbs.add_parser("leader", parents=[common], help="print the number of the node that leads a queue")
+    leader = verbs.add_parser("leader", parents=[common], help="print the ID of the node that leads a queue")
     leader.add_argument("queue", metavar="QUEUE")
-    leader.add_argument("--vhost", default="/")
-    logs = verbs.add_parser("logs", parents=[common], help="what a node has printed")
+    leader.add_argument("--vhost", default="/", help="the queue's virtual host (default %(default)s)")
+    logs = verbs.add_parser("logs", parents=[common], help="print the last 200 lines of a node's log")
     logs.add_argument("node", type=int, metavar="I")
-    logs.add_argument("-f", "--follow", action="store_true", help="go on until interrupted")
+    logs.add_argument("-f", "--follow", action="store_true", help="keep printing new lines until interrupted")
     return parser.parse_args()
 
 
@@ -131,7 +139,7 @@ def start_up(options, settings):
     if cluster.binary == str(DEFAULT_BINARY):
         build_node(say)
     if not cluster.serve_streams():
-        say("the stream protocol is not served, because its ports were in use at the first start")
+        say("the stream protocol is disabled because its ports were in use when the cluster was created")
     cluster.check_ports()
     started = [node for node in cluster.nodes if node.start()]
     for node in started:
@@ -149,22 +157,22 @@ def start_up(options, settings):
     try:
         confirm_ms, back_ms = check_amqp.round_trip(host, port, "warren.check")
     except (RuntimeError, *amqp.LOSSES) as error:
-        raise Problem(f"the cluster is up, but a message through {host}:{port} failed: {error}") from error
-    say(f"one message through {'HAProxy' if cluster.with_haproxy else 'node 1'} to a mirrored queue: confirmed in "
-        f"{confirm_ms:.1f} ms, back in {back_ms:.1f} ms")
+        raise Problem(f"the cluster is up, but the test message through {host}:{port} failed: {error}") from error
+    say(f"test message through {'HAProxy' if cluster.with_haproxy else 'node 1'}: confirmed in "
+        f"{confirm_ms:.1f} ms, received in {back_ms:.1f} ms")
     return cluster
 
 
 def up(options):
     if options.sites == 2:
         if (pathlib.Path(options.dir) / "cluster.json").exists():
-            raise Problem(f"in {options.dir} there is one cluster, not two sites; name another --dir")
+            raise Problem(f"{options.dir} already contains a single cluster; choose another --dir for two sites")
         state = sites_command.up(options, start_up, say)
         both_status(options)
         sites_command.print_next_steps(options, state)
         return
     if options.federate:
-        raise Problem("--federate is for two sites: --sites 2")
+        raise Problem("--federate requires --sites 2")
     cluster = start_up(options, {})
     print_status(cluster)
     extra = "" if options.dir == ".cluster" else f" --dir {options.dir}"
@@ -240,7 +248,7 @@ def of_sites(options):
         return None
     both = {"status": both_status, "down": lambda options: sites_command.down(options, say)}
     if options.verb not in both:
-        raise Problem(f"there are two sites in {options.dir}; say which one with --site 1 or --site 2")
+        raise Problem(f"there are two sites in {options.dir}; select one with --site 1 or --site 2")
     return both[options.verb]
 
 
@@ -253,7 +261,7 @@ def down(options):
         shutil.rmtree(cluster.dir)
         say(f"removed {cluster.dir}")
     else:
-        say(f"data stays in {cluster.dir}; remove it with --wipe")
+        say(f"the data remains in {cluster.dir}; use --wipe to delete it")
 
 
 def act_on_node(options):
@@ -261,17 +269,17 @@ def act_on_node(options):
     node = cluster.node(options.node)
     if options.verb == "start":
         cluster.lock()
-        say(f"{node.name} starts" if node.start() else f"{node.name} runs already")
+        say(f"starting {node.name}" if node.start() else f"{node.name} is already running")
         cluster.wait_ready(READY_TIMEOUT, [node.number], say)
         return
     number = {"kill": signal.SIGKILL, "term": signal.SIGTERM, "pause": signal.SIGSTOP, "resume": signal.SIGCONT}
     if not node.process.send(number[options.verb]):
-        raise Problem(f"{node.name} does not run")
+        raise Problem(f"{node.name} is not running")
     if options.verb in ("kill", "term"):
         if not node.process.wait_gone(READY_TIMEOUT):
-            raise Problem(f"{node.name} is still there after {READY_TIMEOUT:.0f} s; see {node.process.output_file}")
+            raise Problem(f"{node.name} has not exited after {READY_TIMEOUT:.0f} s; see {node.process.output_file}")
         node.process.pid_file.unlink(missing_ok=True)
-    words = {"kill": "killed", "term": "stopped", "pause": "paused", "resume": "goes on"}
+    words = {"kill": "killed", "term": "stopped", "pause": "paused", "resume": "resumed"}
     say(f"{node.name} {words[options.verb]}")
 
 

@@ -47,7 +47,7 @@ class Node:
     def write_config(self):
         (self.dir / "data").mkdir(parents=True, exist_ok=True)
         lines = [
-            "# Written by ha/cluster at each start of the node; change cluster.json or use ha/cluster up --set.",
+            "# ha/cluster overwrites this file at every node start. To change a setting, edit cluster.json or use ha/cluster up --set.",
             f"node.id = {self.number}",
             f"node.name = {self.name}",
             f"data_dir = {self.dir / 'data'}",
@@ -96,12 +96,12 @@ class Node:
         finally:
             connection.close()
         if response.status >= 300:
-            raise Problem(f"{self.name} refuses: {reply.decode(errors='replace').strip() or response.status}")
+            raise Problem(f"{self.name} rejected the request: {reply.decode(errors='replace').strip() or response.status}")
 
     def get_json(self, path, timeout=HTTP_TIMEOUT):
         status, body = self.get(path, timeout)
         if status != 200:
-            raise Problem(f"{self.name}: {path} gives {status} {body[:200]!r}")
+            raise Problem(f"{self.name}: {path} returned HTTP {status} {body[:200]!r}")
         return json.loads(body)
 
     def health(self, timeout=HTTP_TIMEOUT):

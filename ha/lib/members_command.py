@@ -13,7 +13,7 @@ def join(options, say):
     cluster = Cluster(options.dir)
     cluster.lock()
     node = cluster.add_node()
-    say(f"{node.name} starts, and asks to be a member")
+    say(f"starting {node.name} and joining it to the cluster")
     node.start()
     cluster.wait_ready(READY_TIMEOUT, [node.number], say)
     cluster.wait_settled(MOVE_TIMEOUT, progress=say)
@@ -27,13 +27,13 @@ def leave(options, say):
     cluster.lock()
     node = cluster.node(options.node)
     cluster.helper(node.number).change("POST", f"/api/cluster/members/{node.number}/leave")
-    say(f"{node.name} leaves: its replicas move to other nodes")
+    say(f"{node.name} is leaving the cluster; its replicas are moving to other nodes")
     limit = time.monotonic() + MOVE_TIMEOUT
     while node.process.pid() is not None:
         if time.monotonic() > limit:
             raise Problem(f"{node.name} has not stopped after {MOVE_TIMEOUT:.0f} s; see ha/cluster logs {node.number}")
         time.sleep(0.2)
-    say(f"{node.name} has stopped; its number is not used again")
+    say(f"{node.name} has stopped; its node ID will not be reused")
     cluster.remove_node(node.number)
     if cluster.with_haproxy:
         cluster.start_haproxy()
@@ -46,7 +46,7 @@ def forget(options, say):
     cluster.helper(node.number).change("DELETE", f"/api/cluster/members/{node.number}")
     cluster.remove_node(node.number)
     cluster.wait_settled(MOVE_TIMEOUT, progress=say)
-    say(f"{node.name} is forgotten")
+    say(f"{node.name} was removed from the cluster")
     if cluster.with_haproxy:
         cluster.start_haproxy()
 
@@ -59,10 +59,10 @@ def maintain(options, say):
     while options.verb == "drain" and any(group["leader"] == node.number
                                           for group in cluster.helper(node.number).get_json("/api/cluster/groups")):
         if time.monotonic() > limit:
-            raise Problem(f"{node.name} still leads something after {READY_TIMEOUT:.0f} s")
+            raise Problem(f"{node.name} still leads Raft groups after {READY_TIMEOUT:.0f} s")
         time.sleep(0.2)
-    say(f"{node.name} leads nothing; stop it, or ha/cluster revive {node.number}" if options.verb == "drain" else
-        f"{node.name} is back; leaders return within the next minute")
+    say(f"{node.name} is drained; you can stop it, or undo with ha/cluster revive {node.number}" if options.verb == "drain" else
+        f"{node.name} is back in service; leaderships move back to it within a minute")
 
 
 VERBS = {"join": join, "leave": leave, "forget": forget, "drain": maintain, "revive": maintain}

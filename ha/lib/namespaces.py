@@ -26,7 +26,7 @@ def free_network():
             return number, holder
         except OSError:
             holder.close()
-    raise OSError("no free network for namespaces")
+    raise OSError("no free subnet in 10.213.0.0/16 for the network namespaces")
 
 
 class Namespaces:

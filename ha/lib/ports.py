@@ -47,4 +47,4 @@ def free_base_port():
             _claims.append(holder)
             return base
         holder.close()
-    raise OSError("no free ports for a cluster")
+    raise OSError("cannot find a range of free ports for the cluster")

@@ -17,7 +17,7 @@ def settings_of(pairs):
     for pair in pairs:
         key, equals, value = pair.partition("=")
         if not equals:
-            raise Problem(f"--set wants KEY=VALUE, not '{pair}'")
+            raise Problem(f"invalid --set '{pair}'; expected KEY=VALUE")
         settings[key.strip()] = value.strip()
     return settings
 
@@ -29,7 +29,7 @@ def program(asked, say):
     if not (ROOT / "CMakeLists.txt").exists():      # installed, not cloned
         found = shutil.which("warrend")
         if not found:
-            raise Problem("warrend is not in PATH: name it with --binary")
+            raise Problem("warrend is not in PATH; specify its path with --binary")
         return found
     build_node(say)
     return DEFAULT_BINARY
@@ -49,4 +49,4 @@ def build_node(say):
 def run_visibly(argv, directory):
     result = subprocess.run(argv, cwd=directory, check=False)
     if result.returncode != 0:
-        raise Problem(f"this failed: {' '.join(argv)}")
+        raise Problem(f"the build command failed: {' '.join(argv)}")

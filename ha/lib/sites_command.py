@@ -12,13 +12,15 @@ from cluster_node import Problem
 
 NEXT_STEPS = """
 Try next:
-  {me} kill 1 --site 1{options}      and {me} start 1 --site 1{options}
+  {me} kill 1 --site 1{options}
+  {me} start 1 --site 1{options}
   {me} logs 1 --site 2{options}
-  {me} status{options}      nodes of both sites, and the links between them
-  ha/drill --sites 2      trouble on the line and on both sides, with proof
+  {me} status{options}      # show the nodes of both sites and the federation links
+  ha/drill --sites 2      # test WAN and node failures under load
 
-Exchanges whose name matches {pattern} are federated: declare one of the same name and type in both sites, bind queues, and
-what is published in one site reaches the queues of both. ha/warrenctl --dir {dir}/site-1 federation_status tells more.
+Exchanges whose names match {pattern} are federated. Declare an exchange with the same name and type at both sites, and bind queues
+to it. Messages published at either site then reach the queues of both.
+For the state of the links, run: ha/warrenctl --dir {dir}/site-1 federation_status
 """
 
 
@@ -45,16 +47,16 @@ def up(options, start_up, say):
         if options.base_port or not (pathlib.Path(one.dir) / "cluster.json").exists():
             one.base_port = base + (site - 1) * sites.PORT_STEP
         clusters[site] = start_up(one, sites.settings_of(site))
-        say(f"site {site} serves")
+        say(f"site {site} is ready")
     try:
         for cluster in clusters.values():
             sites.declare_check(cluster)
-        say("linked the sites" if sites.federate(clusters, state) else "the sites are linked already")
+        say("linked the sites" if sites.federate(clusters, state) else "the sites are already linked")
         for cluster in clusters.values():
             sites.wait_linked(cluster, sites.CHECK)
         for site, cluster in clusters.items():
             far = sites.other(site)
-            say(f"one message from site {site} to site {far}: there after {sites.send_across(cluster, clusters[far]):.1f} ms")
+            say(f"test message from site {site} to site {far}: received in {sites.send_across(cluster, clusters[far]):.1f} ms")
     except amqp.LOSSES as error:
         raise Problem(f"both sites are up, but linking them failed: {error}") from error
     return state
@@ -95,4 +97,4 @@ def down(options, say):
         shutil.rmtree(options.dir)
         say(f"removed {options.dir}")
     else:
-        say(f"data stays in {options.dir}; remove it with --wipe")
+        say(f"the data remains in {options.dir}; use --wipe to delete it")

@@ -44,7 +44,7 @@ def remember(directory, pattern):
     try:
         re.compile(pattern)
     except re.error as error:
-        raise Problem(f"--federate '{pattern}' is not a regular expression: {error}") from None
+        raise Problem(f"--federate '{pattern}' is not a valid regular expression: {error}") from None
     directory = pathlib.Path(directory)
     directory.mkdir(parents=True, exist_ok=True)
     state = {"password": secrets.token_urlsafe(24), **(read(directory) or {}), "pattern": pattern}
@@ -131,7 +131,7 @@ def wait_linked(cluster, exchange, timeout=LINK_TIMEOUT):
             return
         if time.monotonic() > limit:
             why = "; ".join(link.get("error", link["status"]) for link in found) or "there is no such link"
-            raise Problem(f"the link of {exchange} in {cluster.dir.name} does not run after {timeout:.0f} s: {why}")
+            raise Problem(f"the federation link of {exchange} in {cluster.dir.name} is not running after {timeout:.0f} s: {why}")
         time.sleep(0.1)
 
 
@@ -153,13 +153,13 @@ def send_across(source, target, timeout=20.0):
         near.publish(1, CHECK, "", body, mandatory=True, delivery_mode=2)
         answer = near.poll(timeout)
         if answer is None or answer.name != "basic.ack":
-            raise Problem(f"{source.dir.name} did not confirm: {answer.name if answer else 'silence'}")
+            raise Problem(f"{source.dir.name} did not confirm the test message: {answer.name if answer else 'no reply'}")
         while True:
             got = far.call(1, "basic.get", "basic.get-ok", "basic.get-empty", queue=CHECK, no_ack=True)
             if got.name == "basic.get-ok" and got.body == body:
                 return (time.monotonic() - began) * 1000
             if time.monotonic() > began + timeout:
-                raise Problem(f"what {source.dir.name} confirmed has not come to {target.dir.name} after {timeout:.0f} s")
+                raise Problem(f"the test message from {source.dir.name} did not reach {target.dir.name} within {timeout:.0f} s")
             time.sleep(0.01)
 
 

@@ -47,8 +47,8 @@ def test_plans_are_checked_first() -> None:
     folder = pathlib.Path(os.environ["TMPDIR"])
     marker = folder / "ran"
     mistakes = [({"promises": {"longest_pause_ms": "10000"}}, {}, (), "must be a number"),
-                ({"promises": {"longest_paus_ms": 1}}, {}, (), "nothing called"),
-                ({"address": [5672]}, {}, (), "list of texts"),
+                ({"promises": {"longest_paus_ms": 1}}, {}, (), "unknown metric 'longest_paus_ms'"),
+                ({"address": [5672]}, {}, (), "list of strings"),
                 ({"size": -1}, {}, (), "size must be"),
                 ({}, {"hold": float("inf")}, (), "hold must be"),
                 ({}, {"heal": "true"}, (), "runs no commands"),

@@ -90,11 +90,11 @@ def test_haproxy():
                      "--address", f"127.0.0.1:{front}", "--haproxy", stats, "--hold", "1")
             kit.wait_for("HAProxy", stats.exists)
             said = drill(*where, "--rounds", "2")
-            kit.check("HAProxy takes amqp_nodes/node" in said and "all promises kept" in said, said)
+            kit.check("putting amqp_nodes/node" in said and "all promises kept" in said, said)
             kit.kill(cluster.nodes[2])
             kit.wait_for("its end is known", lambda: not Api(cluster.nodes[0]).get(f"/nodes/{cluster.nodes[2].name}")["running"])
             said = drill(*where, expect=2)
-            kit.check(f"{cluster.nodes[2].name} did not come back" in said or "is down" in said, said)
+            kit.check(f"nodes not running: {cluster.nodes[2].name}" in said or "is down" in said, said)
         finally:
             haproxy.stop(5)
 
@@ -108,8 +108,8 @@ def test_what_cannot_be():
         program = HA / "lib" / "drills" / "drill_command.py"
         done = subprocess.run(["/usr/bin/python3", program], capture_output=True, text=True, check=False, timeout=30,
                               env={**os.environ, "WARREN_CONFIG": str(config)})
-        kit.check(done.returncode == 2 and "serves on this machine" in done.stderr, f"{done.returncode} {done.stderr}")
+        kit.check(done.returncode == 2 and "is running on this machine" in done.stderr, f"{done.returncode} {done.stderr}")
         url = ("--url", f"http://127.0.0.1:{cluster.nodes[0].http_port}")
-        kit.check("needs the processes" in drill(*url, "--fault", "kill-all", expect=2), "a fault that cannot be")
+        kit.check("requires a local cluster" in drill(*url, "--fault", "kill-all", expect=2), "a fault that cannot be")
         (folder / "plan.json").write_text(json.dumps({"steps": [{"fault": "none", "rouds": 2}]}))
-        kit.check("'rouds' is not known" in drill("--plan", folder / "plan.json", expect=2), "a misspelled key")
+        kit.check("unknown key 'rouds'" in drill("--plan", folder / "plan.json", expect=2), "a misspelled key")

@@ -46,15 +46,15 @@ def test_two_sites():
     try:
         first = cluster_command("up", "--sites", "2", "--nodes", "1", "--base-port", str(base), "--binary", str(kit.binary()), *where)
         for site in sites.SITES:
-            kit.check(f"one message from site {site} to site {3 - site}: there after" in first, f"no message sent:\n{first}")
+            kit.check(f"test message from site {site} to site {3 - site}: received in" in first, f"no message sent:\n{first}")
         before = json.loads(cluster_command("status", "--json", *where))["sites"]
         kit.check_equal([one["base_port"] for one in before], [base, base + sites.PORT_STEP], "base ports")
         again = cluster_command("up", *where)
-        kit.check("linked already" in again and "started" not in again, f"the second `up` has changed something:\n{again}")
+        kit.check("already linked" in again and "started" not in again, f"the second `up` has changed something:\n{again}")
         after = json.loads(cluster_command("status", "--json", *where))["sites"]
         kit.check_equal([[node["pid"] for node in one["nodes"]] for one in after],
                         [[node["pid"] for node in one["nodes"]] for one in before], "processes")
-        kit.check("say which one" in cluster_command("kill", "1", *where, expect=1), "a verb without --site")
+        kit.check("select one with" in cluster_command("kill", "1", *where, expect=1), "a verb without --site")
         cluster_command("kill", "1", "--site", "2", *where)
         kit.check_equal([one["nodes"][0]["state"] for one in json.loads(cluster_command("status", "--json", *where))["sites"]],
                         ["up", "down"], "states")

@@ -24,8 +24,8 @@ def refuse_beside_a_service(options):
     """Nobody wants throwaway nodes on a server that serves; who names a program does."""
     url = None if options.binary else configured_url({})
     if url and answers(url):
-        raise Problem(f"a node serves on this machine ({url}), and a drill starts none beside it: name that cluster with --url, or "
-                      "a program for nodes of the drill's own with --binary")
+        raise Problem(f"a node is running on this machine ({url}), so the drill will not start a temporary cluster here; "
+                      "use --url to test the running cluster, or --binary to start a temporary one anyway")
 
 
 @contextlib.contextmanager
@@ -36,7 +36,7 @@ def own_cluster(options, say):
     namespaces = None
     if parts(options) or (options.fault == "random" and os.getuid() == 0 and can_part()):
         if os.getuid() != 0:
-            raise Problem("partitions need network namespaces: run this as root")
+            raise Problem("a network partition requires network namespaces; run the drill as root")
         namespaces = Namespaces(options.nodes)
         settings["loopback_users.guest"] = "false"  # the nodes are not on loopback
     cluster = None
@@ -53,7 +53,7 @@ def own_cluster(options, say):
         yield cluster, namespaces
     finally:
         if options.keep:
-            say(f"left running; stop with: ha/cluster down --wipe --dir {directory}")
+            say(f"the cluster is still running; stop it with: ha/cluster down --wipe --dir {directory}")
         else:
             if cluster:
                 cluster.stop()
@@ -66,7 +66,7 @@ def own_cluster(options, say):
 def running_cluster(options):
     """The cluster in --dir."""
     if parts(options):
-        raise Problem("a partition needs a cluster in network namespaces; without --dir the drill starts one")
+        raise Problem("a network partition requires a cluster in network namespaces; omit --dir, and the drill starts one")
     cluster = Cluster(options.dir)
     cluster.wait_ready(START_TIMEOUT)
     yield cluster, None

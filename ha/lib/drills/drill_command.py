@@ -27,79 +27,80 @@ from drill_outside import CannotBreak
 from drill_plan import OUTSIDE, Step, read_plan
 
 DESCRIPTION = """\
-Runs marked traffic through a cluster, breaks something, and reports what the clients saw.
+Sends numbered messages through a cluster, injects a fault, and reports lost, duplicated and reordered messages and how long
+confirms paused. The drill creates its own queues and deletes them at the end.
 
-A cluster that runs elsewhere needs a user and a way to break something; the drill makes queues of its own, and deletes them:
+To test a deployed cluster, give the drill a user and a way to cause the fault:
 
   ha/drill --url https://mq1:15671 --username drill --tls --target leader --hold 5 \\
       --fault-command 'ssh {host} systemctl kill -s KILL warren' --heal-command 'ssh {host} systemctl start warren'
   ha/drill --url http://mq1:15672 --address vip:5672 --haproxy /run/haproxy/admin.sock --rounds 5
   ha/drill --plan monthly.json --html december.html --json december.json --compare november.json
 
-On this machine, with the processes at hand:
+To test a local cluster, whose processes the drill controls:
 
-  ha/drill --fault kill-leader --rounds 20           a cluster of its own, taken down at the end
-  ha/drill --fault pause-leader --dir .cluster       the cluster that ha/cluster up has started
-  ha/drill --fault partition-leader                  as root: each node in a network namespace of its own
-  ha/drill --fault random --nodes 5 --rounds 20      Jepsen's queue workload; --seed N repeats the order of its faults
+  ha/drill --fault kill-leader --rounds 20           start a temporary cluster and remove it at the end
+  ha/drill --fault pause-leader --dir .cluster       use the cluster that ha/cluster up started
+  ha/drill --fault partition-leader                  run each node in its own network namespace (requires root)
+  ha/drill --fault random --nodes 5 --rounds 20      run Jepsen's queue workload; --seed N repeats a sequence of faults
 
-Faults:
+Faults ("the leader" is the node that leads the drill's first queue):
 
-  kill-leader       kill -9 of the node that leads the first queue; it comes back after --hold seconds
-  kill-all          kill -9 of every node at the same time, then a start of all
-  pause-leader      the leader hangs (SIGSTOP) for --hold seconds
-  partition-leader  the leader cannot reach the other nodes for --hold seconds, but clients can reach it
-  rolling-restart   every node in turn is stopped in good order and started again; a nack is a broken promise, too
-  none              nothing: what the traffic itself costs
-  random            kills, pauses, halves, rings of overlapping majorities, nodes alone, by seed; see below
-  command           what --fault-command says, for one node; then --heal-command. {host}, {node}, {name} (without what stands before
-                    the @) and {queue} stand for the target's
-  haproxy           HAProxy puts one node into maintenance and cuts its sessions, for --hold seconds
+  kill-leader       kill the leader with SIGKILL, and restart it after --hold seconds
+  kill-all          kill all nodes with SIGKILL at the same time, and restart them
+  pause-leader      suspend the leader with SIGSTOP for --hold seconds
+  partition-leader  cut the leader off from the other nodes for --hold seconds; clients can still reach it
+  rolling-restart   restart each node gracefully in turn; a nack also fails this drill
+  none              inject no fault, to measure a baseline
+  random            kill, suspend and partition nodes in an order that --seed determines; see below
+  command           run --fault-command, and --heal-command after --hold seconds; {host}, {node} and {name} (the node name
+                    after the @) are replaced with the target's values, and {queue} with the name of the first queue
+  haproxy           put one node into maintenance in HAProxy and close its sessions, for --hold seconds
 
-The last two, and none, are for clusters elsewhere, too. They begin only while all nodes run, and the drill must see them take
-effect. A plan is a file with several faults,
-promises and all else that the switches say; its form is told at the top of ha/lib/drills/drill_plan.py.
+A deployed cluster supports the faults none, command and haproxy. The last two start only while all nodes are running, and the drill
+must observe their effect. A plan is a JSON file with several faults, promises and settings; see docs/operate/drill-reports.md.
 
-Publishers wait for confirms and publish again what is unconfirmed when their connection breaks. Consumers ack everything, and
-prove from time to time that the broker knows their acks. The report, after all rounds:
+Publishers use confirms and republish unconfirmed messages after a connection loss. Consumers acknowledge every message and regularly
+verify that the broker has processed their acks. A promise is an upper limit on a metric of the report, and the drill fails if a
+promise is broken. The metrics marked * must be 0:
 
-  lost                         confirmed, never delivered                                         broken promise
-  resurrected                  delivered although its ack was known to the broker                 broken promise
-  reordered                    before its predecessor of the same channel, without the flag       broken promise
-  duplicated_unflagged         delivered again without the redelivered flag                       broken promise
-  redelivered_on_open_channel  delivered again to a channel that still held it                    broken promise
-  returned                     the broker did not find a queue that is there                      broken promise
-  unconfirmed                  never confirmed, also not long after the fault                     broken promise
-  duplicated_redelivered       delivered again with the flag, after a consumer's connection broke
+* lost                         confirmed but never delivered
+* resurrected                  delivered again after the broker had processed the ack
+* reordered                    delivered out of its channel's publish order, without the redelivered flag
+* duplicated_unflagged         delivered again without the redelivered flag
+* redelivered_on_open_channel  delivered again on a channel that still held the message
+* returned                     returned as unroutable although the queue exists
+* foreign                      delivered but not published by the drill
+* unconfirmed                  still not confirmed at the end of the drill
+  duplicated_redelivered       delivered again with the redelivered flag, after a consumer lost its connection
   duplicated_by_republishing   published twice because the first confirm did not arrive
-  longest_pause_ms             longest wait for a confirm, and the same for publishers whose connection lived
+  longest_pause_ms             longest time for which a publisher received no confirm
 
-With --fault random five clients, each with one node, put and take one number at a time. Then all is healed and the queue drained:
+Add your own limit on a metric with --promise, for example --promise longest_pause_ms=5000.
 
-  lost                         put and confirmed, never taken                                     broken promise
-  unexpected                   taken, but never put                                               broken promise
-  duplicated_unflagged         taken again without the redelivered flag                           broken promise
-  recovered                    taken though the put was never answered
-  unknown, refused             puts without an answer, puts with a nack
+With --fault random, five clients each connect to one node and publish or get one message at a time. At the end the drill heals all
+faults and empties the queue. Network partitions require root and a temporary cluster; otherwise nodes are only killed and suspended.
 
-As root its nodes are in network namespaces; otherwise, or with --dir, there are kills and pauses only.
+* lost                         confirmed but never received
+* unexpected                   received but never published
+* duplicated_unflagged         received again without the redelivered flag
+  recovered                    received although the publish got no reply
+  unknown                      publishes that got no reply
+  refused                      publishes that got a nack
 
-Two sites (--sites 2): two clusters linked both ways by federation, marked traffic into both, every message due at both.
+With --sites 2, the drill federates two clusters in both directions and publishes to both. Every message must arrive at both sites.
 
   ha/drill --sites 2 --dedup --rounds 5
 
-  cut-slow-kill     the line slow (100 ms each way), a node killed on each side, the line cut and healed, the nodes back; the default
-  cut-link          the line cut for --hold seconds; as root in network namespaces, else by a forwarder on loopback
-  slow-link         the line slow for --hold seconds
-  kill-both-sides   kill -9 of a leader on each side
+  cut-slow-kill     slow the WAN link, kill a node at each site, cut and restore the link, restart the nodes (the default)
+  cut-link          cut the WAN link for --hold seconds (with network namespaces as root, otherwise with a TCP proxy on loopback)
+  slow-link         add 100 ms of latency in each direction for --hold seconds
+  kill-both-sides   kill a leader at each site with SIGKILL
 
-The report has for each site: lost (broken promise), duplicated without and with the redelivered flag, reordered, longest lag from
-publishing to arrival. Federation delivers at least once, so duplicated is a broken promise only with --dedup: then queues know
-repeats (x-message-deduplication).
+For each site, the report shows lost messages (must be 0), duplicates without and with the redelivered flag, reordered messages, and
+the longest time from publish to arrival. Federation delivers at least once, so duplicates fail the drill only with --dedup.
 
---promise longest_pause_ms=5000 promises more, of any figure of the report.
-
-Exit code: 0 all promises kept, 1 one was broken, 2 the drill could not run, or could not break what it should.
+Exit codes: 0 all promises were kept; 1 a promise was broken; 2 the drill could not run, or could not cause or heal the fault.
 """
 
 
@@ -107,48 +108,49 @@ def make_parser():
     parser = argparse.ArgumentParser(prog="ha/drill", description=DESCRIPTION,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--fault", choices=(*FAULTS, "random", *OUTSIDE) + sites_drill.FAULTS, metavar="FAULT",
-                        help="one of those above; default kill-leader, of two sites cut-slow-kill, elsewhere none")
-    parser.add_argument("--sites", type=int, choices=(1, 2), default=1, help="2: two clusters, linked both ways")
-    parser.add_argument("--dedup", action="store_true", help="two sites: each message once per site")
-    parser.add_argument("--seed", type=int, help="of --fault random: the same faults in the same order")
-    parser.add_argument("--rounds", type=int, default=3, help="how often the fault happens (default %(default)s)")
-    parser.add_argument("--hold", type=float, help="seconds that the damage lasts (default: by fault)")
-    parser.add_argument("--queues", type=int, default=4, help="queues, with a publisher and a consumer each (default %(default)s)")
-    parser.add_argument("--rate", type=float, default=1000, help="messages a second over all queues (default %(default)s)")
-    parser.add_argument("--size", type=int, default=128, help="bytes of a body (default %(default)s)")
-    parser.add_argument("--dir", help="directory of a running cluster; without, the drill starts one of its own")
-    parser.add_argument("--nodes", type=int, default=3, help="of a cluster of its own (default %(default)s)")
-    parser.add_argument("--direct", action="store_true", help="clients connect to the nodes, not to HAProxy")
-    parser.add_argument("--binary", help="use this warrend for a cluster of its own instead of building one")
-    parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a line for every node's configuration")
-    parser.add_argument("--json", metavar="FILE", help="write the report there too; - prints it and nothing else")
-    parser.add_argument("--keep", action="store_true", help="leave a cluster of its own running for a look")
-    elsewhere = parser.add_argument_group("a cluster that runs elsewhere")
-    elsewhere.add_argument("--url", help="a node's management API: where clients connect, who leads, who is down")
+                        help="the fault to inject (default: kill-leader; cut-slow-kill for two sites; none for a deployed cluster)")
+    parser.add_argument("--sites", type=int, choices=(1, 2), default=1, help="number of sites; 2 starts two federated clusters")
+    parser.add_argument("--dedup", action="store_true", help="with --sites 2: enable x-message-deduplication, and fail on duplicates")
+    parser.add_argument("--seed", type=int, help="with --fault random: repeat the sequence of faults that this seed produces")
+    parser.add_argument("--rounds", type=int, default=3, help="number of times to inject the fault (default %(default)s)")
+    parser.add_argument("--hold", type=float, help="duration of each fault in seconds (the default depends on the fault)")
+    parser.add_argument("--queues", type=int, default=4, help="number of queues, each with its own clients (default %(default)s)")
+    parser.add_argument("--rate", type=float, default=1000, help="total publish rate in messages per second (default %(default)s)")
+    parser.add_argument("--size", type=int, default=128, help="message body size in bytes (default %(default)s)")
+    parser.add_argument("--dir", help="directory of a cluster that ha/cluster started (default: start a temporary cluster)")
+    parser.add_argument("--nodes", type=int, default=3, help="number of nodes in a temporary cluster (default %(default)s)")
+    parser.add_argument("--direct", action="store_true", help="connect clients directly to the nodes instead of through HAProxy")
+    parser.add_argument("--binary", help="warrend binary for a temporary cluster (default: build it, or use the installed one)")
+    parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="set a configuration key on all temporary nodes")
+    parser.add_argument("--json", metavar="FILE", help="also write the report as JSON to FILE; with -, print only the JSON")
+    parser.add_argument("--keep", action="store_true", help="leave the temporary cluster running for inspection")
+    elsewhere = parser.add_argument_group("deployed cluster")
+    elsewhere.add_argument("--url", help="management API URL of any node; used to find listeners, leaders and failed nodes")
     elsewhere.add_argument("--address", action="append", metavar="HOST[:PORT]",
-                           help="where clients connect (again for more); default: the nodes' own ports")
-    elsewhere.add_argument("--username", default=os.environ.get("WARREN_USERNAME", "guest"), help="who logs in (WARREN_USERNAME)")
+                           help="AMQP address for clients; can be repeated (default: the nodes' own listeners)")
+    elsewhere.add_argument("--username", default=os.environ.get("WARREN_USERNAME", "guest"), help="default: WARREN_USERNAME, or guest")
     elsewhere.add_argument("--password", default=os.environ.get("WARREN_PASSWORD", "guest"),
-                           help="better in WARREN_PASSWORD, where no list of processes shows it")
-    elsewhere.add_argument("--vhost", default="/", help="where the drill's queues are (default %(default)s)")
-    elsewhere.add_argument("--tls", action="store_true", help="clients speak TLS")
-    elsewhere.add_argument("--ca-file", help="who signs for the nodes; default: whom this machine trusts")
-    elsewhere.add_argument("--insecure", action="store_true", help="nobody has to sign for the nodes")
-    breaks = parser.add_argument_group("faults without processes")
-    breaks.add_argument("--fault-command", metavar="COMMAND", help="breaks one node")
-    breaks.add_argument("--heal-command", metavar="COMMAND", help="mends it after --hold seconds")
+                           help="password; prefer WARREN_PASSWORD, because arguments are visible in the process list")
+    elsewhere.add_argument("--vhost", default="/", help="virtual host for the drill's queues (default %(default)s)")
+    elsewhere.add_argument("--tls", action="store_true", help="use TLS for AMQP connections")
+    elsewhere.add_argument("--ca-file", help="CA certificates for verifying the nodes (default: the system's trust store)")
+    elsewhere.add_argument("--insecure", action="store_true", help="do not verify the nodes' certificates")
+    breaks = parser.add_argument_group("faults caused by a command or by HAProxy")
+    breaks.add_argument("--fault-command", metavar="COMMAND", help="shell command, run on this machine, that causes the fault")
+    breaks.add_argument("--heal-command", metavar="COMMAND", help="shell command that ends the fault after --hold seconds")
     breaks.add_argument("--check-command", metavar="COMMAND",
-                        help="exits with 0 while the fault is in effect; for faults that the drill cannot see, such as a slow network")
-    breaks.add_argument("--target", default="leader", help="leader (of the first queue), random, each (in turn), or a node's name")
-    breaks.add_argument("--haproxy", default="", metavar="SOCKET", help="HAProxy's stats socket, level admin: a path, or host:port")
+                        help="shell command that exits with 0 only during the fault; for faults that the drill cannot detect")
+    breaks.add_argument("--target", default="leader",
+                        help="node to break: leader (of the first queue; the default), random, each (in turn), or a node name")
+    breaks.add_argument("--haproxy", default="", metavar="SOCKET", help="path or host:port of HAProxy's stats socket (level admin)")
     record = parser.add_argument_group("plan and report")
-    record.add_argument("--plan", metavar="FILE", help="several faults, one after the other")
-    record.add_argument("--promise", action="append", default=[], metavar="NAME=LIMIT", help="a figure that may not be higher")
-    record.add_argument("--title", help="of the report")
-    record.add_argument("--html", metavar="FILE", help="write the report as a page with charts")
-    record.add_argument("--share", action="store_true", help="leave the report with the cluster, whose management page lists the latest; "
-                                                             "needs the tag administrator")
-    record.add_argument("--compare", metavar="FILE", help="the JSON of an earlier drill")
+    record.add_argument("--plan", metavar="FILE", help="run the sequence of faults in this JSON file")
+    record.add_argument("--promise", action="append", default=[], metavar="NAME=LIMIT", help="fail if metric NAME exceeds LIMIT")
+    record.add_argument("--title", help="title of the report")
+    record.add_argument("--html", metavar="FILE", help="write the report as an HTML page with charts")
+    record.add_argument("--share", action="store_true", help="store the report in the cluster, for the management page; "
+                                                             "requires the administrator tag")
+    record.add_argument("--compare", metavar="FILE", help="compare the result with the JSON report of an earlier drill")
     return parser
 
 
@@ -185,23 +187,24 @@ def check(parser, options):
     faults = sites_drill.FAULTS if options.sites == 2 else (*FAULTS, "random", *OUTSIDE)
     options.fault = options.fault or (("haproxy" if options.haproxy else "none") if options.elsewhere else faults[0])
     if options.fault not in faults:
-        parser.error(f"{options.fault} is not for {'two sites' if options.sites == 2 else 'one site'}: {', '.join(faults)}")
+        parser.error(f"the fault {options.fault} is not available for {'two sites' if options.sites == 2 else 'one site'}; "
+                     f"choose one of {', '.join(faults)}")
     if options.dedup and options.sites != 2:
-        parser.error("--dedup is for two sites: --sites 2")
+        parser.error("--dedup requires --sites 2")
     if options.rounds < 1 or options.queues < 1 or options.rate <= 0:
         parser.error("rounds, queues and rate must be positive")
     if options.fault == "command" and not options.fault_command:
-        parser.error("what breaks a node? Say it with --fault-command")
+        parser.error("the fault 'command' requires a non-empty --fault-command")
     options.steps = options.steps or [Step(options.fault, "", options.rounds, options.hold, options.target,
                                            options.fault_command or "", options.heal_command or "", options.check_command or "")]
     inside = [step.fault for step in options.steps if step.fault not in ("none", *OUTSIDE)]
     if options.elsewhere and (inside or options.sites == 2):
-        parser.error(f"{inside[0] if inside else '--sites 2'} needs the processes of the nodes: name a directory of ha/cluster with "
-                     "--dir; elsewhere a fault is a --fault-command, or HAProxy's")
+        parser.error(f"{inside[0] if inside else '--sites 2'} requires a local cluster and cannot be used with --url or "
+                     "--address; for a deployed cluster, use --fault-command or --haproxy")
     if options.share and (options.sites == 2 or not (options.url or options.dir)):
-        parser.error("--share leaves the report with a cluster that stays: name it with --url or --dir")
+        parser.error("--share cannot store the report in a temporary cluster; use it with --url or --dir")
     if options.elsewhere and options.dir:
-        parser.error("--dir is a cluster of this machine, --url and --address are for one elsewhere")
+        parser.error("--dir selects a local cluster and cannot be combined with --url or --address")
 
 
 @contextlib.contextmanager
@@ -244,7 +247,7 @@ def share(cluster, result):
     try:
         seen_from_outside(cluster).keep(result)
     except Problem as problem:
-        print(f"drill: the cluster did not take the report: {problem}", file=sys.stderr)
+        print(f"drill: could not store the report in the cluster: {problem}", file=sys.stderr)
 
 
 def main():
@@ -274,7 +277,7 @@ def main():
         print(f"drill: {problem}", file=sys.stderr)
         return 2
     except amqp.LOSSES as problem:
-        print(f"drill: the cluster does not serve: {problem}", file=sys.stderr)
+        print(f"drill: an AMQP request to the cluster failed: {problem}", file=sys.stderr)
         return 2
     if options.json == "-":
         print(json.dumps(result, indent=1))

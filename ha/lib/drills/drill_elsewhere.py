@@ -46,7 +46,7 @@ def address_of(text: str, tls: bool) -> tuple[str, int]:
     if not colon or text.endswith("]") or (":" in host and not host.startswith("[")):
         host, port = text, str(PORTS["amqp/ssl" if tls else "amqp"])
     if not host or not port.isdigit():
-        raise Problem(f"'{text}' is no address; want host or host:port")
+        raise Problem(f"invalid address '{text}'; expected HOST or HOST:PORT")
     return host.strip("[]"), int(port)
 
 
@@ -57,7 +57,7 @@ def tls_context(login: Login) -> ssl.SSLContext | None:
     try:
         context = ssl.create_default_context(cafile=login.ca_file)
     except OSError as error:
-        raise Problem(f"{login.ca_file} cannot be read: {error}") from None
+        raise Problem(f"cannot read the CA file {login.ca_file}: {error}") from None
     if not login.verify:
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     return context
@@ -74,7 +74,7 @@ class Elsewhere:
         self.apis += self._other_apis()
         self.options = {"user": login.user, "password": login.password, "vhost": login.vhost, "tls": tls_context(login)}
         if not self.addresses():
-            raise Problem("no node tells of a port for these clients: name one with --address")
+            raise Problem("no node reports a matching AMQP listener; check --tls, or specify --address")
 
     def _api(self, url: str, timeout: float = API_TIMEOUT) -> Api:
         return Api(url, self.login.user, self.login.password, timeout, self.login.ca_file, self.login.verify)
@@ -107,7 +107,7 @@ class Elsewhere:
 
     def _whoever_answers(self, question: typing.Callable[[Api], typing.Any]) -> typing.Any:
         """Asks the nodes one after the other; whatever goes wrong is a Problem with words."""
-        why = "that is asked of the management API: name it with --url"
+        why = "this operation requires the management API; specify --url"
         for api in list(self.apis):
             try:
                 found = question(api)
@@ -178,11 +178,11 @@ class Elsewhere:
                 missing = self.down()
                 if not missing:
                     return
-                why = f"{', '.join(missing)} did not come back"
+                why = f"nodes not running: {', '.join(missing)}"
             except Problem as problem:
                 why = str(problem)
             if time.monotonic() > limit:
-                raise Problem(f"after {timeout:.0f} s: {why}")
+                raise Problem(f"the cluster is not healthy after waiting {timeout:.0f} s: {why}")
             time.sleep(0.5)
 
     def facts(self) -> dict[str, typing.Any]:

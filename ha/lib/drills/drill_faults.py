@@ -31,20 +31,20 @@ class Faults:
 
     def kill_leader(self, queue):
         node = self.leader(queue)
-        self.say(f"kill -9 {node.name}, leader of {queue}")
+        self.say(f"killing {node.name}, the leader of {queue}, with SIGKILL")
         kill([node])
         time.sleep(self.hold)
         self.bring_back([node])
 
     def kill_all(self, _):
-        self.say("kill -9 of all nodes")
+        self.say("killing all nodes with SIGKILL")
         kill(self.cluster.nodes)
         time.sleep(min(self.hold, 0.5))
         self.bring_back(self.cluster.nodes)
 
     def pause_leader(self, queue):
         node = self.leader(queue)
-        self.say(f"SIGSTOP {node.name}, leader of {queue}, for {self.hold:g} s")
+        self.say(f"suspending {node.name}, the leader of {queue}, with SIGSTOP for {self.hold:g} s")
         node.process.send(signal.SIGSTOP)
         try:
             time.sleep(self.hold)
@@ -54,7 +54,7 @@ class Faults:
 
     def partition_leader(self, queue):
         node = self.leader(queue)
-        self.say(f"{node.name}, leader of {queue}, is cut off from the other nodes for {self.hold:g} s")
+        self.say(f"partitioning {node.name}, the leader of {queue}, from the other nodes for {self.hold:g} s")
         self.namespaces.isolate(node.number)
         try:
             time.sleep(self.hold)
@@ -65,7 +65,7 @@ class Faults:
     def rolling_restart(self, _):
         for node in self.cluster.nodes:
             self.wait_until_others_have_caught_up(node)
-            self.say(f"restart of {node.name} in good order")
+            self.say(f"restarting {node.name} gracefully")
             node.process.send(signal.SIGTERM)
             if not node.process.wait_gone(READY_TIMEOUT):
                 raise TimeoutError(f"{node.name} does not end after SIGTERM")

@@ -47,7 +47,7 @@ def run_shell(command: str) -> subprocess.CompletedProcess[str]:
     try:
         return subprocess.run(command, shell=True, capture_output=True, text=True, timeout=COMMAND_TIMEOUT, check=False)
     except subprocess.TimeoutExpired:
-        raise Problem(f"this did not end within {COMMAND_TIMEOUT:.0f} s: {without_passwords(command)}") from None
+        raise Problem(f"the command timed out after {COMMAND_TIMEOUT:.0f} s: {without_passwords(command)}") from None
 
 
 class OutsideFaults:
@@ -62,7 +62,7 @@ class OutsideFaults:
         """Raises Problem if any step names a node, or needs a server of HAProxy, that does not exist."""
         for step in (step for step in steps if step.fault in OUTSIDE):
             if step.target == "leader" and isinstance(self.cluster, Elsewhere) and not self.cluster.apis:
-                raise Problem("the target 'leader' needs the management API: name it with --url, or choose another --target")
+                raise Problem("the target 'leader' requires the management API; specify --url or choose another --target")
             nodes = self.cluster.nodes if step.target in ("leader", "random", "each") else [self.choose(step.target, "")]
             for node in nodes if step.fault == "haproxy" else []:
                 self.servers_of(node)
@@ -84,8 +84,8 @@ class OutsideFaults:
         if not record["effects"]:
             expected = ("none of the drill's clients was connected to it through HAProxy" if step.fault == "haproxy" else
                         "the check command failed" if step.check else
-                        "no node stopped serving, no leader changed and no connection was lost. If the drill cannot see this kind of "
-                        "fault, give it a --check-command")
+                        "no node stopped serving, no leader changed and no connection was lost. If the drill cannot detect this kind "
+                        "of fault, add a --check-command")
             raise CannotBreak(f"the fault had no effect on {node.name} ({record['command']}): {expected}")
 
     def choose(self, target: str, queue: str) -> typing.Any:
@@ -101,14 +101,14 @@ class OutsideFaults:
         for node in nodes:
             if target in (node.name, node.host, node.name.rpartition("@")[2]):
                 return node
-        raise Problem(f"there is no node {target}; the cluster has {', '.join(node.name for node in nodes)}")
+        raise Problem(f"there is no node {target}; the cluster's nodes are {', '.join(node.name for node in nodes)}")
 
     def run_command(self, step: Step, node: typing.Any, queue: str, record: Record) -> None:
         """The heal command runs whatever happens in between. What it causes itself is no effect of the fault."""
         command, heal, check = (filled_in(text, node, queue) for text in (step.command, step.heal, step.check))
         record.update({key: without_passwords(text) for key, text in (("command", command), ("heal", heal)) if text})
         if check and run_shell(check).returncode == 0:
-            raise Problem(f"the check command succeeds before the fault, so it proves nothing: {without_passwords(check)}")
+            raise Problem(f"the check command must fail before the fault, but it succeeded: {without_passwords(check)}")
         checks = [] if check else drill_effects.checks_for(seen_from_outside(self.cluster), self.traffic, node.name, queue)
         try:
             with drill_effects.Watch(checks) as watch:
@@ -124,7 +124,7 @@ class OutsideFaults:
         self.say(f"$ {without_passwords(command)}")
         done = run_shell(command)
         if done.returncode:
-            raise Problem(f"exit code {done.returncode} of: {without_passwords(command)}\n{(done.stderr or done.stdout).strip()}")
+            raise Problem(f"command exited with {done.returncode}: {without_passwords(command)}\n{(done.stderr or done.stdout).strip()}")
 
     # HAProxy
 
@@ -133,7 +133,7 @@ class OutsideFaults:
         servers = self.servers_of(node)
         commands = [text for server in servers for text in (f"set server {server} state maint", f"shutdown sessions server {server}")]
         record["command"] = "; ".join(commands)
-        self.say(f"HAProxy takes {', '.join(servers)} out for {hold:g} s")
+        self.say(f"putting {', '.join(servers)} into maintenance in HAProxy for {hold:g} s")
         try:
             with drill_effects.Watch([drill_effects.lost_connections(self.traffic)]) as watch:
                 for command in commands:
@@ -156,13 +156,13 @@ class OutsideFaults:
         found = [f"{row[0]}/{row[1]}" for row in rows if row[1] == name]
         if not found:
             known = sorted({row[1] for row in rows[1:] if row[1] not in ("FRONTEND", "BACKEND")})
-            raise Problem(f"HAProxy has no server {name}, only {', '.join(known)}")
+            raise Problem(f"HAProxy has no server named {name}; its servers are {', '.join(known)}")
         return found
 
     def tell_haproxy(self, command: str) -> str:
         """One command over its stats socket: a path, or host:port."""
         if not self.haproxy:
-            raise Problem("where HAProxy takes commands is said by --haproxy: the path of its stats socket, or host:port")
+            raise Problem("the fault 'haproxy' requires --haproxy with the path or host:port of HAProxy's stats socket")
         host, _, port = self.haproxy.rpartition(":")
         try:
             with socket.socket(socket.AF_INET if host else socket.AF_UNIX) as link:
@@ -171,7 +171,7 @@ class OutsideFaults:
                 link.sendall(command.encode() + b"\n")
                 answer = b"".join(iter(lambda: link.recv(65536), b"")).decode(errors="replace").strip()
         except (OSError, ValueError) as error:
-            raise Problem(f"HAProxy at {self.haproxy}: {error}") from None
+            raise Problem(f"cannot use HAProxy's stats socket {self.haproxy}: {error}") from None
         if answer and not command.startswith("show"):
-            raise Problem(f"HAProxy answers '{command}' with: {answer}")
+            raise Problem(f"HAProxy rejected the command '{command}': {answer}")
         return answer

@@ -83,49 +83,50 @@ def promised(report: Report) -> str:
     """What was promised, what was measured, and whether that is one."""
     rows = [[one["promise"], one["at_most"], one["measured"],
              ("<span class=good>kept</span>" if one["kept"] else "<span class=bad>broken</span>",)] for one in report["promised"]]
-    return "<h2>Promised and measured</h2>" + table(["", "at most", "measured", ""], rows, (1, 2))
+    return "<h2>Promises</h2>" + table(["Metric", "Limit", "Measured", "Result"], rows, (1, 2))
 
 
 def steps(report: Report) -> str:
     """The rounds, as they went."""
     rows = [[one["step"], one["pause_ms"], one["pause_connection_kept_ms"]] for one in report["pauses"]]
-    return "<h2>Rounds</h2>" + table(["", "longest wait for a confirm (ms)", "where the connection lived (ms)"], rows, (1, 2))
+    return "<h2>Rounds</h2>" + table(["Step", "Longest confirm pause (ms)", "Longest pause without a reconnect (ms)"], rows, (1, 2))
 
 
 def compared(report: Report) -> str:
     """With an earlier drill; what got worse is marked."""
     rows = [[one["figure"], one["then"], one["now"], (f"<span class={'bad' if one['worse'] else 'good'}>{one['change']:+g}</span>"
                                                       if one["change"] else "",)] for one in report["compared"]]
-    return f"<h2>Compared with {text(report['compared_with'])}</h2>" + table(["", "then", "now", "change"], rows, (1, 2, 3))
+    return f"<h2>Compared with {text(report['compared_with'])}</h2>" + table(["Metric", "Earlier", "Current", "Change"], rows, (1, 2, 3))
 
 
 def facts(report: Report) -> str:
     """Of the cluster and the traffic."""
     found = [[name.replace("_", " "), ", ".join(map(str, value)) if isinstance(value, list) else value]
              for part in ("cluster", "traffic") for name, value in report[part].items()]
-    return "<h2>Cluster and traffic</h2>" + table(["", ""], [*found, ["drilled from", report["drilled_from"]]])
+    return "<h2>Cluster and traffic</h2>" + table(["Property", "Value"], [*found, ["client host", report["drilled_from"]]])
 
 
 def page(report: Report) -> str:
     """The whole page."""
     broken = report["broken_promises"]
-    verdict = (f"<p class='verdict bad'>{len(broken)} broken</p><ul>{''.join(f'<li class=bad>{text(one)}</li>' for one in broken)}</ul>"
+    verdict = (f"<p class='verdict bad'>Broken promises: {len(broken)}</p>"
+               f"<ul>{''.join(f'<li class=bad>{text(one)}</li>' for one in broken)}</ul>"
                if broken else "<p class='verdict good'>All promises kept</p>")
     parts = [f"<h1>{text(report['title'])}</h1><p class=soft>{text(report['date'])} · {text(report['seconds'])} s · "
              f"{text(report['rounds'])} rounds</p>", verdict]
     if report.get("timeline"):
-        parts.append(chart(report, "Confirms a second", [("confirmed", "one")]))
-        parts.append(chart(report, "Wait for a confirm (ms): half of all (blue), 99 of 100 (violet)",
+        parts.append(chart(report, "Confirms per second", [("confirmed", "one")]))
+        parts.append(chart(report, "Confirm latency (ms): median (blue), 99th percentile (violet)",
                            [("p50_ms", "one"), ("p99_ms", "two")]))
-        parts.append("<p class=soft>Red bands: something was broken, or not yet whole again.</p>")
+        parts.append("<p class=soft>Each red band covers the time from the start of a fault until the cluster had recovered.</p>")
         rows = [[one["from_s"], one["to_s"], describe(one)] for one in report["faults"]]
-        parts.append("<h2>Faults</h2>" + table(["from (s)", "to (s)", "fault"], rows, (0, 1)))
+        parts.append("<h2>Faults</h2>" + table(["Start (s)", "End (s)", "Fault"], rows, (0, 1)))
     parts.append(promised(report))
     if report.get("pauses"):
         parts.append(steps(report))
     if report.get("compared"):
         parts.append(compared(report))
     whole = html.escape(json.dumps(report, indent=1))
-    parts += [facts(report), f"<details><summary>All figures</summary><pre>{whole}</pre></details>"]
+    parts += [facts(report), f"<details><summary>Full report (JSON)</summary><pre>{whole}</pre></details>"]
     return (f"<!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content='width=device-width'>"
             f"<title>{text(report['title'])}: drill</title><style>{STYLE}</style><body>{''.join(parts)}</body></html>\n")

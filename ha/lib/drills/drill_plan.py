@@ -59,9 +59,9 @@ def check_keys(found: dict[str, typing.Any], known: dict[str, typing.Any], where
     """A misspelled key would be a promise that nobody checks."""
     for key, value in found.items():
         if key not in known:
-            raise Problem(f"{where}: '{key}' is not known; want {', '.join(known)}")
+            raise Problem(f"{where}: unknown key '{key}'; expected one of {', '.join(known)}")
         if not is_of(value, known[key]):
-            raise Problem(f"{where}: '{key}' cannot be {json.dumps(value)}")
+            raise Problem(f"{where}: the value of '{key}' has the wrong type: {json.dumps(value)}")
 
 
 def read_step(found: typing.Any, faults: typing.Collection[str], where: str) -> Step:
@@ -69,15 +69,15 @@ def read_step(found: typing.Any, faults: typing.Collection[str], where: str) -> 
     kinds = {"fault": str, "title": str, "rounds": int, "hold": (int, float), "target": str, "command": str, "heal": str,
              "check": str}
     if not isinstance(found, dict):
-        raise Problem(f"{where}: want an object with \"fault\"")
+        raise Problem(f"{where}: expected an object with the key \"fault\"")
     check_keys(found, kinds, where)
     step = Step(**found)
     if step.fault not in faults:
-        raise Problem(f"{where}: '{step.fault}' is no fault; want one of {', '.join(faults)}")
+        raise Problem(f"{where}: unknown fault '{step.fault}'; expected one of {', '.join(faults)}")
     if step.fault == "command" and not step.command:
-        raise Problem(f"{where}: a fault by command needs \"command\"")
+        raise Problem(f"{where}: the fault 'command' requires the key \"command\"")
     if step.rounds < 1 or (step.hold or 0) < 0:
-        raise Problem(f"{where}: rounds and hold must be positive")
+        raise Problem(f"{where}: rounds must be at least 1, and hold must not be negative")
     return step
 
 
@@ -87,9 +87,9 @@ def read_plan(path: str, faults: typing.Collection[str]) -> tuple[dict[str, typi
         with open(path, encoding="utf-8-sig") as file:
             plan = json.load(file)
     except (OSError, ValueError) as error:
-        raise Problem(f"{path}: {error}") from None
+        raise Problem(f"cannot read the plan {path}: {error}") from None
     if not isinstance(plan, dict) or not plan.get("steps"):
-        raise Problem(f"{path}: want an object with a list \"steps\"")
+        raise Problem(f"{path}: expected an object with a non-empty list \"steps\"")
     check_keys(plan, KEYS, path)
     steps = [read_step(step, faults, f"{path}: step {number}") for number, step in enumerate(plan.pop("steps"), 1)]
     return plan, steps

@@ -23,7 +23,7 @@ def parse_promise(text: str) -> tuple[str, float]:
     try:
         return name, float(limit)
     except ValueError:
-        raise Problem(f"--promise wants NAME=LIMIT, as longest_pause_ms=5000, not '{text}'") from None
+        raise Problem(f"invalid --promise '{text}'; expected NAME=LIMIT, such as longest_pause_ms=5000") from None
 
 
 def hold_to(result: Report, limits: dict[str, float], kept_at_zero: typing.Iterable[str]) -> None:
@@ -35,7 +35,7 @@ def hold_to(result: Report, limits: dict[str, float], kept_at_zero: typing.Itera
     for name, limit in limits.items():
         measured = result.get(name)
         if isinstance(measured, bool) or not isinstance(measured, (int, float)):
-            raise Problem(f"nothing called '{name}' is measured; promise one of "
+            raise Problem(f"unknown metric '{name}' in a promise; expected one of "
                           f"{', '.join(key for key, value in result.items() if isinstance(value, (int, float)))}")
         kept = measured <= limit
         promised.append({"promise": name, "at_most": limit, "measured": measured, "kept": kept})
@@ -64,9 +64,9 @@ def read(path: str) -> Report:
     try:
         report = json.loads(pathlib.Path(path).read_text(encoding="utf-8"))
     except (OSError, ValueError) as error:
-        raise Problem(f"{path}: {error}") from None
+        raise Problem(f"cannot read the report {path}: {error}") from None
     if not isinstance(report, dict) or "broken_promises" not in report:
-        raise Problem(f"{path} is no report of a drill")
+        raise Problem(f"{path} is not a drill report; specify a file that --json wrote")
     return report
 
 
@@ -85,6 +85,6 @@ def compare(then: Report, now: Report) -> list[Report]:
 def print_comparison(result: Report) -> None:
     """Below the report on the terminal."""
     print(f"\nCompared with {result['compared_with']}:")
-    print(f"{'':<34}{'then':>12}{'now':>12}{'change':>12}")
+    print(f"{'metric':<34}{'earlier':>12}{'current':>12}{'change':>12}")
     for row in result["compared"]:
         print(f"{row['figure']:<34}{row['then']:>12g}{row['now']:>12g}{row['change']:>+12g}")

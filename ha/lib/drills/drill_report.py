@@ -35,5 +35,5 @@ def describe(fault):
     text = fault["what"] + (f" on {fault['node']}" if "node" in fault else "")
     details = [f"$ {fault['command']}"] if "command" in fault else []
     details += [f"healed by $ {fault['heal']}"] if "heal" in fault else []
-    details += [f"seen: {', '.join(fault['effects'])}"] if fault.get("effects") else []
+    details += [f"observed: {', '.join(fault['effects'])}"] if fault.get("effects") else []
     return f"{text}: {'; '.join(details)}" if details else text

@@ -85,7 +85,7 @@ class Rounds:
                                     "what": step.name(), **record})
         kept, broken = (seconds * 1000 for seconds in self.traffic.take_pauses())
         self.done.append({"step": step.name(), "pause_ms": round(max(kept, broken), 1), "pause_connection_kept_ms": round(kept, 1)})
-        self.say(f"{what}: confirms paused for {max(kept, broken):.0f} ms ({kept:.0f} ms where the connection lived)")
+        self.say(f"{what}: confirms paused for {max(kept, broken):.0f} ms ({kept:.0f} ms for publishers that stayed connected)")
 
 
 def report(ledger, options, rounds, unconfirmed, troubles):

@@ -21,7 +21,7 @@ PROMISES = ("lost", "unexpected", "duplicated_unflagged")
 def run(cluster, namespaces, options, say):
     """The drill; gives the report."""
     seed = options.seed if options.seed is not None else random.randrange(1 << 31)
-    say(f"seed {seed}" + ("" if namespaces else "; no partitions: they need a cluster in namespaces, and root"))
+    say(f"seed {seed}" + ("" if namespaces else "; skipping network partitions, which require root and a temporary cluster"))
     queue, books, troubles = f"drill.random.{seed}", RandomBooks(), []
     faults = RandomFaults(cluster, namespaces, seed, say)
     began = time.monotonic()
@@ -34,12 +34,12 @@ def run(cluster, namespaces, options, say):
         time.sleep(faults.random.uniform(*REST))
         faults.round(options.hold)
     cluster.wait_ready(READY_TIMEOUT)
-    say("all is healed; every client must get answers again")
+    say("all faults are healed; waiting until every client gets replies again")
     stuck = without_answers(clients)
     if stuck:
         troubles.append(f"without answers after all was healed: {', '.join(stuck)}")
     stop(clients)
-    say("draining")
+    say("reading the remaining messages")
     try:
         drain(cluster, queue, books)
         with_queue(cluster.nodes[0], "queue.delete", queue)

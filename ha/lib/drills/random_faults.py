@@ -31,7 +31,7 @@ class RandomFaults:
 
     def kill(self, hold):
         nodes = self.some()
-        self.say(f"kill -9 of {names(nodes)}, for {hold:.1f} s")
+        self.say(f"killing {names(nodes)} with SIGKILL; restart in {hold:.1f} s")
         kill(nodes)
         time.sleep(hold)
         for node in nodes:
@@ -39,7 +39,7 @@ class RandomFaults:
 
     def pause(self, hold):
         nodes = self.some()
-        self.say(f"SIGSTOP of {names(nodes)}, for {hold:.1f} s")
+        self.say(f"suspending {names(nodes)} with SIGSTOP for {hold:.1f} s")
         try:
             for node in nodes:
                 node.process.send(signal.SIGSTOP)
@@ -53,11 +53,11 @@ class RandomFaults:
         self.random.shuffle(numbers)
         half = len(numbers) // 2
         self.part([(one, other) for one in numbers[:half] for other in numbers[half:]], hold,
-                  f"{numbers[:half]} and {numbers[half:]} are parted")
+                  f"partitioning nodes {numbers[:half]} from nodes {numbers[half:]}")
 
     def one_alone(self, hold):
         node = self.random.choice(self.cluster.nodes)
-        self.part([(node.number, other.number) for other in self.cluster.nodes if other is not node], hold, f"{node.name} is alone")
+        self.part([(node.number, other.number) for other in self.cluster.nodes if other is not node], hold, f"isolating {node.name}")
 
     def ring(self, hold):
         """Each node reaches its neighbours only: everyone sees a majority, nobody the same one. Of three nodes two are parted."""
@@ -65,10 +65,10 @@ class RandomFaults:
         self.random.shuffle(numbers)
         size, reach = len(numbers), max((len(numbers) // 2) // 2, 1)
         cuts = [(numbers[a], numbers[b]) for a in range(size) for b in range(a) if min(a - b, size - (a - b)) > reach]
-        self.part(cuts or [(numbers[0], numbers[1])], hold, f"overlapping majorities, a ring of {numbers}")
+        self.part(cuts or [(numbers[0], numbers[1])], hold, f"partitioning nodes {numbers} into a ring of overlapping majorities")
 
     def part(self, pairs, hold, words):
-        self.say(f"{words}, for {hold:.1f} s")
+        self.say(f"{words} for {hold:.1f} s")
         for one, other in pairs:
             self.namespaces.cut(one, other)
         try:

@@ -41,12 +41,12 @@ class Trouble:
             self.line.heal()
 
     def cut_link(self):
-        self.say(f"the line is cut for {self.hold:g} s")
+        self.say(f"cutting the WAN link for {self.hold:g} s")
         self.line.cut()
         time.sleep(self.hold)
 
     def slow_link(self):
-        self.say(f"the line takes {SLOWNESS * 1000:.0f} ms each way for {self.hold:g} s")
+        self.say(f"delaying the WAN link by {SLOWNESS * 1000:.0f} ms in each direction for {self.hold:g} s")
         self.line.slow(SLOWNESS)
         time.sleep(self.hold)
 
@@ -65,7 +65,7 @@ class Trouble:
         killed = []
         for site, cluster in self.clusters.items():
             node = cluster.leader(self.queue)
-            self.say(f"site {site}: kill -9 {node.name}, leader of {self.queue}")
+            self.say(f"site {site}: killing {node.name}, the leader of {self.queue}, with SIGKILL")
             kill([node])
             killed.append(node)
         time.sleep(self.hold)
@@ -107,7 +107,7 @@ def own_sites(options, line, say):
 def run(options, say):
     """The drill; gives the report."""
     if options.dir or options.keep:
-        raise Problem("a drill over two sites makes both by itself and takes them down: without --dir and --keep")
+        raise Problem("--sites 2 always uses temporary clusters; omit --dir and --keep")
     with line_for(options.fault in SLOWED, say) as line, own_sites(options, line, say) as clusters:
         return run_rounds(clusters, line, options, say)
 
@@ -137,7 +137,7 @@ def run_rounds(clusters, line, options, say):
             if behind is None:
                 raise Problem(f"{what}: {ARRIVAL_TIMEOUT:.0f} s after the line was healed messages are still missing")
             rounds.append({"catch_up_ms": round(behind * 1000, 1)})
-            say(f"{what}: both sites have everything {behind * 1000:.0f} ms after all was whole and confirms flowed")
+            say(f"{what}: both sites had all messages {behind * 1000:.0f} ms after the fault ended and confirms resumed")
     except (Problem, TimeoutError) as error:
         troubles.append(str(error))
     say("waiting for the last confirms and deliveries")
@@ -176,7 +176,7 @@ def promises(_options):
 def print_report(result):
     drill_report.print_figures(result, ("published", "confirmed", "republished", "nacked", "unconfirmed", "returned",
                                         "publisher_connections_lost", "longest_catch_up_ms"))
-    print(f"\n{'':<34}" + "".join(f"{'site ' + site:>12}" for site in result["sites"]))
+    print(f"\n{'metric':<34}" + "".join(f"{'site ' + site:>12}" for site in result["sites"]))
     for name in ("delivered", "lost", "duplicated", "duplicated_redelivered", "reordered", "longest_lag_ms", "connections_lost"):
         print(f"{name:<34}" + "".join(f"{figures[name]:>12}" for figures in result["sites"].values()))
     drill_report.print_verdict(result, f"{result['fault']} over {result['line']}",

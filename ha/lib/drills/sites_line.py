@@ -19,12 +19,12 @@ from namespaces import Namespaces
 def why_no_namespaces():
     """Why this machine or user cannot have network namespaces; empty when it can."""
     if os.getuid() != 0:
-        return "network namespaces need root"
+        return "network namespaces require root"
     if not shutil.which("ip"):
-        return "network namespaces need ip, of the package iproute2"
+        return "network namespaces require the ip command (package iproute2)"
     if not pathlib.Path("/proc/self/ns/net").exists() or subprocess.run(["unshare", "--net", "true"], capture_output=True,
                                                                         check=False).returncode != 0:
-        return "this machine gives no network namespaces"
+        return "network namespaces are not available on this machine"
     return ""
 
 
@@ -93,9 +93,9 @@ class CableLine:
 @contextlib.contextmanager
 def line_for(slowed, say):
     """The best line there is for a drill."""
-    why = why_no_namespaces() or ("a line between namespaces can be cut, not slow" if slowed else "")
+    why = why_no_namespaces() or ("network namespaces cannot add latency" if slowed else "")
     if why:
-        say(f"{why}: a forwarder on loopback is the line between the sites")
+        say(f"{why}; simulating the WAN link with a TCP proxy on loopback")
     line = CableLine() if why else NamespaceLine()
     try:
         line.open()
