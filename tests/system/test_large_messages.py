@@ -234,21 +234,25 @@ def slow_lines(rate, nodes=3):
         subprocess.run(["rm", "-rf", str(directory)], check=False)
 
 
+@kit.alone
 @kit.limit(240)
 def test_slow_line():
     """12 MiB over lines of 100 Mbit/s: confirmed at the lines' speed, and no leader changes meanwhile"""
     with slow_lines("100mbit") as cluster:
         queues = Queues(cluster)
         with SmallOnes(cluster.node(1), queues.small, 100) as others:
-            begin = time.monotonic()
+            begin, slowest = time.monotonic(), 0.0
             for node in cluster.nodes:
                 took = pass_through(node, queues.large, 12 * MIB, 60)
+                slowest = max(slowest, took)
                 # To the leader, then to two followers at once: three times a second at most, with room for a busy machine.
-                kit.check(took < 12, f"12 MiB took {took:.1f} s")
+                kit.check(took < 12 * kit.busyness(), f"12 MiB took {took:.1f} s")
                 print(f"12 MiB through {node.name}: {took:.1f} s")
         late = others.late(begin, math.inf)
         print(f"small ones beside: {late * 1000:.0f} ms")
-        kit.check(late < 0.5, f"p99 of small messages beside: {late * 1000:.0f} ms")
+        # A small message that queued behind a large one would wait for a whole hop, which is a third of the large one's time
+        # or more. A busy machine slows both down, so the limit is relative.
+        kit.check(late < slowest / 5, f"p99 of small messages beside: {late * 1000:.0f} ms; a large one took {slowest:.1f} s")
         queues.check_leaders()
 
 

@@ -9,6 +9,7 @@ import itertools
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -29,6 +30,9 @@ TESTS = 218  # in the package; one of them it skips itself
 CLONE_NEWNET = 0x40000000
 AMQP, TLS_STREAM, STREAM, STREAM_OF_NODES = 5672, 5551, 5552, 5560
 USER = "rabbit"
+TIMEOUT_FACTOR = 10   # The client's tests allow as little as 1.5 s for a step, which a busy machine can exceed.
+PAUSE_FACTOR = 3      # Some of them pause for a fixed time and then expect a result.
+MOCHA_TIMEOUT_MS = 2000
 
 
 def own_network() -> None:
@@ -40,12 +44,26 @@ def own_network() -> None:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
 
 
+def extend_time_limits(tests: pathlib.Path) -> None:
+    """Edits a copy of the client's tests so that they judge the server's replies and not the speed of the machine."""
+    for path in tests.rglob("*.test.ts"):
+        text = re.sub(r"\.timeout\((\d+)\)", rf".timeout(\1 * {TIMEOUT_FACTOR})", path.read_text())
+        if path.parent.name == "e2e":
+            text = re.sub(r"\bwait\((\d{3})\)", rf"wait(\1 * {PAUSE_FACTOR})", text)
+        path.write_text(text)
+    helpers = tests / "support" / "util.ts"
+    text, count = re.subn(r"(function eventually\(.*\{\n)", rf"\1  timeout *= {TIMEOUT_FACTOR}\n", helpers.read_text())
+    kit.check_equal(count, 1, "definitions of eventually()")
+    helpers.write_text(text)
+
+
 def workshop(folder: pathlib.Path) -> pathlib.Path:
     """The package as its tests want it: beside its tools, with certificates where they look for them."""
     if not (NODE_MODULES / PACKAGE / "test").is_dir() or not (NODE_MODULES / "mocha").is_dir():
         raise kit.Skip(f"{PACKAGE} is not there; ha/setup test installs it")
     place = folder / PACKAGE
     shutil.copytree(NODE_MODULES / PACKAGE, place)
+    extend_time_limits(place / "test")
     (place / "node_modules").symlink_to(NODE_MODULES)
     made = place / "tls-gen" / "basic" / "result"
     made.mkdir(parents=True)
@@ -82,14 +100,15 @@ SLOW = ["client_restart", "close_consumer", "close_publisher", "connection_close
 
 
 def failures(place: pathlib.Path, node: Node, without: Iterable[str] = ()) -> dict[str, str]:
-    """Runs the tests, those that fail three times at most: the names of what failed in the end, and why."""
+    """Runs the tests once. Returns the names of those that failed, and why."""
     address = f"127.0.0.1:{STREAM}"
     environment = {**os.environ, "RABBIT_MQ_TEST_NODES": address, "RABBIT_MQ_TEST_ADDRESS_BALANCER": address,
                    "RABBIT_MQ_MANAGEMENT_PORT": str(node.http_port)}
     report = place / "report.json"
     left_out = [word for name in without for word in ("--ignore", f"test/e2e/{name}.test.ts")]
-    subprocess.run(["node", NODE_MODULES / "mocha" / "bin" / "mocha.js", "--exit", "--retries", "2", "--reporter", "json",
-                    "--reporter-option", f"output={report}", *left_out], cwd=place, env=environment, stdout=subprocess.DEVNULL, check=False)
+    subprocess.run(["node", NODE_MODULES / "mocha" / "bin" / "mocha.js", "--exit", "--timeout", str(MOCHA_TIMEOUT_MS * TIMEOUT_FACTOR),
+                    "--reporter", "json", "--reporter-option", f"output={report}", *left_out],
+                   cwd=place, env=environment, stdout=subprocess.DEVNULL, check=False)
     told = json.loads(report.read_text())
     failed = {test["fullTitle"]: test["err"].get("message", "") for test in told["failures"]}
     print(f"{told['stats']['passes']} of {told['stats']['tests']} passed in {told['stats']['duration'] / 1000:.0f} s")
