@@ -33,6 +33,15 @@ SYSTEM_END = 60        # seconds for system tests under way to stop their nodes 
 TEST_TIMEOUT = 900     # of one test of ctest's: it ends what hangs, and must not judge how busy the machine is
 SANITIZER_OPTIONS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0", "UBSAN_OPTIONS": "print_stacktrace=1"}
 
+# What `tests/run quick` runs of each suite: options of ctest, or prefixes of system tests.
+QUICK = {
+    "unit": ["-E", "machine_property|cluster/layout|sys/tls|log/model"],
+    "wire": [],
+    "sim": ["-R", "^sim/(swarm|links)-short$"],
+    "system": ["amqp_tools", "failover.confirmed", "failover.stream", "dead_letters", "exactly_once.producer", "streams.read_again",
+               "links.dynamic_shovel", "http.objects", "ctl.queues", "releases.kept_folders_with", "manual.pages", "manual.readme"],
+}
+
 # Lists of names; a skipped one says why. `unfinished`: there was no time for them.
 Outcome = collections.namedtuple("Outcome", "passed failed skipped unfinished")
 FUZZERS = [path.stem for path in (ROOT / "tests/fuzz").glob("fuzz_*.c")]
@@ -40,32 +49,35 @@ FUZZERS = [path.stem for path in (ROOT / "tests/fuzz").glob("fuzz_*.c")]
 CTEST_LINE = re.compile(r"^ *\d+/\d+ Test +#\d+: (\S+) \.+ *(\**\w[\w ]*)")
 
 DESCRIPTION = """\
-Runs the tests from the inside outwards and prints one summary.
+Builds Warren, runs its test suites and prints one summary.
 
-  tests/run                 all rungs: some 20 minutes on two quiet cores, 55 at most
-  tests/run unit wire       only these rungs
-  tests/run lint            only the linters
-  tests/run --no-setup      installs nothing
-  .ci/run                   what continuous integration runs: all rungs, with nobody at the keyboard
+  tests/run                 all suites: about 20 minutes on two idle cores, with a time limit of 55 minutes
+  tests/run quick           most unit tests, all wire tests, and a few simulations and system tests:
+                            under three minutes on a built tree
+  tests/run unit wire       only the named suites
+  tests/run --no-setup      do not install missing packages
+  .ci/run                   what continuous integration runs: all suites, without prompts
 
-One test alone, once it is built:
+To run a single test after it has been built:
 
   ctest --test-dir build/asan -R unit/node/queue/page --output-on-failure
-  tests/wire/run -v 313                        one conversation, every frame of it
-  tests/system/run failover.consumer          tests whose name begins so
+  tests/wire/run -v 313                       one AMQP conversation, with every frame shown
+  tests/system/run failover.consumer          the system tests whose names start with this prefix
 
-The rungs, from the inside outwards; together with the system tests, which mostly wait, all but lint run beside these:
+Suites:
 
-  lint     clang-tidy, flake8, mypy, shellcheck and eslint over all but the files in tests/lint/older_files.txt
-  unit     every room by itself (cmocka), under the address and undefined behaviour sanitizers
-  wire     readable AMQP conversations, frame by frame, against one node (tests/wire/run --help), sanitizers too
-  sim      whole clusters in one thread with simulated time, disk and network
-  fuzz     every decoder for a short time: clang's libFuzzer, or seeded mutations where there is no clang
-  system   real processes, real client libraries, HAProxy in front (tests/system/run --help)
+  lint     clang-tidy, flake8, mypy, shellcheck and eslint, on all files that are not in tests/lint/older_files.txt
+  unit     each module alone (cmocka), under the address and undefined behaviour sanitizers
+  wire     AMQP conversations, frame by frame, against one node under the sanitizers (tests/wire/run --help)
+  sim      whole clusters in one thread, with simulated time, disks and network
+  fuzz     every decoder for a short time, with libFuzzer, or with seeded mutations if clang is missing
+  system   real processes and client libraries behind HAProxy (tests/system/run --help)
 
-Beside the staircase, for they take longer or need more: tests/differential/run (the same conversations with RabbitMQ),
-tests/clients/run (other languages), tests/links/run (two clusters, and RabbitMQ), tests/bench/run (figures),
-tests/fuzz/run (fuzzers for as long as you like).
+The system tests mostly wait, so all other suites except lint run in parallel with them. A test that fails is not retried.
+
+These take longer or need more, and have their own commands: tests/differential/run (compares Warren with RabbitMQ),
+tests/clients/run (clients in other languages), tests/links/run (shovels and federation under faults), tests/sim/soak
+(long simulations), tests/bench/run (benchmarks) and tests/fuzz/run (long fuzzing).
 """
 
 
@@ -79,14 +91,13 @@ def targets_of(build):
 
 
 class Run:
-    def __init__(self, options):
-        self.options = options
+    def __init__(self, options, quick=False):
+        self.options, self.quick = options, quick
         self.outcomes, self.seconds = {}, {}
         self.began = time.monotonic()
         self.built = {}
         self.results = pathlib.Path(tempfile.mkdtemp(prefix="warren-tests-"))
         self.children = set()
-        self.second_attempts = []
         self.beside = False     # the system tests run, and all else is patient
         self.starting = False   # the main thread starts a command: who ends the run waits until it is known
         self.ended_by = 0       # a signal
@@ -222,11 +233,12 @@ class Run:
                 kind = "passed" if said.startswith("Passed") else "skipped" if "Skipped" in said or "Disabled" in said else "failed"
                 getattr(outcome, kind).append(test)
 
-        registered = tests_of(directory, name)
+        selection = QUICK[name] if self.quick else []
+        registered = tests_of(directory, name, selection)
         if not registered:
             outcome.skipped.append(f"{name}: no tests registered")
             return
-        self.call(["ctest", "--test-dir", str(directory), "-L", f"^{name}$", "-j", str(self.options.jobs),
+        self.call(["ctest", "--test-dir", str(directory), "-L", f"^{name}$", *selection, "-j", str(self.options.jobs),
                    "--timeout", str(TEST_TIMEOUT), "--output-on-failure"], heard,
                   patient=self.beside and name != "wire")   # its scripts have a node that must answer in time
         told = {test for tests in outcome for test in tests}
@@ -234,10 +246,10 @@ class Run:
 
     def system(self, outcome):
         result = self.results / "system.result"
-        self.call(["tests/system/run", "--result", str(result), "--seconds", str(int(self.left() - SYSTEM_END))],
-                  patient=False)
+        self.call(["tests/system/run", "--result", str(result), "--seconds", str(int(self.left() - SYSTEM_END)),
+                   *(QUICK["system"] if self.quick else [])], patient=False)
         try:
-            self.second_attempts = read_system_result(result, outcome)
+            read_system_result(result, outcome)
         except (OSError, ValueError) as error:
             outcome.failed.append(f"system: no result ({error})")
 
@@ -246,18 +258,16 @@ class Run:
         for name, outcome in self.outcomes.items():
             print(f"{name:<8}{len(outcome.passed):>5} passed {len(outcome.failed):>5} failed "
                   f"{len(outcome.skipped):>5} skipped {self.seconds.get(name, 0):>6.0f} s" +
-                  (f" {len(outcome.unfinished):>5} without time" if outcome.unfinished else ""))
+                  (f" {len(outcome.unfinished):>5} not run" if outcome.unfinished else ""))
         for name, outcome in self.outcomes.items():
             for test in outcome.skipped:
                 print(f"skipped: {test}")
         for name, outcome in self.outcomes.items():
             for test in outcome.failed:
                 print(f"FAILED:  {test}")
-        for test in self.second_attempts:
-            print(f"had a second attempt: {test}")
         late = [test for outcome in self.outcomes.values() for test in outcome.unfinished]
         for test in late:
-            print(f"no time: {test}")
+            print(f"not run within the time limit: {test}")
         counts = [sum(len(getattr(outcome, kind)) for outcome in self.outcomes.values())
                   for kind in ("passed", "failed", "skipped")]
         print(f"{time.monotonic() - self.began:.0f} seconds")
@@ -304,19 +314,17 @@ def pass_on(stream, heard, kept):
             heard(line)
 
 
-def tests_of(directory, label):
+def tests_of(directory, label, selection):
     """The names that ctest knows under this label."""
-    shown = subprocess.run(["ctest", "--test-dir", str(directory), "-L", f"^{label}$", "--show-only=json-v1"],
+    shown = subprocess.run(["ctest", "--test-dir", str(directory), "-L", f"^{label}$", *selection, "--show-only=json-v1"],
                            capture_output=True, text=True, check=False)
     return [test["name"] for test in json.loads(shown.stdout)["tests"]] if shown.returncode == 0 else []
 
 
 def read_system_result(path, outcome):
-    """Gives the tests that failed beside others, whatever came of them when they ran alone."""
     result = json.loads(path.read_text())
     for kind in Outcome._fields:
         getattr(outcome, kind).extend(result[kind])
-    return result["second_attempts"]
 
 
 def end_on_signals(run: Run) -> None:
@@ -332,17 +340,19 @@ def end_on_signals(run: Run) -> None:
 def main():
     parser = argparse.ArgumentParser(prog="tests/run", description=DESCRIPTION,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("rungs", nargs="*", metavar="RUNG", help=", ".join(RUNGS))
+    parser.add_argument("rungs", nargs="*", metavar="SUITE", help=", ".join(RUNGS) + "; or quick")
     parser.add_argument("--no-setup", action="store_true", help="install nothing")
-    parser.add_argument("--jobs", type=int, default=(os.cpu_count() or 1) + 1, help="at the same time (default %(default)s)")
+    parser.add_argument("--jobs", type=int, default=(os.cpu_count() or 1) + 1, help="number of parallel jobs (default %(default)s)")
     options = parser.parse_args()
-    for name in options.rungs:
+    quick = options.rungs == ["quick"]
+    names = list(QUICK) if quick else options.rungs or list(RUNGS)
+    for name in names:
         if name not in RUNGS:
-            parser.error(f"there is no rung '{name}'; choose from {', '.join(RUNGS)}")
-    run = Run(options)
+            parser.error(f"unknown test suite '{name}'; choose from {', '.join(RUNGS)}, or use 'quick' alone")
+    run = Run(options, quick)
     end_on_signals(run)
     try:
-        run.rungs(options.rungs or list(RUNGS))
+        run.rungs(names)
         return run.summary()
     finally:
         shutil.rmtree(run.results, ignore_errors=True)

@@ -18,10 +18,12 @@ foreach(call socket socketpair connect send recv setsockopt getsockopt ioctl clo
     target_link_options(warren-link-sim PRIVATE LINKER:--wrap=${call})
 endforeach()
 
-add_test(NAME sim/swarm COMMAND warren-sim --swarm --seeds 1-200)
-add_test(NAME sim/links COMMAND warren-link-sim --seeds 1-100)
+add_test(NAME sim/swarm-short COMMAND warren-sim --swarm --seeds 1-100)
+add_test(NAME sim/swarm COMMAND warren-sim --swarm --seeds 101-200)
+add_test(NAME sim/links-short COMMAND warren-link-sim --seeds 1-40)
+add_test(NAME sim/links COMMAND warren-link-sim --seeds 41-100)
 add_test(NAME sim/reverts-apply COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/reverts --check)
-set_tests_properties(sim/swarm sim/links sim/reverts-apply PROPERTIES LABELS sim TIMEOUT 900)
+set_tests_properties(sim/swarm-short sim/swarm sim/links-short sim/links sim/reverts-apply PROPERTIES LABELS sim TIMEOUT 900)
 
 add_test(NAME sim/seeds COMMAND warren-sim --seeds 1-250)
 set_tests_properties(sim/seeds PROPERTIES LABELS sim TIMEOUT 900)
