@@ -8,6 +8,7 @@ import re
 import subprocess
 from collections.abc import Iterator
 
+import arguments
 import ctl_commands
 import keys
 import rooms
@@ -145,6 +146,7 @@ def faults(program: str) -> list[str]:
     found += [fault for page in manual() for fault in strange_paths(page)]
     found += [fault for page in pages() for fault in strange_names(page)]
     found += faults_of_rooms()
+    found += arguments.faults(ROOT)
     tool = subprocess.run([ROOT / "ha" / "warrenctl", "help"], capture_output=True, text=True, check=True).stdout
     commands, printed = frozenset(re.findall(r"^   ([a-z_-]+) ", tool, re.MULTILINE)), keys.printed(program)
     found += [fault for page in manual() for fault in strange_words(page, printed, commands)]

@@ -23,10 +23,10 @@ INSIDE = 24    # moments within the client library
 
 
 class OrderService:
-    """The program of docs/use/recipes.md, in a folder with its database."""
+    """The program of docs/use/half-messages.md, in a folder with its database."""
 
     def __init__(self, folder: pathlib.Path, cluster: Any) -> None:
-        page = (ROOT / "docs" / "use" / "recipes.md").read_text(encoding="utf-8")
+        page = (ROOT / "docs" / "use" / "half-messages.md").read_text(encoding="utf-8")
         self.folder, self.cluster, self.orders, self.python = folder, cluster, 0, python_with_pika()
         (folder / "orders.py").write_text(next(text for text in commands.blocks(page, "python") if "x-half-message" in text))
 
@@ -46,7 +46,7 @@ class OrderService:
 
     def taken(self) -> list[bytes]:
         with sqlite3.connect(self.folder / "orders.db") as database:
-            return sorted(what.encode() for what, in database.execute("select what from orders where what is not null"))
+            return sorted(item.encode() for item, in database.execute("select item from orders where item is not null"))
 
 
 def open_halves(cluster: Any) -> list[dict[str, Any]]:
@@ -63,7 +63,7 @@ def lose_a_node(cluster: Any, number: int, service: OrderService) -> None:
 
 @kit.limit(420)
 def test_orders_and_messages_agree_wherever_the_service_dies() -> None:
-    """The order service of the recipes, killed at each of its lines and within its client, and leaders with it"""
+    """The order service of the manual, killed at each of its lines and within its client, and leaders with it"""
     with kit.cluster(settings={"checkpoint.log_bytes": 65536}) as cluster, tempfile.TemporaryDirectory() as name:
         service = OrderService(pathlib.Path(name), cluster)
         soon = {"half-check-after": 500, "half-checks": 1000}

@@ -255,7 +255,7 @@ def test_window_follows_the_distance():
 def overflow_recipe():
     """The JSON values in the recipe's commands: the local policy, the helper's policy and the shovel."""
     page = (ROOT / "docs" / "use" / "recipes.md").read_text(encoding="utf-8")
-    section = page.split("## Let a second cluster help")[1].split("\n## ")[0]
+    section = page.split("## Overflow to a second cluster")[1].split("\n## ")[0]
     return [json.loads(text) for text in re.findall(r"'(\{.*?\})'", section, re.DOTALL)]
 
 

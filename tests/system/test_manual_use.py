@@ -6,18 +6,25 @@ import kit
 from manual_pages import run_pages, start_cluster
 
 
+def check_output(output: str, lines: list[str]) -> None:
+    for line in lines:
+        kit.check(f"\n{line}\n" in output, f"the output has no line {line!r}:\n{output}")
+
+
 @kit.limit(240)
 def test_features() -> None:
-    """Deduplication, queues and streams"""
-    pages = ["docs/use/deduplication.md", "docs/use/queues.md", "docs/use/streams.md"]
-    said = run_pages({page: {} for page in pages}, {pages[0]: start_cluster()})
-    kit.check("\n3 messages\n" in said, f"duplicates were not dropped:\n{said}")
+    """Each feature's page, on one cluster"""
+    pages = ["docs/use/queues.md", "docs/use/retention.md", "docs/use/dead-letters.md", "docs/use/delayed-messages.md",
+             "docs/use/message-groups.md", "docs/use/deduplication.md", "docs/use/half-messages.md", "docs/use/streams.md",
+             "docs/use/stream-protocol.md", "docs/use/replay.md"]
+    output = run_pages({page: {} for page in pages}, {pages[0]: start_cluster()})
+    check_output(output, ["orders\tdeliveries\t0", "tasks\ttasks-retention", "order 1 is cancelled", "first: ann 1", "second: bob 1",
+                          "3 messages", "[0, 1, 2, 3, 4, 5]", "[4, 5]", "[2, 5]"])
 
 
 @kit.limit(240)
 def test_recipes() -> None:
-    """docs/use/recipes.md: each recipe does what it promises"""
-    said = run_pages({"docs/use/recipes.md": {}})
-    for promise in ("order 1 is cancelled", "first: ann 1", "second: bob 1", "attempt 4", "to nobody is put aside: delivery_limit",
-                    "9 lamps are left", "the helper did 30 jobs, and 100 stay at home"):
-        kit.check(f"\n{promise}\n" in said, f"{promise!r} was not said:\n{said}")
+    """docs/use/recipes.md: each recipe prints what the page says"""
+    output = run_pages({"docs/use/recipes.md": {}})
+    check_output(output, ["attempt 4", "welcome mail was dead-lettered: delivery_limit", "9 lamps are left",
+                          "the helper did 30 jobs, and 100 stay at home"])
