@@ -215,8 +215,8 @@ def resetting(name, banner, about):
     @command(name, "", about, "Cluster", default_timeout=START_TIMEOUT,
              banner=lambda call: f"{banner} node {call.node_or_url()} ...",
              details=[("the data directory", "is not deleted, but moved to DATA_DIR.aside-1, DATA_DIR.aside-2 and so on")],
-             examples=[("stop_app; reset; start_app",
-                        "restart a standalone node without its data; a node in a larger cluster refuses, and must use leave_cluster")])
+             examples=[(f"{name} -n warren@a",
+                        "run stop_app first and start_app afterwards; a node in a larger cluster refuses, and must use leave_cluster")])
     def run(call):
         try:
             call.api.post("/api/this-node/reset")
