@@ -34,11 +34,13 @@ void advanced_refuse(struct advanced *a, unsigned line, const char *key, const c
 void advanced_lose(struct advanced *a, unsigned line, const char *key)
 {
     if (!config_is_about_security(key)) {
-        config_warn(a->config, "%s:%u: %s is not read: nothing here is called so", a->path, line, key);
+        config_warn(a->config, "%s:%u: %s is ignored: Warren has no such setting", a->path, line, key);
         return;
     }
     struct err err;
-    err_set(&err, ERR_INVALID, "%s:%u: %s cannot be honoured: say it in the words of rabbitmq.conf, or take it out",
+    err_set(&err, ERR_INVALID,
+            "%s:%u: %s is not supported in this form and may affect security; use the equivalent rabbitmq.conf key, or "
+            "remove the setting",
             a->path, line, key);
     refuse(a, &err);
 }
@@ -165,8 +167,8 @@ void advanced_take_application(struct advanced *a, const struct erlang_term *pai
         erlang_member(settings->items[i], &setting);
         if (prefix) take_setting(a, prefix, settings->items[i]);
         else
-            config_warn(a->config, "%s:%u: %s.%s has no effect: %s is not there", a->path, settings->items[i]->line,
-                        name, setting, name);
+            config_warn(a->config, "%s:%u: %s.%s has no effect: Warren does not have the application %s", a->path,
+                        settings->items[i]->line, name, setting, name);
     }
 }
 

@@ -276,25 +276,32 @@ static void take_levels(struct advanced *a, const char *key, const struct erlang
 /* RabbitMQ has ignored them since 3.7. */
 static void skip_shovel_defaults(struct advanced *a, const char *key, const struct erlang_term *list)
 {
-    config_warn(a->config, "%s:%u: %s has no effect: give the settings in each shovel", a->path, list->line, key);
+    config_warn(a->config, "%s:%u: %s has no effect: repeat the settings in each shovel", a->path, list->line, key);
 }
 
 static const struct {
     const char *name;
     void (*take)(struct advanced *a, const char *key, const struct erlang_term *value);
 } special[] = {
-    {"tcp_listeners", take_listeners},   {"ssl_listeners", take_listeners},
+    {"tcp_listeners", take_listeners},
+    {"ssl_listeners", take_listeners},
     {"stream.tcp_listeners", take_stream_listeners},
     {"stream.ssl_listeners", take_stream_listeners},
-    {"auth_backends", take_backends},    {"auth_mechanisms", take_mechanisms},
-    {"loopback_users", take_loopback},   {"default_permissions", take_permissions},
-    {"default_user_tags", take_tags},    {"vm_memory_high_watermark", take_watermark},
-    {"disk_free_limit", take_watermark}, {"cluster_nodes", take_nodes},
-    {"ssl_options", take_tls},           {"tcp_listen_options", take_socket_options},
+    {"auth_backends", take_backends},
+    {"auth_mechanisms", take_mechanisms},
+    {"loopback_users", take_loopback},
+    {"default_permissions", take_permissions},
+    {"default_user_tags", take_tags},
+    {"vm_memory_high_watermark", take_watermark},
+    {"disk_free_limit", take_watermark},
+    {"cluster_nodes", take_nodes},
+    {"ssl_options", take_tls},
+    {"tcp_listen_options", take_socket_options},
     {"shovel.shovels", advanced_take_shovels},
     {"shovel.defaults", skip_shovel_defaults},
     {"config_entry_decoder", take_decoder},
-    {"log_levels", take_levels},         {"inet_dist_use_interface", take_interface},
+    {"log_levels", take_levels},
+    {"inet_dist_use_interface", take_interface},
 };
 
 bool advanced_take(struct advanced *a, const char *key, const struct erlang_term *value)

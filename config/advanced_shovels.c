@@ -220,8 +220,9 @@ static void warn_of_unknown(const struct shovel *s, const struct erlang_term *li
         erlang_member(list->items[i], &name);
         snprintf(word, sizeof word, " %.200s ", name);
         if (!strstr(known, word))
-            config_warn(s->advanced->config, "%s:%u: %s of the shovel %s has no effect there", s->advanced->path,
-                        list->items[i]->line, name, s->name);
+            config_warn(s->advanced->config,
+                        "%s:%u: the setting %s of the shovel %s has no effect: it is unknown or in the wrong section",
+                        s->advanced->path, list->items[i]->line, name, s->name);
     }
 }
 
@@ -251,7 +252,7 @@ static bool is_written_as_keys(const struct shovel *s)
 
 static const char *why_not_run(const struct shovel *s, const struct end *source, const struct end *dest)
 {
-    if (is_written_as_keys(s)) return "a shovel of that name is defined already";
+    if (is_written_as_keys(s)) return "a shovel with that name is already defined";
     bool amqp10 = !strcmp(find_text(source->broker, "protocol"), "amqp10") ||
                   !strcmp(find_text(dest->broker, "protocol"), "amqp10");
     return amqp10 ? "shovels do not support AMQP 1.0" : NULL;
@@ -288,7 +289,8 @@ void advanced_take_shovels(struct advanced *a, const char *key, const struct erl
         s.settings = erlang_member(list->items[i], &s.name);
         if (s.settings && *s.name && strlen(s.name) <= NAME_MAX_BYTES && !strchr(s.name, '=')) take_shovel(&s);
         else
-            advanced_refuse(a, list->items[i]->line, key,
-                            "expected {name, [settings]}, with a name of 1 to 200 bytes that has no =");
+            advanced_refuse(
+                a, list->items[i]->line, key,
+                "expected {name, [settings]}, where the name is 1 to 200 bytes long and does not contain =");
     }
 }

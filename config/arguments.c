@@ -53,7 +53,8 @@ int config_take_arguments(struct config *c, const char *variable, const char *te
     struct advanced a = {c, variable, err, 0};
     char word[WORD_SIZE], key[WORD_SIZE], application[WORD_SIZE] = "";
     bool left = false;
-    if (has_long_word(text)) return (int)err_set(err, ERR_INVALID, "%s: a value is longer than %d bytes", variable, WORD_SIZE - 1);
+    if (has_long_word(text))
+        return (int)err_set(err, ERR_INVALID, "%s: a value is longer than %d bytes", variable, WORD_SIZE - 1);
     while (next_word(&text, word)) {
         bool is_option = (*word == '-' && isalpha((unsigned char)word[1])) || *word == '+';
         if (is_option) snprintf(application, sizeof application, "%s", word + 1);
@@ -68,6 +69,6 @@ int config_take_arguments(struct config *c, const char *variable, const char *te
         else advanced_lose(&a, 1, key);
         erlang_free(term);
     }
-    if (left) config_warn(c, "%s: what is for Erlang itself has no effect: there is no Erlang in it", variable);
+    if (left) config_warn(c, "%s: options for the Erlang runtime have no effect: Warren does not use Erlang", variable);
     return a.code;
 }

@@ -32,8 +32,8 @@ static int check_cached(const struct config *c, struct err *err)
     static const char *const parts[] = {"", ".authn", ".authz"};
     for (size_t i = 0; i < sizeof cached / sizeof cached[0]; i++)
         if (*cached[i] && (!is_there(cached[i]) || !strcmp(config_backend_name(cached[i]), "cache")))
-            return (int)err_set(err, ERR_INVALID, "auth_cache.cached_backend%s = %s: give internal or http", parts[i],
-                                cached[i]);
+            return (int)err_set(err, ERR_INVALID, "auth_cache.cached_backend%s = %s: expected internal or http",
+                                parts[i], cached[i]);
     return 0;
 }
 
@@ -46,16 +46,17 @@ int config_check_backends(struct config *c, struct err *err)
         else right++;
     }
     if (wrong && !right)
-        return (int)err_set(
-            err, ERR_INVALID,
-            "auth_backends.%d: %s is not there, and nobody else is asked: add auth_backends.N = internal "
-            "(the cluster's own users) or http",
-            wrong, missing(c, wrong));
+        return (int)err_set(err, ERR_INVALID,
+                            "auth_backends.%d: the backend %s is not supported, and no other backend is configured; "
+                            "add auth_backends.N = internal (the cluster's own users) or http",
+                            wrong, missing(c, wrong));
     for (int i = wrong; wrong && i < CONFIG_LIST_MAX; i++) {
         bool named = *c->auth_backends[i] || *c->auth_backends_authn[i] || *c->auth_backends_authz[i];
         if (named && missing(c, i))
-            config_warn(c, "auth_backends.%d: %s is not there: who is known to it alone cannot log in", i,
-                        missing(c, i));
+            config_warn(c,
+                        "auth_backends.%d: the backend %s is not supported; users that exist only in that backend "
+                        "cannot log in",
+                        i, missing(c, i));
     }
     return check_cached(c, err);
 }

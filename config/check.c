@@ -14,15 +14,18 @@ static bool any(char (*list)[CONFIG_TEXT_MAX])
 static int check_tls(struct config *c, struct err *err)
 {
     if (any(c->stream_ssl) && !*c->ssl.certfile)
-        return (int)err_set(err, ERR_INVALID, "ssl_options.certfile is needed because there are stream.listeners.ssl");
+        return (int)err_set(err, ERR_INVALID, "ssl_options.certfile is required because stream.listeners.ssl is set");
     if (any(c->listeners_ssl) && !*c->ssl.certfile)
-        return (int)err_set(err, ERR_INVALID, "ssl_options.certfile is needed because there are listeners.ssl");
+        return (int)err_set(err, ERR_INVALID, "ssl_options.certfile is required because listeners.ssl is set");
     if (!strcmp(c->proxy_protocol, "auto") && !any(c->proxy_trusted))
         return (int)err_set(err, ERR_INVALID,
-                            "proxy_protocol = auto: name the proxies, as in proxy_protocol.trusted.1 = 10.0.0.0/8");
+                            "proxy_protocol = auto requires a list of trusted proxies, for example "
+                            "proxy_protocol.trusted.1 = 10.0.0.0/8");
     bool link = *c->cluster_ssl.cacertfile || *c->cluster_ssl.certfile || *c->cluster_ssl.keyfile;
     if (link && !(*c->cluster_ssl.cacertfile && *c->cluster_ssl.certfile))
-        return (int)err_set(err, ERR_INVALID, "cluster.ssl: give both cluster.ssl.cacertfile and cluster.ssl.certfile");
+        return (int)err_set(
+            err, ERR_INVALID,
+            "cluster.ssl: TLS between nodes requires both cluster.ssl.cacertfile and cluster.ssl.certfile");
     return config_check_rules(c, err);
 }
 
@@ -31,9 +34,11 @@ static int check_definitions(const struct config *c, struct err *err)
     const char *url = c->definitions_url;
     bool https = !strcmp(c->definitions_backend, "https");
     if (https && strncmp(url, "http://", 7) != 0 && strncmp(url, "https://", 8) != 0)
-        return (int)err_set(err, ERR_INVALID, "definitions.import_backend = https: definitions.https.url is needed");
+        return (int)err_set(
+            err, ERR_INVALID,
+            "definitions.import_backend = https requires an http:// or https:// URL in definitions.https.url");
     if (*url && !https)
-        return (int)err_set(err, ERR_INVALID, "definitions.https.url: set definitions.import_backend = https");
+        return (int)err_set(err, ERR_INVALID, "definitions.https.url requires definitions.import_backend = https");
     return 0;
 }
 
@@ -62,11 +67,13 @@ static int check_samples(const struct config_pair *pairs, struct err *err)
             if (!strncmp(rest, sets[k], strlen(sets[k]))) span = rest + strlen(sets[k]);
         if (!span || !config_sample_span_s(span))
             return (int)err_set(err, ERR_INVALID,
-                                "%s: give global, basic or detailed, and minute, hour, day or seconds", pairs[i].name);
+                                "%s: the key must end in SET.SPAN, where SET is global, basic or detailed, and SPAN is "
+                                "minute, hour, day or a number of seconds",
+                                pairs[i].name);
         long seconds = strtol(pairs[i].value, NULL, 10);
         if (strspn(pairs[i].value, "0123456789") != strlen(pairs[i].value) || seconds < 1 || seconds > 86400)
-            return (int)err_set(err, ERR_INVALID, "%s = %s: give seconds from 1 to 86400", pairs[i].name,
-                                pairs[i].value);
+            return (int)err_set(err, ERR_INVALID, "%s = %s: expected a number of seconds from 1 to 86400",
+                                pairs[i].name, pairs[i].value);
     }
     return 0;
 }
@@ -87,15 +94,17 @@ static int check_prefix(struct config_management *m, struct err *err)
     size_t size = strlen(m->path_prefix);
     while (size && m->path_prefix[size - 1] == '/') m->path_prefix[--size] = '\0';
     if (!size || (*m->path_prefix == '/' && strspn(m->path_prefix, fine) == size)) return 0;
-    return (int)err_set(err, ERR_INVALID, "management.path_prefix = %s: give a path as /warren, of letters and digits",
-                        m->path_prefix);
+    return (int)err_set(
+        err, ERR_INVALID,
+        "management.path_prefix = %s: expected a path such as /warren that contains only letters, digits and - . _ ~ /",
+        m->path_prefix);
 }
 
 static int check_pairs(const struct config_pair *pairs, struct err *err)
 {
     for (int i = 0; i < CONFIG_PAIRS_MAX && *pairs[i].name; i++)
         if (strcmp(pairs[i].value, "true") && strcmp(pairs[i].value, "false"))
-            return (int)err_set(err, ERR_INVALID, "%s = %s: give true or false", pairs[i].name, pairs[i].value);
+            return (int)err_set(err, ERR_INVALID, "%s = %s: expected true or false", pairs[i].name, pairs[i].value);
     return 0;
 }
 
@@ -107,13 +116,20 @@ static int check_node_tags(const struct config_pair *tags, const char *placement
     for (int i = 0; i < CONFIG_PAIRS_MAX && *tags[i].name; i++) {
         const char *name = tags[i].name + strlen("node_tags.");
         if (!*name || strchr(name, '=') || strlen(name) > 63)
-            return (int)err_set(err, ERR_INVALID, "%s: the name of a tag has 1 to 63 bytes, and no =", tags[i].name);
+            return (int)err_set(err, ERR_INVALID,
+                                "%s: a tag name must be 1 to 63 bytes long and must not contain =", tags[i].name);
         size += strlen(name) + strlen(tags[i].value) + 2;
     }
     if (strlen(placement) > 63 || strchr(placement, '='))
-        return (int)err_set(err, ERR_INVALID, "quorum_queue.member_placement_tag: no name of a tag");
-    return size <= NODE_TAGS_MAX ? 0
-                                 : (int)err_set(err, ERR_INVALID, "node_tags.*: longer than %d bytes", NODE_TAGS_MAX);
+        return (int)err_set(
+            err, ERR_INVALID,
+            "quorum_queue.member_placement_tag: a tag name must be at most 63 bytes long and must not contain =");
+    return size <= NODE_TAGS_MAX
+               ? 0
+               : (int)err_set(
+                     err, ERR_INVALID,
+                     "node_tags.*: all tag names and values together are longer than %d bytes; shorten or remove tags",
+                     NODE_TAGS_MAX);
 }
 
 static int check_users(struct config *c, struct err *err)
@@ -129,23 +145,23 @@ static int check_cluster(struct config *c, struct err *err)
 {
     bool peers = any(c->cluster_peers), secret = *c->cluster_secret_file || *c->cluster_secret || c->secret_missing;
     if (peers && !*c->cluster_listen)
-        return (int)err_set(err, ERR_INVALID, "cluster.listen is needed because there are cluster.peers");
+        return (int)err_set(err, ERR_INVALID, "cluster.listen is required because cluster.peers is set");
     if (peers && !*c->cluster_peers[c->node_id])
         return (int)err_set(err, ERR_INVALID, "cluster.peers has no entry for this node: add cluster.peers.%lld",
                             (long long)c->node_id);
     if (peers && !secret)
-        return (int)err_set(err, ERR_INVALID, "cluster.secret_file is needed because there are cluster.peers");
+        return (int)err_set(err, ERR_INVALID, "cluster.secret_file is required because cluster.peers is set");
     if (c->wants_cluster_tls && *c->cluster_listen && !*c->cluster_ssl.certfile)
         return (int)err_set(err, ERR_INVALID,
-                            "-proto_dist: nodes would talk in plain text: give cluster.ssl.cacertfile and "
-                            "cluster.ssl.certfile, on all nodes");
+                            "-proto_dist requests TLS between nodes, but no certificate is configured for it; set "
+                            "cluster.ssl.cacertfile and cluster.ssl.certfile on all nodes");
     if (*c->cluster_join && (peers || !*c->cluster_listen || !secret))
         return (int)err_set(
             err, ERR_INVALID,
-            "cluster.join: a node that joins has cluster.listen and cluster.secret_file, and no cluster.peers");
+            "cluster.join requires cluster.listen and cluster.secret_file, and cannot be combined with cluster.peers");
     const char *comma = strchr(c->cluster_join, ',');
     if (comma && strchr(comma + 1, ','))
-        return (int)err_set(err, ERR_INVALID, "cluster.join: one or two members are enough, not %s", c->cluster_join);
+        return (int)err_set(err, ERR_INVALID, "cluster.join: expected one or two addresses, found %s", c->cluster_join);
     return 0;
 }
 
@@ -161,12 +177,17 @@ static int check(struct config *c, struct err *err)
 {
     choose_watermark(c);
     bool listens = any(c->listeners_tcp);
-    if (!*c->data_dir) return (int)err_set(err, ERR_INVALID, "data_dir is empty: nothing durable could be kept");
+    if (!*c->data_dir)
+        return (int)err_set(err, ERR_INVALID,
+                            "data_dir is empty; set it to the directory in which the node should store its data");
     if (*c->listeners_ssl_none && any(c->listeners_ssl))
-        return (int)err_set(err, ERR_INVALID, "listeners.ssl = none, but there are listeners.ssl.N");
+        return (int)err_set(err, ERR_INVALID,
+                            "listeners.ssl = none conflicts with listeners.ssl.N; remove one of them");
     if (*c->listeners_tcp_none && (listens || !any(c->listeners_ssl)))
-        return (int)err_set(err, ERR_INVALID, "listeners.tcp = none, but there %s",
-                            listens ? "are listeners.tcp.N" : "is no listeners.ssl: nobody could connect");
+        return (int)err_set(err, ERR_INVALID, "listeners.tcp = none %s",
+                            listens
+                                ? "conflicts with listeners.tcp.N; remove one of them"
+                                : "leaves the node without an AMQP listener; remove it or set listeners.ssl.default");
     if (!listens && !*c->listeners_tcp_none) config_join_address(c->listeners_tcp[0], c->node_ip, c->node_port);
     int code = check_tls(c, err);
     if (!code) code = config_check_ports(c, err);

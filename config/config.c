@@ -14,7 +14,7 @@ void config_warn(struct config *c, const char *format, ...)
 {
     if (c->warning_count == CONFIG_WARNINGS_MAX) {
         snprintf(c->warnings[CONFIG_WARNINGS_MAX - 1], sizeof c->warnings[0],
-                 "there are more warnings; fix the ones above to see them");
+                 "further warnings are omitted; fix the ones above to see them");
         return;
     }
     va_list arguments;
@@ -156,7 +156,7 @@ static const char *clamp(struct config *c, const struct key *key, const char *va
     int64_t number;
     if (!key->clamped || config_parse_integer(value, &number) || number < 0 || (number && number <= key->high))
         return value;
-    config_warn(c, "%s: %s = %s: %lld is taken, the most there is", where, key->name, value, (long long)key->high);
+    config_warn(c, "%s: %s = %s: using the maximum value, %lld", where, key->name, value, (long long)key->high);
     snprintf(space, 32, "%lld", (long long)key->high);
     return space;
 }
@@ -179,7 +179,7 @@ static int assign(struct config *c, char *line, const char *where, struct err *e
     *equals = '\0';
     char *name = trim(line), *value = unquote(trim(equals + 1));
     if (!utf8_is_valid(slice_str(value)))
-        config_warn(c, "%s: %s is not in UTF-8; its bytes are taken as they are", where, name);
+        config_warn(c, "%s: the value of %s is not valid UTF-8; its bytes are used unchanged", where, name);
     if (strlen(name) >= CONFIG_TEXT_MAX)
         return (int)err_set(err, ERR_FORMAT, "%s: the key is longer than %d bytes", where, CONFIG_TEXT_MAX - 1);
     const char *known = config_other_name(name, renamed);
@@ -251,7 +251,7 @@ int config_parse(struct config *c, struct slice text, const char *origin, struct
 {
     if (text.size && memchr(text.data, 0, text.size)) {
         struct err zero;
-        err_set(&zero, ERR_FORMAT, "%s: has a zero byte", origin);
+        err_set(&zero, ERR_FORMAT, "%s: the file contains a NUL byte; save it as plain text", origin);
         config_keep_error(c, zero.text);
         if (err) *err = zero;
         return ERR_FORMAT;

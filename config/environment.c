@@ -29,11 +29,11 @@ static const struct {
 static const struct {
     const char *variable, *reason;
 } without_effect[] = {
-    {"USE_LONGNAME", "names of nodes are labels, addresses are in cluster.peers.N"},
-    {"FEATURE_FLAGS", "all that this version has is on"},
-    {"IO_THREAD_POOL_SIZE", "there is no Erlang in it"},
-    {"DISTRIBUTION_BUFFER_SIZE", "a link to a node has a bound of its own"},
-    {"PLUGINS_DIR", "there are no plugins"},
+    {"USE_LONGNAME", "node names are only labels; addresses are set in cluster.peers.N"},
+    {"FEATURE_FLAGS", "features are enabled automatically once all nodes support them"},
+    {"IO_THREAD_POOL_SIZE", "Warren does not use Erlang"},
+    {"DISTRIBUTION_BUFFER_SIZE", "the buffer limit of peer connections is fixed"},
+    {"PLUGINS_DIR", "Warren does not load plugins; the supported ones are built in"},
 };
 
 static const char *const arguments[] = {"SERVER_ERL_ARGS", "SERVER_ADDITIONAL_ERL_ARGS", "SERVER_START_ARGS"};
@@ -119,8 +119,8 @@ static int refuse_tls(struct config *c, struct err *err)
         struct err own;
         snprintf(name, sizeof name, "%s%s", prefixes[i % 2], names[i / 2]);
         if (!getenv(name)) continue;
-        err_set(&own, ERR_INVALID, "%s cannot be honoured: give %s in a configuration file", name,
-                i % 2 ? "management.ssl.certfile and the like" : "ssl_options.certfile and the like");
+        err_set(&own, ERR_INVALID, "%s is not supported; set %s in a configuration file instead", name,
+                i % 2 ? "the corresponding management.ssl.* key" : "the corresponding ssl_options.* key");
         config_keep_error(c, own.text);
         if (err) *err = own;
         return ERR_INVALID;

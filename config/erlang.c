@@ -73,7 +73,7 @@ static struct erlang_term *read_quoted(struct reader *r, enum erlang_type type, 
             r->line += *r->at == '\n';
             buf_put_u8(&text, (uint8_t)(escaped ? unescape(*r->at) : *r->at));
         }
-        if (r->at == r->end) fail(r, "the text has no closing quote");
+        if (r->at == r->end) fail(r, "a string has no closing quote");
         else r->at++;
     } while (!r->failed && quote == '"' && peek(r) == quote);
     buf_put_u8(&text, 0);
@@ -121,7 +121,7 @@ static void add(struct erlang_term *to, struct erlang_term *item)
 static struct erlang_term *read_items(struct reader *r, enum erlang_type type, const char *closing)
 {
     struct erlang_term *t = make(r, type);
-    if (++r->depth > ERLANG_NESTING_MAX) fail(r, "too many lists within each other");
+    if (++r->depth > ERLANG_NESTING_MAX) fail(r, "lists and tuples are nested too deeply");
     if (!r->failed && !take(r, closing)) {
         do {
             struct erlang_term *item = read_term(r);
@@ -137,7 +137,7 @@ static struct erlang_term *read_items(struct reader *r, enum erlang_type type, c
 static struct erlang_term *read_term(struct reader *r)
 {
     char next = peek(r);
-    if (!next) return fail(r, "the file ends too early");
+    if (!next) return fail(r, "unexpected end of file");
     if (take(r, "[")) return read_items(r, ERLANG_LIST, "]");
     if (take(r, "{")) return read_items(r, ERLANG_TUPLE, "}");
     if (take(r, "<<")) return read_binary(r);
@@ -154,7 +154,7 @@ struct erlang_term *erlang_parse(struct slice text, struct err *err)
     r.end = r.at + text.size;
     struct erlang_term *t = read_term(&r);
     if (!r.failed && !take(&r, ".")) fail(&r, "expected a full stop at the end");
-    if (!r.failed && peek(&r)) fail(&r, "there is more behind the full stop");
+    if (!r.failed && peek(&r)) fail(&r, "unexpected text after the final full stop");
     if (!r.failed) return t;
     erlang_free(t);
     return NULL;

@@ -58,8 +58,8 @@ static int number_nodes(struct config *c, struct err *err)
     for (size_t i = 0; i < count; i++) {
         long id = words ? (long)i + 1 : number_of(all[i]) + zero;
         if (id > FORMATION_NODES_MAX || strlen(all[i]->value) >= CONFIG_TEXT_MAX)
-            return (int)err_set(err, ERR_INVALID, "%s: give names of nodes, numbered from 1 to %d", all[i]->name,
-                                FORMATION_NODES_MAX);
+            return (int)err_set(err, ERR_INVALID, "%s: expected a node name, in a list numbered from 1 to %d",
+                                all[i]->name, FORMATION_NODES_MAX);
         strcpy(c->formation_nodes[id], all[i]->value);
     }
     return 0;
@@ -74,7 +74,8 @@ static bool same_host(const char *a, const char *b)
 static int put_peer(struct config *c, int64_t id, const char *host, struct err *err)
 {
     if (strlen(host) > HOST_MAX)
-        return (int)err_set(err, ERR_INVALID, "cluster_formation: %.40s... is longer than %d bytes", host, HOST_MAX);
+        return (int)err_set(err, ERR_INVALID, "cluster_formation: the host name %.40s... is longer than %d bytes", host,
+                            HOST_MAX);
     snprintf(c->cluster_peers[id], CONFIG_TEXT_MAX, "%s:%lld", host, (long long)c->formation_port);
     return 0;
 }
@@ -106,11 +107,10 @@ static int form_by_list(struct config *c, struct err *err)
     int64_t own = own_place(c);
     if (!count) return 0;
     if (!own)
-        return (int)err_set(
-            err, ERR_INVALID,
-            "cluster_formation.classic_config.nodes has no %s: set node.name (RABBITMQ_NODENAME) to one "
-            "of them, or add this node",
-            c->node_name);
+        return (int)err_set(err, ERR_INVALID,
+                            "cluster_formation.classic_config.nodes does not list this node, %s; add it, or set "
+                            "node.name (RABBITMQ_NODENAME) to a listed name",
+                            c->node_name);
     c->node_id = own;
     if (count == 1) return 0; /* alone */
     for (int64_t id = 1; id <= FORMATION_NODES_MAX && !code; id++)
@@ -138,7 +138,7 @@ static int join_pods(struct config *c, const char *set, struct err *err)
                    ? snprintf(c->cluster_join, CONFIG_TEXT_MAX, "%s:%lld,%s:%lld", first, port, second, port)
                    : snprintf(c->cluster_join, CONFIG_TEXT_MAX, "%s:%lld", first, port);
     if (size >= CONFIG_TEXT_MAX)
-        return (int)err_set(err, ERR_INVALID, "cluster_formation by k8s: the names of pods are too long");
+        return (int)err_set(err, ERR_INVALID, "k8s peer discovery: the host names of the pods are too long");
     listen_for_members(c);
     return 0;
 }
@@ -153,17 +153,19 @@ static int form_by_pods(struct config *c, struct err *err)
     size_t digits = dash ? strspn(dash + 1, "0123456789") : 0;
     if (!digits || digits > 2 || dash[1 + digits])
         return (int)err_set(err, ERR_INVALID,
-                            "cluster_formation by k8s: the host %s has no name of a StatefulSet, NAME-N", host);
+                            "k8s peer discovery: the host name %s is not the name of a StatefulSet pod (NAME-N)", host);
     if (c->formation_size < 1)
         return (int)err_set(err, ERR_INVALID,
-                            "cluster_formation by k8s: set cluster_formation.target_cluster_size_hint to the number of "
-                            "pods that the cluster starts with");
+                            "k8s peer discovery: set cluster_formation.target_cluster_size_hint to the number of pods "
+                            "that the cluster starts with");
     if (!*c->formation_k8s_service && !*c->formation_k8s_suffix)
-        return (int)err_set(err, ERR_INVALID,
-                            "cluster_formation by k8s: set cluster_formation.k8s.service_name or .hostname_suffix");
+        return (int)err_set(
+            err, ERR_INVALID,
+            "k8s peer discovery: set cluster_formation.k8s.service_name or cluster_formation.k8s.hostname_suffix");
     int64_t own = atoi(dash + 1);
     if (own >= FORMATION_NODES_MAX)
-        return (int)err_set(err, ERR_INVALID, "cluster_formation by k8s: %s is beyond node %d", host,
+        return (int)err_set(err, ERR_INVALID,
+                            "k8s peer discovery: the pod %s would get a node ID above the maximum of %d", host,
                             FORMATION_NODES_MAX);
     *dash = '\0';
     c->node_id = own + 1;
@@ -180,15 +182,15 @@ static int form_by_pods(struct config *c, struct err *err)
 static int form_by_dns(struct config *c, struct err *err)
 {
     if (!*c->formation_dns)
-        return (int)err_set(err, ERR_INVALID, "cluster_formation by dns: set cluster_formation.dns.hostname");
+        return (int)err_set(err, ERR_INVALID, "dns peer discovery: set cluster_formation.dns.hostname");
     if (c->formation_size < 1)
         return (int)err_set(err, ERR_INVALID,
-                            "cluster_formation by dns: set cluster_formation.target_cluster_size_hint to the number of "
+                            "dns peer discovery: set cluster_formation.target_cluster_size_hint to the number of "
                             "addresses of %s that the cluster starts with",
                             c->formation_dns);
     if (!*c->cluster_secret_file && !*c->cluster_secret)
         return (int)err_set(err, ERR_INVALID,
-                            "cluster.secret_file is needed because of cluster_formation.dns.hostname");
+                            "cluster.secret_file is required because cluster_formation.dns.hostname is set");
     listen_for_members(c);
     return 0;
 }
@@ -204,12 +206,14 @@ static void find_cookie(struct config *c)
     if ((!members && !*c->cluster_join) || *c->cluster_secret_file || *c->cluster_secret) return;
     for (int i = 0; i < 2; i++) {
         if (access(paths[i], R_OK)) continue;
-        config_warn(c, "cluster.secret_file is not given: %s is taken", paths[i]);
+        config_warn(c, "cluster.secret_file is not set; using the Erlang cookie %s as the shared secret", paths[i]);
         strcpy(c->cluster_secret_file, paths[i]);
         return;
     }
     c->secret_missing = true;
-    config_warn(c, "cluster.secret_file (or RABBITMQ_ERLANG_COOKIE) is still missing: without it the node does not start");
+    config_warn(
+        c,
+        "cluster.secret_file (or RABBITMQ_ERLANG_COOKIE) is not set; the node will not start without a shared secret");
 }
 
 static bool ends_with(const char *text, const char *end)
@@ -230,11 +234,10 @@ int config_form(struct config *c, struct err *err)
     else if (ends_with(backend, "k8s") || ends_with(backend, "kubernetes")) code = form_by_pods(c, err);
     else if (ends_with(backend, "dns")) return form_by_dns(c, err);
     else
-        code = (int)err_set(
-            err, ERR_INVALID,
-            "cluster_formation.peer_discovery_backend = %s: give classic_config, k8s or dns, or name the members "
-            "in cluster.peers.N",
-            backend);
+        code = (int)err_set(err, ERR_INVALID,
+                            "cluster_formation.peer_discovery_backend = %s: this backend is not supported; use "
+                            "classic_config, k8s or dns, or list the members in cluster.peers.N",
+                            backend);
     for (int i = 0; i < CONFIG_LIST_MAX && !code && !*c->cluster_listen; i++)
         if (*c->cluster_peers[i]) listen_for_members(c);
     if (!code) find_cookie(c);

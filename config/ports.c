@@ -26,7 +26,7 @@ static bool drop_old_versions(struct config *c, struct config_tls_rules *r, cons
             left = true;
             continue;
         }
-        config_warn(c, "%s.versions.%d = %s: skipped, only tlsv1.2 and tlsv1.3 are spoken", prefix, i, version);
+        config_warn(c, "%s.versions.%d = %s: ignored; only tlsv1.2 and tlsv1.3 are supported", prefix, i, version);
         *version = '\0';
     }
     return left || !named;
@@ -35,9 +35,12 @@ static bool drop_old_versions(struct config *c, struct config_tls_rules *r, cons
 static int check_rules(struct config *c, struct config_tls_rules *r, const char *prefix, struct err *err)
 {
     if (r->client_renegotiation)
-        return (int)err_set(err, ERR_INVALID, "%s.client_renegotiation = true: renegotiation is never allowed", prefix);
+        return (int)err_set(err, ERR_INVALID,
+                            "%s.client_renegotiation = true: TLS renegotiation is not supported; set it to false",
+                            prefix);
     if (drop_old_versions(c, r, prefix)) return 0;
-    return (int)err_set(err, ERR_INVALID, "%s.versions: none is left; give tlsv1.2 or tlsv1.3", prefix);
+    return (int)err_set(err, ERR_INVALID, "%s.versions: no supported TLS version is listed; add tlsv1.2 or tlsv1.3",
+                        prefix);
 }
 
 int config_check_rules(struct config *c, struct err *err)
@@ -96,12 +99,13 @@ int config_check_ports(struct config *c, struct err *err)
     open_for_certificates(c);
     open_for_plugins(c);
     if (c->management_ssl_port && !*c->management_ssl.certfile)
-        return (int)err_set(err, ERR_INVALID, "management.ssl.certfile is needed because of management.ssl.port");
+        return (int)err_set(err, ERR_INVALID, "management.ssl.certfile is required because management.ssl.port is set");
     if (c->prometheus_ssl_port && !*c->prometheus_ssl.certfile)
-        return (int)err_set(err, ERR_INVALID, "prometheus.ssl.certfile is needed because of prometheus.ssl.port");
+        return (int)err_set(err, ERR_INVALID, "prometheus.ssl.certfile is required because prometheus.ssl.port is set");
     if (!c->management_tcp_port && !*c->management_tcp_ip) return 0;
     if (*c->management_tcp)
-        return (int)err_set(err, ERR_INVALID, "give management.tcp, or management.tcp.port and .ip, not both");
+        return (int)err_set(err, ERR_INVALID,
+                            "set either management.tcp, or management.tcp.port and management.tcp.ip, but not both");
     config_join_address(c->management_tcp, c->management_tcp_ip,
                         c->management_tcp_port ? c->management_tcp_port : MANAGEMENT_PORT);
     c->management_tcp_port = 0;

@@ -27,9 +27,10 @@ int config_secret_keep(struct config *c, const char *name, const char *value, st
 {
     config_secret_forget(c, name);
     if (strlen(value) >= CONFIG_PAIR_VALUE_MAX)
-        return (int)err_set(err, ERR_INVALID, "%s: longer than %d bytes", name, CONFIG_PAIR_VALUE_MAX - 1);
+        return (int)err_set(err, ERR_INVALID, "%s: the value is longer than %d bytes", name, CONFIG_PAIR_VALUE_MAX - 1);
     if (c->secret_count == CONFIG_SECRETS_MAX)
-        return (int)err_set(err, ERR_INVALID, "%s: more than %d encrypted values", name, CONFIG_SECRETS_MAX);
+        return (int)err_set(err, ERR_INVALID, "%s: the configuration has more than %d encrypted values", name,
+                            CONFIG_SECRETS_MAX);
     struct config_pair *kept = &c->secrets[c->secret_count++];
     snprintf(kept->name, sizeof kept->name, "%s", name);
     snprintf(kept->value, sizeof kept->value, "%s", value + sizeof prefix - 1);
@@ -87,13 +88,15 @@ static int set_secret(struct config *c, const struct config_pair *secret, struct
     uint8_t blob[BLOB_MAX], term[BLOB_MAX + EVP_MAX_BLOCK_LENGTH];
     char text[BLOB_MAX + EVP_MAX_BLOCK_LENGTH];
     if (!*c->decoder_passphrase)
-        return (int)err_set(err, ERR_INVALID, "%s: config_entry_decoder.passphrase is needed to read it", secret->name);
+        return (int)err_set(err, ERR_INVALID,
+                            "%s: the value is encrypted; set config_entry_decoder.passphrase to decrypt it",
+                            secret->name);
     size_t size = open_blob(c, blob, decode(secret->value, blob), term);
     if (!read_term(term, size, text))
-        return (int)err_set(err, ERR_INVALID,
-                            "%s: cannot be decrypted: look at config_entry_decoder.passphrase, .cipher, .hash and "
-                            ".iterations",
-                            secret->name);
+        return (int)err_set(
+            err, ERR_INVALID,
+            "%s: the value cannot be decrypted; check config_entry_decoder.passphrase, .cipher, .hash and .iterations",
+            secret->name);
     char renamed[CONFIG_TEXT_MAX];
     return config_set_key(c, config_find_key(config_other_name(secret->name, renamed)), secret->name, text, err);
 }

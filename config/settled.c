@@ -4,9 +4,10 @@
 
 #include "config/config_internal.h"
 
-static const char in_a_file[] = "give it as a file, in PEM form";
-static const char no_psk[] = "keys agreed on beforehand (PSK) are not there; clients have certificates or passwords";
-static const char no_oauth[] = "OAuth 2 is not there: users would log in with passwords";
+static const char in_a_file[] = "inline values are not supported; use the corresponding key for a PEM file";
+static const char no_psk[] =
+    "pre-shared keys (PSK) are not supported; authenticate clients with certificates or passwords";
+static const char no_oauth[] = "OAuth 2 is not supported; remove this key to use password authentication";
 
 static const struct {
     const char *pattern;
@@ -19,8 +20,8 @@ static const struct {
     {"*ssl*.reuse_session*", "*", NULL},
     {"definitions.tls.secure_renegotiate", "*", NULL},
     {"definitions.tls.reuse_session*", "*", NULL},
-    {"ssl_options", "none", "give ssl_options.certfile and the like"},
-    {"management.listener.ssl_opts", "none", "give management.ssl.certfile and the like"},
+    {"ssl_options", "none", "set individual keys such as ssl_options.certfile instead"},
+    {"management.listener.ssl_opts", "none", "set individual keys such as management.ssl.certfile instead"},
     {"*ssl*.user_lookup_fun", "", no_psk},
     {"*ssl*.psk_identity", "", no_psk},
     {"*ssl*.cert", "", in_a_file},
@@ -34,27 +35,32 @@ static const struct {
     {"auth_http.ssl_options.honor_*", "*", NULL},
     {"auth_http.ssl_options.client_renegotiation", "*", NULL},
     {"auth_http.ssl_options.hostname_verification", "*", NULL}, /* names with a star are understood always */
-    {"auth_http.ssl_options.sni", "none", "the name in the URL is asked for"},
-    {"auth_http.authorization_failure_disclosure", "false", "reasons of the server are not told to clients"},
+    {"auth_http.ssl_options.sni", "none", "the server name (SNI) is always the host name in the URL; remove this key"},
+    {"auth_http.authorization_failure_disclosure", "false",
+     "Warren does not disclose the HTTP auth backend's reasons to clients; set it to false"},
     {"definitions.tls.fail_if_no_peer_cert", "*", NULL},
     {"definitions.tls.dh", "*", NULL},
-    {"log.syslog.ssl_options.*", "", "lines would go to the syslog server in plain text: TLS is not there"},
+    {"log.syslog.ssl_options.*", "",
+     "syslog over TLS is not supported; remove this key if the log can be sent unencrypted"},
     /* who may log in. auth_backends says whether these servers are asked, and that is told or refused there. */
     {"auth_ldap.*", "*", NULL},
     {"auth_oauth2.*", "*", NULL},
-    {"anonymous_login_user", "none", "nobody logs in without a name; give none"},
+    {"anonymous_login_user", "none", "anonymous login is not supported; set it to none"},
     {"anonymous_login_pass", "*", NULL},
     {"trust_store.refresh_interval", "*", NULL},
-    {"trust_store.*", "", "clients' certificates are checked by ssl_options.cacertfile alone"},
+    {"trust_store.*", "",
+     "the trust store is not supported; client certificates are verified only against ssl_options.cacertfile"},
     /* the management port */
-    {"management.disable_basic_auth", "false", "the management port has no other way to log in"},
-    {"management.cors.allow_origins", "none", "number them: management.cors.allow_origins.1"},
+    {"management.disable_basic_auth", "false",
+     "basic authentication is the only way to log in to the HTTP API and cannot be disabled"},
+    {"management.cors.allow_origins", "none", "use numbered keys, such as management.cors.allow_origins.1"},
     {"management.oauth_enabled", "false", no_oauth},
     {"management.enable_uaa", "false", no_oauth},
     {"management.oauth_*", "*", NULL}, /* nothing without oauth_enabled */
     {"management.uaa_*", "*", NULL},
     {"management.restrictions.*", "false",
-     "the management port cannot keep administrators from that; give it to nobody else as a tag"},
+     "Warren cannot restrict what administrators do; remove this key and give the administrator tag only to trusted "
+     "users"},
     {"management.require_auth_for_api_*", "*", NULL}, /* there is no such page */
 };
 

@@ -48,8 +48,8 @@ static int tell(const char *path, int errors, struct err *err)
     char *words = (char *)text.data, *colon = strstr(words, "eval: ");
     if (colon) words = colon + 6;
     words[strcspn(words, "\n")] = '\0';
-    int code = (int)err_set(err, ERR_FORMAT, "%s: the shell does not understand it: %.200s", path,
-                            *words ? words : "it ends with an error");
+    int code = (int)err_set(err, ERR_FORMAT, "%s: /bin/sh failed to run the file: %.200s", path,
+                            *words ? words : "the shell exited with an error");
     buf_close(&text);
     return code;
 }
@@ -71,7 +71,8 @@ static int check_blanks(const char *path, const char *names, int errors, struct 
         snprintf(listed, sizeof listed, " %.60s ",
                  strncmp(word, prefix, sizeof prefix - 1) ? word : word + sizeof prefix - 1);
         if (strstr(names, listed))
-            code = (int)err_set(err, ERR_FORMAT, "%s: %s: a shell wants no blanks around the =", path, word);
+            code = (int)err_set(err, ERR_FORMAT, "%s: %s: a shell assignment must not have spaces around the =", path,
+                                word);
     }
     buf_close(&text);
     return code;
@@ -82,7 +83,7 @@ static int run(const char *path, const char *script, const char *names, struct b
     pid_t pid = 0;
     int status = 0, out = memfd_create("variables", MFD_CLOEXEC), errors = memfd_create("errors", MFD_CLOEXEC);
     int failed = out < 0 || errors < 0 ? errno : start(script, names, out, errors, &pid), code = 0;
-    if (failed) code = (int)err_set_errno(err, failed, "%s: only /bin/sh can read it", path);
+    if (failed) code = (int)err_set_errno(err, failed, "%s: cannot start /bin/sh to run the file", path);
     else if (waitpid(pid, &status, 0) != pid || status) code = tell(path, errors, err);
     else code = check_blanks(path, names, errors, err);
     if (!code) read_back(out, output);

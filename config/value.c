@@ -68,7 +68,7 @@ static bool is_address(const char *value)
 static int set_text(char *to, const char *value, struct err *err, const char *name)
 {
     if (strlen(value) >= CONFIG_TEXT_MAX)
-        return (int)err_set(err, ERR_INVALID, "%s: longer than %d bytes", name, CONFIG_TEXT_MAX - 1);
+        return (int)err_set(err, ERR_INVALID, "%s: the value is longer than %d bytes", name, CONFIG_TEXT_MAX - 1);
     strcpy(to, value);
     return 0;
 }
@@ -88,7 +88,7 @@ static int set_words(char *to, const struct key *key, const char *value, struct 
 {
     const char *choice = key->choices && *value ? choice_of(key->choices, value) : NULL;
     if (key->choices && *value && !choice)
-        return (int)err_set(err, ERR_INVALID, "%s = %s: give one of %s", name, value, key->choices);
+        return (int)err_set(err, ERR_INVALID, "%s = %s: expected one of %s", name, value, key->choices);
     int code = set_text(to, value, err, name);
     if (choice) memcpy(to, choice, strlen(value)); /* in its own case */
     return code;
@@ -119,16 +119,18 @@ static int set_list(struct config *c, const struct key *key, const char *name, c
     bool found = key->low == 0 && !strcmp(number, "default");
     if (!found && is_listener_name(key, number)) {
         at = listener_place(c, name);
-        if (at < 0) return (int)err_set(err, ERR_INVALID, "%s: more than %d names", name, CONFIG_NAMES_MAX);
+        if (at < 0)
+            return (int)err_set(err, ERR_INVALID, "%s: there are more than %d named listeners", name, CONFIG_NAMES_MAX);
         found = true;
     }
     if (!found && (!parse_digits(number, key->high, &at) || at < key->low))
         return (int)err_set(err, ERR_INVALID, "%s: %s must be a number from %lld to %lld", name,
-                            key->suffix ? number : "the last part", (long long)key->low, (long long)key->high);
+                            key->suffix ? number : "the last part of the key", (long long)key->low,
+                            (long long)key->high);
     char *place = (char *)c + key->offset + (size_t)at * CONFIG_TEXT_MAX;
     if (key->type == KEY_WORDS) return set_words(place, key, value, err, name);
     if (*value && !is_address(value))
-        return (int)err_set(err, ERR_INVALID, "%s = %s: give host:port, or a port alone", name, value);
+        return (int)err_set(err, ERR_INVALID, "%s = %s: expected host:port or a port number", name, value);
     return set_text(place, value, err, name);
 }
 
@@ -142,9 +144,10 @@ static int set_pair(struct config_pair *pairs, size_t max, struct config_place p
 {
     size_t at = 0;
     while (at < max && *pairs[at].name && strcmp(pairs[at].name, name)) at++;
-    if (at == max) return (int)err_set(err, ERR_INVALID, "%s: more than %zu keys of this kind", name, max);
+    if (at == max)
+        return (int)err_set(err, ERR_INVALID, "%s: there are more than %zu keys with this prefix", name, max);
     if (strlen(value) >= CONFIG_PAIR_VALUE_MAX)
-        return (int)err_set(err, ERR_INVALID, "%s: longer than %d bytes", name, CONFIG_PAIR_VALUE_MAX - 1);
+        return (int)err_set(err, ERR_INVALID, "%s: the value is longer than %d bytes", name, CONFIG_PAIR_VALUE_MAX - 1);
     strcpy(pairs[at].name, name);
     strcpy(pairs[at].value, value);
     pairs[at].place = place;
@@ -161,27 +164,28 @@ int config_set_key(struct config *c, const struct key *key, const char *name, co
         if (!key->low && (!strcmp(value, "infinity") || !strcmp(value, "undefined") || !strcmp(value, "false")))
             value = "0";
         if (config_parse_integer(value, &number))
-            return (int)err_set(err, ERR_INVALID, "%s = %s: give a whole number (units KB, MB, GB, KiB, MiB, GiB)",
-                                name, value);
+            return (int)err_set(err, ERR_INVALID,
+                                "%s = %s: expected an integer (a size can end in KB, MB, GB, KiB, MiB or GiB)", name,
+                                value);
         if (number < key->low || number > key->high)
-            return (int)err_set(err, ERR_INVALID, "%s = %s: allowed is %lld to %lld", name, value, (long long)key->low,
-                                (long long)key->high);
+            return (int)err_set(err, ERR_INVALID, "%s = %s: the allowed range is %lld to %lld", name, value,
+                                (long long)key->low, (long long)key->high);
         *(int64_t *)place = number;
         return 0;
     case KEY_BOOLEAN:
         if (strcasecmp(value, "true") && strcasecmp(value, "false"))
-            return (int)err_set(err, ERR_INVALID, "%s = %s: give true or false", name, value);
+            return (int)err_set(err, ERR_INVALID, "%s = %s: expected true or false", name, value);
         *(bool *)place = !strcasecmp(value, "true");
         return 0;
     case KEY_DECIMAL:
         if (parse_decimal(value, &decimal) || decimal < (double)key->low || decimal > (double)key->high)
-            return (int)err_set(err, ERR_INVALID, "%s = %s: give a number from %lld to %lld", name, value,
+            return (int)err_set(err, ERR_INVALID, "%s = %s: expected a number from %lld to %lld", name, value,
                                 (long long)key->low, (long long)key->high);
         *(double *)place = decimal;
         return 0;
     case KEY_ADDRESS:
         if (*value && !is_address(value))
-            return (int)err_set(err, ERR_INVALID, "%s = %s: give host:port, or a port alone", name, value);
+            return (int)err_set(err, ERR_INVALID, "%s = %s: expected host:port or a port number", name, value);
         return set_text(place, value, err, name);
     case KEY_LIST:
     case KEY_WORDS:

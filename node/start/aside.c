@@ -41,11 +41,11 @@ int data_check_owner(const char *folder, struct err *err)
     DIR *dir = access(path, F_OK) ? opendir(folder) : NULL; /* a node of ours has been there: it may go on */
     if (!dir) return 0;
     while ((entry = readdir(dir)) && !is_of_rabbitmq(entry->d_name)) continue;
-    int code = !entry
-                   ? 0
-                   : (int)err_set(err, ERR_INVALID,
-                                  "data_dir = %s: has data of RabbitMQ (%s), which is left alone: name another folder",
-                                  folder, entry->d_name);
+    int code = !entry ? 0
+                      : (int)err_set(err, ERR_INVALID,
+                                     "data_dir = %s: the directory contains RabbitMQ data (%s), which Warren cannot "
+                                     "use and has not changed; choose another directory",
+                                     folder, entry->d_name);
     closedir(dir);
     return code;
 }
@@ -67,7 +67,7 @@ static int move_entries(const char *folder, const char *to, struct err *err)
             continue;
         snprintf(from, sizeof from, "%s/%s", folder, entry->d_name);
         snprintf(target, sizeof target, "%s/%s", to, entry->d_name);
-        if (mkdir(to, 0750) && errno != EEXIST) code = (int)err_set_errno(err, errno, "make %s", to);
+        if (mkdir(to, 0750) && errno != EEXIST) code = (int)err_set_errno(err, errno, "create %s", to);
         else if (rename(from, target)) code = (int)err_set_errno(err, errno, "move %s to %s", from, target);
     }
     closedir(dir);
@@ -82,7 +82,9 @@ static int move_inside(const char *folder, struct err *err)
         snprintf(to, sizeof to, "%s/aside-%u", folder, n);
         if (access(to, F_OK)) return move_entries(folder, to, err);
     }
-    return (int)err_set(err, ERR_EXISTS, "%s/aside-1 to -999 are there already: remove some", folder);
+    return (int)err_set(err, ERR_EXISTS,
+                        "cannot move the data aside: %s/aside-1 to aside-999 already exist; delete some of them",
+                        folder);
 }
 
 int data_move_aside(const char *folder, struct err *err)
@@ -100,5 +102,7 @@ int data_move_aside(const char *folder, struct err *err)
             return move_inside(folder, err);
         return (int)err_set_errno(err, errno, "move %s to %s", folder, to);
     }
-    return (int)err_set(err, ERR_EXISTS, "%s.aside-1 to -999 are there already: remove some", folder);
+    return (int)err_set(err, ERR_EXISTS,
+                        "cannot move the data aside: %s.aside-1 to .aside-999 already exist; delete some of them",
+                        folder);
 }

@@ -143,13 +143,13 @@ static int found_cluster(struct config *c, const struct found *f, struct err *er
                             c->formation_dns, ADDRESSES_MAX);
     if (f->count != (size_t)c->formation_size)
         return (int)err_set(err, ERR_NOT_FOUND,
-                            "cluster_formation.dns.hostname = %s has %zu addresses, "
-                            "cluster_formation.target_cluster_size_hint says %lld",
+                            "cluster_formation.dns.hostname = %s has %zu addresses, but "
+                            "cluster_formation.target_cluster_size_hint is %lld; the two must match at the first start",
                             c->formation_dns, f->count, (long long)c->formation_size);
     if (!own)
         return (int)err_set(err, ERR_INVALID,
-                            "cluster_formation.dns.hostname = %s: none of its addresses is this machine's, or several "
-                            "are: name one in cluster.listen",
+                            "cluster_formation.dns.hostname = %s: expected exactly one of its addresses to belong to "
+                            "this host; set cluster.listen to this node's address",
                             c->formation_dns);
     c->node_id = (int64_t)own;
     for (size_t i = 0; i < f->count; i++) put_address(c, &f->items[i], c->cluster_peers[i + 1]);
@@ -171,7 +171,9 @@ static int join_cluster(struct config *c, const struct found *f, struct err *err
     snprintf(c->cluster_join, sizeof c->cluster_join, "%s", (const char *)text.data);
     buf_close(&text);
     return count ? 0
-                 : (int)err_set(err, ERR_NOT_FOUND, "cluster_formation.dns.hostname = %s has no address to join",
+                 : (int)err_set(err, ERR_NOT_FOUND,
+                                "cluster_formation.dns.hostname = %s has no address of another node, so this node "
+                                "cannot join the cluster",
                                 c->formation_dns);
 }
 

@@ -134,12 +134,13 @@ int force_lost_majority(struct node_settings *settings, const char *groups, stru
     uv_run(&f.loop, UV_RUN_DEFAULT);
     uv_loop_close(&f.loop);
     if (!code) {
-        logger_printf(
-            settings->logger, LOG_WARN, -1,
-            "force lost_majority node=%u groups=%u done=\"%.*s\" action=\"start this node, then forget the lost "
-            "ones; whatever the other replicas had more is lost\"",
-            settings->node, f.count, (int)f.record.size, (const char *)f.record.data);
-        printf("%u groups go on from this node alone. Start it first; then forget the lost nodes.\n", f.count);
+        logger_printf(settings->logger, LOG_WARN, -1,
+                      "force lost_majority node=%u groups=%u done=\"%.*s\" action=\"start this node, then remove the "
+                      "lost nodes with warrenctl forget_cluster_node; data that only other replicas had is lost\"",
+                      settings->node, f.count, (int)f.record.size, (const char *)f.record.data);
+        printf("This node is now the only member of %u Raft groups. Start it first, then remove the lost nodes with "
+               "warrenctl forget_cluster_node.\n",
+               f.count);
     }
     buf_close(&f.record);
     return code;

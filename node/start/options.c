@@ -8,30 +8,43 @@
 #include "router/members.h"
 
 static const char help[] =
-    "usage: warrend --config FILE|FOLDER [--set KEY=VALUE ...]\n"
+    "usage: warrend --config FILE|DIRECTORY [--set KEY=VALUE ...]\n"
     "\n"
-    "Runs one node of a Warren cluster: an AMQP 0-9-1 broker whose queues are mirrored by Raft.\n"
+    "Runs one node of a Warren cluster: a RabbitMQ-compatible message broker that replicates\n"
+    "its queues with Raft.\n"
     "\n"
-    "  --config FILE      configuration, `key = value` a line, # comments; conf.d/*.conf beside it is read after it\n"
-    "  --config FOLDER    its *.conf in the order of their names; --config may be repeated\n"
-    "                     Without one: RABBITMQ_CONFIG_FILE and RABBITMQ_CONFIG_FILES of the environment\n"
-    "  --set KEY=VALUE    one more line, after the file; may be repeated\n"
-    "  --check-config     read the configuration, say what is wrong, and leave\n"
-    "  --print-keys       every key with its default, range and meaning, as an example file\n"
-    "  --reset            moves what is in data_dir aside first, and starts as a new node (which needs a new node.id)\n"
-    "  --reset-only       moves it aside, and leaves\n"
-    "  --force-lost-majority TEXT [--groups 3,7]\n"
-    "                     when most nodes are lost for good: makes this one, stopped, the only member of all groups "
-    "(or of\n"
-    "                     these) that it has a replica of. docs/operate/recovery.md says what that loses; TEXT must be\n"
-    "                     \"confirmed messages may be lost\"\n"
-    "  --version, --help\n"
+    "Configuration:\n"
+    "  --config FILE       read FILE (one `key = value` per line), then conf.d/*.conf next to it\n"
+    "  --config DIRECTORY  read the *.conf files in DIRECTORY in alphabetical order\n"
+    "                      --config can be repeated. Without it, the environment variables\n"
+    "                      RABBITMQ_CONFIG_FILE and RABBITMQ_CONFIG_FILES name the files.\n"
+    "  --set KEY=VALUE     set one key, overriding the files; can be repeated\n"
+    "  --check-config      validate the configuration and exit\n"
+    "  --print-keys        print every key with its description, range and default, and exit\n"
     "\n"
-    "A broker on its own, for a first try:\n"
-    "  warrend --set data_dir=./data --set listeners.tcp.default=127.0.0.1:5672 --set management.tcp=127.0.0.1:15672\n"
-    "A cluster of three on this machine: ha/cluster up\n"
+    "Recovery (stop the node first, and read docs/operate/recovery.md):\n"
+    "  --reset             move the data in data_dir to a backup directory (*aside-N), then start\n"
+    "                      as a new, empty node. To rejoin a cluster, it needs a new node.id.\n"
+    "  --reset-only        move the data as --reset does, and exit\n"
+    "  --force-lost-majority \"confirmed messages may be lost\"\n"
+    "                      after the permanent loss of a majority of the nodes, make this node\n"
+    "                      the only member of each Raft group that it has a replica of, and exit.\n"
+    "                      Data that only the other replicas had is lost.\n"
+    "  --groups 3,7        limit --force-lost-majority to these Raft groups\n"
     "\n"
-    "SIGTERM stops in order: leaderships are handed over, clients are told (320), everything is synced.\n";
+    "Other options:\n"
+    "  --version           print the version, commit and feature level, and exit\n"
+    "  --help              print this help and exit\n"
+    "\n"
+    "Signals:\n"
+    "  SIGTERM, SIGINT     stop gracefully: transfer leadership to other nodes, close client\n"
+    "                      connections with reply code 320, and sync all data to disk\n"
+    "  SIGHUP              reopen the log file and reload TLS certificates\n"
+    "\n"
+    "To try a single node:\n"
+    "  warrend --set data_dir=./data --set listeners.tcp.default=127.0.0.1:5672 \\\n"
+    "          --set management.tcp=127.0.0.1:15672\n"
+    "To start a three-node cluster on this machine, run ha/cluster up in the source tree.\n";
 
 static int usage(const char *word)
 {
@@ -41,7 +54,8 @@ static int usage(const char *word)
 
 static int wrong_option(const char *option, bool known)
 {
-    fprintf(stderr, "warrend: %s: %s\nTry: warrend --help\n", option, known ? "a value must follow" : "no such option");
+    fprintf(stderr, "warrend: %s: %s\nTry: warrend --help\n", option,
+            known ? "this option requires a value" : "unknown option");
     return EXIT_USAGE;
 }
 
@@ -72,7 +86,7 @@ static int read_config(struct config *c, const struct words *files, const struct
     for (int i = 0; i < files->count; i++) config_load_path(c, files->words[i], NULL);
     if (!found) config_load_environment_files(c, &found, NULL);
     for (int i = 0; i < sets->count; i++) config_set(c, sets->words[i], NULL);
-    if (!found && !sets->count) return usage("give --config FILE, or --set KEY=VALUE");
+    if (!found && !sets->count) return usage("no configuration was specified; use --config FILE or --set KEY=VALUE");
     if (!c->error_count && config_check(c, &err)) config_keep_error(c, err.text);
     for (size_t i = 0; i < c->warning_count; i++) fprintf(stderr, "warrend: warning: %s\n", c->warnings[i]);
     for (size_t i = 0; i < c->error_count; i++) fprintf(stderr, "warrend: configuration: %s\n", c->errors[i]);
@@ -95,10 +109,11 @@ int options_read(int argc, char **argv, struct options *o)
     while ((option = getopt_long(argc, argv, ":h", names, NULL)) != -1) {
         switch (option) {
         case 'c':
-            if (!add_word(&files, optarg)) return usage("too many --config");
+            if (!add_word(&files, optarg)) return usage("too many --config options");
             break;
         case 's':
-            if (!add_word(&sets, optarg)) return usage("too many --set: put them into the file");
+            if (!add_word(&sets, optarg))
+                return usage("too many --set options; move the settings into a configuration file");
             break;
         case 'k':
             o->check_only = true;
@@ -128,6 +143,6 @@ int options_read(int argc, char **argv, struct options *o)
             return wrong_option(argv[optind - 1], option == ':');
         }
     }
-    if (optind < argc) return usage("only options are expected");
+    if (optind < argc) return usage("unexpected argument; warrend accepts only options");
     return read_config(&o->config, &files, &sets);
 }

@@ -13,6 +13,7 @@ int owner_become(const char *folder, struct err *err)
     const struct passwd *user = getpwuid(s.st_uid); /* a container's volume may belong to a number without a name */
     int failed = user ? initgroups(user->pw_name, s.st_gid) : setgroups(0, NULL);
     if (failed || setgid(s.st_gid) || setuid(s.st_uid))
-        return (int)err_set_errno(err, errno, "%s belongs to user %u: to work as that user", folder, (unsigned)s.st_uid);
+        return (int)err_set_errno(err, errno, "cannot switch to the owner of %s (user ID %u)", folder,
+                                  (unsigned)s.st_uid);
     return 0;
 }

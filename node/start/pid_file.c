@@ -47,11 +47,11 @@ int pid_file_open(struct pid_file *file, const struct config *c, struct err *err
     int failure = write_locked(file, path, configured ? 0 : O_NOFOLLOW);
     if (!failure) return 0;
     bool taken = failure == EWOULDBLOCK;
-    int code = taken ? (int)err_set(err, ERR_EXISTS, "pid_file: %s belongs to a node that is running", path)
+    int code = taken ? (int)err_set(err, ERR_EXISTS, "pid_file: %s is in use by another running node", path)
                      : (int)err_set_errno(err, failure, "pid_file: write %s", path);
     /* A node on a full disk must start, so that consumers can free space. */
     if (configured && !taken && code != ERR_NO_SPACE) return code;
-    fprintf(stderr, "warrend: %s; the node starts without it\n", err->text);
+    fprintf(stderr, "warrend: %s; the node starts without a PID file\n", err->text);
     return 0;
 }
 

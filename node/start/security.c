@@ -70,7 +70,9 @@ static int add_listeners(struct security *s, const char (*addresses)[CONFIG_TEXT
     for (int i = 0; i < CONFIG_LIST_MAX; i++) {
         if (!*addresses[i]) continue;
         if (listeners->count == NODE_LISTENERS_MAX)
-            return (int)err_set(err, ERR_INVALID, "listeners: at most %d", NODE_LISTENERS_MAX);
+            return (int)err_set(err, ERR_INVALID,
+                                "too many listeners: a node can have at most %d AMQP and stream listeners",
+                                NODE_LISTENERS_MAX);
         s->entrances[listeners->count] = entrance;
         listeners->addresses[listeners->count++] = addresses[i];
     }
@@ -135,8 +137,10 @@ static void reload(struct tls_context *c, const char *key, bool all, struct logg
     char until[32];
     if (!c || (!all && !tls_context_changed(c))) return;
     if (tls_context_reload(c, &err)) {
-        logger_printf(logger, LOG_ERROR, -1,
-                      "node certificates_kept error=\"%s\" action=\"the old ones stay in force\"", err.text);
+        logger_printf(
+            logger, LOG_ERROR, -1,
+            "node certificates_kept error=\"%s\" action=\"the previous certificates remain in use; fix the new files\"",
+            err.text);
         return;
     }
     time_t end = (time_t)tls_context_not_after(c);

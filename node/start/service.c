@@ -19,7 +19,7 @@ bool service_listens(void)
 void service_opening(void)
 {
     char text[96];
-    snprintf(text, sizeof text, "EXTEND_TIMEOUT_USEC=%llu\nSTATUS=opening its data", OPENING_MAX_S * 1000000ull);
+    snprintf(text, sizeof text, "EXTEND_TIMEOUT_USEC=%llu\nSTATUS=loading data from disk", OPENING_MAX_S * 1000000ull);
     sd_notify(0, text);
 }
 
@@ -40,7 +40,7 @@ void service_reloading(void)
 
 void service_stopping(void)
 {
-    sd_notify(0, "STOPPING=1\nSTATUS=handing leaderships over");
+    sd_notify(0, "STOPPING=1\nSTATUS=transferring leadership to other nodes");
 }
 
 unsigned service_alive_ms(void)

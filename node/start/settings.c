@@ -35,7 +35,7 @@ static void fill_join(struct node_settings *s, const struct config *c)
 int settings_check_members(const struct node_settings *s, struct err *err)
 {
     if (s->placement.node_count <= GROUP_MEMBERS_MAX) return 0;
-    return (int)err_set(err, ERR_INVALID, "cluster.peers names %u nodes; a cluster has at most %d",
+    return (int)err_set(err, ERR_INVALID, "cluster.peers lists %u nodes, but a cluster can have at most %d",
                         s->placement.node_count, GROUP_MEMBERS_MAX);
 }
 
@@ -154,11 +154,10 @@ static void look_for_mark(const char *path, struct slice secret)
         {(const uint8_t *)"\xef\xbb\xbf", 3}, {(const uint8_t *)"\xff\xfe", 2}, {(const uint8_t *)"\xfe\xff", 2}};
     for (size_t i = 0; i < sizeof marks / sizeof marks[0]; i++)
         if (secret.size >= marks[i].size && !memcmp(secret.data, marks[i].data, marks[i].size))
-            fprintf(
-                stderr,
-                "warrend: warning: cluster.secret_file: %s begins with an editor's byte-order mark, which is a part of "
-                "the secret: all nodes need the same file\n",
-                path);
+            fprintf(stderr,
+                    "warrend: warning: cluster.secret_file: %s begins with a byte-order mark, which becomes part of "
+                    "the secret; use an identical file on all nodes\n",
+                    path);
 }
 
 int settings_read_secret(struct node_settings *s, const struct config *c, struct err *err)
@@ -169,7 +168,9 @@ int settings_read_secret(struct node_settings *s, const struct config *c, struct
         s->secret = (const uint8_t *)mem_strdup(c->cluster_secret);
         return !s->secret_size || s->secret_size >= SECRET_MIN
                    ? 0
-                   : (int)err_set(err, ERR_INVALID, "cluster.secret (RABBITMQ_ERLANG_COOKIE): fewer than %d bytes",
+                   : (int)err_set(err, ERR_INVALID,
+                                  "cluster.secret (RABBITMQ_ERLANG_COOKIE): the secret has fewer than %d bytes; use a "
+                                  "longer one",
                                   SECRET_MIN);
     }
     int code = fs_read_file(fs_posix(), c->cluster_secret_file, &data, &s->secret_size, err);
@@ -178,8 +179,9 @@ int settings_read_secret(struct node_settings *s, const struct config *c, struct
     s->secret = data;
     look_for_mark(c->cluster_secret_file, slice_of(data, s->secret_size));
     if (s->secret_size < SECRET_MIN)
-        code = (int)err_set(err, ERR_INVALID, "cluster.secret_file: %s has fewer than %d bytes", c->cluster_secret_file,
-                            SECRET_MIN);
+        code = (int)err_set(err, ERR_INVALID,
+                            "cluster.secret_file: the secret in %s has fewer than %d bytes; use a longer one",
+                            c->cluster_secret_file, SECRET_MIN);
     return code;
 }
 

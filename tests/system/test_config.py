@@ -461,7 +461,8 @@ def test_version_and_help():
     """--version and --help answer, wrong words are refused"""
     kit.check(warrend("--version").stdout.startswith("warrend "), "--version")
     kit.check("--check-config" in warrend("--help").stdout, "--help")
-    for words, said in ((["--nonsense"], "warrend: --nonsense: no such option"), (["--config"], "warrend: --config: a value must follow")):
+    for words, said in ((["--nonsense"], "warrend: --nonsense: unknown option"),
+                        (["--config"], "warrend: --config: this option requires a value")):
         wrong = warrend(*words)
         kit.check_equal((wrong.returncode, wrong.stderr.split("\n")[0]), (64, said), " ".join(words))
 

@@ -24,13 +24,16 @@ static void put_count(struct exposition *e, const char *name, struct slice clust
 
 static void put_ledgers(struct exposition *e, struct slice cluster_id, const struct group_ledger *led, size_t count)
 {
-    expose_head(e, "messages_accepted_total", "counter", "Messages that a Raft group led here has accepted");
+    expose_head(e, "messages_accepted_total", "counter", "Messages accepted by a Raft group that this node leads");
     for (size_t i = 0; i < count; i++)
         put_count(e, "messages_accepted_total", cluster_id, led[i].group, NULL, led[i].counts.accepted);
-    expose_head(e, "messages_removed_total", "counter", "Accepted messages that have left, for any reason");
+    expose_head(e, "messages_removed_total", "counter",
+                "Accepted messages that were removed from a Raft group, for any reason");
     for (size_t i = 0; i < count; i++)
         put_count(e, "messages_removed_total", cluster_id, led[i].group, NULL, ledger_counts_removed(&led[i].counts));
-    expose_head(e, "messages_discarded_total", "counter", "Removed messages that were neither acked nor passed on");
+    expose_head(
+        e, "messages_discarded_total", "counter",
+        "Messages removed from a Raft group without being acknowledged or forwarded to another queue, by reason");
     for (size_t i = 0; i < count; i++)
         for (unsigned reason = 0; reason < REMOVAL_REASONS; reason++)
             if (removal_discards(reason))

@@ -111,17 +111,21 @@ bool scrape_links(struct scrape *s, struct exposition *e)
         else count(slice_is(json_text(link, "type"), "static") ? &fixed : &dynamic, link, "state");
     }
     struct exposition own = {e->out, "warren_"};
-    expose_each(&own, links, "link_up", NULL, "1 while a shovel or federation link runs");
-    expose_each(&own, links, "link_lag_seconds", "lag_seconds",
-                "How long messages take to cross, or have waited already");
-    expose_each(&own, links, "link_lag_messages", "lag_messages", "Messages that wait at the source, and on the way");
-    expose_each(&own, links, "link_undeliverable_messages", "undeliverable",
-                "Messages that the destination rejects, and that stay at the source");
+    expose_each(&own, links, "link_up", NULL, "1 while a shovel or federation link is running, otherwise 0");
+    expose_each(
+        &own, links, "link_lag_seconds", "lag_seconds",
+        "Seconds that messages take to cross a shovel or federation link, or have already waited at its source");
+    expose_each(&own, links, "link_lag_messages", "lag_messages",
+                "Messages waiting at the source of a shovel or federation link, or in transit");
+    expose_each(
+        &own, links, "link_undeliverable_messages", "undeliverable",
+        "Messages that remain at the source of a shovel or federation link because the destination rejects them");
     json_decref(links);
     links = downstreams_here(s->http);
     expose_downstreams(&own, links, "downstream_up", "status",
-                       "1 while another cluster's federation link takes messages");
-    expose_downstreams(&own, links, "downstream_messages", "messages", "Messages that wait here for another cluster");
+                       "1 while a downstream cluster's federation link is consuming from this cluster, otherwise 0");
+    expose_downstreams(&own, links, "downstream_messages", "messages",
+                       "Messages queued in this cluster for a downstream cluster's federation link");
     json_decref(links);
     expose_kind(e, &federation);
     expose_kind(e, &dynamic);

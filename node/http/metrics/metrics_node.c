@@ -197,10 +197,10 @@ static void expose_coarse(struct exposition *e, struct http *h, const struct tot
     expose(e, "process_resident_memory_bytes", "gauge", "Memory used in bytes", process_resident_bytes());
     expose(e, "disk_space_available_bytes", "gauge", "Disk space available in bytes",
            disk_free_bytes(node_settings(h->params.node)->data_dir));
-    expose(e, "erlang_processes_used", "gauge", "Connections and channels: a process each in Erlang",
+    expose(e, "erlang_processes_used", "gauge", "Number of connections and channels; Warren has no Erlang processes",
            t->connections + t->channels);
-    expose(e, "erlang_gc_runs_total", "counter", "Always 0: nothing is collected", 0);
-    expose(e, "erlang_gc_reclaimed_bytes_total", "counter", "Always 0: nothing is collected", 0);
+    expose(e, "erlang_gc_runs_total", "counter", "Always 0: Warren has no garbage collector", 0);
+    expose(e, "erlang_gc_reclaimed_bytes_total", "counter", "Always 0: Warren has no garbage collector", 0);
     expose(e, "erlang_scheduler_context_switches_total", "counter", "Total number of context switches of the process",
            (uint64_t)usage.ru_nvcsw + (uint64_t)usage.ru_nivcsw);
 }
@@ -215,10 +215,11 @@ static void expose_limits(struct exposition *e, struct http *h)
            node_limit_any(h->params.node, NODE_LIMIT_MEMORY));
     expose(e, "disk_space_available_limit_bytes", "gauge", "Free disk space low watermark in bytes",
            node_limit_any(h->params.node, NODE_LIMIT_DISK));
-    expose(e, "erlang_processes_limit", "gauge", "What bounds connections and channels: file descriptors",
+    expose(e, "erlang_processes_limit", "gauge", "Open file descriptors limit; Warren has no Erlang process limit",
            process_files_max());
-    expose(e, "erlang_scheduler_run_queue", "gauge", "Always 0: shards do not queue up", 0);
-    expose(e, "erlang_net_ticktime_seconds", "gauge", "A node silent for so long is given up",
+    expose(e, "erlang_scheduler_run_queue", "gauge", "Always 0: Warren has no Erlang scheduler", 0);
+    expose(e, "erlang_net_ticktime_seconds", "gauge",
+           "Seconds after which an unreachable node is declared failed (cluster.node_timeout_ms)",
            settings->node_timeout_ms / 1000);
     expose(e, "erlang_uptime_seconds", "gauge", "Node uptime", up_ms / 1000);
 }
@@ -256,20 +257,25 @@ bool scrape_io(struct scrape *s, struct exposition *e)
     expose(e, "io_write_ops_total", "counter", "Total number of I/O write operations", files[FS_WRITES]);
     expose(e, "io_write_bytes_total", "counter", "Total number of I/O bytes written", files[FS_WRITE_BYTES]);
     expose(e, "io_sync_ops_total", "counter", "Total number of I/O sync operations", files[FS_SYNCS]);
-    expose(e, "io_seek_ops_total", "counter", "Always 0: reads and writes say where", 0);
+    expose(e, "io_seek_ops_total", "counter", "Always 0: Warren reads and writes at explicit offsets and does not seek",
+           0);
     expose(e, "io_reopen_ops_total", "counter", "Total number of times files have been opened", files[FS_OPENS]);
-    expose(e, "schema_db_ram_tx_total", "counter", "Always 0: all of the topology is on disk", 0);
-    expose(e, "schema_db_disk_tx_total", "counter", "Entries of the group that keeps the topology",
-           t->topology_changes);
-    expose(e, "msg_store_read_total", "counter", "Contents that were asked of segments", t->stores.reads);
-    expose(e, "msg_store_write_total", "counter", "Contents that were given to segments", t->stores.writes);
-    expose(e, "queue_index_read_ops_total", "counter", "Indexes of pages that were read", t->stores.index_reads);
-    expose(e, "queue_index_write_ops_total", "counter", "Indexes of pages that were written", t->stores.index_writes);
+    expose(e, "schema_db_ram_tx_total", "counter", "Always 0: all topology changes are written to disk", 0);
+    expose(e, "schema_db_disk_tx_total", "counter",
+           "Total number of Raft log entries of the meta group, which stores the topology", t->topology_changes);
+    expose(e, "msg_store_read_total", "counter", "Total number of messages read from segment files", t->stores.reads);
+    expose(e, "msg_store_write_total", "counter", "Total number of messages written to segment files",
+           t->stores.writes);
+    expose(e, "queue_index_read_ops_total", "counter",
+           "Total number of queue index pages (1024 messages each) read from segment files", t->stores.index_reads);
+    expose(e, "queue_index_write_ops_total", "counter",
+           "Total number of queue index pages (1024 messages each) written to segment files", t->stores.index_writes);
     expose_seconds(e, "io_read_time_seconds_total", "counter", "Total I/O read time", (double)files[FS_READ_NS] / 1e9);
     expose_seconds(e, "io_write_time_seconds_total", "counter", "Total I/O write time",
                    (double)files[FS_WRITE_NS] / 1e9);
     expose_seconds(e, "io_sync_time_seconds_total", "counter", "Total I/O sync time", (double)files[FS_SYNC_NS] / 1e9);
-    expose_seconds(e, "io_seek_time_seconds_total", "counter", "Always 0: reads and writes say where", 0);
+    expose_seconds(e, "io_seek_time_seconds_total", "counter",
+                   "Always 0: Warren reads and writes at explicit offsets and does not seek", 0);
     return false;
 }
 
@@ -328,11 +334,13 @@ bool scrape_memory(struct scrape *s, struct exposition *e)
     const struct queue_stat *q = &s->totals.queue;
     uint64_t resident = process_resident_bytes(), queues = q->held_bytes - q->memory_bytes;
     uint64_t known = queues + q->memory_bytes;
-    expose(e, "memory_quorum_queue_erlang_process_bytes", "gauge", "Queues that this node leads, without contents",
-           queues);
-    expose(e, "memory_binary_heap_bytes", "gauge", "Contents of messages of these queues", q->memory_bytes);
-    expose(e, "memory_other_system_bytes", "gauge", "The rest of the process, in bytes",
+    expose(e, "memory_quorum_queue_erlang_process_bytes", "gauge",
+           "Memory in bytes used by the queues that this node leads, excluding message contents", queues);
+    expose(e, "memory_binary_heap_bytes", "gauge",
+           "Memory in bytes used by the message contents of the queues that this node leads", q->memory_bytes);
+    expose(e, "memory_other_system_bytes", "gauge",
+           "Resident memory in bytes that is not attributed to the queues that this node leads",
            resident > known ? resident - known : 0);
-    expose(e, "memory_rss_bytes", "gauge", "Resident memory of the process", resident);
+    expose(e, "memory_rss_bytes", "gauge", "Resident memory of the process in bytes", resident);
     return false;
 }

@@ -37,22 +37,24 @@ static const struct raft_figure figures[] = {
      0,
      AVERAGE},
     {{"ra_metrics", "raft_term", "gauge", "Current Raft term"}, STATUS(term), SUM},
-    {{"ra_metrics", "raft_snapshot_index", "gauge", "Index of the latest checkpoint"}, STATUS(snapshot_index), SUM},
-    {{"ra_metrics", "raft_last_applied", "gauge", "Index of the last entry that was applied"},
+    {{"ra_metrics", "raft_snapshot_index", "gauge", "Raft log index of the latest checkpoint"},
+     STATUS(snapshot_index),
+     SUM},
+    {{"ra_metrics", "raft_last_applied", "gauge", "Index of the last applied Raft log entry"},
      STATUS(applied_index),
      SUM},
-    {{"ra_metrics", "raft_commit_index", "gauge", "Index of the last entry that is committed"},
+    {{"ra_metrics", "raft_commit_index", "gauge", "Index of the last committed Raft log entry"},
      STATUS(commit_index),
      SUM},
-    {{"ra_metrics", "raft_last_written_index", "gauge", "Index of the last entry that is on disk"},
+    {{"ra_metrics", "raft_last_written_index", "gauge", "Index of the last Raft log entry written to disk"},
      STATUS(durable_index),
      SUM},
     {{"ra_metrics", "raft_commit_latency_seconds", "gauge", "Time taken for a log entry to be committed"},
      OF_LATENCY,
      0,
      AVERAGE},
-    {{"ra_metrics", "raft_num_segments", "gauge", "Segment files"}, OF_SEGMENTS, 0, SUM},
-    {{"ra_metrics", "raft_max_num_segments", "gauge", "Segment files of the group that has most"},
+    {{"ra_metrics", "raft_num_segments", "gauge", "Number of segment files"}, OF_SEGMENTS, 0, SUM},
+    {{"ra_metrics", "raft_max_num_segments", "gauge", "Highest number of segment files in any Raft group"},
      OF_SEGMENTS,
      0,
      HIGHEST},
@@ -154,7 +156,9 @@ static void put_lag(struct exposition *e, struct scrape *s, const struct groups 
                 lag[status->members[i].node % NODE_IDS] += status->last_index - status->match_index[i];
     }
     members_open(s->http, &members);
-    expose_head(e, "replica_lag_entries", "gauge", "Entries of groups led here that a member does not have yet");
+    expose_head(
+        e, "replica_lag_entries", "gauge",
+        "Raft log entries that a member has not replicated yet, summed over the Raft groups that this node leads");
     for (unsigned id = 0; id < NODE_IDS; id++) {
         if (!members.names[id] || id == node_settings(s->http->params.node)->node) continue;
         buf_clear(&labels);
@@ -172,21 +176,22 @@ static void put_waits(struct exposition *e, const struct totals *t)
     static const char *const causes[SHARD_WAITS] = {[WAIT_UNANSWERED] = "{cause=\"unanswered_publishes\"}",
                                                     [WAIT_SHARDS] = "{cause=\"busy_shard\"}",
                                                     [WAIT_READER] = "{cause=\"slow_reader\"}"};
-    expose_head(e, "waits_total", "counter", "How often a connection was made to wait, by what is to blame");
+    expose_head(e, "waits_total", "counter", "Number of times that flow control paused a connection, by cause");
     for (unsigned i = 0; i < SHARD_WAITS; i++) expose_count(e, "waits_total", slice_str(causes[i]), t->waits[i]);
 }
 
 static void put_busy(struct exposition *e, struct scrape *s)
 {
     char labels[32];
-    expose_head(e, "shard_busy_ratio", "gauge", "Share of the last seconds that a shard's thread was at work");
+    expose_head(e, "shard_busy_ratio", "gauge",
+                "Fraction of the last few seconds in which a shard's thread was busy, from 0 to 1");
     for (uint16_t i = 0; i < node_settings(s->http->params.node)->shard_count; i++) {
         snprintf(labels, sizeof labels, "{shard=\"%u\"}", i);
         expose_value(e, "shard_busy_ratio", slice_str(labels),
                      shard_busy_any(node_shard(s->http->params.node, i)) / 1000.0);
     }
     expose_head(e, "shard_longest_step_seconds", "gauge",
-                "Longest time, in the last one or two minutes, that a shard's thread spent on one step of a turn");
+                "Longest time in seconds that one step of a shard's event loop took in the last one to two minutes");
     for (uint16_t i = 0; i < node_settings(s->http->params.node)->shard_count; i++) {
         snprintf(labels, sizeof labels, "{shard=\"%u\"}", i);
         expose_value(e, "shard_longest_step_seconds", slice_str(labels),
@@ -201,7 +206,8 @@ static void put_pauses(struct exposition *e, const struct group_figures *f)
     char labels[32];
     uint64_t count = 0;
     expose_head(e, "leaderless_seconds", "histogram",
-                "How long groups had no leader, before this node led them: since the old one was last heard");
+                "Failover duration in seconds, from the last contact with a Raft group's previous leader until this "
+                "node became its leader");
     for (unsigned i = 0; i < GROUP_PAUSES; i++) {
         count += f->pauses[i];
         snprintf(labels, sizeof labels, "{le=\"%s\"}", tops[i]);
@@ -215,7 +221,7 @@ static void put_groups(struct exposition *e, struct scrape *s, const struct grou
 {
     char labels[32];
     if (s->kind == SCRAPE_SUMS) return;
-    expose_head(e, "group_queues", "gauge", "Queues of each group led here");
+    expose_head(e, "group_queues", "gauge", "Number of queues in a Raft group that this node leads");
     for (uint32_t id = 1; id < g->count; id++) {
         if (!g->items[id].status.leads) continue;
         snprintf(labels, sizeof labels, "{group=\"%u\"}", id);
@@ -231,13 +237,16 @@ bool scrape_own(struct scrape *s, struct exposition *outer)
     struct groups g = groups_of(s);
     snprintf(program, sizeof program, "{version=\"%s\",commit=\"%s\",level=\"%d\"}", warren_version, warren_commit,
              LEVEL_NOW);
-    expose_labelled(e, "build_info", "gauge", "The program that this node runs", program, 1);
-    expose(e, "groups_led", "gauge", "Raft groups this node leads", t->groups_led);
-    expose(e, "queues_led", "gauge", "Queues of these groups", t->queues_led);
-    expose(e, "leaderships_total", "counter", "How often this node became the leader of a group",
+    expose_labelled(e, "build_info", "gauge",
+                    "Always 1; the labels show the version, commit and highest supported feature level of this node",
+                    program, 1);
+    expose(e, "groups_led", "gauge", "Number of Raft groups that this node leads", t->groups_led);
+    expose(e, "queues_led", "gauge", "Number of queues in the Raft groups that this node leads", t->queues_led);
+    expose(e, "leaderships_total", "counter", "Number of times that this node became the leader of a Raft group",
            t->groups.leaderships);
-    expose(e, "commits_total", "counter", "Entries that this node proposed and applied", t->groups.commits);
-    expose_seconds(e, "commit_seconds_total", "counter", "From proposed to applied, all of them together",
+    expose(e, "commits_total", "counter", "Raft log entries that this node proposed and applied", t->groups.commits);
+    expose_seconds(e, "commit_seconds_total", "counter",
+                   "Total time in seconds from proposing to applying the entries counted by warren_commits_total",
                    (double)t->groups.commit_ms / 1000);
     put_pauses(e, &t->groups);
     put_lag(e, s, &g);
@@ -246,25 +255,28 @@ bool scrape_own(struct scrape *s, struct exposition *outer)
     put_waits(e, t);
     expose(e, "disk_stalled", "gauge", "1 while the disk has not responded for several seconds",
            node_disk_hangs_any(s->http->params.node));
-    expose(e, "disk_stalls_total", "counter", "How often a disk operation exceeded the stall timeout",
+    expose(e, "disk_stalls_total", "counter", "Number of times that a disk operation exceeded the stall timeout",
            node_disk_stalls_any(s->http->params.node));
-    expose(e, "log_bytes", "gauge", "Bytes of write-ahead log files in use", t->log_bytes);
-    expose(e, "segment_bytes", "gauge", "Bytes of segment files", t->stores.disk_bytes);
-    expose(e, "segment_live_bytes", "gauge", "Of these, contents that are still wanted", t->stores.live_bytes);
-    expose(e, "segment_dead_bytes", "gauge", "The rest: a checkpoint gives it back",
+    expose(e, "log_bytes", "gauge", "Size in bytes of the write-ahead log files in use", t->log_bytes);
+    expose(e, "segment_bytes", "gauge", "Size in bytes of all segment files", t->stores.disk_bytes);
+    expose(e, "segment_live_bytes", "gauge", "Bytes in segment files that belong to messages that are still stored",
+           t->stores.live_bytes);
+    expose(e, "segment_dead_bytes", "gauge",
+           "Bytes in segment files that are no longer needed and that checkpoints can reclaim",
            t->stores.disk_bytes -
                (t->stores.live_bytes < t->stores.disk_bytes ? t->stores.live_bytes : t->stores.disk_bytes));
-    expose(e, "checkpoints_total", "counter", "Checkpoints that became durable", t->stores.checkpoints);
-    expose(e, "messages_delayed", "gauge", "Messages that came back and wait for their next try", t->queue.delayed);
-    expose(e, "messages_postponed", "gauge", "Messages that x-delayed-message exchanges keep back",
+    expose(e, "checkpoints_total", "counter", "Checkpoints completed and synced to disk", t->stores.checkpoints);
+    expose(e, "messages_delayed", "gauge", "Requeued messages waiting for a delayed retry", t->queue.delayed);
+    expose(e, "messages_postponed", "gauge", "Messages held by x-delayed-message exchanges until their delay expires",
            t->machines.postponed);
     expose(e, "messages_half", "gauge", "Half messages whose transactions are open", t->machines.halves);
-    expose(e, "messages_deduplicated_total", "counter", "Messages that deduplicating queues and exchanges dropped",
-           t->machines.repeats);
-    expose(e, "dead_letters_pending", "gauge", "Dead letters that their targets do not have yet",
+    expose(e, "messages_deduplicated_total", "counter",
+           "Duplicate messages dropped by deduplicating queues and exchanges", t->machines.repeats);
+    expose(e, "dead_letters_pending", "gauge", "Dead-lettered messages that their target queues have not accepted yet",
            t->queue.dead_letters_pending);
-    expose(e, "timers_pending", "gauge", "Times that queues wait for: expiry, retries, timeouts", t->machines.timers);
-    expose(e, "log_lines_dropped_total", "counter", "Log lines that an output did not take",
+    expose(e, "timers_pending", "gauge", "Pending queue timers for expiry, delayed retries and timeouts",
+           t->machines.timers);
+    expose(e, "log_lines_dropped_total", "counter", "Log lines dropped because a log output was blocked or too slow",
            logger_dropped(node_settings(s->http->params.node)->logger));
     mem_free(g.items);
     return false;

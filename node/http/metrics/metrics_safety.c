@@ -23,10 +23,10 @@ bool scrape_safety(struct scrape *s, struct exposition *outer)
     members_open(s->http, &members);
     for (unsigned i = 0; i < NODE_IDS; i++) up += members.up[i];
     members_close(&members);
-    expose(&own, "members", "gauge", "Members of the cluster", members_count(s->http));
-    expose(&own, "members_up", "gauge", "Of these, those that this node sees, with itself", up);
+    expose(&own, "members", "gauge", "Number of cluster members", members_count(s->http));
+    expose(&own, "members_up", "gauge", "Number of cluster members that this node can reach, including itself", up);
     expose_head(&own, "certificate_not_after_seconds", "gauge",
-                "When a port's certificate ends, in seconds since 1970");
+                "Expiry time of a listener's TLS certificate, in seconds since the Unix epoch");
     certificates_each(s->http, put_certificate, &own);
     return false;
 }

@@ -59,28 +59,30 @@ bool scrape_refusals(struct scrape *s, struct exposition *e)
         uint16_t code;
         const char *name, *meaning;
     } refusals[] = {
-        {STREAM_DOES_NOT_EXIST, "stream_does_not_exist", "there is no such stream"},
-        {STREAM_SUBSCRIPTION_EXISTS, "subscription_id_already_exists", "the subscription's id is taken"},
-        {STREAM_SUBSCRIPTION_DOES_NOT_EXIST, "subscription_id_does_not_exist", "there is no subscription with this id"},
-        {STREAM_EXISTS, "stream_already_exists", "the stream is there already"},
-        {STREAM_NOT_AVAILABLE, "stream_not_available", "the stream cannot be reached, or was deleted"},
+        {STREAM_DOES_NOT_EXIST, "stream_does_not_exist", "the stream does not exist"},
+        {STREAM_SUBSCRIPTION_EXISTS, "subscription_id_already_exists", "the subscription ID is already in use"},
+        {STREAM_SUBSCRIPTION_DOES_NOT_EXIST, "subscription_id_does_not_exist", "the subscription ID does not exist"},
+        {STREAM_EXISTS, "stream_already_exists", "the stream already exists"},
+        {STREAM_NOT_AVAILABLE, "stream_not_available", "the stream is unavailable or was deleted"},
         {STREAM_MECHANISM_NOT_SUPPORTED, "sasl_mechanism_not_supported", "the SASL mechanism is not offered"},
-        {STREAM_AUTHENTICATION_FAILURE, "authentication_failure", "the login was wrong"},
-        {STREAM_SASL_ERROR, "sasl_error", "the login could not be read"},
-        {STREAM_SASL_CHALLENGE, "sasl_challenge", "the login takes a further step"},
-        {STREAM_LOOPBACK_ONLY, "sasl_authentication_failure_loopback", "the user may log in from this machine only"},
-        {STREAM_VHOST_ACCESS_FAILURE, "vhost_access_failure", "the vhost is missing, or not for this user"},
-        {STREAM_UNKNOWN_FRAME, "unknown_frame", "the frame was none of the protocol"},
-        {STREAM_FRAME_TOO_LARGE, "frame_too_large", "the frame was larger than agreed"},
-        {STREAM_INTERNAL_ERROR, "internal_error", "the server could not do it"},
-        {STREAM_ACCESS_REFUSED, "access_refused", "the user has no right to it"},
-        {STREAM_PRECONDITION_FAILED, "precondition_failed", "an argument or the state forbids it"},
-        {STREAM_PUBLISHER_DOES_NOT_EXIST, "publisher_does_not_exist", "there is no publisher with this id"},
+        {STREAM_AUTHENTICATION_FAILURE, "authentication_failure", "authentication failed"},
+        {STREAM_SASL_ERROR, "sasl_error", "the SASL response was malformed"},
+        {STREAM_SASL_CHALLENGE, "sasl_challenge", "authentication requires a further SASL step"},
+        {STREAM_LOOPBACK_ONLY, "sasl_authentication_failure_loopback",
+         "the user can connect only from a loopback address"},
+        {STREAM_VHOST_ACCESS_FAILURE, "vhost_access_failure",
+         "the virtual host does not exist or the user has no access to it"},
+        {STREAM_UNKNOWN_FRAME, "unknown_frame", "the frame type is unknown"},
+        {STREAM_FRAME_TOO_LARGE, "frame_too_large", "the frame exceeded the negotiated maximum size"},
+        {STREAM_INTERNAL_ERROR, "internal_error", "an internal error occurred"},
+        {STREAM_ACCESS_REFUSED, "access_refused", "the user lacks the required permission"},
+        {STREAM_PRECONDITION_FAILED, "precondition_failed", "a precondition failed"},
+        {STREAM_PUBLISHER_DOES_NOT_EXIST, "publisher_does_not_exist", "the publisher ID does not exist"},
     };
     char name[80], help[120];
     for (size_t i = 0; i < sizeof refusals / sizeof *refusals; i++) {
         snprintf(name, sizeof name, "global_stream_error_%s_total", refusals[i].name);
-        snprintf(help, sizeof help, "Answers to clients of the stream protocol: %s", refusals[i].meaning);
+        snprintf(help, sizeof help, "Stream protocol error responses: %s", refusals[i].meaning);
         expose_labelled(e, name, "counter", help, "{protocol=\"stream\"}", s->totals.stream_refusals[refusals[i].code]);
     }
     return false;

@@ -84,7 +84,9 @@ static void what_cannot_run_is_skipped_with_a_warning(void **state)
     assert_string_equal(c->warnings[0], "file:1: the shovel ten is skipped: shovels do not support AMQP 1.0");
     assert_non_null(strstr(c->warnings[1], "twice is skipped"));
     assert_int_equal(take(c, "[{s, [" ENDS ", {color, red}]}]."), 0);
-    assert_string_equal(c->warnings[2], "file:1: color of the shovel s has no effect there");
+    assert_string_equal(
+        c->warnings[2],
+        "file:1: the setting color of the shovel s has no effect: it is unknown or in the wrong section");
 }
 
 static void mistakes_are_refused(void **state)

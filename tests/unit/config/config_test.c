@@ -206,7 +206,8 @@ static void an_assignment_of_the_command_line_goes_over_the_file(void **state)
     assert_int_equal(config_set(c, "heartbeat", &err), ERR_FORMAT);
     assert_string_equal(err.text, "--set: expected `key = value`, found \"heartbeat\"");
     assert_int_equal(config_set(c, "heartbeat=often", &err), ERR_INVALID);
-    assert_string_equal(err.text, "--set: heartbeat = often: give a whole number (units KB, MB, GB, KiB, MiB, GiB)");
+    assert_string_equal(
+        err.text, "--set: heartbeat = often: expected an integer (a size can end in KB, MB, GB, KiB, MiB or GiB)");
     assert_int_equal(config_set(c, "heartbeet=9", &err), 0);
     assert_string_equal(c->warnings[0], "--set: unknown key heartbeet (did you mean heartbeat?)");
 }
@@ -256,8 +257,8 @@ static void a_frame_without_bound_is_the_largest(void **state)
     assert_int_equal(c->frame_max, 248 << 10);
     assert_int_equal(c->initial_frame_max, 248 << 10);
     assert_int_equal(c->warning_count, 2);
-    assert_string_equal(c->warnings[0], "file:1: frame_max = 0: 253952 is taken, the most there is");
-    assert_string_equal(c->warnings[1], "file:2: initial_frame_max = 1MiB: 253952 is taken, the most there is");
+    assert_string_equal(c->warnings[0], "file:1: frame_max = 0: using the maximum value, 253952");
+    assert_string_equal(c->warnings[1], "file:2: initial_frame_max = 1MiB: using the maximum value, 253952");
 }
 
 /* --- values --- */
@@ -281,7 +282,7 @@ static void integers_take_units(void **state)
     }
 }
 
-#define WHOLE_NUMBER "give a whole number (units KB, MB, GB, KiB, MiB, GiB)"
+#define WHOLE_NUMBER "expected an integer (a size can end in KB, MB, GB, KiB, MiB or GiB)"
 #define ADDRESS "give host:port, or a port alone"
 
 static void wrong_values_are_refused_with_file_line_and_key(void **state)
@@ -293,11 +294,11 @@ static void wrong_values_are_refused_with_file_line_and_key(void **state)
     refused("heartbeat = 1 PB", ERR_INVALID, "file:1: heartbeat = 1 PB: " WHOLE_NUMBER);
     refused("heartbeat = 99999999999999999999", ERR_INVALID, "file:1: heartbeat = 99999999999999999999: " WHOLE_NUMBER);
     refused("heartbeat = 9999999999999999G", ERR_INVALID, "file:1: heartbeat = 9999999999999999G: " WHOLE_NUMBER);
-    refused("heartbeat = -1", ERR_INVALID, "file:1: heartbeat = -1: allowed is 0 to 65535");
-    refused("heartbeat = 65536", ERR_INVALID, "file:1: heartbeat = 65536: allowed is 0 to 65535");
-    refused("node.id = 0", ERR_INVALID, "file:1: node.id = 0: allowed is 1 to 63");
-    refused("node.id = 64", ERR_INVALID, "file:1: node.id = 64: allowed is 1 to 63");
-    refused("loopback_users.guest = no", ERR_INVALID, "file:1: loopback_users.guest = no: give true or false");
+    refused("heartbeat = -1", ERR_INVALID, "file:1: heartbeat = -1: the allowed range is 0 to 65535");
+    refused("heartbeat = 65536", ERR_INVALID, "file:1: heartbeat = 65536: the allowed range is 0 to 65535");
+    refused("node.id = 0", ERR_INVALID, "file:1: node.id = 0: the allowed range is 1 to 63");
+    refused("node.id = 64", ERR_INVALID, "file:1: node.id = 64: the allowed range is 1 to 63");
+    refused("loopback_users.guest = no", ERR_INVALID, "file:1: loopback_users.guest = no: expected true or false");
 }
 
 static void wrong_addresses_are_refused(void **state)
@@ -333,15 +334,15 @@ static void wrong_places_in_a_list_are_refused(void **state)
     for (size_t i = 0; i < sizeof peers / sizeof peers[0]; i++) {
         char line[128], words[192];
         snprintf(line, sizeof line, "cluster.peers.%s = 1", peers[i]);
-        snprintf(words, sizeof words, "file:1: cluster.peers.%s: the last part must be a number from 1 to 63",
-                 peers[i]);
+        snprintf(words, sizeof words,
+                 "file:1: cluster.peers.%s: the last part of the key must be a number from 1 to 63", peers[i]);
         refused(line, ERR_INVALID, words);
     }
     for (size_t i = 0; i < sizeof listeners / sizeof listeners[0]; i++) {
         char line[128], words[192];
         snprintf(line, sizeof line, "listeners.tcp.%s = 1", listeners[i]);
-        snprintf(words, sizeof words, "file:1: listeners.tcp.%s: the last part must be a number from 0 to 63",
-                 listeners[i]);
+        snprintf(words, sizeof words,
+                 "file:1: listeners.tcp.%s: the last part of the key must be a number from 0 to 63", listeners[i]);
         refused(line, ERR_INVALID, words);
     }
 }
@@ -360,7 +361,7 @@ static void lines_that_are_no_assignments_are_refused(void **state)
     size_t start = strlen(line);
     memset(line + start, 'p', CONFIG_TEXT_MAX);
     line[start + CONFIG_TEXT_MAX] = '\0';
-    refused(line, ERR_INVALID, "file:1: default_pass: longer than 255 bytes");
+    refused(line, ERR_INVALID, "file:1: default_pass: the value is longer than 255 bytes");
     struct config *c = mem_alloc(sizeof *c);
     struct err err;
     config_init(c);
@@ -368,7 +369,7 @@ static void lines_that_are_no_assignments_are_refused(void **state)
     assert_int_equal(config_parse(c, slice_str(line), "file", &err), 0);
     assert_int_equal(strlen(c->default_pass), CONFIG_TEXT_MAX - 1);
     assert_int_equal(config_parse(c, slice_of("heartbeat = 1\0\n", 15), "file", &err), ERR_FORMAT);
-    assert_string_equal(err.text, "file: has a zero byte");
+    assert_string_equal(err.text, "file: the file contains a NUL byte; save it as plain text");
     mem_free(c);
     mem_free(line);
 }
@@ -396,7 +397,7 @@ static void a_file_is_loaded_and_its_name_is_in_the_errors(void **state)
     for (int i = 0; i < 1 << 15; i++) fputs("# a line that makes the file longer than is allowed\n", f);
     fclose(f);
     assert_int_equal(config_load(c, path, &err), ERR_FORMAT);
-    snprintf(words, sizeof words, "%s: longer than 1048576 bytes", path);
+    snprintf(words, sizeof words, "%s: the file is longer than 1048576 bytes", path);
     assert_string_equal(err.text, words);
     assert_int_equal(unlink(path), 0);
     assert_int_equal(config_load(c, path, &err), ERR_NOT_FOUND);
@@ -440,16 +441,16 @@ static void keys_that_do_not_fit_together_are_refused(void **state)
 {
     struct config *c = *state;
     struct err err;
-    check_refuses("cluster.peers.1 = 25672", "cluster.listen is needed because there are cluster.peers");
+    check_refuses("cluster.peers.1 = 25672", "cluster.listen is required because cluster.peers is set");
     check_refuses("cluster.peers.1 = 25672\ncluster.listen = 25672\nnode.id = 2",
                   "cluster.peers has no entry for this node: add cluster.peers.2");
     check_refuses("cluster.peers.1 = 25672\ncluster.listen = 25672",
-                  "cluster.secret_file is needed because there are cluster.peers");
+                  "cluster.secret_file is required because cluster.peers is set");
     check_refuses("cluster.join = a:1,b:2,c:3\ncluster.listen = 25672\ncluster.secret_file = s",
-                  "cluster.join: one or two members are enough, not a:1,b:2,c:3");
+                  "cluster.join: expected one or two addresses, found a:1,b:2,c:3");
     check_refuses("raft.election_timeout_ms = 200\nraft.heartbeat_ms = 67",
                   "raft.heartbeat_ms must be at most a third of raft.election_timeout_ms");
-    check_refuses("data_dir =", "data_dir is empty: nothing durable could be kept");
+    check_refuses("data_dir =", "data_dir is empty; set it to the directory in which the node should store its data");
     parse(c, "cluster.peers.1 = 25672\ncluster.listen = 25672\ncluster.secret_file = s\n"
              "raft.election_timeout_ms = 201\nraft.heartbeat_ms = 67");
     assert_int_equal(config_check(c, &err), 0);
@@ -472,11 +473,11 @@ static void words_that_are_chosen_from_and_numbered_words_with_a_suffix(void **s
 {
     struct config *c = *state;
     refused("ssl_options.verify = perhaps", ERR_INVALID,
-            "file:1: ssl_options.verify = perhaps: give one of verify_none|verify_peer");
+            "file:1: ssl_options.verify = perhaps: expected one of verify_none|verify_peer");
     refused("ssl_options.verify = verify", ERR_INVALID,
-            "file:1: ssl_options.verify = verify: give one of verify_none|verify_peer");
+            "file:1: ssl_options.verify = verify: expected one of verify_none|verify_peer");
     refused("ssl_options.versions.1 = tls1.1", ERR_INVALID,
-            "file:1: ssl_options.versions.1 = tls1.1: give one of tlsv1.2|tlsv1.3|tlsv1.1|tlsv1|sslv3");
+            "file:1: ssl_options.versions.1 = tls1.1: expected one of tlsv1.2|tlsv1.3|tlsv1.1|tlsv1|sslv3");
     refused("ssl_options.sni.17.certfile = x", ERR_INVALID,
             "file:1: ssl_options.sni.17.certfile: 17 must be a number from 1 to 16");
     refused("ssl_options.sni.x.hostname = x", ERR_INVALID,
@@ -497,23 +498,29 @@ static void words_that_are_chosen_from_and_numbered_words_with_a_suffix(void **s
 static void tls_and_listeners_that_do_not_fit_together_are_refused(void **state)
 {
     (void)state;
-    check_refuses("listeners.ssl.default = 5671", "ssl_options.certfile is needed because there are listeners.ssl");
-    check_refuses("listeners.tcp = none", "listeners.tcp = none, but there is no listeners.ssl: nobody could connect");
+    check_refuses("listeners.ssl.default = 5671", "ssl_options.certfile is required because listeners.ssl is set");
+    check_refuses(
+        "listeners.tcp = none",
+        "listeners.tcp = none leaves the node without an AMQP listener; remove it or set listeners.ssl.default");
     check_refuses("listeners.tcp = none\nlisteners.tcp.1 = 1\nlisteners.ssl.1 = 2\nssl_options.certfile = x",
-                  "listeners.tcp = none, but there are listeners.tcp.N");
+                  "listeners.tcp = none conflicts with listeners.tcp.N; remove one of them");
     check_refuses("ssl_options.client_renegotiation = true",
-                  "ssl_options.client_renegotiation = true: renegotiation is never allowed");
-    check_refuses("management.ssl.port = 1", "management.ssl.certfile is needed because of management.ssl.port");
-    check_refuses("management.path_prefix = warren",
-                  "management.path_prefix = warren: give a path as /warren, of letters and digits");
+                  "ssl_options.client_renegotiation = true: TLS renegotiation is not supported; set it to false");
+    check_refuses("management.ssl.port = 1", "management.ssl.certfile is required because management.ssl.port is set");
+    check_refuses("management.path_prefix = warren", "management.path_prefix = warren: expected a path such as /warren "
+                                                     "that contains only letters, digits and - . _ ~ /");
     check_refuses("management.sample_retention_policies.global.week = 5",
-                  "management.sample_retention_policies.global.week: give global, basic or detailed, and minute, hour, "
-                  "day or seconds");
-    check_refuses("management.sample_retention_policies.basic.hour = often",
-                  "management.sample_retention_policies.basic.hour = often: give seconds from 1 to 86400");
-    check_refuses("proxy_protocol = auto",
-                  "proxy_protocol = auto: name the proxies, as in proxy_protocol.trusted.1 = 10.0.0.0/8");
-    check_refuses("cluster.ssl.certfile = x", "cluster.ssl: give both cluster.ssl.cacertfile and cluster.ssl.certfile");
+                  "management.sample_retention_policies.global.week: the key must end in SET.SPAN, where SET is "
+                  "global, basic or detailed, and SPAN is minute, hour, "
+                  "day or a number of seconds");
+    check_refuses(
+        "management.sample_retention_policies.basic.hour = often",
+        "management.sample_retention_policies.basic.hour = often: expected a number of seconds from 1 to 86400");
+    check_refuses(
+        "proxy_protocol = auto",
+        "proxy_protocol = auto requires a list of trusted proxies, for example proxy_protocol.trusted.1 = 10.0.0.0/8");
+    check_refuses("cluster.ssl.certfile = x",
+                  "cluster.ssl: TLS between nodes requires both cluster.ssl.cacertfile and cluster.ssl.certfile");
 }
 
 static void a_listener_with_tls_alone_is_enough(void **state)

@@ -105,7 +105,7 @@ static void marks_and_wide_characters_are_read(void **state)
     assert_int_equal(b->config.heartbeat, 11);
     loads(b, put(b, "latin.conf", "# Ger\xe4t\ncluster_name = M\xfcnchen\n"));
     assert_int_equal(b->config.warning_count, 1);
-    says(b->config.warnings[0], "latin.conf:2: cluster_name is not in UTF-8");
+    says(b->config.warnings[0], "latin.conf:2: the value of cluster_name is not valid UTF-8");
 }
 
 /* --- rabbitmq-env.conf --- */
@@ -137,10 +137,10 @@ static void a_shell_reads_the_script_beside(void **state)
     assert_string_equal(b->config.listeners_tcp[0], "5681");
     forget_environment();
     put(b, "rabbitmq-env.conf", "nonsense\nNODE_IP_ADDRESS = 127.0.0.1\n");
-    says(load(b, path), "rabbitmq-env.conf: NODE_IP_ADDRESS: a shell wants no blanks around the =");
+    says(load(b, path), "rabbitmq-env.conf: NODE_IP_ADDRESS: a shell assignment must not have spaces around the =");
     forget_environment();
     put(b, "rabbitmq-env.conf", "NODE_PORT=5680\nif\n");
-    says(load(b, path), "rabbitmq-env.conf: the shell does not understand it: ");
+    says(load(b, path), "rabbitmq-env.conf: /bin/sh failed to run the file: ");
     forget_environment();
 }
 
@@ -197,16 +197,16 @@ static void what_no_line_can_say_is_told_by_name(void **state)
     loads(b, path);
     assert_int_equal(b->config.heartbeat, 9);
     assert_int_equal(b->config.warning_count, 2);
-    says(b->config.warnings[0], "older.config:2: lazy_thing is not read");
+    says(b->config.warnings[0], "older.config:2: lazy_thing is ignored");
     says(b->config.warnings[1], "older.config:4: net_ticktime has no effect");
     path = put(b, "older.config", "[{rabbit,\n [{ssl_options, [{verify_fun, {f, []}}]}]}].\n");
-    says(load(b, path), "older.config:2: ssl_options.verify_fun cannot be honoured");
+    says(load(b, path), "older.config:2: ssl_options.verify_fun is not supported in this form");
     path = put(b, "older.config", "[{rabbit, [\n  {heartbeat, 9}\n  {channel_max, 1}]}].\n");
     says(load(b, path), "older.config:3: expected , or ]: is a comma missing?");
     path = put(b, "older.config", "[{rabbit, [{heartbeat, 9}]}]\n");
     says(load(b, path), "expected a full stop at the end");
     path = put(b, "older.config", "[{rabbit, [{heartbeat, soon}]}].\n");
-    says(load(b, path), "older.config:1: heartbeat = soon: give a whole number");
+    says(load(b, path), "older.config:1: heartbeat = soon: expected an integer");
 }
 
 static void settings_handed_to_erlang_count(void **state)
@@ -228,19 +228,20 @@ static void settings_handed_to_erlang_count(void **state)
     assert_string_equal(b->config.log.category_levels[1], "error");
     assert_int_equal(b->config.formation_port, 25999);
     assert_int_equal(b->config.warning_count, 1);
-    says(b->config.warnings[0], "what is for Erlang itself has no effect");
+    says(b->config.warnings[0], "options for the Erlang runtime have no effect");
     setenv(variable, "-rabbitmq_management load_definitions /plain.json", 1);
     loads(b, path);
     assert_string_equal(b->config.load_definitions, "/plain.json");
     setenv(variable, "-rabbit ssl_options [{verify_fun,{f,[]}}]", 1);
-    says(load(b, path), "ssl_options.verify_fun cannot be honoured");
+    says(load(b, path), "ssl_options.verify_fun is not supported in this form");
     char long_value[1200] = "-rabbit cluster_name ";
     memset(long_value + strlen(long_value), 'x', 1100);
     setenv(variable, long_value, 1);
     says(load(b, path), "a value is longer than 1023 bytes");
     setenv(variable, "-proto_dist inet_tls", 1);
     loads(b, path); /* alone there is nobody to talk to */
-    says(load(b, put(b, "rabbitmq.conf", "cluster.listen = 25672\n")), "nodes would talk in plain text");
+    says(load(b, put(b, "rabbitmq.conf", "cluster.listen = 25672\n")),
+         "requests TLS between nodes, but no certificate");
     forget_environment();
 }
 
@@ -299,7 +300,7 @@ static void secrets_of_containers_lie_in_files(void **state)
     loads(b, conf);
     unsetenv("RABBITMQ_SSL_SERVICE_PORT");
     setenv("RABBITMQ_SSL_CERTFILE", "/cert.pem", 1);
-    says(load(b, conf), "RABBITMQ_SSL_CERTFILE cannot be honoured: give ssl_options.certfile");
+    says(load(b, conf), "RABBITMQ_SSL_CERTFILE is not supported; set the corresponding ssl_options.* key");
     unsetenv("RABBITMQ_SSL_CERTFILE");
 }
 
@@ -337,7 +338,7 @@ static void sizes_and_watermarks_are_understood(void **state)
     assert_int_equal(config_set(&b->config, "vm_memory_high_watermark.absolute = 1GB", NULL), 0);
     assert_int_equal(config_check(&b->config, NULL), 0);
     assert_int_equal(b->config.memory_high_watermark, 1000000000); /* said later */
-    says(load(b, put(b, "a.conf", "wal.size = 1 mbb\n")), "give a whole number");
+    says(load(b, put(b, "a.conf", "wal.size = 1 mbb\n")), "expected an integer");
 }
 
 int main(void)

@@ -159,8 +159,8 @@ static void a_key_without_effect_says_why(void **state)
              "reverse_dns_lookups = true\n"
              "deprecated_features.permit.global_qos = false\n");
     assert_int_equal(c->warning_count, 5);
-    assert_string_equal(c->warnings[0], "file:1: net_ticktime has no effect: raft.heartbeat_ms and "
-                                        "cluster.node_timeout_ms say when a node is dead");
+    assert_string_equal(c->warnings[0], "file:1: net_ticktime has no effect: failure detection is configured with "
+                                        "raft.election_timeout_ms and cluster.node_timeout_ms");
     for (size_t i = 0; i < c->warning_count; i++) assert_non_null(strstr(c->warnings[i], " has no effect: "));
 }
 
@@ -198,7 +198,7 @@ static void what_keys_say_together_has_a_place_too(void **state)
     struct err err;
     parse(c, "heartbeat = 5\nlisteners.ssl.1 = 5671\n");
     assert_int_equal(config_check(c, &err), ERR_INVALID);
-    assert_string_equal(err.text, "file:2: ssl_options.certfile is needed because there are listeners.ssl");
+    assert_string_equal(err.text, "file:2: ssl_options.certfile is required because listeners.ssl is set");
     err_set(&err, ERR_INVALID, "shovel.a: no destination");
     config_locate(c, &err);
     assert_string_equal(err.text, "shovel.a: no destination"); /* nobody has set it */
@@ -279,12 +279,12 @@ static void what_cannot_be_opened_is_told(void **state)
         check_refuses(c, "file:2: default_pass: cannot be decrypted");
     }
     parse(c, "config_entry_decoder.passphrase =\n");
-    check_refuses(c, "file:2: default_pass: config_entry_decoder.passphrase is needed");
+    check_refuses(c, "file:2: default_pass: the value is encrypted; set config_entry_decoder.passphrase");
     char line[256];
     snprintf(line, sizeof line, "frame_max = %s\nconfig_entry_decoder.passphrase = pass\n", by_rabbitmq);
     config_init(c);
     parse(c, line);
-    check_refuses(c, "file:1: frame_max = secret: give a whole number");
+    check_refuses(c, "file:1: frame_max = secret: expected an integer");
 }
 
 /* --- files --- */
@@ -408,7 +408,7 @@ static void pods_get_numbers_from_their_names(void **state)
     config_init(c);
     parse(c, lines);
     parse(c, "node.name = rabbit@host\n");
-    check_refuses(c, "no name of a StatefulSet");
+    check_refuses(c, "not the name of a StatefulSet pod");
 }
 
 static void addresses_of_a_name_need_their_number(void **state)
@@ -419,7 +419,7 @@ static void addresses_of_a_name_need_their_number(void **state)
     parse(c, "cluster_formation.dns.hostname = warren.example.com\n");
     check_refuses(c, "set cluster_formation.target_cluster_size_hint to the number of addresses");
     parse(c, "cluster_formation.target_cluster_size_hint = 3\n");
-    check_refuses(c, "cluster.secret_file is needed because of cluster_formation.dns.hostname");
+    check_refuses(c, "cluster.secret_file is required because cluster_formation.dns.hostname is set");
     parse(c, "cluster.secret = a long enough secret\n");
     check(c);
     assert_string_equal(c->cluster_listen, "25672");
@@ -433,10 +433,10 @@ static void a_node_that_no_discovery_knows_is_refused(void **state)
 {
     struct config *c = &((struct bench *)*state)->config;
     parse(c, "cluster_formation.classic_config.nodes.1 = rabbit@alpha\nnode.name = rabbit@delta\n");
-    check_refuses(c, "cluster_formation.classic_config.nodes has no rabbit@delta");
+    check_refuses(c, "cluster_formation.classic_config.nodes does not list this node, rabbit@delta");
     config_init(c);
     parse(c, "cluster_formation.peer_discovery_backend = etcd\n");
-    check_refuses(c, "give classic_config, k8s or dns");
+    check_refuses(c, "use classic_config, k8s or dns");
     config_init(c);
     parse(c, "cluster_formation.classic_config.nodes.2 = rabbit@alpha\nnode.name = rabbit@alpha\n");
     check(c); /* alone: no peers */

@@ -55,13 +55,14 @@ static void who_is_not_there_lets_nobody_in(void **state)
         refused(c, line, "file:2: auth_backends.1: ");
         refused(c, line, alone[i]);
     }
-    refused(c, "auth_backends.1.authn = internal\nauth_backends.1.authz = ldap\n", "ldap is not there");
+    refused(c, "auth_backends.1.authn = internal\nauth_backends.1.authz = ldap\n", "ldap is not supported");
     accepted(c, "auth_backends.1 = ldap\nauth_backends.2 = internal\nauth_ldap.servers.1 = dc.example\n");
     assert_int_equal(c->warning_count, 1);
-    assert_non_null(strstr(c->warnings[0], "ldap is not there: who is known to it alone cannot log in"));
+    assert_non_null(
+        strstr(c->warnings[0], "ldap is not supported; users that exist only in that backend cannot log in"));
     accepted(c, "auth_backends.1 = rabbit_auth_backend_internal\n");
     assert_int_equal(c->warning_count, 0);
-    refused(c, "auth_cache.cached_backend = ldap\n", "auth_cache.cached_backend = ldap: give internal or http");
+    refused(c, "auth_cache.cached_backend = ldap\n", "auth_cache.cached_backend = ldap: expected internal or http");
     refused(c, "auth_cache.cached_backend.authz = cache\n", "auth_cache.cached_backend.authz = cache");
 }
 
@@ -80,7 +81,7 @@ static void the_older_listener_speaks_tls_when_it_should(void **state)
     assert_int_equal(config_check(c, NULL), 0); /* twice is once */
     assert_int_equal(c->management_ssl_port, 15699);
     refused(c, "management.listener.port = 15699\nmanagement.listener.ssl = true\n",
-            "management.ssl.certfile is needed");
+            "management.ssl.certfile is required");
     accepted(c, "management.listener.port = 15699\nmanagement.listener.ssl = false\n");
     assert_string_equal(c->management_tcp, "15699");
     assert_int_equal(c->management_ssl_port, 0);
@@ -110,9 +111,10 @@ static void old_versions_are_skipped_unless_none_is_left(void **state)
     accepted(c, "ssl_options.versions.1 = tlsv1.3\nssl_options.versions.2 = tlsv1.1\n");
     assert_string_equal(c->ssl_options.versions[2], "");
     assert_int_equal(c->warning_count, 1);
-    assert_non_null(strstr(c->warnings[0], "ssl_options.versions.2 = tlsv1.1: skipped"));
-    refused(c, "management.ssl.versions.1 = tlsv1\n", "file:1: management.ssl.versions: none is left");
-    refused(c, "ssl_options.versions.1 = tls1.2\n", "ssl_options.versions.1 = tls1.2: give one of");
+    assert_non_null(strstr(c->warnings[0], "ssl_options.versions.2 = tlsv1.1: ignored"));
+    refused(c, "management.ssl.versions.1 = tlsv1\n",
+            "file:1: management.ssl.versions: no supported TLS version is listed");
+    refused(c, "ssl_options.versions.1 = tls1.2\n", "ssl_options.versions.1 = tls1.2: expected one of");
 }
 
 /* Of RabbitMQ's schemas: all that are about who may come, and what is read on the way. */
@@ -176,7 +178,7 @@ static void no_key_about_security_is_without_effect(void **state)
         error_of(c, asked[i]);
         for (size_t w = 0; w < c->warning_count; w++) fail_msg("%s", c->warnings[w]);
     }
-    refused(c, "management.oauth_enabled = true\n", "OAuth 2 is not there");
+    refused(c, "management.oauth_enabled = true\n", "OAuth 2 is not supported");
     refused(c, "trust_store.directory = /x\n", "ssl_options.cacertfile");
     accepted(c,
              "management.oauth_enabled = false\nanonymous_login_user = none\nssl_options.secure_renegotiate = true\n");
