@@ -11,6 +11,8 @@ from collections.abc import Iterator
 import arguments
 import ctl_commands
 import keys
+import limits
+import metrics
 import rooms
 from wrap import wrap
 
@@ -64,7 +66,8 @@ def is_long(page: pathlib.Path) -> bool:
 def made_tables(program: str) -> dict[pathlib.Path, str]:
     """The pages with tables that are made from the source, as they should be."""
     made = {
-        "reference/configuration.md": keys.tables(keys.printed(program)),
+        "reference/configuration.md": keys.tables(keys.printed(program)) + keys.aliases(ROOT),
+        "reference/metrics.md": metrics.tables(ROOT),
         "reference/command-line.md": ctl_commands.tables(),
         "internals/folders.md": rooms.table(ROOT),
         "internals/decisions/README.md": rooms.decisions(ROOT),
@@ -102,7 +105,7 @@ def audit_actions() -> frozenset[str]:
 def strange_names(page: pathlib.Path) -> Iterator[str]:
     """Functions and constants that a page names, as `group_propose()` and `LINK_QUEUE_MAX`, and that are not there."""
     for name in re.findall(r"`([a-z]+_[a-z0-9_]+(?=\(\)`)|[A-Z][A-Z0-9]*_[A-Z0-9_]+(?=`))", page.read_text(encoding="utf-8")):
-        if name not in names_in_source():
+        if not {name, name.removeprefix("RABBITMQ_")} & names_in_source():
             yield f"{page.relative_to(ROOT)}: the code has no {name}"
 
 
@@ -150,6 +153,7 @@ def faults(program: str) -> list[str]:
     tool = subprocess.run([ROOT / "ha" / "warrenctl", "help"], capture_output=True, text=True, check=True).stdout
     commands, printed = frozenset(re.findall(r"^   ([a-z_-]+) ", tool, re.MULTILINE)), keys.printed(program)
     found += [fault for page in manual() for fault in strange_words(page, printed, commands)]
+    found += limits.faults(ROOT, printed)
     found += [f"{page.relative_to(ROOT)}: its tables differ from the source; tests/manual/run --write makes them anew"
               for page, text in made_tables(program).items() if text != page.read_text(encoding="utf-8")]
     found += [f"{page.relative_to(ROOT)}: lines beyond 100 columns; tests/manual/run --write wraps them"

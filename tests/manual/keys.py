@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import pathlib
 import re
 import subprocess
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-UNITS = ((1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"))
+UNITS = ((1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"))
+UNIT_NAMES = {"bytes per second": "bytes/s", "bytes": "bytes", "milliseconds": "ms", "seconds": "s"}
 UNLIMITED = 1 << 50
 CHOICES_MAX = 80    # characters of choices that are not repeated
-HEAD = ["", "| Key | Default | Values | |", "| --- | --- | --- | --- |"]
+HEAD = ["", "| Key | Default | Values | Description |", "| --- | --- | --- | --- |"]
 
 
 class Row(NamedTuple):
@@ -21,33 +23,49 @@ class Row(NamedTuple):
     sentence: str
 
 
-def size_of(number: str) -> str:
-    """A bound as people write it: 1073741824 is 1 GiB, 600000 is 600,000."""
-    value = int(number)
-    for unit, name in UNITS:
-        if value >= unit and value % unit == 0:
-            return f"{value // unit} {name}"
-    return f"{value:,}"
+def unit_of(sentence: str) -> str:
+    """Returns the unit that a description states, as in "the timeout, in seconds". Counts, ports and IDs have none."""
+    found = re.search(rf", in ({'|'.join(UNIT_NAMES)})\b", sentence)
+    return UNIT_NAMES[found[1]] if found else ""
 
 
-def values_of(notes: list[str]) -> str:
+def quantity(value: int, unit: str) -> str:
+    """Formats a number with its unit, for example "1 GiB" or "600,000 ms"."""
+    for factor, name in UNITS:
+        if unit == "bytes" and value >= factor and value % factor == 0:
+            return f"{value // factor} {name}"
+    return f"{value:,} {'byte' if (value, unit) == (1, 'bytes') else unit}".strip()
+
+
+def values_of(notes: list[str], unit: str) -> str:
     """What a key takes: a range, or a choice of words."""
     for note in notes:
         bounds = re.fullmatch(r"(-?\d+) to (\d+)", note)
         if not bounds:
             return ", ".join(f"`{word}`" for word in note.split("|"))
-        if int(bounds[2]) >= UNLIMITED:
-            return f"from {size_of(bounds[1])}"
-        return f"{size_of(bounds[1])} to {size_of(bounds[2])}"
+        low, high = int(bounds[1]), int(bounds[2])
+        if high >= UNLIMITED:
+            return f"{quantity(low, unit)} or more"
+        return f"{quantity(low, unit if unit == 'bytes' and low else '')} to {quantity(high, unit)}"
     return ""
+
+
+def default_of(default: str, unit: str) -> str:
+    """Formats a default as it is written in a file, followed by its unit."""
+    if default in ("none", ""):
+        return ""
+    if not unit or not default.isdigit() or default == "0":
+        return f"`{default}`"
+    size = quantity(int(default), unit)
+    return f"`{default}` {unit}" + (f" ({size})" if size.endswith("iB") else "")
 
 
 def marked(sentence: str, roots: set[str]) -> str:
     """The sentence with what is typed as it stands in the type of code: keys, values, variables."""
     key = r"(?:" + "|".join(sorted(roots)) + r")(?:\.(?:[\w-]+|\*))+"
     word = r"[a-z]+_[a-z_]*(?:\.[\w-]+)*|x(?:-[a-z]+)+"
-    parts = re.split(rf"(?<![\w/.-])((?:{key}|{word})(?: = \w+)?|\$\(\w+\)|\$[DWM]\w+)", sentence)
-    plain = [part.replace("*", "\\*").replace("<", "&lt;") if at % 2 == 0 else f"`{part}`" for at, part in enumerate(parts)]
+    parts = re.split(rf"(`[^`]+`|(?<![\w/.-])(?:(?:{key}|{word})(?: = \w+)?|\$\(\w+\)|\$[DWM]\w+))", sentence)
+    plain = [part.replace("*", "\\*").replace("<", "&lt;") if at % 2 == 0 else f"`{part.strip('`')}`" for at, part in enumerate(parts)]
     return "".join(plain).replace("|", "\\|")
 
 
@@ -66,8 +84,11 @@ def rows_of(text: str) -> Iterator[Row]:
         key, _, value = block[-1][2:].partition(" = ")
         notes = [line[2:] for line in block[1:-1]]
         default = next((note[9:] for note in notes if note.startswith("default: ")), value)
-        values = values_of([note for note in notes if not note.startswith("default: ")])
-        yield Row(name_of(key), "" if default in ("none", "") else f"`{default}`", values, block[0][2:])
+        unit = unit_of(block[0])
+        values = values_of([note for note in notes if not note.startswith("default: ")], unit)
+        if not values and default in ("true", "false"):
+            values = "`true`, `false`"
+        yield Row(name_of(key), default_of(default, unit), values, block[0][2:])
 
 
 def rule_of(key: str) -> tuple[str, str]:
@@ -85,16 +106,16 @@ def without_repeats(rows: Iterable[Row]) -> Iterator[Row]:
     for row in [*rows, Row("", "", "", "")]:
         place, rule = rule_of(row.key)
         if same and place != where:
-            yield Row(f"{where}*", "", "", f"These mean the same as in ssl_options: {', '.join(same)}.")
+            yield Row(f"{where}*", "", "", f"These keys have the same meaning and default as under ssl_options: {', '.join(same)}.")
             same = []
         if place == "ssl_options.":
             first[rule] = row
         elif rule in first and first[rule][1:] == row[1:]:
             where = place
-            same.append(rule)
+            same.append(f"`{rule}`")
             continue
         if len(row.values) > CHOICES_MAX and choices.setdefault(row.values, row.key) != row.key:
-            row = row._replace(values=f"as `{choices[row.values]}`")
+            row = row._replace(values=f"same as `{choices[row.values]}`")
         if row.sentence:
             yield row
 
@@ -105,10 +126,19 @@ def tables(text: str) -> str:
     lines: list[str] = []
     for row in without_repeats(rows_of(text)):
         if not row.key:
-            lines += [*([""] if lines else []), f"### {row.sentence}", *HEAD]
+            lines += [*([""] if lines else []), f"## {row.sentence}", *HEAD]
         else:
             lines.append(f"| `{row.key}` | {row.default} | {row.values} | {marked(row.sentence, roots)} |")
     return "\n".join(lines) + "\n"
+
+
+def aliases(root: pathlib.Path) -> str:
+    """Returns a Markdown section with the RabbitMQ keys that config/names.c treats as other names of Warren's keys."""
+    source = (root / "config/names.c").read_text(encoding="utf-8")
+    pairs = re.findall(r'\{"([\w.]+)", "([\w.]+)"\}', source.partition("without_effect")[0])
+    pairs.append(("management.listener.ssl_opts.*", "management.ssl.*"))
+    rows = "".join(f"| `{alias}` | `{key}` |\n" for alias, key in sorted(pairs))
+    return f"\n## Alternative key names\n\n| RabbitMQ key | Equivalent key |\n| --- | --- |\n{rows}"
 
 
 def printed(program: str) -> str:

@@ -283,7 +283,7 @@ static void integers_take_units(void **state)
 }
 
 #define WHOLE_NUMBER "expected an integer (a size can end in KB, MB, GB, KiB, MiB or GiB)"
-#define ADDRESS "give host:port, or a port alone"
+#define ADDRESS "expected host:port or a port number"
 
 static void wrong_values_are_refused_with_file_line_and_key(void **state)
 {

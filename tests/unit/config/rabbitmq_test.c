@@ -276,7 +276,7 @@ static void what_cannot_be_opened_is_told(void **state)
         char line[256];
         snprintf(line, sizeof line, "\ndefault_pass = %s\n", i < sizeof bad / sizeof bad[0] ? bad[i] : by_rabbitmq);
         parse(c, line);
-        check_refuses(c, "file:2: default_pass: cannot be decrypted");
+        check_refuses(c, "file:2: default_pass: the value cannot be decrypted");
     }
     parse(c, "config_entry_decoder.passphrase =\n");
     check_refuses(c, "file:2: default_pass: the value is encrypted; set config_entry_decoder.passphrase");

@@ -1,0 +1,126 @@
+"""Generates the tables in docs/reference/metrics.md from the names, types and HELP texts in node/http/metrics.
+
+The source is read instead of a running node, because many metrics appear only while a shovel, a federation link or a
+stream exists. tests/system/test_manual_configuration.py compares the result with what a running node exports.
+"""
+
+from __future__ import annotations
+
+import pathlib
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+TYPE = r'"(?P<type>counter|gauge|histogram|summary|untyped)"'
+NAME, HELP = r'"(?P<name>[a-z_]+)"', r'"(?P<help>[^"]* [^"]*)"'
+FUNCTION = re.compile(r"^(?:static )?(?:const struct \w+|void|bool) (\w+)[(\[ ]", re.MULTILINE)
+
+# The ways in which the source defines a metric: a pattern, and templates for the name, the type and the HELP text.
+FORMS = (
+    (rf'(?:\{{"(?P<families>[a-z_,-]+)", |\(&?\w+, ){NAME}, {TYPE}, {HELP}', "{name}", "{type}", "{help}"),
+    (rf"expose_global\(e, {NAME}, {HELP}", "global_messages_{name}_total", "counter", "{help}"),
+    (rf"\[DEAD_\w+\] = \{{ ?{NAME}, {HELP}", "global_messages_dead_lettered_{name}_total", "counter", "{help}"),
+    (rf"\{{STREAM_\w+, {NAME}, {HELP}", "global_stream_error_{name}_total", "counter", "Stream protocol error responses: {help}"),
+    (rf'\{{{NAME}, {HELP}, "auth_attempts', "{name}", "counter", "{help}"),
+    (rf'expose_(?:each|downstreams)\(&own, links, {NAME}, (?:NULL|"\w+"), {HELP}', "{name}", "gauge", "{help}"),
+    (rf"struct kind \w+ = \{{{NAME}, {HELP}", "{name}", "gauge", "{help}"),
+)
+
+# The families of /metrics/detailed that a function serves. Metrics that are defined in a table name their own families.
+FAMILIES = {
+    "scrape_churn": "connection_churn_metrics", "expose_coarse": "node_coarse_metrics", "expose_limits": "node_metrics",
+    "scrape_io": "node_persister_metrics", "expose_sources": "auth_attempt_detailed_metrics", "scrape_logins": "auth_attempt_metrics",
+    "scrape_exchange_names": "exchange_names", "scrape_exchange_bindings": "exchange_bindings", "scrape_vhosts": "vhost_status",
+}
+
+# Each section has a title, the prefix of its names, and a pattern for "FILE FUNCTION NAME". The first match decides.
+SECTIONS = (
+    ("Cluster and replication", "warren_", r"safety .* members|raft (put_(lag|pauses|groups) |scrape_own (build|group|leader|commit))"),
+    ("Messages and queues", "warren_", r"ledger |queues ledger_figures |raft scrape_own (queues|messages|dead_letters|timers)_"),
+    ("Node and storage", "warren_", r"safety |raft (put_|scrape_own )"),
+    ("Shovels and federation links", "warren_", r"links .* (link|downstream)_"),
+    ("Memory breakdown", "rabbitmq_", r"node scrape_memory "),
+    ("Node", "process_", r"node scrape_node "),
+    ("Global message counters", "rabbitmq_", r"node \w+ (global|message_size)_"),
+    ("Node", "rabbitmq_", r"node "),
+    ("Streams", "rabbitmq_", r"streams |queues \w+ stream_"),
+    ("Queues", "rabbitmq_", r"queues "),
+    ("Exchanges", "rabbitmq_", r"exchanges "),
+    ("Connections and channels", "rabbitmq_", r"clients "),
+    ("Raft", "rabbitmq_", r"raft "),
+    ("Shovel and federation counts", "rabbitmq_", r"links "),
+    ("Cluster-wide objects", "rabbitmq_cluster_", r"cluster "),
+    ("Scrape cost", "telemetry_scrape_", r"telemetry "),
+)
+
+# The labels of Warren's own metrics. The first pattern that matches the name decides.
+LABELS = (
+    ("warren_build_info", "version commit level"),
+    ("warren_certificate_not_after_seconds", "protocol address"),
+    ("warren_downstream_.*", "vhost exchange downstream"),
+    ("warren_group_queues", "group"),
+    ("warren_link_.*", "kind vhost name upstream"),
+    ("warren_messages_(accepted|removed)_total", "cluster_id group"),
+    ("warren_messages_discarded_total", "cluster_id group reason"),
+    ("warren_queue_messages_discarded_total", "vhost queue reason"),
+    ("warren_queue_messages_.*", "vhost queue"),
+    ("warren_replica_lag_entries", "node"),
+    ("warren_shard_.*", "shard"),
+    ("warren_waits_total", "cause"),
+)
+
+
+class Metric(NamedTuple):
+    """One row of a table."""
+    section: str
+    name: str
+    type: str
+    help: str
+    families: tuple[str, ...]
+
+
+def labels_of(name: str) -> list[str]:
+    """Returns the labels of one of Warren's own metrics."""
+    return next((labels.split() for pattern, labels in LABELS if re.fullmatch(pattern, name)), [])
+
+
+def metrics_in(path: pathlib.Path) -> Iterator[Metric]:
+    """Yields the metrics that a source file defines."""
+    text = re.sub(r'"\s*\n\s*"', "", path.read_text(encoding="utf-8"))    # Joins the parts of a long string.
+    _, *parts = FUNCTION.split(text)
+    for function, body in zip(parts[::2], parts[1::2]):
+        for pattern, *templates in FORMS:
+            for found in re.finditer(pattern, " ".join(body.split()).replace("( ", "(")):
+                fields = found.groupdict()
+                name, kind, description = (template.format(**fields) for template in templates)
+                origin = f"{path.stem.removeprefix('metrics_')} {function} {name}"
+                section, prefix = next((title, prefix) for title, prefix, where in SECTIONS if re.match(where, origin))
+                families = (fields.get("families") or FAMILIES.get(function, "")).split(",")
+                yield Metric(section, prefix + name, kind, description, tuple(one for one in families if one not in ("", "per-object")))
+
+
+def all_metrics(root: pathlib.Path) -> list[Metric]:
+    """Returns all metrics, sorted by name."""
+    return sorted((metric for path in (root / "node/http/metrics").glob("metrics_*.c") for metric in metrics_in(path)),
+                  key=lambda metric: (metric.name, metric.section))
+
+
+def table(title: str, rows: list[Metric], own: bool) -> list[str]:
+    """Returns the lines of one section. Warren's own metrics are listed with their labels, the others with their families."""
+    extras = [", ".join(f"`{word}`" for word in (labels_of(row.name) if own else row.families)) for row in rows]
+    head = ["Metric", "Type", "Description", *(["Labels" if own else "Family"] if any(extras) else [])]
+    cells = [[f"`{row.name}`", row.type, re.sub(r"\b[a-z]+(?:[._][a-z]+)+\b", r"`\g<0>`", row.help), extra][:len(head)]
+             for row, extra in zip(rows, extras)]
+    return [f"### {title}", "", *(f"| {' | '.join(line)} |" for line in (head, ["---"] * len(head), *cells)), ""]
+
+
+def tables(root: pathlib.Path) -> str:
+    """Returns Markdown with one table for each section."""
+    metrics = all_metrics(root)
+    lines: list[str] = []
+    for heading, own in (("Warren's own metrics", True), ("RabbitMQ-compatible metrics", False)):
+        lines += [f"## {heading}", ""]
+        titles = dict.fromkeys(title for title, prefix, _ in SECTIONS if (prefix == "warren_") == own)
+        for title in titles if own else sorted(titles):
+            lines += table(title, [metric for metric in metrics if metric.section == title], own)
+    return "\n".join(lines)
