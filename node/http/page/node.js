@@ -150,7 +150,7 @@ export async function node([name], context) {
                     Version: found.warren_version && `${found.warren_version} (${found.warren_commit})`,
                     Address: member?.address,
                     Zone: member?.zone,
-                    Cores: count(found.processors),
+                    Shards: count(found.processors),
                     "File descriptors": found.fd_total && `${count(found.fd_used)} of ${count(found.fd_total)}`,
                     "Segment files": bytes(found.segment_bytes),
                 }),

@@ -92,7 +92,7 @@ const NODE_COLUMNS = [
     {title: "File descriptors", number: true, cell: n => [count(n.fd_used), share(n.fd_used, n.fd_total)]},
     {title: "Sockets", number: true, cell: n => count(n.sockets_used)},
     {title: "Uptime", number: true, cell: n => (n.running ? duration(n.uptime) : "–")},
-    {title: "Cores", number: true, cell: n => count(n.processors)},
+    {title: "Shards", number: true, cell: n => count(n.processors)},
 ];
 
 /** Leaders tell how far each follower is behind them. */

@@ -158,7 +158,7 @@ def step_overview(tour):
     tour.until("a rate of publishes", lambda: re.search(r"publish [1-9]", tour.text()))
     if tour.pictures:
         time.sleep(CHART_SECONDS)
-        tour.look(height=1100)
+        tour.look(height=1015)
         tour.picture("overview")
         tour.look()
 
@@ -221,7 +221,7 @@ def step_queue(tour):
     assert "tour" in answer, answer
     tour.go("queues", "Queues")
     tour.shows("tour", "max-length")
-    tour.look(height=400)
+    tour.look(height=312)
     tour.picture("queues")
     tour.look()
     tour.go("queue/%2F/tour", "Queue tour")
