@@ -280,7 +280,8 @@ def step_admin(tour):
 def step_drills(tour):
     """A report is kept for all, with its charts; what it says is text."""
     tour.go("drills", "Drills")
-    tour.browser.find_element(By.CSS_SELECTOR, "input[type=file]").send_keys(str(REPORT))
+    tour.on("the upload field", lambda: tour.browser.find_element(By.CSS_SELECTOR, "input[type=file]"),
+            lambda field: field.send_keys(str(REPORT)))
     tour.shows("Monthly drill", "<b>shop</b>", "Promises", "duplicated unflagged", "Confirms per second")
     tour.picture("drill")
     tour.press("Delete this report")
