@@ -1,8 +1,8 @@
 """Runs a program, and kills it without a word at one of its steps. usage: killed_at.py STEP PROGRAM [ARGUMENT ...]
 
 A step is a line that the program executes; STEP 0 is none. With a plus before it, the lines of the client library count, too,
-from the moment on at which the program calls its function `take` or `answer`. A program that comes to its end prints how many
-steps it took.
+from the moment on at which the program calls its function `place_order` or `answer_checks`. A program that comes to its end
+prints how many steps it took.
 """
 import os
 import runpy
@@ -21,7 +21,7 @@ class Steps:
 
     def call(self, frame: FrameType, _event: str, _argument: Any) -> Any:
         name = frame.f_code.co_filename
-        self.busy |= name == self.program and frame.f_code.co_name in ("take", "answer")
+        self.busy |= name == self.program and frame.f_code.co_name in ("place_order", "answer_checks")
         if self.inside:
             return self.line if self.busy and (name == self.program or "/pika/" in name) else None
         return self.line if name == self.program else None
