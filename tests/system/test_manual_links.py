@@ -29,7 +29,7 @@ def test_monitoring_and_links() -> None:
 @kit.limit(240)
 def test_two_sites() -> None:
     """Two linked clusters on one machine"""
-    run_pages({"docs/operate/two-sites.md": {"--dedup ": "--dedup --rounds 1 "}})
+    run_pages({"docs/operate/two-sites.md": {"--dedup ": f"--dedup --rounds 1 --binary {kit.binary()} "}})
 
 
 def tls_settings(page: str, folder: pathlib.Path) -> dict[str, str]:
