@@ -103,7 +103,9 @@ int text_decode(struct buf *text, struct err *err)
     if (f.unit > 1) {
         struct buf plain = {0};
         if (!convert(buf_slice(text), &f, &plain))
-            code = (int)err_set(err, ERR_FORMAT, "begins as UTF-%u, but is none: save it as UTF-8", f.unit * 8);
+            code = (int)err_set(err, ERR_FORMAT,
+                                "the file starts like UTF-%u but is not valid in that encoding; save it as UTF-8",
+                                f.unit * 8);
         buf_close(text);
         *text = plain;
     }

@@ -62,8 +62,8 @@ static void announce_stop(struct node *node, const siginfo_t *signal, struct log
     logger_printf(logger, LOG_INFO, -1, "node stopping signal=%d", signal->si_signo);
     if (critical)
         logger_printf(logger, LOG_WARN, -1,
-                      "node stop_costs_majority groups=%u action=\"they serve nobody until another node is back; "
-                      "warrenctl shutdown asks before\"",
+                      "node stop_costs_majority groups=%u action=\"the queues of these Raft groups are unavailable "
+                      "until another node is running; use warrenctl shutdown, which checks this first\"",
                       critical);
     if (signal->si_code == SI_USER && signal->si_pid == getpid()) nanosleep(&answer, NULL);
 }
@@ -195,8 +195,8 @@ static int force(const struct options *o, struct node_settings *settings, struct
     if (strcmp(o->force, force_confirmation) != 0)
         return (int)err_set(
             err, ERR_REFUSED,
-            "--force-lost-majority makes this node go on alone, and what other nodes had beyond it is lost. "
-            "To do that say: --force-lost-majority \"%s\"",
+            "--force-lost-majority makes this node the only member of its Raft groups. Data that only other nodes had "
+            "is permanently lost; see docs/operate/recovery.md. To confirm, run with: --force-lost-majority \"%s\"",
             force_confirmation);
     group_library_init();
     return force_lost_majority(settings, o->force_groups, err);
@@ -301,7 +301,8 @@ static int begin(struct options *o)
 {
     struct err err;
     if (o->config.secret_missing) {
-        fprintf(stderr, "warrend: configuration: cluster.secret_file is needed because there are other members\n");
+        fprintf(stderr,
+                "warrend: configuration: cluster.secret_file is required because the cluster has other members\n");
         return EXIT_CONFIG;
     }
     int code = o->reset ? data_move_aside(o->config.data_dir, &err) : 0;
@@ -334,7 +335,7 @@ int main(int argc, char **argv)
         return code;
     }
     code = prepare(&settings, &listeners, &security, &definitions, o);
-    if (!code && o->check_only) puts("the configuration is sound");
+    if (!code && o->check_only) puts("the configuration is valid");
     if (!code && !o->check_only) code = run(o, &settings, &listeners, &security, definitions);
     outside_close(settings.outside);
     http_definitions_close(definitions);
@@ -344,6 +345,6 @@ int main(int argc, char **argv)
     mem_free(o);
     if (code != BEGIN_ANEW) return code;
     execv("/proc/self/exe", argv); /* the same process for a service manager */
-    fprintf(stderr, "warrend: begin anew: %s\n", strerror(errno));
+    fprintf(stderr, "warrend: cannot restart the process: %s\n", strerror(errno));
     return EXIT_SOFTWARE;
 }

@@ -57,8 +57,8 @@ json_t *json_of_file(struct buf *text, struct err *err)
     unsigned odd = text_first_odd_line(buf_slice(text));
     int comma =
         strstr(why.text, "near ']'") || strstr(why.text, "near '}'") ? line_of_comma(buf_slice(text), why.position) : 0;
-    if (odd) err_set(err, ERR_FORMAT, "line %u: not in UTF-8: save the file as UTF-8", odd);
-    else if (comma) err_set(err, ERR_FORMAT, "line %d: a comma that nothing follows: take it out", comma);
+    if (odd) err_set(err, ERR_FORMAT, "line %u: invalid UTF-8; save the file as UTF-8", odd);
+    else if (comma) err_set(err, ERR_FORMAT, "line %d: trailing comma; remove it", comma);
     else err_set(err, ERR_FORMAT, "line %d: %s", why.line, why.text);
     return NULL;
 }

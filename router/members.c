@@ -136,15 +136,18 @@ static void tell(struct topology *t, const struct topology_command *c, bool chan
     bool knows = c->arguments.size == MEMBER_DATA_ID_SIZE;
     bool known = !is_zero(m->data_id, sizeof m->data_id);
     if (m->state == MEMBER_GONE) {
-        refuse(r, 403, "ACCESS_REFUSED - node %u was removed from the cluster; its number is not used again", c->node);
+        refuse(r, 403, "ACCESS_REFUSED - node %u was removed from the cluster; its node ID cannot be reused", c->node);
     } else if (knows && known && memcmp(m->data_id, c->arguments.data, sizeof m->data_id) != 0) {
         refuse(r, 403,
-               "ACCESS_REFUSED - node %u is a member with other data: the number is taken, or the member lost its disk",
+               "ACCESS_REFUSED - node %u is already a member with a different data directory: two nodes have the same "
+               "node.id, or the member lost its disk",
                c->node);
     } else if (m->state == MEMBER_UNKNOWN && member_count(t) >= PLACED_MAX) {
-        refuse(r, 406, "PRECONDITION_FAILED - the cluster has %d members, and cannot have more", PLACED_MAX);
+        refuse(r, 406, "PRECONDITION_FAILED - the cluster already has the maximum of %d members", PLACED_MAX);
     } else if (c->group && c->group < t->members->level) {
-        refuse(r, 406, "PRECONDITION_FAILED - the cluster works at level %u, and the program of node %u knows %u",
+        refuse(r, 406,
+               "PRECONDITION_FAILED - the cluster is at feature level %u, but node %u supports only level %u; upgrade "
+               "that node",
                t->members->level, c->node, c->group);
     } else if (change) {
         if (m->state == MEMBER_UNKNOWN) m->state = MEMBER_IN;
@@ -182,16 +185,19 @@ static void set_state(struct topology *t, const struct topology_command *c, bool
     if (m->state == c->group) return; /* again */
     if (m->state == MEMBER_UNKNOWN) refuse(r, 404, "NOT_FOUND - there is no node %u", c->node);
     else if (!state_may_follow(m->state, c->group))
-        refuse(r, 406, "PRECONDITION_FAILED - node %u is in a state that does not allow it", c->node);
+        refuse(r, 406, "PRECONDITION_FAILED - the membership state of node %u does not allow this change", c->node);
     else if (c->group != MEMBER_IN && !others)
-        refuse(r, 406, "PRECONDITION_FAILED - node %u is the last member", c->node);
+        refuse(r, 406, "PRECONDITION_FAILED - node %u is the last active member of the cluster", c->node);
     else if (change) m->state = (uint8_t)c->group;
 }
 
 static void raise_level(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     if (c->group < t->members->level || c->group > topology_level_of_members(t))
-        refuse(r, 406, "PRECONDITION_FAILED - not every member knows level %u, or the cluster is beyond it", c->group);
+        refuse(r, 406,
+               "PRECONDITION_FAILED - cannot change to feature level %u: a member does not support it, or the cluster "
+               "is already at a higher level",
+               c->group);
     if (r->reply_code || !change) return;
     if (t->members->level < LEVEL_OF_LINKS && c->group >= LEVEL_OF_LINKS) cluster_identity_create(t);
     t->members->level = (uint16_t)c->group;
@@ -202,7 +208,7 @@ void members_change(struct topology *t, const struct topology_command *c, bool c
 {
     bool of_node = c->epoch == ACTION_TELL || c->epoch == ACTION_STATE;
     if (of_node && (c->node == 0 || c->node >= MEMBERS_MAX)) {
-        refuse(r, 406, "PRECONDITION_FAILED - a node's number is 1 to 63");
+        refuse(r, 406, "PRECONDITION_FAILED - a node ID must be between 1 and 63");
         return;
     }
     switch (c->epoch) {
@@ -222,7 +228,7 @@ void members_change(struct topology *t, const struct topology_command *c, bool c
         return;
     default:
         if (placed_change(t, c, change, r)) return;
-        refuse(r, 540, "NOT_IMPLEMENTED - unknown change of the members");
+        refuse(r, 540, "NOT_IMPLEMENTED - unknown membership change");
     }
 }
 

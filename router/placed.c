@@ -90,7 +90,7 @@ static bool holds(const struct placed *p, uint8_t node)
 static void place(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     if (!c->arguments.size || c->arguments.size > PLACED_MAX) {
-        refuse(r, 406, "PRECONDITION_FAILED - a group has 1 to %d replicas", PLACED_MAX);
+        refuse(r, 406, "PRECONDITION_FAILED - a Raft group must have 1 to %d replicas", PLACED_MAX);
         return;
     }
     if (!change) return;
@@ -108,9 +108,9 @@ static void add_replica(struct topology *t, const struct topology_command *c, bo
     uint8_t count = o->count ? o->count : g->placed.count;
     bool there = holds(&g->placed, c->node) || (o->with & bit(c->node));
     if (c->node >= MEMBERS_MAX || !member_counts(&t->members->of[c->node])) {
-        refuse(r, 404, "NOT_FOUND - node %u is no member of the cluster", c->node);
+        refuse(r, 404, "NOT_FOUND - node %u is not a member of the cluster", c->node);
     } else if (!there && count >= PLACED_MAX) {
-        refuse(r, 406, "PRECONDITION_FAILED - a group has %d replicas at most", PLACED_MAX);
+        refuse(r, 406, "PRECONDITION_FAILED - a Raft group can have at most %d replicas", PLACED_MAX);
     } else if (change) {
         if (!there) o->count = (uint8_t)(count + 1);
         o->with |= bit(c->node);
@@ -125,9 +125,10 @@ static void remove_replica(struct topology *t, const struct topology_command *c,
     uint8_t count = o->count ? o->count : g->placed.count;
     if (o->without & bit(c->node)) return; /* again */
     if (!holds(&g->placed, c->node) && !(o->with & bit(c->node))) {
-        refuse(r, 404, "NOT_FOUND - node %u holds no replica of the group", c->node);
+        refuse(r, 404, "NOT_FOUND - node %u holds no replica of the Raft group", c->node);
     } else if (count <= 1) {
-        refuse(r, 406, "PRECONDITION_FAILED - the replica on node %u is the last one", c->node);
+        refuse(r, 406, "PRECONDITION_FAILED - cannot remove the replica on node %u because it is the last one",
+               c->node);
     } else if (change) {
         o->count = (uint8_t)(count - 1);
         o->with &= ~bit(c->node);
@@ -137,7 +138,8 @@ static void remove_replica(struct topology *t, const struct topology_command *c,
 
 static void count_replicas(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
-    if (c->node > PLACED_MAX) refuse(r, 406, "PRECONDITION_FAILED - a group has %d replicas at most", PLACED_MAX);
+    if (c->node > PLACED_MAX)
+        refuse(r, 406, "PRECONDITION_FAILED - a Raft group can have at most %d replicas", PLACED_MAX);
     else if (change && c->node) t->members->groups[c->group].order.count = c->node;
     else if (change)
         t->members->groups[c->group].order =
@@ -148,7 +150,7 @@ static void lead(struct topology *t, const struct topology_command *c, bool chan
 {
     struct placed_group *g = &t->members->groups[c->group];
     if (c->node && !holds(&g->placed, c->node))
-        refuse(r, 404, "NOT_FOUND - node %u holds no replica of the group", c->node);
+        refuse(r, 404, "NOT_FOUND - node %u holds no replica of the Raft group", c->node);
     else if (change) g->order.leader = c->node;
 }
 
@@ -163,7 +165,7 @@ bool placed_change(struct topology *t, const struct topology_command *c, bool ch
     if (c->epoch < ACTION_PLACE || c->epoch > ACTION_LEAD) return false;
     bool of_queues = c->epoch != ACTION_PLACE;
     if (c->group > t->group_count + t->spare_count || (of_queues && !c->group))
-        refuse(r, 406, "PRECONDITION_FAILED - no such group");
+        refuse(r, 406, "PRECONDITION_FAILED - no such Raft group");
     else actions[c->epoch](t, c, change, r);
     return true;
 }

@@ -59,13 +59,13 @@ static const struct key keys[] = {
     {"stream-filter-size-bytes", AT_LEAST_0, false, "filter size"},
     {"shards-per-node", AT_LEAST_0, false, "shards-per-node value"},
     {"half-check-queue", TEXT, false, "queue name"}, /* half messages of an exchange: decision 17 */
-    {"half-check-after", AT_LEAST_1, false, "time between questions"},
-    {"half-checks", AT_LEAST_0, false, "number of questions"},
+    {"half-check-after", AT_LEAST_1, false, "interval between status checks"},
+    {"half-checks", AT_LEAST_0, false, "number of status checks"},
     {"half-dead-letter-exchange", TEXT, false, "dead letter exchange name"},
     {"routing-key", TEXT, false, "routing key"},
-    {"message-group", TEXT, false, "name of a header"},
-    {"replay-age", AGE, false, "replay age: a number and one of Y M D h m s"}, /* decision 18 */
-    {"replay-bytes", AT_LEAST_1, false, "size of what is kept for replays"},
+    {"message-group", TEXT, false, "header name"},
+    {"replay-age", AGE, false, "replay age; expected a number followed by Y, M, D, h, m or s"}, /* decision 18 */
+    {"replay-bytes", AT_LEAST_1, false, "replay size in bytes"},
 };
 
 static const struct key *find(const char *name, bool of_operator)
@@ -112,7 +112,7 @@ static bool refused(struct topology_result *r, const struct buf *text)
 bool policy_check_placement(const json_t *definition, struct topology_result *r)
 {
     if (json_string_length(json_object_get(definition, "member-placement-tag")) <= MEMBER_TAG_MAX) return true;
-    if (r) refuse(r, 400, "Validation failed\n\nmember-placement-tag has at most %d bytes\n", MEMBER_TAG_MAX);
+    if (r) refuse(r, 400, "Validation failed\n\nmember-placement-tag must be at most %d bytes long\n", MEMBER_TAG_MAX);
     return false;
 }
 

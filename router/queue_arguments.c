@@ -24,7 +24,7 @@ static bool limit(struct slice table, const char *key, int64_t most, int64_t *va
     if (!table_find(table, slice_str(key), &v)) return true;
     if (!table_value_is_integer(&v)) return refuse(result, key, "not an integer");
     if (v.integer < 0 && strcmp(key, "x-delivery-limit")) return refuse(result, key, "negative");
-    if (v.integer > most) return refuse(result, key, "too big");
+    if (v.integer > most) return refuse(result, key, "too large");
     *value = v.integer < 0 ? -1 : v.integer;
     return true;
 }
@@ -144,7 +144,7 @@ bool queue_arguments_decode(struct slice t, struct queue_arguments *a, struct to
         return false;
     if (!a->expires_ms) return refuse(result, "x-expires", "zero");
     if (a->dead_letter_routing_key.data && !a->dead_letter_exchange.data)
-        return refuse(result, "x-dead-letter-routing-key", "there is no x-dead-letter-exchange");
+        return refuse(result, "x-dead-letter-routing-key", "x-dead-letter-exchange is not set");
     /* Programs before LEVEL_OF_MESSAGE_GROUPS took anything for it, so nothing is refused here; sessions do. */
     if (table_find(t, slice_str("x-message-group"), &v) && v.type == 'S' && v.bytes.size) a->message_group = v.bytes;
     a->max_priority = priorities > 0 ? (uint8_t)priorities : 0;

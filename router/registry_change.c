@@ -147,7 +147,7 @@ void registry_clear(struct topology *t, const struct topology_command *c, bool c
 void registry_seed(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     if (t->seeded) {
-        refuse(r, 409, "the cluster has been set up before");
+        refuse(r, 409, "the cluster has already been initialised");
         return;
     }
     if (!change) return;

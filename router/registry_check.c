@@ -60,10 +60,10 @@ bool registry_check_name_sizes(const struct registry_item *item, struct topology
         return no(r, "a name of the %s is not UTF-8", word);
     if (!item->name.size) return no(r, "the %s has no name", word);
     if (!(shape & HAS_VHOST) != !item->vhost.size)
-        return no(r, "%s", shape & HAS_VHOST ? "a vhost is missing" : "it does not belong to a vhost");
+        return no(r, "%s", shape & HAS_VHOST ? "a vhost is required" : "this kind of item cannot have a vhost");
     bool detail_missing = (shape & HAS_DETAIL) && !(shape & DETAIL_MAY_BE_EMPTY) && !item->detail.size;
-    if (detail_missing) return no(r, "the %s has no second name", word);
-    if (!(shape & HAS_DETAIL) && item->detail.size) return no(r, "the %s has no place for a second name", word);
+    if (detail_missing) return no(r, "the %s requires a second name, such as a component or a limit name", word);
+    if (!(shape & HAS_DETAIL) && item->detail.size) return no(r, "the %s does not accept a second name", word);
     bool known = true;
     if (shape & NAME_IS_LIMIT) known = slice_is(item->name, "max-connections") || slice_is(item->name, "max-queues");
     if (shape & DETAIL_IS_LIMIT)

@@ -159,7 +159,7 @@ static void carry_out(struct topology *t, const struct topology_command *c, bool
         queue_pause(t, c, change, r);
         break;
     default:
-        refuse(r, 540, "NOT_IMPLEMENTED - unknown change of the topology");
+        refuse(r, 540, "NOT_IMPLEMENTED - unknown topology change");
         break;
     }
 }

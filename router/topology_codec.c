@@ -218,7 +218,7 @@ int topology_restore(struct topology *t, struct slice bytes, struct err *err)
 {
     struct reader r = reader_of(bytes);
     if (reader_u8(&r) != VERSION)
-        return (int)err_set(err, ERR_VERSION, "topology: a format version this build does not read");
+        return (int)err_set(err, ERR_VERSION, "topology: this version of Warren does not support the stored format");
     struct topology *fresh = topology_create_with_spare(t->group_count, t->spare_count);
     topology_clear(fresh);
     bool ok = restore_all(fresh, &r);
@@ -226,7 +226,8 @@ int topology_restore(struct topology *t, struct slice bytes, struct err *err)
         uint16_t level = topology_level(fresh);
         topology_destroy(fresh);
         return (int)err_set(err, ERR_VERSION,
-                            "topology: the cluster works at level %u and this program knows %d: install a newer one",
+                            "topology: the cluster is at feature level %u, but this version of Warren supports only "
+                            "level %d; install a newer version",
                             level, LEVEL_NOW);
     }
     if (ok) {

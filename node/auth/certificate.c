@@ -203,9 +203,9 @@ int certificate_login_parse(struct certificate_login *l, const char *from, const
     while (f < sizeof froms / sizeof froms[0] && strcmp(froms[f], from)) f++;
     while (k < sizeof kinds / sizeof kinds[0] && strcmp(kinds[k], kind)) k++;
     if (f == sizeof froms / sizeof froms[0])
-        return (int)err_set(err, ERR_INVALID, "ssl_cert_login_from = %s is not known", from);
+        return (int)err_set(err, ERR_INVALID, "ssl_cert_login_from = %s is not a supported value", from);
     if (k == sizeof kinds / sizeof kinds[0])
-        return (int)err_set(err, ERR_INVALID, "ssl_cert_login_san_type = %s is not known", kind);
+        return (int)err_set(err, ERR_INVALID, "ssl_cert_login_san_type = %s is not a supported value", kind);
     l->from = (enum certificate_name)f;
     l->kind = (enum certificate_kind)k;
     return 0;

@@ -41,7 +41,7 @@ static int set_pattern(struct pattern **to, const char *text, struct err *err)
 {
     struct err why;
     struct pattern *p = pattern_create(slice_str(text), &why);
-    if (!p) return (int)err_set(err, ERR_INVALID, "no regular expression: %s", why.text);
+    if (!p) return (int)err_set(err, ERR_INVALID, "invalid regular expression: %s", why.text);
     pattern_destroy(*to);
     *to = p;
     return 0;
@@ -97,7 +97,8 @@ static int set_user(struct line *l, struct err *err)
     }
     if (!strcmp(l->key, "tags")) return json_object_set_new(item->value, "tags", words_json(l->value));
     if (strcmp(l->key, "configure") != 0 && strcmp(l->key, "write") != 0 && strcmp(l->key, "read") != 0)
-        return wrong(err, "a default user has vhost_pattern, password, tags, configure, write and read");
+        return wrong(
+            err, "unknown key for a default user; expected vhost_pattern, password, tags, configure, write or read");
     int code = *l->value ? set_pattern(&looked_at, l->value, err) : 0;
     pattern_destroy(looked_at);
     json_object_set_new(item->permission, l->key, json_string(l->value));
@@ -127,7 +128,8 @@ static int set_policy(struct line *l, struct err *err)
         return code;
     }
     if (!strcmp(key, "apply-to")) return json_object_set_new(value, "apply-to", json_string(l->value));
-    if (is_time && !read_duration(l->value, &number)) return wrong(err, "give a time, as in 12h30m, or milliseconds");
+    if (is_time && !read_duration(l->value, &number))
+        return wrong(err, "expected a duration such as 12h30m, or a number of milliseconds");
     if (is_time || config_parse_integer(l->value, &number) == 0) given = json_integer(number);
     else given = strcmp(key, "ha-params") != 0 ? json_string(l->value) : words_json(l->value);
     return json_object_set_new(definition, key, given);
@@ -139,8 +141,8 @@ static int set_limit(struct line *l, struct err *err)
     int64_t number;
     policy_key(l->key, key, sizeof key);
     if (strcmp(key, "max-connections") != 0 && strcmp(key, "max-queues") != 0)
-        return wrong(err, "a default limit has pattern, max_connections and max_queues");
-    if (config_parse_integer(l->value, &number) || number < 1) return wrong(err, "give a number from 1");
+        return wrong(err, "unknown key for a default limit; expected pattern, max_connections or max_queues");
+    if (config_parse_integer(l->value, &number) || number < 1) return wrong(err, "expected an integer of 1 or more");
     return json_object_set_new(l->item->value, key, json_integer(number));
 }
 
@@ -181,7 +183,7 @@ static int read_line(struct auth_defaults *d, enum part part, const char *prefix
     size_t size = dot ? (size_t)(dot - name) : 0;
     if (part == POLICIES && size > sizeof nested - 1 && !strncmp(dot - (sizeof nested - 1), nested, sizeof nested - 1))
         size -= sizeof nested - 1;
-    if (!size || !dot[1]) return wrong(err, "a name and a key must follow");
+    if (!size || !dot[1]) return wrong(err, "the key is incomplete; expected NAME.KEY after the prefix");
     l->item = item_of(d, part, name, size);
     l->key = dot + 1;
     l->value = pair->value;

@@ -30,7 +30,9 @@ void engine_note(const struct engine *e, int level, const char *format, ...)
 static void on_log_failed(void *arg, const struct err *err)
 {
     struct engine *e = arg;
-    engine_note(e, LOG_ERROR, "log write_failed error=\"%s\" action=\"this node stops; the others carry on\"",
+    engine_note(e, LOG_ERROR,
+                "log write_failed error=\"%s\" action=\"this node exits and the other nodes take over; check the disk "
+                "and see docs/operate/recovery.md\"",
                 err->text);
     e->io->fail(e->io->self, 74); /* EX_IOERR: what is in memory is worth no more than what is on disk */
 }
@@ -39,7 +41,8 @@ static void on_no_room(void *arg, const struct err *err)
 {
     struct engine *e = arg;
     engine_note(e, LOG_ERROR,
-                "log waits_for_room error=\"%s\" action=\"this node takes nothing more until there is room on its disk\"",
+                "log waits_for_room error=\"%s\" action=\"the disk is full and this node accepts no writes; free disk "
+                "space and it resumes automatically\"",
                 err->text);
     e->io->no_room(e->io->self);
 }

@@ -12,8 +12,8 @@ static void on_store_failed(void *arg, const struct err *err)
 {
     struct engine *e = arg;
     engine_note(e, LOG_ERROR,
-                "store read_failed error=\"%s\" action=\"this node stops; the others carry on; see docs/operate/recovery.md, "
-                "a damaged disk\"",
+                "store read_failed error=\"%s\" action=\"this node exits and the other nodes take over; check the disk "
+                "and see docs/operate/recovery.md\"",
                 err->text);
     e->io->fail(e->io->self, 74);
 }
@@ -24,8 +24,9 @@ static void stop_if_outdated(struct engine *e)
     uint16_t level = topology_level(e->topology);
     if (level <= LEVEL_NOW) return;
     engine_note(e, LOG_ERROR,
-                "node outdated level=%u knows=%d action=\"this node stops; install the newer program again\"", level,
-                LEVEL_NOW);
+                "node outdated level=%u knows=%d action=\"this node exits because its version does not support the "
+                "cluster's feature level; install the newer version\"",
+                level, LEVEL_NOW);
     e->io->fail(e->io->self, 78); /* EX_CONFIG: another start would end the same way */
 }
 
@@ -58,8 +59,8 @@ static int read_replicas(struct engine *e, struct err *err)
     if (code != ERR_NOT_FOUND) return code;
     if (e->reached.began || log_total_bytes(e->log))
         return (int)err_set(err, ERR_REFUSED,
-                            "%s is missing, though this node has held replicas before. Put it back; or forget this "
-                            "node, and let the machine join as a new one (a new node.id, --reset)",
+                            "%s is missing, but this node has held replicas before. Restore the file, or replace the "
+                            "node (forget_cluster_node, a new node.id, --reset); see docs/operate/recovery.md",
                             path);
     for (uint32_t id = 0; id < placement->group_count; id++)
         if (id % e->params.shard_count == e->params.shard && placement_holds(placement, id, e->params.node))
@@ -188,10 +189,11 @@ static int check_is_absent(struct engine *e, uint32_t id, struct err *err)
         g->store = NULL;
     }
     if (!held) return 0;
-    return (int)err_set(err, ERR_CORRUPT,
-                        "the write-ahead log of shard %u has a replica of this group, but the shard's file replicas does "
-                        "not list it. Nothing was deleted. Put the right file back, or replace the node",
-                        e->params.shard);
+    return (int)err_set(
+        err, ERR_CORRUPT,
+        "the write-ahead log of shard %u contains a replica of this Raft group, but the shard's 'replicas' file does "
+        "not list it. Nothing was deleted. Restore the correct file or replace the node; see docs/operate/recovery.md",
+        e->params.shard);
 }
 
 /* On a full disk the next start tries again. */
@@ -214,7 +216,7 @@ int replicas_open(struct engine *e, struct err *err)
         if (id % e->params.shard_count != e->params.shard) continue;
         if (replica_is_here(&e->replicas[id])) code = open_at_start(e, id, err);
         else if (!(code = check_is_absent(e, id, err))) code = forget_rests(e, id, err);
-        if (code) err_wrap(err, "open group %u", id);
+        if (code) err_wrap(err, "open Raft group %u", id);
     }
     if (!code) add_checksum(e);
     return code;
@@ -222,7 +224,9 @@ int replicas_open(struct engine *e, struct err *err)
 
 static void stop_for(struct engine *e, const char *what, const struct err *err)
 {
-    engine_note(e, LOG_ERROR, "replica %s error=\"%s\" action=\"this node stops\"", what, err->text);
+    engine_note(e, LOG_ERROR,
+                "replica %s error=\"%s\" action=\"this node exits; check the disk and see docs/operate/recovery.md\"",
+                what, err->text);
     e->io->fail(e->io->self, 74);
 }
 
@@ -231,7 +235,10 @@ static bool waits_for_space(struct engine *e, uint32_t id, int code, const struc
 {
     if (code != ERR_NO_SPACE) return false;
     e->replicas_again_ms = e->now_ms + REPLICAS_AGAIN_MS;
-    engine_note(e, LOG_WARN, "replica waits_for_room group=%u error=\"%s\" action=\"free some disk space\"", id, err->text);
+    engine_note(
+        e, LOG_WARN,
+        "replica waits_for_room group=%u error=\"%s\" action=\"free disk space; the node retries automatically\"", id,
+        err->text);
     return true;
 }
 
@@ -299,8 +306,8 @@ void replica_close(struct engine *e, uint32_t id)
 void replica_unknown(struct engine *e, uint32_t id, uint64_t index, const char *what)
 {
     engine_note(e, LOG_ERROR,
-                "replica stopped group=%u index=%llu unknown=\"%s\" action=\"this node stops; install the program that "
-                "the other nodes have\"",
+                "replica stopped group=%u index=%llu unknown=\"%s\" action=\"this node exits because its version "
+                "cannot apply the entry; install the version that the other nodes run\"",
                 id, (unsigned long long)index, what);
     e->io->fail(e->io->self, 78); /* EX_CONFIG: another start would end the same way */
 }

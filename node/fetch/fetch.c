@@ -262,7 +262,8 @@ int fetch_once(const struct fetch_request *request, struct buf *body, struct err
     buf_put_u8(&url, 0);
     int code = 0;
     if (fetch_is_success(answer.status)) buf_put_slice(body, answer.body);
-    else if (answer.status) code = (int)err_set(err, ERR_REFUSED, "%s: the server answers %d", url.data, answer.status);
+    else if (answer.status)
+        code = (int)err_set(err, ERR_REFUSED, "%s: the server replied with HTTP status %d", url.data, answer.status);
     else code = (int)err_set(err, trust ? ERR_INVALID : ERR_IO, "%s: %s", url.data, answer.error);
     buf_close(&url);
     job_destroy(j);

@@ -77,8 +77,8 @@ static int read_date(const char *date, uint64_t now_ms, uint64_t *next_ms, struc
     *next_ms = *date ? log_date_next(date, now_ms) : 0;
     if (!*date || *next_ms) return 0;
     return (int)err_set(err, ERR_INVALID,
-                        "log.file.rotation.date = %s: give $D0 (each day at 0 h), $W1D6 (Mondays at 6 h) or $M1D0 "
-                        "(the first of a month)",
+                        "log.file.rotation.date = %s: expected a schedule such as $D0 (daily at 00:00 UTC), $W1D6 "
+                        "(Mondays at 06:00) or $M1D0 (the first day of each month)",
                         date);
 }
 
@@ -147,7 +147,7 @@ static int move_on(const struct log_file *f, struct err *err)
         if (rename(from, to) && errno != ENOENT) return (int)err_set_errno(err, errno, "rotate %s to %s", from, to);
     }
     if (!f->rotation.count && unlink(f->path) && errno != ENOENT)
-        return (int)err_set_errno(err, errno, "rotate %s away", f->path);
+        return (int)err_set_errno(err, errno, "delete %s during log rotation", f->path);
     return 0;
 }
 

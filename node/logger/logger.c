@@ -222,7 +222,8 @@ static int on_file(struct logger *l, int (*act)(struct log_file *f, uint64_t now
     clock_gettime(CLOCK_MONOTONIC, &until);
     until.tv_sec += FILE_PATIENCE_S;
     if (pthread_mutex_clocklock(&l->file_lock, CLOCK_MONOTONIC, &until))
-        return (int)err_set(err, ERR_BUSY, "%s: its disk does not answer", log_file_path(l->file));
+        return (int)err_set(err, ERR_BUSY, "%s: the disk that holds the log file is not responding",
+                            log_file_path(l->file));
     int code = act(l->file, now_ms(), err);
     pthread_mutex_unlock(&l->file_lock);
     return code;

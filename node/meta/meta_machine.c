@@ -43,7 +43,7 @@ static void apply_topology(struct meta_machine *m, struct port_base *port, const
     struct topology_command c;
     struct topology_result result = {0};
     if (!topology_command_known(command->payload)) {
-        port_table_meet(&m->ports, "a change of the topology of type", command->payload.data[1]);
+        port_table_meet(&m->ports, "a topology change of type", command->payload.data[1]);
         return;
     }
     if (!topology_command_decode(command->payload, &c)) {
@@ -182,10 +182,11 @@ static int restore(void *self, struct slice manifest, struct err *err)
     port_table_init(&m->ports, &port_ops, m);
     struct reader r = reader_of(manifest);
     if (reader_u8(&r) != VERSION)
-        return (int)err_set(err, ERR_VERSION, "meta machine: a format version this build does not read");
-    if (!restore_ports(m, &r)) return (int)err_set(err, ERR_FORMAT, "meta machine: ports are damaged");
+        return (int)err_set(err, ERR_VERSION,
+                            "meta group checkpoint: this version of Warren does not support its format");
+    if (!restore_ports(m, &r)) return (int)err_set(err, ERR_FORMAT, "meta group checkpoint: the port table is damaged");
     struct slice topology = reader_counted(&r);
-    if (r.failed) return (int)err_set(err, ERR_FORMAT, "meta machine: cut off");
+    if (r.failed) return (int)err_set(err, ERR_FORMAT, "meta group checkpoint: the data is truncated");
     int code = topology_restore(m->topology, topology, err);
     if (!code) m->applied(m->arg, topology_index(m->topology), (struct slice){0});
     return code;

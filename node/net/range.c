@@ -47,7 +47,7 @@ int net_range_parse(const char *text, struct net_range *range, struct err *err)
     range->bits = bits + (is_v4 ? MAPPED_BITS : 0);
     return 0;
 invalid:
-    return (int)err_set(err, ERR_INVALID, "%s: give an address or a range as 10.0.0.0/8", text);
+    return (int)err_set(err, ERR_INVALID, "%s: expected an IP address or a CIDR range such as 10.0.0.0/8", text);
 }
 
 bool net_range_holds(const struct net_range *range, const struct sockaddr_storage *address)

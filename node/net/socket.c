@@ -38,7 +38,7 @@ int net_socket_open(struct net_socket **out, struct uv_loop_s *loop, int fd, con
     if (failed) {
         close(fd);
         mem_free(s);
-        return (int)err_set_errno(err, failed, "watch a client's socket");
+        return (int)err_set_errno(err, failed, "register a client socket with the event loop");
     }
     s->loop = loop;
     s->entrance = entrance;

@@ -37,18 +37,18 @@ size_t net_socket_proxy_input(struct net_socket *s, const uint8_t *data, size_t 
     struct sockaddr_storage peer;
     const struct net_entrance *e = s->entrance;
     if (e->trusted_count && (!socket_end(s->fd, true, &peer) || !trusted(e, &peer))) {
-        refuse(s, "this address is not in proxy_protocol.trusted, and only proxies are served here");
+        refuse(s, "this address is not in proxy_protocol.trusted, and the listener accepts only trusted proxies");
         return size;
     }
     switch (proxy_protocol_read(slice_of(data, size), &h)) {
     case PROXY_MORE:
         return 0;
     case PROXY_WRONG:
-        refuse(s, "a damaged PROXY protocol header");
+        refuse(s, "invalid PROXY protocol header");
         return size;
     case PROXY_ABSENT:
         if (e->proxy == NET_PROXY_AUTO) break;
-        refuse(s, "no PROXY protocol header, which this listener wants (proxy_protocol = true)");
+        refuse(s, "no PROXY protocol header, which this listener requires (proxy_protocol = true)");
         return size;
     case PROXY_WHOLE:
         take(s, &h);

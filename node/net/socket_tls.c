@@ -32,7 +32,8 @@ static bool is_stranger(struct net_socket *s, const uint8_t *cipher, size_t size
     for (size_t i = 0; i < size && i < sizeof shown - 1; i++)
         shown[i] = cipher[i] >= ' ' && cipher[i] < 127 ? (char)cipher[i] : '.';
     bool amqp = !strncmp(shown, "AMQP", 4);
-    err_set(&err, ERR_REFUSED, "%s on the TLS port, it begins with \"%s\"", amqp ? "plain AMQP" : "not TLS", shown);
+    err_set(&err, ERR_REFUSED, "received %s on the TLS port; the data begins with \"%s\"",
+            amqp ? "plain AMQP" : "non-TLS data", shown);
     net_socket_end(s, &err);
     return true;
 }

@@ -125,8 +125,8 @@ void broker_take_epoch(struct broker *b, uint32_t epoch)
     }
     LIST_FOR(&b->ports->connections, link) {
         struct broker_connection *c = LIST_ITEM(link, struct broker_connection, link);
-        session_close(c->session, 320, "CONNECTION_FORCED - this node was cut off from the cluster for too long",
-                      b->now_ms);
+        session_close(c->session, 320,
+                      "CONNECTION_FORCED - this node was cut off from the cluster for too long; reconnect", b->now_ms);
         if (c->touched) c->touched(c->touched_arg);
     }
 }

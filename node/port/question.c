@@ -56,7 +56,7 @@ void question_free(struct question *q)
     buf_close(&q->command);
     if (q->of_broker) q->broker->ports->refreshing = false;
     if (q->finished) q->finished(q->finished_arg);
-    if (q->done) q->done(q->done_arg, &(struct broker_changed){.reply_code = 541, .text = "the node stops"});
+    if (q->done) q->done(q->done_arg, &(struct broker_changed){.reply_code = 541, .text = "the node is shutting down"});
     mem_free(q);
 }
 
@@ -476,12 +476,11 @@ static void delete_without_its_group(struct question *q)
     static const struct effect unheard = {.code = REPLY_NOT_FOUND};
     struct topology_command command;
     CHECK(topology_command_decode(buf_slice(&q->command), &command));
-    broker_note(
-        q->broker, 1,
-        "queue deleted_without_leader vhost=\"%.*s\" queue=\"%.*s\" group=%u action=\"what it held goes when the "
-        "group has a leader again\"",
-        (int)command.vhost.size, (const char *)command.vhost.data, (int)command.name.size,
-        (const char *)command.name.data, q->group);
+    broker_note(q->broker, 1,
+                "queue deleted_without_leader vhost=\"%.*s\" queue=\"%.*s\" group=%u action=\"its messages are deleted "
+                "when the Raft group has a leader again\"",
+                (int)command.vhost.size, (const char *)command.vhost.data, (int)command.name.size,
+                (const char *)command.name.data, q->group);
     delete_replied(q, q->broker, &unheard);
 }
 
@@ -494,7 +493,8 @@ static bool is_on_its_way(const struct question *q)
 
 void questions_tick(struct broker *b)
 {
-    static const char text[] = "INTERNAL_ERROR - no answer in time: is a majority of the nodes up?";
+    static const char text[] =
+        "INTERNAL_ERROR - timed out waiting for the cluster; check that a majority of the nodes is running";
     while (!list_empty(&b->ports->questions)) {
         struct question *q = LIST_ITEM(b->ports->questions.next, struct question, broker_link);
         if (q->deadline_ms > b->now_ms) return;

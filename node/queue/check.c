@@ -14,7 +14,7 @@ static bool check_slots(const struct page *p, struct tally *t, uint64_t *ready, 
         if (s->state == SLOT_GONE) continue;
         *live += 1;
         if (!s->content.blob && !s->content.where.segment)
-            return err_set(err, ERR_INVALID, "a message whose content is nowhere"), false;
+            return err_set(err, ERR_INVALID, "a message has no content in memory or on disk"), false;
         bool is_ready = s->state == SLOT_READY;
         *ready += is_ready;
         t->unacked += s->state == SLOT_UNACKED;
@@ -30,7 +30,8 @@ static bool check_slots(const struct page *p, struct tally *t, uint64_t *ready, 
             return err_set(err, ERR_INVALID, "a message expires before its page does"), false;
     }
     if (expiring != p->expiring)
-        return err_set(err, ERR_INVALID, "a page counts %u messages that expire, has %u", p->expiring, expiring), false;
+        return err_set(err, ERR_INVALID, "a page counts %u expiring messages, but has %u", p->expiring, expiring),
+               false;
     t->ready += *ready;
     return true;
 }
@@ -41,7 +42,7 @@ static bool check_page(const struct page *p, struct tally *t, struct err *err)
     if (!p) return true;
     if (p->paged_out) {
         if (p->slots || p->ready != PAGE_SLOTS || p->live != PAGE_SLOTS || !p->index.segment)
-            return err_set(err, ERR_INVALID, "a page that is out has slots, or misses some"), false;
+            return err_set(err, ERR_INVALID, "a page's slots do not match its paged-out state"), false;
         t->pages_out++;
         t->ready += PAGE_SLOTS;
         t->ready_bytes += p->bytes;
@@ -51,8 +52,8 @@ static bool check_page(const struct page *p, struct tally *t, struct err *err)
     if (!check_slots(p, t, &ready, &live, err)) return false;
     t->expiring += p->expiring;
     if (ready != p->ready || live != p->live)
-        return err_set(err, ERR_INVALID, "a page counts %u ready of %u, has %llu of %llu", p->ready, p->live,
-                       (unsigned long long)ready, (unsigned long long)live),
+        return err_set(err, ERR_INVALID, "a page counts %u ready messages of %u, but has %llu of %llu", p->ready,
+                       p->live, (unsigned long long)ready, (unsigned long long)live),
                false;
     return true;
 }
@@ -70,7 +71,8 @@ static bool check_memory(const struct queue *q, const struct tally *t, struct er
     if (counted.memory == t->memory && counted.memory_ready == t->memory_ready &&
         counted.memory_bytes == t->memory_bytes && counted.pages_out == t->pages_out)
         return true;
-    return err_set(err, ERR_INVALID, "queue %llu counts %llu contents in memory, %llu bytes, has %llu and %llu",
+    return err_set(err, ERR_INVALID,
+                   "queue %llu counts %llu message contents (%llu bytes) in memory, but has %llu (%llu bytes)",
                    (unsigned long long)q->id, (unsigned long long)counted.memory,
                    (unsigned long long)counted.memory_bytes, (unsigned long long)t->memory,
                    (unsigned long long)t->memory_bytes),
@@ -89,7 +91,7 @@ static bool check_groups(const struct queue *q, struct err *err)
             passed += p && (p->paged_out || (there && p->slots[n % PAGE_SLOTS - p->base].state == SLOT_READY));
         }
         if (l && passed != l->passed)
-            return err_set(err, ERR_INVALID, "queue %llu has passed over %llu messages, counts %llu",
+            return err_set(err, ERR_INVALID, "queue %llu has skipped %llu messages, but counts %llu",
                            (unsigned long long)q->id, (unsigned long long)passed, (unsigned long long)l->passed),
                    false;
     }
@@ -105,15 +107,16 @@ static bool check_queue(struct queue_machine *m, struct queue *q, struct err *er
         for (uint64_t n = l ? l->first_page : 0; l && n < l->first_page + l->page_count; n++)
             if (!check_page(level_page(l, n * PAGE_SLOTS), &t, err)) return false;
         if (l && t.ready - before != l->ready)
-            return err_set(err, ERR_INVALID, "a level counts %llu ready, has %llu", (unsigned long long)l->ready,
-                           (unsigned long long)(t.ready - before)),
+            return err_set(err, ERR_INVALID, "a priority counts %llu ready messages, but has %llu",
+                           (unsigned long long)l->ready, (unsigned long long)(t.ready - before)),
                    false;
     }
     bool same = t.ready == q->ready && t.unacked == q->unacked && t.ready_bytes == q->ready_bytes &&
                 t.unacked_bytes == q->unacked_bytes && t.expiring == q->expiring && t.delayed == q->delayed_count &&
                 t.delayed_bytes == q->delayed_bytes;
     if (!same)
-        return err_set(err, ERR_INVALID, "queue %llu counts ready %llu unacked %llu, has %llu and %llu",
+        return err_set(err, ERR_INVALID,
+                       "queue %llu counts %llu ready and %llu unacked messages, but has %llu and %llu",
                        (unsigned long long)q->id, (unsigned long long)q->ready, (unsigned long long)q->unacked,
                        (unsigned long long)t.ready, (unsigned long long)t.unacked),
                false;
@@ -121,19 +124,20 @@ static bool check_queue(struct queue_machine *m, struct queue *q, struct err *er
     uint32_t consumers = 0;
     LIST_FOR(&q->consumers, link) consumers++;
     if (consumers != q->consumer_count)
-        return err_set(err, ERR_INVALID, "queue %llu counts %u consumers, has %u", (unsigned long long)q->id,
+        return err_set(err, ERR_INVALID, "queue %llu counts %u consumers, but has %u", (unsigned long long)q->id,
                        q->consumer_count, consumers),
                false;
     if (q->settings.single_active_consumer && consumers && !q->active)
         return err_set(err, ERR_INVALID, "queue %llu has no active consumer", (unsigned long long)q->id), false;
     if (q->groups && q->groups->indexed && !check_groups(q, err)) return false;
     if (q->ready && next_consumer(q) && (!q->groups || groups_forgot(m, q)))
-        return err_set(err, ERR_INVALID, "queue %llu has messages and a consumer that could take one",
+        return err_set(err, ERR_INVALID, "queue %llu has ready messages although a consumer has capacity for them",
                        (unsigned long long)q->id),
                false;
     uint64_t next_ms = timer_next(q);
     if (next_ms != UINT64_MAX && (!q->timer_ms || q->timer_ms > next_ms))
-        return err_set(err, ERR_INVALID, "queue %llu would miss its time", (unsigned long long)q->id), false;
+        return err_set(err, ERR_INVALID, "queue %llu has a timer that is set too late", (unsigned long long)q->id),
+               false;
     return true;
 }
 
@@ -153,7 +157,9 @@ static bool check_delayed(struct queue_machine *m, struct queue *q, struct err *
     }
     bool sound = seen == q->delayed_count;
     while (seen--) slot_at(m, q, q->delayed[seen].level, q->delayed[seen].number)->seen = false;
-    if (!sound) err_set(err, ERR_INVALID, "queue %llu waits for a message that does not", (unsigned long long)q->id);
+    if (!sound)
+        err_set(err, ERR_INVALID, "queue %llu has a retry timer for a message that is not delayed",
+                (unsigned long long)q->id);
     return sound;
 }
 
@@ -173,7 +179,8 @@ static bool check_dedup(struct queue *q, struct err *err)
     {
         uint64_t place = LIST_ITEM(link, struct recall_entry, link)->value;
         if (!is_there(q, (unsigned)(place >> 56), place & ((UINT64_C(1) << 56) - 1)))
-            return err_set(err, ERR_INVALID, "queue %llu holds a key without a message", (unsigned long long)q->id),
+            return err_set(err, ERR_INVALID, "queue %llu holds a deduplication key without a message",
+                           (unsigned long long)q->id),
                    false;
     }
     return true;
@@ -184,13 +191,15 @@ static bool check_consumers(struct machine_port *p, struct err *err)
     LIST_FOR(&p->consumers, link)
     {
         const struct consumer *c = LIST_ITEM(link, struct consumer, port_link);
-        if (list_empty(&c->queue_link)) return err_set(err, ERR_INVALID, "consumer %u is in no queue", c->id), false;
+        if (list_empty(&c->queue_link))
+            return err_set(err, ERR_INVALID, "consumer %u belongs to no queue", c->id), false;
         uint32_t unacked = 0;
         const struct unacked_item *item;
         for (uint64_t dseq = 0; (item = unacked_next(p, &dseq));)
             unacked += item->consumer == c->id && item->queue == c->queue->id;
         if (unacked != c->unacked)
-            return err_set(err, ERR_INVALID, "consumer %u counts %u unacked, has %u", c->id, c->unacked, unacked),
+            return err_set(err, ERR_INVALID, "consumer %u counts %u unacked messages, but has %u", c->id, c->unacked,
+                           unacked),
                    false;
     }
     return true;
@@ -228,13 +237,13 @@ static bool check_port(struct queue_machine *m, struct machine_port *p, uint64_t
         *unacked += 1;
     }
     if (found != p->unacked || consumed != p->held)
-        return err_set(err, ERR_INVALID, "a port counts %llu unacked, has %llu", (unsigned long long)p->unacked,
-                       (unsigned long long)found),
+        return err_set(err, ERR_INVALID, "a port counts %llu unacked messages, but has %llu",
+                       (unsigned long long)p->unacked, (unsigned long long)found),
                false;
     uint64_t bytes = 0;
     for (uint64_t d = p->window_from + 1; d < p->next_dseq; d++) bytes += p->window_sizes[d & (p->window_capacity - 1)];
     if (bytes != p->window_bytes)
-        return err_set(err, ERR_INVALID, "a port's window counts %llu bytes, has %llu",
+        return err_set(err, ERR_INVALID, "a port's window counts %llu bytes, but has %llu",
                        (unsigned long long)p->window_bytes, (unsigned long long)bytes),
                false;
     return check_consumers(p, err);
@@ -259,7 +268,7 @@ bool machine_check(void *self, struct err *err)
     LIST_FOR(&m->ports.order, link) forget_seen(m, (struct machine_port *)LIST_ITEM(link, struct port_base, link));
     if (!sound) return false;
     if (held != unacked)
-        return err_set(err, ERR_INVALID, "ports hold %llu messages, queues count %llu unacked",
+        return err_set(err, ERR_INVALID, "ports hold %llu messages, but queues count %llu unacked messages",
                        (unsigned long long)held, (unsigned long long)unacked),
                false;
     return true;

@@ -116,17 +116,17 @@ bool halves_check(const struct queue_machine *m, struct err *err)
 {
     const struct halves *all = &m->halves;
     if (all->open.count != all->count)
-        return err_set(err, ERR_INVALID, "%llu half messages are open, %llu have a time",
+        return err_set(err, ERR_INVALID, "%llu half messages are open, but %llu have a timer",
                        (unsigned long long)all->open.count, (unsigned long long)all->count),
                false;
     for (size_t i = 0; i < all->count; i++) {
         const struct half *h = all->heap[i], *above = all->heap[i ? (i - 1) / 2 : 0];
         if (h->place != i || h->due_ms < above->due_ms)
-            return err_set(err, ERR_INVALID, "a half message would miss its time"), false;
+            return err_set(err, ERR_INVALID, "the timers of half messages are out of order"), false;
         if (recall_find(&all->settled, h->names.key))
-            return err_set(err, ERR_INVALID, "a half message is open whose transaction is over"), false;
+            return err_set(err, ERR_INVALID, "a half message is open although its transaction has ended"), false;
         if (!h->letter->content.blob && !h->letter->content.where.segment)
-            return err_set(err, ERR_INVALID, "a half message whose content is nowhere"), false;
+            return err_set(err, ERR_INVALID, "a half message has no content in memory or on disk"), false;
     }
     return true;
 }

@@ -122,6 +122,6 @@ static bool runs_follow(const struct queue_log *l)
 bool log_check(const struct queue *q, struct err *err)
 {
     if (!q->log || runs_follow(q->log)) return !q->log || teams_check(&q->log->teams, err);
-    err_set(err, ERR_INVALID, "queue %llu: the runs of its log do not fit together", (unsigned long long)q->id);
+    err_set(err, ERR_INVALID, "queue %llu: the stream's segments are not contiguous", (unsigned long long)q->id);
     return false;
 }

@@ -96,7 +96,7 @@ bool page_in(struct page *p, struct store *store)
         expiring_left -= s->expires_ms != 0;
     }
     if (bytes_left || expiring_left || !stored) {
-        err_set(&err, ERR_CORRUPT, "segment %u: the index at offset %u is of another page", p->index.segment,
+        err_set(&err, ERR_CORRUPT, "segment %u: the index at offset %u belongs to another page", p->index.segment,
                 p->index.offset);
         store_fail(store, &err);
         page_free_slots(p);

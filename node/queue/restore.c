@@ -376,7 +376,7 @@ int machine_restore(void *self, struct slice manifest, struct err *err)
     struct reader r = reader_of(manifest);
     uint8_t version = reader_u8(&r);
     if (version < MACHINE_VERSION || version > MACHINE_VERSION_LINKS)
-        return (int)err_set(err, ERR_VERSION, "queue machine: a format version that this build does not read");
+        return (int)err_set(err, ERR_VERSION, "queue checkpoint: this version of Warren does not support its format");
     m->accounting = version >= MACHINE_VERSION_ACCOUNTING;
     m->links = version >= MACHINE_VERSION_LINKS;
     m->now_ms = reader_le64(&r);
@@ -399,6 +399,6 @@ int machine_restore(void *self, struct slice manifest, struct err *err)
     if (sound) return 0;
     machine_clear(m, false);
     if (r.failed || reader_left(&r))
-        return (int)err_set(err, ERR_CORRUPT, "queue machine: the manifest's machine part is damaged");
-    return (int)err_set(err, ERR_CORRUPT, "queue machine: the manifest does not fit together: %s", unsound.text);
+        return (int)err_set(err, ERR_CORRUPT, "queue checkpoint: the queue state in the manifest is damaged");
+    return (int)err_set(err, ERR_CORRUPT, "queue checkpoint: the manifest is inconsistent: %s", unsound.text);
 }

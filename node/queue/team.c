@@ -304,7 +304,7 @@ bool teams_check(const struct list *teams, struct err *err)
         const struct team *t = LIST_ITEM(link, struct team, link);
         bool right = t->stopping || (t->count && t->active == choose(t));
         if (t->count && t->active && place_of_active(t) && right) continue;
-        err_set(err, ERR_INVALID, "a team of readers has nobody active, or the wrong one");
+        err_set(err, ERR_INVALID, "a single-active-consumer group has no active consumer, or the wrong one");
         return false;
     }
     return true;

@@ -158,7 +158,7 @@ enum rule_result access_renew(struct principal *p, const struct credentials *cre
     *delay_ms = 0;
     /* The name comes first. Otherwise the reply would tell whether another user's password is right. */
     if (!slice_equal(credentials->user, access_user(p)))
-        return rule_refuse(refusal, REFUSED_NOT_ALLOWED, "the user of an open connection cannot change");
+        return rule_refuse(refusal, REFUSED_NOT_ALLOWED, "cannot change the user of an open connection");
     enum rule_result result = access_authenticate(p, credentials, refusal);
     if (result == RULE_REFUSED) *delay_ms = count_attempt(p, credentials->user, false);
     return result;

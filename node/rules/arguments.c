@@ -148,7 +148,7 @@ static const char *check_value(const struct amqp_value *v, enum check check, cha
         return check_integer(v, 1, QUEUE_TIME_MS_MAX, why);
     case CHECK_DEAD_KEY:
         if (v->type != 'S') return wrong_type(v, why);
-        return v->bytes.size <= UINT8_MAX ? NULL : "\"a routing key has at most 255 bytes\"";
+        return v->bytes.size <= UINT8_MAX ? NULL : "\"a routing key must be at most 255 bytes long\"";
     case CHECK_INTEGER:
         return check_integer(v, INT64_MIN, INT64_MAX, why);
     case CHECK_BOOL:
@@ -169,7 +169,7 @@ static const char *check_value(const struct amqp_value *v, enum check check, cha
         return check_choice(v, locators, "invalid_queue_locator_arg", why);
     case CHECK_HEADER:
         if (v->type != 'S') return wrong_type(v, why);
-        return v->bytes.size && v->bytes.size <= UINT8_MAX ? NULL : "\"expected the name of a header\"";
+        return v->bytes.size && v->bytes.size <= UINT8_MAX ? NULL : "\"expected a header name of 1 to 255 bytes\"";
     case CHECK_AGE:
         if (v->type != 'S') return wrong_type(v, why);
         return queue_age_parse(v->bytes, &age) ? NULL : "invalid_max_age";
@@ -298,7 +298,8 @@ enum rule_result arguments_check_queue_bounds(struct slice arguments, struct ref
     bool deduplicates = false;
     if (amqp_table_find_string(arguments, "x-member-placement-tag", &tag) && tag.size > MEMBER_TAG_MAX)
         return rule_refuse(refusal, REFUSED_PRECONDITION,
-                           "invalid arg 'x-member-placement-tag': the name of a tag has at most %d bytes", MEMBER_TAG_MAX);
+                           "invalid arg 'x-member-placement-tag': a tag name must be at most %d bytes long",
+                           MEMBER_TAG_MAX);
     amqp_table_find_bool(arguments, "x-message-deduplication", &deduplicates);
     return deduplicates ? check_size(arguments, "x-cache-size", EXCHANGE_WINDOW_MAX, refusal) : RULE_DONE;
 }

@@ -165,7 +165,7 @@ static enum rule_result check_delay(const struct route *route, const struct amqp
     for (size_t i = 0; i < route->store_count; i++)
         if (route->stores[i].kind == ROUTE_STORE_DELAY)
             return rule_refuse(refusal, REFUSED_PRECONDITION,
-                               "invalid x-delay: not a number of milliseconds up to %lld, which are ten years",
+                               "invalid x-delay: expected a number of milliseconds up to %lld (ten years)",
                                (long long)AMQP_DELAY_MS_MAX);
     return RULE_DONE;
 }
@@ -312,8 +312,8 @@ enum rule_result publish_check_timeouts(struct publisher *publisher, uint64_t no
     if (backend->moves(backend->self, publisher->channel)) return RULE_DONE;
     if (confirms_expire(&publisher->confirms, now_ms, age_ms)) return RULE_DONE;
     return rule_refuse(refusal, REFUSED_OUTCOME_UNKNOWN,
-                       "a publish on channel %u had no answer from its queues for %llu ms", publisher->number,
-                       (unsigned long long)timeout_ms);
+                       "a publish on channel %u timed out: its queues did not respond within %llu ms",
+                       publisher->number, (unsigned long long)timeout_ms);
 }
 
 /* --- Streams --- */

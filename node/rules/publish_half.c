@@ -45,9 +45,10 @@ enum rule_result publish_half_check(struct principal *p, const struct publish_re
                                     struct refusal *refusal)
 {
     const char *invalid = amqp_half_read(request->brief->headers, half);
-    if (invalid) return rule_refuse(refusal, REFUSED_PRECONDITION, "invalid header '%s' of a half message", invalid);
+    if (invalid) return rule_refuse(refusal, REFUSED_PRECONDITION, "invalid header '%s' in a half message", invalid);
     if (half->verb && request->transactional)
-        return rule_refuse(refusal, REFUSED_PRECONDITION, "half messages do not go with tx: use confirms");
+        return rule_refuse(refusal, REFUSED_PRECONDITION,
+                           "half messages cannot be published on a transactional channel; use publisher confirms");
     if (half->verb && topology_level(access_topology(p)) < HALF_LEVEL) {
         rule_refuse(refusal, REFUSED_PRECONDITION, "half messages require feature level %d; upgrade all nodes first",
                     HALF_LEVEL);

@@ -101,7 +101,7 @@ static enum rule_result check_names_are_free(struct principal *p, const struct s
     }
     for (size_t i = 0; i < request->count; i++) {
         if (!topology_queue(t, access_vhost(p), request->partitions[i].stream)) continue;
-        rule_refuse(refusal, REFUSED_EXISTS, "there is already a queue named as one of the partitions");
+        rule_refuse(refusal, REFUSED_EXISTS, "there is already a queue with the name of one of the partitions");
         return access_when_current(p, RULE_REFUSED);
     }
     return RULE_DONE;
@@ -121,7 +121,7 @@ static enum rule_result check_names_differ(const struct super_stream *request, s
 static enum rule_result check_create(struct principal *p, const struct super_stream *request, struct refusal *refusal)
 {
     if (!request->count || request->count > SUPER_STREAM_PARTITIONS_MAX)
-        return rule_refuse(refusal, REFUSED_PRECONDITION, "a super stream has 1 to %d partitions",
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "a super stream must have 1 to %d partitions",
                            SUPER_STREAM_PARTITIONS_MAX);
     enum rule_result result = check_permissions(p, request, refusal);
     if (result == RULE_DONE) result = check_names_differ(request, refusal);

@@ -68,7 +68,7 @@ static bool check_unknown(struct channel *ch, struct slice arguments, struct sli
 
 static void fail_replay(struct channel *ch, struct slice name, const char *why)
 {
-    channel_fail(ch, AMQP_PRECONDITION_FAILED, "no replay of queue '%.*s' in vhost '%.*s': %s", SLICE_ARG(name),
+    channel_fail(ch, AMQP_PRECONDITION_FAILED, "cannot replay queue '%.*s' in vhost '%.*s': %s", SLICE_ARG(name),
                  SLICE_ARG(ch->session->principal.vhost), why);
 }
 
@@ -80,10 +80,10 @@ static bool check_replay(struct channel *ch, const struct amqp_basic_consume *co
     struct queue_arguments a;
     const char *why = NULL;
     if (!policy_queue_arguments(backend->topology(backend->self), q, &a) || !a.keeps)
-        why = "it keeps no messages; a policy with replay-age or replay-bytes lets it do so";
-    else if (consume->no_ack) why = "its messages must be acknowledged";
-    else if (ch->limited) why = "it does not go with global qos";
-    else if (!ch->prefetch) why = "the consumer needs a prefetch count";
+        why = "it does not retain messages; set replay-age or replay-bytes in a policy";
+    else if (consume->no_ack) why = "automatic acknowledgement is not supported";
+    else if (ch->limited) why = "global qos is not supported";
+    else if (!ch->prefetch) why = "the consumer prefetch count is not set";
     if (why) fail_replay(ch, name, why);
     return !why;
 }
@@ -121,7 +121,7 @@ static bool find_reference(struct channel *ch, struct slice arguments, struct sl
     if (!amqp_table_find(arguments, "x-stream-reference", &v)) return true;
     *reference = v.bytes;
     return (v.type == 'S' && v.bytes.size && v.bytes.size <= UINT8_MAX) ||
-           refuse_argument(ch, name, "x-stream-reference", ": expected a text of 1 to 255 bytes");
+           refuse_argument(ch, name, "x-stream-reference", ": expected a string of 1 to 255 bytes");
 }
 
 static struct log_consumer *log_consumer_create(const struct consumer *c)
@@ -182,7 +182,7 @@ bool channel_log_is_missing(struct channel *ch, const struct consumer *c, struct
 {
     const struct backend *backend = ch->session->backend;
     bool early = c && c->log && c->log->replays && topology_queue_by_id(backend->topology(backend->self), c->queue);
-    if (early) fail_replay(ch, name, "it has kept no messages yet; ask again");
+    if (early) fail_replay(ch, name, "retention for replay has not started yet; try again");
     return early;
 }
 

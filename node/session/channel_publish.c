@@ -109,7 +109,8 @@ void channel_publish_body(struct channel *ch, struct slice part)
 {
     struct publishing *p = &ch->publishing;
     if (part.size > p->body_size - p->body.size) {
-        session_fail(ch->session, AMQP_FRAME_ERROR, "content body of %llu octets or more, declared were %llu",
+        session_fail(ch->session, AMQP_FRAME_ERROR,
+                     "content body has at least %llu octets, but the content header declared %llu",
                      (unsigned long long)(p->body.size + part.size), (unsigned long long)p->body_size);
         return;
     }

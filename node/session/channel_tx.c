@@ -109,7 +109,8 @@ static bool is_selected(struct channel *ch)
 bool channel_tx_fits(struct channel *ch)
 {
     if (ch->tx.bytes <= SESSION_TX_BYTES_MAX) return true;
-    channel_fail(ch, AMQP_PRECONDITION_FAILED, "a transaction may hold %u bytes until it is committed",
+    channel_fail(ch, AMQP_PRECONDITION_FAILED,
+                 "transaction too large: at most %u bytes can be published before tx.commit",
                  (unsigned)SESSION_TX_BYTES_MAX);
     return false;
 }

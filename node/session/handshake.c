@@ -123,7 +123,8 @@ void session_handshake_upgrade_link(struct amqp_session *s)
 {
     if (!s->link_id || s->offers_links || s->phase != PHASE_RUNNING || !has_link_extension(s)) return;
     s->class_id = s->method_id = 0;
-    session_fail(s, AMQP_CONNECTION_FORCED, "the cluster has reached feature level %d; links reconnect to use it",
+    session_fail(s, AMQP_CONNECTION_FORCED,
+                 "the cluster has reached feature level %d; shovels and federation links reconnect to use it",
                  LEVEL_OF_LINKS);
 }
 

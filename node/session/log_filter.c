@@ -58,7 +58,7 @@ struct slice log_filter_see(const struct log_filter *f, struct slice properties,
 
 /* --- arguments --- */
 
-static const char unsound[] = "expected a text, an array of texts or a table of headers";
+static const char unsound[] = "expected a string, an array of strings or a table of headers";
 
 static bool are_texts(const struct table_value *v)
 {

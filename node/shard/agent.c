@@ -32,7 +32,7 @@ static void describe(struct node *n, char line[AGENT_LINE_MAX])
         return;
     }
     if (!node_serving_any(n)) {
-        snprintf(line, AGENT_LINE_MAX, "down#being taken into the cluster\n");
+        snprintf(line, AGENT_LINE_MAX, "down#joining the cluster\n");
         return;
     }
     if (shard_drains(node_shard(n, 0)) || node_suspended_any(n)) {
@@ -44,16 +44,16 @@ static void describe(struct node *n, char line[AGENT_LINE_MAX])
             const char *why;
             if (shard_refused_by(node_shard(n, 0), &why))
                 snprintf(line, AGENT_LINE_MAX, "down#%.*s\n", AGENT_LINE_MAX - 8, why);
-            else snprintf(line, AGENT_LINE_MAX, "down#group %u has no known leader\n", g);
+            else snprintf(line, AGENT_LINE_MAX, "down#Raft group %u has no known leader\n", g);
             return;
         }
     if (!broker_topology_is_caught_up(b)) { /* it cannot know whether it drains */
-        snprintf(line, AGENT_LINE_MAX, "down#it learns what has changed while it was away\n");
+        snprintf(line, AGENT_LINE_MAX, "down#catching up with topology changes\n");
         return;
     }
     uint8_t silent = node_cut_off_from_any(n);
     if (silent) {
-        snprintf(line, AGENT_LINE_MAX, "down#node %u leads queues and does not answer\n", silent);
+        snprintf(line, AGENT_LINE_MAX, "down#node %u leads queues and is not responding\n", silent);
         return;
     }
     if (node_disk_hangs_any(n)) { /* Its clients are served through the other nodes and may stay. */

@@ -180,8 +180,8 @@ void alarm_look(struct shard *s)
     }
     logger_printf(s->settings->logger, now ? LOG_WARN : LOG_INFO, s->id, "alarm %s disk=%s memory=%s action=\"%s\"",
                   now ? "set" : "cleared", now & ALARM_DISK ? "low" : "fine", now & ALARM_MEMORY ? "low" : "fine",
-                  now ? "publishers of the whole cluster wait; free some, or let consumers drain queues"
-                      : "publishers go on");
+                  now ? "publishers are blocked on all nodes; free disk space or memory, or drain queues"
+                      : "this node no longer blocks publishers");
     alarm_set(s, own, now);
     shard_report_alarms(s, before, now);
     tell_all(s);

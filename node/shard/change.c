@@ -140,7 +140,9 @@ static int ask_and_wait(struct node *n, const struct topology_command *c, struct
 {
     struct node_pending_change *w = node_change_begin(n, c);
     if (wait_for(w, node_shard(n, 0)->settings->session.publish_timeout_ms + CHANGE_PATIENCE_MS)) *r = w->result;
-    else *r = (struct node_change_result){.reply_code = 541, .text = "the node did not answer in time"};
+    else
+        *r = (struct node_change_result){.reply_code = 541,
+                                         .text = "timed out waiting for the node to apply the change"};
     node_change_end(w);
     return r->reply_code;
 }

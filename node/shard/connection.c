@@ -142,7 +142,7 @@ static void note_end(const struct connection *c)
     logger_printf(c->shard->settings->logger, *info.ended ? LOG_WARN : LOG_INFO, c->shard->id,
                   "connection closed peer=\"%s\" user=%.*s reason=\"%s\"", info.peer, (int)info.user.size,
                   (const char *)info.user.data,
-                  without_quotes(*info.ended ? info.ended : "client closed or left", reason, sizeof reason));
+                  without_quotes(*info.ended ? info.ended : "closed by the client", reason, sizeof reason));
 }
 
 /* Adds what the connection has done. Of the node's own conversations neither channels nor bytes are a client's. */

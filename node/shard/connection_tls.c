@@ -9,7 +9,7 @@ static void read_certificate(const struct shard *s, const struct x509_st *certif
     certificate_issuer(certificate, &parts[1]);
     certificate_validity(certificate, &parts[2]);
     if (!certificate_user(certificate, &s->settings->certificate_login, &parts[3]))
-        facts->no_user = "the certificate has no such name: see ssl_cert_login_from";
+        facts->no_user = "the client certificate does not contain the name that ssl_cert_login_from selects";
     facts->subject = buf_slice(&parts[0]);
     facts->issuer = buf_slice(&parts[1]);
     facts->validity = buf_slice(&parts[2]);
@@ -26,7 +26,7 @@ void connection_secure(struct shard *s, struct session *session, const struct tl
                                 .key_exchange = agreed.key_exchange,
                                 .cipher = agreed.cipher,
                                 .hash = agreed.hash,
-                                .no_user = "the client showed no certificate"};
+                                .no_user = "the client presented no certificate"};
     if (certificate) {
         facts.no_user = NULL;
         read_certificate(s, certificate, &facts, parts);

@@ -55,10 +55,11 @@ static int begin_epochs(const struct node_settings *s, struct err *err)
     int code = fs_posix()->list(fs_posix(), s->data_dir, on_name, &used, err);
     if (code) return code;
     if (used)
-        return (int)err_set(err, ERR_CORRUPT,
-                            "%s has data, but its file identity is missing: nobody knows whose data it is. Put the "
-                            "file back, or move the data aside and let this machine join as a new node",
-                            s->data_dir);
+        return (int)err_set(
+            err, ERR_CORRUPT,
+            "%s contains data, but its 'identity' file is missing, so Warren cannot tell which node the data belongs "
+            "to. Restore the file, or move the data aside and join as a new node; see docs/operate/recovery.md",
+            s->data_dir);
     path_of(s, "epoch", path, sizeof path);
     code = fs_read_file(fs_posix(), path, &found, &size, NULL);
     if (!code) mem_free(found);
@@ -115,7 +116,9 @@ static int take_shards(struct node_settings *s, const char *text, struct err *er
     } else if (at && sscanf(at, "\nshards = %u", &shards) == 1 && shards && shards <= LAYOUT_SHARDS_MAX) {
         layout.shards = (uint16_t)shards;
     } else {
-        return (int)err_set(err, ERR_CORRUPT, "%s/identity: shards is missing or damaged", s->data_dir);
+        return (int)err_set(err, ERR_CORRUPT,
+                            "%s/identity: the 'shards' line is missing or damaged; see docs/operate/recovery.md",
+                            s->data_dir);
     }
     s->shard_count = layout.shards;
     s->side = layout.side;
@@ -146,8 +149,8 @@ static int check_removed(const struct node_settings *s, struct err *err)
     mem_free(found);
     return (int)err_set(
         err, ERR_REFUSED,
-        "%s belongs to a node that was removed from its cluster. To use the machine again give it a new "
-        "node.id and cluster.join, and start it once with --reset, which moves the old data aside",
+        "%s belongs to a node that was removed from its cluster. To reuse the server, set a new node.id and "
+        "cluster.join, and start it once with --reset, which moves the old data aside; see docs/operate/recovery.md",
         s->data_dir);
 }
 
@@ -188,10 +191,12 @@ int identity_check(struct node_settings *s, struct err *err)
     mem_free(found.text);
     if (strncmp(text, wanted, wanted_size) != 0)
         return (int)err_set(err, ERR_REFUSED,
-                            "%s belongs to another node or another shape of cluster; it says\n%swhile the "
-                            "configuration says\n%sUse the data_dir of this node, or correct the configuration",
+                            "%s belongs to another node or to a cluster with different settings. It contains\n%sbut "
+                            "the configuration has\n%sUse this node's data_dir, or correct the configuration",
                             s->data_dir, text, wanted);
-    if (!take_data_id(s, text)) return (int)err_set(err, ERR_CORRUPT, "%s: data.id is missing or damaged", path);
+    if (!take_data_id(s, text))
+        return (int)err_set(err, ERR_CORRUPT,
+                            "%s: the 'data.id' line is missing or damaged; see docs/operate/recovery.md", path);
     code = take_shards(s, text, err);
     return code ? code : look_for_agent(s, false, err);
 }
@@ -247,7 +252,7 @@ int identity_take_epoch(const struct node_settings *s, uint32_t *epoch, struct e
     if (sound) return identity_write_epoch(s, ++*epoch, err);
     return (int)err_set(
         err, ERR_CORRUPT,
-        "%s is %s, and with it the number of this node's last life. Write a higher number into it: other "
-        "nodes log the last as `link up node=%u ... epoch=`. Or let this machine join as a new node",
+        "%s is %s, so this node's last epoch is unknown. Other nodes log it as `link up node=%u ... epoch=`. Write a "
+        "higher number into the file, or replace the node; see docs/operate/recovery.md",
         path, code ? "missing" : "damaged", s->node);
 }

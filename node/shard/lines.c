@@ -90,7 +90,7 @@ void lines_follow(struct shard *s, uint8_t node)
     }
     for (uint32_t at = end > s->id ? (end - s->id - 1) / own(s) + 1 : 1; at < LINK_SHARDS_MAX; at++)
         if (s->further[at] && link_has_peer(s->further[at], node))
-            link_remove_peer(s->further[at], node, "its shard has no line of this number");
+            link_remove_peer(s->further[at], node, "the peer has no shard for this connection");
 }
 
 void lines_expect_epoch(struct shard *s, uint8_t node, uint32_t epoch)

@@ -15,7 +15,7 @@ static void follow_member(struct shard *s, uint8_t node)
     const struct member *m = member_of(s, node);
     if (m->state == MEMBER_GONE) {
         char why[160];
-        snprintf(why, sizeof why, "node %u was removed from the cluster; its number is not used again", node);
+        snprintf(why, sizeof why, "node %u was removed from the cluster; its node ID cannot be reused", node);
         if (link_has_peer(s->links, node)) {
             link_remove_peer(s->links, node, why);
             lines_remove_peer(s, node, why);

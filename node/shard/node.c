@@ -81,7 +81,8 @@ void node_removed(struct shard *s)
     if (identity_retire(&n->settings, &err))
         logger_printf(n->settings.logger, LOG_ERROR, s->id, "node retirement_not_written error=\"%s\"", err.text);
     logger_printf(n->settings.logger, LOG_WARN, s->id,
-                  "node removed_from_cluster action=\"it stops; start it with --reset to use the machine again\"");
+                  "node removed_from_cluster action=\"this node exits; to reuse the server, start it with a new "
+                  "node.id and --reset; see docs/operate/recovery.md\"");
     kill(getpid(), SIGTERM);
 }
 
@@ -286,7 +287,7 @@ int node_add_stream_listener(struct node *n, const char *address, struct err *er
 {
     struct resumption r = {.node = n, .err = err};
     if (n->addresses.count == NODE_LISTENERS_MAX)
-        return (int)err_set(err, ERR_INVALID, "listeners: at most %d", NODE_LISTENERS_MAX);
+        return (int)err_set(err, ERR_INVALID, "too many listeners: the maximum is %d", NODE_LISTENERS_MAX);
     snprintf(n->added_address, sizeof n->added_address, "%s", address);
     n->addresses.addresses[n->addresses.count] = n->added_address;
     shard_call_any(n->shards[0], add_listener, &r);
@@ -336,12 +337,15 @@ void node_epoch_gone(struct shard *s, uint32_t epoch)
     struct err err;
     if (identity_write_epoch(&n->settings, epoch + 1, &err)) { /* the next life would take the same number */
         logger_printf(n->settings.logger, LOG_ERROR, s->id,
-                      "node epoch_not_written error=\"%s\" action=\"this node stops; the others carry on\"", err.text);
+                      "node epoch_not_written error=\"%s\" action=\"this node exits and the other nodes take over; "
+                      "check the disk\"",
+                      err.text);
         logger_exit(n->settings.logger, 74);
     }
     logger_printf(n->settings.logger, LOG_WARN, s->id,
-                  "node given_up_by_cluster epoch=%u new_epoch=%u action=\"clients are closed and come back\"", epoch,
-                  epoch + 1);
+                  "node given_up_by_cluster epoch=%u new_epoch=%u action=\"the cluster declared this node failed; its "
+                  "client connections are closed and clients must reconnect\"",
+                  epoch, epoch + 1);
     engine_take_epoch(s->engine, epoch + 1);
     for (uint16_t i = 0; i < n->settings.shard_count; i++) {
         if (i == s->id) continue;

@@ -74,9 +74,9 @@ int outside_open(struct outside **out, const struct config *c, struct node_setti
     }
     if (!*c->auth_http_paths[0] || !*c->auth_http_paths[1] || !*c->auth_http_paths[2]) {
         mem_free(o);
-        return (int)err_set(err, ERR_INVALID,
-                            "auth_backends: http needs auth_http.user_path, auth_http.vhost_path and "
-                            "auth_http.resource_path");
+        return (int)err_set(
+            err, ERR_INVALID,
+            "auth_backends: http requires auth_http.user_path, auth_http.vhost_path and auth_http.resource_path");
     }
     o->config = c;
     o->tls = tls_settings_of("auth_http.ssl_options", &c->auth_http_tls, &c->auth_http_rules);

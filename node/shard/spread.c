@@ -32,7 +32,8 @@ static int change(struct node_settings *s, uint16_t wanted, struct err *err)
     int code = layout_change(&change, &layout, wanted, err);
     if (!layout.shards) return code;
     if (code == ERR_NO_SPACE)
-        say(s, LOG_ERROR, "kept", wanted, err->text, "the node goes on as it was; make room, and start it again");
+        say(s, LOG_ERROR, "kept", wanted, err->text,
+            "the node keeps its current number of shards; free disk space and restart it");
     if (code) return 0; /* what else is wrong with the old logs is told when they are opened */
     logger_printf(s->logger, LOG_INFO, -1, "node shards_changed from=%u to=%u ms=%llu", s->shard_count, wanted,
                   (unsigned long long)(uv_hrtime() / 1000000 - began_ms));
@@ -50,13 +51,15 @@ int spread_at_start(struct node_settings *s, uint16_t wanted, struct err *err)
     if (s->shards_may_differ) layout_clean(fs_posix(), s->data_dir, &layout);
     if (wanted == s->shard_count) return 0;
     if (!s->shards_may_differ && s->cluster_listen) {
-        say(s, LOG_WARN, "kept", wanted, "another node may have an older program, which wants the same number on all",
-            "once all nodes have this program the next start changes it");
+        say(s, LOG_WARN, "kept", wanted,
+            "another node may run an older version that requires the same number of shards on all nodes",
+            "upgrade all nodes, then restart this node");
         return 0;
     }
     if (!s->shards_may_differ) code = identity_free_shards(s, err);
     if (code == ERR_NO_SPACE) {
-        say(s, LOG_ERROR, "kept", wanted, err->text, "the node goes on as it was; make room, and start it again");
+        say(s, LOG_ERROR, "kept", wanted, err->text,
+            "the node keeps its current number of shards; free disk space and restart it");
         return 0;
     }
     s->shards_may_differ = !code;

@@ -230,7 +230,7 @@ static bool take_frame(struct stream_session *s, struct slice frame)
         (f.answer && !tuned && f.key != STREAM_CONSUMER_UPDATE)) {
         stream_fail(s, STREAM_UNKNOWN_FRAME, "unknown frame");
     } else if (s->phase < handlers[f.key].phase) {
-        stream_fail(s, STREAM_UNKNOWN_FRAME, "this command comes too early");
+        stream_fail(s, STREAM_UNKNOWN_FRAME, "command not allowed at this stage of the handshake");
     } else if (!run_handler(s, &f)) {
         return false;
     }
@@ -251,7 +251,7 @@ static size_t collect(struct stream_session *s, struct slice input, bool *whole)
 static void bad_frame(struct stream_session *s, enum stream_parse outcome)
 {
     stream_fail(s, outcome == STREAM_PARSE_TOO_LARGE ? STREAM_FRAME_TOO_LARGE : STREAM_UNKNOWN_FRAME,
-                outcome == STREAM_PARSE_TOO_LARGE ? "frame too large" : "the bytes are no frames");
+                outcome == STREAM_PARSE_TOO_LARGE ? "frame too large" : "malformed frame");
     s->deaf = true; /* the next frame cannot be found */
 }
 

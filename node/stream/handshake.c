@@ -98,7 +98,7 @@ bool stream_open(struct stream_session *s, const struct stream_frame *f)
     const struct backend *backend = s->backend;
     struct refusal refusal;
     if (s->phase != STREAM_OPENING) {
-        stream_fail(s, STREAM_UNKNOWN_FRAME, "the connection is open already");
+        stream_fail(s, STREAM_UNKNOWN_FRAME, "the connection is already open");
         return true;
     }
     enum rule_result result = access_open_connection(&s->principal, f->text, &refusal);

@@ -161,7 +161,7 @@ static void publish(struct stream_session *s, struct stream_publisher *p, const 
         send_batch(s, p, &append);
     }
     if (more) refuse_rest(s, f, &r, &m, STREAM_PRECONDITION_FAILED);
-    if (r.failed) stream_fail(s, STREAM_UNKNOWN_FRAME, "a Publish whose messages are cut off");
+    if (r.failed) stream_fail(s, STREAM_UNKNOWN_FRAME, "truncated message in a Publish frame");
 }
 
 bool stream_publish(struct stream_session *s, const struct stream_frame *f)

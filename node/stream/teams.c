@@ -83,5 +83,5 @@ void stream_look_at_updates(struct stream_session *s)
         if (u && u->update && u->update_until_ms < next) next = u->update_until_ms;
     }
     s->update_until_ms = next;
-    if (next <= s->now_ms) stream_drop(s, "the client has not answered a consumer update");
+    if (next <= s->now_ms) stream_drop(s, "the client did not reply to a consumer update in time");
 }

@@ -41,9 +41,9 @@ int layout_read(struct fs *fs, const char *data_dir, struct layout *layout, stru
     if (!code) mem_free(found.text);
     if (!parsed || !shards || shards > LAYOUT_SHARDS_MAX || (side != 'a' && side != 'b'))
         return (int)err_set(err, ERR_CORRUPT,
-                            "%s is damaged: it says which write-ahead logs are in use. Replace it with the line \"warren "
-                            "shards N side a\" if N folders shard-S have files, or \"... side b\" if N folders shard-S.b "
-                            "have. The next start checks that against the logs",
+                            "%s is damaged. It records which write-ahead logs are in use. Replace its contents with "
+                            "\"warren shards N side a\" if N directories shard-S contain files, or with \"... side b\" "
+                            "if N directories shard-S.b do. The next start verifies this against the logs",
                             path);
     *layout = (struct layout){(uint16_t)shards, side == 'b' ? LAYOUT_B : LAYOUT_A};
     return 0;

@@ -86,7 +86,7 @@ static int check_room(const struct copy *c, struct err *err)
         wanted += log_copy_bytes(c->old[g % c->from.shards].log, g);
     int code = c->change->fs->free_bytes(c->change->fs, c->change->data_dir, &there, err);
     if (code || there > wanted) return code;
-    return (int)err_set(err, ERR_NO_SPACE, "the new logs want %llu MiB, and %llu MiB are free",
+    return (int)err_set(err, ERR_NO_SPACE, "the new write-ahead logs need %llu MiB, but only %llu MiB are free",
                         (unsigned long long)(wanted >> 20) + 1, (unsigned long long)(there >> 20));
 }
 

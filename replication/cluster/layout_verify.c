@@ -17,10 +17,11 @@ struct verification {
 
 static int mismatch(const struct verification *v, const char *path, const char *what, struct err *err)
 {
-    return (int)err_set(err, ERR_CORRUPT,
-                        "the files shards and identity say that this node has %u shards on side %c, but %s %s. Nothing "
-                        "was deleted. Put the right files back (docs/operate/recovery.md), or replace the node",
-                        v->layout->shards, v->layout->side == LAYOUT_B ? 'b' : 'a', path, what);
+    return (int)err_set(
+        err, ERR_CORRUPT,
+        "according to the 'shards' and 'identity' files, this node has %u shards on side %c, but %s %s. Nothing was "
+        "deleted. Restore the correct files or replace the node; see docs/operate/recovery.md",
+        v->layout->shards, v->layout->side == LAYOUT_B ? 'b' : 'a', path, what);
 }
 
 static void note_log_file(void *arg, const char *name)
@@ -64,7 +65,7 @@ static int check_list(struct verification *v, uint16_t shard, bool required, str
     else if (!code && shard >= shards) code = mismatch(v, path, "exists", err);
     for (uint32_t g = 0; g < v->data->group_count && !code; g++) {
         if (own[g].kind == REPLICA_NONE) continue;
-        if (g % shards != shard) code = mismatch(v, path, "lists a group of another shard", err);
+        if (g % shards != shard) code = mismatch(v, path, "lists a Raft group of another shard", err);
         v->replicas[g] = own[g];
     }
     mem_free(own);

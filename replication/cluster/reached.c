@@ -24,10 +24,11 @@ static int read_position(struct fs *fs, const char *path, uint64_t *position, st
     bool sound = !code && sscanf(found.text, "warren log position %" SCNu64, position) == 1;
     if (!code) mem_free(found.text);
     if (sound) return 0;
-    return (int)err_set(err, ERR_CORRUPT,
-                        "%s is damaged, so this node cannot verify that its write-ahead log is complete. If no file of "
-                        "the log was deleted, write \"warren log position 1\" into it; otherwise replace the node",
-                        path);
+    return (int)err_set(
+        err, ERR_CORRUPT,
+        "%s is damaged, so this node cannot verify that its write-ahead log is complete. If no log file was deleted, "
+        "write \"warren log position 1\" into it. Otherwise replace the node; see docs/operate/recovery.md",
+        path);
 }
 
 int reached_create(struct fs *fs, const char *path, struct err *err)
@@ -44,17 +45,18 @@ int reached_open(struct reached *r, struct fs *fs, struct executor *executor, co
     if (code && code != ERR_NOT_FOUND) return code;
     r->began = r->written > 0;
     if (log_lost_its_end(log))
-        return (int)err_set(err, ERR_REFUSED,
-                            "the write-ahead log ends at position %" PRIu64 ", but this node had written more: files of "
-                            "it are missing or damaged at its end. Put them back; or forget this node, and let the "
-                            "machine join as a new one (a new node.id, --reset)",
-                            log_end(log));
+        return (int)err_set(
+            err, ERR_REFUSED,
+            "the write-ahead log ends at position %" PRIu64
+            ", but this node had written more: the last log files are missing or damaged. Restore them, or replace the "
+            "node (forget_cluster_node, a new node.id, --reset); see docs/operate/recovery.md",
+            log_end(log));
     /* Positions leap at a start, far beyond any file that is missing; only reached_accept() writes where they leapt to. */
     if (log_end(log) >= r->written || r->at_open == r->written) return 0;
     return (int)err_set(err, ERR_REFUSED,
                         "the write-ahead log ends at position %" PRIu64 ", but this node had written up to %" PRIu64
-                        ": files of it are missing, and with them what it promised to the others. Put them back; or "
-                        "forget this node, and let the machine join as a new one (a new node.id, --reset)",
+                        ": log files are missing. Restore them, or replace the node (forget_cluster_node, a new "
+                        "node.id, --reset); see docs/operate/recovery.md",
                         log_end(log), r->written);
 }
 

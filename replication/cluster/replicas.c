@@ -35,7 +35,11 @@ int replicas_read(struct fs *fs, const char *path, struct replica *replicas, uin
          line = strtok_r(NULL, "\n", &rest))
         fine = take_line(line, replicas, group_count);
     mem_free(text);
-    return fine ? 0 : (int)err_set(err, ERR_CORRUPT, "%s is not a list of replicas, or of another cluster", path);
+    return fine ? 0
+                : (int)err_set(
+                      err, ERR_CORRUPT,
+                      "%s is not a valid list of replicas, or belongs to another cluster; see docs/operate/recovery.md",
+                      path);
 }
 
 int replicas_write(struct fs *fs, const char *path, const struct replica *replicas, uint32_t group_count,

@@ -55,7 +55,7 @@ static void apply_entry(struct group *g, struct entry *e)
     struct entry *whole = pieces_join(g, e);
     if (e->type == ENTRY_CHANGE) apply_change(g, e);
     if (e->type == ENTRY_COMMAND && whole) apply_command(g, whole);
-    if (e->type > ENTRY_CHANGE) stop_at_unknown(g, e, "an entry of a new type");
+    if (e->type > ENTRY_CHANGE) stop_at_unknown(g, e, "an entry of an unknown type");
     entry_unref(whole);
 }
 

@@ -231,7 +231,10 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
     uint8_t lost = core_take_lost_data(g->core);
     if (!lost) return;
     if (lost != g->lost_data)
-        note(g, 0, "member_lost_its_data node=%u action=\"another leader will send it everything again\"", lost);
+        note(g, 0,
+             "member_lost_its_data node=%u action=\"leadership is transferred so that the new leader sends that node "
+             "all data again; check that node's disk\"",
+             lost);
     g->lost_data = lost;
     group_transfer(g, 0, g->now_ms);
 }

@@ -38,8 +38,8 @@ static int refuse_amnesia(struct err *err)
 {
     return (int)err_set(
         err, ERR_REFUSED,
-        "this node had a voting replica, and now there is neither log nor checkpoint of it. Put the files "
-        "back; or forget this node, and let the machine join as a new one (a new node.id, --reset)");
+        "this node had a voting replica, but its write-ahead log and checkpoint are both missing. Restore the files, "
+        "or replace the node (forget_cluster_node, a new node.id, --reset); see docs/operate/recovery.md");
 }
 
 /* What the core will take for the configuration: the newest in the log, else the checkpoint's. */
@@ -79,7 +79,7 @@ static int restore_from_manifest(struct group *g, struct core_start *start, stru
     int code = g->params.machine.ops->restore(g->params.machine.self, m.machine, err);
     if (code) return code;
     g->member_count = core_configuration_decode(m.configuration, g->members);
-    if (!g->member_count) return (int)err_set(err, ERR_CORRUPT, "manifest: its configuration is damaged");
+    if (!g->member_count) return (int)err_set(err, ERR_CORRUPT, "the Raft configuration in the manifest is damaged");
     g->conf_index = m.configuration_index;
     g->applied = g->commit = g->snapshot_index = m.index;
     start->snapshot_index = m.index;
@@ -94,10 +94,10 @@ static int reconcile_log(struct group *g, struct log_group_state *state, uint64_
                          uint64_t snapshot_term, struct err *err)
 {
     if (state->snapshot_index > snapshot_index && state->first_index > snapshot_index + 1)
-        return (int)err_set(
-            err, ERR_CORRUPT,
-            "the log was trimmed up to entry %llu, but the newest checkpoint ends at %llu: a manifest is missing",
-            (unsigned long long)state->first_index - 1, (unsigned long long)snapshot_index);
+        return (int)err_set(err, ERR_CORRUPT,
+                            "the write-ahead log was trimmed up to entry %llu, but the newest checkpoint ends at entry "
+                            "%llu: a manifest is missing",
+                            (unsigned long long)state->first_index - 1, (unsigned long long)snapshot_index);
     if (state->term < snapshot_term) /* the log had no room for that term, so nobody has heard of a vote in it */
         log_append_vote(g->params.log, g->params.id, snapshot_term, 0);
     bool reaches = state->first_index <= snapshot_index && snapshot_index <= state->last_index;

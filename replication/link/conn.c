@@ -123,7 +123,7 @@ void link_conn_flush(struct link_conn *c)
     c->flushed = 0;
     link_lanes_begin(c);
     if (c->overrun) {
-        link_conn_cut(c, "the peer does not read");
+        link_conn_cut(c, "the send queue is full because the peer is not reading");
         return;
     }
     if (c->tls) {
@@ -167,7 +167,7 @@ void link_conn_tick(struct link_conn *c)
         return;
     }
     if (c->ticks > LINK_SILENCE_TICKS) {
-        link_conn_cut(c, "silence");
+        link_conn_cut(c, "timed out: the peer sent no data");
         return;
     }
     bool written = c->written;
@@ -189,7 +189,7 @@ static void on_ready(void *self, unsigned events)
     }
     if (events & LOOP_ERROR) {
         int error = socket_error(c->fd);
-        link_conn_end(c, 0, error ? strerror(error) : "error");
+        link_conn_end(c, 0, error ? strerror(error) : "socket error");
         return;
     }
     if (events & LOOP_WRITE) {
@@ -245,7 +245,7 @@ static void take_piece(struct link_conn *c, uint8_t type, struct slice payload)
 {
     struct link_place place;
     if (!link_join_place(&c->join, type, payload, (uint32_t)payload.size, &place)) {
-        link_conn_cut(c, "a piece that belongs nowhere");
+        link_conn_cut(c, "received a fragment that belongs to no frame");
         return;
     }
     uint32_t size = (uint32_t)payload.size - place.head;
@@ -260,7 +260,7 @@ static bool give(struct link_conn *c, struct blob *blob, size_t offset, struct s
     uint8_t type = frame.data[LINK_FRAME_HEAD - 1];
     struct slice payload = link_frame_payload(frame);
     if (!link_frame_intact(frame)) {
-        link_conn_cut(c, "a frame's checksum is wrong");
+        link_conn_cut(c, "received a frame with a wrong checksum");
     } else if (c->state != LINK_UP) {
         link_handshake_frame(c, type, payload);
     } else if (type < LINK_OWN_TYPES) {
@@ -272,7 +272,7 @@ static bool give(struct link_conn *c, struct blob *blob, size_t offset, struct s
         memcpy(&c->epoch, payload.data, sizeof c->epoch);
         c->peer->past.epoch = c->epoch;
     } else if (type != LINK_PING) {
-        link_conn_cut(c, "a frame of an unknown type");
+        link_conn_cut(c, "received a frame of an unknown type");
     }
     return c->state != LINK_GONE;
 }
@@ -299,7 +299,7 @@ static bool take_rest(struct link_conn *c, size_t *got)
     c->into = NULL;
     if (!c->big) {
         if (piece_is_intact(c)) return joined(c, c->piece.place.slot, c->piece.size);
-        link_conn_cut(c, "a frame's checksum is wrong");
+        link_conn_cut(c, "received a frame with a wrong checksum");
         return false;
     }
     struct blob *blob = c->big;
@@ -360,7 +360,7 @@ static void begin_piece(struct link_conn *c, const struct link_frame *f, const u
     struct slice payload = slice_of(data + LINK_FRAME_HEAD, size - LINK_FRAME_HEAD);
     struct link_place *place = &c->piece.place;
     if (!link_join_place(&c->join, f->type, payload, f->size, place)) {
-        link_conn_cut(c, "a piece that belongs nowhere");
+        link_conn_cut(c, "received a fragment that belongs to no frame");
         return;
     }
     size_t have = payload.size - place->head;
@@ -378,7 +378,7 @@ static void keep_rest(struct link_conn *c, const uint8_t *data, size_t size)
     enum link_frame_state state = link_frame_peek(slice_of(data, size), size_max, &f);
     buf_clear(&c->rest);
     if (state == LINK_FRAME_TOO_BIG) {
-        link_conn_cut(c, "a frame that is too big");
+        link_conn_cut(c, "received a frame that is too large");
         return;
     }
     bool piece = (f.type == LINK_FIRST || f.type == LINK_NEXT) && c->state == LINK_UP;

@@ -46,7 +46,7 @@ void link_conn_tls_flush(struct link_conn *c)
 {
     while (write_ciphertext(c) && link_conn_may_flush(c) && tls_is_open(c->tls))
         if (!encrypt_some(c)) {
-            link_conn_cut(c, "TLS is over");
+            link_conn_cut(c, "the TLS session has ended");
             return;
         }
     if (c->state != LINK_GONE) link_conn_want(c);

@@ -60,42 +60,46 @@ static bool find_fault(struct links *l, const struct link_peer *p, const struct 
                        char words[ERR_TEXT_SIZE])
 {
     if (h->node == l->params.node)
-        snprintf(words, ERR_TEXT_SIZE, "node id %u is taken: two nodes share it, or an address leads back to its node",
-                 h->node);
+        snprintf(
+            words, ERR_TEXT_SIZE,
+            "node ID %u is already in use: two nodes have the same node.id, or a peer address points back to this node",
+            h->node);
     else if (!p)
-        snprintf(words, ERR_TEXT_SIZE, "node %u is not among the members that node %u knows", h->node, l->params.node);
+        snprintf(words, ERR_TEXT_SIZE, "node %u is not a member of the cluster according to node %u", h->node,
+                 l->params.node);
     else if (p->removed) snprintf(words, ERR_TEXT_SIZE, "%s", p->why_removed);
     else if (p->node && h->node != p->node)
-        snprintf(words, ERR_TEXT_SIZE, "node %u was dialled and node %u answered", p->node, h->node);
+        snprintf(words, ERR_TEXT_SIZE,
+                 "expected node %u at this address, but node %u replied; check the peer addresses", p->node, h->node);
     else if (h->group_count != l->params.group_count)
         snprintf(words, ERR_TEXT_SIZE,
-                 "cluster.groups differs: node %u has %u groups with the meta group, node %u has %u", l->params.node,
-                 l->params.group_count, h->node, h->group_count);
+                 "cluster.groups differs: node %u has %u Raft groups including the meta group, but node %u has %u",
+                 l->params.node, l->params.group_count, h->node, h->group_count);
     else if (!shards_fit(l, h))
         snprintf(words, ERR_TEXT_SIZE,
-                 "shards differs: node %u has %u, node %u has %u, and a program below level %d wants the same number "
-                 "everywhere",
+                 "shards differs: node %u has %u and node %u has %u; versions below feature level %d require the same "
+                 "number on all nodes",
                  l->params.node, l->params.shard_count, h->node, h->shard_count, LINK_LEVEL_SHARDS);
     else if (h->level < l->level)
         snprintf(words, ERR_TEXT_SIZE,
-                 "the cluster works at level %u, and the program of node %u knows %u: install a newer one there",
-                 l->level, h->node, h->level);
+                 "the cluster is at feature level %u, but node %u supports only level %u; upgrade that node", l->level,
+                 h->node, h->level);
     else if (h->tls != (l->params.tls_dialler != NULL))
-        snprintf(words, ERR_TEXT_SIZE, "cluster.ssl differs: node %u has it, node %u has not",
+        snprintf(words, ERR_TEXT_SIZE, "cluster.ssl differs: TLS is enabled on node %u but not on node %u",
                  h->tls ? h->node : l->params.node, h->tls ? l->params.node : h->node);
     else if (p->expects && memcmp(p->data_id, h->data_id, sizeof p->data_id) != 0)
-        snprintf(
-            words, ERR_TEXT_SIZE,
-            "node id %u is taken: the member has other data. A node that lost its disk is forgotten, and comes back "
-            "under a new id",
-            h->node);
+        snprintf(words, ERR_TEXT_SIZE,
+                 "node ID %u is already in use by a member with a different data directory. If the node lost its disk, "
+                 "remove it with forget_cluster_node and join it with a new node.id; see docs/operate/recovery.md",
+                 h->node);
     else if (link_past_is_older_copy(&p->past, h->epoch, link_hello_life(h)))
         snprintf(words, ERR_TEXT_SIZE,
-                 "node %u comes with epoch %u, which another process had before: its data is an older copy and has "
-                 "forgotten what it promised since. Forget the node, and let the machine join as a new one",
+                 "node %u uses epoch %u, which an earlier process already used: its data is an older copy and may lack "
+                 "confirmed writes. Remove it with forget_cluster_node and join it with a new node.id; see "
+                 "docs/operate/recovery.md",
                  h->node, h->epoch);
     else if (h->shard != l->params.shard)
-        snprintf(words, ERR_TEXT_SIZE, "shard %u was wanted and shard %u answered", h->shard, l->params.shard);
+        snprintf(words, ERR_TEXT_SIZE, "expected shard %u, but shard %u replied", h->shard, l->params.shard);
     else return false;
     return true;
 }
@@ -150,7 +154,7 @@ void link_accept(struct links *l, int fd, struct slice hello)
     c->epoch = h.epoch;
     buf_put_slice(&c->peer_hello, hello);
     if (!link_peer_wants(p, c)) {
-        refuse(c, LINK_REFUSED_CROSSING, "another connection is being made");
+        refuse(c, LINK_REFUSED_CROSSING, "another connection is being established");
         return;
     }
     if (l->params.tls_listener) link_conn_secure(c);
@@ -191,15 +195,15 @@ static void take_hello(struct link_conn *c, struct slice payload)
     char words[ERR_TEXT_SIZE];
     int code = link_hello_decode(payload, &h);
     if (code == ERR_VERSION) {
-        snprintf(words, sizeof words, "the link version differs: node %u has %u, node %u has %u", c->links->params.node,
-                 LINK_VERSION, c->peer->node, h.version);
+        snprintf(words, sizeof words, "the peer protocol version differs: node %u has %u, node %u has %u",
+                 c->links->params.node, LINK_VERSION, c->peer->node, h.version);
         refuse(c, LINK_REFUSED_WRONG, words);
     } else if (code) {
         link_conn_cut(c, NULL);
     } else if (find_fault(c->links, c->peer, &h, words)) {
         refuse(c, LINK_REFUSED_WRONG, words);
     } else if (!adopt(c, &h)) {
-        refuse(c, LINK_REFUSED_CROSSING, "another connection is being made");
+        refuse(c, LINK_REFUSED_CROSSING, "another connection is being established");
     } else {
         c->epoch = h.epoch;
         buf_put_slice(&c->peer_hello, payload);
@@ -216,7 +220,7 @@ static void take_proof(struct link_conn *c, struct slice payload)
     if (!link_proof_equal(expected, payload)) {
         refuse(c, LINK_REFUSED_WRONG, "cluster.secret_file differs: the peer does not know this node's secret");
     } else if (!link_peer_wants(c->peer, c)) {
-        refuse(c, LINK_REFUSED_CROSSING, "another connection is up");
+        refuse(c, LINK_REFUSED_CROSSING, "another connection is already established");
     } else {
         if (!c->dialled) put_proof(c); /* in front of whatever `up` sends */
         link_peer_up(c);

@@ -19,7 +19,8 @@ int link_open(struct links **out, const struct link_params *params, struct err *
     CHECK(!params->tls_listener == !params->tls_dialler);
     CHECK(params->loop && params->up && params->down && params->frame && params->address && params->note);
     if (params->node == 0 || params->node >= LINK_NODES_MAX)
-        return (int)err_set(err, ERR_INVALID, "node id %u is not in 1..%u", params->node, LINK_NODES_MAX - 1);
+        return (int)err_set(err, ERR_INVALID, "node ID %u is not in the range 1 to %u", params->node,
+                            LINK_NODES_MAX - 1);
     if (strlen(params->node_name) > LINK_NAME_MAX || strlen(params->listen_address) > LINK_NAME_MAX)
         return (int)err_set(err, ERR_INVALID, "the node's name or address is longer than %u bytes", LINK_NAME_MAX);
     struct links *l = mem_zalloc(sizeof *l);

@@ -124,7 +124,8 @@ static void refuse_version(struct guest *g, uint16_t version)
 {
     char words[LINK_REFUSAL_MAX];
     struct buf payload = {0}, frame = {0};
-    snprintf(words, sizeof words, "the link version differs: %u was offered, this node has %u", version, LINK_VERSION);
+    snprintf(words, sizeof words, "the peer protocol version differs: the peer offered %u, this node has %u", version,
+             LINK_VERSION);
     note(g, words);
     link_refusal_encode(&payload, LINK_REFUSED_WRONG, words);
     link_frame_put(&frame, LINK_REFUSE, buf_slice(&payload));
@@ -146,7 +147,7 @@ static void look(struct guest *g)
     bool whole = state == LINK_FRAME_WHOLE && f.type == LINK_HELLO && bytes.size == LINK_FRAME_HEAD + f.size;
     int code = whole && link_frame_intact(bytes) ? link_hello_decode(link_frame_payload(bytes), &h) : ERR_FORMAT;
     if (code == ERR_VERSION) refuse_version(g, h.version);
-    else if (code) note(g, "not a hello");
+    else if (code) note(g, "the data is not a Warren peer handshake");
     if (code) {
         send_away(g);
         return;
@@ -173,7 +174,7 @@ static void on_ready(void *self, unsigned events)
     ssize_t n = recv(g->fd, g->bytes + g->size, wanted(g), 0);
     if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
     if (n <= 0) {
-        if (g->size) note(g, "closed before the end of its hello");
+        if (g->size) note(g, "connection closed during the handshake");
         send_away(g); /* a probe that only connects is not worth a line */
         return;
     }
@@ -207,7 +208,7 @@ static void on_tick(void *self)
     {
         struct guest *g = LIST_ITEM(link, struct guest, link);
         if (++g->ticks <= LINK_HANDSHAKE_TICKS) continue;
-        note(g, "no hello in time");
+        note(g, "handshake timeout");
         send_away(g);
     }
 }

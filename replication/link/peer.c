@@ -54,7 +54,10 @@ void link_expect(struct links *l, uint8_t node, const uint8_t *data_id)
     bool other = memcmp(p->data_id, data_id, sizeof p->data_id) != 0; /* than what its last hello said */
     p->expects = true;
     memcpy(p->data_id, data_id, sizeof p->data_id);
-    if (p->up && other) link_conn_cut(p->up, "it has other data than the member"); /* dialled again, it hears why */
+    if (p->up && other)
+        link_conn_cut(
+            p->up,
+            "the peer's data directory differs from that of the member with this node ID"); /* dialled again, it hears why */
 }
 
 void link_expect_epoch(struct links *l, uint8_t node, uint32_t epoch)

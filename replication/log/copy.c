@@ -15,7 +15,8 @@ static int copy_entries(struct log *from, struct log *to, uint32_t group, struct
         if (to->next_lsn - flushed < COPY_FLUSH_BYTES) continue;
         log_flush(to);
         flushed = to->next_lsn;
-        if (to->broken || to->waiting) return (int)err_set(err, ERR_NO_SPACE, "the copy was not written");
+        if (to->broken || to->waiting)
+            return (int)err_set(err, ERR_NO_SPACE, "cannot write the copy of the write-ahead log");
     }
     return 0;
 }

@@ -230,7 +230,7 @@ static struct entry *read_entry(struct log *l, uint32_t group, uint64_t index, c
     int code = l->params.fs->pread(f->file, blob->data, blob->size, offset, &got, err);
     if (!code && (!record_read(slice_of(blob->data, got), &r, &payload) || r.kind != RECORD_ENTRY || r.group != group ||
                   r.index != index || r.lsn != e->lsn))
-        err_set(err, ERR_CORRUPT, "log file %016llx: entry %llu of group %u at offset %llu is damaged",
+        err_set(err, ERR_CORRUPT, "write-ahead log file %016llx: entry %llu of Raft group %u at offset %llu is damaged",
                 (unsigned long long)f->sequence, (unsigned long long)index, group, (unsigned long long)offset);
     else if (!code) entry = entry_from_blob(e->type, index, e->term, blob, RECORD_HEADER_SIZE, e->size);
     blob_unref(blob);
@@ -247,7 +247,8 @@ struct entry *log_entry(struct log *l, uint32_t group, uint64_t index, struct er
 {
     struct trail_entry *e = trail_at(&l->trails[group], index);
     if (!e) {
-        err_set(err, ERR_NOT_FOUND, "the log of group %u has no entry %llu", group, (unsigned long long)index);
+        err_set(err, ERR_NOT_FOUND, "the write-ahead log of Raft group %u has no entry %llu", group,
+                (unsigned long long)index);
         return NULL;
     }
     if (e->entry) return entry_ref(e->entry);

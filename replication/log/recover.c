@@ -57,13 +57,15 @@ static int read_header(struct log *l, struct loaded *f, struct err *err)
     uint64_t sequence = reader_le64(&in);
     if (sequence != f->sequence) return 0;
     if (version != FILE_VERSION)
-        return (int)err_set(err, ERR_VERSION, "file %016" PRIx64 ".wal has format version %u, this build reads %d",
+        return (int)err_set(err, ERR_VERSION,
+                            "file %016" PRIx64 ".wal has format version %u, but this version of Warren reads format %d",
                             f->sequence, version, FILE_VERSION);
     f->previous_end = reader_le64(&in);
     uint32_t groups = reader_le32(&in);
     if (groups != l->params.group_count)
-        return (int)err_set(err, ERR_INVALID, "file %016" PRIx64 ".wal was written for %u groups, but there are %u",
-                            f->sequence, groups, l->params.group_count);
+        return (int)err_set(err, ERR_INVALID,
+                            "file %016" PRIx64 ".wal was written for %u Raft groups, but this node has %u", f->sequence,
+                            groups, l->params.group_count);
     f->states = reader_bytes(&in, (size_t)groups * FILE_HEADER_GROUP_SIZE);
     if (reader_left(&in)) f->last_indexes = reader_bytes(&in, (size_t)groups * sizeof(uint64_t));
     f->first_lsn = r.lsn;
@@ -129,9 +131,8 @@ static int hole(const struct scan *s, uint64_t sequence, uint64_t offset, uint64
     return (int)err_set(err, ERR_CORRUPT,
                         "file %016" PRIx64 ".wal, offset %" PRIu64 " (position %" PRIu64
                         "): damaged, although everything up to position %" PRIu64
-                        " was durable. Do not delete the file: without it the node forgets what it promised to the "
-                        "others. Put a good copy in its place; or forget this node, and let the machine join as a new "
-                        "one (a new node.id, --reset)",
+                        " was durable. Do not delete the file; see docs/operate/recovery.md. Restore a good copy, or "
+                        "replace the node (forget_cluster_node, a new node.id, --reset)",
                         sequence, offset, s->want, claim);
 }
 
@@ -148,7 +149,7 @@ static int scan_file(struct scan *s, const struct loaded *f, struct err *err)
         if (!replay_take(s->log, s->replays, &r, payload))
             return (int)err_set(err, ERR_CORRUPT,
                                 "file %016" PRIx64 ".wal, offset %" PRIu64
-                                ": a record that passes its checksum does not follow from those before",
+                                ": a record has a valid checksum but is inconsistent with the preceding records",
                                 f->sequence, offset);
         if (r.kind == RECORD_FRAME && r.index > s->sure) s->sure = r.index;
         offset += record_span(r.size);
@@ -164,8 +165,8 @@ static int scan_file(struct scan *s, const struct loaded *f, struct err *err)
 static int wrong_states(const struct loaded *f, struct err *err)
 {
     return (int)err_set(err, ERR_CORRUPT,
-                        "file %016" PRIx64 ".wal, offset 0: the header passes its checksum, but the groups cannot be "
-                        "in the states that it says",
+                        "file %016" PRIx64
+                        ".wal, offset 0: the header has a valid checksum but contains invalid Raft group states",
                         f->sequence);
 }
 

@@ -134,8 +134,8 @@ int replay_finish(const struct log *l, const struct replay *replays, struct err 
         uint64_t first = replays[g].known ? l->trails[g].state.first_index : replays[g].last_before + 1;
         if (replays[g].base < first)
             return (int)err_set(err, ERR_CORRUPT,
-                                "group %u: entries %llu to %llu are missing, and nothing says that they may be: a file "
-                                "is gone",
+                                "Raft group %u: entries %llu to %llu are missing because a write-ahead log file is "
+                                "missing; see docs/operate/recovery.md",
                                 g, (unsigned long long)replays[g].base, (unsigned long long)first - 1);
     }
     return 0;

@@ -60,17 +60,18 @@ int manifest_decode(struct slice bytes, struct manifest *m, struct err *err)
 {
     *m = (struct manifest){0};
     if (bytes.size < 16 || memcmp(bytes.data, magic, sizeof magic) != 0)
-        return (int)err_set(err, ERR_CORRUPT, "it is not a manifest (offset 0)");
+        return (int)err_set(err, ERR_CORRUPT, "the file is not a manifest (invalid header at offset 0)");
     struct reader sum = reader_of(slice_of(bytes.data + bytes.size - 8, 8));
     struct slice body = slice_of(bytes.data, bytes.size - 8);
     if (reader_le64(&sum) != hash_slice(body))
-        return (int)err_set(err, ERR_CORRUPT, "its checksum is wrong: %zu bytes are damaged or cut off", bytes.size);
+        return (int)err_set(err, ERR_CORRUPT, "its checksum is wrong: the file (%zu bytes) is damaged or truncated",
+                            bytes.size);
     struct reader r = reader_of(body);
     reader_bytes(&r, sizeof magic);
     m->version = reader_le32(&r);
     if (m->version < MANIFEST_VERSION_OLD || m->version > MANIFEST_VERSION)
-        return (int)err_set(err, ERR_VERSION, "its format version is %u, this build reads %d", m->version,
-                            MANIFEST_VERSION);
+        return (int)err_set(err, ERR_VERSION, "its format version is %u, but this version of Warren reads format %d",
+                            m->version, MANIFEST_VERSION);
     m->index = reader_le64(&r);
     m->term = reader_le64(&r);
     m->configuration_index = reader_le64(&r);
@@ -78,12 +79,13 @@ int manifest_decode(struct slice bytes, struct manifest *m, struct err *err)
     m->lineage = reader_le32(&r);
     m->next_segment = reader_le32(&r);
     uint64_t count = reader_varint(&r);
-    if (count > reader_left(&r) / segment_span(m->version)) return (int)err_set(err, ERR_CORRUPT, "its list of segments is cut off");
+    if (count > reader_left(&r) / segment_span(m->version))
+        return (int)err_set(err, ERR_CORRUPT, "its list of segments is truncated");
     m->segment_count = (uint32_t)count;
     m->segments = reader_bytes(&r, (size_t)count * segment_span(m->version));
     if (m->version == MANIFEST_VERSION) read_runs(&r, m);
     m->machine = reader_counted(&r);
-    if (r.failed || reader_left(&r)) return (int)err_set(err, ERR_CORRUPT, "its parts do not fit its size");
+    if (r.failed || reader_left(&r)) return (int)err_set(err, ERR_CORRUPT, "its contents do not match its size");
     if (!ids_are_sound(m)) return (int)err_set(err, ERR_CORRUPT, "its segments are out of order");
     return 0;
 }

@@ -115,7 +115,7 @@ static void shrink_cache(struct store *store)
 static struct block *start_read(struct store *store, struct segment *s, uint32_t offset, uint32_t size, struct err *err)
 {
     if (offset >= s->size) {
-        err_set(err, ERR_CORRUPT, "segment %u: offset %u is behind its end", s->id, offset);
+        err_set(err, ERR_CORRUPT, "segment %u: offset %u is beyond the end of the file", s->id, offset);
         return NULL;
     }
     if (segment_open(store, s, err)) return NULL;
@@ -224,7 +224,7 @@ void store_fetch(struct store *store, struct location where, store_fetch_cb read
     store->figures.reads++;
     struct err err = {0};
     if (!s || where.offset < RECORD_HEADER_SIZE) {
-        err_set(&err, ERR_CORRUPT, "segment %u is not there", where.segment);
+        err_set(&err, ERR_CORRUPT, "segment %u does not exist", where.segment);
         refuse(store, ready, arg, &err);
         return;
     }
@@ -251,7 +251,7 @@ int store_read_now(struct store *store, uint32_t segment, uint32_t offset, void 
     uint8_t head[RECORD_HEADER_SIZE];
     size_t got = 0;
     store->figures.index_reads++;
-    if (!s || offset < RECORD_HEADER_SIZE) return (int)err_set(err, ERR_CORRUPT, "segment %u is not there", segment);
+    if (!s || offset < RECORD_HEADER_SIZE) return (int)err_set(err, ERR_CORRUPT, "segment %u does not exist", segment);
     int code = segment_open(store, s, err);
     if (!code) code = store->params.fs->pread(s->file, head, sizeof head, offset - RECORD_HEADER_SIZE, &got, err);
     bool whole = got == sizeof head;

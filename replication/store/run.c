@@ -413,10 +413,13 @@ static int read_head(struct run *r, const char *path, struct file *index, struct
     int code = r->store->params.fs->pread(index, &head, sizeof head, 0, &got, err);
     if (code) return code;
     bool sound = got == sizeof head && !memcmp(head.magic, RUN_MAGIC, sizeof head.magic) && head.number == r->number;
-    if (!sound) return (int)err_set(err, ERR_CORRUPT, "%s: it is not the index of run %" PRIu64, path, r->number);
+    if (!sound)
+        return (int)err_set(err, ERR_CORRUPT, "%s: the file is not the index of stream segment %" PRIu64, path,
+                            r->number);
     if (head.version != RUN_VERSION)
-        return (int)err_set(err, ERR_VERSION, "%s: its format version is %u, this build reads %d", path, head.version,
-                            RUN_VERSION);
+        return (int)err_set(err, ERR_VERSION,
+                            "%s: its format version is %u, but this version of Warren reads format %d", path,
+                            head.version, RUN_VERSION);
     return judge_flags(r, path, &head, err);
 }
 
@@ -425,7 +428,8 @@ static int check_size(struct run *r, const char *path, struct file *file, uint64
     uint64_t size = 0;
     int code = r->store->params.fs->size(file, &size, err);
     if (code || size >= wanted) return code;
-    return (int)err_set(err, ERR_CORRUPT, "%s: %" PRIu64 " bytes, the manifest says %" PRIu64, path, size, wanted);
+    return (int)err_set(err, ERR_CORRUPT, "%s: the file has %" PRIu64 " bytes, but the manifest says %" PRIu64, path,
+                        size, wanted);
 }
 
 int run_check_files(struct run *r, struct err *err)
@@ -435,7 +439,7 @@ int run_check_files(struct run *r, struct err *err)
     char data_path[RUN_PATH_MAX], index_path[RUN_PATH_MAX];
     run_paths(r->store, r->number, data_path, index_path);
     int code = fs->open(fs, index_path, FS_READ_ONLY, &index, err);
-    if (code) return (int)err_wrap(err, "the manifest names a run that cannot be opened");
+    if (code) return (int)err_wrap(err, "the manifest names a stream segment that cannot be opened");
     code = read_head(r, index_path, index, err);
     if (!code && !r->retired) {
         code = fs->open(fs, data_path, FS_READ_ONLY, &data, err);

@@ -33,7 +33,7 @@ static int read_lines(struct run_reading *r, uint32_t at, struct run_line *lines
         if (crc32(0, (const uint8_t *)&line, sizeof line) != lines[i].check) got = 0;
     }
     if (got == size) return 0;
-    return (int)err_set(&r->err, ERR_CORRUPT, "run %llu: its index is damaged near line %u",
+    return (int)err_set(&r->err, ERR_CORRUPT, "stream segment %llu: its index is damaged near entry %u",
                         (unsigned long long)r->run->number, at);
 }
 
@@ -90,7 +90,7 @@ static int read_data(struct run_reading *r, const struct run_line *lines, uint32
     int code = r->run->store->params.fs->pread(r->data, data, size, lines[0].at, &got, &r->err);
     for (uint32_t i = 0; i < count && !code; i++)
         if (got != size || !is_whole(&lines[i], data + (lines[i].at - lines[0].at)))
-            code = (int)err_set(&r->err, ERR_CORRUPT, "run %llu: its data is damaged at %u",
+            code = (int)err_set(&r->err, ERR_CORRUPT, "stream segment %llu: its data is damaged at offset %u",
                                 (unsigned long long)r->run->number, lines[i].at);
     return code;
 }

@@ -98,8 +98,8 @@ void run_file_end(struct store *store, const struct manifest *m, uint32_t file, 
 static int damaged(const struct manifest_run *run, const char *what, uint32_t line, struct err *err)
 {
     return (int)err_set(err, ERR_CORRUPT,
-                        "the %s of run %llu came damaged at line %u; that of the node that sent it is", what,
-                        (unsigned long long)run->number, line);
+                        "the %s of stream segment %llu arrived damaged at batch %u; the sending node's copy is damaged",
+                        what, (unsigned long long)run->number, line);
 }
 
 static int verify_line(struct fs *fs, struct file *data, const struct run_line *line, struct buf *bytes, bool *sound,

@@ -252,8 +252,8 @@ static int check_segment_file(struct store *store, struct segment *s, struct err
     if (!code) code = fs->size(s->file, &size, err);
     if (code) return (int)err_wrap(err, "the manifest names a segment that cannot be opened");
     if (size < s->size)
-        return (int)err_set(err, ERR_CORRUPT, "%s: %llu bytes, the manifest says %u", path, (unsigned long long)size,
-                            s->size);
+        return (int)err_set(err, ERR_CORRUPT, "%s: the file has %llu bytes, but the manifest says %u", path,
+                            (unsigned long long)size, s->size);
     fs->close(s->file);
     s->file = NULL;
     return 0;

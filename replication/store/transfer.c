@@ -61,7 +61,7 @@ static void read_run(struct source_read *r)
     if (fs->open(fs, path, FS_READ_ONLY, &f, &r->err)) return;
     int code = fs->pread(f, r->bytes->data, r->range.size, r->range.offset, &got, &r->err);
     fs->close(f);
-    if (!code && got != r->range.size) err_set(&r->err, ERR_NOT_FOUND, "%s was dropped meanwhile", path);
+    if (!code && got != r->range.size) err_set(&r->err, ERR_NOT_FOUND, "%s was deleted during the transfer", path);
 }
 
 static void run_read(struct job *job)
@@ -73,7 +73,7 @@ static void run_read(struct job *job)
     int code = r->source->store->params.fs->pread(r->segment->file, r->bytes->data, r->range.size, r->range.offset,
                                                   &got, &r->err);
     if (!code && got != r->range.size)
-        err_set(&r->err, ERR_CORRUPT, "segment %u is cut off at %zu", r->segment->id, r->range.offset + got);
+        err_set(&r->err, ERR_CORRUPT, "segment %u is truncated at offset %zu", r->segment->id, r->range.offset + got);
 }
 
 static void on_read(struct job *job)
@@ -103,7 +103,7 @@ void transfer_source_read(struct transfer_source *s, struct transfer_range range
     if (range.segment & RUN_FILE) {
         length = run_file_size(&s->head, range.segment);
         if (run_file_is_gone(s->store, &s->head, range.segment))
-            err_set(&r->err, ERR_NOT_FOUND, "the run was dropped meanwhile");
+            err_set(&r->err, ERR_NOT_FOUND, "the stream segment was deleted during the transfer");
     } else if (range.segment) {
         r->segment = pinned_segment(s, range.segment);
         length = r->segment ? r->segment->size : 0;
@@ -111,8 +111,8 @@ void transfer_source_read(struct transfer_source *s, struct transfer_range range
     }
     bool inside = range.size <= TRANSFER_READ_SIZE && (uint64_t)range.offset + range.size <= length;
     if (!inside)
-        err_set(&r->err, ERR_INVALID, "segment %u has no bytes %u to %llu", range.segment, range.offset,
-                (unsigned long long)range.offset + range.size);
+        err_set(&r->err, ERR_INVALID, "segment %u does not contain the byte range %u to %llu", range.segment,
+                range.offset, (unsigned long long)range.offset + range.size);
     r->bytes = blob_create(inside ? range.size : 0);
     if (!range.segment && inside) memcpy(r->bytes->data, s->manifest.data + range.offset, range.size);
     if (r->err.code) r->segment = NULL;
@@ -344,7 +344,8 @@ static void verify_records(struct transfer_sink *sink, const struct incoming *in
     }
     if (!sound)
         err_set(&sink->err, ERR_CORRUPT,
-                "%s: the record at offset %u came damaged; the segment of the node that sent it is", path, at);
+                "%s: the record at offset %u arrived damaged; the sending node's copy of the segment is damaged", path,
+                at);
     buf_close(&record);
 }
 

@@ -159,8 +159,8 @@ static int posix_mkdir(struct fs *fs, const char *path, struct err *err)
 {
     (void)fs;
     if (!mkdir(path, 0750)) return 0;
-    if (errno == EEXIST) return (int)err_set(err, ERR_EXISTS, "folder %s is there", path);
-    return (int)err_set_errno(err, errno, "make folder %s", path);
+    if (errno == EEXIST) return (int)err_set(err, ERR_EXISTS, "directory %s already exists", path);
+    return (int)err_set_errno(err, errno, "create directory %s", path);
 }
 
 static int posix_unlink(struct fs *fs, const char *path, struct err *err)
@@ -179,9 +179,9 @@ static int posix_link(struct fs *fs, const char *from, const char *to, struct er
 {
     (void)fs;
     if (!link(from, to)) return 0;
-    if (errno == EEXIST) return (int)err_set(err, ERR_EXISTS, "%s is there", to);
+    if (errno == EEXIST) return (int)err_set(err, ERR_EXISTS, "%s already exists", to);
     if (errno == EPERM || errno == EOPNOTSUPP || errno == EMLINK || errno == ENOSYS)
-        return (int)err_set(err, ERR_REFUSED, "%s cannot have another name", from);
+        return (int)err_set(err, ERR_REFUSED, "cannot create a hard link to %s", from);
     return (int)err_set_errno(err, errno, "link %s to %s", from, to);
 }
 
@@ -189,11 +189,11 @@ static int posix_sync_dir(struct fs *fs, const char *path, struct err *err)
 {
     (void)fs;
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0 && errno == EACCES) return (int)err_set(err, ERR_REFUSED, "folder %s may not be opened", path);
-    if (fd < 0) return (int)err_set_errno(err, errno, "open folder %s", path);
+    if (fd < 0 && errno == EACCES) return (int)err_set(err, ERR_REFUSED, "open directory %s: permission denied", path);
+    if (fd < 0) return (int)err_set_errno(err, errno, "open directory %s", path);
     int failed = fsync(fd) ? errno : 0, code = 0;
-    if (failed == EINVAL) code = (int)err_set(err, ERR_REFUSED, "folder %s cannot be synced", path);
-    else if (failed) code = (int)err_set_errno(err, failed, "sync folder %s", path);
+    if (failed == EINVAL) code = (int)err_set(err, ERR_REFUSED, "the file system cannot sync directory %s", path);
+    else if (failed) code = (int)err_set_errno(err, failed, "sync directory %s", path);
     close(fd);
     return code;
 }
@@ -229,7 +229,7 @@ static int posix_list(struct fs *fs, const char *path, fs_list_cb each, void *ar
 {
     (void)fs;
     DIR *d = opendir(path);
-    if (!d) return (int)err_set_errno(err, errno, "list folder %s", path);
+    if (!d) return (int)err_set_errno(err, errno, "list directory %s", path);
     struct dirent *entry;
     while ((entry = readdir(d)))
         if (strcmp(entry->d_name, ".") && strcmp(entry->d_name, "..")) each(arg, entry->d_name);

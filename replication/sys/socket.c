@@ -24,14 +24,14 @@ int socket_address_parse(const char *text, struct socket_address *a, struct err 
         host = text + 1;
         host_end = strchr(host, ']');
         if (!host_end || host_end[1] != ':')
-            return (int)err_set(err, ERR_INVALID, "address %s: want [host]:port", text);
+            return (int)err_set(err, ERR_INVALID, "address %s: expected [host]:port", text);
         port = host_end + 2;
     } else if (strchr(text, ':')) {
         host_end = strrchr(text, ':');
         port = host_end + 1;
     }
     size_t size = (size_t)(host_end - host);
-    if (!port_valid(port)) return (int)err_set(err, ERR_INVALID, "address %s: no port at its end", text);
+    if (!port_valid(port)) return (int)err_set(err, ERR_INVALID, "address %s: the port is missing or invalid", text);
     if (size >= SOCKET_HOST_MAX) return (int)err_set(err, ERR_INVALID, "address %.40s...: the host is too long", text);
     if (size == 1 && *host == '*') size = 0;
     memcpy(a->host, host, size);

@@ -155,7 +155,7 @@ int tls_input(struct tls *t, struct slice cipher, uint8_t *plain, size_t room, s
 {
     CHECK(room >= cipher.size + TLS_ROOM);
     *got = 0;
-    if (t->failed) return (int)err_set(err, ERR_CLOSED, "TLS is over");
+    if (t->failed) return (int)err_set(err, ERR_CLOSED, "the TLS session has ended");
     t->in = cipher;
     ERR_clear_error();
     if (!t->open) {

@@ -39,7 +39,7 @@ static int use_ciphers(SSL_CTX *ctx, const struct tls_settings *s, struct err *e
     for (size_t i = 0; i < s->cipher_count && !code; i++) {
         const char *name = tls_cipher_name(s->ciphers[i]);
         if (!name) {
-            code = (int)err_set(err, ERR_INVALID, "%s.ciphers: %s is not known", s->key, s->ciphers[i]);
+            code = (int)err_set(err, ERR_INVALID, "%s.ciphers: unknown cipher %s", s->key, s->ciphers[i]);
             break;
         }
         struct buf *list = is_suite_of_1_3(name) ? &new : &old;
@@ -71,7 +71,8 @@ static int use_rules(SSL_CTX *ctx, const struct tls_settings *s, struct err *err
 {
     unsigned versions = versions_of(s);
     if (!versions)
-        return (int)err_set(err, ERR_INVALID, "%s.ciphers: none of them belongs to a version of %s.versions", s->key,
+        return (int)err_set(err, ERR_INVALID,
+                            "%s.ciphers: none of the ciphers can be used with the TLS versions in %s.versions", s->key,
                             s->key);
     SSL_CTX_set_min_proto_version(ctx, versions & TLS_VERSION_1_2 ? TLS1_2_VERSION : TLS1_3_VERSION);
     SSL_CTX_set_max_proto_version(ctx, versions & TLS_VERSION_1_3 ? TLS1_3_VERSION : TLS1_2_VERSION);
@@ -177,10 +178,9 @@ static int load(struct tls_context *c, struct tls_loaded *l, struct err *err)
 static int check(const struct tls_settings *s, struct err *err)
 {
     if (!s->client && !tls_given(s->certfile))
-        return (int)err_set(err, ERR_INVALID, "%s.certfile is needed for TLS", s->key);
+        return (int)err_set(err, ERR_INVALID, "%s.certfile is required for TLS", s->key);
     if (!s->client && s->verify_peer && !tls_given(s->cacertfile))
-        return (int)err_set(err, ERR_INVALID, "%s.cacertfile is needed because of %s.verify = verify_peer", s->key,
-                            s->key);
+        return (int)err_set(err, ERR_INVALID, "%s.cacertfile is required when %s.verify = verify_peer", s->key, s->key);
     for (size_t i = 0; i < s->name_count; i++)
         if (!tls_given(s->names[i].hostname) || !tls_given(s->names[i].certfile))
             return (int)err_set(err, ERR_INVALID, "%s.sni: each entry needs a hostname and a certfile", s->key);

@@ -23,7 +23,7 @@ const char *tls_reason(void)
     unsigned long code = ERR_get_error();
     ERR_clear_error();
     const char *reason = code ? ERR_reason_error_string(code) : NULL;
-    return reason ? reason : "no reason was given";
+    return reason ? reason : "OpenSSL reported no reason";
 }
 
 static int fault(struct err *err, const struct tls_settings *s, const char *key, const char *file, const char *why)
@@ -91,7 +91,7 @@ int tls_use_certificate(SSL_CTX *ctx, const struct tls_settings *s, const char *
     BIO *bio = NULL;
     int code = open_text(s, key, file, &text, &bio, err);
     if (!code && !take_chain(ctx, bio)) {
-        snprintf(why, sizeof why, "no certificate in PEM form (%s)", tls_reason());
+        snprintf(why, sizeof why, "the file contains no PEM certificate (%s)", tls_reason());
         code = fault(err, s, key, file, why);
     }
     BIO_free(bio);
@@ -123,9 +123,9 @@ static int tell_of_key(const struct tls_settings *s, const char *key, const char
     char why[200];
     const char *reason = tls_reason();
     if (password->asked && !tls_given(s->password))
-        snprintf(why, sizeof why, "the key is encrypted: give %s.password", s->key);
-    else if (password->asked) snprintf(why, sizeof why, "%s.password does not open it (%s)", s->key, reason);
-    else snprintf(why, sizeof why, "no private key in PEM form (%s)", reason);
+        snprintf(why, sizeof why, "the key is encrypted; set %s.password", s->key);
+    else if (password->asked) snprintf(why, sizeof why, "%s.password does not decrypt the key (%s)", s->key, reason);
+    else snprintf(why, sizeof why, "the file contains no PEM private key (%s)", reason);
     return fault(err, s, key, file, why);
 }
 
@@ -143,7 +143,7 @@ int tls_use_key(SSL_CTX *ctx, const struct tls_settings *s, const char *key, con
     bool fits = SSL_CTX_use_PrivateKey(ctx, private) == 1 && SSL_CTX_check_private_key(ctx) == 1;
     EVP_PKEY_free(private);
     ERR_clear_error();
-    return fits ? 0 : fault(err, s, key, file, "this key does not belong to the certificate");
+    return fits ? 0 : fault(err, s, key, file, "the key does not match the certificate");
 }
 
 /* --- authorities and lists of what was revoked --- */
@@ -189,13 +189,13 @@ int tls_use_revocation(SSL_CTX *ctx, const struct tls_settings *s, struct err *e
     bool best = s->revocation == TLS_REVOCATION_BEST_EFFORT;
     int code = tls_given(s->crlfile) ? take_all(ctx, s, "crlfile", s->crlfile, NULL, &taken, err) : 0;
     if (!code && tls_given(s->crlfile) && !taken.lists)
-        code = fault(err, s, "crlfile", s->crlfile, "no revocation list in PEM form");
+        code = fault(err, s, "crlfile", s->crlfile, "the file contains no PEM certificate revocation list");
     if (code || !s->revocation) return code;
     if (!taken.lists && tls_given(s->cacertfile))
         code = take_all(ctx, s, "cacertfile", s->cacertfile, NULL, &taken, err);
     if (!code && !taken.lists && !best)
-        code = (int)err_set(err, ERR_INVALID, "%s.crl_check: name a file of revocation lists in %s.crlfile", s->key,
-                            s->key);
+        code = (int)err_set(err, ERR_INVALID, "%s.crl_check requires a certificate revocation list; set %s.crlfile",
+                            s->key, s->key);
     if (code) return code;
     unsigned long flags = X509_V_FLAG_CRL_CHECK;
     if (s->revocation != TLS_REVOCATION_PEER) flags |= X509_V_FLAG_CRL_CHECK_ALL;
@@ -217,7 +217,7 @@ int tls_use_authorities(SSL_CTX *ctx, const struct tls_settings *s, struct err *
     int code = take_all(ctx, s, "cacertfile", s->cacertfile, names, &taken, err);
     SSL_CTX_set_client_CA_list(ctx, names); /* moves */
     if (!code && !taken.certificates) {
-        snprintf(why, sizeof why, "no certificate in PEM form (%s)", tls_reason());
+        snprintf(why, sizeof why, "the file contains no PEM certificate (%s)", tls_reason());
         code = fault(err, s, "cacertfile", s->cacertfile, why);
     }
     ERR_clear_error();
@@ -241,5 +241,6 @@ int tls_use_dh(SSL_CTX *ctx, const struct tls_settings *s, struct err *err)
     if (code || (parameters && SSL_CTX_set0_tmp_dh_pkey(ctx, parameters) == 1)) return code; /* moves */
     EVP_PKEY_free(parameters);
     ERR_clear_error();
-    return fault(err, s, "dhfile", s->dhfile, "no parameters for Diffie-Hellman that OpenSSL takes, in PEM form");
+    return fault(err, s, "dhfile", s->dhfile,
+                 "the file contains no PEM Diffie-Hellman parameters that OpenSSL accepts");
 }

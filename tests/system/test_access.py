@@ -97,7 +97,7 @@ class OverHttp:
         response = self.connections[listener].getresponse()
         said = response.read().decode(errors="replace")
         # Links and definitions that go too far fail their validation, and the aliveness test fails as a check.
-        refusals = "refused for user|may not connect|only an administrator|authenticated user"
+        refusals = "refused for user|may not connect|requires the administrator tag|authenticated user"
         invalid = response.status in (400, 503) and re.search(refusals, said)
         return Outcome(response.status == 401 or bool(invalid), response.status < 300, f"{response.status} {said[:300]}")
 

@@ -477,7 +477,7 @@ def test_places_that_are_taken():
         for words, said in (([data, f"listeners.tcp.default={address}"], f"listeners.tcp: listen on {address}: Address already in use"),
                             ([data, "listeners.tcp.default=127.0.0.1:0", f"agent.tcp={address}"], f"agent.tcp: listen on {address}"),
                             ([data, "listeners.tcp.default=127.0.0.1:0", f"management.tcp={address}"], f"management.tcp: listen on {address}"),
-                            (["data_dir=/dev/null/data"], "data_dir: make folder /dev/null/data: Not a directory")):
+                            (["data_dir=/dev/null/data"], "data_dir: create directory /dev/null/data: Not a directory")):
             wrong = warrend(*(word for assignment in words for word in ("--set", assignment)))
             kit.check_equal(wrong.returncode, 70, "exit code")
             kit.check(f"warrend: {said}" in wrong.stderr, wrong.stderr)

@@ -94,7 +94,7 @@ def test_a_socket_that_was_left_is_replaced():
         second = subprocess.run([kit.binary(), "--set", f"data_dir={os.environ['TMPDIR']}/second", "--set", f"management.socket={path}",
                                  "--set", f"listeners.tcp.default=127.0.0.1:{node.amqp_port + 1}"],
                                 capture_output=True, text=True, timeout=30, check=False)
-        check(second.returncode == 70 and "another process listens there" in second.stderr, f"a second node: {second.stderr}")
+        check(second.returncode == 70 and "another process is listening" in second.stderr, f"a second node: {second.stderr}")
         tools.ctl("--url", f"unix:{path}", "status")
         kit.terminate(node)
         check(not os.path.exists(path), "a node that stopped in order has left its socket")
@@ -102,7 +102,7 @@ def test_a_socket_that_was_left_is_replaced():
             file.write("mine")
         node.start()
         check(node.process.wait_gone(kit.PATIENCE), "a node that cannot have its socket runs")
-        check("it is no socket" in kit.read_log(node), "it does not say why")
+        check("is not a socket" in kit.read_log(node), "it does not say why")
         with open(path, encoding="utf-8") as file:
             check_equal(file.read(), "mine", "the file that was there")
         os.unlink(path)

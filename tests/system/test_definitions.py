@@ -77,7 +77,7 @@ def test_definitions_of_a_server():
             api.get(vhost)
             content.clear()
             said = restart(cluster, node)
-            kit.wait_for("the refusal in the log", lambda: said("the server answers 503"))
+            kit.wait_for("the refusal in the log", lambda: said("replied with HTTP status 503"))
             api.get(vhost)
             kit.check_equal(set(asked), {"/d.json"}, "what was asked")
         stranger = pathlib.Path(os.environ["TMPDIR"]) / "stranger"

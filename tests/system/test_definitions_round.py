@@ -99,8 +99,8 @@ def test_what_is_not_there_stops_nothing():
         kit.check_equal([line.split(":")[0] for line in told], ["left out parameters", "new     queues", "new     queues",
                                                                 "left out exchanges", "left out bindings", "new     bindings"], "a dry run")
         reason = api.post("/definitions", file, expect=400).json["reason"]
-        for words in ("exchange last: exchanges of this type are not there", "parameter away: AMQP 1.0 is not spoken",
-                      "The rest of the file was brought in"):
+        for words in ("exchange last: this exchange type is not supported", "parameter away: AMQP 1.0 is not supported",
+                      "The rest of the file was imported"):
             kit.check(words in reason, f"{words} is not in {reason}")
         kit.check_equal(len(reason.splitlines()), 3, f"lines of {reason}")
         kit.check_equal([each["name"] for each in api.get("/queues")], ["bills", "log"], "queues")
@@ -113,17 +113,17 @@ def test_mistakes_are_named():
     user = {"name": "u", "tags": ""}
     with kit.cluster(nodes=1) as cluster:
         api = Api(cluster.nodes[0])
-        for file, words in (({"users": [{**user, "password": 123456}]}, "user u: password must be a text"),
-                            ({"users": [{**user, "password_hash": "c2hvcnQ="}]}, "user u: password_hash has 5 bytes"),
+        for file, words in (({"users": [{**user, "password": 123456}]}, "user u: password must be a string"),
+                            ({"users": [{**user, "password_hash": "c2hvcnQ="}]}, "user u: password_hash is 5 bytes long"),
                             ({"queues": [queue("q", durable="yes")]}, "queue q: durable must be true or false"),
-                            ({"queues": {"name": "q"}}, "queues : must be a list"),
-                            ({"exchanges": [{"name": 5, "vhost": "/", "type": "topic"}]}, "name must be a text"),
-                            ('{\n"queues": [\n{"name": "q"},\n\n]}', "line 3: a comma that nothing follows"),
+                            ({"queues": {"name": "q"}}, "queues : must be a JSON array"),
+                            ({"exchanges": [{"name": 5, "vhost": "/", "type": "topic"}]}, "name must be a string"),
+                            ('{\n"queues": [\n{"name": "q"},\n\n]}', "line 3: trailing comma"),
                             ('{\n"queues": [\n{"name" "q"}]}', "line 3: ")):
             reason = api.post("/definitions", file, expect=400).json["reason"]
             kit.check(words in reason, f"{words} is not in {reason}")
         kit.check_equal(api("PUT", "/users/u", {"password": 5, "tags": ""}, expect=400).json["reason"],
-                        "password must be a text, in quotes", "over the API of users")
+                        "password must be a string", "over the API of users")
         for encoding in ("utf-8-sig", "utf-16"):
             text = json.dumps({"queues": [queue(encoding + " ä")]}, ensure_ascii=False, indent=1).replace("\n", "\r\n")
             api.post("/definitions", text.encode(encoding), expect=204)

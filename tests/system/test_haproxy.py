@@ -161,7 +161,7 @@ def test_agent_tells_haproxy_what_a_node_wants():
                          lambda node=node: re.fullmatch(r"up (\d+)%\n", ask_agent(agents + node.number)))
         with front(cluster, agents, pathlib.Path(name)) as thinks:
             kit.kill(*cluster.nodes[1:])
-            kit.wait_for("the survivor's agent says down", lambda: ask_agent(agents + survivor.number).startswith("down#group"))
+            kit.wait_for("the survivor's agent says down", lambda: ask_agent(agents + survivor.number).startswith("down#Raft group"))
             kit.wait_for("HAProxy uses the survivor no more", lambda: thinks(survivor.number).startswith("DOWN"))
             kit.start(cluster, cluster.nodes[1])
             kit.wait_for("HAProxy uses it again", lambda: thinks(survivor.number) == "UP")

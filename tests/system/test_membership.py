@@ -291,7 +291,7 @@ def test_a_taken_number_is_refused():
         kit.terminate(victim)
         (victim.dir / "data").rename(victim.dir / "data.lost")
         victim.start()
-        kit.wait_for("both say that the number is taken", lambda: all("is taken" in kit.read_log(node) for node in (victim, host)))
+        kit.wait_for("both say that the number is taken", lambda: all("already in use" in kit.read_log(node) for node in (victim, host)))
         kit.check(not victim.health()[0], "a node that lost its disk serves")
         kit.kill(victim)
         cluster.helper(2).change("DELETE", "/api/cluster/members/2")

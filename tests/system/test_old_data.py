@@ -49,7 +49,7 @@ def test_a_node_without_its_log_refuses() -> None:
             kit.declare(connection, "kept")
             kit.publish(connection, "kept", kit.numbered(COUNT))
         kit.terminate(node)     # it writes down how far its log is; while it runs it does so from time to time
-        for pattern, wanted in (("shard-*/log/*.wal", "files of it are missing"), ("shard-*", "files of it are missing"),
+        for pattern, wanted in (("shard-*/log/*.wal", "log files are missing"), ("shard-*", "log files are missing"),
                                 ("shard-*/replicas", "is missing")):
             with without(data(node), pattern, node.dir / "deleted"):
                 refuses_to_start(node, wanted)

@@ -159,7 +159,7 @@ def test_where_a_replay_begins_and_ends() -> None:
         with kit.connected(node) as connection:
             kit.declare(connection, "dead")
             kit.declare(connection, "orders", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
-        check_refused(node, "dead", "a policy with replay-age or replay-bytes", x_replay_from="first")
+        check_refused(node, "dead", "set replay-age or replay-bytes in a policy", x_replay_from="first")
         keep(node, "^dead$", replay_bytes=1 << 20)
         is_keeping(cluster, "dead")
         with kit.connected(node) as connection:

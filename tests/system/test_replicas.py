@@ -161,7 +161,7 @@ def test_the_only_replica_is_lost():
         try:
             witness.change("DELETE", member)
         except kit.Problem as refusal:
-            kit.check("may lose them for good" in str(refusal), f"forgetting without force: {refusal}")
+            kit.check("may permanently lose the messages" in str(refusal), f"forgetting without force: {refusal}")
         else:
             raise AssertionError("the node was forgotten without force")
         witness.change("DELETE", f"{member}?force=true")

@@ -48,7 +48,7 @@ def test_an_empty_disk_is_told():
 
         def reason():
             return json.loads(lost.get("/health/ready")[1]).get("reason", "")
-        said = kit.wait_for("it to say why", lambda: "refuses this one" in reason() and reason())
+        said = kit.wait_for("it to say why", lambda: "refuses this node" in reason() and reason())
         kit.check("forg" in said.lower(), f"it does not say what to do: {said}")
 
         def login_says_it():

@@ -144,7 +144,7 @@ def test_name_in_the_alternative_names():
             raise AssertionError("it was let in") from None
         except AssertionError as error:
             kit.check("ProbableAuthenticationError" in str(error), f"a certificate without a second address: {error}")
-        kit.wait_for("a line says why", lambda: "no such name" in made.log())
+        kit.wait_for("a line says why", lambda: "does not contain the name" in made.log())
 
 
 def test_server_names():
@@ -205,10 +205,10 @@ def test_wrong_files_stop_the_start():
     base = {"data_dir": directory("data"), "listeners.ssl.default": "127.0.0.1:5671", "ssl_options.certfile": server[0],
             "ssl_options.keyfile": server[1]}
     for change, words in (({"ssl_options.certfile": "/nowhere.pem"}, "ssl_options.certfile = /nowhere.pem: No such file"),
-                          ({"ssl_options.keyfile": other[1]}, "does not belong to the certificate"),
-                          ({"ssl_options.verify": "verify_peer"}, "ssl_options.cacertfile is needed"),
+                          ({"ssl_options.keyfile": other[1]}, "does not match the certificate"),
+                          ({"ssl_options.verify": "verify_peer"}, "ssl_options.cacertfile is required"),
                           ({"ssl_options.verify": "perhaps"}, "verify_none|verify_peer"),
-                          ({"ssl_options.certfile": ""}, "ssl_options.certfile is needed"),
+                          ({"ssl_options.certfile": ""}, "ssl_options.certfile is required"),
                           ({"management.ssl.port": 1, "management.ssl.certfile": "/nowhere.pem"},
                            "management.ssl.certfile = /nowhere.pem: No such file"),
                           ({"cluster.ssl.certfile": server[0], "cluster.ssl.cacertfile": "/nowhere.pem"},
@@ -232,7 +232,7 @@ def test_strangers_at_the_ports():
                 (plain, b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", "TLS client hello on the plain AMQP port"),
                 (plain, b"GET / HTTP/1.1\r\n\r\n", "HTTP request on the AMQP port"),
                 (made.addresses()[0], HEADER, "plain AMQP on the TLS port"),
-                (made.addresses()[0], b"GET / HTTP/1.1\r\n\r\n", "not TLS on the TLS port")):
+                (made.addresses()[0], b"GET / HTTP/1.1\r\n\r\n", "non-TLS data on the TLS port")):
             with socket.create_connection(address, timeout=kit.PATIENCE) as stranger:
                 stranger.sendall(words)
                 kit.wait_for(line, lambda line=line: line in made.log())
@@ -442,7 +442,7 @@ def test_proxy_protocol():
         with socket.create_connection(("127.0.0.1", made.node.amqp_port), timeout=kit.PATIENCE) as liar:
             liar.sendall(b"PROXY TCP4 10.1.2.3 10.1.2.4 nonsense 5672\r\n" + HEADER)
             kit.check(ends_within(liar, kit.PATIENCE), "a damaged header was taken")
-        kit.wait_for("a line says so", lambda: "damaged PROXY protocol header" in made.log())
+        kit.wait_for("a line says so", lambda: "invalid PROXY protocol header" in made.log())
         kit.check_equal(made.log().count("connection refused"), 1, "lines about refused connections")
 
 

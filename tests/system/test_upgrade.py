@@ -59,5 +59,5 @@ def test_levels():
         kit.terminate(cluster.node(2))
         cluster.binary = old
         cluster.node(2).start()
-        kit.wait_for("the old program is refused", lambda: f"works at level {NEXT_LEVEL}, and the program of node 2 knows {LEVEL}" in
+        kit.wait_for("the old program is refused", lambda: f"feature level {NEXT_LEVEL}, but node 2 supports only level {LEVEL}" in
                      kit.read_log(cluster.node(2)))

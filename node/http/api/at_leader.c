@@ -68,5 +68,5 @@ void answer_by_leader(struct request *r, struct answer *a, const char *what, wor
     if (!answer) answer = ask_others(r->http, what, question);
     json_decref(question);
     if (answer) answer_json(a, answer);
-    else answer_error(a, 503, "service_unavailable", "the queue has no leader at the moment");
+    else answer_error(a, 503, "service_unavailable", "the queue currently has no leader; try again");
 }

@@ -209,6 +209,8 @@ void api_aliveness_test(struct request *r, struct answer *a)
     if (!vhost_answer(r, r->captures[0], a)) return;
     struct api_session *s = api_session_open(r, r->captures[0]);
     if (try_it(s, &why)) check_passed(a);
-    else check_failed_because(a, NULL, why.text[0] ? why.text : "the message did not come back");
+    else
+        check_failed_because(a, NULL,
+                             why.text[0] ? why.text : "the test message was published but could not be consumed");
     api_session_close(s);
 }

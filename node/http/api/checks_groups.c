@@ -44,7 +44,8 @@ void api_check_quorum_critical(struct request *r, struct answer *a)
     uint32_t offline = node_critical_groups(r->http->params.node);
     uint32_t behind = offline ? 0 : quorum_groups_behind(r->http, QUORUM_MAJORITY);
     char reason[200];
-    snprintf(reason, sizeof reason, "There are %u groups that would lose their quorum if the target node is shut down%s",
+    snprintf(reason, sizeof reason,
+             "There are %u Raft groups that would lose their quorum if the target node is shut down%s",
              offline + behind, behind ? ": replicas on other nodes are not up to date" : "");
     if (members_count(r->http) == 1)
         answer_json(a, json_pack("{s:s, s:s}", "status", "ok", "reason", "single node cluster"));
@@ -67,8 +68,7 @@ void api_check_vhosts(struct request *r, struct answer *a)
     struct groups g;
     look(r, &g);
     if (!g.no_meta_leader) check_passed(a);
-    else
-        check_failed_because(a, NULL, "Some virtual hosts are down: the meta group has no leader that this node knows");
+    else check_failed_because(a, NULL, "Some virtual hosts are down: this node knows no leader of the meta group");
 }
 
 void api_check_in_service(struct request *r, struct answer *a)
@@ -86,7 +86,7 @@ void api_check_ready(struct request *r, struct answer *a)
     look(r, &g);
     if (g.stopping || node_stopping_any(r->http->params.node))
         check_failed_because(a, NULL, "this node is shutting down");
-    else if (g.leaderless) check_failed_because(a, NULL, "there are groups without a leader that this node knows");
+    else if (g.leaderless) check_failed_because(a, NULL, "some Raft groups have no known leader");
     else check_passed(a);
 }
 

@@ -199,15 +199,16 @@ void api_member_forget(struct request *r, struct answer *a)
     char reason[256];
     if (!find(r, &l, a)) return;
     if (l.up) {
-        answer_error(a, 409, "conflict", "this node runs: stop it first, or let it leave (POST .../leave)");
+        answer_error(a, 409, "conflict",
+                     "the node is still running; stop it first, or remove it gracefully with warrenctl leave_cluster "
+                     "(POST .../leave)");
         return;
     }
     uint32_t stuck = request_flag(r, "force") ? 0 : stuck_groups(r, l.node);
-    snprintf(
-        reason, sizeof reason,
-        "%u groups of queues with a replica on this node have no majority without it: start it, or another one that "
-        "is down; forgetting it (?force=true) may lose them for good",
-        stuck);
+    snprintf(reason, sizeof reason,
+             "%u Raft groups with a replica on this node have no majority. Start this node or another stopped node "
+             "first. Forgetting the node anyway (?force=true) may permanently lose the messages in these groups",
+             stuck);
     if (stuck) answer_error(a, 409, "conflict", reason);
     else set_state(r, l.node, MEMBER_GONE, a);
 }

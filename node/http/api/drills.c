@@ -79,7 +79,7 @@ void api_drill_post(struct request *r, struct answer *a)
 {
     const char *date = json_string_value(json_object_get(r->body, "date"));
     if (!date || strlen(date) > DATE_SIZE_MAX || !json_is_array(json_object_get(r->body, "broken_promises"))) {
-        answer_bad(a, "this is no report of a drill: it has no date, or no broken_promises");
+        answer_bad(a, "invalid drill report: the fields date and broken_promises are required");
         return;
     }
     char name[sizeof prefix + DATE_SIZE_MAX];

@@ -24,7 +24,7 @@ static void learn_refusal(struct shard *s, struct health *health)
 {
     const char *why;
     uint8_t node = shard_refused_by(s, &why);
-    if (node) snprintf(health->refusal, sizeof health->refusal, "node %u refuses this one: %s", node, why);
+    if (node) snprintf(health->refusal, sizeof health->refusal, "node %u refuses this node: %s", node, why);
 }
 
 static void look(struct shard *s, void *arg)
@@ -54,16 +54,17 @@ static void say(struct answer *a, const char *reason)
 static const char *not_serving(const struct http *h, const struct health *health, char text[128])
 {
     if (health->stopping) return "this node is shutting down";
-    if (!node_serving_any(h->params.node)) return "this node is being taken into the cluster";
+    if (!node_serving_any(h->params.node)) return "this node is joining the cluster";
     if (!health->ready && *health->refusal) return health->refusal;
     if (!health->ready) {
-        snprintf(text, 128, "group %u has no known leader: this node sees no majority of its members",
+        snprintf(text, 128, "Raft group %u has no known leader: this node cannot reach a majority of its replicas",
                  health->leaderless);
         return text;
     }
-    if (health->behind) return "this node learns what has changed while it was away";
+    if (health->behind) return "this node is catching up with topology changes";
     uint8_t silent = node_cut_off_from_any(h->params.node);
-    if (silent) snprintf(text, 128, "node %u leads queues of this node's clients and does not answer", silent);
+    if (silent)
+        snprintf(text, 128, "node %u is not responding, and it leads queues that this node's clients use", silent);
     return silent ? text : NULL;
 }
 
@@ -72,11 +73,11 @@ static const char *not_ready(const struct http *h, const struct health *health, 
 {
     if (health->stopping) return "this node is shutting down";
     if (health->drains) return "this node is draining";
-    if (node_suspended_any(h->params.node)) return "its listeners are suspended";
-    if (node_disk_hangs_any(h->params.node)) return "the disk of this node does not respond";
+    if (node_suspended_any(h->params.node)) return "this node's listeners are suspended";
+    if (node_disk_hangs_any(h->params.node)) return "this node's disk is not responding";
     const char *reason = not_serving(h, health, text);
-    if (!reason && health->level_open) reason = "the members are telling each other what they can do";
-    return reason || !atomic_load(&h->loading) ? reason : "the definitions of the configuration are still coming in";
+    if (!reason && health->level_open) reason = "feature level negotiation is in progress";
+    return reason || !atomic_load(&h->loading) ? reason : "the configured definitions are still being imported";
 }
 
 void login_refused(struct http *h, struct answer *a)
@@ -85,7 +86,7 @@ void login_refused(struct http *h, struct answer *a)
     char text[HEALTH_REASON_MAX + 64] = "Login failed";
     each_shard(h, look, &health);
     if (!health.ready && *health.refusal)
-        snprintf(text, sizeof text, "Login failed: this node knows no users, for %s", health.refusal);
+        snprintf(text, sizeof text, "Login failed: this node has no user database because %s", health.refusal);
     answer_error(a, 401, "not_authorized", text);
 }
 

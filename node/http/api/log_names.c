@@ -134,7 +134,7 @@ static json_t *ask_leader(struct request *r, json_t *own, const char *question, 
     for (size_t i = 0; i < json_array_size(answers) && !own; i++)
         if (!json_is_null(json_array_get(answers, i))) own = json_incref(json_array_get(answers, i));
     json_decref(answers);
-    if (!own) answer_error(a, 503, "service_unavailable", "the stream has no leader at the moment");
+    if (!own) answer_error(a, 503, "service_unavailable", "the stream currently has no leader; try again");
     return own;
 }
 
@@ -172,7 +172,7 @@ void api_stream_offset_put(struct request *r, struct answer *a)
     if (!json_object_get(json_object_get(names, "offsets"), json_string_value(key))) {
         answer_error(a, 404, "not_found", "there is no stored offset for this reference");
     } else if (!json_is_integer(offset) || json_integer_value(offset) < 0) {
-        answer_bad(a, "offset must be a number from 0 on");
+        answer_bad(a, "offset must be an integer of 0 or more");
     } else {
         json_t *asked = json_pack("{s:I, s:o, s:O}", "queue", (json_int_t)queue, "reference", json_slice(reference),
                                   "offset", offset);

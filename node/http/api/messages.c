@@ -75,7 +75,7 @@ static bool read_properties(const json_t *o, struct buf *headers, struct buf *ou
     p.priority = (uint8_t)priority;
     if (json_object_get(o, "headers")) {
         if (!table_of_json(headers, json_object_get(o, "headers"))) {
-            answer_bad(a, "the property headers must be an object that fits a field table");
+            answer_bad(a, "the property headers must be a JSON object that can be converted to an AMQP field table");
             return false;
         }
         p.headers = buf_slice(headers);

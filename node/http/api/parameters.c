@@ -174,7 +174,8 @@ static bool restored_answer(struct request *r, struct answer *a)
     json_t *stored = item_get(r->http, parameter_of(r));
     bool whole = secrets_restore(json_object_get(r->body, "value"), stored);
     json_decref(stored);
-    if (!whole) answer_bad(a, "a password is " SECRET_HIDDEN ", as listings show it: write the real one");
+    if (!whole)
+        answer_bad(a, "a password is " SECRET_HIDDEN ", the placeholder that listings show; specify the real password");
     return whole;
 }
 

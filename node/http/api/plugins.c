@@ -149,7 +149,9 @@ void api_plugins_put(struct request *r, struct answer *a)
     const char *path = h->params.config->plugins_file;
     const json_t *names = json_object_get(r->body, "enabled");
     if (!are_plugin_names(names)) {
-        answer_bad(a, "enabled must be a list of at most %d plugin names, of letters, digits and _", PLUGINS_MAX);
+        answer_bad(
+            a, "enabled must be a list of at most %d plugin names, which may contain letters, digits and underscores",
+            PLUGINS_MAX);
         return;
     }
     pthread_mutex_lock(&h->plugins_lock);

@@ -16,7 +16,7 @@ static uint8_t parts_of(struct request *r, uint8_t otherwise, struct answer *a)
     if (!what.size) return otherwise;
     for (unsigned parts = PAUSE_DELIVERIES; parts <= PAUSE_BOTH; parts++)
         if (slice_is(what, queue_pause_names[parts])) return (uint8_t)parts;
-    answer_bad(a, "what: deliveries, publishes or both, not %.*s", (int)what.size, (const char *)what.data);
+    answer_bad(a, "'what' must be deliveries, publishes or both, not '%.*s'", (int)what.size, (const char *)what.data);
     return 0;
 }
 
@@ -25,7 +25,7 @@ static bool level_answer(struct request *r, struct answer *a)
 {
     if (cluster_level(r->http) >= LEVEL_OF_PAUSES) return true;
     answer_error(a, 503, "service_unavailable",
-                 "this is possible once all nodes have said that they know this release");
+                 "this action requires feature level 3; start and upgrade all nodes first");
     return false;
 }
 
@@ -89,14 +89,15 @@ static void pause_parts(struct request *r, struct answer *a)
 {
     uint8_t parts = parts_of(r, PAUSE_DELIVERIES, a);
     if ((parts & PAUSE_DELIVERIES) && is_stream(r))
-        answer_bad(a, "readers of a stream cannot be paused: its publishes can");
+        answer_bad(a, "deliveries from a stream cannot be paused; only publishes can be paused");
     else change(r, parts, 0, a);
 }
 
 static void move_messages(struct request *r, struct answer *a)
 {
     if (!level_answer(r, a)) return;
-    if (is_stream(r)) answer_bad(a, "a stream keeps its messages: replay copies them into another queue");
+    if (is_stream(r))
+        answer_bad(a, "messages cannot be moved out of a stream; use replay to copy them to another queue");
     else queue_move(r, a);
     audit_transfer(r, "queue.moved", "moved", a);
 }

@@ -91,9 +91,10 @@ static bool target_answer(struct request *r, struct answer *a)
     buf_close(&table);
     if (!body_requires(r, needed, a)) return false;
     shard_call_any(node_shard(r->http->params.node, 0), find_queues, &w);
-    if (!sound) answer_bad(a, "headers must be an object that fits a field table");
-    else if (!w.found) answer_bad(a, "no queue %.*s in this vhost", (int)w.to.size, (const char *)w.to.data);
-    else if (w.mover.queue == w.mover.target) answer_bad(a, "the messages are there already");
+    if (!sound) answer_bad(a, "headers must be a JSON object that can be converted to an AMQP field table");
+    else if (!w.found) answer_bad(a, "no queue '%.*s' in this vhost", (int)w.to.size, (const char *)w.to.data);
+    else if (w.mover.queue == w.mover.target)
+        answer_bad(a, "the source queue and the destination queue must be different");
     else return true;
     return false;
 }

@@ -104,17 +104,20 @@ static bool question_answer(struct request *r, struct answer *a)
     bool sound = !headers || (json_is_object(headers) && table_of_json(&table, headers));
     buf_close(&table);
     shard_call_any(node_shard(r->http->params.node, 0), find_queues, &w);
-    if (!sound) answer_bad(a, "headers must be an object that fits a field table");
-    else if (!counts && !w.to.size) answer_bad(a, "to: the queue that gets the copies is missing");
+    if (!sound) answer_bad(a, "headers must be a JSON object that can be converted to an AMQP field table");
+    else if (!counts && !w.to.size) answer_bad(a, "'to' is required: the name of the destination queue");
     else if (!counts && (!id.size || id.size > ID_MAX))
-        answer_bad(a, "id: a name for this replay, of 1 to %d bytes, is missing; under it nothing is copied twice",
+        answer_bad(a,
+                   "'id' is required: a name of 1 to %d bytes for this replay. Repeating a replay with the same id "
+                   "copies no message twice",
                    ID_MAX);
-    else if (!w.found) answer_bad(a, "no queue %.*s in this vhost", (int)w.to.size, (const char *)w.to.data);
+    else if (!w.found) answer_bad(a, "no queue '%.*s' in this vhost", (int)w.to.size, (const char *)w.to.data);
     else if (!w.keeps)
-        answer_bad(a, "the queue keeps no messages; a policy with replay-age or replay-bytes lets it do so");
-    else if (!counts && w.replayer.queue == w.replayer.target) answer_bad(a, "a queue does not get its own copies");
+        answer_bad(a, "the queue does not retain messages for replay; set replay-age or replay-bytes in a policy");
+    else if (!counts && w.replayer.queue == w.replayer.target) answer_bad(a, "a queue cannot be replayed into itself");
     else if (!read_place(r->body, "from", LOG_FIRST, &ignored) || !read_place(r->body, "until", LOG_NEXT, &ignored))
-        answer_bad(a, "from and until take an offset, a time as 2026-08-31T12:00:00Z, or an age as 2h");
+        answer_bad(a, "'from' and 'until' must each be an offset, a timestamp such as 2026-08-31T12:00:00Z, or an age "
+                      "such as 2h");
     else return true;
     return false;
 }

@@ -178,7 +178,8 @@ void api_replicas_grow(struct request *r, struct answer *a)
         struct slice given = body_text(r, "strategy", "");
         snprintf(strategy, sizeof strategy, "%.*s", (int)given.size, (const char *)given.data);
         l->strategy = strategy;
-        if (strcmp(strategy, "all") != 0 && strcmp(strategy, "even") != 0) answer_bad(a, "strategy is all or even");
+        if (strcmp(strategy, "all") != 0 && strcmp(strategy, "even") != 0)
+            answer_bad(a, "strategy must be all or even");
         else if (pattern_of(r, "vhost_pattern", &vhosts, a) && pattern_of(r, "queue_pattern", &queues, a)) {
             l->vhosts = vhosts;
             l->queues = queues;

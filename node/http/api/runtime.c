@@ -88,7 +88,7 @@ void api_log_levels_put(struct request *r, struct answer *a)
     if (!level || !is_level(level)) {
         answer_bad(a, "this level is not supported. Try one of debug, info, warning, error, none");
     } else if (category && number < 0) {
-        answer_bad(a, "there is no category %s; GET shows all", category);
+        answer_bad(a, "unknown log category '%s'; GET /api/this-node/log/levels lists the categories", category);
     } else {
         logger_set_level(node_settings(r->http->params.node)->logger, number, logger_level(level));
         audit(r, "log_level category=%s level=%s", category ? category : "all", level);
@@ -136,7 +136,7 @@ static bool bytes_of(struct request *r, const char *name, const char *relative, 
     } else if (json_is_number(share) && part >= 0 && part <= most) {
         *bytes = (uint64_t)(part * (double)node_settings(r->http->params.node)->memory_total);
     } else {
-        answer_bad(a, "%s: give {\"absolute\": bytes} or {\"%s\": 0.0 to %.1f}", name, relative, most);
+        answer_bad(a, "%s must be {\"absolute\": bytes} or {\"%s\": 0.0 to %.1f}", name, relative, most);
         return false;
     }
     return true;
@@ -153,7 +153,7 @@ void api_limits_put(struct request *r, struct answer *a)
     if (has_disk && !bytes_of(r, "disk_free_limit", "mem_relative", DISK_RELATIVE_MAX, &disk, a)) return;
     if (!body_bool(r, "disk_monitoring", node_limit_any(n, NODE_LIMIT_DISK_WATCHED), &watched, a)) return;
     if (!has_memory && !has_disk && !json_object_get(r->body, "disk_monitoring")) {
-        answer_bad(a, "nothing to change: vm_memory_high_watermark, disk_free_limit, disk_monitoring");
+        answer_bad(a, "nothing to change; specify vm_memory_high_watermark, disk_free_limit or disk_monitoring");
         return;
     }
     node_set_limit(n, NODE_LIMIT_MEMORY, memory);
@@ -192,8 +192,8 @@ void api_stop(struct request *r, struct answer *a)
     if (!critical && !forced) critical = quorum_groups_behind(r->http, QUORUM_MAJORITY);
     if (critical && !forced) {
         snprintf(reason, sizeof reason,
-                 "%u groups of queues would lose their majority if this node stopped: they would serve nobody until "
-                 "another node is back and up to date",
+                 "%u Raft groups would lose their majority if this node stopped. Their queues would be unavailable "
+                 "until another node is running and up to date",
                  critical);
         answer_error(a, 409, "conflict", reason);
         return;
@@ -209,12 +209,11 @@ void api_node_reset(struct request *r, struct answer *a)
 {
     struct node *n = r->http->params.node;
     if (members_count(r->http) > 1) {
-        answer_error(
-            a, 409, "conflict",
-            "this node is a member of a cluster: let it leave (warrenctl leave_cluster), then start it with --reset "
-            "and a new node.id");
+        answer_error(a, 409, "conflict",
+                     "this node is a member of a cluster; remove it with warrenctl leave_cluster, then start it with "
+                     "--reset and a new node.id; see docs/operate/recovery.md");
     } else if (!node_suspended_any(n)) {
-        answer_error(a, 409, "conflict", "the node serves clients: stop_app first");
+        answer_error(a, 409, "conflict", "the node is still serving clients; run warrenctl stop_app first");
     } else {
         audit(r, "reset");
         node_want_reset(n);

@@ -134,8 +134,9 @@ static bool is_hash(const struct http *h, const json_t *hash, const json_t *algo
     bool fits = !wanted || bytes.size == wanted;
     if (!fits)
         err_set(why, ERR_INVALID,
-                "password_hash has %zu bytes, %s makes %zu: give the hash that RabbitMQ exports, or a password", bytes.size,
-                name, wanted);
+                "password_hash is %zu bytes long, but %s produces %zu bytes; specify a hash as RabbitMQ exports it, or "
+                "a password",
+                bytes.size, name, wanted);
     buf_close(&bytes);
     return fits;
 }
@@ -147,7 +148,7 @@ bool user_password_is_good(struct http *h, const json_t *body, struct err *why)
     else if (hash && !is_base64(hash))
         err_set(why, ERR_INVALID, "{not_base64,<<\"%s\">>}", json_is_string(hash) ? json_string_value(hash) : "");
     else if (password && !json_is_null(password) && !json_is_string(password))
-        err_set(why, ERR_INVALID, "password must be a text, in quotes");
+        err_set(why, ERR_INVALID, "password must be a string");
     else if (hash && !is_hash(h, hash, json_object_get(body, "hashing_algorithm"), why)) return false;
     else return !json_string_length(password) || auth_password_is_good(rules_of(h), slice_json(password), why);
     return false;

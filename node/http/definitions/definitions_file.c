@@ -26,7 +26,7 @@ static int add(json_t *all, const char *path, struct buf *text, struct err *err)
     if (json_is_object(file)) return json_object_set_new(all, path, file) ? ERR_INVALID : 0;
     unsigned line;
     int size = 0;
-    if (file) err_set(err, ERR_INVALID, "load_definitions: %s holds no object", path);
+    if (file) err_set(err, ERR_INVALID, "load_definitions: %s does not contain a JSON object", path);
     else if (sscanf(why.text, "line %u: %n", &line, &size) == 1 && size)
         err_set(err, ERR_INVALID, "load_definitions: %s:%u: %s", path, line, why.text + size);
     else err_set(err, ERR_INVALID, "load_definitions: %s: %s", path, why.text);

@@ -79,7 +79,7 @@ static bool may_set(struct import *i, struct item_name name, const json_t *value
     if (i->request->trusted || is_stored(i, name, value)) return true;
     if (name.kind == REGISTRY_PARAMETER) return delegation_check_link(i->request, name, value, why);
     if (name.kind == REGISTRY_POLICY) return delegation_check_policy(i->request, name.vhost, value, why);
-    *why = (struct refusal){.code = 403, .text = "only an administrator may set it"};
+    *why = (struct refusal){.code = 403, .text = "setting it requires the administrator tag"};
     return false;
 }
 
@@ -223,7 +223,7 @@ static void submit(struct import *i, const char *what, struct slice name, struct
 static bool read_arguments(struct import *i, const char *what, struct slice name, const json_t *o, struct buf *table)
 {
     if (table_of_json(table, json_object_get(o, "arguments"))) return true;
-    report(i, what, name, "its arguments are no table");
+    report(i, what, name, "its arguments cannot be converted to an AMQP field table");
     buf_close(table);
     return false;
 }
@@ -403,7 +403,7 @@ static void import_entry(struct import *i, const struct section *part, const jso
 {
     struct err why;
     if (!json_is_object(o)) {
-        report(i, part->name, (struct slice){0}, "not an object");
+        report(i, part->name, (struct slice){0}, "each entry must be a JSON object");
         return;
     }
     const char *not_there = definitions_not_there(part->name, o);
@@ -421,7 +421,7 @@ static size_t go_through(struct import *i, const json_t *file, struct buf *reaso
     for (size_t p = 0; p < sizeof parts / sizeof parts[0]; p++) {
         const json_t *list = json_object_get(file, parts[p].name);
         if (list && !json_is_array(list) && !json_is_null(list))
-            report(i, parts[p].name, (struct slice){0}, "must be a list, in brackets");
+            report(i, parts[p].name, (struct slice){0}, "must be a JSON array");
         for (size_t k = 0; k < json_array_size(list) && (!i->vhost.data || parts[p].of_vhost); k++)
             import_entry(i, &parts[p], json_array_get(list, k));
         if (i->lanes) lanes_settle(i->lanes); /* the next part needs this one */
@@ -468,7 +468,7 @@ static void carry_out(struct request *r, struct answer *a, const json_t *file, s
     size_t refused = check ? rehearse(&trial, file, &reasons) : 0;
     bool nothing_done = refused > 0 || rehearsed_only;
     if (!nothing_done) refused = apply(&real, file, &reasons);
-    if (refused && check && !nothing_done) buf_printf(&reasons, "\nThe rest of the file was brought in.");
+    if (refused && check && !nothing_done) buf_printf(&reasons, "\nThe rest of the file was imported.");
     buf_put_u8(&reasons, 0);
     if (trial.outcome_unknown || real.outcome_unknown)
         answer_error(a, 503, "service_unavailable", (const char *)reasons.data);

@@ -61,9 +61,12 @@ static bool fits(enum member_type type, const json_t *value)
 
 static bool types_fit(const json_t *entry, struct err *why)
 {
-    static const char *const wanted[] = {"a text, in quotes",         "true or false",
-                                         "an object, in braces",      "a whole number",
-                                         "a text or a list of texts", "\"queue\" or \"exchange\""};
+    static const char *const wanted[] = {"a string",
+                                         "true or false",
+                                         "a JSON object",
+                                         "an integer",
+                                         "a string or an array of strings",
+                                         "\"queue\" or \"exchange\""};
     for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
         const json_t *value = json_object_get(entry, members[i].name);
         if (!value || json_is_null(value) || fits(members[i].type, value)) continue;
@@ -101,7 +104,7 @@ bool definitions_entry_is_sound(const char *section, const json_t *entry, struct
     if (!types_fit(entry, why) || !has_names(section, entry, why)) return false;
     if (!is_limits && (strcmp(section, "users") != 0 || !limits || json_is_null(limits))) return true;
     if (fits(TABLE, limits)) return true;
-    err_set(why, ERR_INVALID, "%s must be an object, in braces", member);
+    err_set(why, ERR_INVALID, "%s must be a JSON object", member);
     return false;
 }
 
@@ -114,10 +117,10 @@ const char *definitions_not_there(const char *section, const json_t *entry)
     const json_t *value = json_object_get(entry, "value");
     if (!strcmp(section, "parameters") && is_text(entry, "component", "shovel") &&
         (is_text(value, "src-protocol", "amqp10") || is_text(value, "dest-protocol", "amqp10")))
-        return "AMQP 1.0 is not spoken: give amqp091 as src-protocol and dest-protocol, with queues or exchanges "
-               "instead of addresses, or take it out";
+        return "AMQP 1.0 is not supported; set src-protocol and dest-protocol to amqp091 and use queues or exchanges "
+               "instead of addresses, or remove the shovel";
     for (size_t i = 0; !strcmp(section, "exchanges") && i < sizeof exchange_types / sizeof exchange_types[0]; i++)
         if (is_text(entry, "type", exchange_types[i]))
-            return "exchanges of this type are not there: give it another type, or take it out";
+            return "this exchange type is not supported; change the type or remove the exchange";
     return NULL;
 }

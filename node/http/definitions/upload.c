@@ -29,7 +29,7 @@ json_t *upload_read(struct request *r, struct err *err)
     if (r->body) return json_incref(r->body);
     buf_put_slice(&text, file_of_form(buf_slice(&r->bytes)));
     json_t *file = json_of_file(&text, err);
-    if (file && !json_is_object(file)) err_set(err, ERR_FORMAT, "it holds no object");
+    if (file && !json_is_object(file)) err_set(err, ERR_FORMAT, "the file does not contain a JSON object");
     buf_close(&text);
     return file;
 }

@@ -39,7 +39,7 @@ bool body_bool(const struct request *r, const char *name, bool otherwise, bool *
 bool body_table(const struct request *r, const char *name, struct buf *table, struct answer *a)
 {
     if (table_of_json(table, json_object_get(r->body, name))) return true;
-    answer_bad(a, "%s must be an object that fits a field table", name);
+    answer_bad(a, "%s must be a JSON object that can be converted to an AMQP field table", name);
     return false;
 }
 
@@ -52,6 +52,6 @@ struct slice body_text(const struct request *r, const char *name, const char *ot
 bool name_fits(struct slice name, struct answer *a)
 {
     if (name.size <= TOPOLOGY_NAME_MAX) return true;
-    answer_bad(a, "a name has more than %d bytes", TOPOLOGY_NAME_MAX);
+    answer_bad(a, "a name is longer than %d bytes", TOPOLOGY_NAME_MAX);
     return false;
 }

@@ -85,7 +85,7 @@ static bool check_sort(const char *order, struct answer *a)
 {
     size_t keys = 1;
     for (const char *at = order; at && *at; at++) keys += *at == ',';
-    if (keys > SORT_KEYS_MAX) answer_bad(a, "sort takes at most %d keys", SORT_KEYS_MAX);
+    if (keys > SORT_KEYS_MAX) answer_bad(a, "sort accepts at most %d keys", SORT_KEYS_MAX);
     return keys <= SORT_KEYS_MAX;
 }
 
@@ -111,7 +111,7 @@ bool listing_of_pattern(struct listing *l, struct request *r, struct slice patte
     if (!pattern.size) return true;
     l->pattern = pattern_open(l->name);
     if (l->pattern) return true;
-    answer_bad(a, "the pattern is not a regular expression");
+    answer_bad(a, "the pattern is not a valid regular expression");
     listing_close(l);
     return false;
 }

@@ -26,7 +26,8 @@ static bool read_range(struct request *r, const char *age_name, const char *incr
     *range = (struct range){0};
     if (!age || !incr) return true;
     if (!is_number(age) || !is_number(incr) || !atoi(incr) || atoi(age) / atoi(incr) > VIEW_SAMPLES_MAX) {
-        answer_bad(a, "%s and %s must be seconds, and make at most %d samples", age_name, incr_name, VIEW_SAMPLES_MAX);
+        answer_bad(a, "%s and %s must be numbers of seconds that give at most %d samples", age_name, incr_name,
+                   VIEW_SAMPLES_MAX);
         return false;
     }
     *range = (struct range){(unsigned)atoi(age), (unsigned)atoi(incr)};

@@ -23,7 +23,7 @@ int https_open(struct https **out, struct http *h, const struct http_tls_port *p
     s->key = metrics ? "prometheus.ssl" : "management.ssl";
     s->daemon = http_start(h, metrics, -1);
     int code = s->daemon ? front_open(&s->front, s->daemon, s->tls, port->address, err)
-                         : (int)err_set(err, ERR_IO, "HTTPS cannot be started");
+                         : (int)err_set(err, ERR_IO, "cannot start the HTTPS server");
     if (!code) {
         *out = s;
         return 0;
@@ -40,7 +40,9 @@ void https_reload(struct https *s, bool all)
     if (!all && !tls_context_changed(s->tls)) return;
     if (tls_context_reload(s->tls, &err))
         logger_printf(logger, LOG_ERROR, -1,
-                      "http certificates_kept error=\"%s\" action=\"the old ones stay in force\"", err.text);
+                      "http certificates_kept error=\"%s\" action=\"the previous certificates remain in use; fix the "
+                      "files and reload\"",
+                      err.text);
     else logger_printf(logger, LOG_INFO, -1, "http certificates_read key=%s", s->key);
 }
 

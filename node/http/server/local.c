@@ -39,13 +39,14 @@ int local_listen(const char *path, int *out, struct err *err)
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     struct stat found;
     if (*path != '/' || strlen(path) >= sizeof address.sun_path)
-        return (int)err_set(err, ERR_INVALID, "management.socket = %s: give a whole path of at most %zu bytes", path,
-                            sizeof address.sun_path - 1);
+        return (int)err_set(err, ERR_INVALID, "management.socket = %s: expected an absolute path of at most %zu bytes",
+                            path, sizeof address.sun_path - 1);
     memcpy(address.sun_path, path, strlen(path));
     if (lstat(path, &found) == 0) {
         if (!S_ISSOCK(found.st_mode) || is_alive(&address))
             return (int)err_set(err, ERR_EXISTS, "management.socket = %s: %s", path,
-                                S_ISSOCK(found.st_mode) ? "another process listens there" : "it is no socket");
+                                S_ISSOCK(found.st_mode) ? "another process is listening on this socket"
+                                                        : "the path exists and is not a socket");
         unlink(path);
     }
     make_folder(path);

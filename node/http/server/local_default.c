@@ -29,7 +29,7 @@ int local_default_listen(const char *node_name, const char *amqp_address, const 
     const size_t capacity = sizeof address.sun_path - 1;
     unsigned long long random;
     if (getrandom(&random, sizeof random, 0) != (ssize_t)sizeof random)
-        return (int)err_set_errno(err, errno, "name the local socket");
+        return (int)err_set_errno(err, errno, "generate a name for the local socket");
     size_t size = (size_t)snprintf(name, capacity, "warren/%016llx/%u/%u/", random, port_of(amqp_address),
                                    port_of(management_address));
     if (size + strlen(node_name) < capacity) size += (size_t)snprintf(name + size, capacity - size, "%s", node_name);

@@ -211,7 +211,7 @@ int server_open_plain(struct http *h, const char *text, bool metrics, struct MHD
     *daemon = http_start(h, metrics, fd);
     if (*daemon) return 0;
     close(fd);
-    return (int)err_set(err, ERR_IO, "%s = %s: cannot serve there", key, text);
+    return (int)err_set(err, ERR_IO, "%s = %s: cannot start the HTTP server on this address", key, text);
 }
 
 int server_open_local(struct http *h, struct err *err)
@@ -221,7 +221,8 @@ int server_open_local(struct http *h, struct err *err)
     h->local = start(h, on_local, fd);
     if (h->local) return 0;
     close(fd);
-    return (int)err_set(err, ERR_IO, "management.socket = %s: cannot serve there", h->params.socket);
+    return (int)err_set(err, ERR_IO, "management.socket = %s: cannot start the HTTP server on this socket",
+                        h->params.socket);
 }
 
 void server_open_local_default(struct http *h)
@@ -234,9 +235,10 @@ void server_open_local_default(struct http *h)
         h->local = start(h, on_local, fd);
         if (h->local) return;
         close(fd);
-        err_set(&err, ERR_IO, "cannot serve on the local socket");
+        err_set(&err, ERR_IO, "cannot start the HTTP server on the local socket");
     }
-    logger_printf(settings->logger, LOG_WARN, -1,
-                  "node local_socket_failed error=\"%s\" action=\"command line tools need a user and a password\"",
-                  err.text);
+    logger_printf(
+        settings->logger, LOG_WARN, -1,
+        "node local_socket_failed error=\"%s\" action=\"pass a user name and a password to command line tools\"",
+        err.text);
 }

@@ -220,7 +220,9 @@ static void start(struct shard *shard, void *arg)
     struct api_session *s = arg;
     if (!s->connection) connect_to_broker(s);
     set_running(s, true);
-    if (s->ended) finish(s, rule_refuse(&s->refusal, REFUSED_OUTCOME_UNKNOWN, "the node has interrupted the request"));
+    if (s->ended)
+        finish(s, rule_refuse(&s->refusal, REFUSED_OUTCOME_UNKNOWN,
+                              "the node interrupted the request; it may still take effect"));
     else advance(s);
     if (s->running || s->client.publisher.channel) shard_flush_local_clients(shard);
     if (s->single && !s->running) disconnect(shard, s); /* This saves the request a second call of the shard. */
@@ -234,7 +236,7 @@ static void time_out(struct shard *shard, void *arg)
     struct refusal why;
     if (!s->running || (p->waiting && p->waiting_for_backend)) return;
     rule_refuse(&why, REFUSED_OUTCOME_UNKNOWN,
-                "no majority of the nodes answered in time; the request may still take effect");
+                "timed out waiting for a majority of the nodes; the request may still take effect");
     end(s, &why);
     shard_flush_local_clients(shard);
 }

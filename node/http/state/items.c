@@ -120,7 +120,7 @@ bool item_command(struct http *h, struct item_name n, json_t *value, struct buf 
     *c = registry_set_command(n.kind, n.vhost, n.name, n.detail, buf_slice(canonical));
     if (!json) {
         *why = (struct refusal){.code = 400};
-        snprintf(why->text, sizeof why->text, "%s", text ? err.text : "no JSON");
+        snprintf(why->text, sizeof why->text, "%s", text ? err.text : "the value is not valid JSON");
     }
     free(text);
     json_decref(value);

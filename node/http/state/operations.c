@@ -85,8 +85,9 @@ enum rule_result operation_check_frame(const struct principal *p, const char *wh
     enum { FRAME_EXTRA = 20 /* bytes of a content header frame besides the properties */ };
     uint32_t frame_max = p->settings->frame_max;
     if (!frame_max || encoded.size + FRAME_EXTRA <= frame_max) return RULE_DONE;
-    return rule_refuse(refusal, REFUSED_PRECONDITION, "frame_too_large: the %s have %zu bytes, and frame_max is %u",
-                       what, encoded.size, frame_max);
+    return rule_refuse(refusal, REFUSED_PRECONDITION,
+                       "frame_too_large: the %s take %zu bytes, but frame_max is %u bytes", what, encoded.size,
+                       frame_max);
 }
 
 static struct slice arguments_of(const struct change *change)

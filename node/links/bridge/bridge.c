@@ -213,7 +213,7 @@ void bridge_turn(struct bridge *l, uint64_t now_ms)
     for (int side = 0; side < BRIDGE_SIDES; side++)
         if (l->ends[side].client) client_tick(l->ends[side].client, now_ms);
     if (l->state == BRIDGE_STARTING && now_ms >= l->setup_ms + BRIDGE_SETUP_MS)
-        bridge_fail(l, "setting up made no progress for %d s", BRIDGE_SETUP_MS / 1000);
+        bridge_fail(l, "setup timed out: no progress for %d s", BRIDGE_SETUP_MS / 1000);
     if (bridge_is_running(l)) bridge_steer_dest(l);
     if (bridge_is_running(l)) {
         bool held_up = client_is_full(l->ends[BRIDGE_DEST].client) || relay_is_refused(&l->relay);

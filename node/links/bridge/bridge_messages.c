@@ -174,7 +174,8 @@ void bridge_set_aside(struct bridge *l, uint64_t delivery_tag, const char *reaso
 void bridge_steer_dest(struct bridge *l)
 {
     if (relay_check_stall(&l->relay, dest_of(l), l->now_ms)) {
-        bridge_fail(l, "destination: no confirm for %llu s", (unsigned long long)l->relay.stall_ms / 1000);
+        bridge_fail(l, "destination: no publisher confirm received for %llu s",
+                    (unsigned long long)l->relay.stall_ms / 1000);
         l->source_fine = true;
     } else if (!l->draining) {
         relay_send(&l->relay, dest_of(l), BRIDGE_CHANNEL, l->now_ms);

@@ -101,7 +101,7 @@ static int read_value(const json_t *value, const struct json_key *key, void *fie
         if (!json_is_object(value)) return refuse(err, key->name, "a map", value);
         buf_clear(field);
         if (table_of_json(field, value)) return 0;
-        return (int)err_set(err, ERR_INVALID, "%s is nested too deep, or has a key longer than 255 bytes", key->name);
+        return (int)err_set(err, ERR_INVALID, "%s is nested too deeply, or has a key longer than 255 bytes", key->name);
     case JSON_KIND_URIS:
         return read_uris(value, key->name, field, err);
     case JSON_KIND_ENUM:

@@ -165,7 +165,7 @@ static void content_complete(struct client *c, uint16_t channel, struct client_c
     default:
         e.kind = CLIENT_EVENT_ANSWERED;
         if (!take_request(ch, AMQP_BASIC_GET_OK, &e.token)) {
-            client_fail(c, AMQP_COMMAND_INVALID, "basic.get-ok was not expected");
+            client_fail(c, AMQP_COMMAND_INVALID, "unexpected basic.get-ok from the server");
             return;
         }
     }
@@ -216,7 +216,7 @@ static void on_confirm(struct client *c, uint16_t channel, struct client_channel
                              .multiple = ok ? m->basic_ack.multiple : m->basic_nack.multiple};
     if (!e.number && e.multiple) e.number = ch->published;
     if (!e.number || e.number > ch->published)
-        client_fail(c, AMQP_COMMAND_INVALID, "a confirm for what was not published");
+        client_fail(c, AMQP_COMMAND_INVALID, "the server confirmed a message that was not published");
     else c->event(c->self, &e);
 }
 
@@ -234,7 +234,7 @@ void client_channel_method(struct client *c, uint16_t channel, const struct amqp
     unsigned number = amqp_method_number(m);
     if (c->phase == CLIENT_PHASE_CLOSE_OK) return;
     if (c->phase != CLIENT_PHASE_RUNNING || !ch) {
-        client_fail(c, AMQP_CHANNEL_ERROR, "%s on channel %u, which is not open",
+        client_fail(c, AMQP_CHANNEL_ERROR, "the server sent %s on channel %u, which is not open",
                     amqp_method_name(m->class_id, m->method_id), channel);
         return;
     }
@@ -243,7 +243,7 @@ void client_channel_method(struct client *c, uint16_t channel, const struct amqp
         return;
     }
     if (ch->content != CLIENT_CONTENT_NONE && !ch->closing) {
-        client_fail(c, AMQP_UNEXPECTED_FRAME, "a method where content was expected");
+        client_fail(c, AMQP_UNEXPECTED_FRAME, "the server sent a method frame instead of message content");
         return;
     }
     if (number == AMQP_CHANNEL_CLOSE) on_channel_close(c, channel, m);
@@ -254,7 +254,9 @@ void client_channel_method(struct client *c, uint16_t channel, const struct amqp
     else if (number == AMQP_BASIC_CANCEL) on_cancel(c, channel, m);
     else if (number == AMQP_CHANNEL_FLOW) on_flow(c, channel, m->channel_flow.active);
     else if (take_request(ch, number, &e.token)) c->event(c->self, &e);
-    else client_fail(c, AMQP_COMMAND_INVALID, "%s was not expected", amqp_method_name(m->class_id, m->method_id));
+    else
+        client_fail(c, AMQP_COMMAND_INVALID, "unexpected %s from the server",
+                    amqp_method_name(m->class_id, m->method_id));
 }
 
 /* NULL: pass over (the channel or the connection is closing), or it failed. */
@@ -263,7 +265,7 @@ static struct client_channel *content_channel(struct client *c, uint16_t channel
     struct client_channel *ch = client_channel_find(c, channel);
     if (c->phase == CLIENT_PHASE_CLOSE_OK || (ch && ch->closing)) return NULL;
     if (ch && ch->content == expected) return ch;
-    client_fail(c, AMQP_UNEXPECTED_FRAME, "content that was not expected on channel %u", channel);
+    client_fail(c, AMQP_UNEXPECTED_FRAME, "unexpected message content from the server on channel %u", channel);
     return NULL;
 }
 
@@ -273,11 +275,13 @@ void client_channel_header(struct client *c, uint16_t channel, struct slice payl
     struct amqp_content_header h;
     if (!ch) return;
     if (!amqp_content_header_decode(payload, &h) || h.class_id != AMQP_CLASS_BASIC) {
-        client_fail(c, AMQP_FRAME_ERROR, "a content header that cannot be read");
+        client_fail(c, AMQP_FRAME_ERROR, "cannot decode a content header from the server");
         return;
     }
     if (h.body_size > CLIENT_BODY_MAX) {
-        client_fail(c, AMQP_CONTENT_TOO_LARGE, "a message of %llu bytes", (unsigned long long)h.body_size);
+        client_fail(c, AMQP_CONTENT_TOO_LARGE,
+                    "the server sent a message of %llu bytes, which exceeds the maximum message size",
+                    (unsigned long long)h.body_size);
         return;
     }
     buf_clear(&ch->properties);
@@ -295,7 +299,8 @@ void client_channel_body(struct client *c, uint16_t channel, struct slice payloa
     struct client_channel *ch = content_channel(c, channel, CLIENT_CONTENT_BODY);
     if (!ch) return;
     if (ch->body.size + payload.size > ch->body_size) {
-        client_fail(c, AMQP_FRAME_ERROR, "a body longer than its header says");
+        client_fail(c, AMQP_FRAME_ERROR,
+                    "the server sent a message body that is longer than its content header declares");
         return;
     }
     if (!ch->body.size && payload.size == ch->body_size) { /* the usual case: no copy */

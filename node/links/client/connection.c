@@ -65,9 +65,9 @@ static void take_frame(struct client *c, const struct amqp_frame *f)
     switch (f->type) {
     case AMQP_FRAME_METHOD:
         code = amqp_method_decode(f->payload, &m);
-        if (code) client_fail(c, (uint16_t)code, "a method of the server cannot be read");
+        if (code) client_fail(c, (uint16_t)code, "cannot decode a method frame from the server");
         else if (!(amqp_method_flags(m.class_id, m.method_id) & AMQP_FROM_SERVER))
-            client_fail(c, AMQP_COMMAND_INVALID, "%s is not a server's method",
+            client_fail(c, AMQP_COMMAND_INVALID, "the server sent %s, which only clients may send",
                         amqp_method_name(m.class_id, m.method_id));
         else if (!f->channel) client_connection_method(c, &m);
         else client_channel_method(c, f->channel, &m, f->payload);
@@ -79,10 +79,12 @@ static void take_frame(struct client *c, const struct amqp_frame *f)
         client_channel_body(c, f->channel, f->payload);
         break;
     case AMQP_FRAME_HEARTBEAT:
-        if (f->channel) client_fail(c, AMQP_UNEXPECTED_FRAME, "a heartbeat on channel %u", f->channel);
+        if (f->channel)
+            client_fail(c, AMQP_UNEXPECTED_FRAME, "the server sent a heartbeat on channel %u instead of channel 0",
+                        f->channel);
         break;
     default:
-        client_fail(c, AMQP_FRAME_ERROR, "a frame of type %u", f->type);
+        client_fail(c, AMQP_FRAME_ERROR, "the server sent a frame of unknown type %u", f->type);
     }
 }
 
@@ -90,7 +92,7 @@ static void take_frame(struct client *c, const struct amqp_frame *f)
 static bool is_protocol_header(struct client *c, struct slice input)
 {
     if (c->phase != CLIENT_PHASE_START || !input.size || input.data[0] != 'A') return false;
-    if (input.size >= AMQP_PROTOCOL_HEADER_SIZE) client_fail(c, 0, "the server does not speak AMQP 0-9-1");
+    if (input.size >= AMQP_PROTOCOL_HEADER_SIZE) client_fail(c, 0, "the server does not support AMQP 0-9-1");
     return true;
 }
 
@@ -114,7 +116,7 @@ static size_t gather_oversized(struct client *c, struct slice input)
     buf_put(&c->oversized, input.data, taken);
     if (taken < missing) return taken;
     if (amqp_frame_parse(buf_slice(&c->oversized), 0, &f) == AMQP_PARSE_DONE) take_frame(c, &f);
-    else client_fail(c, AMQP_FRAME_ERROR, "a frame without its end octet");
+    else client_fail(c, AMQP_FRAME_ERROR, "the server sent a frame without a frame-end octet");
     buf_close(&c->oversized);
     c->oversized_size = 0;
     return taken;
@@ -140,8 +142,8 @@ size_t client_input(struct client *c, const uint8_t *data, size_t size, uint64_t
         if (got == AMQP_PARSE_TOO_LARGE && begin_oversized(c, rest)) continue;
         if (got != AMQP_PARSE_DONE) {
             client_fail(c, AMQP_FRAME_ERROR, "%s",
-                        got == AMQP_PARSE_TOO_LARGE ? "a frame larger than frame_max"
-                                                    : "a frame without its end octet");
+                        got == AMQP_PARSE_TOO_LARGE ? "the server sent a frame larger than frame_max"
+                                                    : "the server sent a frame without a frame-end octet");
             break;
         }
         used += f.payload.size + AMQP_FRAME_OVERHEAD;
@@ -315,7 +317,7 @@ void client_connection_method(struct client *c, const struct amqp_method *m)
         break;
     }
     if (c->phase == CLIENT_PHASE_CLOSE_OK) return;
-    client_fail(c, AMQP_COMMAND_INVALID, "%s was not expected", amqp_method_name(m->class_id, m->method_id));
+    client_fail(c, AMQP_COMMAND_INVALID, "unexpected %s from the server", amqp_method_name(m->class_id, m->method_id));
 }
 
 /* --- time --- */

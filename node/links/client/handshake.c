@@ -44,7 +44,7 @@ static void put_properties(struct buf *b, const struct client *c)
     };
     amqp_table_put_string(b, "product", slice_str("Warren"));
     amqp_table_put_string(b, "platform", slice_str("C"));
-    amqp_table_put_string(b, "information", slice_str("Warren's links between clusters"));
+    amqp_table_put_string(b, "information", slice_str("Warren shovel and federation client"));
     amqp_table_put_string(b, "connection_name", slice_str(c->name));
     if (c->link_id) amqp_table_put_integer(b, AMQP_LINK_ID, (int64_t)c->link_id);
     size_t at = amqp_table_open_table(b, "capabilities");
@@ -58,11 +58,12 @@ void client_on_start(struct client *c, const struct amqp_connection_start *start
     struct buf properties = {0}, response = {0};
     const char *mechanism = choose_mechanism(c, start->mechanisms);
     if (start->version_major != 0 || start->version_minor != 9) {
-        client_fail(c, 0, "the server speaks AMQP %u-%u", start->version_major, start->version_minor);
+        client_fail(c, 0, "the server uses AMQP %u-%u, but AMQP 0-9-1 is required", start->version_major,
+                    start->version_minor);
         return;
     }
     if (!mechanism) {
-        client_fail(c, 0, "the server offers none of our mechanisms, only: %.*s",
+        client_fail(c, 0, "no common authentication mechanism; the server offers only: %.*s",
                     start->mechanisms.size > 128 ? 128 : (int)start->mechanisms.size,
                     (const char *)start->mechanisms.data);
         return;
@@ -89,7 +90,8 @@ static uint32_t lower(uint32_t a, uint32_t b)
 void client_on_tune(struct client *c, const struct amqp_connection_tune *tune)
 {
     if (tune->frame_max && tune->frame_max < AMQP_FRAME_MIN) {
-        client_fail(c, AMQP_NOT_ALLOWED, "frame_max %u is below %d", tune->frame_max, AMQP_FRAME_MIN);
+        client_fail(c, AMQP_NOT_ALLOWED, "the server's frame_max of %u bytes is below the minimum of %d bytes",
+                    tune->frame_max, AMQP_FRAME_MIN);
         return;
     }
     uint32_t wanted = c->heartbeat_wanted_s < 0 ? CLIENT_HEARTBEAT_S : (uint32_t)c->heartbeat_wanted_s;

@@ -101,14 +101,14 @@ static int read_host(struct slice s, struct client_uri *uri, struct err *err)
     if (s.size && s.data[0] == '[') {
         if (!cut(&s, ']', &host)) return bad(err, "an IPv6 address has no closing bracket");
         host = slice_of(host.data + 1, host.size - 1);
-        if (s.size && s.data[0] != ':') return bad(err, "something stands between the address and the port");
+        if (s.size && s.data[0] != ':') return bad(err, "unexpected characters between the address and the port");
         if (s.size) s = slice_of(s.data + 1, s.size - 1);
         else s = slice_of(NULL, 0);
         if (!host.size) return bad(err, "the address in brackets is empty");
     } else if (!cut(&s, ':', &host)) {
         s = slice_of(NULL, 0);
     } else if (!host.size) {
-        return bad(err, "a port without a host");
+        return bad(err, "the URI has a port but no host");
     } else if (!s.size) {
         return bad(err, "the port is not a number from 1 to 65535");
     }
@@ -146,14 +146,14 @@ static int read_mechanism(const char *text, struct client_uri *uri, struct err *
         uri->mechanisms |= names[i].bit;
         return 0;
     }
-    return (int)err_set(err, ERR_INVALID, "auth_mechanism %s is not known: plain, amqplain or external", text);
+    return (int)err_set(err, ERR_INVALID, "unknown auth_mechanism %s; expected plain, amqplain or external", text);
 }
 
 static int read_verify(const char *text, struct client_uri *uri, struct err *err)
 {
     uri->verify = !strcmp(text, "verify_peer");
     if (uri->verify || !strcmp(text, "verify_none")) return 0;
-    return (int)err_set(err, ERR_INVALID, "verify is verify_peer or verify_none, not %s", text);
+    return (int)err_set(err, ERR_INVALID, "verify must be verify_peer or verify_none, not %s", text);
 }
 
 static int read_parameter(struct slice key, struct slice value, struct client_uri *uri, struct err *err)
@@ -204,10 +204,10 @@ static int read_query(struct slice s, struct client_uri *uri, struct err *err)
 
 static int check(struct client_uri *uri, struct err *err)
 {
-    if (uri->channel_max > UINT16_MAX) return bad(err, "channel_max is more than 65535");
-    if (uri->heartbeat_s > UINT16_MAX) return bad(err, "heartbeat is more than 65535 seconds");
+    if (uri->channel_max > UINT16_MAX) return bad(err, "channel_max must be at most 65535");
+    if (uri->heartbeat_s > UINT16_MAX) return bad(err, "heartbeat must be at most 65535 seconds");
     if (strlen(uri->vhost) > AMQP_SHORTSTR_MAX) return bad(err, "the vhost is longer than 255 bytes");
-    if (uri->local && uri->tls) return bad(err, "amqps needs a host");
+    if (uri->local && uri->tls) return bad(err, "an amqps URI requires a host");
     if (!uri->mechanisms) uri->mechanisms = CLIENT_PLAIN | CLIENT_AMQPLAIN;
     if (!uri->timeout_ms) uri->timeout_ms = TIMEOUT_MS;
     return 0;
@@ -253,7 +253,7 @@ int client_uri_parse(struct slice text, struct client_uri *uri, struct err *err)
     uri->vhost_given = path;
     if (!path) authority = rest;
     else if (!code && rest.size && memchr(rest.data, '/', rest.size))
-        code = bad(err, "a slash in a vhost is written %2F");
+        code = bad(err, "a slash in a vhost name must be written as %2F");
     if (!code && cut_user(&authority, &user)) code = read_user(user, uri, err);
     uri->address = address_of(uri, authority, rest);
     if (!code) code = read_host(authority, uri, err);

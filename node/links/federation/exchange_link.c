@@ -164,7 +164,7 @@ void exchange_link_deliver(struct exchange_link *l, const struct client_event *e
     }
     buf_clear(&l->properties);
     if (!marks_put_exchange(&l->properties, e->properties, &source)) {
-        bridge_set_aside(&l->bridge, from->delivery_tag, "the properties of a message cannot be read");
+        bridge_set_aside(&l->bridge, from->delivery_tag, "its properties cannot be decoded");
         return;
     }
     m.basic_publish.exchange = slice_str(f->name);

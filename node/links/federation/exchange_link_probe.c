@@ -62,7 +62,8 @@ void exchange_link_delete_watch(struct exchange_link *l)
 bool exchange_link_watch_refused(struct exchange_link *l, uint16_t reply_code)
 {
     if (reply_code == AMQP_NOT_FOUND) {
-        bridge_restart(&l->bridge, "upstream: the exchange was deleted, and the link's bindings with it");
+        bridge_restart(&l->bridge,
+                       "upstream: the exchange was deleted, which also deleted the federation link's bindings");
         return true;
     }
     if (reply_code != AMQP_ACCESS_REFUSED) return false;

@@ -50,7 +50,8 @@ void exchange_link_look_for_queue(struct exchange_link *l, unsigned which, struc
 void exchange_link_setup_begin(struct exchange_link *l)
 {
     if (client_channel_max(exchange_link_upstream(l)) < CHANNEL_LOOK + LOOK_CHANNELS - 1) {
-        bridge_fail(&l->bridge, "upstream: a link needs a channel_max of %d", CHANNEL_LOOK + LOOK_CHANNELS - 1);
+        bridge_fail(&l->bridge, "upstream: a federation link requires a channel_max of at least %d",
+                    CHANNEL_LOOK + LOOK_CHANNELS - 1);
         return;
     }
     l->again = false;
@@ -292,7 +293,7 @@ void exchange_link_setup_event(struct bridge *b, enum bridge_side side, const st
         on_channel_closed(l, side, e);
         break;
     case CLIENT_EVENT_CANCELLED:
-        bridge_fail(b, "upstream: the consumer was cancelled; the queue may be gone");
+        bridge_fail(b, "upstream: the consumer was cancelled; the queue may have been deleted");
         break;
     default:
         break;

@@ -95,7 +95,7 @@ static void opened(struct bridge *b, enum bridge_side side)
         return;
     }
     if (client_channel_max(client) < CHANNEL_FIND) {
-        bridge_fail(b, "upstream: a link needs a channel_max of %d", CHANNEL_FIND);
+        bridge_fail(b, "upstream: a federation link requires a channel_max of at least %d", CHANNEL_FIND);
         return;
     }
     m = amqp_method_of(AMQP_QUEUE_DECLARE);
@@ -193,7 +193,7 @@ static void forward(struct queue_link *l, const struct client_event *e)
     if (!bridge_may_forward(&l->bridge)) return;
     buf_clear(&l->properties);
     if (!marks_put_queue(&l->properties, e->properties, &source, from->exchange, from->routing_key)) {
-        bridge_set_aside(&l->bridge, from->delivery_tag, "the properties of a message cannot be read");
+        bridge_set_aside(&l->bridge, from->delivery_tag, "its properties cannot be decoded");
         return;
     }
     m.basic_publish.routing_key = slice_str(f->name);
@@ -221,10 +221,10 @@ static void on_event(struct bridge *b, enum bridge_side side, const struct clien
                     (const char *)e->text.data);
         break;
     case CLIENT_EVENT_RETURNED:
-        bridge_fail(b, "downstream: the queue is gone");
+        bridge_fail(b, "downstream: the queue no longer exists");
         break;
     case CLIENT_EVENT_CANCELLED:
-        bridge_fail(b, "upstream: the consumer was cancelled; the queue may be gone");
+        bridge_fail(b, "upstream: the consumer was cancelled; the queue may have been deleted");
         break;
     default:
         break;

@@ -47,7 +47,7 @@ static int check(struct upstream *u, struct err *err)
             return (int)err_set(err, ERR_INVALID, "a name is longer than 255 bytes");
     if (u->prefetch > PREFETCH_MAX)
         return (int)err_set(err, ERR_INVALID, "prefetch-count should be a number up to 65535");
-    if (u->max_hops > INT32_MAX) return (int)err_set(err, ERR_INVALID, "max-hops should be a smaller number");
+    if (u->max_hops > INT32_MAX) return (int)err_set(err, ERR_INVALID, "max-hops should be a number up to 2147483647");
     return 0;
 }
 

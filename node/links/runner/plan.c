@@ -175,7 +175,7 @@ static int read_pairs(json_t *shovels, const struct config_pair *pairs, struct e
         char name[CONFIG_TEXT_MAX];
         const char *key;
         if (!split(pairs[i].name, name, &key))
-            return (int)err_set(err, ERR_INVALID, "%s: want shovel.NAME.KEY", pairs[i].name);
+            return (int)err_set(err, ERR_INVALID, "%s: expected a key of the form shovel.NAME.KEY", pairs[i].name);
         json_t *shovel = json_object_get(shovels, name);
         if (!shovel) {
             shovel = json_object();

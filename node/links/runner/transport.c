@@ -156,7 +156,7 @@ static void on_found(void *self, const struct sockaddr *address, socklen_t size)
         connect_to(t, address, size);
         return;
     }
-    snprintf(text, sizeof text, "%.128s: no such host", t->uri->host);
+    snprintf(text, sizeof text, "%.128s: cannot resolve the host name", t->uri->host);
     fail(t, text);
 }
 
@@ -193,7 +193,7 @@ static void start_connect(struct transport *t)
         return;
     }
     t->lookup = loop_lookup_start(t->loop, address.host, address.port, on_found, t);
-    if (!t->lookup) fail(t, "the name lookup could not start");
+    if (!t->lookup) fail(t, "cannot start the host name lookup");
 }
 
 static bool open_tls(struct transport *t, struct err *err)
@@ -258,7 +258,7 @@ static size_t decrypt(struct transport *t, const uint8_t *data, size_t size)
     int code = tls_input(t->tls, slice_of(data, size), room, size + TLS_ROOM, &got, &err);
     t->plain.size += got;
     offer_plain(t);
-    if (code == ERR_CLOSED) fail(t, "the server ended TLS");
+    if (code == ERR_CLOSED) fail(t, "the server closed the TLS session");
     else if (code) fail(t, err.text);
     return size;
 }
@@ -294,7 +294,7 @@ static void on_drained(void *self)
 
 static void on_ended(void *self, const struct err *err)
 {
-    fail(self, err ? err->text : "the connection was closed by the other side");
+    fail(self, err ? err->text : "the server closed the connection");
 }
 
 /* --- bytes out --- */
@@ -323,7 +323,7 @@ static void watch_silence(struct transport *t)
     if (!client_is_paused(t->client) || client_state(t->client) != CLIENT_OPEN) return;
     uint64_t silence_ms = net_socket_silence_ms(t->socket);
     if (silence_ms < client_patience_ms(t->client)) return;
-    snprintf(text, sizeof text, "no sign of the server for %llu s", (unsigned long long)silence_ms / 1000);
+    snprintf(text, sizeof text, "no response from the server for %llu s", (unsigned long long)silence_ms / 1000);
     fail(t, text);
 }
 

@@ -94,8 +94,8 @@ static void note_undeliverable(struct worker *w, uint64_t now_ms)
     if (w->undeliverable_noted && now_ms < w->undeliverable_noted_ms + UNDELIVERABLE_NOTE_MS) return;
     w->undeliverable_noted = u->total;
     w->undeliverable_noted_ms = now_ms;
-    snprintf(text, sizeof text, "%llu undeliverable, kept at the source; the last is %s", (unsigned long long)u->count,
-             u->reason);
+    snprintf(text, sizeof text, "%llu undeliverable message(s) kept at the source; the latest is %s",
+             (unsigned long long)u->count, u->reason);
     w->host->note(w->host->self, w, true, bridge_state_name(w->bridge), text);
 }
 
@@ -155,7 +155,7 @@ static int open_shovel(struct worker *w, const struct plan_item *item, struct er
     struct shovel_definition d;
     json_error_t where;
     json_t *json = json_loads(item->text, 0, &where);
-    if (!json) return (int)err_set(err, ERR_INVALID, "no JSON: %s", where.text);
+    if (!json) return (int)err_set(err, ERR_INVALID, "invalid JSON: %s", where.text);
     if (w->host->predeclared)
         json_object_update_missing_new(json, json_pack("{sbsb}", "src-predeclared", true, "dest-predeclared", true));
     int code = shovel_definition_read(&d, item->name, json, err);

@@ -126,6 +126,7 @@ void shovel_cleanup_turn(struct shovel_cleanup *c, uint64_t now_ms)
 {
     uint64_t delay_ms = (c->bridge.starts + 1) * RETRY_STEP_MS;
     c->bridge.reconnect_ms = delay_ms < SHOVEL_CLEANUP_RETRY_MAX_MS ? delay_ms : SHOVEL_CLEANUP_RETRY_MAX_MS;
-    if (now_ms >= c->created_ms + SHOVEL_CLEANUP_TIMEOUT_MS) bridge_finish(&c->bridge, "no success within a day");
+    if (now_ms >= c->created_ms + SHOVEL_CLEANUP_TIMEOUT_MS)
+        bridge_finish(&c->bridge, "abandoned after retrying for one day");
     bridge_turn(&c->bridge, now_ms);
 }

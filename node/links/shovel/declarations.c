@@ -105,15 +105,16 @@ static int check_one(const char *name, const json_t *one, struct err *err)
     json_t *value;
     if (!d)
         return (int)err_set(err, ERR_INVALID,
-                            "%s should have a method of queue.declare, exchange.declare, queue.bind or exchange.bind, or "
-                            "one that unbinds, purges or deletes",
+                            "%s: method should be queue.declare, exchange.declare, queue.bind, exchange.bind, or an "
+                            "unbind, purge or delete method",
                             name);
     json_object_foreach((json_t *)(uintptr_t)one, key, value)
     {
         const struct field *f = find_field(d, key);
         if (!strcmp(key, "method")) continue;
         if (!f) return (int)err_set(err, ERR_INVALID, "%s: %s has no field %s", name, d->method, key);
-        if (!fits(f, value)) return (int)err_set(err, ERR_INVALID, "%s: %s of %s does not fit", name, key, d->method);
+        if (!fits(f, value))
+            return (int)err_set(err, ERR_INVALID, "%s: invalid value for field %s of %s", name, key, d->method);
     }
     return 0;
 }

@@ -131,7 +131,7 @@ int shovel_definition_add(json_t *object, const char *key, const char *text, str
     const struct json_key *k = keys;
     json_error_t where;
     while (k->name && strcmp(k->name, key)) k++;
-    if (!k->name) return (int)err_set(err, ERR_INVALID, "%s is no key of a shovel", key);
+    if (!k->name) return (int)err_set(err, ERR_INVALID, "%s is not a valid shovel key", key);
     bool is_text = k->kind == JSON_KIND_STRING || k->kind == JSON_KIND_ENUM ||
                    (k->kind == JSON_KIND_URIS && *text != '[') ||
                    (k->kind == JSON_KIND_CHECKED && *text != '{' && *text != '[' && (*text < '0' || *text > '9'));

@@ -71,8 +71,7 @@ int shovel_properties_check(const json_t *properties, struct err *err)
     {
         const struct property *p = find(name);
         if (!p) return (int)err_set(err, ERR_INVALID, "Unrecognised terms [{<<\"%s\">>}] in publish-properties", name);
-        if (!fits(p, value))
-            return (int)err_set(err, ERR_INVALID, "publish-properties: %s has a value that does not fit", name);
+        if (!fits(p, value)) return (int)err_set(err, ERR_INVALID, "publish-properties: invalid value for %s", name);
     }
     return 0;
 }

@@ -335,7 +335,7 @@ static void forward(struct shovel *s, const struct client_event *e)
     if (s->remaining != UINT64_MAX) s->remaining--;
     buf_clear(&s->properties);
     if (!shovel_properties_put(&s->properties, e->properties, &f)) {
-        bridge_set_aside(&s->bridge, from->delivery_tag, "the properties of a message cannot be read");
+        bridge_set_aside(&s->bridge, from->delivery_tag, "its properties cannot be decoded");
         return;
     }
     bool to_queue = d->dest_queue && *d->dest_queue;
@@ -366,10 +366,10 @@ static void on_event(struct bridge *l, enum bridge_side side, const struct clien
         on_channel_closed(s, side, e);
         break;
     case CLIENT_EVENT_RETURNED:
-        bridge_fail(l, "destination: the queue %s is gone", s->definition.dest_queue);
+        bridge_fail(l, "destination: the queue %s no longer exists", s->definition.dest_queue);
         break;
     case CLIENT_EVENT_CANCELLED:
-        bridge_fail(l, "source: the consumer was cancelled; the queue may be gone");
+        bridge_fail(l, "source: the consumer was cancelled; the queue may have been deleted");
         break;
     default:
         break;

@@ -44,11 +44,11 @@ static void errors_name_the_line(void **state)
     static const struct {
         const char *text, *words;
     } cases[] = {
-        {"{\n\"a\": [1,\n 2,\n\n]}", "line 3: a comma that nothing follows"},
-        {"{\"a\": 1,\n}\n", "line 1: a comma that nothing follows"},
+        {"{\n\"a\": [1,\n 2,\n\n]}", "line 3: trailing comma"},
+        {"{\"a\": 1,\n}\n", "line 1: trailing comma"},
         {"{\n\"a\": 1\n\"b\": 2}", "line 3: "},
         {"{\n\"a\": ]}", "line 2: "},
-        {"{\n\"a\": \"M\xfcnchen\"}", "line 2: not in UTF-8"},
+        {"{\n\"a\": \"M\xfcnchen\"}", "line 2: invalid UTF-8"},
         {"", "line 1: "},
         {"{\"a\": 1\n", "line 2: "},
     };

@@ -135,7 +135,7 @@ static void a_newer_level_is_not_restored(void **state)
     buf_clear(&b);
     topology_encode(t, &b);
     assert_int_equal(topology_restore(copy, buf_slice(&b), &err), ERR_VERSION);
-    assert_non_null(strstr(err.text, "install a newer one"));
+    assert_non_null(strstr(err.text, "install a newer version"));
     buf_close(&b);
     topology_destroy(copy);
     topology_destroy(t);

@@ -217,9 +217,9 @@ static void what_an_item_needs_must_be_there(void **state)
     refused(t, set_of(REGISTRY_PERMISSION, "v", "nobody", "", PERMISSION), 400, "User 'nobody' does not exist");
     refused(t, set_of(REGISTRY_USER_LIMIT, "", "nobody", "max-channels", "1"), 400, "User 'nobody' does not exist");
     refused(t, set_of(REGISTRY_VHOST, "", "", "", "{}"), 400, "the vhost has no name");
-    refused(t, set_of(REGISTRY_USER, "v", "u", "", USER), 400, "it does not belong to a vhost");
-    refused(t, set_of(REGISTRY_PARAMETER, "v", "shovel", "", "1"), 400, "the parameter has no second name");
-    refused(t, set_of(REGISTRY_USER, "", "u", "x", USER), 400, "the user has no place for a second name");
+    refused(t, set_of(REGISTRY_USER, "v", "u", "", USER), 400, "this kind of item cannot have a vhost");
+    refused(t, set_of(REGISTRY_PARAMETER, "v", "shovel", "", "1"), 400, "the parameter requires a second name, such as a component or a limit name");
+    refused(t, set_of(REGISTRY_USER, "", "u", "x", USER), 400, "the user does not accept a second name");
     refused(t, set_of(REGISTRY_VHOST_LIMIT, "v", "max-fun", "", "1"), 400, "Unrecognised limit 'max-fun'");
     refused(t, set_of(REGISTRY_USER, "", "\xff", "", USER), 400, "a name of the user is not UTF-8");
     struct topology_command c = set_of(REGISTRY_USER, "", "u", "", USER);
@@ -365,7 +365,7 @@ static void a_seed_counts_once(void **state)
     assert_false(topology_has_vhost(t, S("/")));
     assert_int_equal(count_all(t), 3);
     accepted(t, clear_of(REGISTRY_USER, "", "guest", ""));
-    refused(t, registry_seed_command(buf_slice(&items)), 409, "the cluster has been set up before");
+    refused(t, registry_seed_command(buf_slice(&items)), 409, "the cluster has already been initialised");
     assert_int_equal(count_all(t), 1);
     buf_close(&items);
     topology_destroy(t);

@@ -328,7 +328,7 @@ static void operators_orders_add_up(void **state)
     accepted(t, members_count_replicas_command(1, 0));
     assert_int_equal(topology_order(t, 1)->without, 0);
     assert_int_equal(topology_order(t, 1)->leader, 3);
-    refused(t, members_lead_command(1, 5), 404, "NOT_FOUND - node 5 holds no replica of the group");
+    refused(t, members_lead_command(1, 5), 404, "NOT_FOUND - node 5 holds no replica of the Raft group");
     accepted(t, members_lead_command(1, 0));
     assert_int_equal(topology_order(t, 1)->leader, 0);
     topology_destroy(t);

@@ -124,7 +124,7 @@ static void names_that_are_reserved_or_unknown_are_refused(void **state)
     c.vhost = S("other");
     refused(t, c, 530, "NOT_ALLOWED - vhost other not found");
     c.type = 99;
-    refused(t, c, 540, "NOT_IMPLEMENTED - unknown change of the topology");
+    refused(t, c, 540, "NOT_IMPLEMENTED - unknown topology change");
     c = exchange_of("amq.direct", "direct");
     c.durable = true;
     accepted(t, c); /* saying the same again is fine, reserved or not */

@@ -160,20 +160,20 @@ static void what_is_wrong_is_told_with_its_key(void **state)
     static const struct {
         const char *line, *words;
     } cases[] = {
-        {"default_users.anna.pasword = x", "default_users.anna.pasword: a default user has vhost_pattern, password"},
-        {"default_users.anna = x", "default_users.anna: a name and a key must follow"},
-        {"default_users.anna.read = [", "default_users.anna.read: no regular expression: "},
-        {"default_users.anna.vhost_pattern = (", "default_users.anna.vhost_pattern: no regular expression: "},
-        {"default_policies.operator.p.message_ttl = soon", "default_policies.operator.p.message_ttl: give a time"},
-        {"default_policies.operator.p.message_ttl = 1y", "default_policies.operator.p.message_ttl: give a time"},
-        {"default_policies.operator.p.expires = -1", "default_policies.operator.p.expires: give a time"},
+        {"default_users.anna.pasword = x", "default_users.anna.pasword: unknown key for a default user; expected"},
+        {"default_users.anna = x", "default_users.anna: the key is incomplete"},
+        {"default_users.anna.read = [", "default_users.anna.read: invalid regular expression: "},
+        {"default_users.anna.vhost_pattern = (", "default_users.anna.vhost_pattern: invalid regular expression: "},
+        {"default_policies.operator.p.message_ttl = soon", "default_policies.operator.p.message_ttl: expected a duration"},
+        {"default_policies.operator.p.message_ttl = 1y", "default_policies.operator.p.message_ttl: expected a duration"},
+        {"default_policies.operator.p.expires = -1", "default_policies.operator.p.expires: expected a duration"},
         {"default_policies.operator.p.queue_pattern = *",
-         "default_policies.operator.p.queue_pattern: no regular expression"},
+         "default_policies.operator.p.queue_pattern: invalid regular expression"},
         {"default_policies.operator.p.max_length = long", "default_policies.operator.p: Validation failed"},
         {"default_policies.operator.p.dead_letter_exchange = x", "default_policies.operator.p: Validation failed"},
         {"default_policies.operator.p.vhost_pattern = x", "default_policies.operator.p: Validation failed"},
-        {"default_limits.vhosts.v.max_queues = 0", "default_limits.vhosts.v.max_queues: give a number from 1"},
-        {"default_limits.vhosts.v.max_hats = 1", "default_limits.vhosts.v.max_hats: a default limit has pattern"},
+        {"default_limits.vhosts.v.max_queues = 0", "default_limits.vhosts.v.max_queues: expected an integer of 1"},
+        {"default_limits.vhosts.v.max_hats = 1", "default_limits.vhosts.v.max_hats: unknown key for a default limit"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct config *c = config_of(cases[i].line);

@@ -124,7 +124,7 @@ static void a_cluster_of_a_newer_level_ends_the_process(void **state)
     assert_int_equal(code_of(go_to_level, LEVEL_NOW, text, sizeof text), 0);
     assert_int_equal(code_of(go_to_level, LEVEL_NOW + 1, text, sizeof text), 78);
     assert_non_null(strstr(text, "outdated"));
-    assert_non_null(strstr(text, "install the newer program again"));
+    assert_non_null(strstr(text, "install the newer version"));
 }
 
 static void what_is_not_known_ends_the_process_and_is_named(void **state)

@@ -269,7 +269,7 @@ static void plain_amqp_is_refused_in_words(void **state)
     (void)state;
     assert_int_equal(send(b->fd, "AMQP\0\0\11\1", 8, 0), 8);
     WAIT_FOR(b, b->ended == 1);
-    assert_string_equal(b->end_words, "plain AMQP on the TLS port, it begins with \"AMQP....\"");
+    assert_string_equal(b->end_words, "received plain AMQP on the TLS port; the data begins with \"AMQP....\"");
     assert_int_equal(b->opened, 0);
     teardown_secure(b, &c);
 }

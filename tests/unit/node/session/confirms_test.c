@@ -170,8 +170,8 @@ static void without_confirms_an_unanswered_publish_ends_the_connection(void **st
     session_tick(h.session, 6000);
     hears(
         &h,
-        "0 connection.close reply_code=541 reply_text=\"INTERNAL_ERROR - a publish on channel 1 had no answer from its "
-        "queues for 5000 ms\" class_id=60 method_id=40");
+        "0 connection.close reply_code=541 reply_text=\"INTERNAL_ERROR - a publish on channel 1 timed out: its "
+        "queues did not respond within 5000 ms\" class_id=60 method_id=40");
     harness_close(&h);
 }
 

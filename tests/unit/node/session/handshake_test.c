@@ -87,7 +87,7 @@ static struct session_tls tls_of(const char *user)
                                 .hash = "aead",
                                 .subject = slice_str(user ? "CN=guest" : ""),
                                 .user = slice_str(user ? user : ""),
-                                .no_user = user ? NULL : "the client showed no certificate"};
+                                .no_user = user ? NULL : "the client presented no certificate"};
 }
 
 static void mechanisms_are(struct harness *h, const char *wanted)
@@ -107,7 +107,7 @@ static void a_certificate_logs_in_with_external(void **state)
     static const struct {
         const char *user; /* in the certificate; NULL: there is none */
         const char *log;  /* NULL: welcome */
-    } cases[] = {{"guest", NULL}, {"nobody", "EXTERNAL"}, {NULL, "(the client showed no certificate)"}};
+    } cases[] = {{"guest", NULL}, {"nobody", "EXTERNAL"}, {NULL, "(the client presented no certificate)"}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct harness h;
         struct session_info info;

@@ -449,7 +449,7 @@ static void what_is_no_filter_is_refused(void **state)
     amqp_table_put_bool(&arguments, "x-filter", true);
     consume(&h, &arguments);
     hears(&h, "1 channel.close reply_code=406 reply_text=\"PRECONDITION_FAILED - invalid arg 'x-filter' for queue 'log' "
-              "in vhost '/': expected a text, an array of texts or a table of headers\" class_id=60 method_id=20");
+              "in vhost '/': expected a string, an array of strings or a table of headers\" class_id=60 method_id=20");
     say_empty(&h, 1, AMQP_CHANNEL_CLOSE_OK);
     harness_close(&h);
 }

@@ -169,7 +169,7 @@ static void content_out_of_order_ends_the_connection(void **state)
          "instead\""),
         "505 reply_text=\"UNEXPECTED_FRAME - expected content body, got non content body frame instead\"",
         "505 reply_text=\"UNEXPECTED_FRAME - expected content header for class 60, got one for class 50 instead\"",
-        "501 reply_text=\"FRAME_ERROR - content body of 6 octets or more, declared were 5\"",
+        "501 reply_text=\"FRAME_ERROR - content body has at least 6 octets, but the content header declared 5\"",
         "501 reply_text=\"FRAME_ERROR - cannot decode the properties of a message\"",
         "502 reply_text=\"SYNTAX_ERROR - cannot decode the properties of a message\"",
     };

@@ -331,8 +331,8 @@ static void a_transaction_is_bounded(void **state)
         hears(&h, "1 tx.rollback-ok");
     }
     say_publish_bytes(&h, 1, "", "q", false, slice_of("\0\0", 2), slice_of(body, BODY));
-    hears(&h, "1 channel.close reply_code=406 reply_text=\"PRECONDITION_FAILED - a transaction may hold 67108864 bytes "
-              "until it is committed\" class_id=60 method_id=40");
+    hears(&h, "1 channel.close reply_code=406 reply_text=\"PRECONDITION_FAILED - transaction too large: at most "
+              "67108864 bytes can be published before tx.commit\" class_id=60 method_id=40");
     asked(&h, "close 1");
     asked_nothing(&h);
     mem_free(body);

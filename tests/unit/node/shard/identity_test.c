@@ -136,7 +136,7 @@ static void a_flipped_bit_in_the_epoch_is_found(void **state)
         assert_int_equal(start(&b), 0);
         assert_int_equal(b.err.code, ERR_CORRUPT);
         assert_non_null(strstr(b.err.text, path_in(&b, "epoch is damaged")));
-        assert_non_null(strstr(b.err.text, "Write a higher number into it"));
+        assert_non_null(strstr(b.err.text, "Write a higher number into the file"));
     }
     write_file(&b, "epoch", sound);
     assert_int_equal(start(&b), 1235);
@@ -154,7 +154,7 @@ static void data_without_an_identity_is_refused(void **state)
     assert_int_equal(unlink(path_in(&b, "identity")), 0);
     assert_int_equal(start(&b), 0);
     assert_int_equal(b.err.code, ERR_CORRUPT);
-    assert_non_null(strstr(b.err.text, "identity is missing"));
+    assert_non_null(strstr(b.err.text, "'identity' file is missing"));
     bench_close(&b);
 }
 

@@ -63,12 +63,12 @@ static void a_stranger_and_a_mistaken_address_are_refused(void **state)
     struct bench_node *one = node_open(b, 1, (struct bench_setting){0});
     struct bench_node *two = node_open(b, 2, (struct bench_setting){0});
     link_add_peer(two->links, 1, one->address); /* one has never heard of two */
-    WAIT_FOR(b, strstr(one->notes, "not among the members") && strstr(two->notes, "not among the members"));
+    WAIT_FOR(b, strstr(one->notes, "is not a member") && strstr(two->notes, "is not a member"));
     link_add_peer(one->links, 3, two->address); /* two is not three */
     link_add_peer(two->links, 3, "127.0.0.1:1");
     WAIT_FOR(b, strstr(two->notes, "node 1"));
     link_add_peer(one->links, 2, one->address); /* leads back */
-    WAIT_FOR(b, strstr(one->notes, "leads back"));
+    WAIT_FOR(b, strstr(one->notes, "points back"));
     assert_int_equal(one->ups + two->ups, 0);
     bench_close(b);
 }
@@ -81,7 +81,7 @@ static void who_was_turned_away_can_still_be_added(void **state)
     struct bench_node *two = node_open(b, 2, (struct bench_setting){0});
     link_set_open(two->links, true);
     link_add_peer(one->links, 3, two->address); /* whom two has replaced at this address */
-    WAIT_FOR(b, strstr(two->notes, "node 3 was dialled"));
+    WAIT_FOR(b, strstr(two->notes, "expected node 3 at this address"));
     assert_false(link_has_peer(two->links, 1));
     link_set_open(one->links, true);
     link_add_peer(two->links, 1, one->address);
@@ -273,7 +273,7 @@ static void a_program_that_knows_too_little_is_refused(void **state)
     assert_true(link_refusal_decode(refusal, &kind, words));
     assert_int_equal(kind, LINK_REFUSED_WRONG);
     assert_non_null(strstr(words, "level 3"));
-    assert_non_null(strstr(words, "node 2 knows 0"));
+    assert_non_null(strstr(words, "node 2 supports only level 0"));
     buf_close(&hello);
     buf_close(&in);
     close(again);
@@ -288,7 +288,7 @@ static void a_hello_that_does_not_come_is_given_up(void **state)
     struct bench_node *one = node_open(b, 1, (struct bench_setting){0});
     int silent = plain_dial(one->address), slow = plain_dial(one->address);
     assert_int_equal(send(slow, "\0\0\0\0\x40\0\0\0\xf0", 9, 0), 9);
-    WAIT_FOR(b, strstr(one->notes, "no hello in time"));
+    WAIT_FOR(b, strstr(one->notes, "handshake timeout"));
     close(silent);
     close(slow);
     bench_close(b);
@@ -320,7 +320,7 @@ static void damaged_and_huge_frames_cut_the_link_with_a_clear_note(void **state)
     buf_clear(&frame);
     link_frame_put(&frame, 2, slice_str("some bytes"));
     buf_set_le32(&frame, LINK_CHECKSUM_FROM, (256u << 20) + 1);
-    expect_cut(frame.data, frame.size, "too big");
+    expect_cut(frame.data, frame.size, "too large");
     buf_clear(&frame);
     link_frame_put(&frame, 0xfe, slice_str("some bytes"));
     expect_cut(frame.data, frame.size, "unknown type");

@@ -130,7 +130,7 @@ static void a_peer_that_does_not_read_is_cut_at_the_bound(void **state)
         uv_run(&b->loop, UV_RUN_NOWAIT);
     }
     WAIT_FOR(b, one->downs == 1);
-    assert_non_null(strstr(one->notes, "does not read"));
+    assert_non_null(strstr(one->notes, "is not reading"));
     assert_int_equal(atomic_load(&blob->references), 1);
     blob_unref(blob);
     close(fd);
@@ -236,7 +236,7 @@ static void a_silent_peer_is_cut_and_pings_keep_an_idle_link(void **state)
     int fd = plain_link(three, 2, 1);
     WAIT_FOR(b, link_up(three->links, 2));
     WAIT_FOR(b, three->downs == 1);
-    assert_non_null(strstr(three->notes, "silence"));
+    assert_non_null(strstr(three->notes, "the peer sent no data"));
     assert_int_equal(one->downs + two->downs, 0);
     assert_int_equal(one->ups, 1);
     close(fd);
@@ -250,8 +250,8 @@ static void a_link_that_is_up_to_another_disk_than_the_members_is_cut(void **sta
     struct bench_node *one, *two;
     struct bench *b = two_up(&one, &two);
     link_expect(one->links, 2, disk);
-    WAIT_FOR(b, strstr(one->notes, "node id 2 is taken") && strstr(two->notes, "node id 2 is taken"));
-    assert_non_null(strstr(link_peer_refusal(two->links, 1), "node id 2 is taken"));
+    WAIT_FOR(b, strstr(one->notes, "node ID 2 is already in use") && strstr(two->notes, "node ID 2 is already in use"));
+    assert_non_null(strstr(link_peer_refusal(two->links, 1), "node ID 2 is already in use"));
     assert_null(link_peer_refusal(one->links, 2));
     assert_false(link_up(one->links, 2));
     assert_int_equal(one->ups, 1);

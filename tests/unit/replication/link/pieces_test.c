@@ -212,7 +212,7 @@ static void pieces_that_belong_nowhere_cut_the_link(void **state)
             first(&piece, 0, (uint32_t)LINK_HUGE_MAX + 1, 40000); /* for any, and the piece comes in parts */
         plain_send(fd, fault < 4 ? LINK_NEXT : LINK_FIRST, buf_slice(&piece));
         WAIT_FOR(b, one->downs == downs + 1);
-        assert_non_null(strstr(one->notes, "belongs nowhere"));
+        assert_non_null(strstr(one->notes, "belongs to no frame"));
         one->notes[0] = 0;
         close(fd);
     }

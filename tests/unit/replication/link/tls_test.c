@@ -139,8 +139,8 @@ static void plain_and_tls_do_not_mix_and_both_sides_say_so(void **state)
         struct bench_node *one = node_open(b, 1, with(k)), *two = node_open(b, 2, (struct bench_setting){0});
         link_add_peer(one->links, 2, dialler == 1 ? two->address : "127.0.0.1:1");
         link_add_peer(two->links, 1, dialler == 2 ? one->address : "127.0.0.1:1");
-        WAIT_FOR(b, strstr(one->notes, "cluster.ssl differs: node 1 has it, node 2 has not") &&
-                        strstr(two->notes, "cluster.ssl differs: node 1 has it, node 2 has not"));
+        WAIT_FOR(b, strstr(one->notes, "cluster.ssl differs: TLS is enabled on node 1 but not on node 2") &&
+                        strstr(two->notes, "cluster.ssl differs: TLS is enabled on node 1 but not on node 2"));
         run_for(b, 100);
         assert_int_equal(one->ups + two->ups, 0);
         bench_close(b);

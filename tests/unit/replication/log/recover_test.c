@@ -476,7 +476,7 @@ static void a_log_of_another_shape_is_refused_and_left_alone(void **state)
     struct disk *kept = power_off(&b);
     b.params.group_count = BENCH_GROUPS + 1;
     use_copy(&b, kept);
-    refuses(&b, ERR_INVALID, "was written for 4 groups, but there are 5");
+    refuses(&b, ERR_INVALID, "was written for 4 Raft groups, but this node has 5");
     b.params.group_count = BENCH_GROUPS;
     bench_open(&b);
     assert_int_equal(bench_state(&b, 1).last_index, 1);
@@ -559,7 +559,7 @@ static void a_damaged_entry_is_noticed_when_it_is_read_back(void **state)
     disk_flip(b.disk, BENCH_FOLDER "/0000000000000001.wal", HEADER + 2 * RECORD_HEADER_SIZE + 5);
     assert_null(log_entry(b.log, 1, 1, &b.err));
     assert_int_equal(b.err.code, ERR_CORRUPT);
-    assert_non_null(strstr(b.err.text, "entry 1 of group 1 at offset 4136"));
+    assert_non_null(strstr(b.err.text, "entry 1 of Raft group 1 at offset 4136"));
     bench_end(&b);
 }
 

@@ -147,7 +147,7 @@ static void another_version_is_named(void **state)
     buf_set_le32(&b, 4, MANIFEST_VERSION + 1);
     buf_set_le64(&b, b.size - 8, hash_bytes(b.data, b.size - 8, 0));
     assert_int_equal(manifest_decode(buf_slice(&b), &m, &err), ERR_VERSION);
-    assert_string_equal(err.text, "its format version is 4, this build reads 3");
+    assert_string_equal(err.text, "its format version is 4, but this version of Warren reads format 3");
     buf_close(&b);
 }
 

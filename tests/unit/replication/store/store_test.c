@@ -352,7 +352,7 @@ static void a_place_that_is_nowhere_is_refused_later(void **state)
     run_reads(b);
     assert_int_equal(b->fetched, 1);
     assert_int_equal(b->err.code, ERR_CORRUPT);
-    assert_string_equal(b->err.text, "segment 7 is not there");
+    assert_string_equal(b->err.text, "segment 7 does not exist");
 }
 
 static void a_store_with_a_damaged_manifest_does_not_open(void **state)

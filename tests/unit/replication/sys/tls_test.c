@@ -375,9 +375,9 @@ static void who_was_taken_back_is_refused(void **state)
     ss.crlfile = NULL;
     assert_true(lets_in(f, &ss)); /* best effort: nothing says that it was */
     ss.revocation = TLS_REVOCATION_PEER;
-    refuses(&ss, "ssl_options.crl_check: name a file of revocation lists in ssl_options.crlfile");
+    refuses(&ss, "ssl_options.crl_check requires a certificate revocation list; set ssl_options.crlfile");
     ss.crlfile = f->ca;
-    refuses(&ss, "no revocation list in PEM form");
+    refuses(&ss, "no PEM certificate revocation list");
 }
 
 /* --- files --- */
@@ -419,39 +419,39 @@ static void errors_name_key_and_file(void **state)
     refuses(&s, "ssl_options.certfile = /nowhere/server.pem: No such file or directory");
     s = server_settings(f);
     s.certfile = f->server_key;
-    refuses(&s, "no certificate in PEM form");
+    refuses(&s, "no PEM certificate (");
     s = server_settings(f);
     s.certfile = f->directory;
     refuses(&s, "Is a directory");
     s = server_settings(f);
     s.keyfile = f->client_key;
-    refuses(&s, "this key does not belong to the certificate");
+    refuses(&s, "the key does not match the certificate");
     s = server_settings(f);
     s.keyfile = f->ca;
-    refuses(&s, "no private key in PEM form");
+    refuses(&s, "no PEM private key");
     s = server_settings(f);
     s.cacertfile = f->server_key;
     refuses(&s, "ssl_options.cacertfile");
     s = server_settings(f);
     s.cacertfile = NULL;
     s.verify_peer = true;
-    refuses(&s, "ssl_options.cacertfile is needed");
+    refuses(&s, "ssl_options.cacertfile is required");
     s = server_settings(f);
     s.ciphers[s.cipher_count++] = "ECDHE-NOTHING";
-    refuses(&s, "ssl_options.ciphers: ECDHE-NOTHING is not known");
+    refuses(&s, "ssl_options.ciphers: unknown cipher ECDHE-NOTHING");
     s = server_settings(f);
     s.ciphers[s.cipher_count++] = "TLS_AES_128_GCM_SHA256";
     s.versions = TLS_VERSION_1_2;
-    refuses(&s, "none of them belongs to a version");
+    refuses(&s, "none of the ciphers can be used");
     const struct test_subject locked = {.names = {{"CN", "locked"}}, .password = "open sesame"};
     char certificate[TEST_PATH_MAX];
     test_write_certificate(&f->authority, f->directory, "locked", &locked);
     s = server_settings(f);
     s.certfile = test_path(f->directory, "locked", "pem", certificate);
     s.keyfile = test_path(f->directory, "locked", "key", path);
-    refuses(&s, "give ssl_options.password");
+    refuses(&s, "set ssl_options.password");
     s.password = "wrong";
-    refuses(&s, "ssl_options.password does not open it");
+    refuses(&s, "ssl_options.password does not decrypt the key");
     s.password = "open sesame";
     tls_context_close(open_context(&s));
 }

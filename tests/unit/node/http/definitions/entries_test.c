@@ -49,18 +49,18 @@ static void wrong_types_are_named(void **state)
 {
     (void)state;
     static const struct entry entries[] = {
-        {"users", "{\"name\":\"u\",\"tags\":{\"administrator\":true}}", "tags must be a text or a list of texts"},
-        {"users", "{\"name\":\"u\",\"tags\":[5]}", "tags must be a text or a list of texts"},
+        {"users", "{\"name\":\"u\",\"tags\":{\"administrator\":true}}", "tags must be a string or an array of strings"},
+        {"users", "{\"name\":\"u\",\"tags\":[5]}", "tags must be a string or an array of strings"},
         {"users", "{\"name\":\"u\",\"tags\":{}}", NULL},
-        {"users", "{\"name\":\"u\",\"limits\":5}", "limits must be an object, in braces"},
+        {"users", "{\"name\":\"u\",\"limits\":5}", "limits must be a JSON object"},
         {"users", "{\"name\":\"u\",\"limits\":[]}", NULL},
         {"vhosts", "{\"name\":\"v\",\"limits\":[{\"name\":\"max-queues\",\"value\":5}]}", NULL},
         {"bindings", "{\"source\":\"e\",\"destination\":\"q\",\"destination_type\":\"Queue\"}",
          "destination_type must be \"queue\" or \"exchange\""},
         {"parameters", "{\"component\":\"vhost-limits\",\"name\":\"limits\",\"value\":50}",
-         "value must be an object, in braces"},
+         "value must be a JSON object"},
         {"parameters", "{\"component\":\"own\",\"name\":\"n\",\"value\":50}", NULL},
-        {"policies", "{\"name\":\"p\",\"priority\":1.5}", "priority must be a whole number"},
+        {"policies", "{\"name\":\"p\",\"priority\":1.5}", "priority must be an integer"},
         {"policies", "{\"name\":\"p\",\"priority\":1.0}", NULL},
     };
     check_all(entries, sizeof entries / sizeof entries[0]);

@@ -195,7 +195,7 @@ static void a_confirm_for_nothing_ends_the_connection(void **state)
     select_confirms(&p);
     amqp_ack_put(&p.to_client, 1, 1, false);
     pair_hear(&p);
-    heard(&p, "closed 503 a confirm for what was not published");
+    heard(&p, "closed 503 the server confirmed a message that was not published");
     pair_close(&p);
 }
 

@@ -51,7 +51,7 @@ static void without_a_mechanism_in_common_it_gives_up(void **state)
     settings.mechanisms = CLIENT_EXTERNAL;
     pair_init(&p, &settings);
     pair_pump(&p);
-    heard(&p, "closed the server offers none of our mechanisms, only: PLAIN AMQPLAIN");
+    heard(&p, "closed no common authentication mechanism; the server offers only: PLAIN AMQPLAIN");
     pair_close(&p);
 }
 
@@ -225,22 +225,22 @@ static void what_is_no_servers_method_ends_the_connection(void **state)
     pair_open(&p);
     struct amqp_method m = method_queue_declare("q");
     say_to_client(&p, 1, &m);
-    heard(&p, "closed 503 queue.declare is not a server's method");
+    heard(&p, "closed 503 the server sent queue.declare, which only clients may send");
     pair_close(&p);
     pair_open(&p);
     m = amqp_method_of(AMQP_QUEUE_PURGE_OK);
     say_to_client(&p, 1, &m);
-    heard(&p, "closed 503 queue.purge-ok was not expected");
+    heard(&p, "closed 503 unexpected queue.purge-ok from the server");
     pair_close(&p);
     pair_open(&p);
     m = amqp_method_of(AMQP_CONNECTION_TUNE);
     say_to_client(&p, 0, &m);
-    heard(&p, "closed 503 connection.tune was not expected");
+    heard(&p, "closed 503 unexpected connection.tune from the server");
     pair_close(&p);
     pair_open(&p);
     m = amqp_method_of(AMQP_BASIC_CANCEL_OK);
     say_to_client(&p, 7, &m);
-    heard(&p, "closed 504 basic.cancel-ok on channel 7, which is not open");
+    heard(&p, "closed 504 the server sent basic.cancel-ok on channel 7, which is not open");
     pair_close(&p);
 }
 
@@ -251,7 +251,7 @@ static void another_protocol_is_recognised(void **state)
     struct client_settings settings = pair_settings();
     pair_init(&p, &settings);
     assert_int_equal(client_input(p.client, (const uint8_t *)"AMQP\0\1\0\0", 8, 1000), 8);
-    heard(&p, "closed the server does not speak AMQP 0-9-1");
+    heard(&p, "closed the server does not support AMQP 0-9-1");
     pair_close(&p);
 }
 
@@ -261,15 +261,15 @@ static void damaged_frames_end_the_connection(void **state)
     struct pair p;
     pair_open(&p);
     client_input(p.client, (const uint8_t *)"\x08\0\0\0\0\0\0\xcf", 8, 1000);
-    heard(&p, "closed 501 a frame without its end octet");
+    heard(&p, "closed 501 the server sent a frame without a frame-end octet");
     pair_close(&p);
     pair_open(&p);
     client_input(p.client, (const uint8_t *)"\x03\0\1\x7f\xff\xff\xff", 7, 1000);
-    heard(&p, "closed 501 a frame larger than frame_max");
+    heard(&p, "closed 501 the server sent a frame larger than frame_max");
     pair_close(&p);
     pair_open(&p);
     client_input(p.client, (const uint8_t *)"\x03\0\1\0\0\0\1x\xce", 9, 1000);
-    heard(&p, "closed 505 content that was not expected on channel 1");
+    heard(&p, "closed 505 unexpected message content from the server on channel 1");
     pair_close(&p);
 }
 

@@ -138,20 +138,20 @@ static void nonsense_is_refused_in_words(void **state)
     refused("amqp://host:65536", "the port is not a number from 1 to 65535");
     refused("amqp://host:", "the port is not a number from 1 to 65535");
     refused("amqp://host:12x", "the port is not a number from 1 to 65535");
-    refused("amqp://:5672", "a port without a host");
+    refused("amqp://:5672", "the URI has a port but no host");
     refused("amqp://[::1", "an IPv6 address has no closing bracket");
-    refused("amqp://[::1]x", "something stands between the address and the port");
-    refused("amqp://host/a/b", "a slash in a vhost is written %2F");
+    refused("amqp://[::1]x", "unexpected characters between the address and the port");
+    refused("amqp://host/a/b", "a slash in a vhost name must be written as %2F");
     refused("amqp://host/%zz", "a percent sign is not followed by two hexadecimal digits");
     refused("amqp://host/%1", "a percent sign is not followed by two hexadecimal digits");
     refused("amqp://host/%00", "a percent sign is not followed by two hexadecimal digits");
     refused("amqp://host?heartbeat=x", "heartbeat is not a number: x");
-    refused("amqp://host?heartbeat=65536", "heartbeat is more than 65535 seconds");
-    refused("amqp://host?channel_max=70000", "channel_max is more than 65535");
+    refused("amqp://host?heartbeat=65536", "heartbeat must be at most 65535 seconds");
+    refused("amqp://host?channel_max=70000", "channel_max must be at most 65535");
     refused("amqp://host?heartbeat", "a query parameter has no value");
-    refused("amqp://host?verify=maybe", "verify is verify_peer or verify_none, not maybe");
-    refused("amqp://host?auth_mechanism=magic", "auth_mechanism magic is not known: plain, amqplain or external");
-    refused("amqps:///v", "amqps needs a host");
+    refused("amqp://host?verify=maybe", "verify must be verify_peer or verify_none, not maybe");
+    refused("amqp://host?auth_mechanism=magic", "unknown auth_mechanism magic; expected plain, amqplain or external");
+    refused("amqps:///v", "an amqps URI requires a host");
 }
 
 static void a_slash_in_the_user_shows_no_password(void **state)

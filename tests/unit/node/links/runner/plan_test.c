@@ -53,8 +53,8 @@ static void refused(const char *const *lines, const char *why)
 static void what_is_wrong_with_a_static_shovel_is_told(void **state)
 {
     (void)state;
-    REFUSED("shovel.a: want shovel.NAME.KEY", "shovel.a", "x");
-    REFUSED("shovel.a: color is no key of a shovel", "shovel.a.color", "red");
+    REFUSED("shovel.a: expected a key of the form shovel.NAME.KEY", "shovel.a", "x");
+    REFUSED("shovel.a: color is not a valid shovel key", "shovel.a.color", "red");
     REFUSED("shovel.a: Key \"dest-uri\" not found in a", "shovel.a.src-uri", "amqp://");
     REFUSED("shovel.a: prefetch-count should be a number, actually was true", "shovel.a.src-uri", "amqp://",
             "shovel.a.prefetch-count", "true");

@@ -121,16 +121,16 @@ static void nonsense_is_refused_in_rabbitmqs_words(void **state)
             "AMQP 1.0 (amqp10) is not supported; use amqp091 or local");
     refused("{" ENDS ",\"src-queue\":\"q\",\"src-declarations\":{}}", "src-declarations should be list");
     refused("{" ENDS ",\"src-queue\":\"q\",\"src-declarations\":[{\"method\":\"basic.get\"}]}",
-            "src-declarations should have a method of queue.declare, exchange.declare, queue.bind or exchange.bind, or "
-            "one that unbinds, purges or deletes");
+            "src-declarations: method should be queue.declare, exchange.declare, queue.bind, exchange.bind, or "
+            "an unbind, purge or delete method");
     refused("{" ENDS ",\"src-queue\":\"q\",\"dest-declarations\":[{\"method\":\"queue.bind\",\"color\":1}]}",
             "dest-declarations: queue.bind has no field color");
     refused("{" ENDS ",\"src-queue\":\"q\",\"dest-declarations\":[{\"method\":\"queue.declare\",\"durable\":1}]}",
-            "dest-declarations: durable of queue.declare does not fit");
+            "dest-declarations: invalid value for field durable of queue.declare");
     refused("{" ENDS ",\"src-queue\":\"q\",\"publish-properties\":{\"color\":1}}",
             "Unrecognised terms [{<<\"color\">>}] in publish-properties");
     refused("{" ENDS ",\"src-queue\":\"q\",\"publish-properties\":{\"priority\":300}}",
-            "publish-properties: priority has a value that does not fit");
+            "publish-properties: invalid value for priority");
 }
 
 static void no_change_keeps_the_bytes(void **state)

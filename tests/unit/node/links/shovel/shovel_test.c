@@ -203,7 +203,7 @@ static void a_destination_that_never_confirms_is_given_up(void **state)
     assert_string_equal(bridge_state_name(s.bridge), "running");
     two_wait(&s.two, 1);
     assert_string_equal(bridge_state_name(s.bridge), "terminated");
-    assert_string_equal(s.bridge->reason, "destination: no confirm for 60 s");
+    assert_string_equal(s.bridge->reason, "destination: no publisher confirm received for 60 s");
     close_scene(&s);
 }
 
@@ -242,7 +242,7 @@ static void a_queue_that_is_gone_swallows_nothing(void **state)
     two_forget(&s.two);
     two_deliver(&s.two, "precious");
     assert_false(two_asked(&s.two, BRIDGE_SOURCE, "settle group=1 1..1 ack"));
-    assert_string_equal(s.bridge->reason, "destination: the queue out is gone");
+    assert_string_equal(s.bridge->reason, "destination: the queue out no longer exists");
     two_wait(&s.two, 1000);
     assert_string_equal(bridge_state_name(s.bridge), "running"); /* declared again */
     close_scene(&s);
