@@ -10,8 +10,10 @@ from collections.abc import Iterator
 
 import arguments
 import ctl_commands
+import http_routes
 import keys
 import limits
+import log_events
 import metrics
 import rooms
 from wrap import wrap
@@ -150,6 +152,7 @@ def faults(program: str) -> list[str]:
     found += [fault for page in pages() for fault in strange_names(page)]
     found += faults_of_rooms()
     found += arguments.faults(ROOT)
+    found += [*log_events.faults(ROOT), *http_routes.faults(ROOT)]
     tool = subprocess.run([ROOT / "ha" / "warrenctl", "help"], capture_output=True, text=True, check=True).stdout
     commands, printed = frozenset(re.findall(r"^   ([a-z_-]+) ", tool, re.MULTILINE)), keys.printed(program)
     found += [fault for page in manual() for fault in strange_words(page, printed, commands)]
