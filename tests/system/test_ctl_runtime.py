@@ -204,7 +204,7 @@ def test_a_stop_that_costs_the_majority_needs_force():
         check("stop_costs_majority groups=5" in kit.read_log(second), "SIGTERM leaves no warning")
 
         said = tools.ctl("-n", first.name, "forget_cluster_node", third.name, code=69)
-        check("Warning" in said and "for good" in said, f"forget_cluster_node says {said}")
+        check("Warning" in said and "permanently lose" in said, f"forget_cluster_node says {said}")
         tools.ctl("-n", first.name, "stop", "--force")
         check(first.process.wait_gone(kit.PATIENCE), "stop --force does not stop it")
         check("already stopped" in tools.ctl("-n", first.name, "stop", "--idempotent"), "stop --idempotent")

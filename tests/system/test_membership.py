@@ -218,7 +218,7 @@ def test_a_dead_node_is_replaced():
         try:
             cluster.helper(1).change("DELETE", "/api/cluster/members/3")
         except kit.Problem as refused:
-            kit.check("runs" in str(refused), f"the refusal says {refused}")
+            kit.check("still running" in str(refused), f"the refusal says {refused}")
         else:
             raise AssertionError("a node that runs was forgotten")
         kit.kill(dead)
