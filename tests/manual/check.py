@@ -16,6 +16,7 @@ import limits
 import log_events
 import metrics
 import rooms
+import system_tests
 from wrap import wrap
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
@@ -151,6 +152,7 @@ def faults(program: str) -> list[str]:
     found += [fault for page in manual() for fault in strange_paths(page)]
     found += [fault for page in pages() for fault in strange_names(page)]
     found += faults_of_rooms()
+    found += system_tests.faults(ROOT)
     found += arguments.faults(ROOT)
     found += [*log_events.faults(ROOT), *http_routes.faults(ROOT)]
     tool = subprocess.run([ROOT / "ha" / "warrenctl", "help"], capture_output=True, text=True, check=True).stdout

@@ -9,16 +9,17 @@ LAYERS = ("base", "config", "router", "replication", "node", "ha")
 
 
 def first_sentence(readme: pathlib.Path) -> str:
-    """What stands behind the title, up to the first full stop."""
+    """Returns the first sentence after the title, without the opening words "This folder"."""
     _, _, text = readme.read_text(encoding="utf-8").strip().partition("\n")
     paragraph = " ".join(text.strip().partition("\n\n")[0].split())
     sentence = re.split(r"(?<=[.:])\s+(?=[A-Z`|[])", paragraph)[0].rstrip(".:")
+    sentence = re.sub(r"^This folder (\w)", lambda match: match[1].upper(), sentence)
     return re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", sentence).replace("<", "&lt;")
 
 
 def table(root: pathlib.Path) -> str:
     """Markdown: a row for each folder that has a README, in the order of the layers."""
-    lines = ["| Folder | Contents |", "| --- | --- |"]
+    lines = ["| Folder | Purpose |", "| --- | --- |"]
     for layer in LAYERS:
         for readme in sorted((root / layer).rglob("README.md")):
             folder = readme.parent.relative_to(root)
