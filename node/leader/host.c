@@ -126,6 +126,14 @@ static bool configures_queues(const struct mail *m)
     return !m->port && m->a;
 }
 
+bool host_settings_are_queued(const struct host *h)
+{
+    if (h->large_makes_queues && group_sends_pieces(h->group)) return true;
+    LIST_FOR(&h->waiting, link)
+        if (configures_queues(LIST_ITEM(link, struct mail, link))) return true;
+    return false;
+}
+
 /* True: the mail is done with (proposed or refused for good). A port's chunks stay in order: what follows a large one waits
  * until all of that is on its way. What makes queues goes before all that comes after it. */
 static bool offer(struct host *h, struct mail *m)
@@ -156,7 +164,9 @@ static void offer_again(struct host *h)
     h->backpressure.holding = h->backpressure.passable = false;
     LIST_FOR_SAFE(&h->waiting, link) {
         struct mail *m = LIST_ITEM(link, struct mail, link);
-        if (stayed.count && map_u64_get(&stayed, m->port)) continue;
+        bool port_waits = stayed.count && map_u64_get(&stayed, m->port);
+        if (port_waits && configures_queues(m)) break;
+        if (port_waits) continue;
         list_remove(&m->link);
         if (offer(h, m)) continue;
         list_insert_before(link_next, link);

@@ -141,6 +141,8 @@ void committed_abandon(struct host *h);
 void host_answer_hello(struct host *h, const struct mail *m); /* now, whatever is under way */
 void host_take_chunk(struct host *h, struct mail *m); /* proposes it, now or when there is room; moves */
 void host_wake(struct host *h); /* it has turns again; by who puts something where a turn looks for it */
+/* Returns true while a chunk that changes queue settings has not yet entered the group's log in full. */
+bool host_settings_are_queued(const struct host *h);
 void host_propose(struct host *h, struct blob *chunk, bool configures); /* of the system; moves */
 
 /* backpressure.c */

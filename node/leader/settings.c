@@ -237,7 +237,9 @@ bool leaders_settled(const struct broker *b)
 {
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         const struct host *h = b->hosts[group];
-        if (h && h->leads && ((walk_is_due(h) && !topology_is_behind(h)) || h->settings_unsent)) return false;
+        if (!h || !h->leads) continue;
+        if ((walk_is_due(h) && !topology_is_behind(h)) || h->settings_unsent) return false;
+        if (host_settings_are_queued(h)) return false; /* Timers would still use the old settings. */
     }
     return true;
 }

@@ -97,6 +97,18 @@ static void send(struct place *p, uint32_t port, uint32_t number, uint32_t size)
     send_commands(p, port, number, size, 1);
 }
 
+/* Proposes a chunk as the leader itself does. Its name is its number. */
+static void propose(struct place *p, uint32_t number, uint32_t size, bool changes_settings)
+{
+    struct chunk_writer w = {0};
+    chunk_writer_begin(&w, 0, 0, 0);
+    buf_put_le32(&w.bytes, number);
+    while (w.bytes.size < size) buf_put_u8(&w.bytes, 0);
+    w.count = 1;
+    host_propose(p->host, chunk_writer_finish(&w, 0), changes_settings);
+    chunk_writer_close(&w);
+}
+
 static void turns(struct place *p, int count)
 {
     for (int i = 0; i < count; i++) {
@@ -142,6 +154,32 @@ static void chunks_pass_a_large_one_that_waits(void **state)
     expect((uint32_t[]){31, 32, 11, 21, 22, 12}, 6);
 }
 
+static void check_settings_are_not_passed(struct place *p, uint32_t chunks_between)
+{
+    propose(p, 1, LARGE, false);
+    turns(p, 1);
+    if (chunks_between) propose(p, 2, SMALL, false);
+    propose(p, 3, SMALL, true);
+    send(p, 1, 1, SMALL);
+    turns(p, 2);
+    assert_int_equal(seen.count, 0);
+    assert_true(host_settings_are_queued(p->host));
+    turns(p, 8);
+    assert_false(host_settings_are_queued(p->host));
+    expect(chunks_between ? (uint32_t[]){1, 2, 3, 11} : (uint32_t[]){1, 3, 11}, 3 + chunks_between);
+}
+
+/* A publish that overtook new settings would meet a length limit that has been lifted. */
+static void no_chunk_passes_new_settings(void **state)
+{
+    check_settings_are_not_passed(*state, 0);
+}
+
+static void no_chunk_passes_new_settings_behind_another_waiting_chunk(void **state)
+{
+    check_settings_are_not_passed(*state, 1);
+}
+
 static void backpressure_holds_only_batches_of_publishers_and_keeps_their_order(void **state)
 {
     struct place *p = *state;
@@ -168,6 +206,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(chunks_of_other_ports_pass_a_large_one, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(chunks_pass_a_large_one_that_waits, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(no_chunk_passes_new_settings, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(no_chunk_passes_new_settings_behind_another_waiting_chunk, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(backpressure_holds_only_batches_of_publishers_and_keeps_their_order, set_up_host, tear_down_host),
     };
     group_library_init();
