@@ -96,12 +96,12 @@ class Plan:
     def of_load_and_kills(self, bench: typing.Any, meanwhile: Figures | None = None) -> Figures:
         """Last, since a cluster that heals is no quiet one. With something to measure elsewhere meanwhile, it has a minute of rest
         after the load."""
-        if self.wants("memory-load"):
+        if self.wants("memory-load", "memory-rest"):
             yield from attempt(bench, measures.loaded_memory, bench, self.seconds)
         if meanwhile is not None:
             loaded = time.monotonic()
             yield from meanwhile
-            if self.wants("memory-load"):
+            if self.wants("memory-rest"):
                 yield from attempt(bench, measures.rested_memory, bench, loaded)
         if self.kills and self.wants("pause"):
             yield from attempt(bench, measures.pauses, bench, self.kills)
