@@ -138,6 +138,16 @@ def faults_of_rooms() -> Iterator[str]:
                 yield f"{page}: {name} is not there"
 
 
+def missing_from_index() -> Iterator[str]:
+    """Pages that neither docs/README.md nor the README of their own folder links to."""
+    indexes = [page for page in manual() if page.name == "README.md" and page.parent != ROOT]
+    listed = {(index.parent / target.partition("#")[0]).resolve()
+              for index in indexes for target in LINK.findall(index.read_text(encoding="utf-8"))}
+    for page in manual():
+        if page not in listed and page != ROOT / "docs" / "README.md":
+            yield f"{page.relative_to(ROOT)}: the index in docs/README.md does not list this page"
+
+
 def write(program: str) -> None:
     """Mends tables and long lines."""
     for page, text in made_tables(program).items():
@@ -152,6 +162,7 @@ def faults(program: str) -> list[str]:
     found += [fault for page in manual() for fault in strange_paths(page)]
     found += [fault for page in pages() for fault in strange_names(page)]
     found += faults_of_rooms()
+    found += missing_from_index()
     found += system_tests.faults(ROOT)
     found += arguments.faults(ROOT)
     found += [*log_events.faults(ROOT), *http_routes.faults(ROOT)]

@@ -20,7 +20,7 @@ bool model_report(struct finding *finding, const struct message *message, const 
 
 uint64_t model_due_ms(const struct history *h, uint64_t start_ms, int64_t duration_ms)
 {
-    /* docs/operate/cluster.md: "Below feature level 5, the clock is believed at once." */
+    /* docs/operate/clocks.md: below feature level 5, the wall clock is trusted at once. */
     if (history_at_old_level(h, start_ms) && (history_has(h, EVENT_FAULT, FAULT_WRONG_CLOCK, 0, NEVER) ||
                                               history_has(h, EVENT_FAULT, FAULT_WRONG_CLOCK_AT_START, 0, NEVER)))
         return start_ms;
