@@ -170,7 +170,7 @@ def faults(program: str) -> list[str]:
     commands, printed = frozenset(re.findall(r"^   ([a-z_-]+) ", tool, re.MULTILINE)), keys.printed(program)
     found += [fault for page in manual() for fault in strange_words(page, printed, commands)]
     found += limits.faults(ROOT, printed)
-    found += [f"{page.relative_to(ROOT)}: its tables differ from the source; tests/manual/run --write makes them anew"
+    found += [f"{page.relative_to(ROOT)}: its tables differ from the source; tests/manual/run --write regenerates them"
               for page, text in made_tables(program).items() if text != page.read_text(encoding="utf-8")]
     found += [f"{page.relative_to(ROOT)}: lines beyond 100 columns; tests/manual/run --write wraps them"
               for page in filter(is_long, manual())]
