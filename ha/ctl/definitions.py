@@ -14,8 +14,7 @@ SECTION = "Definitions"
 FORMATS = ("json", "erlang")
 PART_SIZE = 500                 # entries of one request, when a document is sent in parts
 IMPORT_TIMEOUT = 300.0
-REST_DONE = "The rest of the file was imported."     # the node's last line when it has left out what Warren does not have
-OLD_REST_DONE = "The rest of the file was brought in."     # the same line from older nodes
+REST_DONE = "The rest of the file was brought in."     # the node's last line when it has left out what Warren does not have
 # What has to be there before what comes after it.
 ORDER = ("users", "vhosts", "permissions", "topic_permissions", "parameters", "global_parameters", "policies", "queues",
          "exchanges", "bindings")
@@ -163,7 +162,7 @@ def send_own_user_last(call, document, own):
     try:
         send(call, {**document, "users": [user for user in document["users"] if user is not own]})
     except Failure as failure:
-        if failure.text.endswith((REST_DONE, OLD_REST_DONE)):
+        if failure.text.endswith(REST_DONE):
             send(call, last)
         raise
     send(call, last)
@@ -202,12 +201,12 @@ def send(call, document):
             try:
                 call.api.post(path, {**frame, kind: [entry for entry in part if not needs_one_of(missing, entry)]})
             except Failure as failure:
-                rest_done = failure.text.endswith((REST_DONE, OLD_REST_DONE))
+                rest_done = failure.text.endswith(REST_DONE)
                 if not rest_done and not (skip and isinstance(failure, Refused) and failure.status == 400):
                     progress.end()
                     failure.text += f" (in {kind} {at + 1} to {at + len(part)}; {done} entries before it were imported)"
                     raise
-                said = failure.text.removesuffix(REST_DONE).removesuffix(OLD_REST_DONE).strip().splitlines()
+                said = failure.text.removesuffix(REST_DONE).strip().splitlines()
                 reasons += said
                 if rest_done:
                     missing |= left_out(kind, part, said)

@@ -308,7 +308,7 @@ def test_definitions():
                                  "routing_key": "k", "arguments": {}} for name in ("last", "amq.direct")]
         for words in ((), ("--skip-refused",)):
             said = there.ctl("import_definitions", *words, text=json.dumps(exported), code=69)
-            check("exchange last: this exchange type is not supported" in said and "rest of the file was imported" in said, f"{words} says {said}")
+            check("exchange last: this exchange type is not supported" in said and "rest of the file was brought in" in said, f"{words} says {said}")
             check_equal(len(there.rows("list_queues")), 2200, "queues of a large document with an exchange of a plugin")
             check_equal([row["source_name"] for row in there.rows("list_bindings") if row["source_name"]], ["amq.direct"],
                         "bindings of a large document with an exchange of a plugin")

@@ -100,7 +100,7 @@ def test_what_is_not_there_stops_nothing():
                                                                 "left out exchanges", "left out bindings", "new     bindings"], "a dry run")
         reason = api.post("/definitions", file, expect=400).json["reason"]
         for words in ("exchange last: this exchange type is not supported", "parameter away: AMQP 1.0 is not supported",
-                      "The rest of the file was imported"):
+                      "The rest of the file was brought in"):
             kit.check(words in reason, f"{words} is not in {reason}")
         kit.check_equal(len(reason.splitlines()), 3, f"lines of {reason}")
         kit.check_equal([each["name"] for each in api.get("/queues")], ["bills", "log"], "queues")

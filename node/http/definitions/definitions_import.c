@@ -468,7 +468,8 @@ static void carry_out(struct request *r, struct answer *a, const json_t *file, s
     size_t refused = check ? rehearse(&trial, file, &reasons) : 0;
     bool nothing_done = refused > 0 || rehearsed_only;
     if (!nothing_done) refused = apply(&real, file, &reasons);
-    if (refused && check && !nothing_done) buf_printf(&reasons, "\nThe rest of the file was imported.");
+    /* Every release of warrenctl recognises this exact sentence, and then continues with the next part. */
+    if (refused && check && !nothing_done) buf_printf(&reasons, "\nThe rest of the file was brought in.");
     buf_put_u8(&reasons, 0);
     if (trial.outcome_unknown || real.outcome_unknown)
         answer_error(a, 503, "service_unavailable", (const char *)reasons.data);
