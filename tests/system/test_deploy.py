@@ -232,3 +232,24 @@ def test_lines_reach_the_journal():
         kit.check_equal((fields["MESSAGE"], fields["PRIORITY"], fields["WARREN_CATEGORY"], fields["WARREN_SHARD"]),
                         ("node serves_clients", "6", "default", "0"), "an entry")
         kit.check_equal(done.stderr, "", "what went to standard error besides")
+
+
+def test_comments_restart_nothing():
+    """ha/deploy rewrites a file in which only comments differ, but restarts neither the node nor HAProxy for it"""
+    functions = (DEPLOY / "ansible/roles/warren/files/on_server.sh").read_text().partition("\nwhile [ $# -gt 0 ]")[0]
+    with tempfile.TemporaryDirectory() as folder:
+        def step(command, text):
+            stubs = "service=echo proxy_settings=haproxy.cfg; runs() { true; }; haproxy() { true; }; getent() { false; }; " \
+                    "installed_version() { echo 1; }"
+            return subprocess.run(["sh", "-c", f"{functions}\n{stubs}\n{command}"], input=text, cwd=folder, capture_output=True,
+                                  text=True, check=True).stdout
+
+        for command, name in ("put 0640 warren.conf", "warren.conf"), ("proxy", "haproxy.cfg"):
+            step(command, "# old\nkey = 1\n")
+            told = step(command, "# new\nkey = 1\n")
+            kit.check("restart" not in told and "# new" in pathlib.Path(folder, name).read_text(), f"a new comment: {told}")
+            kit.check("restart" in step(command, "# new\nkey = 2\n"), f"a new setting in {name} must restart the service")
+        settings = pathlib.Path(folder, "warren.conf")
+        os.utime(settings, (0, 0))
+        step("put 0640 warren.conf", "# newer\nkey = 2\n")
+        kit.check_equal(settings.stat().st_mtime, 0, "the modification time, which decides whether the node restarts")

@@ -94,11 +94,21 @@ restart_for() {
     case $1 in *.conf) if runs; then echo " (requires a service restart)"; fi ;; esac
 }
 
+# differs_only_in_comments NEW OLD: such a change needs no restart, which would disconnect clients.
+differs_only_in_comments() {
+    [ -e "$2" ] && ! cmp -s "$1" "$2" && [ "$(sed '/^ *#/d' "$1" | md5sum)" = "$(sed '/^ *#/d' "$2" | md5sum)" ]
+}
+
 # put MODE FILE: the file's new text comes on standard input. Root owns it, and the service may read it.
 put() {
     new=$(mktemp)
     cat >"$new"
-    if ! cmp -s "$new" "$2" && change "write $2$(restart_for "$2")"; then
+    what="write $2$(restart_for "$2")"
+    if [ "${2%.conf}" != "$2" ] && differs_only_in_comments "$new" "$2"; then
+        what="update the comments in $2"
+        touch -r "$2" "$new" # is_outdated compares this time with the start of the node.
+    fi
+    if ! cmp -s "$new" "$2" && change "$what"; then
         mkdir -p "$(dirname "$2")"
         chmod "$1" "$new"
         if getent group warren >/dev/null; then chgrp warren "$new"; fi
@@ -234,7 +244,9 @@ proxy() {
     proxy_is_ours || fail "$proxy_settings has local changes and was not overwritten; add the output of 'warrenctl haproxy-config' to it"
     new=$(mktemp)
     { echo "$proxy_mark. The next run overwrites this file."; cat; } >"$new"
-    if ! cmp -s "$new" "$proxy_settings" && change "configure and restart HAProxy"; then
+    if differs_only_in_comments "$new" "$proxy_settings"; then
+        if change "update the comments in $proxy_settings"; then cat "$new" >"$proxy_settings"; fi
+    elif ! cmp -s "$new" "$proxy_settings" && change "configure and restart HAProxy"; then
         [ -n "$(installed_version haproxy)" ] || apt_install haproxy
         haproxy -q -c -f "$new" || fail "HAProxy rejected the generated configuration; $proxy_settings was not changed"
         cat "$new" >"$proxy_settings"
