@@ -289,8 +289,9 @@ const struct key keys[] = {
      "The delivery acknowledgement timeout, in milliseconds. A consumer that leaves a message unacknowledged for "
      "longer is cancelled. 0 disables the timeout."},
     {"consumer_disconnected_timeout", KEY_INTEGER, AT(consumer_disconnected_timeout_ms), "0", 0, INT64_C(315360000000),
-     "How long a node can be unreachable before the unacknowledged messages of its consumers are requeued, in "
-     "milliseconds. They are requeued after cluster.node_timeout_ms at the latest; 0 applies only that timeout."},
+     "How long the cluster waits after losing its connections to a node before it requeues the unacknowledged "
+     "messages of that node's consumers, in milliseconds. They are requeued after cluster.node_timeout_ms at the "
+     "latest; 0 applies only that timeout."},
     {"queue_leader_locator", KEY_TEXT, AT(queue_leader_locator), "balanced", 0, 0,
      "How a new queue is assigned to a Raft group, unless a queue argument or a policy specifies it. `client-local` "
      "selects a group that the declaring node leads, if there is one. Every other value selects the group with the "
@@ -298,7 +299,7 @@ const struct key keys[] = {
      .choices = "balanced|client-local|least-leaders|min-masters|random"},
     {"default_queue_type", KEY_TEXT, AT(default_queue_type), "", 0, 0,
      "The x-queue-type of a new queue if neither the declaration nor the virtual host specifies one. Classic and "
-     "quorum queues behave identically in Warren; only the reported type differs.",
+     "quorum queues behave identically in Warren; the type decides only what listings show and which policies match.",
      .choices = "classic|quorum", .example = "quorum"},
     {"quorum_queue.property_equivalence.relaxed_checks_on_redeclaration", KEY_BOOLEAN, AT(relaxed_redeclare), "true", 0,
      0,
@@ -505,15 +506,17 @@ const struct key keys[] = {
     {"cluster.replicas", KEY_INTEGER, AT(cluster_replicas), "3", 1, 9,
      "The default number of replicas of each queue. A node holds at most one replica of a queue."},
     {"cluster.node_timeout_ms", KEY_INTEGER, AT(cluster_node_timeout_ms), "10000", 500, 3600000,
-     "How long a node can be unreachable before the cluster declares it failed, in milliseconds. The unacknowledged "
-     "messages of its clients are then requeued."},
+     "How long the cluster waits after losing its connections to a node before it declares the node failed, in "
+     "milliseconds. The connections to a silent node are closed after 5 seconds. The unacknowledged messages of a "
+     "failed node's clients are requeued."},
     {"cluster.transfer_rate", KEY_INTEGER, AT(cluster_transfer_rate), "0", 0, INT64_MAX,
      "The rate limit for sending a checkpoint to a replica that is catching up, in bytes per second for each replica. "
      "0 means no limit. Warren exceeds the limit if the write-ahead log could not otherwise retain what clients "
      "publish during the transfer."},
     {"raft.election_timeout_ms", KEY_INTEGER, AT(election_timeout_ms), "500", 100, 60000,
      "How long followers wait without hearing from their leader before they start a failover, in milliseconds. An idle "
-     "cluster waits one second longer. A leader whose process is known to have exited is replaced immediately."},
+     "cluster waits one second longer. A leader whose process is known to have exited is replaced immediately. "
+     "Otherwise, queues pause for up to about twice this time."},
     {"raft.heartbeat_ms", KEY_INTEGER, AT(heartbeat_ms), "100", 10, 10000,
      "The interval between Raft heartbeats, in milliseconds. It must be at most a third of raft.election_timeout_ms. "
      "An idle cluster sends one heartbeat per second."},
@@ -566,8 +569,9 @@ const struct key keys[] = {
      "The address of the management listener, in RabbitMQ's notation. If no port is set, the port is 15672. Default: "
      "all addresses."},
     {"management.ssl.port", KEY_INTEGER, AT(management_ssl_port), "0", 0, 65535,
-     "The port of the HTTPS management listener, which can run with or without management.tcp. 0 disables it. If only "
-     "management.ssl.certfile is set, the port is 15671, or 15672 if no plain HTTP listener is configured."},
+     "The port of the HTTPS management listener, which can run with or without management.tcp. Setting it to 0 "
+     "disables the listener. If this key is not set but management.ssl.certfile is, the port is 15671, or 15672 if no "
+     "plain HTTP listener is configured."},
     {"management.ssl.ip", KEY_TEXT, AT(management_ssl_ip), "", 0, 0,
      "The address of the HTTPS management listener. Default: all addresses."},
     TLS_FILES("management.ssl.", management_ssl, "the HTTPS management listener"),
@@ -628,8 +632,9 @@ const struct key keys[] = {
     {"prometheus.tcp.ip", KEY_TEXT, AT(prometheus_tcp_ip), "", 0, 0,
      "The address of the metrics listener. Default: all addresses."},
     {"prometheus.ssl.port", KEY_INTEGER, AT(prometheus_ssl_port), "0", 0, 65535,
-     "The port of an HTTPS metrics listener, which can run with or without prometheus.tcp.port. 0 disables it. If only "
-     "prometheus.ssl.certfile is set, the port is 15691, as in RabbitMQ."},
+     "The port of an HTTPS metrics listener, which can run with or without prometheus.tcp.port. Setting it to 0 "
+     "disables the listener. If this key is not set but prometheus.ssl.certfile is, the port is 15691, as in "
+     "RabbitMQ."},
     {"prometheus.ssl.ip", KEY_TEXT, AT(prometheus_ssl_ip), "", 0, 0,
      "The address of the HTTPS metrics listener. Default: all addresses."},
     TLS_FILES("prometheus.ssl.", prometheus_ssl, "the HTTPS metrics listener"),

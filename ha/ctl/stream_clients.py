@@ -140,7 +140,8 @@ listing("list_stream_group_consumers", "Lists consumers of a stream consumer gro
         check=check_group, switches=GROUP_SWITCHES)
 
 
-@command("activate_stream_consumer", GROUP, "Checks that a single-active-consumer group has an active consumer", SECTION,
+@command("activate_stream_consumer", GROUP,
+         "Activates nothing; only checks that a single-active-consumer group has an active consumer", SECTION,
          (CTL, STREAMS), switches=GROUP_SWITCHES, check=check_group,
          banner=lambda call: "Activating a consumer in the group ...",
          details=[("--reference <reference>", "name of the consumer group; the stream's leader activates the next consumer automatically")])

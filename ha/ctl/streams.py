@@ -149,7 +149,7 @@ GROUP_SWITCHES = {"stream": str, "reference": str}
 @command("reset_offset", f"{GROUP} [--offset <offset>]", "Resets the stored offset for a consumer name on a stream", SECTION,
          (CTL, STREAMS), switches={**GROUP_SWITCHES, "offset": int}, check=check_group,
          banner=lambda call: "Resetting stored offset ...",
-         details=[("--offset <offset>", "offset to store, from which the consumers continue when they next start (default: 0)")],
+         details=[("--offset <offset>", "offset to store (default: 0); an AMQP 0-9-1 consumer resumes at the message after it")],
          examples=[("reset_offset --stream log --reference billing --offset 1000",
                     "set the stored offset of the consumer billing to 1000")])
 def reset_offset(call: Call) -> Message:
@@ -181,8 +181,8 @@ def age_of(text: str) -> str:
     found = DURATION.fullmatch(text)
     seconds = sum(int(part or 0) * each for part, each in zip(found.groups(), DURATION_SECONDS)) if found else 0
     if not seconds:
-        raise BadUsage("Invalid value for --max-age, the value must be an ISO 8601 duration, e.g. PT10M30S for 10 minutes 30 seconds, "
-                       "P5DT8H for 5 days 8 hours.")
+        raise BadUsage("Invalid value for --max-age, the value must a ISO 8601 duration, e.g. e.g. PT10M30S for 10 minutes "
+                       "30 seconds, P5DT8H for 5 days 8 hours.")     # RabbitMQ's text, with its mistakes
     return f"{seconds}s"
 
 

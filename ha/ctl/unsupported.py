@@ -18,9 +18,9 @@ instead("exec", "<expr>", "Not supported. Warren cannot evaluate Elixir code", C
 
 for _verb in ("enable", "disable"):
     instead(f"{_verb}_auth_attempt_source_tracking", "",
-            "Not supported. Set management.track_auth_attempt_source in the configuration",
-            "source tracking cannot be changed at run time; set management.track_auth_attempt_source in the "
-            "configuration and restart the node",
+            "Not supported. Warren always tracks the sources of authentication attempts",
+            "source tracking cannot be switched on or off, because Warren always tracks the sources of authentication "
+            "attempts; list them with list_node_auth_attempt_stats --by-source",
             (DIAGNOSTICS,))
 
 
@@ -35,7 +35,7 @@ ANSWERS = {"node().": running_node, "rabbit:is_running().": lambda call: str(cal
            "rabbit_nodes:cluster_name().": lambda call: f"<<\"{call.api.get('/api/cluster-name')['name']}\">>"}
 
 
-@command("eval", "<expression>", "Evaluates only these Erlang expressions, which scripts often use: " + " ".join(ANSWERS),
+@command("eval", "<expression>", "Evaluates only these Erlang expressions, which scripts often use: " + ", ".join(ANSWERS),
          "Operations", words=(1, 1))
 def evaluate(call):
     known = ANSWERS.get("".join(call.words[0].split()))

@@ -68,7 +68,7 @@ class Faults:
             self.say(f"restarting {node.name} gracefully")
             node.process.send(signal.SIGTERM)
             if not node.process.wait_gone(READY_TIMEOUT):
-                raise TimeoutError(f"{node.name} does not end after SIGTERM")
+                raise TimeoutError(f"{node.name} did not exit after SIGTERM")
             self.bring_back([node])
 
     @staticmethod
@@ -77,7 +77,7 @@ class Faults:
         end = time.monotonic() + READY_TIMEOUT
         while json.loads(node.get("/api/health/checks/node-is-quorum-critical", READY_TIMEOUT)[1]).get("groups_behind"):
             if time.monotonic() > end:
-                raise TimeoutError(f"{node.name} cannot be stopped: replicas on other nodes do not catch up")
+                raise TimeoutError(f"{node.name} cannot be stopped safely: the replicas on other nodes did not catch up")
 
     def bring_back(self, nodes):
         for node in nodes:

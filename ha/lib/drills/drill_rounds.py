@@ -72,13 +72,13 @@ class Rounds:
 
     def round(self, step, what):
         if not self.traffic.wait_steady(STEADY_TIMEOUT):
-            raise Problem(f"{what}: traffic did not flow: " + self.traffic.problems())
+            raise Problem(f"{what}: publishers received no confirms before the fault: " + self.traffic.problems())
         self.traffic.take_pauses()
         began, record = time.monotonic(), {}
         try:
             (self.outside if step.fault in OUTSIDE else self.faults).inject(step, self.traffic.queues[0], record)
             if not self.traffic.wait_steady(STEADY_TIMEOUT):
-                raise Problem(f"{what}: confirms did not come again: " + self.traffic.problems())
+                raise Problem(f"{what}: confirms did not resume after the fault: " + self.traffic.problems())
         finally:
             if step.fault != "none":
                 self.broken.append({"from_s": round(began - self.began, 1), "to_s": round(time.monotonic() - self.began, 1),

@@ -111,7 +111,7 @@ class Publisher(Actor):
                 self.take(event)
                 event = connection.events.popleft() if connection.events else None
             if self.unconfirmed and time.monotonic() - max(self.busy_since, self.last_confirm) > SILENCE_LIMIT:
-                raise amqp.TimedOut("no confirm for a long time")
+                raise amqp.TimedOut("timed out waiting for a confirm")
 
     def publish(self, connection, session, tag, seq, again):
         mark = Mark(self.number, session, self.attempt, seq)
@@ -236,7 +236,7 @@ class Crowd:
 
     def problems(self):
         """What went wrong with publishers, in words."""
-        return "; ".join(sorted({actor.problem for actor in self.publishers if actor.problem})) or "no error was seen"
+        return "; ".join(sorted({actor.problem for actor in self.publishers if actor.problem})) or "the clients reported no error"
 
     def finish_publishing(self, timeout):
         """Stops publishers once all is confirmed; gives the number of messages that nobody confirmed."""

@@ -37,7 +37,7 @@ def run(cluster, namespaces, options, say):
     say("all faults are healed; waiting until every client gets replies again")
     stuck = without_answers(clients)
     if stuck:
-        troubles.append(f"without answers after all was healed: {', '.join(stuck)}")
+        troubles.append(f"these clients received no replies after the faults had ended: {', '.join(stuck)}")
     stop(clients)
     say("reading the remaining messages")
     try:

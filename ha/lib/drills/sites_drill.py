@@ -127,15 +127,15 @@ def run_rounds(clusters, line, options, say):
         for number in range(options.rounds):
             what = f"round {number + 1} of {options.rounds}"
             if not traffic.wait_steady(STEADY_TIMEOUT):
-                raise Problem(f"{what}: traffic did not flow: {traffic.problems()}")
+                raise Problem(f"{what}: publishers received no confirms before the fault: {traffic.problems()}")
             broke_at = time.monotonic() - began
             trouble.inject(options.fault)
             faults.append({"from_s": round(broke_at, 1), "to_s": round(time.monotonic() - began, 1), "what": options.fault})
             if not traffic.wait_steady(STEADY_TIMEOUT):
-                raise Problem(f"{what}: confirms did not come again: {traffic.problems()}")
+                raise Problem(f"{what}: confirms did not resume after the fault: {traffic.problems()}")
             behind = traffic.wait_arrived(time.monotonic(), ARRIVAL_TIMEOUT)
             if behind is None:
-                raise Problem(f"{what}: {ARRIVAL_TIMEOUT:.0f} s after the line was healed messages are still missing")
+                raise Problem(f"{what}: messages were still missing {ARRIVAL_TIMEOUT:.0f} s after the WAN link was restored")
             rounds.append({"catch_up_ms": round(behind * 1000, 1)})
             say(f"{what}: both sites had all messages {behind * 1000:.0f} ms after the fault ended and confirms resumed")
     except (Problem, TimeoutError) as error:

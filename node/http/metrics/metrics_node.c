@@ -219,7 +219,7 @@ static void expose_limits(struct exposition *e, struct http *h)
            process_files_max());
     expose(e, "erlang_scheduler_run_queue", "gauge", "Always 0: Warren has no Erlang scheduler", 0);
     expose(e, "erlang_net_ticktime_seconds", "gauge",
-           "Seconds after which an unreachable node is declared failed (cluster.node_timeout_ms)",
+           "Seconds from losing the connections to a node until it is declared failed (cluster.node_timeout_ms)",
            settings->node_timeout_ms / 1000);
     expose(e, "erlang_uptime_seconds", "gauge", "Node uptime", up_ms / 1000);
 }
