@@ -116,6 +116,15 @@ static void rewind_if_meta_group_lost_changes(struct host *h)
     h->settings_version = 0;
 }
 
+/* The second walk ends the list of proposed settings, so it waits until the machine has applied them. Otherwise a walk
+ * could compare a newer policy with settings that are about to be replaced, and leave a lifted limit in force. */
+static bool second_walk_is_due(const struct host *h)
+{
+    if (!h->settings_again_ms || h->broker->now_ms < h->settings_again_ms || walk_is_due(h)) return false;
+    uint64_t applied = queue_machine_topology_index(h->queues);
+    return !level_has_sync(h) || applied >= topology_policy_index(h->broker->params.topology);
+}
+
 /* Walks a slice at a time, so that a policy over many queues does not hold the shard up. Walks once more later: below
  * feature level 5, a declare that was under way may have brought settings from before the change. */
 void settings_turn(struct host *h)
@@ -127,7 +136,7 @@ void settings_turn(struct host *h)
     if (topology_is_behind(h)) return;
     if (h->settings_version != policy_version(t)) {
         begin_walk(h, now_ms + SETTINGS_AGAIN_MS);
-    } else if (h->settings_again_ms && now_ms >= h->settings_again_ms && !walk_is_due(h)) {
+    } else if (second_walk_is_due(h)) {
         begin_walk(h, 0);
     }
     for (int i = 0; i < SETTINGS_SLICE && h->settings_cursor != UINT64_MAX; i++)

@@ -5,6 +5,7 @@ import signal
 import subprocess
 import time
 
+import faults
 import kit
 import places
 from http_api import Api
@@ -223,3 +224,22 @@ def test_a_node_in_a_silent_partition_applies_no_limit_that_may_be_lifted():
                 kit.check_equal(ready(connection, queue), 21, "messages in the queue")
         with kit.connected(alone) as connection:
             wait_for_messages(connection, queue, 2)
+
+
+def test_a_limit_stays_lifted_after_a_disk_stall():
+    """The only replica of a queue can apply neither change until both are long past, and then drops no message"""
+    second_look_s = 4    # A leader compares its queues with the policies once more, 3 s after a change.
+    with faults.cluster(settings={"cluster.replicas": 1}) as cluster:
+        meta_leader = cluster.node(cluster.nodes[0].get_json("/api/cluster/groups")[0]["leader"])
+        api = Api(meta_leader)
+        with kit.connected(meta_leader) as connection:
+            queue, stalled = kit.queue_led_by(cluster, connection, "jobs", kit.others(cluster, meta_leader))
+            kit.publish(connection, queue, [b"before"])
+            faults.of(stalled).hang(faults.SYNCS)
+            api.put("/policies/%2F/short", {"pattern": "^jobs", "definition": {"max-length": 2}})
+            time.sleep(second_look_s)
+            api.delete("/policies/%2F/short")
+            time.sleep(second_look_s)
+            faults.of(stalled).clear()
+            kit.publish(connection, queue, kit.numbered(20))
+            kit.check_equal(ready(connection, queue), 21, "messages in the queue")
