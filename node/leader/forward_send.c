@@ -32,6 +32,7 @@ struct sending_lane {
     uint64_t batch_end; /* the last message of the last batch; 0 if that was empty */
     uint64_t batch_bytes;
     uint32_t batch_max;  /* messages; shrinks while the target refuses */
+    bool repeats;        /* the last batch got no reply, so only its first message is sent again */
     uint32_t backoff_ms; /* 0 unless the target is refusing */
     uint64_t at_ms;      /* LANE_WAITING: the next attempt. LANE_IDLE: since when */
     struct list peer_link, order_link;
@@ -167,6 +168,7 @@ void forward_send_replied(struct host *h, const struct effect *e)
     if (lane->state != LANE_IN_FLIGHT || (e->a != lane->batch_end && lane->taken < lane->batch_end)) return;
     peer_of(h, lane)->heard_ms = h->broker->now_ms;
     peer_of(h, lane)->silences = 0;
+    lane->repeats = false;
     if (target_is_deleted(h, lane) && (e->code == FORWARD_MISSING || target_is_undeclared(h, lane))) {
         propose_forwarded(h, lane, true);
         make_idle(h, lane);
@@ -210,12 +212,17 @@ static void add_message(struct host *h, const struct sending_lane *lane, const s
     forward_message_close(&message);
 }
 
+static uint32_t batch_limit(const struct sending_lane *lane)
+{
+    return lane->repeats ? 1 : lane->batch_max;
+}
+
 /* Begins to read what the lane's next batch needs from segments. */
 static void request_contents(struct host *h, const struct sending_lane *lane)
 {
     struct slice details;
     uint64_t after = lane->taken;
-    for (uint32_t count = 0; count < lane->batch_max; count++) {
+    for (uint32_t count = 0; count < batch_limit(lane); count++) {
         effects_clear(&h->answers);
         if (!queue_machine_lane_next(h->queues, lane->target, after, &h->answers, &details)) break;
         if (!content_reader_request(&peer_of(h, lane)->reader, h, &h->answers.items[0])) break;
@@ -231,7 +238,7 @@ static void fill_batch(struct host *h, const struct sending_lane *lane, struct b
     struct slice details, content;
     if (!content_reader_is_busy(&peer->reader)) request_contents(h, lane);
     if (content_reader_is_busy(&peer->reader)) return;
-    for (uint64_t after = lane->taken; batch->commands.count < lane->batch_max; after = batch->number) {
+    for (uint64_t after = lane->taken; batch->commands.count < batch_limit(lane); after = batch->number) {
         if (peer->bytes + batch->commands.bytes.size >= forward_bytes_max(h)) break;
         effects_clear(&h->answers);
         if (!queue_machine_lane_next(h->queues, lane->target, after, &h->answers, &details)) break;
@@ -359,7 +366,7 @@ static void look_at_peer(struct host *h, struct forward_peer *peer)
     uint64_t timeout_ms = ((uint64_t)FORWARD_REPEAT_MS << peer->silences) + peer->bytes / REACH_BYTES_A_MS;
     if (!list_empty(&peer->in_flight) && silent_ms >= timeout_ms) {
         peer->silences += peer->silences < SILENCES_MAX;
-        LIST_FOR(&peer->in_flight, link) LIST_ITEM(link, struct sending_lane, peer_link)->batch_max = 1;
+        LIST_FOR(&peer->in_flight, link) LIST_ITEM(link, struct sending_lane, peer_link)->repeats = true;
         send_again(h, peer);
     }
     if (peer->leader.node || silent_ms < ABANDON_MS) return;
