@@ -199,14 +199,26 @@ void host_mail(struct host *h, struct mail *m)
 }
 
 /* Takes over the reference. */
-void host_propose(struct host *h, struct blob *chunk, bool configures)
+static void propose_as(struct host *h, uint64_t port, struct blob *chunk, bool configures)
 {
     struct mail *m = mail_create(MAIL_CHUNK);
     m->group = h->id;
     m->term = h->term;
+    m->port = port;
     m->a = configures;
     m->part = (struct part){chunk, 0, chunk->size};
     host_mail(h, m);
+}
+
+void host_propose(struct host *h, struct blob *chunk, bool configures)
+{
+    propose_as(h, 0, chunk, configures);
+}
+
+/* The meta group forwards nothing, so its port is free to stand for replays among the waiting chunks. */
+void host_propose_copies(struct host *h, struct blob *chunk)
+{
+    propose_as(h, port_id_of_group(0), chunk, false);
 }
 
 void host_system_flush(struct host *h)

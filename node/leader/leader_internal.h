@@ -144,6 +144,9 @@ void host_wake(struct host *h); /* it has turns again; by who puts something whe
 /* Returns true while a chunk that changes queue settings has not yet entered the group's log in full. */
 bool host_settings_are_queued(const struct host *h);
 void host_propose(struct host *h, struct blob *chunk, bool configures); /* of the system; moves */
+/* Proposes a replay's chunk, and takes over the reference. It can be very large, so the system's other chunks may pass it:
+ * all clients of the group would have to wait behind new settings that waited for it. */
+void host_propose_copies(struct host *h, struct blob *chunk);
 
 /* backpressure.c */
 void backpressure_look(struct host *h); /* after each entry, and in each turn while it is holding */

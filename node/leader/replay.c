@@ -124,13 +124,16 @@ static uint64_t choose(const struct host *h, struct replayer *r, struct buf *con
 
 static void propose(struct host *h, struct replayer *r, uint64_t next, struct slice contents)
 {
-    command_replay_encode(host_system_writer(h), &(struct command_replay){.queue = r->queue,
-                                                                          .target = r->target,
-                                                                          .name = r->name,
-                                                                          .first = r->next.offset,
-                                                                          .next = next,
-                                                                          .contents = contents});
-    host_system_flush(h);
+    struct chunk_writer w = {0};
+    chunk_writer_begin(&w, 0, 0, 0);
+    command_replay_encode(&w, &(struct command_replay){.queue = r->queue,
+                                                       .target = r->target,
+                                                       .name = r->name,
+                                                       .first = r->next.offset,
+                                                       .next = next,
+                                                       .contents = contents});
+    host_propose_copies(h, chunk_writer_finish(&w, 0));
+    chunk_writer_close(&w);
     r->proposed = next;
 }
 

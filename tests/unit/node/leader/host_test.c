@@ -97,16 +97,22 @@ static void send(struct place *p, uint32_t port, uint32_t number, uint32_t size)
     send_commands(p, port, number, size, 1);
 }
 
-/* Proposes a chunk as the leader itself does. Its name is its number. */
-static void propose(struct place *p, uint32_t number, uint32_t size, bool changes_settings)
+/* Returns a chunk of the leader itself. Its name is its number. */
+static struct blob *system_chunk(uint32_t number, uint32_t size)
 {
     struct chunk_writer w = {0};
     chunk_writer_begin(&w, 0, 0, 0);
     buf_put_le32(&w.bytes, number);
     while (w.bytes.size < size) buf_put_u8(&w.bytes, 0);
     w.count = 1;
-    host_propose(p->host, chunk_writer_finish(&w, 0), changes_settings);
+    struct blob *blob = chunk_writer_finish(&w, 0);
     chunk_writer_close(&w);
+    return blob;
+}
+
+static void propose(struct place *p, uint32_t number, uint32_t size, bool changes_settings)
+{
+    host_propose(p->host, system_chunk(number, size), changes_settings);
 }
 
 static void turns(struct place *p, int count)
@@ -180,6 +186,20 @@ static void no_chunk_passes_new_settings_behind_another_waiting_chunk(void **sta
     check_settings_are_not_passed(*state, 1);
 }
 
+static void new_settings_pass_the_copies_of_a_replay(void **state)
+{
+    struct place *p = *state;
+    host_propose_copies(p->host, system_chunk(1, LARGE));
+    turns(p, 1);
+    host_propose_copies(p->host, system_chunk(2, LARGE));
+    propose(p, 3, SMALL, true);
+    send(p, 1, 1, SMALL);
+    turns(p, 2);
+    expect((uint32_t[]){3, 11}, 2);
+    turns(p, 16);
+    expect((uint32_t[]){3, 11, 1, 2}, 4);
+}
+
 static void backpressure_holds_only_batches_of_publishers_and_keeps_their_order(void **state)
 {
     struct place *p = *state;
@@ -208,6 +228,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(chunks_pass_a_large_one_that_waits, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(no_chunk_passes_new_settings, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(no_chunk_passes_new_settings_behind_another_waiting_chunk, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(new_settings_pass_the_copies_of_a_replay, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(backpressure_holds_only_batches_of_publishers_and_keeps_their_order, set_up_host, tear_down_host),
     };
     group_library_init();
