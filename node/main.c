@@ -14,6 +14,7 @@
 #include "node/links/runner/runner.h"
 #include "node/shard/outside.h"
 #include "node/start/aside.h"
+#include "node/start/data_lock.h"
 #include "node/start/discovery.h"
 #include "node/start/force.h"
 #include "node/start/logging.h"
@@ -25,6 +26,7 @@
 #include "node/start/service.h"
 #include "node/start/settings.h"
 #include "replication/group/group.h"
+#include "replication/sys/fs.h"
 #include "router/members.h"
 
 /* What serve() and run() may give beside an error. */
@@ -268,13 +270,23 @@ static void log_motd(struct logger *logger, const char *path)
     buf_close(&text);
 }
 
-static int run(const struct options *o, struct node_settings *settings, const struct node_listeners *listeners,
-               struct security *security, const struct http_definitions *definitions)
+/* The directory is created only once the configuration has proved valid. begin() has locked one that was there. */
+static int create_data_dir(struct data_lock *lock, const char *path, struct err *err)
+{
+    int code = fs_make_folders(fs_posix(), path, err);
+    if (code) err_wrap(err, "data_dir");
+    return code ? code : data_lock_take(lock, path, err);
+}
+
+static int run(const struct options *o, struct data_lock *lock, struct node_settings *settings,
+               const struct node_listeners *listeners, struct security *security,
+               const struct http_definitions *definitions)
 {
     struct err err;
     const struct config *c = &o->config;
     struct pid_file pid_file;
-    int code = o->force ? force(o, settings, &err) : pid_file_open(&pid_file, c, &err);
+    int code = o->force ? force(o, settings, &err) : create_data_dir(lock, c->data_dir, &err);
+    if (!code && !o->force) code = pid_file_open(&pid_file, c, &err);
     if (!code && !o->force) {
         raise_file_limit();
         logger_printf(settings->logger, LOG_INFO, -1, "node starts version=%s commit=%s level=%d", warren_version,
@@ -297,7 +309,7 @@ static void tell(const char *text)
 }
 
 /* What is done before the configuration is used. Returns the exit code. */
-static int begin(struct options *o)
+static int begin(struct options *o, struct data_lock *lock)
 {
     struct err err;
     if (o->config.secret_missing) {
@@ -305,7 +317,8 @@ static int begin(struct options *o)
                 "warrend: configuration: cluster.secret_file is required because the cluster has other members\n");
         return EXIT_CONFIG;
     }
-    int code = o->reset ? data_move_aside(o->config.data_dir, &err) : 0;
+    int code = data_lock_take(lock, o->config.data_dir, &err);
+    if (!code && o->reset) code = data_move_aside(o->config.data_dir, &err);
     if (!code && !o->reset_only) code = discovery_run(&o->config, tell, &err);
     if (code) fprintf(stderr, "warrend: %s\n", err.text);
     return code ? EXIT_SOFTWARE : 0;
@@ -319,6 +332,7 @@ int main(int argc, char **argv)
     struct node_listeners listeners = {0};
     struct security security = {0};
     struct http_definitions *definitions = NULL;
+    struct data_lock lock = {-1}; /* held until the process exits or restarts */
     int code = options_read(argc, argv, o);
     if (code >= 0) {
         mem_free(o);
@@ -329,14 +343,14 @@ int main(int argc, char **argv)
     went_wrong(data_check_owner(o->config.data_dir, &err), &o->config, &err, &code);
     if (!code && (o->check_only || o->reset || o->force))
         went_wrong(owner_become(o->config.data_dir, &err), &o->config, &err, &code);
-    if (!code && !o->check_only) code = begin(o);
+    if (!code && !o->check_only) code = begin(o, &lock);
     if (code || o->reset_only) {
         mem_free(o);
         return code;
     }
     code = prepare(&settings, &listeners, &security, &definitions, o);
     if (!code && o->check_only) puts("the configuration is valid");
-    if (!code && !o->check_only) code = run(o, &settings, &listeners, &security, definitions);
+    if (!code && !o->check_only) code = run(o, &lock, &settings, &listeners, &security, definitions);
     outside_close(settings.outside);
     http_definitions_close(definitions);
     security_close(&security);

@@ -4,6 +4,7 @@ import collections.abc
 import contextlib
 import pathlib
 import shutil
+import subprocess
 import typing
 
 import kit
@@ -86,3 +87,22 @@ def test_old_copies() -> None:
         with kit.connected(cluster.nodes[0]) as connection:
             kit.check(kit.bodies_of(kit.consume(connection, "kept", COUNT)) == kit.numbered(COUNT), "messages are missing")
             kit.check(kit.get(connection, "kept") is None, "the copy has more than was there")
+
+
+def test_a_running_node_locks_its_data() -> None:
+    """A second process cannot start on, reset or recover the data of a running node; a killed node leaves no lock behind"""
+    with kit.cluster(nodes=1) as cluster:
+        node = cluster.nodes[0]
+
+        def warrend(*words: str) -> subprocess.CompletedProcess[str]:
+            return subprocess.run([str(kit.binary()), "--config", str(node.dir / "warren.conf"), *words],
+                                  capture_output=True, text=True, timeout=kit.PATIENCE, check=False)
+
+        for words in [], ["--reset-only"], ["--reset"], ["--force-lost-majority", "confirmed messages may be lost"]:
+            done = warrend(*words)
+            kit.check(done.returncode == 70 and f"{data(node)} is in use by another running node" in done.stderr, str(done))
+        kit.check((data(node) / "identity").exists(), "the data was moved")
+        kit.check_equal(warrend("--check-config").returncode, 0, "exit code of a check")
+        kit.kill(node)
+        kit.check_equal(warrend("--reset-only").returncode, 0, "exit code of a reset of the stopped node")
+        kit.check(not data(node).exists(), "the data was not moved")
