@@ -8,7 +8,9 @@
 #include "node/message/table.h"
 #include "replication/store/run.h"
 #include "router/members.h"
+#include "router/policy.h"
 #include "router/queue_arguments.h"
+#include "router/replicas.h"
 
 enum { FILTER_SIZE_MIN = 16, FILTER_SIZE_MAX = 255 };
 enum { WHY_SIZE = 320 /* a short string in its quotes */ };
@@ -331,6 +333,72 @@ enum rule_result arguments_check_stream_sizes(struct slice arguments, struct ref
     if (filter < FILTER_SIZE_MIN || filter > FILTER_SIZE_MAX)
         return rule_refuse(refusal, REFUSED_PRECONDITION, "Invalid value for x-stream-filter-size-bytes");
     return RULE_DONE;
+}
+
+/* Values are compared as they are printed, so the width of an integer does not matter. */
+static enum rule_result check_same(const struct queue_record *queue, struct slice arguments, const char *key,
+                                   const char *current, struct refusal *refusal)
+{
+    struct table_value v;
+    char received[TABLE_VALUE_TEXT_MAX];
+    if (!table_find(arguments, slice_str(key), &v) || v.type == 'V') return RULE_DONE;
+    table_value_print(&v, received, sizeof received);
+    if (strcmp(received, current) == 0) return RULE_DONE;
+    return rule_refuse(refusal, REFUSED_PRECONDITION,
+                       "inequivalent arg '%s' for queue '%.*s' in vhost '%.*s': received '%s' but current is '%s'", key,
+                       SLICE_ARG(queue->name), SLICE_ARG(queue->vhost), received, current);
+}
+
+static enum rule_result check_same_window(const struct queue_record *queue, struct slice arguments, const char *key,
+                                          int64_t current, struct refusal *refusal)
+{
+    char text[TABLE_VALUE_TEXT_MAX];
+    snprintf(text, sizeof text, "%lld", (long long)(current < 0 ? 0 : current)); /* Absent means the same as 0. */
+    return check_same(queue, arguments, key, text, refusal);
+}
+
+/* A request for more replicas than there are nodes is met by a replica on each node. */
+static enum rule_result check_replicas(const struct topology *t, const struct queue_record *queue,
+                                       struct slice arguments, struct refusal *refusal)
+{
+    static const char *const keys[] = {"x-quorum-initial-group-size", "x-quorum-target-group-size",
+                                       "x-initial-cluster-size"};
+    struct replica_wish wish;
+    uint32_t members = 0;
+    replica_wish_of_queue(t, queue, &wish);
+    for (int node = 1; node < MEMBERS_MAX; node++) members += member_counts(topology_member(t, (uint8_t)node));
+    uint32_t wanted = wish.count ? wish.count : topology_usual_replicas(t);
+    uint32_t placed = topology_placed(t, queue->group)->count;
+    uint32_t replicas = wanted > placed ? wanted : placed;
+    if (!wanted || replicas >= members) return RULE_DONE;
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+        int64_t asked;
+        char current[TABLE_VALUE_TEXT_MAX];
+        if (!amqp_table_find_integer(arguments, keys[i], &asked) || asked <= replicas) continue;
+        snprintf(current, sizeof current, "%u", replicas);
+        return check_same(queue, arguments, keys[i], current, refusal);
+    }
+    return RULE_DONE;
+}
+
+enum rule_result arguments_check_in_force(const struct principal *p, const struct queue_record *queue,
+                                          struct slice arguments, struct refusal *refusal)
+{
+    const struct topology *t = access_topology(p);
+    struct queue_arguments has;
+    bool deduplicates = false;
+    if (!arguments.size || slice_equal(arguments, queue->arguments)) return RULE_DONE;
+    if (!policy_queue_arguments(t, queue, &has)) return RULE_DONE;
+    enum rule_result result = check_same(queue, arguments, "x-dead-letter-strategy",
+                                         has.dead_letters_at_least_once ? "at-least-once" : "at-most-once", refusal);
+    if (result == RULE_DONE)
+        result = check_same(queue, arguments, "x-message-deduplication", has.deduplicates ? "true" : "false", refusal);
+    amqp_table_find_bool(arguments, "x-message-deduplication", &deduplicates);
+    if (result == RULE_DONE && deduplicates)
+        result = check_same_window(queue, arguments, "x-cache-size", has.window_size, refusal);
+    if (result == RULE_DONE && deduplicates)
+        result = check_same_window(queue, arguments, "x-cache-ttl", has.window_ttl_ms, refusal);
+    return result == RULE_DONE ? check_replicas(t, queue, arguments, refusal) : result;
 }
 
 static bool find_age(struct slice arguments, int64_t *age_ms)

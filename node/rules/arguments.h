@@ -22,6 +22,11 @@ enum rule_result arguments_check_exchange_bounds(struct slice type, struct slice
 /* Checks the segment size and filter size of a new stream, after arguments_check_queue(). Never waits. */
 enum rule_result arguments_check_stream_sizes(struct slice arguments, struct refusal *refusal);
 
+/* Refuses a repeated declaration that asks for a dead-letter strategy, deduplication or a number of replicas that
+ * `queue` does not have. The topology does not compare these arguments, and an omitted one is accepted. Never waits. */
+enum rule_result arguments_check_in_force(const struct principal *p, const struct queue_record *queue,
+                                          struct slice arguments, struct refusal *refusal);
+
 /* Appends the `given` arguments of a stream that is declared again to `table`, but takes from its `current` ones what
  * differs without effect: the same age in another unit, and the filter size. */
 void arguments_align_stream(struct buf *table, struct slice given, struct slice current);

@@ -168,7 +168,7 @@ static enum rule_result plan_new(struct principal *p, const struct queue_request
     return declare_examine(p, c, &examined, refusal);
 }
 
-static enum rule_result plan_existing(const struct principal *p, struct declare_plan *plan, struct refusal *refusal)
+static enum rule_result plan_existing(struct principal *p, struct declare_plan *plan, struct refusal *refusal)
 {
     struct topology_command *c = &plan->command;
     struct topology_result examined;
@@ -183,6 +183,9 @@ static enum rule_result plan_existing(const struct principal *p, struct declare_
     if (c->exclusive && is_locked(p, plan->queue) && amqp_table_equal(c->arguments, plan->queue->arguments))
         return RULE_DONE;
     if (declare_examine(p, c, &examined, refusal) != RULE_DONE) return RULE_REFUSED;
+    /* A link or an import inside the node has no application that relies on its arguments, and must not stop. */
+    if (p->kind == PRINCIPAL_CLIENT && arguments_check_in_force(p, plan->queue, c->arguments, refusal) != RULE_DONE)
+        return access_when_current(p, RULE_REFUSED);
     if (!examined.renewed) plan->action = DECLARE_COUNT;
     return RULE_DONE;
 }

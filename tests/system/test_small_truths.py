@@ -38,6 +38,20 @@ def test_a_new_queue_is_new():
         kit.check(datetime.datetime.fromisoformat(since) >= began - datetime.timedelta(milliseconds=1), f"idle since {since}, made {began}")
 
 
+def test_a_declaration_is_compared_with_what_is_in_force():
+    """Declaring a queue again cannot ask for more replicas than it has; a dead-letter strategy may come from a policy"""
+    with kit.cluster(nodes=3) as made:
+        api, path = Api(made.nodes[0]), "/queues/%2F/single"
+        api.put(path, {"durable": True, "arguments": {"x-quorum-initial-group-size": 1}})
+        refusal = api.put(path, {"durable": True, "arguments": {"x-quorum-initial-group-size": 3}}, expect=400).json
+        kit.check("received '3' but current is '1'" in refusal["reason"], refusal["reason"])
+        safe = {"durable": True, "arguments": {"x-dead-letter-strategy": "at-least-once"}}
+        api.put(path, safe, expect=400)
+        api.post("/definitions", {"queues": [{"name": "single", "vhost": "/", **safe}]}, expect=204)
+        api.put("/policies/%2F/safe", {"pattern": "single", "definition": {"dead-letter-strategy": "at-least-once"}})
+        api.put(path, safe, expect=204)
+
+
 def test_an_empty_disk_is_told():
     """A node that comes back with an empty disk says why the others refuse it: its health check, and whoever logs in"""
     with kit.cluster(nodes=3) as made:
