@@ -213,30 +213,84 @@ static uint8_t number_of(struct slice name, const char *const *names, uint8_t ot
     return otherwise;
 }
 
-/* A policy with a key that means nothing to a log does not concern it at all, as in RabbitMQ; else it goes before the
- * arguments, whichever is smaller. How long a run is was settled when the queue was made. */
-static void lay_over_log(const struct policy_match *m, struct queue_arguments *a)
+static bool is_among(const char *key, const char *const *keys)
+{
+    while (*keys && strcmp(key, *keys) != 0) keys++;
+    return *keys != NULL;
+}
+
+static bool concerns_log(const json_t *definition)
 {
     static const char *const known[] = {"max-age",
                                         "max-length-bytes",
                                         "stream-max-segment-size-bytes",
                                         "stream-filter-size-bytes",
                                         "initial-cluster-size",
-                                        "queue-leader-locator"};
-    const json_t *bytes = json_object_get(m->definition, "max-length-bytes"),
-                 *most = json_object_get(m->operator_definition, "max-length-bytes");
+                                        "queue-leader-locator",
+                                        NULL};
     const char *key;
     json_t *value;
-    size_t concerned = 0;
-    json_object_foreach((json_t *)m->definition, key, value)
-        for (size_t i = 0; i < sizeof known / sizeof *known; i++) concerned += !strcmp(key, known[i]);
-    if (m->definition && concerned == json_object_size(m->definition)) {
+    json_object_foreach((json_t *)definition, key, value)
+        if (!is_among(key, known)) return false;
+    return definition != NULL;
+}
+
+/* A policy with a key that means nothing to a log does not concern it at all, as in RabbitMQ; else it goes before the
+ * arguments, whichever is smaller. How long a run is was settled when the queue was made. */
+static void lay_over_log(const struct policy_match *m, struct queue_arguments *a)
+{
+    const json_t *bytes = json_object_get(m->definition, "max-length-bytes"),
+                 *most = json_object_get(m->operator_definition, "max-length-bytes");
+    if (concerns_log(m->definition)) {
         const char *age = json_string_value(json_object_get(m->definition, "max-age"));
         if (age) queue_age_parse(slice_str(age), &a->log_age_ms);
         if (json_is_integer(bytes)) a->max_length_bytes = json_integer_value(bytes);
     }
     if (json_is_integer(most) && (a->max_length_bytes < 0 || json_integer_value(most) < a->max_length_bytes))
         a->max_length_bytes = json_integer_value(most);
+}
+
+/* Replica placement and federation read their keys from any policy of a stream. `also` is one more key to keep. */
+static json_t *keys_for_log(const json_t *definition, const char *also)
+{
+    static const char *const always[] = {"initial-cluster-size",
+                                         "target-group-size",
+                                         "ha-mode",
+                                         "ha-params",
+                                         "member-placement-tag",
+                                         "federation-upstream",
+                                         "federation-upstream-set",
+                                         "federation-upstream-pattern",
+                                         NULL};
+    json_t *kept = json_object(), *value;
+    const char *key;
+    json_object_foreach((json_t *)definition, key, value)
+        if (is_among(key, always) || strcmp(key, also) == 0) json_object_set(kept, key, value);
+    return kept;
+}
+
+static json_t *in_force_for_log(struct policy_match *m)
+{
+    json_t *own = keys_for_log(m->definition, "");
+    json_t *operators = keys_for_log(m->operator_definition, "max-length-bytes");
+    struct policy_match kept = {.definition = concerns_log(m->definition) ? m->definition : own,
+                                .operator_definition = operators};
+    json_t *all = policy_effective_definition(&kept);
+    if (!json_object_size(kept.definition)) m->policy = NULL;
+    if (!json_object_size(operators)) m->operator_policy = NULL;
+    json_decref(own);
+    json_decref(operators);
+    return all;
+}
+
+json_t *policy_in_force(const struct queue_record *queue, struct policy_match *m)
+{
+    if (queue->is_log) return in_force_for_log(m);
+    json_t *all = policy_effective_definition(m);
+    json_object_del(all, "max-age");
+    json_object_del(all, "stream-max-segment-size-bytes");
+    json_object_del(all, "stream-filter-size-bytes");
+    return all;
 }
 
 /* An ordinary queue keeps what came. */

@@ -23,6 +23,9 @@ void policy_of_queue(const struct topology *t, const struct queue_record *queue,
 void policy_of_exchange(const struct topology *t, const struct exchange *exchange, struct policy_match *m);
 /* A key's value of the two; NULL: neither has it. */
 const json_t *policy_key_value(const struct policy_match *m, const char *key);
+/* For listings: the keys of `m` that apply to `queue`, as one object; the caller drops the reference. Sets `policy` or
+ * `operator_policy` in `m` to NULL if the queue is a stream that ignores all of that policy. */
+json_t *policy_in_force(const struct queue_record *queue, struct policy_match *m);
 /* The two definitions as one object; the caller drops the reference. Empty when nothing fits. */
 json_t *policy_effective_definition(const struct policy_match *m);
 

@@ -134,6 +134,25 @@ def test_super_streams() -> None:
         kit.check_equal({found["name"] for found in api.get("/queues")}, {"log", "keys-eu", "keys-us"}, "queues that stay")
 
 
+def test_listings_show_the_policy_in_force() -> None:
+    """A stream does not list the retention of a policy that it ignores, and a queue does not list max-age"""
+    with scene() as (_, api, _, _):
+        def listed(name: str) -> list[typing.Any]:
+            queue = api.get(f"/queues/%2F/{name}")
+            return [queue["policy"], queue["operator_policy"], queue["effective_policy_definition"]]
+
+        api.put("/queues/%2F/plain", {"durable": True})
+        mixed = {"max-age": "7D", "max-length-bytes": 1000, "message-ttl": 60000}
+        api.put("/policies/%2F/mixed", {"pattern": ".*", "definition": mixed})
+        api.put("/operator-policies/%2F/top", {"pattern": "^log$", "definition": {"max-length": 5}})
+        kit.check_equal(listed("log"), [None, None, {}], "the stream")
+        kit.check_equal(listed("plain"), ["mixed", None, {"max-length-bytes": 1000, "message-ttl": 60000}], "the queue")
+        api.put("/policies/%2F/mixed", {"pattern": ".*", "definition": {**mixed, "initial-cluster-size": 1}}, expect=204)
+        api.put("/operator-policies/%2F/top", {"pattern": "^log$", "definition": {"max-length": 5, "max-length-bytes": 9000000}},
+                expect=204)
+        kit.check_equal(listed("log"), ["mixed", "top", {"initial-cluster-size": 1, "max-length-bytes": 9000000}], "the stream")
+
+
 def test_policies_and_definitions() -> None:
     """Policies for streams count as RabbitMQ's do; definitions with streams go out and come in without a word"""
     with scene() as (_, api, _, _):

@@ -25,9 +25,9 @@ static void learn_policies(struct queue_facts *q, const struct topology *t, cons
 {
     struct policy_match match;
     policy_of_queue(t, record, &match);
+    if (match.policy || match.operator_policy) q->definition = policy_in_force(record, &match);
     q->policy = name_of(match.policy);
     q->operator_policy = name_of(match.operator_policy);
-    if (match.policy || match.operator_policy) q->definition = policy_effective_definition(&match);
 }
 
 uint64_t queue_head_timestamp(const struct queue_machine *m, uint64_t queue)
