@@ -10,15 +10,15 @@ static void clear_list(char (*list)[CONFIG_TEXT_MAX])
 
 static void put_listeners(struct advanced *a, const char *prefix, const struct erlang_term *list)
 {
-    char name[ADVANCED_KEY_SIZE], address[ADVANCED_KEY_SIZE];
+    char name[ADVANCED_KEY_SIZE], address[CONFIG_TEXT_MAX + 1]; /* so that an address that is too long is refused */
     for (size_t i = 0; i < list->count; i++) {
         const struct erlang_term *one = list->items[i];
         const char *host;
         const struct erlang_term *port = erlang_member(one, &host);
         snprintf(name, sizeof name, "%s.%zu", prefix, i + 1);
         if (port && port->text)
-            snprintf(address, sizeof address, strchr(host, ':') ? "[%.120s]:%.8s" : "%.120s:%.8s", host, port->text);
-        else if (one->text) snprintf(address, sizeof address, "%.120s", one->text);
+            snprintf(address, sizeof address, strchr(host, ':') ? "[%s]:%s" : "%s:%s", host, port->text);
+        else if (one->text) snprintf(address, sizeof address, "%s", one->text);
         if ((port && port->text) || one->text) advanced_put(a, one->line, name, address);
         else advanced_lose(a, one->line, name);
     }

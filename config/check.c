@@ -132,6 +132,14 @@ static int check_node_tags(const struct config_pair *tags, const char *placement
                      NODE_TAGS_MAX);
 }
 
+enum { NODE_ZONE_MAX = 63 /* bytes that the member list keeps of a zone */ };
+
+static int check_zone(const char *zone, struct err *err)
+{
+    if (strlen(zone) <= NODE_ZONE_MAX) return 0;
+    return (int)err_set(err, ERR_INVALID, "node.zone: the name is longer than %d bytes; shorten it", NODE_ZONE_MAX);
+}
+
 static int check_users(struct config *c, struct err *err)
 {
     if (*c->loopback_users_none) c->loopback_users_guest = false;
@@ -193,6 +201,7 @@ static int check(struct config *c, struct err *err)
     if (!code) code = config_check_ports(c, err);
     if (!code) code = check_prefix(&c->management, err);
     if (!code) code = check_samples(c->management.samples, err);
+    if (!code) code = check_zone(c->node_zone, err);
     if (!code) code = check_users(c, err);
     if (!code) code = check_definitions(c, err);
     if (code) return code;

@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
+#include "config/config.h"
 #include "node/auth/sources.h"
 #include "node/shard/node.h"
 
@@ -101,7 +102,7 @@ struct http {
     atomic_bool closing;
     _Atomic(struct MHD_Daemon *) daemon; /* NULL: no plain port */
     _Atomic(struct https *) https;       /* NULL: no port with TLS */
-    char address[128];
+    char address[CONFIG_TEXT_MAX];
     _Atomic(struct MHD_Daemon *) metrics; /* NULL: no port of metrics alone */
     /* api/this_node.c: load balancers, by a hash of their address, and when each last checked this node. */
     atomic_ullong health_checkers[HTTP_HEALTH_CHECKERS];

@@ -440,6 +440,8 @@ static void check_refuses(const char *text, const char *words)
 static void keys_that_do_not_fit_together_are_refused(void **state)
 {
     struct config *c = *state;
+    check_refuses("node.zone = 1234567890123456789012345678901234567890123456789012345678901234",
+                  "node.zone: the name is longer than 63 bytes; shorten it");
     struct err err;
     check_refuses("cluster.peers.1 = 25672", "cluster.listen is required because cluster.peers is set");
     check_refuses("cluster.peers.1 = 25672\ncluster.listen = 25672\nnode.id = 2",
