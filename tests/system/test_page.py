@@ -9,6 +9,7 @@ import threading
 import time
 
 import kit
+from http_api import Api
 from stream_client import Client
 from test_stream_protocol import create, knows_logs, settings
 
@@ -111,3 +112,18 @@ def test_a_log_queue():
                                   check=False)
             kit.check(told.returncode == 0, told.stderr[-4000:])
         client.close()
+
+
+@kit.limit(180)
+def test_health_needs_the_monitoring_tag():
+    """The header says "healthy" only to a user who may see the nodes"""
+    if not pathlib.Path("/usr/bin/chromedriver").exists():
+        raise kit.Skip("needs the packages chromium, chromium-driver and python3-selenium")
+    with kit.cluster(nodes=1) as cluster:
+        node = cluster.nodes[0]
+        Api(node).put("/users/admin", {"password": "secret", "tags": "administrator"})
+        for tag, wanted in ("monitoring", "healthy"), ("management", "health unknown"):
+            Api(node, "admin", "secret").put("/users/guest", {"password": "guest", "tags": tag}, expect=204)
+            told = subprocess.run(["/usr/bin/python3", str(TOUR.with_name("page_health.py")), f"http://127.0.0.1:{node.http_port}"],
+                                  capture_output=True, text=True, timeout=80, check=False)
+            kit.check_equal(told.stdout.strip(), wanted, f"the header with the tag {tag} ({told.stderr[-2000:]})")

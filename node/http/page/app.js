@@ -141,11 +141,13 @@ function show(view) {
 }
 
 async function drawBanner() {
-    const wrong = await troubles();
+    const {found: wrong, complete} = await troubles();
     const told = JSON.stringify(wrong),
         worst = wrong.some(t => t.level === "bad") ? "bad" : "warn";
-    state.className = `state ${wrong.length ? worst : "good"}`;
-    state.textContent = wrong.length ? `${wrong.length} ${wrong.length > 1 ? "problems" : "problem"}` : "healthy";
+    state.className = `state ${wrong.length ? worst : complete ? "good" : ""}`;
+    state.title = complete ? "" : "Checking the nodes requires the monitoring or administrator tag.";
+    const quiet = complete ? "healthy" : "health unknown";
+    state.textContent = wrong.length ? `${wrong.length} ${wrong.length > 1 ? "problems" : "problem"}` : quiet;
     if (place("banner").dataset.told === told) return; // a screen reader would read it out again
     place("banner").dataset.told = told;
     put(

@@ -26,6 +26,7 @@ function ofNode(node) {
     return found;
 }
 
+/** `complete` is false if this user may not list the nodes, so that finding nothing does not mean that all is well. */
 export async function troubles() {
     const [nodes, health, shovels, federation, downstreams] = await Promise.all([
         tryGet("nodes", []),
@@ -70,7 +71,7 @@ export async function troubles() {
                 text: `Downstream cluster ${one.downstream} is not consuming from exchange ${one.exchange}; its backlog is about ${about(one.messages)} messages.`,
                 href: "#/links",
             });
-    return found;
+    return {found, complete: nodes.length > 0};
 }
 
 async function leaderless() {
