@@ -254,6 +254,7 @@ static void expect_delete(struct question *q, const struct broker_connection *c,
                                                            : topology_queue(t, command->vhost, command->name);
     if (queue) {
         q->event = queue_event(q->broker, c, "queue.deleted", queue);
+        q->event_of_stream = queue->is_log;
         return;
     }
     if (is_queue ? !c : !topology_exchange(t, command->vhost, command->name) && broker_topology_is_fresh(q->broker))
@@ -321,7 +322,8 @@ void events_replied(struct question *q, const struct backend_reply *reply)
         return;
     }
     bool removed_messages = q->kind == QUESTION_PURGE || (q->change_type == TOPOLOGY_QUEUE_DELETE && q->channel);
-    if (!e->unconfirmed && removed_messages) amqp_table_put_integer(&e->fields, "messages", (int64_t)reply->a);
+    if (!e->unconfirmed && removed_messages && !q->event_of_stream)
+        amqp_table_put_integer(&e->fields, "messages", (int64_t)reply->a);
     if (q->event_consumer && q->channel) {
         events_consumer_gone(q->channel, q->event_consumer);
         map_u64_set(&q->channel->consumer_events, q->event_consumer, audit_event_copy(e));

@@ -238,6 +238,7 @@ struct question {
     void *finished_arg;
     struct audit_event *event; /* to report when it succeeds; NULL: none */
     uint8_t event_needs;       /* enum event_needs */
+    bool event_of_stream;      /* the reply to a stream's deletion does not count its messages */
     uint32_t event_consumer;   /* ATTACH: the consumer that the event is about */
 };
 

@@ -63,6 +63,8 @@ def test_trail() -> None:
         check_equal({(entry["source"], entry["result"]) for entry in entries}, {("127.0.0.1", "done")}, "sources and results")
         check_equal(entries[1]["object"], {"vhost": "/", "name": "box", "to": "other", "messages": 3}, "the move")
         check_equal((entries[2]["node"], entries[2]["object"]["messages"]), (third.name, 3), "the purge")
+        check_equal(["messages" in entry["object"] for entry in entries if entry["action"] == "queue.deleted"], [True, False],
+                    "counts of the deleted queue and stream")
         line = 'audit queue.purged by="ann" source="127.0.0.1" protocol="AMQP 0-9-1" vhost="/" name="other" messages=3'
         kit.wait_for("the purge is in the log", lambda: line in kit.read_log(third))
         everything = json.dumps(admin.get("/cluster/audit")) + "".join(kit.read_log(node) for node in cluster.nodes)
