@@ -78,12 +78,16 @@ def test_certificates_by_name():
     authority = Authority(folder)
     certificate, key = authority.issue("server")
     settings = {"listeners.ssl.default": f"127.0.0.1:{port}", "ssl_options.cacertfile": authority.file,
-                "ssl_options.certfile": certificate, "ssl_options.keyfile": key}
+                "ssl_options.certfile": certificate, "ssl_options.keyfile": key,
+                "stream.listeners.ssl.default": f"127.0.0.1:{port + 1}"}
     with kit.cluster(nodes=1, settings={name: str(value) for name, value in settings.items()}) as made:
         end = subprocess.run(["openssl", "x509", "-enddate", "-noout", "-dateopt", "iso_8601", "-in", str(certificate)], check=True,
                              capture_output=True, text=True).stdout.strip().partition("=")[2].replace(" ", "T")
         said = warrenctl(made.nodes[0], "check_certificate_expiration", "--within", "50", "--unit", "years", expect=69)
         kit.check(f"amqp/ssl at 127.0.0.1:{port}: {end}" in said, f"{said} does not have {end}")
+        kit.check(f"stream/ssl at 127.0.0.1:{port + 1}: {end}" in said, f"{said} does not have the stream listener")
+        kit.check('protocol="stream/ssl"' in str(made.nodes[0].get("/metrics")[1]), "the metric does not have the stream listener")
+        kit.check_equal(warrenctl(made.nodes[0], "certificates").count("BEGIN CERTIFICATE"), 2, "certificates shown")
         warrenctl(made.nodes[0], "check_certificate_expiration", "--within", "0", "--unit", "days")
 
 

@@ -46,16 +46,21 @@ static json_t *listener_json(const char *node, const char *protocol, const char 
                      *host ? host : "::", "port", atoi(colon ? colon + 1 : address), "socket_opts", "tls", tls);
 }
 
+const char *listener_protocol(const struct net_entrance *listener)
+{
+    static const char *const protocols[][2] = {
+        [SHARD_SPEAKS_AMQP] = {"amqp", "amqp/ssl"}, [SHARD_SPEAKS_STREAM] = {"stream", "stream/ssl"}};
+    return protocols[listener->speaks][listener->tls != NULL];
+}
+
 static json_t *listeners_json(struct http *h)
 {
     const struct node_settings *settings = node_settings(h->params.node);
     const struct node_listeners *amqp = node_listener_addresses(h->params.node);
     json_t *array = json_array();
-    static const char *const protocols[][2] = {
-        [SHARD_SPEAKS_AMQP] = {"amqp", "amqp/ssl"}, [SHARD_SPEAKS_STREAM] = {"stream", "stream/ssl"}};
     for (size_t i = 0; i < amqp->count; i++) {
         const struct net_entrance *e = &settings->entrances[i];
-        json_array_append_new(array, listener_json(settings->name, protocols[e->speaks][e->tls != NULL],
+        json_array_append_new(array, listener_json(settings->name, listener_protocol(e),
                                                    amqp->addresses[i], e->tls != NULL));
     }
     if (settings->cluster_listen)

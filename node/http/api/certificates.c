@@ -15,8 +15,8 @@ void certificates_each(struct http *h, certificate_found *found, void *arg)
     const struct node_settings *settings = node_settings(h->params.node);
     const struct node_listeners *listeners = node_listener_addresses(h->params.node);
     for (size_t i = 0; i < listeners->count; i++) {
-        struct tls_context *tls = settings->entrances[i].tls;
-        if (tls) found(arg, "amqp/ssl", listeners->addresses[i], tls_context_not_after(tls));
+        const struct net_entrance *e = &settings->entrances[i];
+        if (e->tls) found(arg, listener_protocol(e), listeners->addresses[i], tls_context_not_after(e->tls));
     }
     if (settings->link_listener_tls)
         found(arg, "clustering", h->params.config->cluster_listen, tls_context_not_after(settings->link_listener_tls));

@@ -22,6 +22,8 @@ json_t *node_here(struct http *h, const struct view *v); /* an object: facts and
 struct exchange;
 json_t *exchange_declared(const struct exchange *x);  /* as it was declared */
 json_t *replica_here(struct http *h, uint32_t group); /* of the group on this node: a list of one, or none */
+/* RabbitMQ's name for the protocol of a client listener, such as "amqp" or "stream/ssl". */
+const char *listener_protocol(const struct net_entrance *listener);
 /* The certificate of each port that has one; `not_after`: seconds since 1970. */
 typedef void certificate_found(void *arg, const char *protocol, const char *address, int64_t not_after);
 void certificates_each(struct http *h, certificate_found *found, void *arg);
