@@ -344,7 +344,7 @@ def test_a_lost_majority_is_recovered():
         refused = subprocess.run(command + ["yes"], capture_output=True, text=True, check=False)
         kit.check(refused.returncode != 0 and "confirmed messages may be lost" in refused.stderr, f"it says {refused.stderr!r}")
         done = subprocess.run(command + ["confirmed messages may be lost"], capture_output=True, text=True, check=False)
-        kit.check(done.returncode == 0 and "5 groups" in done.stdout, f"it says {done.stdout!r} {done.stderr!r}")
+        kit.check(done.returncode == 0 and "5 Raft groups" in done.stdout, f"it says {done.stdout!r} {done.stderr!r}")
         audit = (last.dir / "data" / "audit").read_text()
         kit.check("force-lost-majority node=1" in audit, f"the audit record says {audit!r}")
         last.start()
