@@ -433,11 +433,20 @@ static bool backend_leads(void *self, uint32_t group)
     return broker_leader(b, group) == b->params.node;
 }
 
-/* One that nobody has led yet is just beginning, unless all its places were given up. */
+static bool has_removed_member(const struct topology *t)
+{
+    for (int node = 1; node < MEMBERS_MAX; node++)
+        if (topology_member(t, (uint8_t)node)->state == MEMBER_GONE) return true;
+    return false;
+}
+
+/* One that nobody has led yet is just beginning, unless all its places were given up. An ordinary group is given new
+ * places even if it was lost with a removed member, and after a restart nothing tells it from one that is beginning. */
 static bool backend_led(void *self, uint32_t group)
 {
     struct broker *b = broker_of(self);
     if (b->leaders[group].node) return true;
+    if (topology_group_is_usual(b->params.topology, group) && has_removed_member(b->params.topology)) return false;
     const struct placed *p = topology_placed(b->params.topology, group);
     bool kept = !p->count;
     for (uint32_t i = 0; i < p->count; i++)

@@ -241,3 +241,27 @@ def test_links_follow_replicas():
                         if other in members(node, "sink"):
                             node.change("DELETE", "/api/queues/quorum/%2F/sink/replicas/delete", body={"node": f"warren@node{other}"})
                     kit.wait_for("the queue is on node 4", lambda: members(node, "sink") == [4], timeout=80)
+
+
+@kit.limit(240)
+def test_new_queues_avoid_a_lost_group():
+    """After all replicas of an ordinary Raft group are lost and the other nodes have restarted, new queues go to groups with a leader"""
+    with kit.cluster(nodes=3, settings={**SETTINGS, "cluster.replicas": 1}) as cluster:
+        cluster.wait_settled(60)
+        witness, other, lost = cluster.nodes
+        kit.kill(lost)
+        kit.wait_for("its groups have no leader", lambda: not witness.is_ready())
+        kit.wait_for("the node is down", lambda: sum(node["running"] for node in witness.get_json("/api/nodes")) == 2)
+        witness.change("DELETE", f"/api/cluster/members/{lost.number}?force=true")
+        kit.wait_for("its groups are placed on the others", lambda: sum(
+            member["replicas"] for member in witness.get_json("/api/cluster/members")["members"]) == SETTINGS["cluster.groups"])
+        for node in witness, other:
+            kit.terminate(node)
+        for node in witness, other:
+            node.start()
+        kit.wait_for("the groups that are left have leaders", lambda: sum(
+            node.get("groups_led", 0) for node in witness.get_json("/api/nodes")) >= 3)
+        with kit.connected(witness) as connection:
+            for number in range(8):
+                kit.declare(connection, f"new-{number}")
+                kit.publish(connection, f"new-{number}", kit.numbered(1))
