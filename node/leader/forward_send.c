@@ -43,7 +43,7 @@ struct forward_peer {
     struct list ready, in_flight; /* struct sending_lane */
     uint64_t bytes;               /* in flight */
     struct leader leader;         /* that they were sent to */
-    uint64_t heard_ms;            /* of the last reply, repetition or change of leader */
+    uint64_t heard_ms;            /* of the last reply to the oldest batch, repetition or change of leader */
     unsigned silences;
     struct content_reader reader;
 };
@@ -166,8 +166,10 @@ void forward_send_replied(struct host *h, const struct effect *e)
         propose_forwarded(h, lane, false);
     }
     if (lane->state != LANE_IN_FLIGHT || (e->a != lane->batch_end && lane->taken < lane->batch_end)) return;
-    peer_of(h, lane)->heard_ms = h->broker->now_ms;
-    peer_of(h, lane)->silences = 0;
+    struct forward_peer *peer = peer_of(h, lane);
+    /* A group replies in order, so a reply to a later batch must not put off the repetition of a lost one. */
+    if (peer->in_flight.next == &lane->peer_link) peer->heard_ms = h->broker->now_ms;
+    peer->silences = 0;
     lane->repeats = false;
     if (target_is_deleted(h, lane) && (e->code == FORWARD_MISSING || target_is_undeclared(h, lane))) {
         propose_forwarded(h, lane, true);

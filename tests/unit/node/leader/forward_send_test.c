@@ -2,7 +2,8 @@
 #include "node/leader/leader_internal.h"
 #include "tests/unit/node/queue/accounting.h"
 
-enum { TARGET = 1, SOURCE = 2, TARGET_GROUP = 1, GROUPS = 2, READER = 1, WINDOW = 4, LETTERS = 3 * WINDOW };
+enum { TARGET = 1, OTHER_TARGET = 2, SOURCE = 3, TARGET_GROUP = 1, GROUPS = 2 };
+enum { READER = 1, WINDOW = 4, LETTERS = 3 * WINDOW };
 
 struct source {
     struct broker broker; /* first, so that take_batch() finds the rest */
@@ -37,11 +38,12 @@ static uint64_t clock_ms(void *self)
     return 1;
 }
 
-static void fill_lane(struct source *s)
+static void fill_lanes(struct source *s, uint64_t last_target)
 {
     struct bench *b = s->bench;
     struct buf destinations = {0};
-    forward_destination_put(&destinations, &(struct forward_destination){.target = TARGET, .group = TARGET_GROUP});
+    for (uint64_t target = TARGET; target <= last_target; target++)
+        forward_destination_put(&destinations, &(struct forward_destination){.target = target, .group = TARGET_GROUP});
     configure_at(b, 1, SOURCE, with_dead_letter_exchange());
     for (unsigned i = 0; i < LETTERS; i++) {
         publish(b, SOURCE, "letter");
@@ -55,7 +57,7 @@ static void fill_lane(struct source *s)
     buf_close(&destinations);
 }
 
-static int set_up(void **state)
+static int set_up_targets(void **state, uint64_t last_target)
 {
     struct source *s = mem_zalloc(sizeof *s);
     struct topology *t = topology_create(GROUPS - 1);
@@ -64,9 +66,12 @@ static int set_up(void **state)
     struct topology_result declared;
     topology_apply(t, 1, &target, &declared);
     assert_int_equal(declared.queue_id, TARGET);
+    target.name = slice_str("other");
+    topology_apply(t, 2, &target, &declared);
+    assert_int_equal(declared.queue_id, OTHER_TARGET);
     s->bench = bench_create();
     queue_machine_set_bounds(s->bench->queues, &(struct queue_bounds){.forward_window = WINDOW});
-    fill_lane(s);
+    fill_lanes(s, last_target);
     s->io.clock_ms = clock_ms;
     s->leaders[TARGET_GROUP] = (struct leader){.node = BENCH_NODE, .term = 1};
     s->broker.params =
@@ -80,6 +85,16 @@ static int set_up(void **state)
     forward_start(&s->host);
     *state = s;
     return 0;
+}
+
+static int set_up(void **state)
+{
+    return set_up_targets(state, TARGET);
+}
+
+static int set_up_two_lanes(void **state)
+{
+    return set_up_targets(state, OTHER_TARGET);
 }
 
 static int tear_down(void **state)
@@ -106,12 +121,17 @@ static void expect_batch_after(struct source *s, uint64_t ms, unsigned first, un
 }
 
 /* The target has `taken` messages, and replies to the batch that ended with the lane's message at `last`. */
-static void reply(struct source *s, unsigned taken, unsigned last)
+static void reply_from(struct source *s, uint64_t target, unsigned taken, unsigned last)
 {
-    struct effect e = {.type = EFFECT_FORWARDED, .code = FORWARD_TAKEN, .queue = TARGET};
+    struct effect e = {.type = EFFECT_FORWARDED, .code = FORWARD_TAKEN, .queue = target};
     e.number = s->numbers[taken - 1];
     e.a = s->numbers[last];
     forward_send_replied(&s->host, &e);
+}
+
+static void reply(struct source *s, unsigned taken, unsigned last)
+{
+    reply_from(s, TARGET, taken, last);
 }
 
 static void only_the_first_message_of_a_lost_batch_is_repeated(void **state)
@@ -139,11 +159,23 @@ static void a_target_that_always_replies_late_gets_full_batches(void **state)
     expect_batch_after(s, 2 * (uint64_t)FORWARD_REPEAT_MS, 0, 0);
 }
 
+static void a_lost_batch_is_repeated_while_another_lane_gets_replies(void **state)
+{
+    struct source *s = *state;
+    expect_batch_after(s, 0, 0, WINDOW);
+    expect_batch_after(s, FORWARD_REPEAT_MS / 2, 0, 0);
+    reply_from(s, OTHER_TARGET, WINDOW, WINDOW - 1);
+    expect_batch_after(s, 0, WINDOW, WINDOW);
+    expect_batch_after(s, FORWARD_REPEAT_MS / 2 + 1, 0, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(only_the_first_message_of_a_lost_batch_is_repeated, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_target_that_always_replies_late_gets_full_batches, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_lost_batch_is_repeated_while_another_lane_gets_replies, set_up_two_lanes,
+                                        tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
