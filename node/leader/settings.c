@@ -142,7 +142,8 @@ void settings_turn(struct host *h)
     for (int i = 0; i < SETTINGS_SLICE && h->settings_cursor != UINT64_MAX; i++)
         if ((record = topology_next_queue(t, &h->settings_cursor))) look_at(h, record);
     if (walk_is_due(h)) return;
-    if (!h->settings_again_ms) map_u64_close(&h->settings_proposed);
+    /* Below feature level 5 the machine does not say which settings it has applied, so the list has to stay. */
+    if (!h->settings_again_ms && level_has_sync(h)) map_u64_close(&h->settings_proposed);
     bool resume = may_resume(h);
     if (resume || h->sync_wanted) settings_sync(h, resume);
     h->resume_wanted &= !resume;

@@ -27,6 +27,10 @@ class Switches:
     def __init__(self, node):
         self.path = node.dir / "faults"
 
+    def reset(self):
+        """Creates the switches, all off. The node must be stopped."""
+        self.path.write_bytes(bytes(PATTERN + PATTERN_SIZE))
+
     def write(self, offset, data):
         with open(self.path, "r+b", buffering=0) as file:
             os.pwrite(file.fileno(), data, offset)
@@ -81,7 +85,7 @@ def cluster(nodes=3, settings=None):
         made.binary = str(write_launcher(made.nodes[0].dir.parent))
         for node in made.nodes:
             node.dir.mkdir(parents=True, exist_ok=True)
-            of(node).path.write_bytes(bytes(PATTERN + PATTERN_SIZE))
+            of(node).reset()
         try:
             kit.start(made, *made.nodes, timeout=kit.READY_TIMEOUT * kit.busyness())
             yield made

@@ -10,6 +10,7 @@ import kit
 import places
 from http_api import Api
 from test_forwarding import dead_letters_to, ready, wait_for_messages
+from test_releases import LAST_RELEASE, LAST_RELEASE_LEVEL, level_of, released_program
 
 
 def restart(cluster):
@@ -226,20 +227,46 @@ def test_a_node_in_a_silent_partition_applies_no_limit_that_may_be_lifted():
             wait_for_messages(connection, queue, 2)
 
 
+def check_limit_stays_lifted(cluster, candidates):
+    """Sets and lifts a limit while the disk of the queue's only replica, one of `candidates`, hangs."""
+    second_look_s = 4    # A leader compares its queues with the policies once more, 3 s after a change.
+    meta_leader = cluster.node(cluster.nodes[0].get_json("/api/cluster/groups")[0]["leader"])
+    api = Api(meta_leader)
+    with kit.connected(meta_leader) as connection:
+        queue, stalled = kit.queue_led_by(cluster, connection, "jobs", [node for node in candidates if node is not meta_leader])
+        kit.publish(connection, queue, [b"before"])
+        faults.of(stalled).hang(faults.SYNCS)
+        api.put("/policies/%2F/short", {"pattern": "^jobs", "definition": {"max-length": 2}})
+        time.sleep(second_look_s)
+        api.delete("/policies/%2F/short")
+        time.sleep(second_look_s)
+        faults.of(stalled).clear()
+        kit.publish(connection, queue, kit.numbered(20))
+        kit.check_equal(ready(connection, queue), 21, "messages in the queue")
+
+
 def test_a_limit_stays_lifted_after_a_disk_stall():
     """The only replica of a queue can apply neither change until both are long past, and then drops no message"""
-    second_look_s = 4    # A leader compares its queues with the policies once more, 3 s after a change.
     with faults.cluster(settings={"cluster.replicas": 1}) as cluster:
-        meta_leader = cluster.node(cluster.nodes[0].get_json("/api/cluster/groups")[0]["leader"])
-        api = Api(meta_leader)
-        with kit.connected(meta_leader) as connection:
-            queue, stalled = kit.queue_led_by(cluster, connection, "jobs", kit.others(cluster, meta_leader))
-            kit.publish(connection, queue, [b"before"])
-            faults.of(stalled).hang(faults.SYNCS)
-            api.put("/policies/%2F/short", {"pattern": "^jobs", "definition": {"max-length": 2}})
-            time.sleep(second_look_s)
-            api.delete("/policies/%2F/short")
-            time.sleep(second_look_s)
-            faults.of(stalled).clear()
-            kit.publish(connection, queue, kit.numbered(20))
-            kit.check_equal(ready(connection, queue), 21, "messages in the queue")
+        check_limit_stays_lifted(cluster, cluster.nodes)
+
+
+@kit.limit(600)
+@kit.heavy
+def test_a_limit_stays_lifted_after_a_disk_stall_during_an_upgrade():
+    """The same on an upgraded node while another node holds the cluster at feature level 4"""
+    old = str(released_program(LAST_RELEASE))
+    with places.prepared_cluster(binary=old, settings={"cluster.replicas": 1}) as cluster, kit.explained(cluster):
+        kit.start(cluster, *cluster.nodes)
+        kit.wait_for("the release's feature level", lambda: level_of(cluster) == LAST_RELEASE_LEVEL)
+        upgraded = cluster.nodes[1:]
+        cluster.binary = str(faults.write_launcher(upgraded[0].dir.parent))
+        for node in upgraded:
+            kit.terminate(node)
+            faults.of(node).reset()
+            kit.start(cluster, node)
+        try:
+            check_limit_stays_lifted(cluster, upgraded)
+        finally:
+            for node in upgraded:
+                faults.of(node).clear()
