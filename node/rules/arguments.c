@@ -389,8 +389,10 @@ enum rule_result arguments_check_in_force(const struct principal *p, const struc
     bool deduplicates = false;
     if (!arguments.size || slice_equal(arguments, queue->arguments)) return RULE_DONE;
     if (!policy_queue_arguments(t, queue, &has)) return RULE_DONE;
-    enum rule_result result = check_same(queue, arguments, "x-dead-letter-strategy",
-                                         has.dead_letters_at_least_once ? "at-least-once" : "at-most-once", refusal);
+    enum rule_result result = RULE_DONE;
+    /* A policy that gives the queue the stronger guarantee must not stop a program that asks for the weaker one. */
+    if (!has.dead_letters_at_least_once)
+        result = check_same(queue, arguments, "x-dead-letter-strategy", "at-most-once", refusal);
     if (result == RULE_DONE)
         result = check_same(queue, arguments, "x-message-deduplication", has.deduplicates ? "true" : "false", refusal);
     amqp_table_find_bool(arguments, "x-message-deduplication", &deduplicates);
