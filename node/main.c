@@ -29,6 +29,8 @@
 #include "replication/sys/fs.h"
 #include "router/members.h"
 
+enum { LOG_FLUSH_MS = 2000 };
+
 /* What serve() and run() may give beside an error. */
 enum {
     BEGIN_ANEW = -1, /* somebody has asked for a reset */
@@ -299,8 +301,10 @@ static int run(const struct options *o, struct data_lock *lock, struct node_sett
     }
     if (code == BEGIN_ANEW) code = data_move_aside(c->data_dir, &err) ? EXIT_SOFTWARE : BEGIN_ANEW;
     if (code == LEFT) return EXIT_LEFT;
-    if (code && code != BEGIN_ANEW) fprintf(stderr, "warrend: %s\n", err.text);
-    return code && code != BEGIN_ANEW ? EXIT_SOFTWARE : code;
+    if (!code || code == BEGIN_ANEW) return code;
+    logger_flush(settings->logger, LOG_FLUSH_MS); /* The reason for the exit must be the last line of the output. */
+    fprintf(stderr, "warrend: %s\n", err.text);
+    return EXIT_SOFTWARE;
 }
 
 static void tell(const char *text)
