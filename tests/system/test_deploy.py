@@ -167,7 +167,7 @@ def test_cluster_files_name_what_exists():
         keys = set(re.findall(r"([a-z_]+(?:\.[a-z_0-9]+)+)=", text)) | {key for key in re.findall(r"--set[\", ]+([a-z_]+)=", text)}
         kit.check(keys, f"no keys found in {path.name}")
         for key in keys:
-            stem = re.sub(r"\.\d+$", ".", key)
+            stem = re.sub(r"\.(\d+|default)$", ".", key)
             kit.check(stem in known, f"{path.name} sets {key}, which warrend does not know")
     with kit.cluster(nodes=1) as cluster:
         probes = re.findall(r"path: (/health/\w+)", (DEPLOY / "kubernetes" / "warren.yaml").read_text())
