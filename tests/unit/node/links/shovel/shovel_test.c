@@ -349,11 +349,10 @@ static void the_rate_is_kept(void **state)
 }
 
 /* The key that the source gives a message goes along, and is the same when the message comes again. */
-static void messages_get_an_identity_for_a_destination_that_deduplicates(void **state)
+static void check_identity(const char *definition)
 {
-    (void)state;
     struct scene s;
-    open_scene(&s, "{" URIS ",\"src-queue\":\"in\",\"dest-queue\":\"out\",\"dest-add-deduplication\":true}");
+    open_scene(&s, definition);
     two_pump(&s.two);
     struct session_delivery d = {.group = 1,
                                  .consumer = 1,
@@ -370,6 +369,20 @@ static void messages_get_an_identity_for_a_destination_that_deduplicates(void **
         d.redelivered = true;
     }
     close_scene(&s);
+}
+
+#define DEDUPLICATING URIS ",\"src-queue\":\"in\",\"dest-queue\":\"out\",\"dest-add-deduplication\":true"
+
+static void messages_get_an_identity_for_a_destination_that_deduplicates(void **state)
+{
+    (void)state;
+    check_identity("{" DEDUPLICATING "}");
+}
+
+static void the_identity_survives_replaced_headers(void **state)
+{
+    (void)state;
+    check_identity("{" DEDUPLICATING ",\"dest-publish-properties\":{\"headers\":{\"site\":\"a\"}}}");
 }
 
 static void a_person_may_restart_it(void **state)
@@ -421,6 +434,7 @@ int main(void)
         cmocka_unit_test(a_duration_wakes_it),
         cmocka_unit_test(the_rate_is_kept),
         cmocka_unit_test(messages_get_an_identity_for_a_destination_that_deduplicates),
+        cmocka_unit_test(the_identity_survives_replaced_headers),
         cmocka_unit_test(a_person_may_restart_it),
         cmocka_unit_test(reconnect_delay_zero_is_never_again),
     };
