@@ -116,19 +116,24 @@ static void mark(struct amqp_properties *p, const struct shovel_forward *f, stru
     p->headers = buf_slice(spare);
 }
 
-/* A source that is no Warren gives messages no identity: then the publisher's message-id has to do. The key in the
- * `received` headers is kept even if publish-properties has replaced them, because message IDs need not be unique. */
-static void identify(struct amqp_properties *p, struct slice received, struct buf *spare)
+static struct slice headers_of(const struct amqp_properties *p)
+{
+    return p->flags & AMQP_HAS_HEADERS ? p->headers : (struct slice){NULL, 0};
+}
+
+/* A source that is no Warren gives messages no identity: then the publisher's message-id has to do. The key comes from
+ * the `received` properties, because publish-properties gives every message the same values. */
+static void identify(struct amqp_properties *p, const struct amqp_properties *received, struct buf *spare)
 {
     static const char key[] = "x-deduplication-header";
-    struct slice headers = p->flags & AMQP_HAS_HEADERS ? p->headers : (struct slice){NULL, 0};
+    struct slice headers = headers_of(p);
     struct amqp_value v;
     if (amqp_table_find(headers, key, &v)) return;
-    bool had_key = amqp_table_find(received, key, &v);
-    if (!had_key && !(p->flags & AMQP_HAS_MESSAGE_ID)) return;
+    bool had_key = amqp_table_find(headers_of(received), key, &v);
+    if (!had_key && !(received->flags & AMQP_HAS_MESSAGE_ID)) return;
     buf_put_slice(spare, headers);
     if (had_key) amqp_table_put_value(spare, slice_str(key), &v);
-    else amqp_table_put_string(spare, key, p->message_id);
+    else amqp_table_put_string(spare, key, received->message_id);
     p->flags |= AMQP_HAS_HEADERS;
     p->headers = buf_slice(spare);
 }
@@ -146,9 +151,9 @@ bool shovel_properties_put(struct buf *b, struct slice raw, const struct shovel_
     const char *name;
     json_t *value;
     if (amqp_properties_decode(raw, &p)) return false;
-    struct slice received = p.flags & AMQP_HAS_HEADERS ? p.headers : (struct slice){NULL, 0};
+    const struct amqp_properties received = p;
     json_object_foreach(d->properties, name, value) set_property(&p, find(name), value, &table);
-    if (d->add_deduplication) identify(&p, received, &identified);
+    if (d->add_deduplication) identify(&p, &received, &identified);
     if (marks) mark(&p, f, &marked);
     amqp_properties_encode(b, &p);
     buf_close(&table);

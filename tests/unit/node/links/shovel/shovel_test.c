@@ -4,6 +4,7 @@
 
 #include <cmocka.h>
 
+#include "node/links/shovel/properties.h"
 #include "tests/unit/node/links/shovel/scene.h"
 
 static void missing_queues_are_declared_and_messages_move(void **state)
@@ -385,6 +386,25 @@ static void the_identity_survives_replaced_headers(void **state)
     check_identity("{" DEDUPLICATING ",\"dest-publish-properties\":{\"headers\":{\"site\":\"a\"}}}");
 }
 
+/* The source generates no key here, as if it were RabbitMQ. */
+static void a_replaced_message_id_is_not_the_key(void **state)
+{
+    (void)state;
+    struct shovel_definition definition = {.add_deduplication = true, .properties = json_pack("{ss}", "message_id", "same")};
+    struct amqp_properties received = {.flags = AMQP_HAS_MESSAGE_ID, .message_id = slice_str("own")}, sent;
+    struct buf in = {0}, out = {0};
+    struct slice key;
+    amqp_properties_encode(&in, &received);
+    assert_true(shovel_properties_put(&out, buf_slice(&in), &(struct shovel_forward){.definition = &definition}));
+    assert_int_equal(amqp_properties_decode(buf_slice(&out), &sent), 0);
+    assert_true(slice_is(sent.message_id, "same"));
+    assert_true(amqp_table_find_string(sent.headers, "x-deduplication-header", &key));
+    assert_true(slice_is(key, "own"));
+    buf_close(&in);
+    buf_close(&out);
+    json_decref(definition.properties);
+}
+
 static void a_person_may_restart_it(void **state)
 {
     (void)state;
@@ -435,6 +455,7 @@ int main(void)
         cmocka_unit_test(the_rate_is_kept),
         cmocka_unit_test(messages_get_an_identity_for_a_destination_that_deduplicates),
         cmocka_unit_test(the_identity_survives_replaced_headers),
+        cmocka_unit_test(a_replaced_message_id_is_not_the_key),
         cmocka_unit_test(a_person_may_restart_it),
         cmocka_unit_test(reconnect_delay_zero_is_never_again),
     };
