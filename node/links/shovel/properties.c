@@ -122,18 +122,18 @@ static struct slice headers_of(const struct amqp_properties *p)
 }
 
 /* A source that is no Warren gives messages no identity: then the publisher's message-id has to do. The key comes from
- * the `received` properties, because publish-properties gives every message the same values. */
+ * the `received` properties alone, because publish-properties gives every message the same values. */
 static void identify(struct amqp_properties *p, const struct amqp_properties *received, struct buf *spare)
 {
     static const char key[] = "x-deduplication-header";
-    struct slice headers = headers_of(p);
     struct amqp_value v;
-    if (amqp_table_find(headers, key, &v)) return;
     bool had_key = amqp_table_find(headers_of(received), key, &v);
-    if (!had_key && !(received->flags & AMQP_HAS_MESSAGE_ID)) return;
-    buf_put_slice(spare, headers);
+    bool has_id = received->flags & AMQP_HAS_MESSAGE_ID;
+    if (had_key && p->headers.data == received->headers.data) return; /* The headers were not replaced. */
+    if (!had_key && !has_id && !headers_of(p).size) return;
+    headers_without(spare, headers_of(p), key);
     if (had_key) amqp_table_put_value(spare, slice_str(key), &v);
-    else amqp_table_put_string(spare, key, received->message_id);
+    else if (has_id) amqp_table_put_string(spare, key, received->message_id);
     p->flags |= AMQP_HAS_HEADERS;
     p->headers = buf_slice(spare);
 }

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "node/amqp/frame.h"
+#include "node/links/bridge/headers.h"
 #include "node/links/shovel/declarations.h"
 #include "node/links/shovel/exchange_queue.h"
 #include "node/links/shovel/progress.h"
@@ -302,6 +303,18 @@ static void finish_if_done(struct shovel *s)
     if (s->remaining_settled == 0) bridge_finish(&s->bridge, "delete-after was reached");
 }
 
+/* With dest-add-deduplication, the source is asked for keys whatever src-consumer-args says. */
+static void put_consumer_arguments(struct buf *b, const struct shovel_definition *d)
+{
+    static const char key[] = "x-message-identity";
+    if (!d->add_deduplication) {
+        buf_put_slice(b, buf_slice(&d->src_consumer_args));
+        return;
+    }
+    headers_without(b, buf_slice(&d->src_consumer_args), key);
+    amqp_table_put_value(b, slice_str(key), &(struct amqp_value){.type = 't', .boolean = true});
+}
+
 static void running(struct bridge *l)
 {
     struct shovel *s = of(l);
@@ -314,9 +327,7 @@ static void running(struct bridge *l)
     if (l->state == BRIDGE_FINISHED) return;
     uint64_t prefetch = (uint64_t)d->prefetch < s->remaining ? (uint64_t)d->prefetch : s->remaining;
     struct buf arguments = {0};
-    buf_put_slice(&arguments, buf_slice(&s->definition.src_consumer_args));
-    struct amqp_value yes = {.type = 't', .boolean = true};
-    if (s->definition.add_deduplication) amqp_table_put_value(&arguments, slice_str("x-message-identity"), &yes);
+    put_consumer_arguments(&arguments, d);
     bridge_consume(l, &(struct bridge_consumer){.queue = source_queue(s),
                                                 .tag = slice_str(d->src_consumer_name ? d->src_consumer_name : ""),
                                                 .arguments = buf_slice(&arguments),

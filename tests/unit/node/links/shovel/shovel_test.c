@@ -386,6 +386,13 @@ static void the_identity_survives_replaced_headers(void **state)
     check_identity("{" DEDUPLICATING ",\"dest-publish-properties\":{\"headers\":{\"site\":\"a\"}}}");
 }
 
+static void other_settings_do_not_override_the_identity(void **state)
+{
+    (void)state;
+    check_identity("{" DEDUPLICATING ",\"dest-publish-properties\":{\"headers\":{\"x-deduplication-header\":1}}}");
+    check_identity("{" DEDUPLICATING ",\"src-consumer-args\":{\"x-message-identity\":false}}");
+}
+
 /* The source generates no key here, as if it were RabbitMQ. */
 static void a_replaced_message_id_is_not_the_key(void **state)
 {
@@ -455,6 +462,7 @@ int main(void)
         cmocka_unit_test(the_rate_is_kept),
         cmocka_unit_test(messages_get_an_identity_for_a_destination_that_deduplicates),
         cmocka_unit_test(the_identity_survives_replaced_headers),
+        cmocka_unit_test(other_settings_do_not_override_the_identity),
         cmocka_unit_test(a_replaced_message_id_is_not_the_key),
         cmocka_unit_test(a_person_may_restart_it),
         cmocka_unit_test(reconnect_delay_zero_is_never_again),
