@@ -57,6 +57,19 @@ def extend_time_limits(tests: pathlib.Path) -> None:
     helpers.write_text(text)
 
 
+def separate_filtered_batches(tests: pathlib.Path) -> None:
+    """Edits the test that publishes messages with and then without a filter value, and expects to receive few of the latter.
+
+    A server filters whole batches, and merges publishes that arrive together. The test therefore has to wait between the two
+    kinds. It also waits before it subscribes, so that there is something to filter out."""
+    path = tests / "e2e" / "filtering.test.ts"
+    unvalued = "    for (let i = 0; i < 1000; i++) await publisher.send(Buffer.from(`test${i + 1}`))\n"
+    stored = "    await eventually(async () => expect((await rabbit.getQueueInfo(streamName)).messages).eql(%d), 10000)\n"
+    text = path.read_text()
+    kit.check(unvalued in text, f"{path.name} publishes no messages without a filter value")
+    path.write_text(text.replace(unvalued, stored % 2000 + unvalued + stored % 3000, 1))
+
+
 def workshop(folder: pathlib.Path) -> pathlib.Path:
     """The package as its tests want it: beside its tools, with certificates where they look for them."""
     if not (NODE_MODULES / PACKAGE / "test").is_dir() or not (NODE_MODULES / "mocha").is_dir():
@@ -64,6 +77,7 @@ def workshop(folder: pathlib.Path) -> pathlib.Path:
     place = folder / PACKAGE
     shutil.copytree(NODE_MODULES / PACKAGE, place)
     extend_time_limits(place / "test")
+    separate_filtered_batches(place / "test")
     (place / "node_modules").symlink_to(NODE_MODULES)
     made = place / "tls-gen" / "basic" / "result"
     made.mkdir(parents=True)
