@@ -10,6 +10,7 @@
 #define OR_READ_BY .or_read_by
 #define GUARD .guard
 #define FIGURES .figures = true
+#define READS_REPLICAS .reads_replicas = true
 
 #define GET .handlers[HTTP_GET]
 #define PUT .handlers[HTTP_PUT]
@@ -54,8 +55,8 @@ const struct route_entry route_table[] = {
     {"/api/channels/{}", TAG_MANAGEMENT, FIGURES, GET = api_channel_get},
     {"/api/vhosts/{}/connections", TAG_MANAGEMENT, FIGURES, GET = api_connections_of_vhost},
     {"/api/vhosts/{}/channels", TAG_MANAGEMENT, FIGURES, GET = api_channels_of_vhost},
-    {"/api/consumers", TAG_MANAGEMENT, FIGURES, GET = api_consumers_list},
-    {"/api/consumers/{}", TAG_MANAGEMENT, FIGURES, GET = api_consumers_list},
+    {"/api/consumers", TAG_MANAGEMENT, FIGURES, READS_REPLICAS, GET = api_consumers_list},
+    {"/api/consumers/{}", TAG_MANAGEMENT, FIGURES, READS_REPLICAS, GET = api_consumers_list},
 
     /* --- Exchanges, queues, bindings --- */
     {"/api/exchanges", TAG_MANAGEMENT, GET = api_exchanges_list},
@@ -66,8 +67,8 @@ const struct route_entry route_table[] = {
     {"/api/exchanges/{}/{}/route", TAG_MANAGEMENT, POST = api_exchange_route},
     {"/api/exchanges/{}/{}/bindings/source", TAG_MANAGEMENT, GET = api_exchange_bindings_source},
     {"/api/exchanges/{}/{}/bindings/destination", TAG_MANAGEMENT, GET = api_exchange_bindings_destination},
-    {"/api/queues", TAG_MANAGEMENT, GET = api_queues_list},
-    {"/api/queues/detailed", TAG_MANAGEMENT, GET = api_queues_detailed},
+    {"/api/queues", TAG_MANAGEMENT, READS_REPLICAS, GET = api_queues_list},
+    {"/api/queues/detailed", TAG_MANAGEMENT, READS_REPLICAS, GET = api_queues_detailed},
     {"/api/queues/quorum/{}/{}/replicas/add", TAG_ADMINISTRATOR, POST = api_replica_add,
      AUDITED(POST, "queue.replica.added", "vhost", "name", "node")},
     {"/api/queues/quorum/{}/{}/replicas/delete", TAG_ADMINISTRATOR, DELETE = api_replica_delete,
@@ -79,8 +80,8 @@ const struct route_entry route_table[] = {
      AUDITED(POST, "member.replicas.grown", "name", "vhost_pattern", "queue_pattern")},
     {"/api/queues/quorum/replicas/on/{}/shrink", TAG_ADMINISTRATOR, DELETE = api_replicas_shrink,
      AUDITED(DELETE, "member.replicas.shrunk", "name")},
-    {"/api/queues/{}", TAG_MANAGEMENT, GET = api_queues_list},
-    {"/api/queues/{}/{}", TAG_MANAGEMENT, GUARD = guard_queue, GET = api_queue_get, PUT = api_queue_put,
+    {"/api/queues/{}", TAG_MANAGEMENT, READS_REPLICAS, GET = api_queues_list},
+    {"/api/queues/{}/{}", TAG_MANAGEMENT, GUARD = guard_queue, READS_REPLICAS, GET = api_queue_get, PUT = api_queue_put,
      DELETE = api_queue_delete},
     {"/api/queues/{}/{}/bindings", TAG_MANAGEMENT, GET = api_queue_bindings},
     {"/api/queues/{}/{}/contents", TAG_MANAGEMENT, GUARD = guard_queue_read, DELETE = api_queue_purge},
@@ -99,12 +100,13 @@ const struct route_entry route_table[] = {
     {"/api/stream/connections/{}/{}", TAG_MANAGEMENT, FIGURES, GET = api_stream_connection_get,
      DELETE = api_stream_connection_delete, AUDITED(DELETE, "connection.terminated", "vhost", "name")},
     {"/api/stream/connections/{}/{}/publishers", TAG_MANAGEMENT, FIGURES, GET = api_stream_connection_publishers},
-    {"/api/stream/connections/{}/{}/consumers", TAG_MANAGEMENT, FIGURES, GET = api_stream_connection_consumers},
+    {"/api/stream/connections/{}/{}/consumers", TAG_MANAGEMENT, FIGURES, READS_REPLICAS,
+     GET = api_stream_connection_consumers},
     {"/api/stream/publishers", TAG_MANAGEMENT, FIGURES, GET = api_stream_publishers_list},
     {"/api/stream/publishers/{}", TAG_MANAGEMENT, FIGURES, GET = api_stream_publishers_list},
     {"/api/stream/publishers/{}/{}", TAG_MANAGEMENT, FIGURES, GET = api_stream_publishers_of_stream},
-    {"/api/stream/consumers", TAG_MANAGEMENT, FIGURES, GET = api_stream_consumers_list},
-    {"/api/stream/consumers/{}", TAG_MANAGEMENT, FIGURES, GET = api_stream_consumers_list},
+    {"/api/stream/consumers", TAG_MANAGEMENT, FIGURES, READS_REPLICAS, GET = api_stream_consumers_list},
+    {"/api/stream/consumers/{}", TAG_MANAGEMENT, FIGURES, READS_REPLICAS, GET = api_stream_consumers_list},
     {"/api/stream/super-streams/{}/{}", TAG_MANAGEMENT, GUARD = guard_exchange, PUT = api_super_stream_put,
      DELETE = api_super_stream_delete},
     {"/api/stream/{}/{}/tracking", TAG_MANAGEMENT, GUARD = guard_tracking, GET = api_stream_tracking_get},
@@ -121,9 +123,9 @@ const struct route_entry route_table[] = {
     {"/api/cluster/definitions/check", TAG_ADMINISTRATOR, POST = api_definitions_check}, /* of our own */
     {"/api/definitions/{}", TAG_POLICYMAKER, GET = api_definitions_get, POST = api_definitions_post,
      AUDITED(POST, "definitions.imported", "vhost")},
-    {"/api/vhosts", TAG_MANAGEMENT, GET = api_vhosts_list},
-    {"/api/vhosts/{}", TAG_MANAGEMENT, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_vhost_get, PUT = api_vhost_put,
-     DELETE = api_vhost_delete},
+    {"/api/vhosts", TAG_MANAGEMENT, READS_REPLICAS, GET = api_vhosts_list},
+    {"/api/vhosts/{}", TAG_MANAGEMENT, CHANGED_BY = TAG_ADMINISTRATOR, READS_REPLICAS, GET = api_vhost_get,
+     PUT = api_vhost_put, DELETE = api_vhost_delete},
     {"/api/vhosts/{}/permissions", TAG_ADMINISTRATOR, GET = api_permissions_of_vhost},
     {"/api/vhosts/{}/topic-permissions", TAG_ADMINISTRATOR, GET = api_topic_permissions_of_vhost},
     {"/api/vhosts/{}/start/{}", TAG_ADMINISTRATOR, POST = api_vhost_start},

@@ -22,6 +22,7 @@ struct route_entry {
     enum http_tag changed_by; /* methods other than GET, when they need more */
     enum http_tag or_read_by; /* another tag that is enough for GET */
     bool figures;             /* GET shows nothing but figures: refused where they are switched off */
+    bool reads_replicas;      /* GET shows statistics from this node's replicas, so it waits for the read barrier */
     request_handler *handlers[HTTP_METHODS];
     request_guard *guard; /* NULL: the tag is enough, or the handler checks permissions itself */
     struct route_audit audit;

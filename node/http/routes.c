@@ -13,6 +13,7 @@
 #include "node/http/routes.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/caller.h"
+#include "node/http/state/read_barrier.h"
 #include "node/http/stats/stats.h"
 #include "router/json.h"
 
@@ -121,6 +122,12 @@ static void audit(struct request *r, const struct route_audit *audited, const st
     audit_report(r, e);
 }
 
+static void handle(struct request *r, const struct route_entry *e, struct answer *a)
+{
+    if (e->reads_replicas && r->method == HTTP_GET && (r->view.stats || r->view.totals)) read_barrier_wait(r->http);
+    e->handlers[r->method](r, a);
+}
+
 static void call(struct request *r, const struct route_entry *e, struct answer *a)
 {
     request_handler *handler = r->method < HTTP_METHODS ? e->handlers[r->method] : NULL;
@@ -141,7 +148,7 @@ static void call(struct request *r, const struct route_entry *e, struct answer *
     } else if (view_of_request(r, &r->view, a)) {
         if (e->figures && r->method == HTTP_GET && !r->view.stats)
             answer_bad(a, "Stats in management UI are disabled on this node");
-        else if (!e->guard || e->guard(r, a)) handler(r, a);
+        else if (!e->guard || e->guard(r, a)) handle(r, e, a);
         audit(r, &e->audit, a);
     }
 }

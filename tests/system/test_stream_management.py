@@ -81,6 +81,22 @@ def test_clients_are_listed() -> None:
         kit.check_equal(len(api.get("/stream/publishers")), 1, "publishers that stay")
 
 
+def test_counts_are_current_on_every_node() -> None:
+    """Every node counts a message as soon as it is confirmed, although followers learn of the commit later"""
+    with kit.cluster() as cluster, kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, "log", arguments={"x-queue-type": "stream"})
+        kit.declare(connection, "queue")
+        count = 0
+        for node in cluster.nodes * 5:
+            for path in ("/queues/%2F/log", "/queues/%2F/queue", "/queues", "/vhosts"):  # A vhost's total omits streams.
+                for queue in ("log", "queue"):
+                    kit.publish(connection, queue, kit.numbered(10), window=0)
+                count += 10
+                found = Api(node).get(path)
+                counts = {row["messages"] for row in (found if isinstance(found, list) else [found])}
+                kit.check_equal(counts, {count}, f"messages in {path} on {node.name}")
+
+
 def test_lag_and_offsets() -> None:
     """A queue shows its ends and how far its last reader is behind, over both protocols; stored offsets are put back"""
     with scene() as (cluster, api, writer, reader):

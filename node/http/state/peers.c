@@ -65,14 +65,19 @@ static void ask_all(struct shard *s, void *arg)
     pthread_mutex_unlock(&call->peers->lock);
 }
 
-static void wait_for_all(struct peers *p, const struct asking *asking)
+static void wait_for_all(struct peers *p, const struct asking *asking, unsigned timeout_ms)
 {
-    struct timespec until = wait_end(PEERS_PATIENCE_MS);
+    struct timespec until = wait_end(timeout_ms);
     int code = 0;
     while (asking->waiting && code != ETIMEDOUT) code = pthread_cond_timedwait(&p->changed, &p->lock, &until);
 }
 
 json_t *peers_ask(struct peers *p, const char *question)
+{
+    return peers_ask_within(p, question, PEERS_PATIENCE_MS);
+}
+
+json_t *peers_ask_within(struct peers *p, const char *question, unsigned timeout_ms)
 {
     json_t *answers = json_array();
     struct asking *asking = mem_zalloc(sizeof *asking);
@@ -83,7 +88,7 @@ json_t *peers_ask(struct peers *p, const char *question)
     pthread_mutex_unlock(&p->lock);
     shard_call_any(node_shard(p->http->params.node, 0), ask_all, &call);
     pthread_mutex_lock(&p->lock);
-    wait_for_all(p, asking);
+    wait_for_all(p, asking, timeout_ms);
     list_remove(&asking->link);
     pthread_mutex_unlock(&p->lock);
     for (unsigned i = 0; i < NODE_IDS; i++) {

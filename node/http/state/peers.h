@@ -25,6 +25,8 @@ void peers_close(struct peers *p);
 
 /* The answers of all other nodes that are linked, each one item of the array; new. */
 json_t *peers_ask(struct peers *p, const char *question);
+/* Like peers_ask(), but waits for at most `timeout_ms` instead of PEERS_PATIENCE_MS. */
+json_t *peers_ask_within(struct peers *p, const char *question, unsigned timeout_ms);
 /* The same for questions whose answer is a list: this node's own list and all others', as one. Moves `own`. */
 json_t *peers_list(struct peers *p, json_t *own, const char *question);
 

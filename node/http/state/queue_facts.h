@@ -1,6 +1,6 @@
 /* What shards know of queues, copied out so that JSON is made on the request's thread and not on theirs.
  *
- * Thread: the request's. Counts come from this node's replica; it follows the leader within a heartbeat. */
+ * Thread: the request's. Counts come from this node's replica; read_barrier_wait() makes them current. */
 #ifndef WARREN_NODE_HTTP_STATE_QUEUE_FACTS_H
 #define WARREN_NODE_HTTP_STATE_QUEUE_FACTS_H
 
