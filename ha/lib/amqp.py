@@ -57,8 +57,10 @@ def connected(host, port, **options):
 
 class Connection:
     def __init__(self, host, port, user="guest", password="guest", vhost="/", heartbeat=10, name="",
-                 timeout=CALL_TIMEOUT, tls=None):
-        """Connects and opens; raises OSError or Closed when that fails within `timeout`. `tls`: an ssl.SSLContext."""
+                 timeout=CALL_TIMEOUT, tls=None, close_timeout=2):
+        """Connects and opens; raises OSError or Closed when that fails within `timeout`. `tls`: an ssl.SSLContext.
+        close() waits up to `close_timeout` seconds for the broker's reply."""
+        self._close_timeout = close_timeout
         self.events = collections.deque()
         self.blocked = False
         self._parser = FrameParser()
@@ -243,7 +245,7 @@ class Connection:
         """Says good-bye when that is possible, and frees the socket in any case."""
         if not self._closed:
             try:
-                self.call(0, "connection.close", reply_code=200, reply_text="bye", timeout=2)
+                self.call(0, "connection.close", reply_code=200, reply_text="bye", timeout=self._close_timeout)
             except (Closed, ChannelClosed, TimedOut):
                 pass
         self.abort()

@@ -210,6 +210,12 @@ def queue_led_by(made, connection, name, nodes, **fields):
     return wait_for(f"a queue that is led by {' or '.join(node.name for node in nodes)}", look, 60, 0.5)
 
 
+def wait_for_preferred_leaders(made):
+    """Waits until every Raft group is led by its preferred node, after which no leader changes without a fault."""
+    wait_for("every group is led by its preferred node", lambda: all(
+        [group["leader"]] == group["placement"][:1] for group in made.nodes[0].get_json("/api/cluster/groups")), 60, 0.2)
+
+
 def lead(made, queue, node):
     """Has a node lead a queue, by the order that operators give: it goes there when the node is here for good, and stays."""
     asked = next(one for one in made.nodes if one.process.state() == "up")
@@ -239,7 +245,9 @@ def metric(node, name):
 def connect(place, **options):
     """An open connection with channel 1, to a Node or an (host, port)."""
     address = place if isinstance(place, tuple) else (place.host, place.amqp_port)
-    connection = amqp.Connection(*address, **{"name": "system test", "heartbeat": HEARTBEAT, **options})
+    # Tests rely on close() returning only after the broker has applied everything that the connection sent.
+    defaults = {"name": "system test", "heartbeat": HEARTBEAT, "close_timeout": amqp.CALL_TIMEOUT}
+    connection = amqp.Connection(*address, **{**defaults, **options})
     connection.open_channel(1)
     return connection
 

@@ -126,19 +126,21 @@ def test_publishers() -> None:
                 kit.publish(connection, queue, [b"after"])
 
 
-def read(node: typing.Any, queue: str) -> tuple[int, float]:
-    """All of a backlog that others read from, too: how much came, and when the last of it did."""
-    count, last = 0, 0.0
+def read(node: typing.Any, queue: str, arrivals: list[float]) -> None:
+    """Reads a backlog together with others until all of it has come, and adds the time of each delivery to `arrivals`."""
+    began = time.monotonic()
     with kit.connected(node) as connection:
         connection.call(1, "basic.qos", prefetch_count=500)
         connection.call(1, "basic.consume", queue=queue)
-        while True:
-            event = connection.poll(2.0 * kit.busyness())
+        while len(arrivals) < BACKLOG:
+            event = connection.poll(0.5)
             if event is None:
-                return count, last
+                silence = time.monotonic() - (arrivals[-1] if arrivals else began)
+                kit.check(silence < kit.PATIENCE, f"only {len(arrivals)} of {BACKLOG} messages came")
+                continue
             kit.check_equal(event.name, "basic.deliver", "instead of a message")
             connection.ack(1, event.fields["delivery_tag"])
-            count, last = count + 1, time.monotonic()
+            arrivals.append(time.monotonic())
 
 
 @kit.alone
@@ -153,11 +155,9 @@ def test_consumers() -> None:
                 kit.publish(connection, queue, [os.urandom(BACKLOG_SIZE)] * (BACKLOG // len(queues)), window=50)
             before = links_lost(cluster)
             with concurrent.futures.ThreadPoolExecutor(CONSUMERS) as pool:
-                began = time.monotonic()
-                each = list(pool.map(read, [node] * CONSUMERS, queues * (CONSUMERS // len(queues))))
-            got = sum(count for count, _ in each)
-            print(f"{got} messages of {BACKLOG_SIZE} bytes in {max(last for _, last in each) - began:.1f} s")
-            kit.check(got >= BACKLOG, f"{got} of {BACKLOG} came")
+                began, arrivals = time.monotonic(), []
+                list(pool.map(lambda queue: read(node, queue, arrivals), queues * (CONSUMERS // len(queues))))
+            print(f"{len(arrivals)} messages of {BACKLOG_SIZE} bytes in {arrivals[-1] - began:.1f} s")
             kit.check_equal(links_lost(cluster) - before, 0, "links that were lost")
             for queue in queues:
                 kit.publish(connection, queue, [b"after"])

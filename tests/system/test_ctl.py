@@ -223,8 +223,8 @@ def test_queues():
         tools.ctl("cancel_sync_queue", "used")
         tools.ctl("--dry-run", "delete_queue", "used")
         check_equal([row["name"] for row in tools.rows("list_queues")], ["used"], "queues after a dry run")
-        status = tools.rows("quorum_status", "used", name="rabbitmq-queues")
-        check_equal(sorted(row["Raft State"] for row in status), ["follower", "follower", "leader"], "quorum_status")
+        kit.wait_for("one leader in quorum_status", lambda: ["follower", "follower", "leader"] == sorted(   # It may be moving.
+            row["Raft State"] for row in tools.rows("quorum_status", "used", name="rabbitmq-queues")))
         tools.run("rabbitmq-queues", "rebalance", "all")
         tools.run("rabbitmq-queues", "rebalance", "some", code=69)
 

@@ -17,7 +17,7 @@ def kill_both_leaders_and_all(cluster):
     for queue in ("source", "grave"):
         leader = cluster.leader(queue)
         kit.kill(leader)
-        kit.wait_for(f"another node leads {queue}", lambda: cluster.leader(queue) is not leader, 20)
+        kit.wait_for(f"another node leads {queue}", lambda: cluster.leader(queue) is not leader)
         kit.start(cluster, leader)
     kit.kill(*cluster.nodes)
     kit.start(cluster, *cluster.nodes)

@@ -192,8 +192,9 @@ def test_confirmed_survives_kill_of_all():
                 kit.kill(*cluster.nodes)
             kept += 300
             kit.start(cluster, *cluster.nodes)
-            kit.check_equal([kit.queue_facts(cluster.nodes[0], queue)["messages"] for queue in queues], [kept] * 6,
-                            f"messages after round {number}")
+            with kit.connected(cluster.nodes[0]) as connection:     # Unlike a listing, a declare waits for the new leader.
+                counts = [kit.declare(connection, queue, passive=True).fields["message_count"] for queue in queues]
+            kit.check_equal(counts, [kept] * 6, f"messages after round {number}")
         wanted = [body for number in range(3) for body in kit.numbered(300, f"round{number}.")]
         with kit.connected(cluster.nodes[2]) as connection:
             for queue in queues:

@@ -17,7 +17,7 @@ def ready(connection, queue):
 
 
 def wait_for_messages(connection, queue, count):
-    kit.wait_for(f"{count} messages in {queue}", lambda: ready(connection, queue) == count, 10)
+    kit.wait_for(f"{count} messages in {queue}", lambda: ready(connection, queue) == count)
 
 
 def declare_delayed_exchange(connection, exchange, queue):
@@ -105,7 +105,7 @@ def test_a_deleted_vhost_takes_its_delayed_and_half_messages():
             kit.wait_for("a message", lambda: ready(new, "mail"))
             kit.check_equal(kit.get(new, "mail").body, b"new", "the first message in the new vhost")
             kit.wait_for("the old messages are freed",
-                         lambda: kit.metric(node, "warren_messages_postponed") + kit.metric(node, "warren_messages_half") == 0, 10)
+                         lambda: kit.metric(node, "warren_messages_postponed") + kit.metric(node, "warren_messages_half") == 0)
             kit.check_equal(kit.get(new, "mail"), None, "another message")
 
 
@@ -185,8 +185,8 @@ def test_refused_dead_letters_survive_a_stale_leader():
             finally:
                 send_signal(target_side, signal.SIGCONT)
             try:
-                # A listing needs no answer from the stopped nodes, unlike the queue's own path.
-                listing = f"/queues/%2F?name=^{source}$&use_regex=true&page=1"
+                # A listing without statistics needs no answer from the stopped nodes, unlike the queue's own path.
+                listing = f"/queues/%2F?name=^{source}$&use_regex=true&page=1&disable_stats=true"
                 kit.wait_for("the leader steps down", lambda: api.get(listing)["items"][0]["leader"] != leader.name)
             finally:
                 kit.kill(leader, *followers)
@@ -274,7 +274,7 @@ def test_delayed_messages_outlive_a_transient_exchange():
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, "due")
             declare(connection)
-            kit.publish(connection, "", kit.numbered(5), "later", headers={"x-delay": 5000})
+            kit.publish(connection, "", kit.numbered(5), "later", headers={"x-delay": 10000})   # longer than the restart
         kit.terminate(*cluster.nodes)
         kit.start(cluster, *cluster.nodes)
         with kit.connected(cluster.nodes[0]) as connection:

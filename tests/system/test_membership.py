@@ -38,14 +38,16 @@ class Load:
             self.trouble = trouble
 
     def stop(self):
-        self.stopping.set()
-        self.thread.join()
+        try:
+            kit.wait_for("200 published messages", lambda: self.sent > 200 or self.trouble)
+        finally:
+            self.stopping.set()
+            self.thread.join()
         self.connection.close()
         if self.trouble:
             raise self.trouble
         kit.check(not self.books.nacked and not self.books.returned, "messages were refused")
         print(f"{len(self.books.confirmed)} confirmed; the longest wait was {self.longest * 1000:.0f} ms")
-        kit.check(self.sent > 200, f"only {self.sent} messages were published")
 
 
 def check_nothing_lost(node, load):

@@ -118,6 +118,8 @@ def test_equally_slow_disks_keep_their_leaders():
     with faults.cluster(settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as connection:
         wait_for_level(cluster)
         declare_and_publish(connection, "slow")
+        kit.wait_for_preferred_leaders(cluster)
+        kit.publish(connection, "slow", [b"the leader has taken over"])
         before = [kit.metric(node, "warren_leaderships_total") for node in cluster.nodes]
         for node in cluster.nodes:
             faults.of(node).delay_syncs(1400)

@@ -57,17 +57,38 @@ def extend_time_limits(tests: pathlib.Path) -> None:
     helpers.write_text(text)
 
 
-def separate_filtered_batches(tests: pathlib.Path) -> None:
-    """Edits the test that publishes messages with and then without a filter value, and expects to receive few of the latter.
+def wait_until_stored(count: int) -> str:
+    return f"await eventually(async () => expect((await rabbit.getQueueInfo(streamName)).messages).eql({count}), 10000)\n"
 
-    A server filters whole batches, and merges publishes that arrive together. The test therefore has to wait between the two
-    kinds. It also waits before it subscribes, so that there is something to filter out."""
-    path = tests / "e2e" / "filtering.test.ts"
-    unvalued = "    for (let i = 0; i < 1000; i++) await publisher.send(Buffer.from(`test${i + 1}`))\n"
-    stored = "    await eventually(async () => expect((await rabbit.getQueueInfo(streamName)).messages).eql(%d), 10000)\n"
-    text = path.read_text()
-    kit.check(unvalued in text, f"{path.name} publishes no messages without a filter value")
-    path.write_text(text.replace(unvalued, stored % 2000 + unvalued + stored % 3000, 1))
+
+UNVALUED_PUBLISHES = "for (let i = 0; i < 1000; i++) await publisher.send(Buffer.from(`test${i + 1}`))\n"
+# Steps of the client's tests that assume a fast server: the file, a text in it, and what replaces its first occurrence.
+RACES = [
+    # A server filters whole batches, and merges publishes that arrive together. The test expects few messages without a filter
+    # value, so they must be stored separately. They must also be stored before it subscribes, or there is nothing to filter out.
+    ("e2e/filtering.test.ts", UNVALUED_PUBLISHES, wait_until_stored(2000) + UNVALUED_PUBLISHES + wait_until_stored(3000)),
+    # The tests of the offsets "next", "last" and "timestamp" assume that these messages are stored when the function returns.
+    ("support/util.ts", "await Promise.all(messages.map((m) => publisher.send(Buffer.from(m))))\n  await publisher.flush()\n",
+     'let confirmed = 0\n'
+     'publisher.on("publish_confirm", (_, ids) => (confirmed += ids.length))\n'
+     'await Promise.all(messages.map((m) => publisher.send(Buffer.from(m))))\n'
+     'await publisher.flush()\n'
+     'await eventually(() => expect(confirmed).eql(messages.length))\n'),
+    # The first consumer must have stored the offset of its 50th message before it is closed.
+    ("e2e/declare_consumer.test.ts", "await client.closeConsumer(consumer1.extendedId)\n",
+     "await eventually(() => expect(messagesFromFirstConsumer.length).above(50))\n"
+     "await client.closeConsumer(consumer1.extendedId)\n"),
+    # The middle of the pause between two groups of messages leaves the most time to store the first group.
+    ("e2e/superstream_consumer.test.ts", "(sleepingTime - 1000)", "sleepingTime / 2"),
+]
+
+
+def remove_races(tests: pathlib.Path) -> None:
+    """Applies RACES to a copy of the client's tests. Their assertions stay as they are."""
+    for name, old, new in RACES:
+        text = (tests / name).read_text()
+        kit.check(old in text, f"{name} does not contain {old!r}")
+        (tests / name).write_text(text.replace(old, new, 1))
 
 
 def workshop(folder: pathlib.Path) -> pathlib.Path:
@@ -77,7 +98,7 @@ def workshop(folder: pathlib.Path) -> pathlib.Path:
     place = folder / PACKAGE
     shutil.copytree(NODE_MODULES / PACKAGE, place)
     extend_time_limits(place / "test")
-    separate_filtered_batches(place / "test")
+    remove_races(place / "test")
     (place / "node_modules").symlink_to(NODE_MODULES)
     made = place / "tls-gen" / "basic" / "result"
     made.mkdir(parents=True)

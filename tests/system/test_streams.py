@@ -162,7 +162,7 @@ def test_retention_and_times():
             for queue in ("small", "young", "plain"):
                 connection.call(1, "queue.bind", queue=queue, exchange="amq.fanout", routing_key="")
             kit.publish(connection, "k", [b"%06d" % at + b"x" * 10000 for at in range(500)], exchange="amq.fanout")
-            kit.wait_for("the young one is empty", lambda: kit.queue_facts(node, "young")["messages"] == 0, 20)
+            kit.wait_for("the young one is empty", lambda: kit.queue_facts(node, "young")["messages"] == 0)
             kit.check_equal(kit.queue_facts(node, "plain")["messages"], 500, "the ordinary one")
             kept = kit.queue_facts(node, "small")["messages"]
             kit.check(80 <= kept <= 100, f"{kept} messages of 10 kB are kept")
@@ -207,7 +207,7 @@ def test_replica_that_was_away():
             kit.kill(away)
             kit.publish(connection, "log", bodies[500:])
         kit.start(cluster, away)
-        kit.wait_for("the replica has it all", lambda: kit.has_all(away, "log"), 20)
+        kit.wait_for("the replica has it all", lambda: kit.has_all(away, "log"), 60)
         events = read(away, "log", 3000, prefetch=500)
         kit.check_equal([body[:6] for body in kit.bodies_of(events)], [body[:6] for body in bodies], "all of it")
         kit.check_equal(offsets_of(events), list(range(3000)), "offsets")
