@@ -184,6 +184,7 @@ static void choose_watermark(struct config *c)
 static int check(struct config *c, struct err *err)
 {
     choose_watermark(c);
+    c->disk_free_limit_is_default = c->disk_free_relative <= 0 && !config_origin_of(c, "disk_free_limit.absolute");
     bool listens = any(c->listeners_tcp);
     if (!*c->data_dir)
         return (int)err_set(err, ERR_INVALID,

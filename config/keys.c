@@ -526,7 +526,7 @@ const struct key keys[] = {
 
     {"disk_free_limit.absolute", KEY_INTEGER, AT(disk_free_limit), "100MiB", 0, INT64_C(1) << 50,
      "The free disk space threshold for data_dir, in bytes. Below it, the disk alarm blocks publishers on all nodes. 0 "
-     "disables the alarm.",
+     "disables the alarm. If this key is not set, the threshold is at least one WAL file per shard.",
      .section = "Disk and memory"},
     {"disk_free_limit.relative", KEY_DECIMAL, AT(disk_free_relative), "0", 0, 100,
      "The free disk space threshold as a multiple of total memory, from 0 to 100. With 0, disk_free_limit.absolute "

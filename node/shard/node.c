@@ -62,7 +62,7 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
     foreground_init(&n->foreground);
     atomic_init(&n->epoch, epoch);
     atomic_init(&n->limits[NODE_LIMIT_MEMORY], settings->memory_limit);
-    atomic_init(&n->limits[NODE_LIMIT_DISK], settings->disk_free_limit);
+    atomic_init(&n->limits[NODE_LIMIT_DISK], n->settings.disk_free_limit);
     atomic_init(&n->limits[NODE_LIMIT_DISK_WATCHED], 1);
     n->shards = mem_zalloc(n->settings.shard_count * sizeof(struct shard *));
     *out = n;

@@ -71,6 +71,9 @@ void spread_log(struct node_settings *s)
     s->log_file_size = share(s->log_file_size, s->shard_count, LOG_FILE_SHARE_MIN);
     s->log_bytes_max = share(s->log_bytes_max, s->shard_count, LOG_FILES_MIN * s->log_file_size);
     s->log_cache_size = share(s->log_cache_size, s->shard_count, LOG_CACHE_SHARE_MIN);
+    /* Every shard may begin a new file at any moment, so the disk alarm must leave space for all of those files. */
+    uint64_t new_files = s->shard_count * s->log_file_size;
+    if (s->disk_free_limit_is_default && s->disk_free_limit < new_files) s->disk_free_limit = new_files;
 }
 
 /* --- while it runs --- */

@@ -121,6 +121,7 @@ void settings_fill(struct node_settings *s, const struct config *c)
         .node_timeout_ms = (uint32_t)c->cluster_node_timeout_ms,
         .disconnected_timeout_ms = (uint64_t)c->consumer_disconnected_timeout_ms,
         .disk_free_limit = resources_disk_limit(c),
+        .disk_free_limit_is_default = c->disk_free_limit_is_default,
         .memory_limit = resources_memory_limit(c),
         .memory_total = resources_memory_total(c),
         .log_file_size = (uint64_t)c->wal_file_size,

@@ -40,6 +40,14 @@ def test_low_disk_blocks_publishers():
         kit.check_equal(kit.bodies_of(kit.consume(consumer, "alarmed", 1)), [b"waits"], "consumed after the alarm")
 
 
+def test_default_disk_limit_covers_a_wal_file_per_shard():
+    """The default disk_free_limit grows with the shards' WAL files, and a configured limit stays as it is"""
+    for settings, mebibytes in (({"shards": 1}, 100), ({"shards": 8}, 128), ({"shards": 8, "disk_free_limit.absolute": "100MiB"}, 100)):
+        with kit.cluster(1, settings={"cluster.groups": 1, **settings}) as cluster:
+            limits = cluster.nodes[0].get_json("/api/this-node/limits", kit.PATIENCE)
+            kit.check_equal(limits["disk_free_limit"], mebibytes << 20, f"the limit with {settings}")
+
+
 def test_publisher_leaves_during_an_alarm():
     """A publisher without heartbeats that leaves while it is blocked, and has filled what is read, is not listed any more"""
     with kit.cluster(1) as cluster:
