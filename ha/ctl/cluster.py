@@ -11,6 +11,8 @@ from .progress import Progress
 SECTION = "Cluster"
 MOVE_TIMEOUT = 600.0
 NOT_MEMBER = "{:not_a_cluster_node, 'The node selected is not in the cluster.'}"
+MEMBERS_UNKNOWN = ("this node does not know the cluster's current members, because it is still starting or cannot reach a majority "
+                   "of the nodes. Start the missing nodes and try again. If they are lost, see docs/operate/recovery.md#lost-majority")
 
 
 def cluster_data(call):
@@ -103,6 +105,8 @@ def number_of(call, wanted):
     for member in members:
         if wanted in (member.get("name"), str(member.get("id"))):
             return member["id"]
+    if not members or not call.api.get("/api/cluster/members").get("leader"):
+        raise Failure(f"cannot look up {wanted}: {MEMBERS_UNKNOWN}")
     raise Failure(NOT_MEMBER)
 
 

@@ -125,6 +125,7 @@ void api_groups_list(struct request *r, struct answer *a)
 struct look {
     uint8_t node;
     bool known, up;
+    bool may_be_outdated; /* This node's list of members may lack some. */
 };
 
 static void look_at_one(struct shard *s, void *arg)
@@ -133,9 +134,10 @@ static void look_at_one(struct shard *s, void *arg)
     uint8_t state = topology_member(broker_topology(shard_broker(s)), l->node)->state;
     l->known = state != MEMBER_UNKNOWN && state != MEMBER_GONE;
     l->up = shard_peer_connected(s, l->node);
+    l->may_be_outdated = !broker_leader(shard_broker(s), 0) || !broker_topology_is_caught_up(shard_broker(s));
 }
 
-/* The member that the path names; false: answered 404. */
+/* The member that the path names; false: answered 404, or 503 if this node cannot tell. */
 static bool find(struct request *r, struct look *l, struct answer *a)
 {
     char text[8] = {0}, *end;
@@ -145,7 +147,12 @@ static bool find(struct request *r, struct look *l, struct answer *a)
     *l = (struct look){.node = (uint8_t)id};
     if (given.size && given.size < sizeof text && !*end && id > 0 && id < MEMBERS_MAX)
         shard_call_any(node_shard(r->http->params.node, 0), look_at_one, l);
-    if (!l->known) answer_not_found(a);
+    if (!l->known && l->may_be_outdated)
+        answer_error(
+            a, 503, "service_unavailable",
+            "this node does not know the cluster's current members: it is still starting, or it cannot reach a "
+            "majority of the nodes");
+    else if (!l->known) answer_not_found(a);
     return l->known;
 }
 
