@@ -12,6 +12,12 @@ install(SCRIPT ${PROJECT_SOURCE_DIR}/ha/deploy/install_files.cmake)
 if(PROJECT_IS_TOP_LEVEL)
     set(CPACK_GENERATOR DEB)
     set(CPACK_PACKAGE_NAME warren)
+    # apt installs only a higher version, so the package's version includes the time of the commit, in UTC.
+    execute_process(COMMAND ${CMAKE_COMMAND} -E env TZ=UTC git log -1 --no-show-signature --format=%cd --date=format-local:%Y%m%d%H%M%S
+        WORKING_DIRECTORY ${PROJECT_SOURCE_DIR} OUTPUT_VARIABLE commit_time OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET)
+    if(commit_time)
+        set(CPACK_PACKAGE_VERSION ${PROJECT_VERSION}+${commit_time}.${WARREN_COMMIT})
+    endif()
     set(CPACK_PACKAGE_VENDOR "the Warren authors")
     set(CPACK_PACKAGE_CONTACT "the Warren authors <warren@localhost>")
     set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "RabbitMQ-compatible message broker with Raft-replicated queues")

@@ -113,6 +113,9 @@ def test_debian_package():
         subprocess.run(["dpkg-deb", "--extract", str(packages[0]), str(root)], check=True)
         version = subprocess.run([str(root / "usr/bin/warrend"), "--version"], capture_output=True, text=True, check=True).stdout
         kit.check(re.match(r"warrend \d+\.\d+\.\d+", version), f"it says {version!r}")
+        release, commit = re.match(r"warrend (\S+) \(commit (\w+)", version).groups()
+        wanted = re.escape(release) + ("" if commit == "unknown" else r"\+\d{14}\.[0-9a-f]{10,}")
+        kit.check(re.fullmatch(wanted, packages[0].name.split("_")[1]), f"{packages[0].name} has no version of its own")
         configuration = (root / "etc/warren/warren.conf").read_text()
         base = free_base_port()
         for word, other in (("/var/log/warren", folder), ("/var/lib/warren", folder / "data"), ("/run/warren", folder / "run"),
@@ -174,6 +177,22 @@ def test_cluster_files_name_what_exists():
         for probe in probes:
             status, _ = cluster.nodes[0].get(probe)
             kit.check_equal(status, 200, f"{probe} of a node that serves")
+
+
+def test_kubernetes_pods_are_restricted():
+    """The StatefulSet's pods follow the rules of the restricted Pod Security Standard"""
+    pod = (DEPLOY / "kubernetes" / "warren.yaml").read_text().partition("\n  template:\n")[2].partition("\n  volumeClaimTemplates:")[0]
+    for_pod, containers, volumes = re.split(r"(?m)^      (?:containers|volumes):\n", pod)
+    for rule in (r"runAsNonRoot: true", r"runAsUser: [1-9]", r"seccompProfile: \{type: RuntimeDefault\}"):
+        kit.check(re.search(rf"(?m)^      securityContext: .*{rule}", for_pod), f"the pod's securityContext lacks {rule}")
+    for container in re.split(r"(?m)^        - ", containers)[1:]:
+        kit.check("\n          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}\n" in container,
+                  f"the container with {container.splitlines()[0]} may have or gain privileges")
+    kinds = set(re.findall(r"(?m)^          (\w+):", volumes))
+    allowed = {"configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "persistentVolumeClaim", "projected", "secret"}
+    kit.check(kinds and kinds <= allowed, f"the pod has volumes of the types {kinds}")
+    forbidden = r"\b(?:host(?:[A-Z]\w+)?|privileged|procMount|sysctls|seLinuxOptions|appArmorProfile|initContainers):"
+    kit.check_equal(re.findall(forbidden, pod), [], "fields that the standard limits")
 
 
 def test_haproxy_of_compose():

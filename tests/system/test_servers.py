@@ -112,6 +112,8 @@ def upgrade(operator: Operator, tool: Tool, package_file: pathlib.Path) -> None:
     must(tool("upgrade"), changes=True)
     installed = {operator.rack.run(server, "dpkg-query -W -f '${Version}' warren").stdout for server in operator.rack.servers}
     kit.check_equal(installed, {package_file.name.split("_")[1]}, "versions")
+    again = operator.script("upgrade", dry_run=True)
+    kit.check_equal(again.text.count("is already installed"), len(operator.rack.servers), "servers that report a skipped package")
 
 
 def replace(operator: Operator, tool: Tool, name: str) -> None:

@@ -43,7 +43,7 @@ spec:
     metadata: {labels: {app: warren}}
     spec:
       terminationGracePeriodSeconds: 360
-      securityContext: {runAsNonRoot: true, runAsUser: 999, fsGroup: 999}
+      securityContext: {runAsNonRoot: true, runAsUser: 999, fsGroup: 999, seccompProfile: {type: RuntimeDefault}}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -52,6 +52,7 @@ spec:
       containers:
         - name: warren
           image: warren
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           command: ["/bin/sh", "-c"]
           args:
             - >-

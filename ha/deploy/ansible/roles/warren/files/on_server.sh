@@ -81,7 +81,10 @@ install_package() {
         want=$(apt-cache policy "$2" 2>/dev/null | sed -n 's/^ *Candidate: //p')
         case $want in "" | "(none)") fail "apt cannot find the package $2; set warren_package to a .deb file" ;; esac
     fi
-    [ "$have" != "$want" ] || return 0
+    if [ "$have" = "$want" ]; then
+        echo "warren $have is already installed, so the package is skipped"
+        return 0
+    fi
     if [ -n "$have" ] && dpkg --compare-versions "$want" lt "$have"; then
         fail "warren $have is installed, which is newer than $want; downgrades are not supported"
     fi

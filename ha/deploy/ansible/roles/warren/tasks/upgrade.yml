@@ -6,6 +6,11 @@
 - name: Install the new version
   ansible.builtin.import_tasks: install.yml
 
+- name: Report a server that already has this version
+  ansible.builtin.debug:
+    msg: "{{ warren_told.stdout }}"
+  when: warren_told is not changed
+
 - name: Restart the node with the new version
   ansible.builtin.command:
     argv: "{{ warren_run + ['restart'] }}"
