@@ -10,6 +10,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has lost quorum and cannot serve clients (reachable members: {{ $value }})'
           description: 'Run warrenctl cluster_status to find the missing nodes, and start them or repair the network. The cluster then recovers automatically. If the nodes are permanently lost, see docs/operate/recovery.md#lost-majority'
+      - alert: WarrenGroupWithoutLeader
+        expr: warren_groups_without_leader > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} knows no leader for {{ $value }} of the Raft groups, so their queues are unavailable'
+          description: 'Run warrenctl check_for_quorum_queues_without_an_elected_leader --across-all-vhosts to find the queues. Start the missing nodes or repair the network. If the nodes are permanently lost, see docs/operate/recovery.md#all-replicas-of-a-queue-are-lost'
       - alert: WarrenMajorityAtRisk
         expr: warren_members_up - 1 <= warren_members / 2 and warren_members_up > warren_members / 2 and warren_members > 2
         for: 1m

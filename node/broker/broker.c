@@ -185,7 +185,8 @@ uint64_t broker_deadline_ms(const struct broker *b)
 bool broker_ready(const struct broker *b)
 {
     for (uint32_t g = 0; g < b->params.group_count; g++)
-        if (!b->leaders[g].node && topology_group_is_usual(b->params.topology, g)) return false;
+        if (!b->leaders[g].node && topology_group_is_usual(b->params.topology, g) && !broker_group_is_led_nowhere(b, g))
+            return false;
     if (b->membership && !topology_members_seeded(b->params.topology)) return false;
     return !b->io->seed || registry_is_seeded(b->params.topology);
 }

@@ -48,7 +48,15 @@ void broker_set_disk_stalled(struct broker *b, bool stalled);
 
 /* --- what others ask; more of it is in the headers of the rooms --- */
 
-bool broker_ready(const struct broker *b); /* every group has a leader, and the cluster has been set up */
+/* Asks the other nodes about each of this shard's queue groups that has no known leader. Call it once a second. */
+void broker_search_leaders(struct broker *b);
+/* Returns true if `group` is a queue group that has had time for an election, and no node reports a leader of it. */
+bool broker_group_is_led_nowhere(const struct broker *b, uint32_t group);
+/* Returns true, and sets `group`, if clients should avoid this node because it knows no leader of that group. This
+ * applies to the meta group, and to a queue group unless it is a spare group or broker_group_is_led_nowhere(). */
+bool broker_misses_leader(const struct broker *b, uint32_t *group);
+/* Returns true if the cluster has been set up, and every group that has a leader anywhere has a known one. */
+bool broker_ready(const struct broker *b);
 struct queue_machine *broker_queues(struct broker *b,
                                     uint32_t group); /* NULL if the group is not on this shard and node */
 struct group *broker_group(struct broker *b, uint32_t group);

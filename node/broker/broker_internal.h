@@ -14,6 +14,10 @@ void leaders_set(struct broker *b, uint32_t group, uint8_t node, uint64_t term);
 void leaders_announce(struct broker *b, uint8_t node); /* tells a node which groups this one leads */
 void leaders_heard(struct broker *b, struct mail *m);
 
+/* leader_search.c; both borrow the mail */
+void leader_search_query(struct broker *b, const struct mail *m);
+void leader_search_reply(struct broker *b, const struct mail *m, bool from_sibling);
+
 /* meta_silence.c */
 void meta_silence_turn(struct broker *b); /* suspends the node's queues if the meta group's leader has fallen silent */
 uint64_t meta_silence_deadline_ms(const struct broker *b); /* UINT64_MAX: none */

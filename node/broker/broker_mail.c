@@ -54,6 +54,12 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
     case MAIL_LEADER:
         leaders_heard(b, m);
         break;
+    case MAIL_LEADER_QUERY:
+        if (!from_sibling) leader_search_query(b, m);
+        break;
+    case MAIL_LEADER_REPLY:
+        leader_search_reply(b, m, from_sibling);
+        break;
     case MAIL_TOPOLOGY:
     case MAIL_TOPOLOGY_WHOLE:
         if (from_sibling) topology_spread_mail(b, m);

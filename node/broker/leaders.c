@@ -20,9 +20,10 @@ void leaders_set(struct broker *b, uint32_t group, uint8_t node, uint64_t term)
     const struct leader *before = &b->leaders[group];
     uint64_t lost_ms = node ? 0 : before->node ? b->now_ms : before->lost_ms;
     if (term != before->term) reach_led_anew(b, group); /* not when a link to the same leader is back */
-    b->leaders[group] = (struct leader){node, term, lost_ms};
+    b->leaders[group] = (struct leader){.node = node, .term = term, .lost_ms = lost_ms};
     if (shard_of_group(b, group) == b->params.shard) tell_siblings(b, group);
     if (group == 0) {
+        if (node && !b->meta_first_led_ms) b->meta_first_led_ms = b->now_ms;
         b->topology_told = 0; /* the new leader has heard nothing yet */
         ports_topology_left(b);
         if (node && b->params.shard == 0) topology_spread_again(b);

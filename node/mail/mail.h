@@ -49,6 +49,9 @@ enum mail_type {
                    nothing */
     /* from shard 0 to its siblings */
     MAIL_META_SILENT, /* the meta group's leader has missed its heartbeat */
+    /* between nodes (node/broker/leader_search.c); older versions ignore both */
+    MAIL_LEADER_QUERY, /* The sender knows no leader of the group. term: of the last leader that it knew. */
+    MAIL_LEADER_REPLY, /* The sender reaches a leader of the group. a: that leader. */
 };
 #define READER_GONE UINT64_MAX /* the log is */
 

@@ -19,6 +19,7 @@ enum {
     BROKER_NODES_MAX = 64,
     BROKER_SHARDS_MAX = 64,    /* a power of two: a port's counter has its shard in its low bits */
     BROKER_ELECTION_MS = 3000, /* a group whose leader was lost counts as led for so long: another one is elected */
+    BROKER_FIRST_ELECTION_MS = 15000, /* how long a starting node waits for the queue groups after the meta group */
 };
 
 struct broker_io {
@@ -71,6 +72,7 @@ struct leader {
     uint8_t node; /* 0: unknown */
     uint64_t term;
     uint64_t lost_ms; /* since when; 0: it is known, or never was */
+    uint64_t elsewhere_until_ms; /* Until then, another node is known to reach a leader. */
 };
 
 struct broker {
@@ -85,6 +87,7 @@ struct broker {
     uint64_t down_since_ms[BROKER_NODES_MAX]; /* 0: up or never seen */
     bool dead[BROKER_NODES_MAX];
     uint64_t meta_silent_ms; /* shard 0: the last deadline that the meta group's leader has missed */
+    uint64_t meta_first_led_ms; /* when this node first knew a leader of the meta group; 0: not yet */
     /* Mail for a group that this node leads, on this shard; moves. */
     void (*take_for_group)(struct broker *b, struct mail *m);
 

@@ -39,14 +39,14 @@ static void describe(struct node *n, char line[AGENT_LINE_MAX])
         snprintf(line, AGENT_LINE_MAX, "up%s 0%%\n", takes_back(n) ? " ready" : "");
         return;
     }
-    for (uint32_t g = 0; g < settings->placement.group_count; g++)
-        if (!broker_group_is_led(b, g) && topology_group_is_usual(broker_topology(b), g)) {
-            const char *why;
-            if (shard_refused_by(node_shard(n, 0), &why))
-                snprintf(line, AGENT_LINE_MAX, "down#%.*s\n", AGENT_LINE_MAX - 8, why);
-            else snprintf(line, AGENT_LINE_MAX, "down#Raft group %u has no known leader\n", g);
-            return;
-        }
+    uint32_t group;
+    if (broker_misses_leader(b, &group)) {
+        const char *why;
+        if (shard_refused_by(node_shard(n, 0), &why))
+            snprintf(line, AGENT_LINE_MAX, "down#%.*s\n", AGENT_LINE_MAX - 8, why);
+        else snprintf(line, AGENT_LINE_MAX, "down#Raft group %u has no known leader\n", group);
+        return;
+    }
     if (!broker_topology_is_caught_up(b)) { /* it cannot know whether it drains */
         snprintf(line, AGENT_LINE_MAX, "down#catching up with topology changes\n");
         return;

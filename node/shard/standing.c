@@ -4,6 +4,7 @@
 
 void standing_second(struct shard *s)
 {
+    broker_search_leaders(shard_broker(s));
     uint8_t from = broker_cut_off_from(shard_broker(s));
     uint8_t before = (uint8_t)atomic_exchange_explicit(&s->cut_off_from, from, memory_order_relaxed);
     if (from == before) return;

@@ -30,6 +30,15 @@ tests:
     alert_rule_test:
       - {eval_time: 20m, alertname: WarrenMajorityAtRisk}
       - {eval_time: 20m, alertname: WarrenMajorityLost}
+  - name: two Raft groups lose their leaders
+    interval: 1m
+    input_series:
+      - {series: 'warren_groups_without_leader{instance="a"}', values: '0x4 2x10'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: WarrenGroupWithoutLeader}
+      - eval_time: 7m
+        alertname: WarrenGroupWithoutLeader
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a knows no leader for 2 of the Raft groups, so their queues are unavailable', description: 'Run warrenctl check_for_quorum_queues_without_an_elected_leader --across-all-vhosts to find the queues. Start the missing nodes or repair the network. If the nodes are permanently lost, see docs/operate/recovery.md#all-replicas-of-a-queue-are-lost'}}]
   - name: links, disk, certificates, publishers
     interval: 1m
     input_series:

@@ -250,7 +250,7 @@ def test_new_queues_avoid_a_lost_group():
         cluster.wait_settled(60)
         witness, other, lost = cluster.nodes
         kit.kill(lost)
-        kit.wait_for("its groups have no leader", lambda: not witness.is_ready())
+        kit.wait_for("its groups have no leader", lambda: kit.metric(witness, "warren_groups_without_leader"))
         kit.wait_for("the node is down", lambda: sum(node["running"] for node in witness.get_json("/api/nodes")) == 2)
         witness.change("DELETE", f"/api/cluster/members/{lost.number}?force=true")
         kit.wait_for("its groups are placed on the others", lambda: sum(
@@ -259,6 +259,7 @@ def test_new_queues_avoid_a_lost_group():
             kit.terminate(node)
         for node in witness, other:
             node.start()
+        cluster.wait_ready(kit.READY_TIMEOUT * kit.busyness(), [witness.number, other.number])
         kit.wait_for("the groups that are left have leaders", lambda: sum(
             node.get("groups_led", 0) for node in witness.get_json("/api/nodes")) >= 3)
         with kit.connected(witness) as connection:

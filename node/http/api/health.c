@@ -38,9 +38,8 @@ static void look(struct shard *s, void *arg)
     if (shard_id(s) == 0) health->meta_leader = broker_leader(b, 0) == settings->node;
     if (shard_id(s) == 0) health->level_open = !broker_level_is_known(b);
     if (shard_id(s) == 0) learn_refusal(s, health);
-    for (uint32_t g = 0; g < settings->placement.group_count; g++)
-        if (!broker_group_is_led(b, g) && topology_group_is_usual(broker_topology(b), g))
-            health->ready = false, health->leaderless = g;
+    uint32_t group;
+    if (broker_misses_leader(b, &group)) health->ready = false, health->leaderless = group;
 }
 
 static void say(struct answer *a, const char *reason)
@@ -57,8 +56,9 @@ static const char *not_serving(const struct http *h, const struct health *health
     if (!node_serving_any(h->params.node)) return "this node is joining the cluster";
     if (!health->ready && *health->refusal) return health->refusal;
     if (!health->ready) {
-        snprintf(text, 128, "Raft group %u has no known leader: this node cannot reach a majority of its replicas",
-                 health->leaderless);
+        snprintf(text, 128, "Raft group %u has no known leader: this node cannot reach %s", health->leaderless,
+                 health->leaderless ? "the leader, or the first election is in progress"
+                                    : "a majority of its replicas");
         return text;
     }
     if (health->behind) return "this node is catching up with topology changes";

@@ -2,6 +2,7 @@
 #include "node/http/api/families.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/state/shards.h"
+#include "router/members.h"
 
 static void put_certificate(void *arg, const char *protocol, const char *address, int64_t not_after)
 {
@@ -15,16 +16,27 @@ static void put_certificate(void *arg, const char *protocol, const char *address
     buf_close(&labels);
 }
 
+static void count_leaderless_groups(struct shard *s, void *arg)
+{
+    uint64_t *count = arg;
+    struct broker *b = shard_broker(s);
+    for (uint32_t group = 0; group < shard_settings(s)->placement.group_count; group++)
+        *count += topology_group_is_there(broker_topology(b), group) && !broker_group_is_led(b, group);
+}
+
 bool scrape_safety(struct scrape *s, struct exposition *outer)
 {
     struct exposition own = {outer->out, "warren_"};
     struct members members;
-    uint64_t up = 0;
+    uint64_t up = 0, leaderless = 0;
     members_open(s->http, &members);
     for (unsigned i = 0; i < NODE_IDS; i++) up += members.up[i];
     members_close(&members);
     expose(&own, "members", "gauge", "Number of cluster members", members_count(s->http));
     expose(&own, "members_up", "gauge", "Number of cluster members that this node can reach, including itself", up);
+    shard_call_any(node_shard(s->http->params.node, 0), count_leaderless_groups, &leaderless);
+    expose(&own, "groups_without_leader", "gauge", "Number of Raft groups for which this node knows no leader",
+           leaderless);
     expose_head(&own, "certificate_not_after_seconds", "gauge",
                 "Expiry time of a listener's TLS certificate, in seconds since the Unix epoch");
     certificates_each(s->http, put_certificate, &own);
