@@ -54,6 +54,12 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} is not responding'
           description: 'Check the disk. Queues with a majority of their replicas on other nodes remain available. See docs/operate/disk-failures.md#stalled-disk'
+      - alert: WarrenDamagedFiles
+        expr: warren_damaged_files > 0
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has damaged files'
+          description: 'Some messages have one copy fewer. Check the disk. See docs/operate/damaged-files.md'
       # These reasons usually mean a missing binding, a poison message or consumers that are too slow. The other reasons
       # are routine: a client, an operator, a TTL or a retention setting asked for exactly that removal.
       # A Raft group's counter moves to another instance with its leader. increase() would miss what was discarded during

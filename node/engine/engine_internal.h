@@ -31,7 +31,6 @@ struct engine_stall {
     _Atomic uint64_t stalled_ms; /* how long this shard has waited for the disk; 0 below the stall timeout */
     _Atomic uint64_t count;      /* of the node's stalls */
     struct group_disk disk;
-    bool suspect; /* the disk is stalled, or was a moment ago */
     uint64_t suspect_until_ms;
     struct job probe;
     bool probing;

@@ -59,7 +59,7 @@ static void set_stalled(struct engine *e, bool stalled)
 /* Shard 0 writes the log lines for the node. A disk that stalls again and again gets one pair of lines. */
 static void set_suspect(struct engine *e, bool suspect)
 {
-    e->stall.suspect = suspect;
+    e->stall.disk.suspect = suspect;
     if (e->params.shard != 0) return;
     if (suspect)
         engine_note(e, LOG_WARN,
@@ -77,8 +77,8 @@ void stall_turn(struct engine *e)
     if (stalled || s->disk.stalled) s->suspect_until_ms = e->now_ms + STALL_SUSPECT_MS;
     if (stalled != s->disk.stalled) set_stalled(e, stalled);
     bool suspect = e->now_ms < s->suspect_until_ms;
-    if (suspect != s->suspect) set_suspect(e, suspect);
-    s->disk.report = suspect && topology_level(e->topology) >= LEVEL_OF_ACCOUNTING;
+    if (suspect != s->disk.suspect) set_suspect(e, suspect);
+    s->disk.may_report = topology_level(e->topology) >= LEVEL_OF_ACCOUNTING;
 }
 
 bool engine_disk_hangs_any(const struct engine *e)

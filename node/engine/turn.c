@@ -60,6 +60,7 @@ static void spread_leaders(struct engine *e)
         struct group_status status;
         group_status(e->groups[g].group, &status);
         if (!status.leads || (!drains && group_brings_up_replica(e->groups[g].group))) continue;
+        if (!drains && group_peer_is_damaged(e->groups[g].group, preferred)) continue;
         int code = settled ? group_transfer(e->groups[g].group, preferred, e->now_ms) : ERR_BUSY;
         if (code && drains) code = group_transfer(e->groups[g].group, 0, e->now_ms);
         if (code) continue;

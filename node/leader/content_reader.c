@@ -5,6 +5,7 @@
 struct content_read {
     struct content_reader *reader; /* NULL: it was closed while the disk was at work */
     struct host *host;
+    uint64_t queue;
     bool done;
     struct part content; /* a reference; blob is NULL if the read failed */
 };
@@ -27,8 +28,7 @@ static void read_done(void *arg, struct part content, const struct err *err)
     read->reader->running--;
     read->done = true;
     if (!content.blob) {
-        broker_note(read->host->broker, 0, "store content_unreadable group=%u error=\"%s\"", read->host->id,
-                    err ? err->text : "");
+        host_note_unreadable(read->host, read->queue, err);
         return;
     }
     read->content = (struct part){blob_ref(content.blob), content.offset, content.size};
@@ -41,7 +41,7 @@ bool content_reader_request(struct content_reader *r, struct host *h, const stru
     if (r->bytes >= forward_bytes_max(h)) return false;
     struct content_read *read = mem_zalloc(sizeof *read);
     struct part cached = store_cached(h->store, record->location);
-    *read = (struct content_read){.reader = r, .host = h, .done = cached.blob != NULL};
+    *read = (struct content_read){.reader = r, .host = h, .queue = record->queue, .done = cached.blob != NULL};
     map_u64_set(&r->reads, record->number, read);
     r->bytes += record->location.size;
     if (cached.blob) {

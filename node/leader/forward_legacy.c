@@ -83,11 +83,9 @@ static void read_done(void *arg, struct part content, const struct err *err)
         drop(d);
         return;
     }
-    d->ready = content.blob != NULL; /* An unreadable message stays; the store stops the node. */
+    d->ready = content.blob != NULL; /* An unreadable message stays for the next leader. */
     if (content.blob) d->content = (struct part){blob_ref(content.blob), content.offset, content.size};
-    else
-        broker_note(d->host->broker, 0, "store content_unreadable group=%u queue=%llu error=\"%s\"", d->host->id,
-                    (unsigned long long)d->queue, err ? err->text : "");
+    else host_note_unreadable(d->host, d->queue, err);
 }
 
 static void take_up(struct host *h, const struct effect *e)

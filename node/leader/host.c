@@ -95,6 +95,21 @@ void host_leading(struct host *h, uint64_t term, bool leads)
     host_system_flush(h);
 }
 
+void host_note_unreadable(struct host *h, uint64_t queue, const struct err *err)
+{
+    enum { NOTE_AGAIN_MS = 60000, NOTE_OTHER_QUEUE_MS = 1000 };
+    struct broker *b = h->broker;
+    uint64_t pause_ms = queue == h->unreadable_queue ? NOTE_AGAIN_MS : NOTE_OTHER_QUEUE_MS;
+    if (h->unreadable_noted_ms && b->now_ms < h->unreadable_noted_ms + pause_ms) return;
+    h->unreadable_queue = queue;
+    h->unreadable_noted_ms = b->now_ms;
+    const struct queue_record *record = topology_queue_by_id(b->params.topology, queue);
+    struct slice vhost = record ? record->vhost : slice_of("", 0), name = record ? record->name : slice_of("", 0);
+    broker_note(b, 0, "store content_unreadable group=%u queue=%llu vhost=\"%.*s\" name=\"%.*s\" error=\"%s\"", h->id,
+                (unsigned long long)queue, (int)vhost.size, (const char *)vhost.data, (int)name.size,
+                (const char *)name.data, err->text);
+}
+
 static void ask_machine(struct host *h, const struct mail *m)
 {
     effects_clear(&h->answers);

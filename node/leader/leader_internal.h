@@ -68,6 +68,8 @@ struct host {
     bool large_makes_queues;     /* ... and all others wait for it */
     struct map_u64 backlogs;     /* port -> struct backlog: deliveries that cannot go yet (load.c) ... */
     struct list held_backlogs;   /* ... because the link to their node has enough to do */
+    bool has_unreadable_deliveries;
+    uint64_t unreadable_queue, unreadable_noted_ms; /* of the last log line about an unreadable message */
     struct mail **outbox_nodes;  /* per node: effects of this carry, NULL if none */
     uint64_t addressed;          /* bit per node: there may be such effects, here or in its bulk */
     struct mail **outbox_shards; /* per sibling shard */
@@ -106,6 +108,9 @@ struct host {
     struct port **dead_letter_ports; /* per target group */
     struct reads reads;
 };
+
+/* host.c: logs that a message of this queue could not be read, but not for each retry. */
+void host_note_unreadable(struct host *h, uint64_t queue, const struct err *err);
 
 /* carry.c: effects to ports, wherever they are */
 void carry_effects(struct host *h, struct effects *effects);
@@ -169,6 +174,7 @@ void reap_unused(struct host *h); /* a new leader: queues whose deletion the one
 bool load_defer(struct host *h, struct effect *e);
 void load_turn(struct host *h);                  /* for links that have room again */
 void load_forget(struct host *h, uint64_t port); /* it says hello: it is told anew what it has missed */
+void load_retry(struct host *h);                 /* deliveries whose content was unreadable */
 void load_abandon(struct host *h);
 
 /* reads.c */

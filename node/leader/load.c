@@ -25,6 +25,7 @@ enum deferred_state {
     DEFERRED_HELD, /* until there is room; only the number of the delivery counts */
     DEFERRED_READING,
     DEFERRED_READY,
+    DEFERRED_UNREADABLE, /* It blocks its port until load_retry() or the next leader sends it. */
 };
 
 struct deferred {
@@ -32,7 +33,6 @@ struct deferred {
     struct backlog *backlog;
     struct effect effect; /* holds a reference to its content's blob, if there is one */
     enum deferred_state state;
-    bool unreadable;
 };
 
 /* Of a delivery, also of one that is held. */
@@ -71,7 +71,7 @@ static void drain(struct backlog *backlog)
     while (!list_empty(&backlog->deferred)) {
         struct deferred *d = LIST_ITEM(backlog->deferred.next, struct deferred, link);
         if (d->state != DEFERRED_READY) return;
-        if (!d->unreadable) carry_effect(h, &d->effect);
+        carry_effect(h, &d->effect);
         drop(d);
     }
     map_u64_remove(&h->backlogs, backlog->port);
@@ -90,14 +90,13 @@ static void loaded(void *arg, struct part content, const struct err *err)
         if (!backlog->reads) mem_free(backlog);
         return;
     }
-    d->state = DEFERRED_READY;
+    d->state = content.blob ? DEFERRED_READY : DEFERRED_UNREADABLE;
     *reading(h->broker, d) -= d->effect.location.size;
     if (content.blob) {
         d->effect.content = (struct part){blob_ref(content.blob), content.offset, content.size};
     } else {
-        d->unreadable = true;
-        broker_note(h->broker, 0, "store content_unreadable group=%u queue=%llu error=\"%s\"", h->id,
-                    (unsigned long long)d->effect.queue, err ? err->text : "");
+        h->has_unreadable_deliveries = true;
+        host_note_unreadable(h, d->effect.queue, err);
     }
     drain(backlog);
     carry_flush(h);
@@ -217,6 +216,23 @@ void load_turn(struct host *h)
         list_remove(link);
         list_append(&h->held_backlogs, link);
     }
+}
+
+/* The state machine is asked for these deliveries again, because their messages may have been removed meanwhile. */
+void load_retry(struct host *h)
+{
+    struct backlog *backlog;
+    if (!h->has_unreadable_deliveries) return;
+    h->has_unreadable_deliveries = false;
+    for (size_t at = 0; (backlog = map_u64_next(&h->backlogs, &at, NULL));) {
+        LIST_FOR(&backlog->deferred, link) {
+            struct deferred *d = LIST_ITEM(link, struct deferred, link);
+            if (d->state != DEFERRED_UNREADABLE) continue;
+            d->state = DEFERRED_HELD;
+            if (!backlog->held++) list_append(&h->held_backlogs, &backlog->held_link);
+        }
+    }
+    host_wake(h);
 }
 
 static void abandon(struct host *h, struct backlog *backlog)

@@ -3,6 +3,7 @@
 #include "node/leader/leader_internal.h"
 #include "node/queue/log_command.h"
 #include "node/queue/replay.h"
+#include "replication/store/damage.h"
 #include "replication/store/run.h"
 
 enum {
@@ -107,6 +108,17 @@ static void take_reads(struct fetch *f, struct list *reads)
     }
 }
 
+/* The fetch has failed. Its readers are served again at the next tick, by the leader if that is another replica. */
+static void postpone(struct host *h, struct fetch *f)
+{
+    while (!list_empty(&f->reads)) {
+        struct list *link = f->reads.next;
+        list_remove(link);
+        list_append(&h->reads.waiting, link);
+    }
+    fetch_free(f);
+}
+
 static void on_fetched(void *arg, struct part piece, const struct err *err)
 {
     struct fetch *f = arg;
@@ -114,10 +126,14 @@ static void on_fetched(void *arg, struct part piece, const struct err *err)
     f->piece = piece;
     f->ready = true;
     if (h) h->reads.running--;
-    if (!h || err) { /* a damaged disk stops the node */
-        if (h)
-            while (!list_empty(&f->reads)) read_free(h, LIST_ITEM(f->reads.next, struct read, link));
+    if (!h) {
         fetch_free(f);
+        return;
+    }
+    if (err) {
+        host_note_unreadable(h, f->queue, err);
+        postpone(h, f);
+        go_on(h);
         return;
     }
     f->since_ms = h->broker->now_ms;
@@ -202,10 +218,29 @@ static bool has_room(struct host *h, uint64_t key)
     return node == b->params.node || b->io->queued(b->io->self, node, h->id) < READ_LINK_BYTES_MAX;
 }
 
+/* A replica with damaged files sends the readers of its node to the leader. Returns whether it has done so. */
+static bool pass_to_leader(struct host *h, struct read *r)
+{
+    struct broker *b = h->broker;
+    uint8_t leader = broker_leader(b, h->id);
+    if (!store_damaged_files(h->store) || !leader || leader == b->params.node || port_id_node(r->key) != b->params.node)
+        return false;
+    struct mail *m = mail_create_read(&(struct mail_read){r->queue, r->offset, r->ms, r->bytes, r->wants_newest});
+    m->group = h->id;
+    m->port = r->key;
+    m->b = r->serial;
+    m->node = b->params.node;
+    m->shard = port_shard(r->key);
+    read_free(h, r);
+    broker_send_mail(b, leader, m);
+    return true;
+}
+
 /* The read is in no list. */
 static void serve(struct host *h, struct read *r)
 {
     uint64_t first, next;
+    if (pass_to_leader(h, r)) return;
     struct topology *t = h->broker->params.topology;
     if (!queue_machine_log(h->queues, r->queue, &first, &next)) {
         bool gone = h->leads && !topology_queue_by_id(t, r->queue) && r->queue <= topology_last_queue_id(t);

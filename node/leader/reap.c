@@ -137,6 +137,7 @@ void host_tick(struct host *h)
     look_at_nodes(h);
     dead_letter_tick(h);
     if (!h->queues) return;
+    load_retry(h);
     forward_tick(h);
     settings_tick(h);
     if (!h->reconcile_wanted || h->broker->now_ms < h->reconcile_at_ms || !settings_are_current(h)) return;

@@ -12,7 +12,7 @@ enum {
 
 /* Outlives its replayer if that one is gone when the disk answers. */
 struct replay_piece {
-    bool ready, abandoned;
+    bool ready, abandoned, failed;
     uint64_t end; /* of what its run has: nothing there is wanted if no piece came */
     struct part part;
 };
@@ -26,7 +26,7 @@ static void piece_free(struct replay_piece *p)
 static void on_piece(void *arg, struct part piece, const struct err *err)
 {
     struct replay_piece *p = arg;
-    (void)err; /* a damaged disk stops the node */
+    p->failed = err != NULL;
     p->part = piece;
     p->ready = true;
     if (p->abandoned) piece_free(p);
@@ -43,6 +43,7 @@ void broker_replay_end(struct replayer *r)
 /* What lies at an offset, or after a time. True: it is in hand. */
 static bool fetch(struct host *h, struct replayer *r, uint64_t offset, uint64_t ms, uint32_t bytes)
 {
+    if (r->piece && r->piece->failed) broker_replay_end(r); /* The replay tries again, and never skips messages. */
     if (r->piece) return r->piece->ready;
     struct run *run = queue_machine_run(h->queues, r->queue, offset);
     if (!run || run_written(run) <= offset) return false;

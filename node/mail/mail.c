@@ -121,6 +121,20 @@ uint64_t mail_way(struct slice head)
     return by_port ? port : group;
 }
 
+struct mail *mail_create_read(const struct mail_read *read)
+{
+    struct buf what = {0};
+    struct mail *m = mail_create(MAIL_READ);
+    buf_put_le64(&what, read->queue);
+    buf_put_le64(&what, read->ms);
+    buf_put_le32(&what, read->bytes);
+    if (read->wants_newest) buf_put_u8(&what, 1);
+    m->a = read->offset;
+    m->part = (struct part){blob_copy(what.data, what.size), 0, (uint32_t)what.size};
+    buf_close(&what);
+    return m;
+}
+
 struct mail *mail_decode(struct blob *blob, uint32_t offset, uint32_t size)
 {
     struct reader r = reader_of(slice_of(blob->data + offset, size));

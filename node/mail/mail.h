@@ -69,6 +69,15 @@ struct mail {
 };
 
 struct mail *mail_create(uint8_t type);
+
+struct mail_read {
+    uint64_t queue, offset, ms;
+    uint32_t bytes;
+    bool wants_newest;
+};
+/* Creates a MAIL_READ with this request. The caller fills in the group, the port and the serial number. */
+struct mail *mail_create_read(const struct mail_read *read);
+
 void mail_destroy(struct mail *m);
 
 /* Copies an effect into a mail, holding what it points to. */

@@ -46,19 +46,11 @@ static void ask_soon(struct log_reader *r)
 
 static void ask(struct broker *b, struct log_reader *r)
 {
-    struct buf what = {0};
-    struct mail *m = mail_create(MAIL_READ);
-    buf_put_le64(&what, r->queue);
-    buf_put_le64(&what, r->ms);
-    buf_put_le32(&what, r->bytes);
     r->asked_newest = r->wants_newest && topology_level(b->params.topology) >= LEVEL_OF_LINKS;
-    if (r->asked_newest) buf_put_u8(&what, 1);
+    struct mail *m = mail_create_read(&(struct mail_read){r->queue, r->offset, r->ms, r->bytes, r->asked_newest});
     m->group = r->group;
     m->port = r->key;
-    m->a = r->offset;
     m->b = ++r->serial;
-    m->part = (struct part){blob_copy(what.data, what.size), 0, (uint32_t)what.size};
-    buf_close(&what);
     r->asked = true;
     r->asked_ms = b->now_ms;
     broker_post_read(b, m);

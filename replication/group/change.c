@@ -112,6 +112,7 @@ int group_change(struct group *g, enum group_change change, uint8_t node, uint64
     int code = next_configuration(g, change, node, members, &count);
     if (code) return code;
     if (!has_majority_in_touch(g, members, count)) return ERR_BUSY;
+    if (change == GROUP_CHANGE_REMOVE && damage_needs_member(g, node)) return ERR_BUSY;
     struct buf conf = {0};
     core_configuration_encode(members, count, &conf);
     code = core_submit_change(g->core, buf_slice(&conf), g->now_ms);

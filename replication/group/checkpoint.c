@@ -2,6 +2,7 @@
 #include "base/check.h"
 #include "base/fiber.h"
 #include "replication/group/group_internal.h"
+#include "replication/store/damage.h"
 
 /* The last entry that another member has or gets with its checkpoint, if it is on its way back: the library sends what
  * follows only while it knows that one's term. UINT64_MAX: nobody needs any, or the log does not reach so far any more. */
@@ -80,7 +81,8 @@ static void settle(struct fiber *f, void *arg)
 static void end(struct group *g)
 {
     g->checkpoint_running = false;
-    uint64_t from = keep_from(g, g->checkpoint_index);
+    uint64_t from = keep_from(g, g->checkpoint_index), unreadable = g->damage.log_index;
+    if (from <= unreadable && unreadable <= g->checkpoint_index) from = unreadable + 1;
     g->relieving = g->urgent = false;
     g->snapshot_index = g->checkpoint_index;
     struct store_manifest m;
@@ -197,7 +199,9 @@ static bool much_is_dead(struct group *g)
     if (g->now_ms < g->dead_check_at_ms) return false;
     g->dead_check_at_ms = g->now_ms + GROUP_DEAD_CHECK_MS;
     if (g->params.saves_room && *g->params.saves_room && store_gives_back(g->params.store)) return true;
-    uint64_t disk = store_disk_bytes(g->params.store), live = store_live_bytes(g->params.store);
+    if (store_damage_is_obsolete(g->params.store)) return true;
+    uint64_t disk = store_disk_bytes(g->params.store);
+    uint64_t live = store_live_bytes(g->params.store) + store_damaged_dead_bytes(g->params.store);
     return disk > live + GROUP_DEAD_BYTES_MIN && disk - live > disk / 2;
 }
 
@@ -225,7 +229,9 @@ bool checkpoint_goes_first(struct group *g, const struct entry *e)
 void checkpoint_policy(struct group *g)
 {
     if (g->checkpoint_running || g->now_ms < g->checkpoint_again_ms) return;
-    if (g->checkpoint_missed || log_is_long(g) || replay_work(g) - g->replay_work > GROUP_REPLAY_WORK_MAX ||
-        much_is_dead(g))
+    bool for_damage = damage_wants_checkpoint(g);
+    if (for_damage && g->applied == g->snapshot_index) checkpoint_barrier(g);
+    if (for_damage || g->checkpoint_missed || log_is_long(g) ||
+        replay_work(g) - g->replay_work > GROUP_REPLAY_WORK_MAX || much_is_dead(g))
         group_checkpoint(g);
 }

@@ -93,7 +93,7 @@ static bool send_some(struct group *g, struct flow *f)
     while (count < left && count < FLOW_ENTRIES_MAX && (!count || bytes < GROUP_MESSAGE_BYTES_MAX)) {
         struct entry *e = log_entry(g->params.log, g->params.id, f->sent + 1 + count, &err);
         if (!e) {
-            note(g, 0, "entry_unreadable index=%llu error=\"%s\"", (unsigned long long)f->sent + 1 + count, err.text);
+            damage_in_log(g, f->sent + 1 + count, &err);
             break;
         }
         bytes += e->size;

@@ -107,6 +107,7 @@ bool group_idle(const struct group *g)
 void group_close(struct group *g)
 {
     CHECK(group_idle(g));
+    damage_close(g);
     store_close_counts(g->params.store);
     batch_drop(g);
     pieces_forget(g);
@@ -168,6 +169,7 @@ void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms)
     if (g->dropped) return;
     leadership_turn(g);
     stall_hand_over(g);
+    damage_hand_over(g);
     flow_turn(g);
     push_commit(g);
     checkpoint_policy(g);
@@ -282,26 +284,47 @@ uint64_t group_deadline_ms(const struct group *g)
     return at;
 }
 
+/* A node that has just started ignores the handover of a leader that it does not know yet, and nobody leads until that is
+ * given up. */
+bool group_may_succeed(const struct group *g, const struct group_member *member)
+{
+    uint8_t peer = member->node;
+    return peer != g->params.node && peer != g->lost_data && member->role == GROUP_VOTER &&
+           g->params.io->connected(g->params.io->self, peer) && g->answered >> (peer & 63) & 1 &&
+           !stall_peer_is_suspect(g, peer) && core_match_index(g->core, peer) > 0;
+}
+
+static bool is_near(const struct group *g, uint8_t node)
+{
+    return core_match_index(g->core, node) + GROUP_ENTRIES_IN_FLIGHT_MAX >= core_last_index(g->core);
+}
+
+uint8_t group_best_successor(const struct group *g)
+{
+    uint8_t best[2] = {0}; /* without and with damaged files */
+    for (uint32_t i = 0; i < g->member_count; i++) {
+        uint8_t peer = g->members[i].node, *rival = &best[group_peer_is_damaged(g, peer)];
+        if (!group_may_succeed(g, &g->members[i]) || !is_near(g, peer)) continue;
+        if (!*rival || core_match_index(g->core, peer) > core_match_index(g->core, *rival)) *rival = peer;
+    }
+    return best[0] ? best[0] : best[1];
+}
+
+int group_transfer_to(struct group *g, uint8_t node)
+{
+    if (!node || stall_peer_is_suspect(g, node) || !is_near(g, node)) return ERR_BUSY;
+    if (flow_is_long(g, node)) return ERR_BUSY; /* nothing is accepted until the other one has it all */
+    return core_transfer(g->core, node, g->now_ms);
+}
+
 int group_transfer(struct group *g, uint8_t node, uint64_t now_ms)
 {
     group_wake(g);
     if (now_ms > g->now_ms) g->now_ms = now_ms;
     if (core_state(g->core) != CORE_LEADER) return ERR_NOT_LEADER;
-    /* A node that has just started ignores the handover of a leader that it does not know yet, and nobody leads until
-     * that is given up. */
-    uint64_t best = 0;
-    for (uint32_t i = 0; node == 0 && i < g->member_count; i++) {
-        uint8_t peer = g->members[i].node;
-        bool fit = peer != g->params.node && peer != g->lost_data && g->members[i].role == GROUP_VOTER &&
-                   g->params.io->connected(g->params.io->self, peer) && g->answered >> (peer & 63) & 1 &&
-                   !stall_peer_is_suspect(g, peer);
-        uint64_t match = fit ? core_match_index(g->core, peer) : 0;
-        if (match > best) best = match, node = peer;
-    }
-    if (!node || stall_peer_is_suspect(g, node)) return ERR_BUSY;
-    if (core_match_index(g->core, node) + GROUP_ENTRIES_IN_FLIGHT_MAX < core_last_index(g->core)) return ERR_BUSY;
-    if (flow_is_long(g, node)) return ERR_BUSY; /* nothing is accepted until the other one has it all */
-    return core_transfer(g->core, node, g->now_ms);
+    if (node && !group_peer_is_damaged(g, node)) return group_transfer_to(g, node);
+    uint8_t best = group_best_successor(g);
+    return node && group_peer_is_damaged(g, best) ? ERR_BUSY : group_transfer_to(g, best);
 }
 
 void group_status(const struct group *g, struct group_status *s)

@@ -45,7 +45,8 @@ enum group_message_kind {
 /* What the owner knows about the node's disk. It calls group_wake() when `stalled` changes. */
 struct group_disk {
     bool stalled; /* The disk does not answer. A leader hands over, and a follower does not stand for election. */
-    bool report;  /* The disk is stalled or was a moment ago, and all members understand GROUP_MESSAGE_STALLED. */
+    bool suspect; /* The disk is stalled, or was a moment ago. */
+    bool may_report; /* All members understand GROUP_MESSAGE_STALLED. */
 };
 
 /* A replica that was dropped and is opened again has forgotten what it had acknowledged. Until it is past the entry
@@ -178,13 +179,16 @@ uint64_t group_deadline_ms(const struct group *g); /* when group_turn() is wante
 
 /* A node's process is known dead (link closed and connect refused): if it led this group, elect without waiting. */
 void group_node_dead(struct group *g, uint8_t node, uint64_t now_ms);
-/* Hands leadership over (0: to the best follower). ERR_NOT_LEADER; ERR_BUSY when no follower is connected, caught up
- * and has a working disk. */
+/* Hands leadership over (0: to the best follower, and to one with damaged files only if there is no other). If `node` has
+ * damaged files, the best follower without any takes its place. ERR_NOT_LEADER; ERR_BUSY when no such follower is connected,
+ * caught up and has a working disk. */
 int group_transfer(struct group *g, uint8_t node, uint64_t now_ms);
+/* Returns whether that follower has told this leader of damaged files a moment ago. */
+bool group_peer_is_damaged(const struct group *g, uint8_t node);
 /* Membership, one server and one step at a time; the change is made when group_status() shows it as committed.
  *   ERR_NOT_LEADER
  *   ERR_BUSY      not now: another change or a handover is under way, the new configuration has no majority in touch, a
- *                 standby has not caught up
+ *                 standby has not caught up, the member to be removed has the only copy without known damage
  *   ERR_INVALID   there is no such member, or it is one already; the leader itself (hand over first); too many */
 enum group_change { GROUP_CHANGE_ADD /* as a standby */, GROUP_CHANGE_PROMOTE, GROUP_CHANGE_REMOVE };
 int group_change(struct group *g, enum group_change change, uint8_t node, uint64_t now_ms);

@@ -94,8 +94,17 @@ struct group_stall {
     uint64_t proof_index, proof_term; /* the entry that a stalled leader's successor must have synced */
     bool proof_is_current;            /* it was appended during the present stall */
     uint32_t next_place;              /* in election_line(), of the next follower to hand over to */
-    uint64_t report_again_ms;         /* a follower sends no report before this */
+    uint64_t report_again_ms;         /* a follower sends no report before this ... */
+    uint64_t report_term;             /* ... unless the term has changed */
     uint64_t suspect_until_ms[64];    /* per node: its last report is valid until then */
+};
+
+/* damage.c */
+struct group_damage {
+    uint64_t blocked_until_ms;      /* a reader's request has failed a moment ago */
+    uint64_t rotate_at_ms;          /* from when a blocked leader hands over even to a damaged follower */
+    uint64_t log_index;             /* the newest entry that could not be read from the log; 0: none */
+    uint64_t reported_until_ms[64]; /* per node: its last report of damage is valid until then */
 };
 
 struct group {
@@ -154,6 +163,7 @@ struct group {
 
     struct takeover takeover;
     struct group_stall stall;
+    struct group_damage damage;
     struct group_figures figures;
     uint64_t proposed_ms[GROUP_ENTRIES_IN_FLIGHT_MAX]; /* by index: when our own entries were */
 
@@ -216,6 +226,22 @@ bool stall_peer_is_suspect(const struct group *g, uint8_t node); /* It has repor
 void stall_report(struct group *g, uint8_t leader);              /* Call it for each message of a leader. */
 void stall_receive(struct group *g, uint8_t from, struct slice bytes);
 void stall_hand_over(struct group *g); /* Call it in each turn. */
+
+/* damage.c */
+void damage_open(struct group *g);
+void damage_close(struct group *g);
+bool damage_is_here(const struct group *g);                    /* This replica has a damaged file. */
+void damage_hand_over(struct group *g);                        /* Call it in each turn. */
+bool damage_needs_member(const struct group *g, uint8_t node); /* Every other voter is known to have damaged files. */
+/* An entry could not be read for a follower. The next checkpoint trims it, and the follower gets a snapshot instead. */
+void damage_in_log(struct group *g, uint64_t index, const struct err *err);
+bool damage_wants_checkpoint(const struct group *g);
+
+/* group.c: the parts of group_transfer() */
+bool group_may_succeed(const struct group *g,
+                       const struct group_member *member); /* whether or not it has damaged files */
+uint8_t group_best_successor(const struct group *g);       /* 0: none */
+int group_transfer_to(struct group *g, uint8_t node);
 
 /* rest.c */
 void rest_begin(struct group *g); /* at the end of a turn, if there is nothing left to do */

@@ -199,6 +199,7 @@ int group_open(struct group **out, const struct group_params *params, uint64_t n
     else if (g->member_count) core_configuration_encode(g->members, g->member_count, &g->conf);
     if (!g->conf_index && g->member_count) g->conf_index = 1;
     g->heard_ms = now_ms;
+    damage_open(g);
     buf_close(&kept_conf);
     *out = g;
     return 0;

@@ -7,7 +7,8 @@
  *     READ   varint segment, varint offset, varint size  follower -> leader; segment 0 is the manifest
  *     DATA   the same, then the bytes                    leader -> follower
  *     GONE                                             leader -> follower: this transfer is not known
- *     DONE                                             follower -> leader: it is installed, or not needed any more
+ *     DONE   [varint segment]                          follower -> leader: it is installed, or not needed any more; or that
+ *                                                      segment arrived damaged
  *     BARRIER                                          follower -> leader: it needs an entry to trim its log; transfer 0 */
 #include "replication/group/snapshot_internal.h"
 
@@ -64,7 +65,7 @@ void snapshot_receive(struct group *g, uint8_t from, struct slice bytes)
         incoming_data(g, id, &r);
         return;
     case TRANSFER_DONE:
-        outgoing_done(g, from, id);
+        outgoing_done(g, from, id, reader_left(&r) ? (uint32_t)reader_varint(&r) : 0);
         return;
     case TRANSFER_BARRIER:
         checkpoint_barrier(g);

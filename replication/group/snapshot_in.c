@@ -101,7 +101,10 @@ static void want_a_newer_one(struct group *g, const struct err *err)
     struct incoming *in = &installs(g)->in;
     note(g, 0, "transfer_write_failed error=\"%s\"", err->text);
     installs(g)->again_ms = g->now_ms + GROUP_CHECKPOINT_AGAIN_MS;
-    say_done(g, in->node, in->id);
+    struct buf done = transfer_head(TRANSFER_DONE, in->id);
+    uint32_t rejected_file = transfer_sink_rejected_file(in->sink);
+    if (rejected_file) buf_put_varint(&done, rejected_file);
+    transfer_send(g, in->node, &done, NULL);
     in->abandoned = true;
 }
 

@@ -71,7 +71,7 @@ struct buf transfer_range_head(uint8_t type, uint64_t id, struct transfer_range 
 void outgoing_turn(struct group *g, struct outgoing *o);
 void outgoing_close(struct outgoing *o);
 void outgoing_read(struct group *g, uint8_t from, uint64_t id, struct reader *r);
-void outgoing_done(struct group *g, uint8_t from, uint64_t id);
+void outgoing_done(struct group *g, uint8_t from, uint64_t id, uint32_t rejected_file); /* 0: none */
 
 /* snapshot_in.c: the follower's side */
 void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r);

@@ -63,6 +63,12 @@ static void say_gone(struct group *g, uint8_t node, uint64_t id)
     transfer_send(g, node, &b, NULL);
 }
 
+static void verify_own_file(struct group *g, const struct answer *a, struct transfer_range range)
+{
+    struct outgoing *o = outgoing_to(g, a->node);
+    if (o && o->id == a->id) transfer_source_verify(o->source, range.segment);
+}
+
 /* A file is missing although its run was not dropped. The next offer is a newer checkpoint, also in a group that is idle. */
 static void give_up(struct group *g, const struct answer *a)
 {
@@ -93,9 +99,11 @@ static void on_range_read(void *arg, struct transfer_range range, struct blob *b
         struct buf b = transfer_range_head(TRANSFER_DATA, a->id, range);
         transfer_send(g, a->node, &b, NULL);
     } else if (err->code == ERR_NOT_FOUND) {
+        verify_own_file(g, a, range);
         give_up(g, a);
     } else {
         note(g, 0, "transfer_read_failed node=%u error=\"%s\"", a->node, err->text);
+        verify_own_file(g, a, range);
     }
     mem_free(a);
 }
@@ -151,9 +159,10 @@ void outgoing_read(struct group *g, uint8_t from, uint64_t id, struct reader *r)
 }
 
 /* The next offer has a newer checkpoint, if the log does not reach by then. */
-void outgoing_done(struct group *g, uint8_t from, uint64_t id)
+void outgoing_done(struct group *g, uint8_t from, uint64_t id, uint32_t rejected_file)
 {
     struct outgoing *o = outgoing_to(g, from);
     if (!o || o->id != id) return;
+    if (rejected_file) transfer_source_verify(o->source, rejected_file);
     outgoing_close(o);
 }

@@ -4,6 +4,8 @@
 
 enum {
     STALL_REPORT_VERSION = 1,
+    REPORT_STALLED = 1, /* Flags in an optional second byte. A version that ignores them assumes a stall. */
+    REPORT_DAMAGED = 2,
     REPORT_VALID_HEARTBEATS = 3, /* A follower repeats its report after each heartbeat, also after those when idle. */
 };
 
@@ -17,8 +19,12 @@ bool stall_is_stalled(const struct group *g)
 /* Raft's own replies cannot carry this: they are held back until the follower's term is durable. */
 void stall_report(struct group *g, uint8_t leader)
 {
-    static const uint8_t report[] = {STALL_REPORT_VERSION};
-    if (!g->params.disk || !g->params.disk->report || g->now_ms < g->stall.report_again_ms) return;
+    const struct group_disk *disk = g->params.disk;
+    if (!disk || !disk->may_report) return;
+    uint8_t flags = (disk->suspect ? REPORT_STALLED : 0) | (damage_is_here(g) ? REPORT_DAMAGED : 0);
+    if (!flags || (g->now_ms < g->stall.report_again_ms && g->stall.report_term == core_term(g->core))) return;
+    const uint8_t report[] = {STALL_REPORT_VERSION, flags};
+    g->stall.report_term = core_term(g->core);
     g->stall.report_again_ms = g->now_ms + g->params.heartbeat_ms / 2;
     g->params.io->send(g->params.io->self, g->params.id, leader, GROUP_MESSAGE_STALLED, slice_of(report, sizeof report),
                        NULL, 0);
@@ -30,8 +36,10 @@ void stall_receive(struct group *g, uint8_t from, struct slice bytes)
         note(g, 1, "message_unreadable node=%u size=%zu", from, bytes.size);
         return;
     }
-    g->stall.suspect_until_ms[from & 63] =
-        g->now_ms + GROUP_IDLE_MS + (uint64_t)g->params.heartbeat_ms * REPORT_VALID_HEARTBEATS;
+    uint8_t flags = bytes.size > 1 ? bytes.data[1] : REPORT_STALLED;
+    uint64_t until_ms = g->now_ms + GROUP_IDLE_MS + (uint64_t)g->params.heartbeat_ms * REPORT_VALID_HEARTBEATS;
+    if (flags & REPORT_STALLED) g->stall.suspect_until_ms[from & 63] = until_ms;
+    if (flags & REPORT_DAMAGED) g->damage.reported_until_ms[from & 63] = until_ms;
 }
 
 bool stall_peer_is_suspect(const struct group *g, uint8_t node)
@@ -83,6 +91,6 @@ void stall_hand_over(struct group *g)
     /* The first choice differs from group to group, and after a handover that failed. */
     for (uint32_t tries = 0; tries < g->member_count; tries++) {
         const struct group_member *member = election_line(g, s->next_place++ % g->member_count);
-        if (has_working_disk(g, member) && group_transfer(g, member->node, g->now_ms) == 0) return;
+        if (has_working_disk(g, member) && group_transfer_to(g, member->node) == 0) return;
     }
 }

@@ -49,6 +49,7 @@ struct checkpoint {
     bool run_lost;         /* see run_sync() */
     uint32_t from_segment; /* what from_file is open on */
     struct file *from_file;
+    uint32_t unreadable_segment; /* from which a content could not be moved; 0: none */
     struct err err;
 };
 
@@ -57,8 +58,10 @@ bool store_checkpoint_running(const struct store *store)
     return store->running != NULL;
 }
 
+/* A damaged segment stays as it is for as long as it has messages: moving them would fail the checkpoint. */
 static bool is_mostly_dead(const struct segment *s)
 {
+    if (s->damaged && s->live) return false;
     return s->live * 100 < (uint64_t)s->size * STORE_EVACUATE_PERCENT;
 }
 
@@ -281,7 +284,10 @@ static int write_item(struct checkpoint *c, const struct item *item, struct buf 
         content.data = item->data;
     } else {
         int code = read_moved(c, item, scratch);
-        if (code) return code;
+        if (code) {
+            c->unreadable_segment = item->from.segment;
+            return code;
+        }
         content.data = scratch->data + RECORD_HEADER_SIZE;
     }
     buf_put_le32(&c->pending, item->where.size);
@@ -393,6 +399,7 @@ static void on_written(struct job *job)
     c->store->figures.checkpoints += durable;
     store->cramped = c->err.code == ERR_NO_SPACE; /* the next one writes no more than it must */
     store->running = NULL;
+    if (c->unreadable_segment) damage_mark(store, &segment_find(store, c->unreadable_segment)->damaged, &c->err, false);
     release_sources(c);
     pin_named_segments(c, false);
     if (c->in_doubt) keep_named_segments(c);

@@ -80,7 +80,7 @@ static void tell(struct block *b, struct fetch *f)
             err_set(&err, ERR_CORRUPT, "%s: the record at offset %u is damaged", path,
                     f->where.offset - RECORD_HEADER_SIZE);
         }
-        store_fail(b->store, &err);
+        damage_mark(b->store, &b->segment->damaged, &err, true);
         f->ready(f->arg, (struct part){0}, &err);
     }
     mem_free(f);
@@ -189,6 +189,7 @@ struct part store_cached(struct store *store, struct location where)
 struct refusal {
     struct job job;
     struct store *store;
+    uint64_t segment_key; /* 0: the state machine refers to a segment that the store does not have */
     store_fetch_cb ready;
     void *arg;
     struct err err;
@@ -203,16 +204,17 @@ static void on_refused(struct job *job)
 {
     struct refusal *r = LIST_ITEM(job, struct refusal, job);
     r->store->reads--;
-    store_fail(r->store, &r->err);
+    struct segment *s = map_u64_get(&r->store->segments, r->segment_key);
+    if (s) damage_mark(r->store, &s->damaged, &r->err, true);
+    else if (!r->segment_key) store_fail(r->store, &r->err);
     r->ready(r->arg, (struct part){0}, &r->err);
     mem_free(r);
 }
 
-static void refuse(struct store *store, store_fetch_cb ready, void *arg, const struct err *err)
+static void refuse(struct store *store, uint64_t segment_key, store_fetch_cb ready, void *arg, const struct err *err)
 {
     struct refusal *r = mem_zalloc(sizeof *r);
-    *r = (struct refusal){
-        .job = {.run = run_nothing, .done = on_refused}, .store = store, .ready = ready, .arg = arg, .err = *err};
+    *r = (struct refusal){{.run = run_nothing, .done = on_refused}, store, segment_key, ready, arg, *err};
     store->reads++;
     executor_submit(store->params.read_executor, &r->job);
 }
@@ -225,7 +227,7 @@ void store_fetch(struct store *store, struct location where, store_fetch_cb read
     struct err err = {0};
     if (!s || where.offset < RECORD_HEADER_SIZE) {
         err_set(&err, ERR_CORRUPT, "segment %u does not exist", where.segment);
-        refuse(store, ready, arg, &err);
+        refuse(store, 0, ready, arg, &err);
         return;
     }
     LIST_FOR(&store->blocks, link)
@@ -237,7 +239,7 @@ void store_fetch(struct store *store, struct location where, store_fetch_cb read
     }
     if (!block) block = start_read(store, s, where.offset - RECORD_HEADER_SIZE, where.size + RECORD_HEADER_SIZE, &err);
     if (!block) {
-        refuse(store, ready, arg, &err);
+        refuse(store, s->key, ready, arg, &err);
         return;
     }
     struct fetch *f = mem_zalloc(sizeof *f);

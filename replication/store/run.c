@@ -243,6 +243,7 @@ static void forget_unwritten(struct run *r)
 static void settle(struct run *r)
 {
     if (r->live || r->users || r->store->counts_closed) return;
+    damage_clear(r->store, &r->damaged);
     forget_unwritten(r);
     run_close_files(r);
     bool names_stay = r->current || r->named;

@@ -32,6 +32,11 @@ enum { RUN_HEAD_FLAGS_AT = offsetof(struct run_head, flags) };
 
 uint32_t run_retired_check(uint64_t number);
 
+/* A boundary between two batches. */
+struct run_position {
+    uint32_t lines, size;
+};
+
 /* What was appended and is not in the files. */
 struct run_buffer {
     struct part *parts; /* a reference each; without a blob: in `heads` */
@@ -64,6 +69,7 @@ struct run {
     bool named;            /* the manifest that is being written does */
     bool pinned;           /* the running checkpoint is one of its users */
     bool retired;          /* its bytes are gone, or about to go */
+    bool damaged;          /* damage.h */
     uint32_t users;        /* jobs and transfers that are at its files */
     struct run_buffer filling, writing;
     struct file *data, *index; /* for writing; NULL: closed */
@@ -109,6 +115,7 @@ int run_check_files(struct run *r, struct err *err);
  * manifest; one more for the data. */
 enum { RUN_FILE_INDEX, RUN_FILE_DATA };
 #define RUN_FILE UINT32_C(0x80000000)
+bool run_of_file(const struct manifest *m, uint32_t file, struct manifest_run *run); /* false: there is none */
 uint32_t run_file_size(const struct manifest *m, uint32_t file); /* 0: there is none */
 void run_file_path(const struct store *store, const struct manifest *m, uint32_t file, char path[static RUN_PATH_MAX]);
 /* The run's data: it was dropped, and after a crash its file may be as long as ever, with anything in it. */
@@ -121,8 +128,15 @@ void run_file_dropped(struct store *store, const struct manifest *m, uint32_t fi
 uint32_t run_file_begin(struct store *store, const struct manifest *m, uint32_t file);
 /* What came stays for the next transfer, if this one came to nothing. `named`: the manifest may be found at a restart. */
 void run_file_end(struct store *store, const struct manifest *m, uint32_t file, uint32_t written, bool named);
-/* Any thread: the whole run is as its index says. */
-int run_verify(const struct store *store, const struct manifest_run *named, struct err *err);
+/* Returns how much of the run this replica has written itself, up to what the manifest names. */
+struct run_position run_file_own_part(const struct store *store, const struct manifest *m, uint32_t file);
+
+/* verify.c; any thread. The first two return ERR_CORRUPT if the run, or its part behind `from`, fails a checksum. */
+int run_verify(const struct store *store, const struct manifest_run *run, struct err *err);
+int run_verify_from(const struct store *store, const struct manifest_run *run, struct run_position from,
+                    struct err *err);
+bool run_line_is_intact(const struct run_line *line);
+bool run_line_matches(const struct run_line *line, const uint8_t *data); /* `data` is the line's whole batch */
 
 /* run_write.c */
 void run_buffer_close(struct run_buffer *b);

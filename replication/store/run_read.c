@@ -1,6 +1,4 @@
 /* Reading a run: the line that is asked for, and its neighbours, proven by their sums. */
-#include <zlib.h>
-
 #include "replication/store/store_internal.h"
 
 enum {
@@ -15,6 +13,7 @@ struct run_reading {
     struct run_want want;
     uint32_t lines; /* that are written */
     struct file *data, *index;
+    char data_path[RUN_PATH_MAX], index_path[RUN_PATH_MAX];
     struct blob *piece;
     struct err err;
     run_fetch_cb ready;
@@ -27,14 +26,11 @@ static int read_lines(struct run_reading *r, uint32_t at, struct run_line *lines
     int code = r->run->store->params.fs->pread(r->index, lines, size, RUN_HEAD_SIZE + (uint64_t)at * RUN_LINE_SIZE,
                                                &got, &r->err);
     if (code) return code;
-    for (uint32_t i = 0; i < count && got == size; i++) {
-        struct run_line line = lines[i];
-        line.check = 0;
-        if (crc32(0, (const uint8_t *)&line, sizeof line) != lines[i].check) got = 0;
-    }
-    if (got == size) return 0;
-    return (int)err_set(&r->err, ERR_CORRUPT, "stream segment %llu: its index is damaged near entry %u",
-                        (unsigned long long)r->run->number, at);
+    for (uint32_t i = 0; i < count; i++)
+        if (got != size || !run_line_is_intact(&lines[i]))
+            return (int)err_set(&r->err, ERR_CORRUPT, "%s: the data at offset %llu is damaged", r->index_path,
+                                RUN_HEAD_SIZE + (unsigned long long)(at + i) * RUN_LINE_SIZE);
+    return 0;
 }
 
 static bool is_before(const struct run_line *line, const struct run_want *want)
@@ -74,12 +70,6 @@ static int find_line(struct run_reading *r, uint32_t *found)
     return code;
 }
 
-static bool is_whole(const struct run_line *line, const uint8_t *data)
-{
-    return crc32(0, data, line->size) == line->crc &&
-           (!line->extra || crc32(0, data + line->size, line->extra) == line->extra_crc);
-}
-
 static int read_data(struct run_reading *r, const struct run_line *lines, uint32_t count, uint64_t size)
 {
     size_t head = PIECE_HEAD + (size_t)count * RUN_LINE_SIZE, got = 0;
@@ -89,9 +79,9 @@ static int read_data(struct run_reading *r, const struct run_line *lines, uint32
     memcpy(r->piece->data + PIECE_HEAD, lines, (size_t)count * RUN_LINE_SIZE);
     int code = r->run->store->params.fs->pread(r->data, data, size, lines[0].at, &got, &r->err);
     for (uint32_t i = 0; i < count && !code; i++)
-        if (got != size || !is_whole(&lines[i], data + (lines[i].at - lines[0].at)))
-            code = (int)err_set(&r->err, ERR_CORRUPT, "stream segment %llu: its data is damaged at offset %u",
-                                (unsigned long long)r->run->number, lines[i].at);
+        if (got != size || !run_line_matches(&lines[i], data + (lines[i].at - lines[0].at)))
+            code =
+                (int)err_set(&r->err, ERR_CORRUPT, "%s: the data at offset %u is damaged", r->data_path, lines[i].at);
     return code;
 }
 
@@ -114,11 +104,10 @@ static void run_reading(struct job *job)
 {
     struct run_reading *r = LIST_ITEM(job, struct run_reading, job);
     struct fs *fs = r->run->store->params.fs;
-    char data[RUN_PATH_MAX], index[RUN_PATH_MAX];
     if (!r->lines || r->run->retired) return;
-    run_paths(r->run->store, r->run->number, data, index);
-    int code = fs->open(fs, data, FS_READ_ONLY, &r->data, &r->err);
-    if (!code) code = fs->open(fs, index, FS_READ_ONLY, &r->index, &r->err);
+    run_paths(r->run->store, r->run->number, r->data_path, r->index_path);
+    int code = fs->open(fs, r->data_path, FS_READ_ONLY, &r->data, &r->err);
+    if (!code) code = fs->open(fs, r->index_path, FS_READ_ONLY, &r->index, &r->err);
     if (!code) read_piece(r);
     if (r->data) fs->close(r->data);
     if (r->index) fs->close(r->index);
@@ -131,9 +120,9 @@ static void on_read(struct job *job)
     bool failed = r->err.code != ERR_OK, wanted = r->run->live;
     struct part piece = {.blob = failed ? NULL : r->piece, .size = r->piece && !failed ? r->piece->size : 0};
     store->reads--;
+    if (failed && wanted) damage_mark(store, &r->run->damaged, &r->err, true);
     run_release(r->run);
     if (failed) blob_unref(r->piece);
-    if (failed && wanted) store_fail(store, &r->err);
     r->ready(r->arg, piece, failed && wanted ? &r->err : NULL);
     mem_free(r);
 }

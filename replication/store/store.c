@@ -47,6 +47,7 @@ struct segment *segment_add(struct store *store, uint32_t lineage, uint32_t id, 
 static void segment_free(struct store *store, struct segment *s)
 {
     if (s->file) store->params.fs->close(s->file);
+    damage_clear(store, &s->damaged);
     map_u64_remove(&store->segments, s->key);
     store->disk -= s->size;
     mem_free(s);
@@ -405,4 +406,5 @@ void store_figures(const struct store *store, struct store_figures *figures)
     figures->segments = store->segments.count;
     figures->disk_bytes = store->disk;
     figures->live_bytes = store->live;
+    figures->damaged_files = store->damage.files;
 }

@@ -43,7 +43,8 @@ struct store_params {
     struct executor *run_executor;  /* writes runs and removes them, which reads must not wait for either; NULL: read_executor */
     const char *directory;          /* of this group replica */
     uint64_t random;                /* another one at each opening: segments get their identities from it */
-    /* A segment turned out to be damaged or unreadable: this replica cannot go on, the node must stop. May be NULL. */
+    /* A write has failed, or a page index is unreadable: this replica cannot go on, the node must stop. May be NULL.
+     * Unreadable messages are reported through damage.h instead. */
     void (*failed)(void *arg, const struct err *err);
     void *arg;
 };
@@ -135,6 +136,7 @@ bool store_gives_back(const struct store *store);
 struct store_figures { /* nothing but uint64_t */
     uint64_t segments; /* files */
     uint64_t disk_bytes, live_bytes;
+    uint64_t damaged_files;
     /* Since it was opened: contents asked of segments and given to them; indexes of pages; checkpoints that became
      * durable. */
     uint64_t reads, writes, index_reads, index_writes, checkpoints;

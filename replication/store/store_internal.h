@@ -6,6 +6,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "replication/store/damage.h"
 #include "replication/store/manifest.h"
 #include "replication/store/run_internal.h"
 #include "replication/store/store.h"
@@ -32,6 +33,7 @@ struct segment {
     bool current;   /* the durable manifest names it, or one that may be durable */
     bool writing;   /* by the running checkpoint */
     bool evacuating;
+    bool damaged;      /* damage.h */
     struct file *file; /* open for reading, or NULL */
     bool read;         /* since the last store_shrink() */
 };
@@ -63,6 +65,14 @@ struct fetch {
     void *arg;
 };
 
+/* damage.c */
+struct damage {
+    uint32_t files; /* that are marked */
+    bool verifying; /* store_verify_file() is running */
+    void (*found)(void *arg, const struct store_damage *damage);
+    void *arg;
+};
+
 struct store {
     struct store_params params;
     char directory[STORE_DIRECTORY_MAX];
@@ -83,6 +93,7 @@ struct store {
     size_t reads;          /* jobs under way */
     struct store_figures figures; /* what is counted; the rest is looked up */
     struct runs runs;
+    struct damage damage;
     struct buf installing; /* a manifest that is durable already and waits for store_install() */
 };
 
@@ -105,6 +116,13 @@ void segment_remove_file(struct store *store, const struct segment *s); /* on th
 /* checkpoint.c: what the checkpoint names of runs is written, or will not be. */
 void store_checkpoint_go(struct checkpoint *c);
 void store_checkpoint_fail(struct checkpoint *c, const struct err *err);
+
+/* damage.c: `mark` is the `damaged` field of a segment or a run. */
+void damage_mark(struct store *store, bool *mark, const struct err *err, bool blocks_reader);
+void damage_clear(struct store *store, bool *mark);
+
+/* verify.c. Returns ERR_CORRUPT if a record fails its checksum. Uses only the key, the ID and the size of `s`. */
+int segment_verify(const struct store *store, const struct segment *s, struct err *err);
 
 /* read.c */
 void blocks_close(struct store *store);

@@ -150,6 +150,11 @@ unsigned transfer_source_done_percent(const struct transfer_source *s, struct tr
     return (unsigned)((bytes_before(&s->head, next.segment) + next.offset) * 100 / all);
 }
 
+void transfer_source_verify(struct transfer_source *s, uint32_t file)
+{
+    store_verify_file(s->store, &s->head, file);
+}
+
 bool transfer_source_idle(const struct transfer_source *s)
 {
     return !s->reads;
@@ -174,6 +179,8 @@ struct incoming {
     struct segment *same;   /* of our own, with the same bytes: it gets another name, and nothing is fetched; pinned */
     struct file *file;
     uint32_t written;
+    struct run_position
+        own;      /* of a run: the part that this replica wrote itself, for which the source is not to blame */
     bool dropped; /* of a run: what comes of it is only counted */
 };
 
@@ -181,6 +188,7 @@ struct transfer_sink {
     struct job job;     /* one at a time */
     struct job barrier; /* before it, on the thread that removes runs: it may write files of the same names */
     bool run_lost;    /* its sync failed: what can be read of it, our own part too, may never reach the disk */
+    uint32_t rejected_file; /* see transfer_sink_rejected_file() */
     uint32_t skipped; /* by this job, of a run that was dropped */
     struct store *store;
     struct buf manifest; /* with our lineage */
@@ -220,7 +228,7 @@ static struct segment *same_segment(const struct store *store, struct manifest_s
     size_t at = 0;
     struct segment *s;
     while (wanted.identity && (s = map_u64_next(&store->segments, &at, NULL)))
-        if (s->identity == wanted.identity && s->size == wanted.size && !s->writing) return s;
+        if (s->identity == wanted.identity && s->size == wanted.size && !s->writing && !s->damaged) return s;
     return NULL;
 }
 
@@ -249,6 +257,7 @@ int transfer_sink_open(struct transfer_sink **out, struct store *store, struct s
     for (uint32_t i = 0; i < 2 * m.run_count; i++) {
         struct incoming *in = &sink->files[m.segment_count + i];
         in->segment = (struct segment){.id = RUN_FILE | i, .size = run_file_size(&sink->head, RUN_FILE | i)};
+        in->own = run_file_own_part(store, &sink->head, RUN_FILE | i);
         in->written = run_file_begin(store, &sink->head, RUN_FILE | i);
         sink->kept_bytes += in->written;
     }
@@ -319,42 +328,23 @@ bool transfer_sink_idle(const struct transfer_sink *sink)
     return !sink->busy;
 }
 
-/* What the source sent may have been damaged on its disk: that must not spread. */
-static void verify_records(struct transfer_sink *sink, const struct incoming *in, const char *path)
+/* What the source sent may have been damaged on its disk: that must not spread. The next transfer fetches it again. */
+static void verify_received(struct transfer_sink *sink, struct incoming *in)
 {
-    struct fs *fs = sink->store->params.fs;
-    struct buf record = {0};
-    uint32_t at = SEGMENT_HEADER_SIZE;
-    bool sound = true;
-    while (sound && at < in->segment.size) {
-        uint8_t head[RECORD_HEADER_SIZE];
-        size_t got = 0;
-        if (fs->pread(in->file, head, sizeof head, at, &got, &sink->err)) break;
-        struct reader r = reader_of(slice_of(head, got));
-        uint32_t size = reader_le32(&r);
-        uint64_t sum = reader_le64(&r);
-        sound = !r.failed && size <= in->segment.size - at - RECORD_HEADER_SIZE;
-        buf_clear(&record);
-        if (!sound ||
-            fs->pread(in->file, buf_reserve(&record, size + 1), size, at + RECORD_HEADER_SIZE, &got, &sink->err))
-            break;
-        sound =
-            got == size && sum == record_checksum(in->segment.id, at + RECORD_HEADER_SIZE, slice_of(record.data, size));
-        if (sound) at += RECORD_HEADER_SIZE + size;
+    struct manifest_run run;
+    if (!run_of_file(&sink->head, in->segment.id, &run)) {
+        segment_verify(sink->store, &in->segment, &sink->err);
+    } else if ((in->segment.id & 1) == RUN_FILE_DATA) { /* The index came before. */
+        if (run_verify_from(sink->store, &run, in->own, &sink->err) == ERR_CORRUPT) in[-1].written = in->written = 0;
     }
-    if (!sound)
-        err_set(&sink->err, ERR_CORRUPT,
-                "%s: the record at offset %u arrived damaged; the sending node's copy of the segment is damaged", path,
-                at);
-    buf_close(&record);
+    if (sink->err.code != ERR_CORRUPT) return;
+    sink->rejected_file = in->segment.id;
+    err_wrap(&sink->err, "the sending node's copy is damaged");
 }
 
-/* The index came before. What is damaged is fetched again by the next transfer. */
-static void verify_run(struct transfer_sink *sink, struct incoming *in)
+uint32_t transfer_sink_rejected_file(const struct transfer_sink *sink)
 {
-    struct manifest_run run = manifest_run(&sink->head, (in->segment.id & ~RUN_FILE) / 2);
-    if ((in->segment.id & 1) != RUN_FILE_DATA || run_verify(sink->store, &run, &sink->err) != ERR_CORRUPT) return;
-    in[-1].written = in->written = 0;
+    return sink->rejected_file;
 }
 
 static void run_write(struct job *job)
@@ -371,8 +361,7 @@ static void run_write(struct job *job)
     in->written += (uint32_t)sink->bytes.size;
     if (in->written < in->segment.size) return;
     if (!fs->sync(in->file, &sink->err)) {
-        if (is_of_run(in)) verify_run(sink, in);
-        else verify_records(sink, in, path);
+        verify_received(sink, in);
     } else if (is_of_run(in)) {
         sink->run_lost = true;
         in->written = 0;

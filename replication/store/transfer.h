@@ -31,6 +31,8 @@ void transfer_source_read(struct transfer_source *s, struct transfer_range range
 /* How much of the checkpoint a replica has when this range is the next that it asks for. */
 unsigned transfer_source_done_percent(const struct transfer_source *s, struct transfer_range next);
 bool transfer_source_has_dropped(const struct transfer_source *source, struct transfer_range range); /* its run */
+/* Checks a file that could not be read or that the replica has rejected, and marks it if it is damaged (damage.h). */
+void transfer_source_verify(struct transfer_source *s, uint32_t file);
 bool transfer_source_idle(const struct transfer_source *s);
 void transfer_source_close(struct transfer_source *s); /* idle */
 
@@ -48,6 +50,8 @@ void transfer_sink_rewind(struct transfer_sink *sink);
 typedef void (*transfer_sink_cb)(void *arg, const struct err *err);
 void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range, struct slice bytes,
                          transfer_sink_cb done, void *arg);
+/* After a write has failed: the file that arrived damaged, as in struct transfer_range; 0 for any other failure. */
+uint32_t transfer_sink_rejected_file(const struct transfer_sink *sink);
 bool transfer_sink_complete(const struct transfer_sink *sink); /* every byte is written */
 bool transfer_sink_idle(const struct transfer_sink *sink);
 /* Syncs the files and makes the manifest the durable one. From then on the store on disk is the new one; call

@@ -25,9 +25,9 @@ static void read_piece(struct slice bytes)
     blob_unref(blob);
 }
 
-static void on_failed(void *arg, const struct err *err)
+static void on_damage(void *arg, const struct store_damage *damage)
 {
-    CHECK(err->code == ERR_CORRUPT || err->code == ERR_IO);
+    CHECK(damage->err->code == ERR_CORRUPT || damage->err->code == ERR_IO);
     *(bool *)arg = true;
 }
 
@@ -77,14 +77,10 @@ static void damage_files(struct reader *r)
     struct disk *disk = disk_create();
     struct executor *jobs = jobs_create();
     bool failed = false;
-    struct store_params params = {.fs = disk_fs(disk),
-                                  .executor = jobs,
-                                  .read_executor = jobs,
-                                  .directory = "/g",
-                                  .failed = on_failed,
-                                  .arg = &failed};
+    struct store_params params = {.fs = disk_fs(disk), .executor = jobs, .read_executor = jobs, .directory = "/g"};
     struct store *store;
     CHECK(!store_open(&store, &params, NULL));
+    store_watch_damage(store, on_damage, &failed);
     struct run *run = run_begin(store, 1, 1, 0);
     for (uint64_t i = 0; i < LINES; i++) {
         runs_next_entry(store);

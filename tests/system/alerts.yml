@@ -48,6 +48,7 @@ tests:
       - {series: 'warren_downstream_messages{instance="a",exchange="x",downstream="south"}', values: '0x9 5x20'}
       - {series: 'warren_certificate_not_after_seconds{instance="a",protocol="https",address="p"}', values: '1209900x30'}
       - {series: 'rabbitmq_disk_space_available_bytes{instance="a"}', values: '1000-10x30'}
+      - {series: 'warren_damaged_files{instance="a"}', values: '0x9 1x20'}
       - {series: 'warren_disk_stalled{instance="a"}', values: '0x9 1x20'}
       - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="a"}', values: '50x30'}
       - {series: 'rabbitmq_alarms_memory_used_watermark{instance="a"}', values: '0x9 1x20'}
@@ -69,6 +70,10 @@ tests:
       - eval_time: 15m
         alertname: WarrenCertificateEnds
         exp_alerts: [{exp_labels: {instance: a, protocol: https, address: p, severity: warning}, exp_annotations: {summary: 'The certificate of the https listener p on a expires in 13d 23h 50m 0s', description: 'Replace the certificate and key files. The node loads them within 3 seconds, without a restart. See docs/operate/tls.md#how-do-i-rotate-certificates'}}]
+      - {eval_time: 9m, alertname: WarrenDamagedFiles}
+      - eval_time: 11m
+        alertname: WarrenDamagedFiles
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a has damaged files', description: 'Some messages have one copy fewer. Check the disk. See docs/operate/damaged-files.md'}}]
       - {eval_time: 9m, alertname: WarrenDiskStalled}
       - eval_time: 15m
         alertname: WarrenDiskStalled

@@ -99,36 +99,6 @@ def test_torn_last_record_starts():
             kit.check(kit.bodies_of(events) == wanted(COUNT) + [b"goes on"], "the messages are not those that were sent")
 
 
-def test_flipped_bit_in_a_segment_stops_the_node():
-    """A flipped bit in a segment: the node that reads it stops and says where; clients of the others get the right bytes"""
-    count = 6000
-    settings = {"wal.file_size": "1MiB", "wal.cache_size": "1MiB", "checkpoint.log_bytes": "256KiB", "cluster.groups": 1}
-    with kit.cluster(settings=settings) as cluster:
-        fill(cluster, "segment", count)
-        node = cluster.leader("segment")
-        kit.lead(cluster, "segment", node)  # and again when it has come back
-        kit.kill(node)
-        # A checkpoint that was under way has left files that are not finished; nobody will read those.
-        segments = [path for path in sorted((node.dir / "data" / "groups" / "1").glob("*.seg")) if path.stat().st_size > 100]
-        kit.check(segments, f"no segments in {list((node.dir / 'data').rglob('*'))}")
-        for path in segments:
-            flip_bit(path, path.stat().st_size // 2)
-        before = len(kit.read_log(node))
-        node.start()
-        kit.wait_for("it leads again, or has left by itself",
-                     lambda: node.process.pid() is None or cluster.leader("segment") is node, 60)
-        reader_node = kit.others(cluster, node)[0]
-        with kit.connected(reader_node) as connection:
-            events = kit.consume(connection, "segment", count, timeout=60)
-            kit.check(kit.bodies_of(events) == wanted(count), "the messages are not those that were sent")
-        wait_end(node)
-        words = kit.read_log(node)[before:]
-        line = next((line for line in words.splitlines() if "ERROR" in line or "warrend:" in line), "")
-        print(line)
-        kit.check("offset" in line and any(path.name in line for path in segments),
-                  f"the line does not name file and offset: {words[-2000:]}")
-
-
 @contextlib.contextmanager
 def small_disk(node, size):
     """A file system of its own for a node that does not run; its data moves there."""

@@ -31,6 +31,8 @@ struct faults {
     uint64_t rolling_ms;
     uint64_t wrong_clocks_ms; /* for how long any clock has been wrong in this run */
     bool clock_error_is_over; /* see faults_outlast_clock_error() */
+    uint8_t damaged_node;     /* the one node on which bits flip; 0: none has yet */
+    bool removes_replicas;    /* an order may have removed a replica */
     struct node_faults nodes[SIM_NODES_MAX + 1];
 };
 
@@ -236,7 +238,20 @@ static void move_replica(struct faults *f, struct sim_node *n)
     struct topology_command orders[] = {members_add_replica_command(group, node),
                                         members_remove_replica_command(group, node), members_lead_command(group, node),
                                         members_count_replicas_command(group, node % 4)};
-    broker_change(node_broker(n), &orders[random_below(f->s->random, 4)], NULL, NULL);
+    uint64_t choice = random_below(f->s->random, 4);
+    bool removes = choice % 2;
+    if (removes && f->damaged_node) return; /* see flip_bits() */
+    f->removes_replicas |= removes;
+    broker_change(node_broker(n), &orders[choice], NULL, NULL);
+}
+
+/* Warren finds damage only when it reads the record, so an operator who reduces the replicas can remove the last intact
+ * copy (docs/operate/damaged-files.md). A run therefore has either flipped bits or such orders. */
+static void flip_bits(struct faults *f, struct sim_node *n)
+{
+    if (f->removes_replicas) return;
+    if (!f->damaged_node) f->damaged_node = n->id;
+    bit_flips_inject(f->s, f->w->nodes[f->damaged_node]);
 }
 
 /* --- the schedule --- */
@@ -302,6 +317,9 @@ void faults_inject(struct faults *f, enum fault fault)
         break;
     case FAULT_REPLICA_MOVE:
         move_replica(f, n);
+        break;
+    case FAULT_BIT_FLIP:
+        flip_bits(f, n);
         break;
     case FAULT_WRONG_CLOCK_AT_START:
     case FAULT_COUNT:

@@ -64,6 +64,7 @@ static const char *const fault_names[FAULT_COUNT] = {
     [FAULT_WRONG_CLOCK_AT_START] = "wrong-clock-at-start",
     [FAULT_LEADER_TRANSFER] = "leader-transfer",
     [FAULT_REPLICA_MOVE] = "replica-move",
+    [FAULT_BIT_FLIP] = "bit-flip",
 };
 
 #define BIT(number) (UINT64_C(1) << (number))
@@ -80,7 +81,7 @@ static const struct {
                           BIT(FAULT_STALE_LEADER)},
     [FOCUS_CHECKPOINTS] = {"checkpoints",
                            BIT(USE_MOVES) | BIT(USE_REJECT_PUBLISH) | BIT(USE_DEAD_LETTERS) | BIT(USE_QUEUE_TTL),
-                           BIT(FAULT_FAILED_CHECKPOINT) | BIT(FAULT_CLUSTER_RESTART)},
+                           BIT(FAULT_FAILED_CHECKPOINT) | BIT(FAULT_CLUSTER_RESTART) | BIT(FAULT_BIT_FLIP)},
     [FOCUS_TIME] = {"time", BIT(USE_QUEUE_TTL) | BIT(USE_EXPIRES) | BIT(USE_STREAMS),
                     BIT(FAULT_LONG_OUTAGE) | BIT(FAULT_CLUSTER_RESTART) | BIT(FAULT_WRONG_CLOCK_AT_START)},
     [FOCUS_DELETION] = {"deletion",

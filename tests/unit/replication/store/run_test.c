@@ -227,8 +227,11 @@ static void damage_is_noticed(void **state)
     run_fetch(r->run, &want, on_piece, r);
     run_reads(r->b);
     assert_int_equal(r->err.code, ERR_CORRUPT);
-    assert_int_equal(r->b->told.code, ERR_CORRUPT);
+    assert_int_equal(store_damaged_files(r->b->store), 1);
     assert_null(r->piece.blob);
+    run_drop(r->run);
+    settle(r->b, 2);
+    assert_int_equal(store_damaged_files(r->b->store), 0);
 }
 
 /* --- checkpoints --- */
@@ -641,6 +644,20 @@ static void what_comes_damaged_is_fetched_again(void **state)
     bench_destroy(to);
 }
 
+/* The receiver could not start again with such a header. */
+static void a_damaged_index_header_does_not_spread(void **state)
+{
+    struct run_bench *r = *state;
+    struct store_bench *to = bench_create();
+    struct err err;
+    uint64_t kept;
+    fill(r, 10);
+    assert_true(disk_flip(r->b->files.disk, BENCH_FOLDER "/run-0000000000000007.index", 8));
+    carry(r, to, 100, &kept, &err);
+    assert_int_equal(err.code, ERR_CORRUPT);
+    bench_destroy(to);
+}
+
 /* --- bytes from outside --- */
 
 static void a_damaged_piece_is_refused(void **state)
@@ -782,6 +799,7 @@ int main(void)
         T(a_run_that_was_dropped_before_a_crash_ends_the_transfer),
         T(a_run_whose_sync_fails_in_a_transfer_ends_the_store),
         T(what_comes_damaged_is_fetched_again),
+        T(a_damaged_index_header_does_not_spread),
         T(a_damaged_piece_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
+#include "replication/store/damage.h"
 #include "replication/store/store.h"
 #include "tests/unit/replication/store/counting_fs.h"
 

@@ -308,6 +308,15 @@ static void a_damaged_record_is_not_moved(void **state)
     assert_non_null(strstr(b->err.text, "/g/seg-00000001-00000001.seg: the record at offset "));
     assert_false(store_has(b->store, moved));
     assert_true(machine_is(b, "first"));
+    assert_int_equal(store_damaged_files(b->store), 1);
+    begin(b, 21);
+    assert_false(store_evacuating(b->store, last.segment));
+    finish_well(b, "third");
+    store_release(b->store, last);
+    assert_true(store_damage_is_obsolete(b->store));
+    begin(b, 22);
+    finish_well(b, "fourth");
+    assert_int_equal(store_damaged_files(b->store), 0);
 }
 
 /* --- damage --- */
@@ -327,7 +336,8 @@ static void a_damaged_record_is_named_with_file_and_offset(void **state)
     fetch(b, two);
     assert_int_equal(b->err.code, ERR_CORRUPT);
     assert_string_equal(b->err.text, expected);
-    assert_string_equal(b->told.text, expected);
+    assert_int_equal(store_damaged_files(b->store), 1);
+    assert_int_equal(b->told.code, 0); /* The node does not stop. */
     reads_as(b, three, "three"); /* what stands behind it is sound */
 }
 

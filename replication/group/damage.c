@@ -1,0 +1,94 @@
+/* What a replica does about damaged files, and what a leader does about such a follower
+ * (docs/internals/decisions/0027-damaged-files.md).
+ *
+ * A damaged replica keeps its log and its vote, so it still counts towards the majority. It only avoids leading,
+ * because the leader reads the messages for consumers and is the source of snapshots. */
+#include "replication/store/damage.h"
+
+#include "replication/group/group_internal.h"
+
+enum {
+    BLOCKED_VALID_MS = 2500, /* A blocked reader retries sooner than this. */
+    ROTATE_AFTER_MS = 2000,  /* A blocked leader waits so long for an intact follower, and then tries a damaged one. */
+};
+
+static void on_damage(void *arg, const struct store_damage *damage)
+{
+    struct group *g = arg;
+    struct group_damage *d = &g->damage;
+    if (damage->is_new)
+        note(g, 0, "file_damaged error=\"%s\" action=\"other replicas take over; see docs/operate/damaged-files.md\"",
+             damage->err->text);
+    if (damage->blocks_reader) {
+        if (g->now_ms >= d->blocked_until_ms) d->rotate_at_ms = g->now_ms + ROTATE_AFTER_MS;
+        d->blocked_until_ms = g->now_ms + BLOCKED_VALID_MS;
+    }
+    group_wake(g);
+}
+
+void damage_open(struct group *g)
+{
+    store_watch_damage(g->params.store, on_damage, g);
+}
+
+void damage_close(struct group *g)
+{
+    store_watch_damage(g->params.store, NULL, NULL);
+}
+
+bool damage_is_here(const struct group *g)
+{
+    return store_damaged_files(g->params.store) > 0;
+}
+
+bool group_peer_is_damaged(const struct group *g, uint8_t node)
+{
+    return g->now_ms < g->damage.reported_until_ms[node & 63];
+}
+
+/* If every follower within reach is damaged too, their damage is probably in other records. A leader that is blocked
+ * therefore passes leadership on to the next member by position, so that each gets its turn. */
+static void rotate(struct group *g)
+{
+    uint32_t own = 0;
+    while (own < g->member_count && g->members[own].node != g->params.node) own++;
+    for (uint32_t step = 1; step < g->member_count; step++) {
+        const struct group_member *member = &g->members[(own + step) % g->member_count];
+        if (!group_may_succeed(g, member) || group_transfer_to(g, member->node) != 0) continue;
+        g->damage.blocked_until_ms = 0;
+        return;
+    }
+}
+
+void damage_hand_over(struct group *g)
+{
+    if (!g->leading || !damage_is_here(g) || core_transferring(g->core)) return;
+    uint8_t successor = group_best_successor(g);
+    if (successor && !group_peer_is_damaged(g, successor) && group_transfer_to(g, successor) == 0) return;
+    if (g->now_ms < g->damage.blocked_until_ms && g->now_ms >= g->damage.rotate_at_ms) rotate(g);
+}
+
+bool damage_needs_member(const struct group *g, uint8_t node)
+{
+    if (!damage_is_here(g) || group_peer_is_damaged(g, node) || !g->params.io->connected(g->params.io->self, node))
+        return false;
+    for (uint32_t i = 0; i < g->member_count; i++) {
+        uint8_t other = g->members[i].node;
+        bool stays = other != node && other != g->params.node && g->members[i].role == GROUP_VOTER;
+        if (stays && !group_peer_is_damaged(g, other)) return false;
+    }
+    return group_has_voter(g, node);
+}
+
+void damage_in_log(struct group *g, uint64_t index, const struct err *err)
+{
+    if (index <= g->damage.log_index) return;
+    note(g, 0, "entry_unreadable index=%llu error=\"%s\"", (unsigned long long)index, err->text);
+    g->damage.log_index = index;
+}
+
+bool damage_wants_checkpoint(const struct group *g)
+{
+    return g->damage.log_index && g->damage.log_index <= g->applied &&
+           log_entry_size(g->params.log, g->params.id, g->damage.log_index) > 0;
+}

@@ -1,0 +1,105 @@
+/* Marks the damaged files of a store. */
+#include "replication/store/damage.h"
+
+#include "replication/store/store_internal.h"
+
+void store_watch_damage(struct store *store, void (*found)(void *arg, const struct store_damage *damage), void *arg)
+{
+    store->damage.found = found;
+    store->damage.arg = arg;
+}
+
+void damage_mark(struct store *store, bool *mark, const struct err *err, bool blocks_reader)
+{
+    CHECK(err->code != ERR_OK);
+    struct store_damage damage = {.err = err, .is_new = !*mark, .blocks_reader = blocks_reader};
+    store->damage.files += damage.is_new;
+    *mark = true;
+    if (store->damage.found) store->damage.found(store->damage.arg, &damage);
+}
+
+void damage_clear(struct store *store, bool *mark)
+{
+    if (!*mark) return;
+    CHECK(store->damage.files > 0);
+    store->damage.files--;
+    *mark = false;
+}
+
+uint32_t store_damaged_files(const struct store *store)
+{
+    return store->damage.files;
+}
+
+uint64_t store_damaged_dead_bytes(const struct store *store)
+{
+    uint64_t bytes = 0;
+    const struct segment *s;
+    for (size_t at = 0; store->damage.files && (s = map_u64_next(&store->segments, &at, NULL));)
+        if (s->damaged && s->live) bytes += s->size - s->live;
+    return bytes;
+}
+
+bool store_damage_is_obsolete(const struct store *store)
+{
+    const struct segment *s;
+    for (size_t at = 0; store->damage.files && (s = map_u64_next(&store->segments, &at, NULL));)
+        if (s->damaged && s->current && !s->live) return true;
+    return false;
+}
+
+/* --- verification --- */
+
+/* Pins either a segment or a stream segment. */
+struct verification {
+    struct job job;
+    struct store *store;
+    struct segment *segment;
+    struct run *run;
+    struct manifest_run extent;
+    struct err err;
+};
+
+static void run_verification(struct job *job)
+{
+    struct verification *v = LIST_ITEM(job, struct verification, job);
+    if (v->run) run_verify(v->store, &v->extent, &v->err);
+    else segment_verify(v->store, v->segment, &v->err);
+}
+
+static void on_verified(struct job *job)
+{
+    struct verification *v = LIST_ITEM(job, struct verification, job);
+    struct store *store = v->store;
+    store->reads--;
+    store->damage.verifying = false;
+    if (v->run) {
+        if (v->err.code && v->run->live) damage_mark(store, &v->run->damaged, &v->err, false);
+        run_release(v->run);
+    } else {
+        if (v->err.code) damage_mark(store, &v->segment->damaged, &v->err, false);
+        v->segment->users--;
+        segment_drop_if_unused(store, v->segment);
+    }
+    mem_free(v);
+}
+
+void store_verify_file(struct store *store, const struct manifest *manifest, uint32_t file)
+{
+    struct verification v = {.job = {.run = run_verification, .done = on_verified}, .store = store};
+    if (store->damage.verifying) return;
+    if (run_of_file(manifest, file, &v.extent)) {
+        v.run = map_u64_get(&store->runs.by_number, v.extent.number);
+        if (!v.run || !v.run->live || v.run->retired || v.run->damaged) return;
+        v.run->users++;
+    } else {
+        v.segment = manifest->lineage == store->lineage ? segment_find(store, file) : NULL;
+        if (!v.segment || v.segment->writing || v.segment->damaged) return;
+        v.segment->users++;
+    }
+    struct verification *running = mem_alloc(sizeof *running);
+    *running = v;
+    store->damage.verifying = true;
+    store->reads++;
+    executor_submit(store->params.executor, &running->job);
+}

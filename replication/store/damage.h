@@ -1,0 +1,41 @@
+/* Damaged files of a store: segments and stream segments in which a read has failed.
+ *
+ * The store marks such a file and keeps it, because its other records are still good. It does not compact a damaged
+ * segment, and does not reuse it for a snapshot. The mark ends with the file. Marks are not stored: after a restart,
+ * the next read finds the damage again.
+ *
+ * Thread: the group's shard. */
+#ifndef WARREN_REPLICATION_STORE_DAMAGE_H
+#define WARREN_REPLICATION_STORE_DAMAGE_H
+
+#include "base/err.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct store;
+struct manifest;
+
+struct store_damage {
+    const struct err *err; /* names the file and the position */
+    bool is_new;           /* the file had no mark yet */
+    bool blocks_reader;    /* a client or a forwarded message needs these bytes */
+};
+
+/* Sets the one function that is called for each failed read. `found` may be NULL. */
+void store_watch_damage(struct store *store, void (*found)(void *arg, const struct store_damage *damage), void *arg);
+
+/* Returns the number of files that are marked as damaged. */
+uint32_t store_damaged_files(const struct store *store);
+
+/* Returns the bytes in damaged segments that no message needs and that a checkpoint cannot free. */
+uint64_t store_damaged_dead_bytes(const struct store *store);
+
+/* Returns whether the next checkpoint will delete a damaged segment, because all its messages have been removed. */
+bool store_damage_is_obsolete(const struct store *store);
+
+/* Verifies one file of `manifest` in the background, and marks it if it is damaged. `file` is a number as in struct
+ * transfer_range. Does nothing if the store lacks that file, or while an earlier verification is running. */
+void store_verify_file(struct store *store, const struct manifest *manifest, uint32_t file);
+
+#endif

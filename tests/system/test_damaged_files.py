@@ -1,0 +1,204 @@
+"""Flipped bits in stored messages: no node stops, no client gets damaged data, and lagging replicas still catch up."""
+
+import kit
+from test_disk import flip_bit
+
+SMALL = {"cluster.groups": 1, "checkpoint.log_bytes": "256KiB", "wal.cache_size": "1MiB", "wal.file_size": "4MiB",
+         "raft.election_timeout_ms": 2000}  # The tests rely on who leads, also on a busy machine.
+STREAM = {"x-queue-type": "stream"}
+FILES = {"queue": "groups/*/*.seg", "stream": "groups/*/run-*.data"}
+
+
+def messages(count, size=20000, prefix=b"message"):
+    return [b"%s %05d " % (prefix, number) + b"." * size for number in range(count)]
+
+
+def containing(node, pattern, text):
+    found = []
+    for path in (node.dir / "data").glob(pattern):
+        try:
+            if text in path.read_bytes():
+                found.append(path)
+        except FileNotFoundError:  # A checkpoint has deleted it.
+            pass
+    return found
+
+
+def damage(node, pattern, text):
+    """Flips one bit of `text` in the files that contain it, and returns their names."""
+    paths = kit.wait_for(f"{node.name} has stored {text}", lambda: containing(node, pattern, text))
+    for path in paths:
+        flip_bit(path, path.read_bytes().index(text))
+    return [path.name for path in paths]
+
+
+def fill(cluster, kind, bodies, in_segments=True):
+    """Returns when every node has the messages of a queue in segments."""
+    with kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, kind, arguments=STREAM if kind == "stream" else {})
+        kit.declare(connection, "traffic")
+        kit.publish(connection, kind, bodies)
+        for node in cluster.nodes:
+            kit.wait_for(f"{node.name} has all messages", lambda: kit.has_all(node, kind))
+        if kind == "stream" or not in_segments:  # A stream's files are written without a checkpoint.
+            return
+        wanted = [kit.metric(node, "warren_checkpoints_total") + 2 for node in cluster.nodes]
+
+        def has_checkpoints():
+            pass_through(connection, 20)
+            return all(kit.metric(node, "warren_checkpoints_total") >= count for node, count in zip(cluster.nodes, wanted))
+        kit.wait_for("checkpoints", has_checkpoints)
+
+
+def pass_through(connection, count):
+    kit.publish(connection, "traffic", messages(count, prefix=b"traffic"))
+    connection.call(1, "queue.purge", queue="traffic")
+
+
+def read_all(node, kind, count):
+    with kit.connected(node) as connection:
+        connection.call(1, "basic.qos", prefetch_count=count)
+        connection.call(1, "basic.consume", queue=kind, arguments={"x-stream-offset": "first"} if kind == "stream" else {})
+        events = [connection.poll(60) for _ in range(count)]
+        kit.check(all(events), "a message did not arrive")
+        return kit.bodies_of(events)
+
+
+def damaged_files(node):
+    return kit.metric(node, "warren_damaged_files")
+
+
+def names_queue(node):
+    return any("content_unreadable" in line and 'name="queue"' in line for line in kit.read_log(node).splitlines())
+
+
+def check_nobody_stopped(cluster):
+    kit.check_equal([node.process.state() for node in cluster.nodes], ["up"] * len(cluster.nodes), "the nodes")
+
+
+def test_damaged_leader_hands_over():
+    """The leader names the file and the queue, gives up leadership, and is whole again when the messages are gone"""
+    bodies = messages(60)
+    with kit.cluster(settings=SMALL) as cluster:
+        fill(cluster, "queue", bodies)
+        leader = cluster.leader("queue")
+        kit.lead(cluster, "queue", leader)
+        names = damage(leader, FILES["queue"], b"message 00007")
+        kit.check(read_all(leader, "queue", len(bodies)) == bodies, "the messages are not those that were sent")
+        log = kit.read_log(leader)
+        kit.check(any("file_damaged" in line and "offset" in line and any(name in line for name in names)
+                      for line in log.splitlines()), f"the log does not name the file: {log[-2000:]}")
+        kit.check(names_queue(leader), "the log does not name the queue")
+        kit.check_equal(damaged_files(leader), 1, "damaged files")
+        with kit.connected(leader) as connection:
+            kit.wait_for("the damaged file is deleted",
+                         lambda: connection.call(1, "queue.purge", queue="queue") and damaged_files(leader) == 0)
+        kit.wait_for("the node leads again", lambda: cluster.leader("queue") is leader, 60)
+        check_nobody_stopped(cluster)
+
+
+def check_every_replica_damaged(kind):
+    bodies = messages(60)
+    with kit.cluster(settings=SMALL) as cluster:
+        fill(cluster, kind, bodies)
+        for node in cluster.nodes:
+            damage(node, FILES[kind], b"message %05d" % (node.number * 10))
+        for node in cluster.nodes[:2]:
+            kit.check(read_all(node, kind, len(bodies)) == bodies, f"the messages through {node.name} are not those that were sent")
+        check_nobody_stopped(cluster)
+
+
+def test_every_replica_of_a_queue_damaged():
+    """Each replica has another damaged message, and a consumer gets all of them"""
+    check_every_replica_damaged("queue")
+
+
+def test_every_replica_of_a_stream_damaged():
+    """The same for a stream"""
+    check_every_replica_damaged("stream")
+
+
+def test_damaged_stream_index():
+    """A reader gets every message through a node whose index of the stream is damaged"""
+    bodies = messages(60)
+    with kit.cluster(settings=SMALL) as cluster:
+        fill(cluster, "stream", bodies)
+        node = kit.others(cluster, cluster.leader("stream"))[0]
+        kit.wait_for("the node has stored the stream", lambda: containing(node, FILES["stream"], b"message 00059"))
+        index, = (node.dir / "data").glob("groups/*/run-*.index")
+        kit.wait_for("the index is written", lambda: index.stat().st_size > 64)
+        flip_bit(index, 64)
+        kit.check(read_all(node, "stream", len(bodies)) == bodies, "the messages are not those that were sent")
+        kit.check_equal(damaged_files(node), 1, "damaged files")
+
+
+def test_only_copy_damaged():
+    """Without a good copy the message is neither delivered nor dropped, and other queues keep working"""
+    bodies = messages(30)
+    with kit.cluster(nodes=1, settings=SMALL) as cluster:
+        fill(cluster, "queue", bodies)
+        node, = cluster.nodes
+        damage(node, FILES["queue"], b"message 00001")
+        with kit.connected(node) as blocked, kit.connected(node) as other:
+            blocked.call(1, "basic.qos", prefetch_count=2)
+            blocked.call(1, "basic.consume", queue="queue")
+            kit.check_equal(blocked.poll(kit.PATIENCE).body, bodies[0], "the first message")
+            kit.wait_for("the log names the queue", lambda: names_queue(node))
+            kit.check_equal(kit.get(other, "queue").body, bodies[2], "the message behind the damaged one")
+            kit.check_equal(blocked.poll(0.5), None, "a delivery of the damaged message")
+            damage(node, FILES["queue"], b"}essage 00001")  # This flips the bit back.
+            kit.check_equal(blocked.poll(kit.PATIENCE).body, bodies[1], "the message, once the file is restored")
+
+
+def check_catches_up(kind, damaged, pattern, text, settings=None):
+    """One follower is away until it needs a snapshot. `damaged` says whose file gets a flipped bit meanwhile."""
+    with kit.cluster(settings={**SMALL, **(settings or {})}) as cluster:
+        fill(cluster, kind, messages(40), in_segments=not settings)
+        leader = cluster.leader(kind)
+        kit.lead(cluster, kind, leader)
+        away = kit.others(cluster, leader)[0]
+        if damaged == "follower":  # Without a checkpoint, the restart would write the file again from the log.
+            kit.wait_for("a checkpoint", lambda: any((path.parent / "manifest").exists() for path in containing(away, pattern, text)))
+        kit.terminate(away)
+        with kit.connected(leader) as connection:
+            kit.publish(connection, kind, messages(600, prefix=b"later"), window=20)
+        damage(leader if damaged == "leader" else away, pattern, text)
+        kit.start(cluster, away)
+        kit.wait_for("the follower has caught up", lambda: kit.has_all(away, kind), 60)
+        check_nobody_stopped(cluster)
+        return {node is leader: kit.read_log(node) for node in (leader, away)}
+
+
+def test_transfer_from_a_damaged_leader():
+    """The leader learns that its segment is damaged, and the other follower sends the snapshot"""
+    logs = check_catches_up("queue", "leader", FILES["queue"], b"message 00003")
+    kit.check("file_damaged" in logs[True] and "file_damaged" not in logs[False], "the wrong node reports damage")
+
+
+def test_transfer_to_a_damaged_follower():
+    """A follower's own damage neither blocks the transfer nor is blamed on the leader"""
+    logs = check_catches_up("stream", "follower", FILES["stream"], b"message 00000")
+    kit.check("transfer_installed" in logs[False] and "transfer_write_failed" not in logs[False], "the transfer failed")
+
+
+def test_damaged_entry_in_the_leaders_log():
+    """A follower that needs a damaged log entry gets a snapshot instead"""
+    logs = check_catches_up("queue", "leader", "shard-*/log/*.wal", b"later 00000", {"checkpoint.log_bytes": "64MiB"})
+    kit.check_equal(logs[True].count("entry_unreadable"), 1, "reports of the damaged entry")
+
+
+def test_checkpoints_go_around_damage():
+    """A follower that cannot compact a damaged segment still completes its checkpoints"""
+    with kit.cluster(settings=SMALL) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        bodies = messages(40, size=8000)
+        fill(cluster, "queue", bodies)
+        leader = cluster.leader("queue")
+        kit.lead(cluster, "queue", leader)
+        follower = kit.others(cluster, leader)[0]
+        damage(follower, FILES["queue"], b"message 00000")
+        kit.get(connection, "queue", no_ack=False)
+        connection.call(1, "queue.purge", queue="queue")  # It leaves the unacknowledged message.
+        kit.wait_for("the damage is found", lambda: pass_through(connection, 20) or damaged_files(follower))
+        before = kit.metric(follower, "warren_checkpoints_total")
+        kit.wait_for("a checkpoint", lambda: pass_through(connection, 20) or kit.metric(follower, "warren_checkpoints_total") > before)
+        check_nobody_stopped(cluster)

@@ -1,0 +1,97 @@
+/* A replica with a damaged file avoids leading, and the last intact replica is not removed. */
+#include "replication/store/store_internal.h"
+#include "tests/unit/replication/group/group_bench.h"
+
+static const struct group_disk disk = {.may_report = true};
+static bool mark;
+
+static int set_up_leader(void **state)
+{
+    set_up(state);
+    struct bench *b = *state;
+    b->params.disk = &disk;
+    mark = false;
+    open_and_lead(b);
+    acknowledge(b, 3);
+    return 0;
+}
+
+static void find_damage(struct bench *b, bool blocks_reader)
+{
+    damage_mark(b->store, &mark, &(struct err){.code = ERR_CORRUPT}, blocks_reader);
+}
+
+static void peer_reports_damage(struct bench *b, uint8_t peer)
+{
+    struct blob *report = blob_copy("\1\2", 2);
+    group_receive(b->group, peer, GROUP_MESSAGE_STALLED, report, 0, report->size, b->now_ms);
+    blob_unref(report);
+}
+
+/* All three replicas stay damaged until leadership is transferred or the time has passed. */
+static void all_are_damaged_for(struct bench *b, uint64_t ms, bool blocks_reader)
+{
+    for (uint64_t end_ms = b->now_ms + ms; b->now_ms < end_ms && !b->handed_to;) {
+        peer_reports_damage(b, 2);
+        peer_reports_damage(b, 3);
+        find_damage(b, blocks_reader);
+        acknowledge(b, 2);
+        acknowledge(b, 3);
+    }
+}
+
+static void a_damaged_leader_hands_over_to_an_intact_follower(void **state)
+{
+    struct bench *b = *state;
+    peer_reports_damage(b, 2);
+    find_damage(b, false);
+    turn(b);
+    assert_int_equal(b->handed_to, 3);
+}
+
+static void leadership_does_not_move_among_damaged_replicas_without_need(void **state)
+{
+    struct bench *b = *state;
+    all_are_damaged_for(b, 5000, false);
+    assert_int_equal(b->handed_to, 0);
+}
+
+static void a_blocked_leader_tries_another_damaged_replica(void **state)
+{
+    struct bench *b = *state;
+    all_are_damaged_for(b, 1000, true);
+    assert_int_equal(b->handed_to, 0);
+    all_are_damaged_for(b, 2000, true);
+    assert_int_not_equal(b->handed_to, 0);
+}
+
+static void a_requested_handover_avoids_a_damaged_follower(void **state)
+{
+    struct bench *b = *state;
+    peer_reports_damage(b, 2);
+    assert_int_equal(group_transfer(b->group, 2, b->now_ms), 0);
+    assert_int_equal(b->handed_to, 3);
+}
+
+static void the_last_intact_replica_is_not_removed(void **state)
+{
+    struct bench *b = *state;
+    peer_reports_damage(b, 2);
+    find_damage(b, false);
+    assert_int_equal(group_change(b->group, GROUP_CHANGE_REMOVE, 3, b->now_ms), ERR_BUSY);
+    assert_int_equal(group_change(b->group, GROUP_CHANGE_REMOVE, 2, b->now_ms), 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up_leader, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_damaged_leader_hands_over_to_an_intact_follower),
+        TEST(leadership_does_not_move_among_damaged_replicas_without_need),
+        TEST(a_blocked_leader_tries_another_damaged_replica),
+        TEST(a_requested_handover_avoids_a_damaged_follower),
+        TEST(the_last_intact_replica_is_not_removed),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
