@@ -24,9 +24,9 @@ FORCE_DETAILS = [("--force", "proceed even if some Raft groups lose their quorum
 
 
 def wait_until_it_leads_nothing(call, number):
-    """There is nobody else to lead while no other node runs."""
+    """There is nobody else to lead while no other node runs, or in a group with one replica."""
     def question():
-        led = sum(group["leader"] == number for group in call.api.get("/api/cluster/groups"))
+        led = sum(group["leader"] == number and group["placement"] != [number] for group in call.api.get("/api/cluster/groups"))
         return not led, f"Raft groups still led by this node: {led}"
     if len(facts.running_nodes(call)) > 1:
         call.wait(question, Progress("waiting for leaders to move", call.quiet))

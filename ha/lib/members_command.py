@@ -56,7 +56,7 @@ def maintain(options, say):
     node = cluster.node(options.node)
     cluster.helper(0).change("POST", f"/api/cluster/members/{node.number}/{options.verb}")
     limit = time.monotonic() + READY_TIMEOUT
-    while options.verb == "drain" and any(group["leader"] == node.number
+    while options.verb == "drain" and any(group["leader"] == node.number and group["placement"] != [node.number]
                                           for group in cluster.helper(node.number).get_json("/api/cluster/groups")):
         if time.monotonic() > limit:
             raise Problem(f"{node.name} still leads Raft groups after {READY_TIMEOUT:.0f} s")

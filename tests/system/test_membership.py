@@ -5,6 +5,7 @@ import threading
 import time
 
 import kit
+from test_small_truths import warrenctl
 
 SETTINGS = {"cluster.groups": 4, "checkpoint.log_bytes": "256KiB"}
 QUEUES = [f"q{at}" for at in range(8)]
@@ -279,6 +280,18 @@ def test_drain_and_revive():
         kit.wait_for("node 2 leads something", lambda: any(group["leader"] == 2 for group in placements(cluster, 2)), timeout=60)
         load.stop()
         check_nothing_lost(node, load)
+
+
+def test_drain_with_a_single_replica():
+    """drain does not wait for the leadership of a queue that has no other replica"""
+    with kit.cluster(settings=SETTINGS) as cluster:
+        with kit.connected(cluster.node(1)) as connection:
+            kit.declare(connection, "alone", arguments={"x-quorum-initial-group-size": 1})
+        cluster.wait_settled(60)
+        node = cluster.leader("alone")
+        warrenctl(node, "await_online_quorum_plus_one")
+        warrenctl(node, "drain")
+        kit.check(cluster.leader("alone") is node, "the queue has lost its leader")
 
 
 @kit.limit(180)
