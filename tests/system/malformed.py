@@ -92,7 +92,7 @@ def answer(address, stage, steps, wanted=None):
         half = stage == "open" and steps == [step for step in steps if len(step) == 9]
         if stage == "open" and not half:
             client.send(encode_frame(METHOD, 2, encode_method("basic.qos", {})))
-        limit = time.monotonic() + (LATE if half else PATIENCE)
+        limit = time.monotonic() + (LATE if half and wanted in (None, "any", "alive") else PATIENCE)
         alive = False
         while not client.ended:
             for channel, name, fields in client.methods:
