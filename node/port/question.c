@@ -498,12 +498,14 @@ void questions_tick(struct broker *b)
     while (!list_empty(&b->ports->questions)) {
         struct question *q = LIST_ITEM(b->ports->questions.next, struct question, broker_link);
         if (q->deadline_ms > b->now_ms) return;
-        if (q->kind == QUESTION_HOUSEKEEPING || is_on_its_way(q)) { /* must be done some time, or will be */
-            ask_later(q);
-            continue;
-        }
+        /* This comes first: the delete reached its group only after the meta group's commit, so the group has been
+         * silent for less than the timeout and would count as making progress. */
         if (q->kind == QUESTION_DELETE && q->deletes_anyway && !b->leaders[q->group].node) {
             delete_without_its_group(q);
+            continue;
+        }
+        if (q->kind == QUESTION_HOUSEKEEPING || is_on_its_way(q)) { /* must be done some time, or will be */
+            ask_later(q);
             continue;
         }
         touch_and_answer(q, &(struct backend_reply){.reply_code = 541, .code = REPLY_INVALID, .text = slice_str(text)});
