@@ -86,6 +86,32 @@ static uint64_t delay_of(const struct amqp_value *v)
     return text && !amqp_mark_number(v, &n) ? UINT64_MAX : positive(v);
 }
 
+/* Returns -1 if the text is not a number from 0 to INT64_MAX. */
+static int64_t sequence_of_text(struct slice text)
+{
+    size_t at = text.size && text.data[0] == '+';
+    int64_t n = at < text.size ? 0 : -1;
+    for (; at < text.size; at++) {
+        int digit = text.data[at] - '0';
+        if (digit < 0 || digit > 9 || n > (INT64_MAX - digit) / 10) return -1;
+        n = n * 10 + digit;
+    }
+    return n;
+}
+
+/* Returns a negative number if the value is not an exact integer. Rounding would give different messages the same
+ * sequence number, and all but the first would be dropped. */
+static int64_t sequence_of(const struct amqp_value *v)
+{
+    int64_t n;
+    if (amqp_value_integer(v, &n)) return n;
+    if (v->type == 'S' || v->type == 'x') return sequence_of_text(v->bytes);
+    if (v->type != 'f' && v->type != 'd' && v->type != 'D') return -1;
+    double real = v->type == 'D' ? v->decimal.unscaled / pow(10, v->decimal.scale) : v->real;
+    double exact_below = v->type == 'f' ? 0x1p24 : 0x1p53;
+    return real >= 0 && real < exact_below && real == floor(real) ? (int64_t)real : -1;
+}
+
 bool amqp_marks_find(struct slice headers, struct amqp_marks *m)
 {
     struct reader r = reader_of(headers);
@@ -100,7 +126,7 @@ bool amqp_marks_find(struct slice headers, struct amqp_marks *m)
         if (slice_is(key, "x-deduplication-header")) take(&m->key, &v);
         else if (slice_is(key, "x-cache-ttl")) m->key_ttl_ms = positive(&v);
         else if (slice_is(key, "x-producer-id")) take(&m->producer, &v);
-        else if (slice_is(key, "x-producer-sequence")) amqp_mark_number(&v, &sequence);
+        else if (slice_is(key, "x-producer-sequence")) sequence = sequence_of(&v);
         else if (slice_is(key, "x-delay")) m->delay_ms = delay_of(&v);
         else if (slice_is(key, "x-recent-history-no-store")) m->no_store = v.type == 't' && v.boolean;
         else if (!memcmp(key.data, "x-half-", 7)) m->half = true;

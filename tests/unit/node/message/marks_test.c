@@ -152,14 +152,47 @@ static void numbers_may_be_of_any_type(void **state)
     buf_close(&headers);
 }
 
+/* Returns -1 if the value is not taken as a sequence number. */
+static int64_t sequence_of(struct amqp_value v)
+{
+    struct amqp_marks m;
+    struct buf headers = {0};
+    amqp_table_put_string(&headers, "x-producer-id", slice_str("p"));
+    amqp_table_put_value(&headers, slice_str("x-producer-sequence"), &v);
+    bool found = amqp_marks_find(buf_slice(&headers), &m);
+    buf_close(&headers);
+    return found ? (int64_t)m.sequence : -1;
+}
+
+static void a_sequence_is_never_rounded(void **state)
+{
+    (void)state;
+    assert_int_equal(sequence_of(text("1766000000000000001")), INT64_C(1766000000000000001));
+    assert_int_equal(sequence_of(text("9223372036854775807")), INT64_MAX);
+    assert_int_equal(sequence_of(text("9223372036854775808")), -1);
+    assert_int_equal(sequence_of(text("")), -1);
+    assert_int_equal(sequence_of(text("-1")), -1);
+    assert_int_equal(sequence_of((struct amqp_value){.type = 'd', .real = 1766000000000001}),
+                     INT64_C(1766000000000001));
+    assert_int_equal(sequence_of((struct amqp_value){.type = 'd', .real = 1.5}), -1);
+    assert_int_equal(sequence_of((struct amqp_value){.type = 'd', .real = 1e18}), -1);
+    assert_int_equal(sequence_of((struct amqp_value){.type = 'f', .real = 1e8}), -1);
+    assert_int_equal(sequence_of((struct amqp_value){.type = 'D', .decimal = {1, 120}}), 12);
+    assert_int_equal(sequence_of((struct amqp_value){.type = 'D', .decimal = {1, 125}}), -1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(ordinary_headers_are_none),       cmocka_unit_test(keys_of_equal_value_are_equal),
+        cmocka_unit_test(ordinary_headers_are_none),
+        cmocka_unit_test(keys_of_equal_value_are_equal),
         cmocka_unit_test(anything_can_be_a_key),
-        cmocka_unit_test(a_long_key_is_one_of_its_own),    cmocka_unit_test(a_producer_needs_a_sequence),
-        cmocka_unit_test(delays_are_positive_and_bounded), cmocka_unit_test(what_cannot_be_a_delay_is_above_the_bound),
+        cmocka_unit_test(a_long_key_is_one_of_its_own),
+        cmocka_unit_test(a_producer_needs_a_sequence),
+        cmocka_unit_test(delays_are_positive_and_bounded),
+        cmocka_unit_test(what_cannot_be_a_delay_is_above_the_bound),
         cmocka_unit_test(numbers_may_be_of_any_type),
+        cmocka_unit_test(a_sequence_is_never_rounded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
