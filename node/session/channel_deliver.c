@@ -176,6 +176,15 @@ static void pay(struct channel *ch)
     ch->owed_count = ch->owed_capacity = 0;
 }
 
+void session_settle_flush(struct amqp_session *s)
+{
+    struct channel *ch;
+    if (!amqp_session_wants_deliveries(s)) /* Automatic acknowledgements are owed only while the output is full. */
+        for (uint64_t at = 0; (ch = session_walk_channels(s, &at));)
+            if (ch->state == CHANNEL_OPEN && ch->owed_count) pay(ch);
+    LIST_FOR(&s->dirty, link) channel_settle_flush(LIST_ITEM(link, struct channel, dirty_link));
+}
+
 void amqp_session_drained(struct amqp_session *s, uint64_t now_ms)
 {
     struct channel *ch;

@@ -112,6 +112,8 @@ void channel_settle_add(struct channel *ch, uint32_t group, uint64_t dseq, uint8
 void channel_settle_flush(struct channel *ch); /* before every question, and at the end of the turn */
 
 /* --- channel_deliver.c --- */
+/* Sends the acknowledgements that any channel of the connection holds back, including automatic ones. */
+void session_settle_flush(struct amqp_session *s);
 void channel_deliver(struct channel *ch, struct consumer *c, const struct session_delivery *d); /* to the client, now */
 
 /* --- channel_log.c: consumers that read a log --- */

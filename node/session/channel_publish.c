@@ -174,6 +174,8 @@ void channel_publish_send(struct channel *ch, const struct outgoing *m)
 {
     struct amqp_session *s = ch->session;
     if (!s->publish_check_ms) s->publish_check_ms = s->now_ms + s->settings->publish_timeout_ms;
+    /* A deduplication key may be free only because of an ack that the client sent before this message. */
+    if ((m->publish.marks && m->publish.marks->key.size) || m->publish.half) session_settle_flush(s);
     if (publish_send(&ch->publisher, m, s->now_ms)) session_mark_dirty(ch);
     if (publish_is_returned(m)) send_return(ch, &m->publish.content);
 }
@@ -199,8 +201,6 @@ static void publish(struct channel *ch, const struct amqp_properties_brief *brie
         channel_proceeds(ch, NULL, result, &refusal);
         return;
     }
-    /* A deduplication key may be free only because of an ack that the client sent before this message. */
-    if (plan.message.publish.marks || plan.message.publish.half) channel_settle_flush(ch);
     if (ch->tx.selected) channel_tx_publish(ch, &plan.message);
     else channel_publish_send(ch, &plan.message);
     publish_plan_close(&plan);

@@ -132,3 +132,35 @@ def test_histories_survive_failures():
             for queue in ("second", "third"):
                 kit.check_equal(kit.bodies_of(kit.consume(connection, queue, 10)), kit.numbered(300)[290:], f"history in {queue}")
                 kit.check(kit.get(connection, queue) is None, f"{queue} has more than that")
+
+
+def test_a_key_can_be_published_right_behind_its_ack():
+    """The ack and the publish arrive together, on two channels of one connection"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, "refresh", arguments={"x-message-deduplication": True})
+        connection.open_channel(2)
+        publisher = kit.Publisher(connection)
+        for body in kit.numbered(10):
+            publisher.send("refresh", body, headers={"x-deduplication-header": "same key"})
+            publisher.settle()
+            delivery = kit.get(connection, "refresh", channel=2, no_ack=False)
+            kit.check(delivery and delivery.body == body, f"{body} was confirmed and not delivered")
+            connection.ack(2, delivery.fields["delivery_tag"])
+
+
+def test_a_slow_consumer_without_acks_can_publish_a_key_again():
+    """An automatic ack that waits for a full socket still frees its key before the consumer's next publish"""
+    with kit.cluster(nodes=1, settings={"tcp_listen_options.sndbuf": 65536}) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, "refresh", arguments={"x-message-deduplication": True})
+        publisher, count = kit.Publisher(connection), 200
+        for key in range(count):
+            publisher.send("refresh", bytes(50000), headers={"x-deduplication-header": key})
+        publisher.settle()
+        connection.open_channel(2)
+        connection.call(1, "basic.consume", queue="refresh", no_ack=True)
+        for _ in range(2 * count):
+            delivery = connection.poll(kit.PATIENCE)
+            kit.check(delivery, "a message that was published again was dropped")
+            if delivery.body:
+                connection.publish(2, "", "refresh", b"", headers=delivery.properties["headers"])
+                connection.flush()
