@@ -7,6 +7,7 @@ import amqp
 import kit
 from cluster import Cluster
 from cluster_node import Node
+from http_api import Api
 from test_ctl import BIN, Tools
 
 
@@ -91,3 +92,12 @@ def test_a_move_that_is_killed_moves_the_rest() -> None:
             kit.check_equal(sorted(kit.bodies_of(kit.consume(client, "parked", MESSAGES // 2))), sorted(bad), "what moves")
             for queue in ("orders", "parked"):
                 kit.check_equal(kit.get(client, queue), None, f"more in {queue}")
+
+
+def test_a_conditional_delete_over_http_is_not_ignored():
+    """if-empty protects a queue however the client spells true"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, "full")
+        kit.publish(connection, "full", [b"precious"])
+        for value, status in (("true", 400), ("True", 400), ("1", 400), ("false", 204)):
+            Api(cluster.nodes[0]).delete(f"/queues/%2F/full?if-empty={value}", status)

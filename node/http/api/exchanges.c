@@ -147,6 +147,6 @@ void api_exchange_put(struct request *r, struct answer *a)
 void api_exchange_delete(struct request *r, struct answer *a)
 {
     struct change change = {.kind = CHANGE_DELETE_EXCHANGE, .exchange.name = exchange_name_of(r->captures[1])};
-    if (request_flag(r, "if-unused")) change.delete_flags = DELETE_IF_UNUSED;
+    if (request_condition(r, "if-unused")) change.delete_flags = DELETE_IF_UNUSED;
     if (exchange_answer(r, a) && operation_change_or_answer(r, r->captures[0], &change, a)) answer_done(a, false);
 }

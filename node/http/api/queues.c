@@ -225,8 +225,8 @@ void api_queue_put(struct request *r, struct answer *a)
 void api_queue_delete(struct request *r, struct answer *a)
 {
     struct change change = {.kind = CHANGE_DELETE_QUEUE, .queue.name = r->captures[1]};
-    if (request_flag(r, "if-unused")) change.delete_flags |= DELETE_IF_UNUSED;
-    if (request_flag(r, "if-empty")) change.delete_flags |= DELETE_IF_EMPTY;
+    if (request_condition(r, "if-unused")) change.delete_flags |= DELETE_IF_UNUSED;
+    if (request_condition(r, "if-empty")) change.delete_flags |= DELETE_IF_EMPTY;
     if (queue_answer(r, a) && operation_change_or_answer(r, r->captures[0], &change, a)) answer_done(a, false);
 }
 

@@ -74,6 +74,12 @@ bool request_flag(struct request *r, const char *name)
     return value && !strcmp(value, "true");
 }
 
+bool request_condition(struct request *r, const char *name)
+{
+    const char *value = request_query(r, name);
+    return value && *value && strcmp(value, "false") != 0 && strcmp(value, "False") != 0 && strcmp(value, "0") != 0;
+}
+
 void request_free(struct request *r)
 {
     json_decref(r->body);

@@ -85,6 +85,8 @@ void answer_done(struct answer *a, bool created); /* 201 or 204 */
 /* What follows the question mark; `name` must be a constant. NULL: not given. */
 const char *request_query(struct request *r, const char *name);
 bool request_flag(struct request *r, const char *name); /* ?name=true */
+/* For a condition that protects against a deletion: every value turns it on, except false, False and 0. */
+bool request_condition(struct request *r, const char *name);
 /* All values of an option that may come several times, with commas between. */
 void request_query_all(struct request *r, const char *name, char *text, size_t size);
 
