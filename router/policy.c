@@ -15,7 +15,8 @@ struct policy {
     const json_t *definition;
     struct pattern *pattern; /* NULL: it does not compile here, and fits nothing */
     int64_t priority;
-    unsigned targets; /* bits of enum target */
+    unsigned targets;            /* bits of enum target */
+    struct policy *same_pattern; /* only in read_list() */
 };
 
 struct policies {
@@ -38,11 +39,23 @@ static unsigned targets_of(struct slice apply_to)
     return slice_is(apply_to, "exchanges") ? EXCHANGES : queues | EXCHANGES;
 }
 
-static struct policy decode(const struct registry_item *item)
+/* Takes a compiled pattern from `earlier` if it can, because compiling costs far more than the rest. */
+static struct pattern *pattern_for(struct slice text, struct map_str *earlier)
+{
+    struct policy *donor = map_str_get(earlier, text);
+    if (!donor) return pattern_create(text, NULL);
+    struct pattern *pattern = donor->pattern;
+    donor->pattern = NULL;
+    if (donor->same_pattern) map_str_set(earlier, json_text(donor->value, "pattern"), donor->same_pattern);
+    else map_str_remove(earlier, text);
+    return pattern;
+}
+
+static struct policy decode(const struct registry_item *item, struct map_str *earlier)
 {
     struct policy p = {.item = item, .value = json_of(item->value, NULL)};
     p.definition = json_object_get(p.value, "definition");
-    p.pattern = pattern_create(json_text(p.value, "pattern"), NULL);
+    p.pattern = pattern_for(json_text(p.value, "pattern"), earlier);
     p.priority = json_integer_value(json_object_get(p.value, "priority"));
     p.targets = targets_of(json_text(p.value, "apply-to"));
     return p;
@@ -69,11 +82,22 @@ static void forget(struct policy_list *list)
 static void read_list(const struct topology *t, enum registry_kind kind, struct policy_list *list)
 {
     const struct registry_item *item;
-    forget(list);
-    if (!registry_count(t, kind)) return;
-    list->items = mem_zalloc(registry_count(t, kind) * sizeof *list->items);
-    for (uint64_t cursor = 0; (item = registry_next(t, kind, &cursor));) list->items[list->count++] = decode(item);
-    qsort(list->items, list->count, sizeof *list->items, compare);
+    struct policy_list old = *list;
+    struct map_str earlier = {0}; /* the old policies, by pattern */
+    for (size_t i = 0; i < old.count; i++) {
+        struct slice text = json_text(old.items[i].value, "pattern");
+        old.items[i].same_pattern = map_str_get(&earlier, text);
+        map_str_set(&earlier, text, &old.items[i]);
+    }
+    *list = (struct policy_list){0};
+    if (registry_count(t, kind)) {
+        list->items = mem_zalloc(registry_count(t, kind) * sizeof *list->items);
+        for (uint64_t cursor = 0; (item = registry_next(t, kind, &cursor));)
+            list->items[list->count++] = decode(item, &earlier);
+        qsort(list->items, list->count, sizeof *list->items, compare);
+    }
+    map_str_close(&earlier);
+    forget(&old);
 }
 
 static const struct policies *policies_of(const struct topology *t)
