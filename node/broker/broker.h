@@ -27,6 +27,8 @@ void broker_leading(struct broker *b, uint32_t group, uint64_t term, bool leads)
 void broker_effects(struct broker *b, uint32_t group);
 /* The meta machine changed this shard's topology (shard 0), or a sibling's mail did. */
 void broker_topology_applied(struct broker *b, uint64_t index, struct slice command);
+/* Passes the commands of the entry on to the other shards in one mail, so that none acts on a part of an entry. */
+void broker_topology_entry_applied(struct broker *b);
 
 /* --- carriers' other end --- */
 void broker_mail(struct broker *b, struct mail *m); /* from a sibling; moves */

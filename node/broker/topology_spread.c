@@ -66,25 +66,37 @@ static void note_change(struct broker *b, struct slice bytes)
     if (deletes) leaders_look_for_deleted(b);
 }
 
+/* Closes `bytes`. */
+static void post_to_siblings(struct broker *b, uint8_t type, uint64_t index, struct buf *bytes)
+{
+    for (uint16_t shard = 1; shard < b->params.shard_count; shard++) {
+        struct mail *m = mail_create(type);
+        m->a = index;
+        m->part.blob = blob_copy(bytes->data, bytes->size);
+        m->part.size = m->part.blob->size;
+        b->io->post(b->io->self, shard, m);
+    }
+    buf_close(bytes);
+}
+
 /* Shard 0: the meta machine applied `command` to this shard's copy. */
 void broker_topology_applied(struct broker *b, uint64_t index, struct slice command)
 {
     note_change(b, command);
-    for (uint16_t shard = 1; shard < b->params.shard_count; shard++) {
-        struct mail *m = mail_create(command.size ? MAIL_TOPOLOGY : MAIL_TOPOLOGY_WHOLE);
-        m->a = index;
-        if (command.size) {
-            m->part.blob = blob_copy(command.data, command.size);
-        } else {
-            struct buf whole = {0};
-            topology_encode(b->params.topology, &whole);
-            m->part.blob = blob_copy(whole.data, whole.size);
-            buf_close(&whole);
-        }
-        m->part.size = m->part.blob->size;
-        b->io->post(b->io->self, shard, m);
+    if (b->params.shard_count > 1 && command.size) {
+        buf_put_counted(&b->topology_commands, command);
+    } else if (b->params.shard_count > 1) {
+        struct buf whole = {0};
+        topology_encode(b->params.topology, &whole);
+        post_to_siblings(b, MAIL_TOPOLOGY_WHOLE, index, &whole);
     }
     topology_spread_turn(b);
+}
+
+void broker_topology_entry_applied(struct broker *b)
+{
+    if (b->topology_commands.size)
+        post_to_siblings(b, MAIL_TOPOLOGY, topology_index(b->params.topology), &b->topology_commands);
 }
 
 /* A sibling's side, and the meta leader's. */
@@ -104,9 +116,13 @@ void topology_spread_mail(struct broker *b, struct mail *m)
         if (topology_restore(t, part_slice(m->part), &err))
             broker_note(b, 0, "broker topology_unreadable error=\"%s\"", err.text);
         note_change(b, (struct slice){0});
-    } else if (topology_command_decode(part_slice(m->part), &command)) {
-        topology_apply(t, m->a, &command, &ignored);
-        note_change(b, part_slice(m->part));
+    } else {
+        for (struct reader r = reader_of(part_slice(m->part)); reader_left(&r);) {
+            struct slice bytes = reader_counted(&r);
+            if (!topology_command_decode(bytes, &command)) continue;
+            topology_apply(t, m->a, &command, &ignored);
+            note_change(b, bytes);
+        }
     }
     topology_spread_turn(b);
 }

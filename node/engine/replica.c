@@ -37,6 +37,11 @@ void replicas_topology_applied(void *arg, uint64_t index, struct slice command)
     broker_topology_applied(e->broker, index, command);
 }
 
+static void topology_entry_applied(void *arg)
+{
+    broker_topology_entry_applied(((struct engine *)arg)->broker);
+}
+
 static void group_directory(const struct engine *e, uint32_t id, char *path, size_t size)
 {
     snprintf(path, size, "%s/groups/%u", e->params.data_dir, id);
@@ -89,6 +94,7 @@ static void open_machine(struct engine *e, uint32_t id)
     effects_init(&g->effects);
     if (id) g->queues = queue_machine_create(id, g->store);
     else g->meta = meta_machine_create(e->topology, replicas_topology_applied, e);
+    if (!id) meta_machine_watch_entries(g->meta, topology_entry_applied);
     if (id && e->params.queue_bounds) queue_machine_set_bounds(g->queues, e->params.queue_bounds);
 }
 

@@ -23,7 +23,7 @@ enum mail_type {
     /* who leads: from the group's shard to its siblings (ring), from a new leader to every node (link) */
     MAIL_LEADER, /* a: node (0: unknown), b: generation */
     /* topology: from shard 0 to its siblings and back; from every node to the meta leader */
-    MAIL_TOPOLOGY,         /* a: index; part: the command, empty: the whole topology follows in `part` of the next */
+    MAIL_TOPOLOGY,         /* a: index; part: the commands of that entry, each counted */
     MAIL_TOPOLOGY_WHOLE,   /* a: index; part: topology_encode() */
     MAIL_TOPOLOGY_APPLIED, /* a: index; on a link: this node has applied up to there on all shards */
     /* membership (membership.c): from each group's leader to the meta leader, and back */

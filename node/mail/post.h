@@ -104,6 +104,7 @@ struct broker {
     uint64_t topology_done[BROKER_SHARDS_MAX]; /* node/broker: index this shard has applied; shard 0: all of them */
     uint64_t topology_told;                    /* node/broker, shard 0: index told to the meta leader */
     uint8_t topology_told_to;
+    struct buf topology_commands; /* node/broker, shard 0: of the entry that is being applied, for the siblings */
     void (*observer)(struct broker *b, void *arg); /* node/broker: broker_observe() */
     void *observer_arg;
 };

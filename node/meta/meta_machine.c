@@ -14,6 +14,7 @@ struct meta_machine {
     struct port_table ports;
     uint64_t index; /* of the entry being applied */
     void (*applied)(void *arg, uint64_t index, struct slice command);
+    void (*entry_applied)(void *arg); /* may be NULL */
     void *arg;
 };
 
@@ -119,6 +120,11 @@ struct meta_machine *meta_machine_create(struct topology *topology,
     return m;
 }
 
+void meta_machine_watch_entries(struct meta_machine *m, void (*entry_applied)(void *arg))
+{
+    m->entry_applied = entry_applied;
+}
+
 void meta_machine_destroy(struct meta_machine *m)
 {
     port_table_close(&m->ports);
@@ -133,6 +139,7 @@ static void apply(void *self, const struct entry *entry, struct effects *effects
     m->index = entry->index;
     if (!port_table_entry(&m->ports, &cursor, entry)) return;
     while (entry_cursor_next(&cursor, &chunk)) port_table_apply(&m->ports, chunk, effects);
+    if (m->entry_applied) m->entry_applied(m->arg);
 }
 
 static void encode(struct meta_machine *m, struct buf *b, struct fiber *f)

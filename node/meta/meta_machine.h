@@ -17,6 +17,8 @@ struct meta_machine;
  * again begins from the group's first entry. */
 struct meta_machine *meta_machine_create(struct topology *topology,
                                          void (*applied)(void *arg, uint64_t index, struct slice command), void *arg);
+/* Has `entry_applied` called with the same `arg` after each entry, when `applied` has seen all its commands. */
+void meta_machine_watch_entries(struct meta_machine *m, void (*entry_applied)(void *arg));
 void meta_machine_destroy(struct meta_machine *m);
 struct machine meta_machine_as_machine(struct meta_machine *m);
 void meta_machine_hello(struct meta_machine *m, uint64_t port, bool known, uint64_t received, struct effects *effects);
