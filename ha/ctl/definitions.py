@@ -18,6 +18,10 @@ REST_DONE = "The rest of the file was brought in."     # the node's last line wh
 # What has to be there before what comes after it.
 ORDER = ("users", "vhosts", "permissions", "topic_permissions", "parameters", "global_parameters", "policies", "queues",
          "exchanges", "bindings")
+POLICY_COMPONENTS = ("policy", "operator_policy")     # parameters that are policies
+# Policy keys that name where messages go, as in node/http/definitions/policy_batch.c.
+DESTINATION_KEYS = ("dead-letter-exchange", "dead-letter-routing-key", "alternate-exchange", "half-dead-letter-exchange",
+                    "half-check-queue")
 # What makes two entries of a kind the same thing.
 KEYS = {"users": ("name",), "vhosts": ("name",), "permissions": ("vhost", "user"),
         "topic_permissions": ("vhost", "user", "exchange"), "parameters": ("vhost", "component", "name"),
@@ -194,12 +198,12 @@ def send(call, document):
         return
     frame = {key: value for key, value in document.items() if key not in ORDER}
     progress, done, reasons, missing = Progress("import", call.quiet or call.formatter in FOR_MACHINES), 0, [], set()
-    for kind in ORDER:
-        entries = document.get(kind) or []
-        for at in range(0, len(entries), PART_SIZE):
-            part = entries[at:at + PART_SIZE]
+    for kind, entries in sections_in_order(call, document):
+        size = max(len(entries), 1) if kind == "policies" else PART_SIZE     # The node must get all policies at once.
+        for at in range(0, len(entries), size):
+            part = entries[at:at + size]
             try:
-                call.api.post(path, {**frame, kind: [entry for entry in part if not needs_one_of(missing, entry)]})
+                call.api.post(path, {**frame, **body_of(kind, [entry for entry in part if not needs_one_of(missing, entry)])})
             except Failure as failure:
                 rest_done = failure.text.endswith(REST_DONE)
                 if not rest_done and not (skip and isinstance(failure, Refused) and failure.status == 400):
@@ -215,6 +219,36 @@ def send(call, document):
     progress.end()
     if reasons:
         raise Failure("\n".join([*reasons, REST_DONE]))
+
+
+def component_of(entry):
+    return entry.get("component") if isinstance(entry, dict) else None
+
+
+def sections_in_order(call, document):
+    """Returns (kind, entries) in the order that a node uses for a whole document, so that no step loses messages. Operator
+    policies are among the policies, and shovels come last."""
+    parameters = document.get("parameters") or []
+    sections = {kind: document.get(kind) or [] for kind in ORDER}
+    sections["parameters"] = [entry for entry in parameters if component_of(entry) not in (*POLICY_COMPONENTS, "shovel")]
+    sections["policies"] = [*(entry for entry in parameters if component_of(entry) in POLICY_COMPONENTS), *sections["policies"]]
+    vhosts = [entry.get("vhost") for entry in sections["policies"] if names_destination(entry)]
+    if vhosts and any(queue["vhost"] in vhosts for queue in call.api.get("/api/definitions")["queues"]):
+        sections["policies"] = sections.pop("policies")     # This moves them to the end.
+    return [*sections.items(), ("parameters", [entry for entry in parameters if component_of(entry) == "shovel"])]
+
+
+def names_destination(entry):
+    policy = entry.get("value") if component_of(entry) else entry
+    definition = policy.get("definition") if isinstance(policy, dict) else None
+    return isinstance(definition, dict) and any(key in definition for key in DESTINATION_KEYS)
+
+
+def body_of(kind, entries):
+    if kind != "policies":
+        return {kind: entries}
+    return {"parameters": [entry for entry in entries if component_of(entry)],
+            "policies": [entry for entry in entries if not component_of(entry)]}
 
 
 def left_out(kind, part, reasons):

@@ -136,15 +136,46 @@ void node_change_end(struct node_pending_change *w)
     if (done) change_destroy(w);
 }
 
-static int ask_and_wait(struct node *n, const struct topology_command *c, struct node_change_result *r)
+/* Frees `w`. */
+static int finish(struct node *n, struct node_pending_change *w, struct node_change_result *r)
 {
-    struct node_pending_change *w = node_change_begin(n, c);
     if (wait_for(w, node_shard(n, 0)->settings->session.publish_timeout_ms + CHANGE_PATIENCE_MS)) *r = w->result;
     else
         *r = (struct node_change_result){.reply_code = 541,
                                          .text = "timed out waiting for the node to apply the change"};
     node_change_end(w);
     return r->reply_code;
+}
+
+static int ask_and_wait(struct node *n, const struct topology_command *c, struct node_change_result *r)
+{
+    return finish(n, node_change_begin(n, c), r);
+}
+
+struct change_list {
+    struct node_pending_change **changes; /* NULL for a command that is refused already */
+    size_t count;
+};
+
+static void ask_all(struct shard *s, void *arg)
+{
+    const struct change_list *list = arg;
+    for (size_t i = 0; i < list->count; i++)
+        if (list->changes[i]) ask(s, list->changes[i]);
+}
+
+void node_change_together(struct node *n, const struct topology_command *commands, struct node_change_result *results,
+                          size_t count)
+{
+    struct change_list list = {mem_zalloc(count * sizeof(struct node_pending_change *)), count};
+    for (size_t i = 0; i < count; i++) {
+        results[i] = (struct node_change_result){0};
+        if (patterns_compile(&commands[i], &results[i])) list.changes[i] = change_create(&commands[i]);
+    }
+    shard_call_any(node_shard(n, 0), ask_all, &list);
+    for (size_t i = 0; i < count; i++)
+        if (list.changes[i]) finish(n, list.changes[i], &results[i]);
+    mem_free(list.changes);
 }
 
 struct vhost_look {

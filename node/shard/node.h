@@ -90,7 +90,12 @@ struct node_change_result {
  * are checked here. Returns the reply code. */
 int node_change(struct node *n, const struct topology_command *c, struct node_change_result *r);
 
-/* The same without waiting, for changes of internal state. Poll until the reply has come, which takes the publish timeout
+/* Proposes changes of the registry as one entry of the meta group, if they fit into one chunk, so that no queue sees only
+ * some of them. Each is checked by itself and has its own result. They must not create a vhost. */
+void node_change_together(struct node *n, const struct topology_command *commands, struct node_change_result *results,
+                          size_t count);
+
+/* Like node_change() without waiting, for changes of internal state. Poll until the reply has come, which takes the publish timeout
  * at most. node_change_end() frees the change at any time; it may still take effect afterwards. */
 struct node_pending_change;
 struct node_pending_change *node_change_begin(struct node *n, const struct topology_command *c);

@@ -8,6 +8,7 @@
 #include "node/http/api/families.h"
 #include "node/http/definitions/definitions.h"
 #include "node/http/definitions/entries.h"
+#include "node/http/definitions/policy_batch.h"
 #include "node/http/definitions/rehearsal.h"
 #include "node/http/definitions/upload.h"
 #include "node/http/request/json_amqp.h"
@@ -32,6 +33,7 @@ struct import {
     struct slice version;        /* of RabbitMQ, as the file says */
     struct rehearsal *rehearsal; /* NULL: it is carried out */
     struct lanes *lanes;         /* NULL: it is rehearsed */
+    struct policy_batch policies;
     struct buf report;
     size_t done, refused;
     bool outcome_unknown; /* A change timed out, and may still take effect. */
@@ -87,6 +89,10 @@ static void set(struct import *i, const char *what, struct item_name name, json_
 {
     struct refusal why;
     bool ok = may_set(i, name, value, &why);
+    if (ok && !i->rehearsal && (name.kind == REGISTRY_POLICY || name.kind == REGISTRY_OPERATOR_POLICY)) {
+        policy_batch_add(&i->policies, name, value);
+        return;
+    }
     if (!ok) json_decref(value);
     else if (i->rehearsal) ok = rehearsal_set(i->rehearsal, name, value, &why);
     else ok = item_set_quietly(i->request, name, value, &why);
@@ -412,6 +418,19 @@ static void import_entry(struct import *i, const struct section *part, const jso
     else part->import(i, o);
 }
 
+/* A shovel begins to move messages at once, so it has to find the file's queues and bindings. */
+static bool comes_last(const struct import *i, const struct section *part, const json_t *o)
+{
+    return !i->rehearsal && part->import == import_parameter && slice_is(text_of(o, "component"), "shovel");
+}
+
+static void import_section(struct import *i, const json_t *file, const struct section *part, bool last)
+{
+    const json_t *list = json_object_get(file, part->name);
+    for (size_t k = 0; k < json_array_size(list) && (!i->vhost.data || part->of_vhost); k++)
+        if (comes_last(i, part, json_array_get(list, k)) == last) import_entry(i, part, json_array_get(list, k));
+}
+
 /* Gives how many were refused. */
 static size_t go_through(struct import *i, const json_t *file, struct buf *reasons)
 {
@@ -422,10 +441,14 @@ static size_t go_through(struct import *i, const json_t *file, struct buf *reaso
         const json_t *list = json_object_get(file, parts[p].name);
         if (list && !json_is_array(list) && !json_is_null(list))
             report(i, parts[p].name, (struct slice){0}, "must be a JSON array");
-        for (size_t k = 0; k < json_array_size(list) && (!i->vhost.data || parts[p].of_vhost); k++)
-            import_entry(i, &parts[p], json_array_get(list, k));
+        import_section(i, file, &parts[p], false);
         if (i->lanes) lanes_settle(i->lanes); /* the next part needs this one */
+        /* Policies come before the queues if they can, because they decide where a new queue is placed. */
+        if (parts[p].import == import_policy && !policy_batch_needs_bindings(&i->policies, i->request->http))
+            policy_batch_apply(&i->policies, i->request, told, i);
     }
+    policy_batch_apply(&i->policies, i->request, told, i);
+    for (size_t p = 0; p < sizeof parts / sizeof parts[0]; p++) import_section(i, file, &parts[p], true);
     json_decref(i->gone);
     if (i->refused > REPORTED_MAX) buf_printf(&i->report, "\nand %zu more", i->refused - REPORTED_MAX);
     *reasons = i->report;

@@ -151,6 +151,41 @@ bool item_set_quietly(struct request *r, struct item_name n, json_t *value, stru
     return ok;
 }
 
+void items_set_together(struct request *r, struct item_update *updates, size_t count)
+{
+    struct proposal {
+        struct item_update *update;
+        struct buf canonical;
+        json_t *before;
+    } *proposals = mem_zalloc(count * sizeof *proposals);
+    struct topology_command *commands = mem_zalloc(count * sizeof *commands);
+    struct node_change_result *results = mem_zalloc(count * sizeof *results);
+    size_t proposed = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct item_update *u = &updates[i];
+        struct buf canonical = {0};
+        u->why = (struct refusal){0};
+        if (item_command(r->http, u->name, u->value, &canonical, &commands[proposed], &u->why))
+            proposals[proposed++] = (struct proposal){u, canonical, item_get(r->http, u->name)};
+        else buf_close(&canonical);
+        u->value = NULL;
+    }
+    if (proposed) node_change_together(r->http->params.node, commands, results, proposed);
+    for (size_t i = 0; i < proposed; i++) {
+        struct item_update *u = proposals[i].update;
+        json_t *after = value_json(commands[i].arguments);
+        uint16_t code = results[i].reply_code;
+        if (code) rule_refuse_text(&u->why, code, slice_str(results[i].text));
+        if (!code || code == 541) audit_item_change(r, u->name, proposals[i].before, after, code != 0);
+        json_decref(after);
+        json_decref(proposals[i].before);
+        buf_close(&proposals[i].canonical);
+    }
+    mem_free(results);
+    mem_free(commands);
+    mem_free(proposals);
+}
+
 static void answer_change(struct answer *a, const struct refusal *why)
 {
     switch (why->code) {

@@ -23,6 +23,16 @@ bool item_clear(struct request *r, struct item_name name, struct answer *a);
 bool item_change(struct request *r, const struct topology_command *c, struct answer *a);
 /* The same without an answer: the reason is put into `why`. For many changes at once. */
 bool item_set_quietly(struct request *r, struct item_name name, json_t *value, struct refusal *why);
+
+struct item_update {
+    struct item_name name;
+    json_t *value;
+    struct refusal why; /* The result. Its code is 0 on success. */
+};
+
+/* Sets one or more policies or operator policies in one step; see node_change_together(). Takes over the values. */
+void items_set_together(struct request *r, struct item_update *updates, size_t count);
+
 /* What item_set() would propose, with its value in `canonical`; false: it is refused whatever is there. */
 bool item_command(struct http *h, struct item_name name, json_t *value, struct buf *canonical,
                   struct topology_command *command, struct refusal *why);

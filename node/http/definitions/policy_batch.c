@@ -1,0 +1,121 @@
+#include "node/http/definitions/policy_batch.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "node/http/state/shards.h"
+
+void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *value)
+{
+    for (size_t i = 0; i < b->count; i++) {
+        struct item_update *u = &b->updates[i];
+        if (u->name.kind != name.kind || !slice_equal(u->name.vhost, name.vhost)) continue;
+        if (!slice_equal(u->name.name, name.name)) continue;
+        json_decref(u->value);
+        u->value = value;
+        return;
+    }
+    b->updates = mem_grow(b->updates, &b->capacity, b->count + 1, sizeof *b->updates);
+    b->updates[b->count++] = (struct item_update){.name = name, .value = value};
+}
+
+struct queue_search {
+    struct slice vhost;
+    bool found;
+};
+
+static void search_queues(struct shard *s, void *arg)
+{
+    struct queue_search *search = arg;
+    struct topology *t = broker_topology(shard_broker(s));
+    const struct queue_record *queue;
+    for (uint64_t cursor = 0; !search->found && (queue = topology_next_queue(t, &cursor));)
+        search->found = slice_equal(queue->vhost, search->vhost);
+}
+
+static bool has_queues(struct http *h, struct slice vhost)
+{
+    struct queue_search search = {.vhost = vhost};
+    shard_call_any(node_shard(h->params.node, 0), search_queues, &search);
+    return search.found;
+}
+
+/* ha/ctl/definitions.py has the same keys, for a file that it sends in parts. */
+static bool names_destination(const json_t *policy)
+{
+    static const char *const keys[] = {"dead-letter-exchange", "dead-letter-routing-key", "alternate-exchange",
+                                       "half-dead-letter-exchange", "half-check-queue"};
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
+        if (json_object_get(json_object_get(policy, "definition"), keys[i])) return true;
+    return false;
+}
+
+bool policy_batch_needs_bindings(const struct policy_batch *b, struct http *h)
+{
+    for (size_t i = 0; i < b->count; i++)
+        if (names_destination(b->updates[i].value) && has_queues(h, b->updates[i].name.vhost)) return true;
+    return false;
+}
+
+/* If a vhost needs several steps, the policy that wins in the end comes before those that it overrides. Operator
+ * policies come last, because the other policies decide what happens to messages beyond their limits. */
+static int compare_updates(const void *left, const void *right)
+{
+    const struct item_update *a = left, *b = right;
+    json_int_t x = json_integer_value(json_object_get(a->value, "priority"));
+    json_int_t y = json_integer_value(json_object_get(b->value, "priority"));
+    int order = slice_compare(a->name.vhost, b->name.vhost);
+    if (order) return order;
+    if (a->name.kind != b->name.kind) return a->name.kind == REGISTRY_POLICY ? -1 : 1;
+    if (x != y) return x > y ? -1 : 1;
+    return slice_compare(a->name.name, b->name.name);
+}
+
+/* Returns the number of updates, from `first` on, that the next step takes. */
+static size_t step_size(const struct policy_batch *b, size_t first)
+{
+    size_t size = 1;
+    while (size < POLICY_BATCH_STEP_MAX && first + size < b->count &&
+           slice_equal(b->updates[first + size].name.vhost, b->updates[first].name.vhost))
+        size++;
+    return size;
+}
+
+static const char *label_of(const struct item_update *u)
+{
+    return u->name.kind == REGISTRY_POLICY ? "policy" : "operator policy";
+}
+
+/* An unchanged policy must not use up a place in a step. */
+static void drop_unchanged(struct policy_batch *b, struct http *h, lanes_result *result, void *arg)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < b->count; i++) {
+        struct item_update *u = &b->updates[i];
+        json_t *stored = item_get(h, u->name);
+        if (json_equal(stored, u->value)) {
+            result(arg, label_of(u), u->name.name, NULL);
+            json_decref(u->value);
+        } else {
+            b->updates[kept++] = *u;
+        }
+        json_decref(stored);
+    }
+    b->count = kept;
+}
+
+void policy_batch_apply(struct policy_batch *b, struct request *r, lanes_result *result, void *arg)
+{
+    drop_unchanged(b, r->http, result, arg);
+    if (b->count) qsort(b->updates, b->count, sizeof *b->updates, compare_updates);
+    for (size_t first = 0, size; first < b->count; first += size) {
+        size = step_size(b, first);
+        items_set_together(r, b->updates + first, size);
+    }
+    for (size_t i = 0; i < b->count; i++) {
+        const struct item_update *u = &b->updates[i];
+        result(arg, label_of(u), u->name.name, u->why.code ? &u->why : NULL);
+    }
+    mem_free(b->updates);
+    *b = (struct policy_batch){0};
+}

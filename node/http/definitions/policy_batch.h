@@ -1,0 +1,29 @@
+/* Collects the policies and operator policies of an import, and sets those of a vhost in one step. One at a time, an
+ * existing queue could briefly get a limit that it has neither before nor after the import, and lose messages.
+ *
+ * Thread: the request's. Lifetime: a zeroed struct .. policy_batch_apply(). */
+#ifndef WARREN_NODE_HTTP_DEFINITIONS_POLICY_BATCH_H
+#define WARREN_NODE_HTTP_DEFINITIONS_POLICY_BATCH_H
+
+#include "node/http/state/items.h"
+#include "node/http/state/lanes.h"
+
+/* Changed policies of one step. Each makes every shard read all policies again, so a step must be short. */
+enum { POLICY_BATCH_STEP_MAX = 32 };
+
+struct policy_batch {
+    struct item_update *updates;
+    size_t count, capacity;
+};
+
+/* Adds a policy, or replaces an earlier one of that name. Takes over `value`, and borrows the slices of `name`. */
+void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *value);
+
+/* Returns true if a policy sends messages to an exchange or queue, in a vhost that has queues already. The batch must
+ * then wait until the import has created its exchanges, queues and bindings. */
+bool policy_batch_needs_bindings(const struct policy_batch *b, struct http *h);
+
+/* Sets the policies, reports each result, and leaves the batch empty. */
+void policy_batch_apply(struct policy_batch *b, struct request *r, lanes_result *result, void *arg);
+
+#endif

@@ -1,0 +1,66 @@
+"""An import into a cluster that has messages loses none of them between its steps."""
+
+import json
+
+import kit
+from http_api import Api
+from test_ctl import Tools
+
+MESSAGES = 100
+SETTINGS = {"shards": 3, "cluster.groups": 3}
+
+
+def policy(name, pattern, definition, priority=0):
+    return {"vhost": "/", "name": name, "pattern": pattern, "priority": priority, "definition": definition}
+
+
+def binding(source, queue):
+    return {"vhost": "/", "source": source, "destination": queue, "destination_type": "queue", "routing_key": ""}
+
+
+def import_over_messages(send, padding):
+    """`padding` is the number of further queues in the file, which make the import last."""
+    with kit.cluster(nodes=1, settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        api = Api(cluster.nodes[0])
+        api.post("/definitions", {"policies": [
+            policy("default", "^swapped", {"max-length": 1}),
+            policy("a", "^swapped.[0-2]", {"max-length": 1000}, 1), policy("b", "^swapped.[3-5]", {"max-length": 2000}, 1)]}, 204)
+        kept = ["overridden", "rejecting", *(f"swapped.{at}" for at in range(6))]
+        for queue in (*kept, "dying", "shovelled"):
+            kit.declare(connection, queue)
+            kit.publish(connection, queue, kit.numbered(MESSAGES))
+        shovel = {"src-uri": "amqp://", "src-queue": "shovelled", "dest-uri": "amqp://", "dest-exchange": "amq.fanout"}
+        send(cluster, {
+            "parameters": [
+                {"vhost": "/", "component": "shovel", "name": "shovel", "value": shovel},
+                {"vhost": "/", "component": "operator_policy", "name": "limit",
+                 "value": {"pattern": "^rejecting$", "definition": {"max-length": 1}}}],
+            "policies": [
+                policy("loses", "^overridden$", {"max-length": 1}), policy("wins", "^overridden$", {"max-length": 1000}, 1),
+                policy("a", "^swapped.[3-5]", {"max-length": 1000}, 1), policy("b", "^swapped.[0-2]", {"max-length": 2000}, 1),
+                policy("rejecting", "^rejecting$", {"overflow": "reject-publish"}),
+                policy("dying", "^dying$", {"max-length": 0, "dead-letter-exchange": "dead"})],
+            "queues": [{"vhost": "/", "name": name} for name in ("dead", "arrived", *(f"padding.{at}" for at in range(padding)))],
+            "exchanges": [{"vhost": "/", "name": "dead", "type": "fanout"}],
+            "bindings": [binding("dead", "dead"), binding("amq.fanout", "arrived")]})
+
+        def counts():
+            return {queue: kit.declare(connection, queue, passive=True).fields["message_count"] for queue in (*kept, "dead", "arrived")}
+
+        wanted = dict.fromkeys(counts(), MESSAGES)
+        try:
+            kit.wait_for("the dead letters and the shovel's messages have arrived", lambda: counts() == wanted)
+        finally:
+            kit.check_equal(counts(), wanted, "messages after the import")
+        facts = kit.queue_facts(cluster.nodes[0], "rejecting")
+        kit.check_equal((facts["policy"], facts["operator_policy"]), ("rejecting", "limit"), "the policies of a queue")
+
+
+def test_an_import_loses_no_message():
+    """policies change together, and policies and shovels find the file's bindings"""
+    import_over_messages(lambda cluster, document: Api(cluster.nodes[0]).post("/definitions", document, 204), 400)
+
+
+def test_an_import_in_parts_loses_no_message():
+    """the same when warrenctl sends a large file in several requests"""
+    import_over_messages(lambda cluster, document: Tools(cluster).ctl("import_definitions", text=json.dumps(document)), 600)
