@@ -222,6 +222,22 @@ static bool waits_for_plan(struct topology *t, uint32_t group)
     return false;
 }
 
+/* A spare group that was lost with a removed node, and whose queues have been deleted. Every node that could hold a
+ * replica of it is here, so it will never have a leader again, and nothing should wait for it. */
+static bool is_abandoned(struct broker *b, uint32_t group)
+{
+    const struct topology *t = b->params.topology;
+    bool any_removed = false;
+    if (b->leaders[group].node || topology_group_is_usual(t, group) || topology_group_queues(t, group)) return false;
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
+        uint8_t state = topology_member(t, node)->state;
+        bool here = node == b->params.node || b->io->connected(b->io->self, node);
+        if (state != MEMBER_UNKNOWN && state != MEMBER_GONE && !here) return false;
+        any_removed |= state == MEMBER_GONE;
+    }
+    return any_removed;
+}
+
 /* All replicas of a node that leaves are elsewhere; only the meta group's is left, so that it learns of the end. */
 static void let_go(struct broker *b)
 {
@@ -229,7 +245,7 @@ static void let_go(struct broker *b)
         if (topology_member(b->params.topology, node)->state != MEMBER_LEAVING) continue;
         bool holds = false;
         for (uint32_t g = 1; g < b->params.group_count && !holds; g++) {
-            if (!topology_group_is_there(b->params.topology, g)) continue;
+            if (!topology_group_is_there(b->params.topology, g) || is_abandoned(b, g)) continue;
             const struct report *r = &b->membership->reports[g];
             bool fresh = r->heard_ms && b->now_ms - r->heard_ms <= MEMBERSHIP_REPORT_OLD_MS;
             holds = !fresh || find_member(r, node) >= 0 || is_placed(topology_placed(b->params.topology, g), node);
@@ -287,9 +303,10 @@ static void control(struct broker *b)
     m->moves_open = m->moves_running = 0;
     step(b, 0);
     for (uint32_t g = 1; g < b->params.group_count; g++) {
-        if (!topology_group_is_there(t, g) || !step(b, g)) continue;
+        if (!topology_group_is_there(t, g) || !step(b, g) || is_abandoned(b, g)) continue;
         m->moves_open++;
-        m->moves_running += !waits_for_plan(t, g);
+        /* A group without a leader copies nothing, perhaps for ever, so it must not keep the others waiting. */
+        m->moves_running += b->leaders[g].node && !waits_for_plan(t, g);
     }
     wanted_look(m->wanted, t);
     plan_placement(b);

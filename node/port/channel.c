@@ -448,9 +448,12 @@ static bool backend_led(void *self, uint32_t group)
     if (b->leaders[group].node) return true;
     if (topology_group_is_usual(b->params.topology, group) && has_removed_member(b->params.topology)) return false;
     const struct placed *p = topology_placed(b->params.topology, group);
+    uint64_t founders = topology_founders(b->params.topology, group);
     bool kept = !p->count;
-    for (uint32_t i = 0; i < p->count; i++)
-        kept |= topology_member(b->params.topology, p->nodes[i])->state != MEMBER_GONE;
+    for (uint32_t i = 0; i < p->count; i++) {
+        bool may_begin = !founders || founders >> p->nodes[i] & 1; /* A spare group begins only on its founders. */
+        kept |= may_begin && topology_member(b->params.topology, p->nodes[i])->state != MEMBER_GONE;
+    }
     return !b->leaders[group].term && kept;
 }
 

@@ -4,7 +4,7 @@ import time
 
 import kit
 from test_ctl import Tools
-from test_membership import Load, QUEUES, check_nothing_lost, placements
+from test_membership import Load, QUEUES, check_nothing_lost, grow, leave, placements
 
 SETTINGS = {"cluster.groups": 4, "checkpoint.log_bytes": "256KiB"}
 
@@ -179,6 +179,42 @@ def test_the_only_replica_is_lost():
             kit.check(time.monotonic() - began < 4.9, "the queue was declared again late")
             kit.publish(connection, "alone", kit.numbered(5))
             kit.check_equal(kit.bodies_of(kit.consume(connection, "alone", 5)), kit.numbered(5), "messages of the new queue")
+
+
+@kit.limit(300)
+def test_lost_groups_hold_up_no_membership_change():
+    """Two groups of single-replica queues are lost with their node: its successor gets the other replicas, and a node can leave"""
+    with kit.cluster(settings=SETTINGS) as cluster:
+        cluster.wait_settled(60)
+        queues = [f"alone{number}" for number in range(16)]
+        with kit.connected(cluster.node(1)) as connection:
+            kit.declare(connection, "usual")
+            for queue in queues:
+                declare_sized(connection, queue, x_quorum_initial_group_size=1)
+        cluster.wait_settled(60)
+        homes = {queue: members(cluster.node(1), queue)[0] for queue in queues}
+        lost = cluster.node(max(homes.values(), key=list(homes.values()).count))
+        witness, other = kit.others(cluster, lost)
+        kit.kill(lost)
+        kit.wait_for("the node is forgotten", lambda: not witness.change("DELETE", f"/api/cluster/members/{lost.number}?force=true"))
+        cluster.remove_node(lost.number)
+        kit.wait_for("its groups are placed on the others", lambda: all(
+            lost.number not in group["placement"] for group in placements(cluster)))
+        successor = grow(cluster)
+        wait_members(witness, "usual", 3, timeout=40)
+        deleters = [kit.connect(witness) for _ in queues]   # Each deletion waits for the lost leader.
+        for connection, queue in zip(deleters, queues):
+            connection.send(1, "queue.delete", queue=queue)
+        for connection in deleters:
+            kit.check_equal(connection.poll(60).name, "queue.delete-ok", "the answer to a deletion")
+            connection.close()
+        leave(cluster, other.number)
+        kit.terminate(witness, successor)
+        kit.start(cluster, witness, successor)
+        with kit.connected(witness) as connection:
+            for queue in queues:
+                declare_sized(connection, queue, x_quorum_initial_group_size=1)
+                kit.publish(connection, queue, kit.numbered(1))
 
 
 @kit.limit(300)
