@@ -66,7 +66,9 @@ void leaders_look_for_births(struct broker *b)
         struct host *h = b->hosts[group];
         if (!h) continue;
         h->has_led = h->leads;
+        h->births.newest = 0; /* After a forced recovery of the meta group, the copy can be older than the last one. */
         if (!h->leads) continue;
+        settings_inherit(h);
         reap_configure_missing(h);
         host_system_flush(h);
     }

@@ -88,6 +88,7 @@ struct host {
     struct map_u64 settings_proposed; /* queues whose settings were proposed since the last such walk */
     bool sync_wanted, resume_wanted;  /* COMMAND_SYNC is to follow the walk */
     uint64_t inherited_index;         /* the newest topology index that earlier leaders have used; 0 once it is reached */
+    uint64_t inherited_queue;         /* the highest ID of a queue that they have created; 0 once it is reached */
     uint64_t resume_ticket;           /* broker_topology_ticket() from after the suspension; 0: none is taken */
     uint64_t inherited_ticket;        /* broker_topology_ticket() for that; 0: none is taken */
     struct list early;                /* struct mail: chunks from nodes that know a newer policy */
@@ -191,6 +192,7 @@ void meta_wait_abandon(struct host *h);
 
 /* settings.c */
 void settings_start(struct host *h);
+void settings_inherit(struct host *h); /* checks again whether the meta group has lost what this group has used */
 void settings_tick(struct host *h);
 void settings_stop(struct host *h);
 void settings_turn(struct host *h);

@@ -66,7 +66,9 @@ static void delete_if_gone(void *arg, uint64_t queue)
     struct reaping *r = arg;
     struct topology *t = r->host->broker->params.topology;
     bool unheard = queue > topology_last_queue_id(t); /* this copy is behind: not declared yet, rather than deleted */
-    if (unheard || topology_queue_by_id(t, queue)) return;
+    const struct queue_record *record = topology_queue_by_id(t, queue);
+    /* After a forced recovery of the meta group, the ID may belong to a new queue in another group. */
+    if (unheard || (record && record->group == r->host->id)) return;
     if (!r->synced) settings_sync(r->host, false); /* so that no older declare creates the queue again */
     r->synced = true;
     command_delete_encode(host_system_writer(r->host), queue, 0);

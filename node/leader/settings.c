@@ -98,15 +98,29 @@ static bool may_resume(struct host *h)
     return broker_topology_confirmed(h->broker, h->resume_ticket);
 }
 
+/* The meta group will give these IDs to new queues, perhaps of another vhost, which must not get the old messages. */
+static void delete_undeclared_queues(struct host *h)
+{
+    uint64_t cursor = 0, last = topology_last_queue_id(h->broker->params.topology);
+    struct queue_stat stat;
+    while (queue_machine_next(h->queues, &cursor, &stat))
+        if (stat.id > last && stat.id <= h->inherited_queue) command_delete_encode(host_system_writer(h), stat.id, 0);
+    h->inherited_queue = 0;
+    h->settings_unsent = true; /* No declaration may pass the deletions. */
+}
+
 /* A topology that the meta group confirms is never older than one that any node has used, unless an operator has
  * recovered the meta group from a replica that was behind. Waiting would then stop the group. */
 static void rewind_if_meta_group_lost_changes(struct host *h)
 {
     uint64_t index = topology_index(h->broker->params.topology);
     if (index >= h->inherited_index) h->inherited_index = 0;
-    if (!h->inherited_index) return;
+    if (topology_last_queue_id(h->broker->params.topology) >= h->inherited_queue) h->inherited_queue = 0;
+    if (!h->inherited_index && !h->inherited_queue) return;
     if (!h->inherited_ticket) h->inherited_ticket = broker_topology_ticket(h->broker);
     if (!broker_topology_confirmed(h->broker, h->inherited_ticket)) return;
+    delete_undeclared_queues(h);
+    if (!h->inherited_index) return;
     broker_note(h->broker, 1,
                 "queue topology_rewound group=%u from=%llu to=%llu action=\"the meta group was recovered from an "
                 "older replica; check queues, bindings and policies\"",
@@ -182,13 +196,21 @@ void settings_release(struct host *h)
 
 /* --- the host's turn --- */
 
+void settings_inherit(struct host *h)
+{
+    h->inherited_index = h->queues ? queue_machine_newest_index(h->queues) : 0;
+    h->inherited_queue = h->queues && machine_is_accounting(h->queues) ? queue_machine_newest_queue(h->queues) : 0;
+    h->inherited_ticket = 0;
+    host_wake(h);
+}
+
 void settings_start(struct host *h)
 {
     h->settings_version = 0;
     h->settings_unsent = h->sync_wanted = false;
     h->resume_wanted = true;
-    h->inherited_index = h->queues ? queue_machine_newest_index(h->queues) : 0;
-    h->inherited_ticket = h->resume_ticket = 0;
+    h->resume_ticket = 0;
+    settings_inherit(h);
 }
 
 static void suspend(struct host *h)
@@ -239,7 +261,7 @@ bool settings_has_work(const struct host *h)
 
 bool settings_rest(const struct host *h)
 {
-    if (h->inherited_index || (h->resume_wanted && level_has_sync(h))) return false;
+    if (h->inherited_index || h->inherited_queue || (h->resume_wanted && level_has_sync(h))) return false;
     return !walk_is_due(h) && list_empty(&h->early);
 }
 

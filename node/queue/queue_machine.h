@@ -48,6 +48,8 @@ bool machine_is_accounting(const struct queue_machine *m);
 uint64_t queue_machine_topology_index(const struct queue_machine *m);
 /* The same, or the index of any queue's settings if that is newer. Looks at all queues. */
 uint64_t queue_machine_newest_index(const struct queue_machine *m);
+/* The highest ID of any queue, or 0. */
+uint64_t queue_machine_newest_queue(const struct queue_machine *m);
 /* Copies the ledger of the whole group, which includes deleted queues, delayed messages and half messages. */
 void queue_machine_ledger(const struct queue_machine *m, struct ledger_counts *ledger);
 
@@ -78,6 +80,10 @@ void queue_machine_tombstones(const struct queue_machine *m, void (*each)(void *
 typedef void queue_owner_cb(void *arg, struct slice vhost, struct slice exchange, uint64_t id, bool delayed);
 void queue_machine_owners(const struct queue_machine *m, queue_owner_cb *each, void *arg);
 
+/* Returns true if an entry at `now_ms` would end the x-expires period of a queue last used before `began_ms`. */
+bool queue_machine_expires_queue(const struct queue_machine *m, uint64_t now_ms, uint64_t began_ms);
+/* Returns true if an entry at `now_ms` would abandon a half message whose last wait began before `began_ms`. */
+bool queue_machine_abandons_half(const struct queue_machine *m, uint64_t now_ms, uint64_t began_ms);
 /* Repeats EFFECT_QUEUE_UNUSED for the queues that are still there (a new leader asks: the old one may have died
  * with it). */
 void queue_machine_unused(struct queue_machine *m, struct effects *effects);

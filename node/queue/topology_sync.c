@@ -51,6 +51,11 @@ uint64_t queue_machine_newest_index(const struct queue_machine *m)
     return newest;
 }
 
+uint64_t queue_machine_newest_queue(const struct queue_machine *m)
+{
+    return m->queue_count ? m->order[m->queue_count - 1]->id : 0;
+}
+
 void leases_restart(struct queue_machine *m)
 {
     for (size_t i = 0; i < m->queue_count; i++) m->order[i]->used_ms = m->now_ms;

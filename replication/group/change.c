@@ -99,6 +99,28 @@ static int next_configuration(const struct group *g, enum group_change change, u
     return ERR_INVALID;
 }
 
+static void send_word(struct group *g, uint8_t to, uint8_t type)
+{
+    struct buf b = {0};
+    buf_put_u8(&b, CHANGE_VERSION);
+    buf_put_u8(&b, type);
+    buf_put_le64(&b, core_term(g->core));
+    /* Committed, and not before the receiver's removal. */
+    if (type == CHANGE_GONE) buf_put_le64(&b, g->conf_index > g->barrier_index ? g->conf_index : g->barrier_index);
+    g->params.io->send(g->params.io->self, g->params.id, to, GROUP_MESSAGE_MEMBERSHIP, buf_slice(&b), NULL, 0);
+    buf_close(&b);
+}
+
+/* After a forced recovery, a former member may hold committed entries that this group has lost. It must discard them
+ * before it is added again. Returns false if it cannot be told. */
+static bool dismiss_former_replica(struct group *g, uint8_t node)
+{
+    if (core_term(g->core) < FORCE_TERM_LEAP) return true;
+    if (!g->params.io->connected(g->params.io->self, node)) return false;
+    send_word(g, node, CHANGE_GONE);
+    return true;
+}
+
 int group_change(struct group *g, enum group_change change, uint8_t node, uint64_t now_ms)
 {
     static const char *const names[] = {"add", "promote", "remove"};
@@ -113,24 +135,13 @@ int group_change(struct group *g, enum group_change change, uint8_t node, uint64
     if (code) return code;
     if (!has_majority_in_touch(g, members, count)) return ERR_BUSY;
     if (change == GROUP_CHANGE_REMOVE && damage_needs_member(g, node)) return ERR_BUSY;
+    if (change == GROUP_CHANGE_ADD && !dismiss_former_replica(g, node)) return ERR_BUSY;
     struct buf conf = {0};
     core_configuration_encode(members, count, &conf);
     code = core_submit_change(g->core, buf_slice(&conf), g->now_ms);
     buf_close(&conf);
     if (!code) note(g, 2, "member_%s node=%u members=%u", names[change], node, count);
     return code;
-}
-
-static void send_word(struct group *g, uint8_t to, uint8_t type)
-{
-    struct buf b = {0};
-    buf_put_u8(&b, CHANGE_VERSION);
-    buf_put_u8(&b, type);
-    buf_put_le64(&b, core_term(g->core));
-    /* Committed, and not before the receiver's removal. */
-    if (type == CHANGE_GONE) buf_put_le64(&b, g->conf_index > g->barrier_index ? g->conf_index : g->barrier_index);
-    g->params.io->send(g->params.io->self, g->params.id, to, GROUP_MESSAGE_MEMBERSHIP, buf_slice(&b), NULL, 0);
-    buf_close(&b);
 }
 
 void change_applied(struct group *g, const struct group_member *before, uint32_t before_count)
@@ -180,7 +191,9 @@ bool change_below_floor(const struct group *g)
 static void told_gone(struct group *g, uint8_t from, struct group_floor gone)
 {
     uint64_t last = log_entry_term(g->params.log, g->params.id, core_last_index(g->core));
-    if (g->dropped || gone.term < g->heard_term || gone.term < last || core_state(g->core) == CORE_LEADER) return;
+    /* Former members of a group that was recovered by force can elect a leader among themselves. */
+    bool leads = core_state(g->core) == CORE_LEADER && (gone.term < FORCE_TERM_LEAP || gone.term <= core_term(g->core));
+    if (g->dropped || gone.term < g->heard_term || gone.term < last || leads) return;
     note(g, 2, "replica_dropped by=%u term=%llu", from, (unsigned long long)gone.term);
     g->dropped = true;
     /* Whatever an older leader still sends finds a newer term. */

@@ -2,8 +2,6 @@
 #include "base/check.h"
 #include "replication/group/group_internal.h"
 
-enum { FORCE_TERM_LEAP = 1000 /* above any term that a member who is not asked may have reached */ };
-
 uint64_t group_force_alone(struct log *log, struct store *store, uint32_t id, uint8_t node, uint64_t *index)
 {
     const struct group_member alone = {.node = node, .role = GROUP_VOTER};
@@ -18,11 +16,12 @@ uint64_t group_force_alone(struct log *log, struct store *store, uint32_t id, ui
     }
     *index = 0;
     if (state.last_index < state.first_index && !m.index) return 0; /* nothing is here */
-    uint64_t last_term = state.last_index > m.index ? log_entry_term(log, id, state.last_index) : m.term;
+    /* Another survivor may have a different entry at this index. In the same term, Raft would take it for this one. */
+    uint64_t term = state.term + FORCE_TERM_LEAP;
     core_configuration_encode(&alone, 1, &conf);
     struct blob *blob = blob_copy(conf.data, conf.size);
-    struct entry *e = entry_from_blob(ENTRY_CHANGE, state.last_index + 1, last_term, blob, 0, blob->size);
-    log_append_vote(log, id, state.term + FORCE_TERM_LEAP, 0);
+    struct entry *e = entry_from_blob(ENTRY_CHANGE, state.last_index + 1, term, blob, 0, blob->size);
+    log_append_vote(log, id, term, 0);
     uint64_t lsn = log_append_entry(log, id, e);
     *index = e->index;
     entry_unref(e);

@@ -27,6 +27,8 @@ enum {
     GROUP_SEAL_BYTES = 128 << 10,     /* a batch of so much does not wait for the write before it */
 };
 
+enum { FORCE_TERM_LEAP = 1000 /* above any term that a member who is not asked may have reached */ };
+
 /* A write that the log has not made durable yet. */
 struct write {
     uint64_t first, last; /* indexes; first > last: nothing is left of it */
