@@ -160,6 +160,7 @@ void broker_turn(struct broker *b, uint64_t now_ms)
     meta_silence_turn(b);
     if (now_ms >= b->tick_at_ms) tick(b);
     census_turn(b);
+    leaders_guard_leases(b);
     hosts_turn(b);
     if (now_ms >= b->births_at_ms) b->births_at_ms = 0;
     topology_spread_turn(b);

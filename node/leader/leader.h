@@ -43,6 +43,11 @@ bool leaders_settled(const struct broker *b);
 /* The process was frozen, or the meta group's leader is silent, so this node may have missed changes. Suspends the
  * queues that this shard leads until the topology is confirmed again. */
 void leaders_suspend(struct broker *b);
+/* Call in each turn. Time in which clients may not connect does not count towards x-expires, and a status check of a
+ * half message is not the last one unless they may also publish the answer. */
+void leaders_note_clients(struct broker *b, bool may_connect, bool may_publish, uint64_t now_ms);
+/* Acts on that. Call it before the groups' turn, which must have the same time as the broker's. */
+void leaders_guard_leases(struct broker *b);
 /* The topology lost queues or exchanges: leaders look soon for what went with them. */
 void leaders_look_for_deleted(struct broker *b);
 

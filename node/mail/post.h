@@ -98,6 +98,8 @@ struct broker {
     bool refreshed;                            /* node/leader: the topology was confirmed since the last turn */
     uint64_t births_at_ms;                     /* node/leader: new queues are proposed then; 0: there are none */
     uint64_t births_latest_ms;                 /* ... and no later, however many follow */
+    uint64_t connects_refused_ms;              /* node/leader: when clients last could not connect; 0: never */
+    uint64_t publishes_blocked_ms;             /* ... or could not publish */
     struct membership *membership;             /* node/control; NULL: no controller runs */
     struct reading reading[BROKER_NODES_MAX];  /* node/leader */
     bool seeding;                              /* node/control: what a new cluster starts with is on its way */

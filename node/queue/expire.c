@@ -102,6 +102,20 @@ static void expire_queue(struct queue_machine *m, struct queue *q, struct effect
     if (effects) effects_add(effects, EFFECT_QUEUE_UNUSED, 0)->queue = q->id;
 }
 
+/* Visits only the timers that are due, from `at` downwards in the heap. */
+static bool expires_queue(const struct queue_machine *m, size_t at, uint64_t now_ms, uint64_t began_ms)
+{
+    if (at >= m->timer_count || m->timers[at].at_ms > now_ms) return false;
+    const struct queue *q = map_u64_get(&m->queues, m->timers[at].queue);
+    if (q && !q->suspended && !q->claimed && unused_until(q) <= now_ms && q->used_ms < began_ms) return true;
+    return expires_queue(m, 2 * at + 1, now_ms, began_ms) || expires_queue(m, 2 * at + 2, now_ms, began_ms);
+}
+
+bool queue_machine_expires_queue(const struct queue_machine *m, uint64_t now_ms, uint64_t began_ms)
+{
+    return expires_queue(m, 0, now_ms, began_ms);
+}
+
 static int by_id(const void *a, const void *b)
 {
     uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;

@@ -309,6 +309,20 @@ void halves_due(struct queue_machine *m, struct effects *effects)
     }
 }
 
+/* Visits only the half messages that are due, from `at` downwards in the heap. */
+static bool abandons(const struct halves *all, size_t at, uint64_t now_ms, uint64_t began_ms)
+{
+    if (at >= all->count || all->heap[at]->due_ms > now_ms) return false;
+    const struct half *h = all->heap[at];
+    if (h->asked >= h->checks && h->due_ms < began_ms + h->check_after_ms) return true;
+    return abandons(all, 2 * at + 1, now_ms, began_ms) || abandons(all, 2 * at + 2, now_ms, began_ms);
+}
+
+bool queue_machine_abandons_half(const struct queue_machine *m, uint64_t now_ms, uint64_t began_ms)
+{
+    return abandons(&m->halves, 0, now_ms, began_ms);
+}
+
 /* If the time is over, the last status check has expired in its queue too, so it is sent again. */
 void halves_restart_last_checks(struct queue_machine *m)
 {

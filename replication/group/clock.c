@@ -80,6 +80,13 @@ uint64_t group_machine_ms(const struct group *g)
     return g->machine_ms;
 }
 
+uint64_t group_machine_ms_at(const struct group *g, uint64_t now_ms)
+{
+    const struct group_clock *c = &g->clock;
+    uint64_t at_ms = c->runs && now_ms > c->at_ms ? c->last_ms + (now_ms - c->at_ms) : 0;
+    return at_ms > g->machine_ms ? at_ms : g->machine_ms;
+}
+
 void clock_member_answers(struct group *g)
 {
     if (g->params.machine.ops->time_ms) g->clock.tell_at_ms = g->now_ms + 1;

@@ -173,6 +173,8 @@ void group_wake(struct group *g); /* what it asks its io about has changed: a li
 /* The log's durable position grew (call for each group of the shard; cheap if nothing of this group was waiting). */
 void group_durable(struct group *g, uint64_t now_ms);
 uint64_t group_machine_ms(const struct group *g); /* the time that its machine counts by, at the last turn */
+/* The same for a turn at `now_ms`, which is not before the last one. It holds for a replica that has seen an entry. */
+uint64_t group_machine_ms_at(const struct group *g, uint64_t now_ms);
 /* Marks the next entry as following a freeze, so that the machine knows it before it runs any timer or command. */
 void group_note_freeze(struct group *g);
 uint64_t group_deadline_ms(const struct group *g); /* when group_turn() is wanted next at the latest; monotonic */

@@ -18,10 +18,10 @@ def restart(cluster):
     kit.start(cluster, *cluster.nodes)
 
 
-def checkpoint_the_meta_group(cluster, text):
+def checkpoint_the_meta_group(nodes, text):
     """Fills the small write-ahead log until the meta group's checkpoint on every node contains `text`."""
-    manifests = [node.dir / "data" / "groups" / "0" / "manifest" for node in cluster.nodes]
-    with kit.connected(cluster.nodes[0]) as connection:
+    manifests = [node.dir / "data" / "groups" / "0" / "manifest" for node in nodes]
+    with kit.connected(nodes[0]) as connection:
         kit.declare(connection, "filler", arguments={"x-max-length": 1})
 
         def fill():
@@ -38,7 +38,7 @@ def check_old_policies_stay_lifted(nodes):
             for queue in limited + kept:
                 kit.declare(connection, queue)
         api.put("/policies/%2F/limit", {"pattern": "^limited", "definition": {"max-length": 5}})
-        checkpoint_the_meta_group(cluster, b"^limited")
+        checkpoint_the_meta_group(cluster.nodes, b"^limited")
         del cluster.settings["wal.file_size"], cluster.settings["wal.size"]  # With the default log, that checkpoint stays the last.
         restart(cluster)
 
@@ -79,6 +79,55 @@ def test_an_outage_does_not_expire_a_delay_queue():
         kit.start(cluster, *cluster.nodes)
         with kit.connected(cluster.nodes[0]) as connection:
             wait_for_messages(connection, "work", count)
+
+
+def shut_out_and_commit(node, shut_out, let_in):
+    """Opens a transaction, keeps clients out for longer than all its status checks take, and commits it at the next check."""
+    checks = {"x-half-check-queue": "checks", "x-half-check-after": 3000, "x-half-checks": 1}
+    with kit.connected(node) as connection:
+        for queue in ("orders", "checks"):
+            kit.declare(connection, queue)
+        kit.publish(connection, "orders", [b"order"], headers={"x-half-message": "1", **checks})
+        shut_out()
+    kit.wait_for("the only check has expired", lambda: removed(node, "checks", "expired"))
+    let_in()
+    with kit.connected(node) as connection:
+        kit.consume(connection, "checks", 1)
+        kit.publish(connection, "orders", [b""], headers={"x-half-commit": "1"})
+        wait_for_messages(connection, "orders", 1)
+
+
+def removed(node, queue, reason):
+    return kit.queue_facts(node, queue).get("ledger", {}).get("removed_by_reason", {}).get(reason)
+
+
+def test_a_node_that_refuses_connections_expires_nothing():
+    """While the listeners of a single node are suspended, as by stop_app, x-expires deletes no queue and no half message is abandoned"""
+    with kit.cluster(nodes=1) as cluster:
+        node, api = cluster.nodes[0], Api(cluster.nodes[0])
+        with kit.connected(node) as consumer:
+            kit.declare(consumer, "work", arguments={"x-expires": 4000})
+            kit.publish(consumer, "work", kit.numbered(20))
+            consumer.call(1, "basic.consume", queue="work")
+
+            def stop():
+                api.post("/this-node/listeners/suspend", expect=204)
+                consumer.close()
+
+            def start():
+                api.post("/this-node/listeners/resume", expect=204)
+                with kit.connected(node) as connection:
+                    kit.check_equal(ready(connection, "work"), 20, "messages of the queue with x-expires")
+            shut_out_and_commit(node, stop, start)
+        kit.wait_for("the unused queue expires after all", lambda: "work" not in [queue["name"] for queue in node.get_json("/api/queues")])
+
+
+def test_an_alarm_abandons_no_half_message():
+    """An alarm blocks the commit of a half message, so its last status check is repeated until the alarm is over"""
+    with kit.cluster(nodes=1) as cluster:
+        node, api = cluster.nodes[0], Api(cluster.nodes[0])
+        shut_out_and_commit(node, lambda: api.put("/this-node/limits", {"vm_memory_high_watermark": {"absolute": 1000}}, expect=204),
+                            lambda: api.put("/this-node/limits", {"vm_memory_high_watermark": {"relative": 1}}, expect=204))
 
 
 def test_an_acked_key_can_be_published_again_at_once():
@@ -144,9 +193,8 @@ def force(cluster, node, group):
                     "confirmed messages may be lost", "--groups", str(group)], capture_output=True, check=True)
 
 
-def test_a_queue_group_follows_a_meta_group_that_lost_changes():
-    """The meta group is recovered by force from a replica that is behind the queue group's: dead letters flow again"""
-    with kit.cluster(settings={"cluster.groups": 1}) as cluster:
+def check_queue_group_follows_the_meta_group(checkpointed):
+    with kit.cluster(settings={"cluster.groups": 1, "wal.file_size": "1MiB", "wal.size": "4MiB"}) as cluster:
         ahead, lost, behind = cluster.nodes
         with kit.connected(ahead) as connection:
             kit.declare(connection, "failed")
@@ -157,6 +205,8 @@ def test_a_queue_group_follows_a_meta_group_that_lost_changes():
                 kit.declare(connection, f"forgotten{number}", arguments=dead_letters_to("full"))
             kit.publish(connection, "forgotten0", kit.numbered(3), expiration="0")
             wait_for_messages(connection, "full", 1)
+        if checkpointed:
+            checkpoint_the_meta_group([ahead], b"forgotten29")
         kit.kill(ahead, lost)
         force(cluster, behind, 0)
         force(cluster, ahead, 1)
@@ -164,7 +214,45 @@ def test_a_queue_group_follows_a_meta_group_that_lost_changes():
         with kit.connected(behind) as connection:
             kit.publish(connection, "work", [b"dead"], expiration="0")
             wait_for_messages(connection, "failed", 1)
+            for number in range(3):  # They get the IDs of the queues that the meta group has lost.
+                kit.declare(connection, f"new{number}")
+                kit.check_equal(ready(connection, f"new{number}"), 0, "messages in a new queue")
         kit.check("topology_rewound" in kit.read_log(ahead), "the log does not mention the lost changes")
+
+
+def test_a_queue_group_follows_a_meta_group_that_lost_changes():
+    """The meta group is recovered by force from a replica that is behind the queue group's: dead letters flow, new queues are empty"""
+    check_queue_group_follows_the_meta_group(checkpointed=False)
+
+
+def test_a_queue_group_follows_a_meta_group_that_is_behind_a_checkpoint():
+    """The same where the queue group's node starts with the lost changes in its own checkpoint of the topology"""
+    check_queue_group_follows_the_meta_group(checkpointed=True)
+
+
+@kit.limit(240)
+def test_a_survivor_that_was_ahead_discards_its_replica():
+    """After a forced recovery, a survivor with a longer log gets a new copy, and as the leader it has the same messages"""
+    with kit.cluster(settings={"cluster.groups": 1}) as cluster:
+        ahead, lost, behind = cluster.nodes
+        with kit.connected(ahead) as connection:
+            kit.declare(connection, "work")
+            kit.lead(cluster, "work", ahead)
+            kit.publish(connection, "work", [b"before"])
+            kit.wait_for("the replica has it", lambda: kit.has_all(behind, "work"))
+            kit.kill(behind)
+            kit.publish(connection, "work", kit.numbered(5, "lost"))
+        kit.kill(ahead, lost)
+        for group in (0, 1):
+            force(cluster, behind, group)
+        kit.start(cluster, behind)
+        with kit.connected(behind) as connection:
+            kit.publish(connection, "work", kit.numbered(5))
+            kit.check_equal(kit.bodies_of(kit.consume(connection, "work", 3, prefetch=3))[0], b"before", "the first message")
+        kit.start(cluster, ahead)
+        kit.lead(cluster, "work", ahead)
+        with kit.connected(ahead) as connection:
+            kit.check_equal(kit.bodies_of(iter(lambda: kit.get(connection, "work"), None)), kit.numbered(5)[2:], "the other messages")
 
 
 def test_a_frozen_node_expires_messages_by_the_policy_that_was_set_meanwhile():

@@ -1,0 +1,39 @@
+/* Keeps a queue from expiring, and a half message from being abandoned, because this node has shut its clients out.
+ *
+ * The leader treats such a period as a freeze of its process: it marks the entry in which the time would run out. The
+ * machine then restarts the x-expires periods and repeats the last status checks (node/queue/topology_sync.h). */
+#include "node/leader/leader_internal.h"
+
+void leaders_note_clients(struct broker *b, bool may_connect, bool may_publish, uint64_t now_ms)
+{
+    if (!may_connect) b->connects_refused_ms = now_ms;
+    if (!may_connect || !may_publish) b->publishes_blocked_ms = now_ms;
+}
+
+/* Converts a past moment of the broker's clock to the machine's, which shows `machine_ms` now. 0 stands for never. */
+static uint64_t in_machine_time(const struct broker *b, uint64_t machine_ms, uint64_t moment_ms)
+{
+    uint64_t ago_ms = b->now_ms > moment_ms ? b->now_ms - moment_ms : 0;
+    return moment_ms && ago_ms < machine_ms ? machine_ms - ago_ms : 0;
+}
+
+/* An alarm does not keep an unused queue, because its deletion may be what ends the alarm. */
+static bool time_runs_out_unfairly(const struct host *h)
+{
+    const struct broker *b = h->broker;
+    uint64_t now_ms = group_machine_ms_at(h->group, b->now_ms);
+    return queue_machine_expires_queue(h->queues, now_ms, in_machine_time(b, now_ms, b->connects_refused_ms)) ||
+           queue_machine_abandons_half(h->queues, now_ms, in_machine_time(b, now_ms, b->publishes_blocked_ms));
+}
+
+void leaders_guard_leases(struct broker *b)
+{
+    for (uint32_t group = 1; b->publishes_blocked_ms && group < b->params.group_count; group++) {
+        struct host *h = b->hosts[group];
+        if (!h || !h->leads || !h->queues || !machine_is_accounting(h->queues) || !time_runs_out_unfairly(h)) continue;
+        group_note_freeze(h->group);
+        h->resume_wanted = true;
+        h->resume_ticket = 0;
+        host_wake(h);
+    }
+}
