@@ -237,6 +237,11 @@ static void group_io_send(void *self, uint32_t group, uint8_t node, uint8_t kind
     mem_free(whole);
 }
 
+static bool group_io_drains(void *self, uint8_t node)
+{
+    return engine_node_drains(self, node);
+}
+
 static uint64_t group_io_congestion(void *self, uint8_t node)
 {
     struct engine *e = self;
@@ -309,6 +314,7 @@ void carrier_open(struct engine *e)
         .self = e,
         .send = group_io_send,
         .connected = io_connected,
+        .drains = group_io_drains,
         .congestion = group_io_congestion,
         .position = group_io_position,
         .waiting = group_io_waiting,

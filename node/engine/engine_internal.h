@@ -77,6 +77,9 @@ struct engine {
 
 void engine_note(const struct engine *e, int level, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
+/* turn.c */
+bool engine_node_drains(const struct engine *e, uint8_t node);
+
 /* carrier.c */
 void carrier_open(struct engine *e);
 void carrier_close(struct engine *e);

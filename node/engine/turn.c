@@ -71,7 +71,12 @@ static void spread_leaders(struct engine *e)
 
 bool engine_drains(const struct engine *e)
 {
-    uint8_t state = topology_member(e->topology, e->params.node)->state;
+    return engine_node_drains(e, e->params.node);
+}
+
+bool engine_node_drains(const struct engine *e, uint8_t node)
+{
+    uint8_t state = topology_member(e->topology, node)->state;
     return state == MEMBER_DRAINING || state == MEMBER_LEAVING || state == MEMBER_GONE;
 }
 

@@ -193,7 +193,7 @@ static void say_hello(struct port *p)
     struct mail *m = mail_create(MAIL_HELLO);
     m->group = p->group;
     m->port = p->id;
-    m->a = p->in_hand;
+    m->a = p->declines_deliveries ? UINT64_MAX / 2 : p->in_hand;
     m->b = p->applied > 0 && p->kind != PORT_OF_DEAD_LETTERS;
     p->state = PORT_HELLO_SENT;
     broker_post_to_group(p->broker, m);
@@ -266,6 +266,7 @@ void port_look_at_silence(struct port *p)
         p->silent_since_ms = now_ms;
     } else if (now_ms - p->silent_since_ms >= patience_ms(p)) {
         p->silent_since_ms = now_ms;
+        p->declines_deliveries = p->closing; /* The reply may be waiting behind a delivery that is unreadable. */
         port_hello_soon(p);
     }
 }

@@ -37,6 +37,7 @@ void port_settled(struct port *p, const struct effect *e)
 
 void port_deliver(struct port *p, const struct effect *e)
 {
+    if (p->declines_deliveries) return;
     if (e->dseq <= p->in_hand) return;                     /* repeated after a change of leader */
     if (e->dseq > p->in_hand + 1 && e->dseq > p->retold) { /* one was lost: the leader tells again from there */
         if (p->state == PORT_SYNCED) port_hello_soon(p);

@@ -56,6 +56,7 @@ struct port {
     uint8_t state;
     bool closing; /* COMMAND_CLOSE is its last command, or will be */
     bool close_written;
+    bool declines_deliveries; /* It is closing, and the leader has fallen silent. */
     bool lost;               /* its client has gone without a word */
     bool attended;           /* it has consumed or got: its CLOSE changes queues */
     struct parting *parting; /* who waits for its end; NULL: nobody */

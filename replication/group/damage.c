@@ -64,7 +64,7 @@ void damage_hand_over(struct group *g)
 {
     if (!g->leading || !damage_is_here(g) || core_transferring(g->core)) return;
     uint8_t successor = group_best_successor(g);
-    if (successor && !group_peer_is_damaged(g, successor) && group_transfer_to(g, successor) == 0) return;
+    if (successor && !group_peer_avoids_leading(g, successor) && group_transfer_to(g, successor) == 0) return;
     if (g->now_ms < g->damage.blocked_until_ms && g->now_ms >= g->damage.rotate_at_ms) rotate(g);
 }
 

@@ -299,11 +299,17 @@ static bool is_near(const struct group *g, uint8_t node)
     return core_match_index(g->core, node) + GROUP_ENTRIES_IN_FLIGHT_MAX >= core_last_index(g->core);
 }
 
+bool group_peer_avoids_leading(const struct group *g, uint8_t node)
+{
+    const struct group_io *io = g->params.io;
+    return group_peer_is_damaged(g, node) || (io->drains && io->drains(io->self, node));
+}
+
 uint8_t group_best_successor(const struct group *g)
 {
-    uint8_t best[2] = {0}; /* without and with damaged files */
+    uint8_t best[2] = {0}; /* of those that would keep the leadership, and of the others */
     for (uint32_t i = 0; i < g->member_count; i++) {
-        uint8_t peer = g->members[i].node, *rival = &best[group_peer_is_damaged(g, peer)];
+        uint8_t peer = g->members[i].node, *rival = &best[group_peer_avoids_leading(g, peer)];
         if (!group_may_succeed(g, &g->members[i]) || !is_near(g, peer)) continue;
         if (!*rival || core_match_index(g->core, peer) > core_match_index(g->core, *rival)) *rival = peer;
     }
@@ -324,7 +330,7 @@ int group_transfer(struct group *g, uint8_t node, uint64_t now_ms)
     if (core_state(g->core) != CORE_LEADER) return ERR_NOT_LEADER;
     if (node && !group_peer_is_damaged(g, node)) return group_transfer_to(g, node);
     uint8_t best = group_best_successor(g);
-    return node && group_peer_is_damaged(g, best) ? ERR_BUSY : group_transfer_to(g, best);
+    return node && group_peer_avoids_leading(g, best) ? ERR_BUSY : group_transfer_to(g, best);
 }
 
 void group_status(const struct group *g, struct group_status *s)

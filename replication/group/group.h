@@ -64,6 +64,7 @@ struct group_io {
     void (*send)(void *self, uint32_t group, uint8_t node, uint8_t kind, struct slice head, const struct part *parts,
                  uint32_t part_count);
     bool (*connected)(void *self, uint8_t node);
+    bool (*drains)(void *self, uint8_t node);         /* That node gives up its leaderships. May be NULL. */
     uint64_t (*congestion)(void *self, uint8_t node); /* bytes of all kinds that wait on the link to that node */
     /* Where the link to that node is: grows with what is sent there. */
     uint64_t (*position)(void *self, uint32_t group, uint8_t node);

@@ -242,6 +242,7 @@ bool damage_wants_checkpoint(const struct group *g);
 /* group.c: the parts of group_transfer() */
 bool group_may_succeed(const struct group *g,
                        const struct group_member *member); /* whether or not it has damaged files */
+bool group_peer_avoids_leading(const struct group *g, uint8_t node); /* It has damaged files, or its node drains. */
 uint8_t group_best_successor(const struct group *g);       /* 0: none */
 int group_transfer_to(struct group *g, uint8_t node);
 

@@ -375,6 +375,7 @@ static int sync_file(struct fs *fs, const char *path, bool *lost, struct err *er
 {
     struct file *f;
     int code = fs->open(fs, path, 0, &f, err);
+    *lost |= code == ERR_NOT_FOUND; /* No later checkpoint could succeed either. */
     if (code) return code;
     code = fs->sync(f, err);
     *lost |= code != 0;

@@ -15,22 +15,29 @@ struct run_reading {
     struct file *data, *index;
     char data_path[RUN_PATH_MAX], index_path[RUN_PATH_MAX];
     struct blob *piece;
-    struct err err;
+    struct err err;    /* why there is no piece */
+    struct err damage; /* the last that was met, even if the piece does not need those bytes */
     run_fetch_cb ready;
     void *arg;
 };
 
-static int read_lines(struct run_reading *r, uint32_t at, struct run_line *lines, uint32_t count)
+static int note_damage(struct run_reading *r, const char *path, uint64_t offset)
 {
-    size_t got = 0, size = (size_t)count * RUN_LINE_SIZE;
-    int code = r->run->store->params.fs->pread(r->index, lines, size, RUN_HEAD_SIZE + (uint64_t)at * RUN_LINE_SIZE,
-                                               &got, &r->err);
-    if (code) return code;
-    for (uint32_t i = 0; i < count; i++)
-        if (got != size || !run_line_is_intact(&lines[i]))
-            return (int)err_set(&r->err, ERR_CORRUPT, "%s: the data at offset %llu is damaged", r->index_path,
-                                RUN_HEAD_SIZE + (unsigned long long)(at + i) * RUN_LINE_SIZE);
-    return 0;
+    return (int)err_set(&r->damage, ERR_CORRUPT, "%s: the data at offset %llu is damaged", path,
+                        (unsigned long long)offset);
+}
+
+/* Returns how many lines from `at` on are intact, up to `count`. */
+static uint32_t read_lines(struct run_reading *r, uint32_t at, struct run_line *lines, uint32_t count)
+{
+    size_t got = 0;
+    uint32_t intact = 0;
+    uint64_t offset = RUN_HEAD_SIZE + (uint64_t)at * RUN_LINE_SIZE;
+    if (r->run->store->params.fs->pread(r->index, lines, (size_t)count * RUN_LINE_SIZE, offset, &got, &r->damage))
+        return 0;
+    while (intact < got / RUN_LINE_SIZE && run_line_is_intact(&lines[intact])) intact++;
+    if (intact < count) note_damage(r, r->index_path, offset + (uint64_t)intact * RUN_LINE_SIZE);
+    return intact;
 }
 
 static bool is_before(const struct run_line *line, const struct run_want *want)
@@ -50,54 +57,77 @@ static uint32_t find_among(const struct run_reading *r, const struct run_line *l
     return low;
 }
 
-/* The same of all lines. Who reads on finds the index in memory. Who begins at a time may not, and each look would wait for
- * the disk, among all others that read: so the last looks are one. */
-static int find_line(struct run_reading *r, uint32_t *found)
+/* A damaged line counts as wanted, unless a later one proves that it is not. */
+static bool line_is_before(struct run_reading *r, uint32_t at)
 {
-    uint32_t low = 0, high = r->lines, together = r->want.ms ? LINES_SEARCHED : 1;
-    while (high - low > together) {
-        uint32_t middle = low + (high - low) / 2;
-        struct run_line line;
-        int code = read_lines(r, middle, &line, 1);
-        if (code) return code;
-        if (is_before(&line, &r->want)) low = middle + 1;
-        else high = middle;
-    }
-    struct run_line *lines = mem_zalloc(((size_t)(high - low) + 1) * sizeof *lines);
-    int code = high > low ? read_lines(r, low, lines, high - low) : 0;
-    if (!code) *found = find_among(r, lines, low, high);
-    mem_free(lines);
-    return code;
+    struct run_line line;
+    for (uint32_t i = at; i < r->lines && i - at < LINES_AT_ONCE; i++)
+        if (read_lines(r, i, &line, 1)) return is_before(&line, &r->want) || (i > at && line.first <= r->want.offset);
+    return false;
 }
 
-static int read_data(struct run_reading *r, const struct run_line *lines, uint32_t count, uint64_t size)
+/* The same of all lines. Who reads on finds the index in memory. Who begins at a time may not, and each look would wait for
+ * the disk, among all others that read: so the last looks are one. */
+static uint32_t find_line(struct run_reading *r)
 {
-    size_t head = PIECE_HEAD + (size_t)count * RUN_LINE_SIZE, got = 0;
+    uint32_t low = 0, high = r->lines;
+    bool together = r->want.ms != 0;
+    while (low < high) {
+        if (together && high - low <= LINES_SEARCHED) {
+            struct run_line *lines = mem_zalloc((size_t)(high - low) * sizeof *lines);
+            if (read_lines(r, low, lines, high - low) == high - low) low = high = find_among(r, lines, low, high);
+            mem_free(lines);
+            together = false;
+            continue;
+        }
+        uint32_t middle = low + (high - low) / 2;
+        if (line_is_before(r, middle)) low = middle + 1;
+        else high = middle;
+    }
+    return low;
+}
+
+/* Reads the batches into r->piece, and returns how many of them are intact before the first damaged one. */
+static uint32_t read_data(struct run_reading *r, const struct run_line *lines, uint32_t count)
+{
+    const struct run_line *last = &lines[count - 1];
+    size_t head = PIECE_HEAD + (size_t)count * RUN_LINE_SIZE, got = 0, size = 0;
+    for (const struct run_line *line = lines; line <= last; line++) size += (size_t)line->size + line->extra;
+    blob_unref(r->piece);
     r->piece = blob_create(head + size);
     uint8_t *data = r->piece->data + head;
     memcpy(r->piece->data, (uint32_t[2]){count, RUN_VERSION}, PIECE_HEAD);
     memcpy(r->piece->data + PIECE_HEAD, lines, (size_t)count * RUN_LINE_SIZE);
-    int code = r->run->store->params.fs->pread(r->data, data, size, lines[0].at, &got, &r->err);
-    for (uint32_t i = 0; i < count && !code; i++)
-        if (got != size || !run_line_matches(&lines[i], data + (lines[i].at - lines[0].at)))
-            code =
-                (int)err_set(&r->err, ERR_CORRUPT, "%s: the data at offset %u is damaged", r->data_path, lines[i].at);
-    return code;
+    if (r->run->store->params.fs->pread(r->data, data, size, lines[0].at, &got, &r->damage)) return 0;
+    size_t at = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        size_t end = at + lines[i].size + lines[i].extra;
+        if (end > got || lines[i].at != lines[0].at + at || !run_line_matches(&lines[i], data + at)) {
+            note_damage(r, r->data_path, lines[i].at);
+            return i;
+        }
+        at = end;
+    }
+    return count;
 }
 
-static int read_piece(struct run_reading *r)
+/* The piece ends before any damage, so that a reader needs another replica only for the damaged batch itself. */
+static void read_piece(struct run_reading *r)
 {
     struct run_line lines[LINES_AT_ONCE];
-    uint32_t at, count, taken = 0;
-    int code = find_line(r, &at);
-    if (code || at == r->lines) return code;
-    count = r->lines - at < LINES_AT_ONCE ? r->lines - at : LINES_AT_ONCE;
-    code = read_lines(r, at, lines, count);
-    if (code) return code;
-    uint64_t size = 0;
-    do size += (uint64_t)lines[taken].size + lines[taken].extra, taken++;
-    while (taken < count && size + lines[taken].size + lines[taken].extra <= r->want.bytes);
-    return read_data(r, lines, taken, size);
+    uint32_t at = find_line(r), taken = 0;
+    if (at == r->lines) return;
+    uint32_t count = read_lines(r, at, lines, r->lines - at < LINES_AT_ONCE ? r->lines - at : LINES_AT_ONCE);
+    for (uint64_t size = 0; taken < count; taken++) {
+        size += (uint64_t)lines[taken].size + lines[taken].extra;
+        if (taken && size > r->want.bytes) break;
+    }
+    while (taken) {
+        uint32_t intact = read_data(r, lines, taken);
+        if (intact == taken) return;
+        taken = intact;
+    }
+    r->err = r->damage;
 }
 
 static void run_reading(struct job *job)
@@ -120,7 +150,8 @@ static void on_read(struct job *job)
     bool failed = r->err.code != ERR_OK, wanted = r->run->live;
     struct part piece = {.blob = failed ? NULL : r->piece, .size = r->piece && !failed ? r->piece->size : 0};
     store->reads--;
-    if (failed && wanted) damage_mark(store, &r->run->damaged, &r->err, true);
+    if (wanted && (failed || r->damage.code))
+        damage_mark(store, &r->run->damaged, failed ? &r->err : &r->damage, failed);
     run_release(r->run);
     if (failed) blob_unref(r->piece);
     r->ready(r->arg, piece, failed && wanted ? &r->err : NULL);

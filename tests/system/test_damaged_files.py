@@ -37,7 +37,7 @@ def fill(cluster, kind, bodies, in_segments=True):
     with kit.connected(cluster.nodes[0]) as connection:
         kit.declare(connection, kind, arguments=STREAM if kind == "stream" else {})
         kit.declare(connection, "traffic")
-        kit.publish(connection, kind, bodies)
+        kit.publish(connection, kind, bodies, window=1 if kind == "stream" else len(bodies))  # One batch for each message.
         for node in cluster.nodes:
             kit.wait_for(f"{node.name} has all messages", lambda: kit.has_all(node, kind))
         if kind == "stream" or not in_segments:  # A stream's files are written without a checkpoint.
@@ -102,7 +102,7 @@ def check_every_replica_damaged(kind):
     with kit.cluster(settings=SMALL) as cluster:
         fill(cluster, kind, bodies)
         for node in cluster.nodes:
-            damage(node, FILES[kind], b"message %05d" % (node.number * 10))
+            damage(node, FILES[kind], b"message %05d" % (node.number * 2))
         for node in cluster.nodes[:2]:
             kit.check(read_all(node, kind, len(bodies)) == bodies, f"the messages through {node.name} are not those that were sent")
         check_nobody_stopped(cluster)
@@ -148,6 +148,21 @@ def test_only_copy_damaged():
             kit.check_equal(blocked.poll(0.5), None, "a delivery of the damaged message")
             damage(node, FILES["queue"], b"}essage 00001")  # This flips the bit back.
             kit.check_equal(blocked.poll(kit.PATIENCE).body, bodies[1], "the message, once the file is restored")
+
+
+def test_blocked_consumer_can_leave():
+    """A consumer that waits for a damaged message gives its messages back when it disconnects"""
+    with kit.cluster(nodes=1, settings=SMALL) as cluster:
+        fill(cluster, "queue", messages(30))
+        node, = cluster.nodes
+        damage(node, FILES["queue"], b"message 00001")
+        blocked = kit.connect(node)
+        blocked.call(1, "basic.consume", queue="queue")
+        kit.check(blocked.poll(kit.PATIENCE), "the first message did not arrive")
+        blocked.send(1, "basic.ack", delivery_tag=1)
+        kit.wait_for("the ack is applied", lambda: kit.queue_facts(node, "queue")["messages"] == 29)
+        blocked.socket.close()
+        kit.wait_for("the messages are back", lambda: kit.queue_facts(node, "queue")["messages_ready"] == 29)
 
 
 def check_catches_up(kind, damaged, pattern, text, settings=None):

@@ -73,6 +73,22 @@ static void a_requested_handover_avoids_a_damaged_follower(void **state)
     assert_int_equal(b->handed_to, 3);
 }
 
+static bool third_node_drains(void *self, uint8_t node)
+{
+    (void)self;
+    return node == 3;
+}
+
+static void leadership_does_not_return_to_a_draining_node(void **state)
+{
+    struct bench *b = *state;
+    b->io.drains = third_node_drains;
+    peer_reports_damage(b, 2);
+    find_damage(b, false);
+    turn(b);
+    assert_int_equal(b->handed_to, 0);
+}
+
 static void the_last_intact_replica_is_not_removed(void **state)
 {
     struct bench *b = *state;
@@ -91,6 +107,7 @@ int main(void)
         TEST(leadership_does_not_move_among_damaged_replicas_without_need),
         TEST(a_blocked_leader_tries_another_damaged_replica),
         TEST(a_requested_handover_avoids_a_damaged_follower),
+        TEST(leadership_does_not_return_to_a_draining_node),
         TEST(the_last_intact_replica_is_not_removed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -234,6 +234,23 @@ static void damage_is_noticed(void **state)
     assert_int_equal(store_damaged_files(r->b->store), 0);
 }
 
+static void damage_hides_only_its_own_batch(void **state)
+{
+    enum { LINES = 9, DAMAGED = 4 };
+    struct run_bench *r = *state;
+    for (int i = 0; i < LINES; i++) {
+        runs_next_entry(r->b->store);
+        append(r, 1, 100);
+    }
+    settle(r->b, 1);
+    uint64_t first = r->next - LINES;
+    assert_true(disk_flip(r->b->files.disk, BENCH_FOLDER "/run-0000000000000007.index", (DAMAGED + 1) * RUN_LINE_SIZE));
+    assert_int_equal(lines_of(r, first, 0, 100000), DAMAGED);
+    assert_int_equal(lines_of(r, first + DAMAGED + 1, 0, 100000), LINES - DAMAGED - 1);
+    assert_int_equal(lines_of(r, first + LINES - 1, 1, 100000), 1);
+    assert_int_equal(store_damaged_files(r->b->store), 1);
+}
+
 /* --- checkpoints --- */
 
 static void checkpoint(struct run_bench *r, uint64_t index)
@@ -780,6 +797,7 @@ int main(void)
         T(batches_of_one_log_entry_share_a_line),
         T(a_line_that_is_big_takes_no_more),
         T(damage_is_noticed),
+        T(damage_hides_only_its_own_batch),
         T(a_checkpoint_waits_for_what_it_names),
         T(a_checkpoint_waits_also_for_what_came_during_a_write),
         T(a_run_that_no_manifest_names_is_removed_at_start),
