@@ -160,6 +160,7 @@ def test_blocked_consumer_can_leave():
         blocked.call(1, "basic.consume", queue="queue")
         kit.check(blocked.poll(kit.PATIENCE), "the first message did not arrive")
         blocked.send(1, "basic.ack", delivery_tag=1)
+        blocked.flush()
         kit.wait_for("the ack is applied", lambda: kit.queue_facts(node, "queue")["messages"] == 29)
         blocked.socket.close()
         kit.wait_for("the messages are back", lambda: kit.queue_facts(node, "queue")["messages_ready"] == 29)
