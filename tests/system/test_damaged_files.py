@@ -162,7 +162,7 @@ def test_blocked_consumer_can_leave():
         blocked.send(1, "basic.ack", delivery_tag=1)
         blocked.flush()
         kit.wait_for("the ack is applied", lambda: kit.queue_facts(node, "queue")["messages"] == 29)
-        blocked.socket.close()
+        blocked.abort()
         kit.wait_for("the messages are back", lambda: kit.queue_facts(node, "queue")["messages_ready"] == 29)
 
 
