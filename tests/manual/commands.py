@@ -79,8 +79,12 @@ def run(folder: pathlib.Path, script: str, *, changes: Mapping[str, str], patien
     environment["SYS_PREFIX"] = str(folder)     # The tools must not find a node in this machine's /etc/warren.
     environment["PATH"] = f"{folder}/bin:{folder}/ha/bin:{environment['PATH']}"
     with open(folder / "output", "w+", encoding="utf-8", errors="replace") as output:
-        done = subprocess.run(["bash", "-euo", "pipefail", "-x", "script"], cwd=folder, env=environment, stdin=subprocess.DEVNULL,
-                              stdout=output, stderr=subprocess.STDOUT, timeout=patience, check=False)
+        try:
+            done = subprocess.run(["bash", "-euo", "pipefail", "-x", "script"], cwd=folder, env=environment, stdin=subprocess.DEVNULL,
+                                  stdout=output, stderr=subprocess.STDOUT, timeout=patience, check=False)
+        except subprocess.TimeoutExpired:
+            output.seek(0)
+            raise PageFailed(f"not finished after {patience:.0f} s; the end of the output:\n{output.read()[-5000:]}") from None
         output.seek(0)
         said = output.read()
     if done.returncode != 0:
