@@ -68,11 +68,11 @@ def test_a_restart_applies_no_old_policy_on_three_nodes():
 
 def test_an_outage_does_not_expire_a_delay_queue():
     """A queue with a TTL, a dead-letter exchange and x-expires delivers all its messages after an outage longer than x-expires"""
-    expires_ms, count = 2500, 2000
+    expires_ms, count = 6000, 2000  # The node must stop before the queue expires.
     with kit.cluster(nodes=1) as cluster:
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, "work")
-            kit.declare(connection, "delay", arguments={**dead_letters_to("work"), "x-message-ttl": 2000, "x-expires": expires_ms})
+            kit.declare(connection, "delay", arguments={**dead_letters_to("work"), "x-message-ttl": 5500, "x-expires": expires_ms})
             kit.publish(connection, "delay", kit.numbered(count))
         kit.terminate(*cluster.nodes)
         time.sleep(expires_ms / 1000)  # The outage itself: there is no condition to wait for.

@@ -2,6 +2,7 @@
 
 import time
 
+import faults
 import kit
 from test_ctl import Tools
 from test_membership import Load, QUEUES, check_nothing_lost, grow, leave, placements
@@ -144,7 +145,7 @@ def test_replicas_are_pinned():
 def test_the_only_replica_is_lost():
     """A queue whose only replica went with its node is listed as such, can be deleted without a leader, and declared again at once"""
     settings = {**SETTINGS, "publish_timeout_ms": 5000}
-    with kit.cluster(settings=settings) as cluster:
+    with faults.cluster(settings=settings) as cluster:
         cluster.wait_settled(60)
         with kit.connected(cluster.node(1)) as connection:
             declare_sized(connection, "alone", x_quorum_initial_group_size=1)
@@ -166,7 +167,9 @@ def test_the_only_replica_is_lost():
             raise AssertionError("the node was forgotten without force")
         witness.change("DELETE", f"{member}?force=true")
         kit.check(consumer.poll(0) is None, "a consumer of a queue that may come back hears of it")
+        faults.of(witness).delay_syncs(300)     # A slow commit in the meta group must not make the delete time out.
         witness.change("DELETE", "/api/queues/%2F/alone", timeout=60)
+        faults.of(witness).clear()
         kit.wait_for("the queue is gone everywhere", lambda: all(
             "alone" not in [queue["name"] for queue in node.get_json("/api/queues")] for node in (witness, third)))
         kit.check("queue deleted_without_leader" in kit.read_log(witness), "the log does not say what happened")
