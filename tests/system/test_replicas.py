@@ -208,6 +208,7 @@ def test_lost_groups_hold_up_no_membership_change():
         deleters = [kit.connect(witness) for _ in queues]   # Each deletion waits for the lost leader.
         for connection, queue in zip(deleters, queues):
             connection.send(1, "queue.delete", queue=queue)
+            connection.flush()
         for connection in deleters:
             kit.check_equal(connection.poll(60).name, "queue.delete-ok", "the answer to a deletion")
             connection.close()
