@@ -31,6 +31,7 @@ static struct port *port_open_as(struct broker *b, uint64_t id, uint32_t group, 
     p->kind = kind;
     list_init(&p->questions);
     list_init(&p->dirty_link);
+    list_init(&p->closing_link);
     list_init(&p->group_link);
     list_init(&p->pace.link);
     list_append(&b->ports->of_group[group], &p->group_link);
@@ -88,6 +89,7 @@ void port_free(struct port *p)
     drop_tags(p);
     port_sent_close(p);
     list_remove(&p->group_link);
+    list_remove(&p->closing_link);
     list_remove(&p->dirty_link);
     chunk_writer_close(&p->writer);
     port_close_batch(p);
@@ -110,6 +112,10 @@ void port_close(struct port *p)
         return;
     }
     p->closing = true;
+    p->heard_up_to = p->applied;
+    p->silent_since_ms = p->broker->now_ms;
+    list_remove(&p->closing_link);
+    list_append(&p->broker->ports->closing, &p->closing_link);
     port_hurry(p);
     if (p->applied >= p->last_number) write_close(p); /* else after what is under way */
 }
@@ -121,6 +127,7 @@ void port_close(struct port *p)
 static void write_close(struct port *p)
 {
     p->close_written = true;
+    list_remove(&p->closing_link);
     if (!p->attended) parting_port_done(p);
     command_close_encode(port_write(p), p->lost && topology_level(p->broker->params.topology) >= PORT_LEVEL_CLAIMS);
     port_written(p);
@@ -266,8 +273,24 @@ void port_look_at_silence(struct port *p)
         p->silent_since_ms = now_ms;
     } else if (now_ms - p->silent_since_ms >= patience_ms(p)) {
         p->silent_since_ms = now_ms;
-        p->declines_deliveries = p->closing; /* The reply may be waiting behind a delivery that is unreadable. */
         port_hello_soon(p);
+    }
+}
+
+/* The leader's reply may be waiting behind a delivery that it cannot read, so the port asks for the reply alone. */
+void closing_ports_tick(struct broker *b)
+{
+    enum { CLOSING_SILENCE_MS = 2000 }; /* in addition to patience_ms() */
+    LIST_FOR(&b->ports->closing, link) {
+        struct port *p = LIST_ITEM(link, struct port, closing_link);
+        if (p->state != PORT_SYNCED || p->applied != p->heard_up_to) {
+            p->heard_up_to = p->applied;
+            p->silent_since_ms = b->now_ms;
+        } else if (p->kind == PORT_OF_CHANNEL &&
+                   b->now_ms - p->silent_since_ms >= CLOSING_SILENCE_MS + patience_ms(p)) {
+            p->declines_deliveries = true;
+            port_hello_soon(p);
+        }
     }
 }
 

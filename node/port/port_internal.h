@@ -56,6 +56,7 @@ struct port {
     uint8_t state;
     bool closing; /* COMMAND_CLOSE is its last command, or will be */
     bool close_written;
+    struct list closing_link; /* ports.closing */
     bool declines_deliveries; /* It is closing, and the leader has fallen silent. */
     bool lost;               /* its client has gone without a word */
     bool attended;           /* it has consumed or got: its CLOSE changes queues */
@@ -96,6 +97,7 @@ enum { PORT_COUNTER_MAX = UINT32_MAX / BROKER_SHARDS_MAX }; /* of a shard; then 
 struct port *port_open(struct broker *b, uint32_t group, uint8_t kind);
 /* COMMAND_CLOSE, after what is under way, if the group knows the port; frees when that is applied. */
 void port_close(struct port *p);
+void closing_ports_tick(struct broker *b); /* Those that hear nothing ask the leader again. */
 /* The writer to append one command to; counts it and marks the port dirty. Its number is port->last_number
  * afterwards. */
 struct chunk_writer *port_write(struct port *p);
@@ -312,6 +314,7 @@ struct ports {
     struct map_u64 by_id;
     struct list *of_group;           /* struct port, per group */
     struct list dirty;               /* struct port */
+    struct list closing;             /* struct port, which waits to write its CLOSE */
     struct list patient;             /* struct port, whose acks wait ... */
     uint64_t patient_until_ms;       /* ... so long */
     struct reach *reach;             /* per group */

@@ -16,6 +16,7 @@ void ports_open(struct broker *b)
     census_init(&ports->census);
     list_init(&ports->dirty);
     list_init(&ports->patient);
+    list_init(&ports->closing);
     list_init(&ports->questions);
     list_init(&ports->behind);
     list_init(&ports->connections);
@@ -52,6 +53,7 @@ void ports_tick(struct broker *b)
 {
     questions_tick(b);
     orphans_tick(b);
+    closing_ports_tick(b);
     readers_tick(b);
     owners_look(b);
 }
