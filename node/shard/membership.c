@@ -5,9 +5,19 @@
 
 enum { JOIN_AGAIN_MS = 5000 /* a change that was asked for and shows no effect is asked for again */ };
 
+enum { REMOVAL_GRACE_MS = 5000 };
+
 static const struct member *member_of(const struct shard *s, uint8_t node)
 {
     return topology_member(engine_topology(s->engine), node);
+}
+
+/* A node that leaves learns of its removal from the meta group's log, later than the leader. If its connections were
+ * cut before that, it would never exit. */
+static bool may_still_learn_of_removal(struct shard *s, uint8_t node)
+{
+    if (!s->cut_removed_at_ms[node]) s->cut_removed_at_ms[node] = shard_now_ms(s) + REMOVAL_GRACE_MS;
+    return link_up(s->links, node) && shard_now_ms(s) < s->cut_removed_at_ms[node];
 }
 
 static void follow_member(struct shard *s, uint8_t node)
@@ -16,7 +26,7 @@ static void follow_member(struct shard *s, uint8_t node)
     if (m->state == MEMBER_GONE) {
         char why[160];
         snprintf(why, sizeof why, "node %u was removed from the cluster; its node ID cannot be reused", node);
-        if (link_has_peer(s->links, node)) {
+        if (link_has_peer(s->links, node) && !may_still_learn_of_removal(s, node)) {
             link_remove_peer(s->links, node, why);
             lines_remove_peer(s, node, why);
         }

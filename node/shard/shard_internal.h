@@ -130,6 +130,8 @@ struct shard {
     const char *alarm_reason; /* NULL: no alarm anywhere */
     struct question_events questions;
     uint64_t join_again_ms[64]; /* by node that asks to be a member; shard 0 */
+    /* When the peer connection to a removed member is cut at the latest; 0 until its removal is seen. */
+    uint64_t cut_removed_at_ms[64];
     char *peer_names[64];       /* as told by each peer's hello; NULL: never met */
 };
 
