@@ -285,6 +285,7 @@ static void ask(struct queue_machine *m, struct half *h, struct effects *effects
 {
     struct slice user, vhost, id;
     h->asked++;
+    h->asked_ms = m->now_ms;
     h->due_ms = timer_end_ms(m, h->check_after_ms);
     settle_place(&m->halves, h);
     if (!h->names.check_queue.data) return; /* the time passes all the same */
@@ -314,7 +315,9 @@ static bool abandons(const struct halves *all, size_t at, uint64_t now_ms, uint6
 {
     if (at >= all->count || all->heap[at]->due_ms > now_ms) return false;
     const struct half *h = all->heap[at];
-    if (h->asked >= h->checks && h->due_ms < began_ms + h->check_after_ms) return true;
+    /* halves_restart_last_checks() may have extended the wait without sending the check again. */
+    bool asked_before = h->asked && h->asked_ms && h->asked_ms < began_ms;
+    if (h->asked >= h->checks && (asked_before || h->due_ms < began_ms + h->check_after_ms)) return true;
     return abandons(all, 2 * at + 1, now_ms, began_ms) || abandons(all, 2 * at + 2, now_ms, began_ms);
 }
 

@@ -68,6 +68,7 @@ struct half {
     struct dead_letter_record *letter; /* the message: what a commit sends on */
     uint64_t serial;
     uint64_t since_ms, due_ms; /* when it came; the next question, or the end of the last one's time */
+    uint64_t asked_ms; /* when the last check was sent; 0: unknown. Not in checkpoints: only a leader reads it. */
     uint64_t check_after_ms;
     uint64_t likeness; /* a hash of exchange, key and body: the same message again is no other one */
     uint32_t asked, checks;

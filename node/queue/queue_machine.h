@@ -82,7 +82,7 @@ void queue_machine_owners(const struct queue_machine *m, queue_owner_cb *each, v
 
 /* Returns true if an entry at `now_ms` would end the x-expires period of a queue last used before `began_ms`. */
 bool queue_machine_expires_queue(const struct queue_machine *m, uint64_t now_ms, uint64_t began_ms);
-/* Returns true if an entry at `now_ms` would abandon a half message whose last wait began before `began_ms`. */
+/* Returns true if an entry at `now_ms` would abandon a half message whose last check is from before `began_ms`. */
 bool queue_machine_abandons_half(const struct queue_machine *m, uint64_t now_ms, uint64_t began_ms);
 /* Repeats EFFECT_QUEUE_UNUSED for the queues that are still there (a new leader asks: the old one may have died
  * with it). */

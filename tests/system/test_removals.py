@@ -122,6 +122,17 @@ def test_a_node_that_refuses_connections_expires_nothing():
         kit.wait_for("the unused queue expires after all", lambda: "work" not in [queue["name"] for queue in node.get_json("/api/queues")])
 
 
+def test_a_kept_queue_does_not_cost_a_half_message_its_last_check():
+    """After stop_app the last status check is repeated, even if a short x-expires in the same group has restarted all periods"""
+    with kit.cluster(nodes=1, settings={"cluster.groups": 1}) as cluster:
+        node, api = cluster.nodes[0], Api(cluster.nodes[0])
+
+        def stop():
+            api.post("/this-node/listeners/suspend", expect=204)
+            api.put("/queues/%2F/unused", {"durable": True, "arguments": {"x-expires": 1000}})
+        shut_out_and_commit(node, stop, lambda: api.post("/this-node/listeners/resume", expect=204))
+
+
 def test_an_alarm_abandons_no_half_message():
     """An alarm blocks the commit of a half message, so its last status check is repeated until the alarm is over"""
     with kit.cluster(nodes=1) as cluster:
