@@ -123,7 +123,7 @@ void stream_subscribed(struct stream_session *s, const struct stream_question *q
     struct stream_subscription *u = s->subscriptions[q->id];
     if (reply->code || reply->reply_code) {
         f.code = reply->code == REPLY_NOT_FOUND ? STREAM_DOES_NOT_EXIST : STREAM_NOT_AVAILABLE;
-        forget(s, q->id);
+        stream_end_subscription(s, q->id); /* After a timeout, it may still join its group. */
     } else if (u->turn == TURN_JOINING) {
         u->turn = TURN_WAITING;
     } else {
@@ -168,8 +168,7 @@ void stream_end_subscription(struct stream_session *s, uint8_t id)
 {
     const struct stream_subscription *u = s->subscriptions[id];
     stream_unread(s, id);
-    if (u->turn != TURN_OWN && !u->deleted) /* Its group ends with the stream. */
-        s->backend->part(s->backend->self, s->channel, u->from.group, stream_reader_id(id), false);
+    if (u->turn != TURN_OWN) stream_leave(s, u);
     forget(s, id);
 }
 

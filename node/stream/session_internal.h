@@ -68,6 +68,8 @@ enum stream_turn { TURN_OWN, TURN_JOINING, TURN_WAITING, TURN_STARTING, TURN_ACT
 struct stream_subscription {
     struct stream_target from;
     uint8_t turn;               /* enum stream_turn; TURN_OWN: it is in no team */
+    bool chosen;                /* the group's latest decision is that it is active */
+    uint32_t member;            /* its number in the group, which differs from that of earlier users of its id */
     struct stream_offset place; /* where it said it begins */
     uint32_t update;            /* correlation of the ConsumerUpdate that waits for an answer ... */
     uint64_t update_until_ms;   /* ... until then */
@@ -155,6 +157,7 @@ struct stream_session {
     struct stream_publisher *publishers[STREAM_IDS];
     struct stream_subscription *subscriptions[STREAM_IDS];
     uint32_t publisher_serial;
+    uint16_t teams_left;      /* counts the subscriptions that have left a group, and may wrap */
     uint32_t updates;         /* ConsumerUpdates that were sent */
     uint64_t update_until_ms; /* no answer to one is overdue before; UINT64_MAX: none is awaited */
     bool has_unheard;         /* a subscription is */
@@ -277,7 +280,9 @@ void stream_drop_piece(struct stream_subscription *u);
 /* --- teams.c: of readers with the same name one is active --- */
 stream_handler stream_consumer_update;
 void stream_join(struct stream_session *s, const struct stream_frame *f, struct slice name);
-void stream_activate(struct stream_session *s, uint32_t reader, bool active);
+/* Takes a subscription that ends out of its group. */
+void stream_leave(struct stream_session *s, const struct stream_subscription *u);
+void stream_activate(struct stream_session *s, uint32_t member, bool active);
 void stream_started(struct stream_session *s, const struct stream_question *q, const struct backend_reply *reply);
 void stream_look_at_updates(struct stream_session *s); /* somebody does not answer */
 
@@ -293,8 +298,8 @@ void stream_resolved(struct stream_session *s, struct part piece);
 void stream_report_deletions(struct stream_session *s);
 /* The broker has ended this reader, because its stream is deleted. */
 void stream_reader_cancelled(struct stream_session *s, uint32_t reader);
-/* The user has lost a permission on this stream. Ends all its publishers and subscriptions on the connection, because
- * the client takes a MetadataUpdate to mean that. */
+/* The user has lost a permission on this stream, or it is unavailable. Ends all its publishers and subscriptions on the
+ * connection, because the client takes a MetadataUpdate to mean that. */
 void stream_revoke(struct stream_session *s, const struct stream_target *stream);
 
 #endif

@@ -5,12 +5,25 @@
 void stream_join(struct stream_session *s, const struct stream_frame *f, struct slice name)
 {
     struct stream_subscription *u = s->subscriptions[f->id];
-    struct command_join member = {.queue = u->from.queue, .reader = stream_reader_id(f->id), .name = name};
+    u->member = (uint32_t)s->teams_left * STREAM_IDS + stream_reader_id(f->id);
+    struct command_join member = {.queue = u->from.queue, .reader = u->member, .name = name};
     struct slice super;
     if (stream_pair_find(&f->properties, "super-stream", &super))
         member.place = stream_partition_place(s, super, f->stream);
     u->turn = TURN_JOINING;
     s->backend->join(s->backend->self, s->channel, u->from.group, &member);
+}
+
+void stream_leave(struct stream_session *s, const struct stream_subscription *u)
+{
+    s->teams_left++;
+    if (!u->deleted) /* Its group ends with the stream. */
+        s->backend->part(s->backend->self, s->channel, u->from.group, u->member, false);
+}
+
+static void report_stopped(struct stream_session *s, const struct stream_subscription *u)
+{
+    s->backend->part(s->backend->self, s->channel, u->from.group, u->member, true);
 }
 
 static void ask_client(struct stream_session *s, unsigned id, bool active)
@@ -24,16 +37,21 @@ static void ask_client(struct stream_session *s, unsigned id, bool active)
                        .key = STREAM_CONSUMER_UPDATE, .correlation = u->update, .id = (uint8_t)id, .active = active});
 }
 
-/* The group may say the same again after a change of its leader, and before it has heard that the reader stopped. */
-void stream_activate(struct stream_session *s, uint32_t reader, bool active)
+/* After a failover, the group repeats only its latest decision, so one may come twice and earlier ones not at all. */
+void stream_activate(struct stream_session *s, uint32_t member, bool active)
 {
-    struct stream_subscription *u = reader && reader <= STREAM_IDS ? s->subscriptions[reader - 1] : NULL;
-    if (!u || s->phase != STREAM_RUNNING) return;
-    if (active && u->turn == TURN_WAITING) {
-        ask_client(s, reader - 1, true);
+    uint8_t id = (uint8_t)((member - 1) % STREAM_IDS);
+    struct stream_subscription *u = s->subscriptions[id];
+    if (!u || u->member != member || s->phase != STREAM_RUNNING) return;
+    u->chosen = active;
+    if (u->turn == TURN_WAITING && active) {
+        ask_client(s, id, true);
+    } else if (u->turn == TURN_WAITING) {
+        report_stopped(s, u); /* It may have missed its activation, and the group waits until it has stopped. */
     } else if (!active && (u->turn == TURN_STARTING || u->turn == TURN_ACTIVE)) {
-        stream_unread(s, (uint8_t)(reader - 1));
-        ask_client(s, reader - 1, false);
+        /* A reader that ends before it has its starting position would leave the question without a reply. */
+        if (s->question.key != STREAM_CONSUMER_UPDATE || s->question.id != id) stream_unread(s, id);
+        ask_client(s, id, false);
     }
 }
 
@@ -57,7 +75,8 @@ bool stream_consumer_update(struct stream_session *s, const struct stream_frame 
     u->update = 0;
     if (u->turn == TURN_STOPPING) {
         u->turn = TURN_WAITING;
-        s->backend->part(s->backend->self, s->channel, u->from.group, stream_reader_id(id), true);
+        if (u->chosen) ask_client(s, id, true);
+        else report_stopped(s, u);
         return true;
     }
     u->turn = TURN_ACTIVE;
@@ -70,9 +89,15 @@ bool stream_consumer_update(struct stream_session *s, const struct stream_frame 
 void stream_started(struct stream_session *s, const struct stream_question *q, const struct backend_reply *reply)
 {
     struct stream_subscription *u = s->subscriptions[q->id];
-    if (reply->code || reply->reply_code || !u || u->turn != TURN_ACTIVE) return; /* its log went, or its turn */
-    stream_placed(u, reply);
-    stream_deliver_all(s);
+    if (!u) return;
+    if (u->turn != TURN_ACTIVE) {
+        stream_unread(s, q->id);
+    } else if (stream_reply_is_unknown(reply)) {
+        stream_revoke(s, &u->from); /* Otherwise it would stay active without ever receiving a message. */
+    } else if (!reply->code && !reply->reply_code) { /* If not, the stream has been deleted. */
+        stream_placed(u, reply);
+        stream_deliver_all(s);
+    }
 }
 
 void stream_look_at_updates(struct stream_session *s)

@@ -121,6 +121,53 @@ static void who_leaves_says_so(void **state)
     harness_close(&h);
 }
 
+static void an_activation_does_not_reach_the_next_user_of_an_id(void **state)
+{
+    (void)state;
+    struct harness h = {0};
+    open_with_stream(&h);
+    join(&h, 255, "team", NULL, STREAM_OK);
+    uint32_t earlier = h.joined.reader;
+    ask(&h, (struct stream_frame){.key = STREAM_UNSUBSCRIBE, .id = 255});
+    expect(&h, STREAM_UNSUBSCRIBE, STREAM_OK);
+    join(&h, 255, "another", NULL, STREAM_OK);
+    session_activate(h.session, 1, earlier, true);
+    expect_nothing(&h);
+    session_activate(h.session, 1, h.joined.reader, true);
+    assert_int_equal(hears(&h).id, 255);
+    harness_close(&h);
+}
+
+static void a_consumer_that_missed_its_activation_reports_that_it_stopped(void **state)
+{
+    (void)state;
+    struct harness h = {0};
+    open_with_stream(&h);
+    join(&h, 1, "team", NULL, STREAM_OK);
+    session_activate(h.session, 1, 2, false);
+    expect_nothing(&h);
+    assert_int_equal(h.left.reader, 2);
+    assert_true(h.left.stays);
+    harness_close(&h);
+}
+
+static void an_activation_is_kept_while_the_client_stops(void **state)
+{
+    (void)state;
+    struct harness h = {0};
+    open_with_stream(&h);
+    join(&h, 1, "team", NULL, STREAM_OK);
+    turn(&h, 1, true, from_next);
+    session_activate(h.session, 1, 2, false);
+    struct stream_frame f = hears(&h);
+    session_activate(h.session, 1, 2, true);
+    say(&h, (struct stream_frame){.key = f.key, .answer = true, .correlation = f.correlation, .code = STREAM_OK});
+    f = hears(&h);
+    assert_int_equal(f.key, STREAM_CONSUMER_UPDATE);
+    assert_true(f.active);
+    harness_close(&h);
+}
+
 static void a_partition_has_a_place(void **state)
 {
     (void)state;
@@ -175,6 +222,9 @@ int main(void)
         cmocka_unit_test(credit_waits_for_the_turn),
         cmocka_unit_test(a_team_has_a_name),
         cmocka_unit_test(who_leaves_says_so),
+        cmocka_unit_test(an_activation_does_not_reach_the_next_user_of_an_id),
+        cmocka_unit_test(a_consumer_that_missed_its_activation_reports_that_it_stopped),
+        cmocka_unit_test(an_activation_is_kept_while_the_client_stops),
         cmocka_unit_test(a_partition_has_a_place),
         cmocka_unit_test(who_does_not_answer_is_sent_away),
     };
