@@ -195,15 +195,20 @@ void port_post_chunk(struct port *p, struct blob *blob)
     broker_post_chunk(p->broker, p->group, p->id, blob);
 }
 
-static void say_hello(struct port *p)
+static void post_hello(struct port *p)
 {
     struct mail *m = mail_create(MAIL_HELLO);
     m->group = p->group;
     m->port = p->id;
     m->a = p->declines_deliveries ? UINT64_MAX / 2 : p->in_hand;
     m->b = p->applied > 0 && p->kind != PORT_OF_DEAD_LETTERS;
-    p->state = PORT_HELLO_SENT;
     broker_post_to_group(p->broker, m);
+}
+
+static void say_hello(struct port *p)
+{
+    p->state = PORT_HELLO_SENT;
+    post_hello(p);
 }
 
 static void finish_chunk(struct port *p)
@@ -277,20 +282,30 @@ void port_look_at_silence(struct port *p)
     }
 }
 
-/* The leader's reply may be waiting behind a delivery that it cannot read, so the port asks for the reply alone. */
+/* The leader's reply may be waiting behind a delivery that it cannot read, so the port asks for the reply alone. It stays
+ * synchronised and resends nothing: a leader that is only slow still has its chunks. */
 void closing_ports_tick(struct broker *b)
 {
-    enum { CLOSING_SILENCE_MS = 2000 }; /* in addition to patience_ms() */
-    LIST_FOR(&b->ports->closing, link) {
+    enum { CLOSING_SILENCE_MS = 3000 };
+    struct list silent; /* A reply can free any port while the others are still being asked. */
+    list_init(&silent);
+    LIST_FOR_SAFE(&b->ports->closing, link) {
         struct port *p = LIST_ITEM(link, struct port, closing_link);
         if (p->state != PORT_SYNCED || p->applied != p->heard_up_to) {
             p->heard_up_to = p->applied;
             p->silent_since_ms = b->now_ms;
-        } else if (p->kind == PORT_OF_CHANNEL &&
-                   b->now_ms - p->silent_since_ms >= CLOSING_SILENCE_MS + patience_ms(p)) {
-            p->declines_deliveries = true;
-            port_hello_soon(p);
+        } else if (p->kind == PORT_OF_CHANNEL && b->now_ms - p->silent_since_ms >= CLOSING_SILENCE_MS) {
+            list_remove(link);
+            list_append(&silent, link);
         }
+    }
+    while (!list_empty(&silent)) {
+        struct port *p = LIST_ITEM(silent.next, struct port, closing_link);
+        list_remove(&p->closing_link);
+        list_append(&b->ports->closing, &p->closing_link);
+        p->silent_since_ms = b->now_ms;
+        p->declines_deliveries = true;
+        post_hello(p);
     }
 }
 
