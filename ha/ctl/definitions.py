@@ -15,6 +15,8 @@ FORMATS = ("json", "erlang")
 PART_SIZE = 500                 # entries of one request, when a document is sent in parts
 IMPORT_TIMEOUT = 300.0
 REST_DONE = "The rest of the file was brought in."     # the node's last line when it has left out what Warren does not have
+# Without its queues and bindings, a shovel or a dead-letter policy would discard the messages of existing queues.
+HELD_BACK = "not imported, because its queues, exchanges or bindings may be missing"
 # What has to be there before what comes after it.
 ORDER = ("users", "vhosts", "permissions", "topic_permissions", "parameters", "global_parameters", "policies", "queues",
          "exchanges", "bindings")
@@ -198,7 +200,12 @@ def send(call, document):
         return
     frame = {key: value for key, value in document.items() if key not in ORDER}
     progress, done, reasons, missing = Progress("import", call.quiet or call.formatter in FOR_MACHINES), 0, [], set()
+    limit_reached = False
     for kind, entries in sections_in_order(call, document):
+        if limit_reached and kind in ("policies", "parameters"):
+            reasons += [f"{component_of(entry) or 'policy'} {entry.get('name')}: {HELD_BACK}"
+                        for entry in entries if isinstance(entry, dict)]
+            continue
         size = max(len(entries), 1) if kind == "policies" else PART_SIZE     # The node must get all policies at once.
         for at in range(0, len(entries), size):
             part = entries[at:at + size]
@@ -206,12 +213,13 @@ def send(call, document):
                 call.api.post(path, {**frame, **body_of(kind, [entry for entry in part if not needs_one_of(missing, entry)])})
             except Failure as failure:
                 rest_done = failure.text.endswith(REST_DONE)
-                if not rest_done and not (skip and isinstance(failure, Refused) and failure.status == 400):
+                if not (isinstance(failure, Refused) and failure.status == 400 and (rest_done or skip)):
                     progress.end()
                     failure.text += f" (in {kind} {at + 1} to {at + len(part)}; {done} entries before it were imported)"
                     raise
                 said = failure.text.removesuffix(REST_DONE).strip().splitlines()
                 reasons += said
+                limit_reached |= kind in ("queues", "exchanges") and any(line.endswith(" is reached") for line in said)
                 if rest_done:
                     missing |= left_out(kind, part, said)
             done += len(part)

@@ -1,8 +1,10 @@
 /* Questions of threads that are no shard's: shard 0 asks them, the thread waits. */
 #include <stdio.h>
+#include <time.h>
 
 #include "base/reader.h"
 #include "node/auth/defaults.h"
+#include "node/port/port.h"
 #include "node/shard/shard_internal.h"
 #include "replication/sys/wait.h"
 
@@ -176,6 +178,31 @@ void node_change_together(struct node *n, const struct topology_command *command
     for (size_t i = 0; i < count; i++)
         if (list.changes[i]) finish(n, list.changes[i], &results[i]);
     mem_free(list.changes);
+}
+
+struct confirmation {
+    uint64_t ticket; /* 0 until the first look */
+    bool confirmed;
+};
+
+static void look_at_confirmation(struct shard *s, void *arg)
+{
+    struct confirmation *c = arg;
+    if (!c->ticket) c->ticket = broker_topology_ticket(shard_broker(s));
+    c->confirmed = broker_topology_confirmed(shard_broker(s), c->ticket);
+    turn_soon(s);
+}
+
+bool node_confirm_topology(struct node *n)
+{
+    enum { POLL_MS = 5 };
+    struct confirmation c = {0};
+    uint64_t until_ms = node_uptime_ms(n) + node_shard(n, 0)->settings->session.publish_timeout_ms;
+    for (;;) {
+        shard_call_any(node_shard(n, 0), look_at_confirmation, &c);
+        if (c.confirmed || node_uptime_ms(n) >= until_ms) return c.confirmed;
+        nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
+    }
 }
 
 struct vhost_look {

@@ -95,6 +95,10 @@ int node_change(struct node *n, const struct topology_command *c, struct node_ch
 void node_change_together(struct node *n, const struct topology_command *commands, struct node_change_result *results,
                           size_t count);
 
+/* Waits until shard 0 has every change that the cluster answered before the call. Returns false after the publish
+ * timeout. */
+bool node_confirm_topology(struct node *n);
+
 /* Like node_change() without waiting, for changes of internal state. Poll until the reply has come, which takes the publish timeout
  * at most. node_change_end() frees the change at any time; it may still take effect afterwards. */
 struct node_pending_change;

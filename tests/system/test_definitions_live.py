@@ -64,3 +64,31 @@ def test_an_import_loses_no_message():
 def test_an_import_in_parts_loses_no_message():
     """the same when warrenctl sends a large file in several requests"""
     import_over_messages(lambda cluster, document: Tools(cluster).ctl("import_definitions", text=json.dumps(document)), 600)
+
+
+def test_an_interrupted_import_loses_no_message():
+    """policies and shovels are left out if a limit has kept their queues out, also when the file is sent in parts"""
+    shovel = {"src-uri": "amqp://", "src-queue": "shovelled", "dest-uri": "amqp://", "dest-exchange": "amq.fanout"}
+    document = {"parameters": [{"vhost": "/", "component": "shovel", "name": "shovel", "value": shovel}],
+                "policies": [policy("dying", "^dying$", {"max-length": 0, "dead-letter-exchange": "amq.fanout"})],
+                "queues": [{"vhost": "/", "name": "arrived"}], "bindings": [binding("amq.fanout", "arrived")]}
+    large = {**document, "queues": document["queues"] + [{"vhost": "/", "name": "dying"}] * 600}
+    with kit.cluster(nodes=1, settings={"cluster_queue_limit": 2}) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        api = Api(cluster.nodes[0])
+        for queue in ("dying", "shovelled"):
+            kit.declare(connection, queue)
+        reason = api.post("/definitions", document, 400).json["reason"]
+        for options in ((), ("--skip-refused",)):
+            Tools(cluster).ctl("import_definitions", *options, text=json.dumps(large), code=69)
+        kit.check("policy dying: not imported" in reason, f"the reply is {reason}")
+        kit.check_equal((api.get("/policies"), api.get("/parameters/shovel")), ([], []), "policies and shovels")
+
+
+def test_a_cut_off_node_does_not_confirm_policies():
+    """without a majority, a node cannot know that its copy of a policy is still the cluster's"""
+    document = {"policies": [{**policy("limit", "^work$", {"max-length": 1000}), "apply-to": "all"}]}
+    with kit.cluster(settings={"cluster.groups": 1, "publish_timeout_ms": 5000}) as cluster:
+        api = Api(cluster.nodes[0])
+        kit.wait_for("the policy is imported", lambda: api("POST", "/definitions", document).status == 204)
+        kit.kill(*cluster.nodes[1:])
+        api.post("/definitions", document, 503)

@@ -37,6 +37,7 @@ struct import {
     struct buf report;
     size_t done, refused;
     bool outcome_unknown; /* A change timed out, and may still take effect. */
+    bool interrupted;     /* A timeout or a limit may have kept a valid queue, exchange or binding out. */
     json_t *left_out; /* rehearsed: what is not there, by definitions_not_there(). Carried out, it is in `refused` */
     json_t *gone;     /* "vhost/name" of queues and exchanges that were left out: nothing can be bound to them */
 };
@@ -64,7 +65,8 @@ static void told(void *arg, const char *what, struct slice name, const struct re
     struct import *i = arg;
     if (why) report(i, what, name, why->text);
     else i->done++;
-    if (why && why->code == REFUSED_OUTCOME_UNKNOWN) i->outcome_unknown = true;
+    if (why && why->code == REFUSED_OUTCOME_UNKNOWN) i->outcome_unknown = i->interrupted = true;
+    if (why && why->code == REFUSED_PRECONDITION && strstr(why->text, " is reached")) i->interrupted = true;
 }
 
 static bool is_stored(struct import *i, struct item_name name, const json_t *value)
@@ -418,6 +420,10 @@ static void import_entry(struct import *i, const struct section *part, const jso
     else part->import(i, o);
 }
 
+/* Without its queues and bindings, a shovel or a dead-letter policy would discard the messages of existing queues. */
+static const struct refusal held_back = {
+    .code = REFUSED_PRECONDITION, .text = "not imported, because its queues, exchanges or bindings may be missing"};
+
 /* A shovel begins to move messages at once, so it has to find the file's queues and bindings. */
 static bool comes_last(const struct import *i, const struct section *part, const json_t *o)
 {
@@ -427,8 +433,24 @@ static bool comes_last(const struct import *i, const struct section *part, const
 static void import_section(struct import *i, const json_t *file, const struct section *part, bool last)
 {
     const json_t *list = json_object_get(file, part->name);
-    for (size_t k = 0; k < json_array_size(list) && (!i->vhost.data || part->of_vhost); k++)
-        if (comes_last(i, part, json_array_get(list, k)) == last) import_entry(i, part, json_array_get(list, k));
+    for (size_t k = 0; k < json_array_size(list) && (!i->vhost.data || part->of_vhost); k++) {
+        const json_t *o = json_array_get(list, k);
+        if (comes_last(i, part, o) != last) continue;
+        if (last && i->interrupted) told(i, part->what, label_of(o), &held_back);
+        else import_entry(i, part, o);
+    }
+}
+
+/* Policies come before the queues if they can, because they decide where a new queue is placed. */
+static void apply_policies_early(struct import *i)
+{
+    static const struct refusal no_majority = {
+        .code = REFUSED_OUTCOME_UNKNOWN,
+        .text = "timed out waiting for the cluster; check that a majority of the nodes is running"};
+    struct http *h = i->request->http;
+    if (!i->policies.count) return;
+    if (!node_confirm_topology(h->params.node)) policy_batch_refuse(&i->policies, &no_majority, told, i);
+    else if (!policy_batch_needs_bindings(&i->policies, h)) policy_batch_apply(&i->policies, i->request, told, i);
 }
 
 /* Gives how many were refused. */
@@ -443,11 +465,10 @@ static size_t go_through(struct import *i, const json_t *file, struct buf *reaso
             report(i, parts[p].name, (struct slice){0}, "must be a JSON array");
         import_section(i, file, &parts[p], false);
         if (i->lanes) lanes_settle(i->lanes); /* the next part needs this one */
-        /* Policies come before the queues if they can, because they decide where a new queue is placed. */
-        if (parts[p].import == import_policy && !policy_batch_needs_bindings(&i->policies, i->request->http))
-            policy_batch_apply(&i->policies, i->request, told, i);
+        if (parts[p].import == import_policy) apply_policies_early(i);
     }
-    policy_batch_apply(&i->policies, i->request, told, i);
+    if (i->interrupted) policy_batch_refuse(&i->policies, &held_back, told, i);
+    else policy_batch_apply(&i->policies, i->request, told, i);
     for (size_t p = 0; p < sizeof parts / sizeof parts[0]; p++) import_section(i, file, &parts[p], true);
     json_decref(i->gone);
     if (i->refused > REPORTED_MAX) buf_printf(&i->report, "\nand %zu more", i->refused - REPORTED_MAX);

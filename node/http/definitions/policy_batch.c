@@ -119,3 +119,13 @@ void policy_batch_apply(struct policy_batch *b, struct request *r, lanes_result 
     mem_free(b->updates);
     *b = (struct policy_batch){0};
 }
+
+void policy_batch_refuse(struct policy_batch *b, const struct refusal *why, lanes_result *result, void *arg)
+{
+    for (size_t i = 0; i < b->count; i++) {
+        result(arg, label_of(&b->updates[i]), b->updates[i].name.name, why);
+        json_decref(b->updates[i].value);
+    }
+    mem_free(b->updates);
+    *b = (struct policy_batch){0};
+}

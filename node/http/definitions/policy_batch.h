@@ -23,7 +23,11 @@ void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *val
  * then wait until the import has created its exchanges, queues and bindings. */
 bool policy_batch_needs_bindings(const struct policy_batch *b, struct http *h);
 
-/* Sets the policies, reports each result, and leaves the batch empty. */
+/* Sets the policies, reports each result, and leaves the batch empty. It skips those that this node has already, so
+ * call node_confirm_topology() first. */
 void policy_batch_apply(struct policy_batch *b, struct request *r, lanes_result *result, void *arg);
+
+/* Sets nothing, reports `why` for each policy, and leaves the batch empty. */
+void policy_batch_refuse(struct policy_batch *b, const struct refusal *why, lanes_result *result, void *arg);
 
 #endif
