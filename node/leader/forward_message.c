@@ -148,7 +148,7 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     if (!m->composed) return found_or(route, REMOVED_UNROUTABLE, reason);
     if (!owner_exists(t, m)) return found_or(route, dead ? REMOVED_QUEUE_DELETED : REMOVED_EXCHANGE_DELETED, reason);
     death_route(t, &m->death, route);
-    if (!route->count && !route->store_count)
+    if (route_goes_nowhere(route)) /* An exchange's history is no destination: later messages displace it. */
         return waits_for_route(t, m) ? FORWARD_WAY_LATER : found_or(route, REMOVED_UNROUTABLE, reason);
     if (dead) leave_out_cycles(t, &m->death, route);
     return found_or(route, REMOVED_CYCLE, reason);

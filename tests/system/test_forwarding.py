@@ -311,3 +311,17 @@ def test_the_window_of_a_transient_exchange_survives_a_restart():
         kit.terminate(*cluster.nodes)
         kit.start(cluster, *cluster.nodes)
         kit.check_equal(publish([1, 2, 3]), 3, "messages in the queue")
+
+
+def test_a_history_is_no_route_for_dead_letters():
+    """At-least-once dead letters wait for a queue although their x-recent-history exchange would keep the last few"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        connection.call(1, "exchange.declare", exchange="recent", type="x-recent-history", durable=True,
+                        arguments={"x-recent-history-length": 2})
+        kit.declare(connection, "work", arguments={**dead_letters_to(""), "x-dead-letter-exchange": "recent"})
+        kit.publish(connection, "work", kit.numbered(5))
+        reject(connection, "work", 5)
+        kit.wait_for("the dead letters wait", lambda: kit.metric(cluster.nodes[0], "warren_messages_postponed") == 5)
+        kit.declare(connection, "failed")
+        connection.call(1, "queue.bind", queue="failed", exchange="recent")
+        kit.check_equal(sorted(kit.bodies_of(kit.consume(connection, "failed", 5))), kit.numbered(5), "the dead letters")

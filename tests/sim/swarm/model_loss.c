@@ -149,7 +149,8 @@ static bool passes_exchange(struct search *s, enum exchange_kind exchange, enum 
     bool needs_route = one_target && (how == AT_LEAST_ONCE || (how == PUBLISHED && s->message->mandatory));
     bool delayed = exchange == X_DELAYED && s->message->delay_ms != NONE;
     if (delayed) until_ms = NEVER;
-    if (delayed || exchange == X_HISTORY || (how != PUBLISHED && history_at_old_level(s->h, place.at_ms)))
+    if (delayed || (exchange == X_HISTORY && how != AT_LEAST_ONCE) ||
+        (how != PUBLISHED && history_at_old_level(s->h, place.at_ms)))
         needs_route = false;
     for (place.queue = 0; place.queue < s->h->plan->queue_count; place.queue++) {
         if (!(targets >> place.queue & 1)) continue;
