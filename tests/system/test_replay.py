@@ -285,3 +285,21 @@ def test_copies_while_the_leader_dies() -> None:
             kit.check_equal(kit.bodies_of(events), bodies, "the copies")
             kit.check_equal(events[0].properties["app_id"], "shop", "their properties")
             kit.check_equal(kit.get(connection, "again"), None, "one more")
+
+
+def test_an_alarm_holds_a_replay_back() -> None:
+    """A replay copies nothing during a disk alarm, and continues when the alarm ends"""
+    with kit.cluster(nodes=1) as cluster:
+        knows_logs(cluster)
+        node, tools = cluster.nodes[0], Tools(cluster)
+        with kit.connected(node) as connection:
+            kit.declare(connection, "log", arguments=STREAM)
+            kit.declare(connection, "again")
+            kit.publish(connection, "log", kit.numbered(10))
+        tools.run("warrenctl", "set_disk_free_limit", "1000000GB")
+        kit.wait_for("the alarm", lambda: Api(node)("GET", "/health/checks/alarms").status == 503)
+        answer = Api(node).post("/queues/%2F/log/actions", {"action": "replay", "to": "again", "id": "once"}).json
+        kit.check_equal((answer["copied"], answer["next"]), (0, 0), "the progress during the alarm")
+        kit.check("10 messages would be" in tools.run("warrenctl", "replay_messages", "log", "again", "--dry-run"), "a dry run")
+        tools.run("warrenctl", "set_disk_free_limit", "1MB")
+        kit.check("10 messages were copied" in tools.run("warrenctl", "replay_messages", "log", "again", "--id", "once"), "the rest")

@@ -48,9 +48,12 @@ static bool read_place(const json_t *o, const char *key, uint8_t otherwise, stru
 static enum work_state step(struct shard *s, void *arg, bool stops)
 {
     struct work *w = arg;
-    w->replayer.stops = stops;
-    enum replayer_state state = broker_replay(shard_broker(s), &w->replayer);
+    struct replayer *r = &w->replayer;
+    bool blocked = !r->counts && alarm_reason(s); /* Copies take disk space and memory, as publishes do. */
+    r->stops = stops || blocked;
+    enum replayer_state state = broker_replay(shard_broker(s), r);
     w->led |= state != REPLAYER_STRANGE;
+    if (state == REPLAYER_DONE && !stops && r->next.offset < r->end.offset) return WORK_WAITS;
     if (state == REPLAYER_WAITS) return WORK_WAITS;
     return state >= REPLAYER_DONE ? WORK_OVER : WORK_GOES_ON;
 }
