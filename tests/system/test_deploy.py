@@ -272,3 +272,26 @@ def test_comments_restart_nothing():
         os.utime(settings, (0, 0))
         step("put 0640 warren.conf", "# newer\nkey = 2\n")
         kit.check_equal(settings.stat().st_mtime, 0, "the modification time, which decides whether the node restarts")
+
+
+def test_a_backup_has_the_data_or_fails():
+    """save follows a linked data directory and refuses another data_dir; restore refuses a cut backup and mixes no files"""
+    functions = (DEPLOY / "ansible/roles/warren/files/on_server.sh").read_text().partition("\nwhile [ $# -gt 0 ]")[0]
+    with tempfile.TemporaryDirectory() as folder:
+        def step(command):
+            stubs = f"data={folder}/data settings={folder}/warren.conf membership={folder}/conf.d/membership.conf; " \
+                    "warrend() { mkdir disk/aside-1; mv disk/wal* disk/aside-1; }"
+            return subprocess.run(["bash", "-c", f"{functions}\n{stubs}\n{command}"], cwd=folder, capture_output=True, text=True,
+                                  check=False)
+
+        def refused(command, reason):
+            done = step(command)
+            kit.check(done.returncode == 1 and reason in done.stderr, f"{command}: {done}")
+
+        step('mkdir disk conf.d; ln -s disk data; echo "data_dir = $data" >warren.conf; touch "$membership"')
+        refused("save $PWD/backup", "no node's data")
+        done = step("touch disk/identity; seq 100000 >disk/wal1; save $PWD/backup; rm disk/identity; touch disk/wal2; restore $PWD/backup")
+        kit.check_equal(done.returncode, 0, done.stderr)
+        kit.check_equal(sorted(os.listdir(f"{folder}/disk")), ["aside-1", "identity", "wal1"], "the restored files")
+        refused("truncate -s 100000 backup/warren.tar; has_copy $PWD/backup", "is incomplete")
+        refused("echo 'data_dir = /elsewhere' >conf.d/settings.conf; save $PWD/other", "data_dir is /elsewhere")

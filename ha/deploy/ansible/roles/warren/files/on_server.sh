@@ -214,25 +214,40 @@ put_aside() {
     fi
 }
 
-has_no_copy() { [ ! -e "$1/warren.tar" ] || fail "$1 already contains a backup; choose another directory"; }
+# Backups cover $data only, so they would miss the data of a node that is configured to use another directory.
+check_data_dir() {
+    used=$(sed -n 's/^[[:space:]]*data_dir[[:space:]]*=[[:space:]]*//p' "$settings" "${membership%/*}"/*.conf 2>/dev/null |
+        tail -n 1 | sed "s/[[:space:]]#.*//; s/['\"]//g; s|/*[[:space:]]*\$||")
+    [ "${used:-$data}" = "$data" ] || fail "data_dir is $used, but save and restore support only $data; see docs/operate/backup.md"
+}
+
+has_no_copy() {
+    check_data_dir
+    [ -e "$data/identity" ] || fail "$data contains no node's data to back up"
+    [ ! -e "$1/warren.tar" ] || fail "$1 already contains a backup; choose another directory"
+}
 
 # save FOLDER: a copy of the data, whole because all nodes are stopped. What was once put aside stays behind.
 save() {
     has_no_copy "$1"
     if change "back up $data to $1/warren.tar"; then
         mkdir -p "$1"
-        (umask 077 && tar -C / --exclude="${data#/}/aside-*" -cf "$1/warren.tar.part" "${data#/}" "${membership#/}")
+        (umask 077 && tar -C / --dereference --exclude="${data#/}/aside-*" -cf "$1/warren.tar.part" "${data#/}" "${membership#/}")
         mv "$1/warren.tar.part" "$1/warren.tar"
     fi
 }
 
-has_copy() { [ -f "$1/warren.tar" ] || fail "the backup $1/warren.tar does not exist"; }
+has_copy() {
+    check_data_dir
+    [ -f "$1/warren.tar" ] || fail "the backup $1/warren.tar does not exist"
+    tar -tf "$1/warren.tar" "${data#/}/identity" >/dev/null || fail "the backup $1/warren.tar is incomplete or contains no node's data"
+}
 
 restore() {
     has_copy "$1"
     change "move the current data aside and restore $1/warren.tar" || return 0
-    if [ -e "$data/identity" ]; then warrend --config "$settings" --reset-only; fi
-    tar -C / -xpf "$1/warren.tar"
+    if [ -n "$(ls -A "$data/" 2>/dev/null)" ]; then warrend --config "$settings" --reset-only; fi
+    tar -C / --keep-directory-symlink -xpf "$1/warren.tar"
 }
 
 # HAProxy's file may be replaced when nobody has written into it: it is missing, ours, or as Debian's package brought it.
