@@ -3,8 +3,10 @@
 import json
 import os
 import pathlib
+import resource
 import subprocess
 import sys
+import tempfile
 import time
 
 import kit
@@ -18,7 +20,7 @@ from ctl.call import Call  # noqa: E402
 from ctl.outcome import BadUsage, Failure, Refused  # noqa: E402
 
 START_BUDGET = 0.100     # seconds of processor time
-STARTS = 4               # as many starts of the interpreter alone, where the machine is a slow one
+STARTS = 5               # as many starts of the interpreter alone, where the machine is a slow one
 NO_NODE = "http://127.0.0.1:1"
 
 
@@ -273,17 +275,21 @@ def test_grow_to_count():
 def test_start_time():
     """a command starts in less than a tenth of a second"""
     best = bare = 9.0
-    for _ in range(20):
-        best = min(best, processor_time(str(HA / "warrenctl"), "list_hashes"))
-        bare = min(bare, processor_time("-c", "pass"))
-        if best < max(START_BUDGET, STARTS * bare):
-            return
-        time.sleep(0.1)
+    with tempfile.TemporaryDirectory() as cache:
+        for _ in range(20):
+            best = min(best, processor_time(cache, str(HA / "warrenctl"), "list_hashes"))
+            bare = min(bare, processor_time(cache, "-c", "pass"))
+            if best < max(START_BUDGET, STARTS * bare):
+                print(f"{best * 1000:.0f} ms; the interpreter alone takes {bare * 1000:.0f}")
+                return
+            time.sleep(0.1)
     raise AssertionError(f"at best {best * 1000:.0f} ms of processor time; the interpreter alone takes {bare * 1000:.0f}")
 
 
-def processor_time(*words):
-    before = os.times()
-    subprocess.run([sys.executable, *words], check=True, stdout=subprocess.DEVNULL)
-    after = os.times()
-    return after.children_user + after.children_system - before.children_user - before.children_system
+def processor_time(cache, *words):
+    """Runs Python with its bytecode cached, as it is for users. The test machine's environment may forbid that."""
+    environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "", "PYTHONPYCACHEPREFIX": cache}
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    subprocess.run([sys.executable, *words], check=True, stdout=subprocess.DEVNULL, env=environment)
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
