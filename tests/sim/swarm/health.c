@@ -2,6 +2,7 @@
  * when a request must have taken effect. The model never learns from them where a message is. */
 #include <inttypes.h>
 
+#include "node/leader/leader_internal.h"
 #include "router/members.h"
 #include "tests/sim/swarm/swarm.h"
 
@@ -41,8 +42,32 @@ static bool makes_progress(struct swarm *s, uint32_t group)
     return progress;
 }
 
+static bool commands_wait_at(const struct sim_node *n)
+{
+    for (uint16_t shard = 0; n->running && shard < n->shard_count; shard++) {
+        const struct broker *b = engine_broker(n->shards[shard].engine);
+        for (uint32_t group = 1; group < b->params.group_count; group++)
+            if (b->hosts[group] && !list_empty(&b->hosts[group]->waiting)) return true;
+    }
+    return false;
+}
+
+static void note_backpressure(struct swarm *s)
+{
+    bool wait = false;
+    for (uint8_t node = 1; node <= s->w->node_count; node++) wait |= commands_wait_at(s->w->nodes[node]);
+    if (wait && s->commands_waited && !s->backpressure)
+        s->backpressure = history_begin(&s->history, EVENT_BACKPRESSURE, 0);
+    if (!wait && s->backpressure) {
+        history_end(&s->history, s->backpressure);
+        s->backpressure = NULL;
+    }
+    s->commands_waited = wait;
+}
+
 void health_check(struct swarm *s)
 {
+    note_backpressure(s);
     bool healthy = is_connected(s->w);
     for (uint8_t node = 1; node <= s->w->node_count; node++) healthy &= !has_fault(s->w->nodes[node]);
     for (uint32_t group = 0; group < s->w->placement.group_count; group++) healthy &= makes_progress(s, group);

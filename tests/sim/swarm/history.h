@@ -25,7 +25,8 @@ enum event_kind {
     EVENT_REPLAY,
     EVENT_SUBSCRIPTION, /* a client consumes from the queue, or polls it */
     EVENT_FAULT,
-    EVENT_OLD_LEVEL, /* the cluster works at the feature level of an earlier release */
+    EVENT_BACKPRESSURE, /* commands wait at a leader, so they can take longer than a healthy cluster usually needs */
+    EVENT_OLD_LEVEL,    /* the cluster works at the feature level of an earlier release */
 };
 
 struct event {

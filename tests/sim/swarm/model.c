@@ -32,7 +32,11 @@ uint64_t model_due_ms(const struct history *h, uint64_t start_ms, int64_t durati
 bool model_settlement_is_certain(const struct history *h, const struct delivery *d)
 {
     if (!history_was_calm(h, d->at_ms, d->settled_ms)) return false;
-    if (d->subscription->ended_ms < history_settled_ms(h, d->settled_ms)) return false;
+    uint64_t effective_ms = history_settled_ms(h, d->settled_ms);
+    if (d->subscription->ended_ms < effective_ms) return false;
+    /* An acknowledgement counts only once it is committed (docs/concepts.md), and a node may stop while it waits. */
+    FOR_EVENTS(e, h, EVENT_BACKPRESSURE, 0, d->settled_ms, effective_ms)
+        if (history_count_faults(h, d->settled_ms, e->ended_ms)) return false;
     FOR_EVENTS(e, h, EVENT_POLICY, d->queue, d->at_ms, d->settled_ms)
         if (history_effective(h, e).consumer_timeout_ms != NONE) return false;
     return true;

@@ -32,6 +32,8 @@ struct swarm {
     struct mover_client *movers[PLAN_VHOSTS_MAX];
     struct faults *faults;
     uint64_t last_index[SIM_GROUPS], term[SIM_GROUPS]; /* of each leader at the last health check */
+    bool commands_waited;                              /* at any leader, at the last health check */
+    struct event *backpressure;                        /* NULL unless they did at the last two */
     uint64_t caught_up_index[SIM_GROUPS];              /* what every replica must apply before the logs are read */
 };
 
