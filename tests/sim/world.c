@@ -2,6 +2,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "node/queue/outbox.h"
 #include "router/members.h"
 #include "tests/sim/sim.h"
 
@@ -283,12 +284,13 @@ static void tick(struct world *w)
     fleeting_tick(w);
 }
 
-/* Also those of no queue: half messages that are committed, and delayed ones that are due. */
+/* Also those of no queue: committed half messages and delayed messages, until their target has them. */
 static bool has_letters(struct queue_machine *m)
 {
     struct effects letters = {0};
     queue_machine_dead_letters(m, 0, 1, &letters);
-    bool some = letters.count > 0;
+    queue_machine_lanes(m, &letters);
+    bool some = letters.count > 0 || queue_machine_postponed(m) > 0;
     effects_close(&letters);
     return some;
 }
