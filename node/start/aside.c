@@ -55,7 +55,12 @@ static void tell(const char *folder, const char *to)
     fprintf(stderr, "warrend: the data that was in %s is now in %s\n", folder, to);
 }
 
-/* Everything but what was put aside before. */
+/* lost+found belongs to the file system that is mounted here, and only root could move it. */
+static bool stays(const char *name)
+{
+    return !strcmp(name, ".") || !strcmp(name, "..") || !strncmp(name, "aside-", 6) || !strcmp(name, "lost+found");
+}
+
 static int move_entries(const char *folder, const char *to, struct err *err)
 {
     int code = 0;
@@ -63,15 +68,23 @@ static int move_entries(const char *folder, const char *to, struct err *err)
     if (!dir) return errno == ENOENT ? 0 : (int)err_set_errno(err, errno, "read %s", folder);
     for (struct dirent *entry; !code && (entry = readdir(dir));) {
         char from[PATH_SIZE + NAME_SIZE], target[PATH_SIZE + NAME_SIZE];
-        if (!strcmp(entry->d_name, ".") || !strcmp(entry->d_name, "..") || !strncmp(entry->d_name, "aside-", 6))
-            continue;
+        if (stays(entry->d_name)) continue;
         snprintf(from, sizeof from, "%s/%s", folder, entry->d_name);
         snprintf(target, sizeof target, "%s/%s", to, entry->d_name);
         if (mkdir(to, 0750) && errno != EEXIST) code = (int)err_set_errno(err, errno, "create %s", to);
         else if (rename(from, target)) code = (int)err_set_errno(err, errno, "move %s to %s", from, target);
     }
     closedir(dir);
-    if (!code && access(to, F_OK) == 0) tell(folder, to);
+    return code;
+}
+
+/* Moves the entries back after a failure, because a part of the data is of no use in either place. */
+static int move_all_or_nothing(const char *folder, const char *aside, struct err *err)
+{
+    struct err ignored;
+    int code = move_entries(folder, aside, err);
+    if (code && !move_entries(aside, folder, &ignored)) rmdir(aside);
+    if (!code && access(aside, F_OK) == 0) tell(folder, aside);
     return code;
 }
 
@@ -80,7 +93,7 @@ static int move_inside(const char *folder, struct err *err)
     char to[PATH_SIZE];
     for (unsigned n = 1; n < ASIDE_MAX; n++) {
         snprintf(to, sizeof to, "%s/aside-%u", folder, n);
-        if (access(to, F_OK)) return move_entries(folder, to, err);
+        if (access(to, F_OK)) return move_all_or_nothing(folder, to, err);
     }
     return (int)err_set(err, ERR_EXISTS,
                         "cannot move the data aside: %s/aside-1 to aside-999 already exist; delete some of them",
@@ -90,8 +103,14 @@ static int move_inside(const char *folder, struct err *err)
 int data_move_aside(const char *folder, struct err *err)
 {
     char to[PATH_SIZE];
+    struct stat status;
+    int length = (int)strlen(folder);
+    while (length > 1 && folder[length - 1] == '/') length--;
+    snprintf(to, sizeof to, "%.*s", length, folder);
+    /* Renaming a link would leave the data in place, and put the new node's data on another disk. */
+    if (lstat(to, &status) == 0 && S_ISLNK(status.st_mode)) return move_inside(folder, err);
     for (unsigned n = 1; n < ASIDE_MAX; n++) {
-        snprintf(to, sizeof to, "%s.aside-%u", folder, n);
+        snprintf(to, sizeof to, "%.*s.aside-%u", length, folder, n);
         if (access(to, F_OK) == 0) continue;
         if (rename(folder, to) == 0) {
             tell(folder, to);

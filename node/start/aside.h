@@ -5,8 +5,9 @@
 
 #include "base/err.h"
 
-/* Moves what is in the folder to FOLDER.aside-1 (-2 ...); where the folder itself cannot be moved (a volume, a service
- * manager's sandbox), to FOLDER/aside-1. Tells standard error where it is. Nothing there is no error. */
+/* Moves what is in the folder to FOLDER.aside-1 (-2 ...); where the folder itself cannot be moved (a volume, a symbolic
+ * link, a service manager's sandbox), to FOLDER/aside-1. Tells standard error where it is. Nothing there is no error.
+ * After a failure, the data is where it was. */
 int data_move_aside(const char *folder, struct err *err);
 
 /* Refuses a folder that a node of RabbitMQ keeps its data in. Changes nothing. */

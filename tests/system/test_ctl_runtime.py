@@ -251,6 +251,21 @@ def test_reset_of_a_node_that_is_alone():
         check_equal([row["name"] for row in tools.rows("list_queues")], ["new"], "queues after another start")
 
 
+def test_a_member_without_a_majority_is_not_reset():
+    """a restarted node refuses reset although it has not yet applied the entries that made the cluster grow"""
+    with kit.cluster(1, settings={"cluster.groups": 1}) as cluster:
+        cluster.add_node().start()
+        cluster.wait_settled(60)
+        kit.kill(*cluster.nodes)
+        tools = Tools(cluster)
+        for node in cluster.nodes:
+            node.start()
+            kit.wait_for("the node answers", lambda: node.get("/health/ready"))
+            tools.ctl("-n", node.name, "suspend_listeners")
+            check("leave_cluster" in tools.ctl("-n", node.name, "reset", code=69), f"reset of {node.name}")
+            kit.kill(node)
+
+
 def test_a_member_is_not_reset():
     """reset of one of several says what to do instead"""
     with kit.cluster(settings=SETTINGS) as cluster:

@@ -203,12 +203,23 @@ void api_stop(struct request *r, struct answer *a)
     kill(getpid(), SIGTERM); /* the main thread stops the node when this answer is out */
 }
 
+/* After a restart without a majority, the topology may not list the other members yet. The meta group's log does. */
+static void look_for_other_replicas(struct shard *s, void *found)
+{
+    const struct group *meta = broker_group(shard_broker(s), 0);
+    struct group_status status = {0};
+    if (meta) group_status(meta, &status);
+    *(bool *)found = status.member_count > 1 || status.changing;
+}
+
 /* Only a node that is alone: the number of one that leaves others is never used again, so it needs
  * a new configuration. */
 void api_node_reset(struct request *r, struct answer *a)
 {
     struct node *n = r->http->params.node;
-    if (members_count(r->http) > 1) {
+    bool has_other_replicas = false;
+    shard_call_any(node_shard(n, 0), look_for_other_replicas, &has_other_replicas);
+    if (has_other_replicas || members_count(r->http) > 1) {
         answer_error(a, 409, "conflict",
                      "this node is a member of a cluster; remove it with warrenctl leave_cluster, then start it with "
                      "--reset and a new node.id; see docs/operate/recovery.md");

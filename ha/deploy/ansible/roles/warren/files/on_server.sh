@@ -246,7 +246,7 @@ has_copy() {
 restore() {
     has_copy "$1"
     change "move the current data aside and restore $1/warren.tar" || return 0
-    if [ -n "$(ls -A "$data/" 2>/dev/null)" ]; then warrend --config "$settings" --reset-only; fi
+    if [ -n "$(ls -A -I lost+found "$data/" 2>/dev/null)" ]; then warrend --config "$settings" --reset-only; fi
     tar -C / --keep-directory-symlink -xpf "$1/warren.tar"
 }
 
