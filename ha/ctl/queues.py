@@ -2,9 +2,11 @@
 
 import json
 import os
+import sys
 import time
 import typing
 
+from . import escape
 from .api import path_of
 from .call import Call
 from .commands import OWN, command
@@ -186,8 +188,13 @@ def replay_messages(call: Call) -> Message:
     progress, found, looked_at, compressed = Progress(f"{queue} to {target}", call.option("silent")), 0, 0, 0
     while True:
         where = "".join(f" --{key} {asked[key]}" for key in ("from", "until") if asked[key] is not None)
-        answer = moved_slice(call, queue, asked,
-                             f"queue '{queue}' has no leader; when it has one, resume the replay with --id {name}{where}")
+        try:
+            answer = moved_slice(call, queue, asked, f"queue '{queue}' has no leader")
+        except (Failure, KeyboardInterrupt) as error:
+            if not dry and not (isinstance(error, Refused) and error.status < 500):
+                progress.end()
+                print(escape.line(f"The replay was interrupted. Resume it with --id {name}{where}"), file=sys.stderr)
+            raise
         found, looked_at = found + answer["messages" if dry else "copied"], looked_at + answer["looked_at"]
         compressed += answer.get("compressed", 0)   # a node of an earlier release does not say
         progress.count(looked_at, looked_at + answer["left"])

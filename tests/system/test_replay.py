@@ -303,3 +303,30 @@ def test_an_alarm_holds_a_replay_back() -> None:
         kit.check("10 messages would be" in tools.run("warrenctl", "replay_messages", "log", "again", "--dry-run"), "a dry run")
         tools.run("warrenctl", "set_disk_free_limit", "1MB")
         kit.check("10 messages were copied" in tools.run("warrenctl", "replay_messages", "log", "again", "--id", "once"), "the rest")
+
+
+def test_an_interrupted_replay_says_how_to_resume() -> None:
+    """warrenctl prints the ID of a replay when its node dies, and the replay then continues without duplicates"""
+    with kit.cluster(nodes=1) as cluster:
+        knows_logs(cluster)
+        node, bodies = cluster.nodes[0], kit.numbered(REPLAYED, "m" * 1000)
+        with kit.connected(node) as connection:
+            kit.declare(connection, "log", arguments=STREAM)
+            kit.declare(connection, "again")
+            kit.publish(connection, "log", bodies)
+        Api(node).put("/policies/%2F/full", {"pattern": "^again$", "definition": {"max-length": 100, "overflow": "reject-publish"}})
+        words = (str(BIN / "warrenctl"), "replay_messages", "log", "again", "--url", f"http://{node.host}:{node.http_port}")
+        with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as running:
+            try:
+                kit.wait_for("the first copies", lambda: kit.queue_facts(node, "again")["messages"] > 0)
+            finally:
+                kit.kill(node)
+            said = running.communicate(timeout=kit.PATIENCE * 2)[0]
+        options = said.partition("Resume it with ")[2].partition("\n")[0].split()
+        kit.check("--id" in options, said)
+        kit.start(cluster, node)
+        Api(node).delete("/policies/%2F/full")
+        Tools(cluster).run("warrenctl", "replay_messages", "log", "again", *options)
+        with kit.connected(node) as connection:
+            kit.check_equal(kit.bodies_of(kit.consume(connection, "again", REPLAYED)), bodies, "the copies")
+            kit.check_equal(kit.get(connection, "again"), None, "one more")
