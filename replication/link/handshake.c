@@ -193,6 +193,7 @@ static void take_hello(struct link_conn *c, struct slice payload)
 {
     struct link_hello h;
     char words[ERR_TEXT_SIZE];
+    bool was_unknown = !c->peer->node;
     int code = link_hello_decode(payload, &h);
     if (code == ERR_VERSION) {
         snprintf(words, sizeof words, "the peer protocol version differs: node %u has %u, node %u has %u",
@@ -204,6 +205,8 @@ static void take_hello(struct link_conn *c, struct slice payload)
         refuse(c, LINK_REFUSED_WRONG, words);
     } else if (!adopt(c, &h)) {
         refuse(c, LINK_REFUSED_CROSSING, "another connection is being established");
+    } else if (was_unknown && find_fault(c->links, c->peer, &h, words)) { /* Only now is there a member to compare. */
+        refuse(c, LINK_REFUSED_WRONG, words);
     } else {
         c->epoch = h.epoch;
         buf_put_slice(&c->peer_hello, payload);

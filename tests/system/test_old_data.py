@@ -5,6 +5,7 @@ import contextlib
 import pathlib
 import shutil
 import subprocess
+import tempfile
 import typing
 
 import kit
@@ -106,3 +107,45 @@ def test_a_running_node_locks_its_data() -> None:
         kit.kill(node)
         kit.check_equal(warrend("--reset-only").returncode, 0, "exit code of a reset of the stopped node")
         kit.check(not data(node).exists(), "the data was not moved")
+
+
+def test_a_reset_moves_all_the_data_and_nothing_else() -> None:
+    """A reset keeps a linked data directory and its lost+found in place, and accepts a data_dir that ends in a slash"""
+    with tempfile.TemporaryDirectory() as name:
+        folder = pathlib.Path(name)
+        for path in "disk/wal", "disk/lost+found", "plain/wal":
+            (folder / path).mkdir(parents=True)
+        (folder / "link").symlink_to("disk")
+        for data_dir in "link", "plain":
+            (folder / "warren.conf").write_text(f"data_dir = {folder}/{data_dir}/\n")
+            subprocess.run([str(kit.binary()), "--config", str(folder / "warren.conf"), "--reset-only"], timeout=kit.PATIENCE, check=True)
+        for path in "link/aside-1/wal", "link/lost+found", "plain.aside-1/wal":
+            kit.check((folder / path).exists(), f"{path} is missing")
+
+
+def test_members_do_not_join_a_founder_that_lost_its_disk() -> None:
+    """The only founder starts a new cluster on an empty disk; restarted members refuse it and keep their messages"""
+    with kit.cluster(nodes=1, settings={"cluster.groups": 1}) as cluster:
+        for _ in range(2):
+            cluster.add_node().start()
+        cluster.wait_ready(60)
+        cluster.wait_settled(60)
+        founder, second, third = cluster.nodes
+        with kit.connected(founder) as connection:
+            kit.declare(connection, "kept")
+            kit.publish(connection, "kept", kit.numbered(COUNT))
+        for node in second, third:
+            kit.wait_for(f"{node.name} has the messages", lambda: kit.has_all(node, "kept"))
+            kit.wait_for(f"{node.name} has saved the members", (data(node) / "groups" / "0" / "manifest").exists)
+        kit.terminate(second, third)
+        kit.kill(founder)
+        shutil.rmtree(data(founder))
+        kit.start(cluster, founder)
+        before = len(kit.read_log(second))
+        second.start()
+        kit.wait_for("the refusal", lambda: "node ID 1 is already in use" in kit.read_log(second)[before:])
+        third.start()
+        cluster.wait_ready(60, [2, 3])
+        kit.check("link up node=1" not in kit.read_log(second)[before:], "a member has connected to the new cluster")
+        with kit.connected(second) as connection:
+            kit.check_equal(kit.bodies_of(kit.consume(connection, "kept", COUNT)), kit.numbered(COUNT), "the messages")
