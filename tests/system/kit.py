@@ -232,6 +232,15 @@ def has_all(node, queue):
     return ends == {rows[node.name]["Last Written"]}
 
 
+def wait_for_saved_members(made):
+    """Waits for the checkpoints of the meta group in which the nodes of a new cluster record each other's data IDs."""
+    for node in made.nodes:
+        manifest = node.dir / "data" / "groups" / "0" / "manifest"
+        for other in others(made, node):
+            data_id = bytes.fromhex((other.dir / "data" / "identity").read_text().partition("data.id = ")[2].split()[0])
+            wait_for(f"{node.name} has saved the data ID of {other.name}", lambda: manifest.exists() and data_id in manifest.read_bytes())
+
+
 def metric(node, name):
     """A figure of /metrics."""
     for line in node.get("/metrics")[1].decode().splitlines():

@@ -136,7 +136,7 @@ def test_members_do_not_join_a_founder_that_lost_its_disk() -> None:
             kit.publish(connection, "kept", kit.numbered(COUNT))
         for node in second, third:
             kit.wait_for(f"{node.name} has the messages", lambda: kit.has_all(node, "kept"))
-            kit.wait_for(f"{node.name} has saved the members", (data(node) / "groups" / "0" / "manifest").exists)
+        kit.wait_for_saved_members(cluster)
         kit.terminate(second, third)
         kit.kill(founder)
         shutil.rmtree(data(founder))
@@ -148,4 +148,25 @@ def test_members_do_not_join_a_founder_that_lost_its_disk() -> None:
         cluster.wait_ready(60, [2, 3])
         kit.check("link up node=1" not in kit.read_log(second)[before:], "a member has connected to the new cluster")
         with kit.connected(second) as connection:
+            kit.check_equal(kit.bodies_of(kit.consume(connection, "kept", COUNT)), kit.numbered(COUNT), "the messages")
+
+
+def test_a_wiped_node_elects_no_outdated_leader() -> None:
+    """After a restart of all nodes, a node that missed messages refuses the vote of a node with an empty disk"""
+    with kit.cluster(settings={"cluster.groups": 1}) as cluster:
+        wiped, outdated, complete = cluster.nodes
+        with kit.connected(wiped) as connection:
+            kit.declare(connection, "kept")
+            kit.wait_for_saved_members(cluster)
+            kit.kill(outdated)
+            kit.publish(connection, "kept", kit.numbered(COUNT))
+        kit.kill(wiped, complete)
+        shutil.rmtree(data(wiped))
+        before = len(kit.read_log(outdated))
+        wiped.start()
+        outdated.start()
+        kit.wait_for("the refusal", lambda: "node ID 1 is already in use" in kit.read_log(outdated)[before:])
+        kit.check("link up node=1" not in kit.read_log(outdated)[before:], "the wiped node could vote")
+        kit.start(cluster, complete)
+        with kit.connected(complete) as connection:
             kit.check_equal(kit.bodies_of(kit.consume(connection, "kept", COUNT)), kit.numbered(COUNT), "the messages")
