@@ -106,6 +106,5 @@ int carrier_open_links(struct shard *s, struct err *err)
     for (int i = 0; i < 2; i++)
         if (settings->join[i]) link_join(s->links, settings->join[i]);
     link_set_open(s->links, settings->join[0] != NULL); /* until the members are known */
-    membership_expect_known(s);
-    return 0;
+    return member_ids_load(s, err);
 }

@@ -66,44 +66,13 @@ static void expect_epoch(void *arg, uint8_t node, uint32_t epoch)
     lines_expect_epoch(s, node, epoch);
 }
 
-/* Returns a bit for each other member whose data directory the topology identifies. */
-static uint64_t identified_members(const struct shard *s)
-{
-    static const uint8_t unknown[MEMBER_DATA_ID_SIZE];
-    uint64_t members = 0;
-    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
-        const struct member *m = member_of(s, node);
-        if (node == s->settings->node || m->state == MEMBER_GONE) continue;
-        if (memcmp(m->data_id, unknown, sizeof unknown) != 0) members |= 1ULL << node;
-    }
-    return members;
-}
-
-/* Until a restarted node finds a majority, it knows only the members in the meta group's checkpoint. Without them it
- * would accept the vote of a member with an empty disk, or join the new cluster that such a member has founded. */
-static void checkpoint_members(struct shard *s, struct group *meta)
-{
-    uint64_t members = identified_members(s);
-    if (!(members & ~s->checkpointed_members) || s->phase >= SHARD_HANDING_OVER || group_checkpoint(meta)) return;
-    s->checkpointed_members = members;
-    group_wake(meta);
-    turn_soon(s);
-}
-
-void membership_expect_known(struct shard *s)
-{
-    s->checkpointed_members = identified_members(s);
-    for (uint8_t node = 1; node < MEMBERS_MAX; node++)
-        if (s->checkpointed_members >> node & 1) follow_member(s, node);
-}
-
 void membership_second(struct shard *s)
 {
     struct group *meta = engine_group(s->engine, 0);
     if (s->id == 0 && meta && group_has_voter(meta, s->settings->node)) node_serve(s);
     if (s->id == 0 && member_of(s, s->settings->node)->state == MEMBER_GONE) node_removed(s);
     if (!s->links || s->links_closed) return;
-    if (s->id == 0 && meta) checkpoint_members(s, meta);
+    member_ids_update(s);
     link_set_open(s->links, !knows_members(s));
     link_demand_level(s->links, topology_level(engine_topology(s->engine)));
     topology_lives(engine_topology(s->engine), expect_epoch, s);

@@ -130,7 +130,7 @@ struct shard {
     const char *alarm_reason; /* NULL: no alarm anywhere */
     struct question_events questions;
     uint64_t join_again_ms[64]; /* by node that asks to be a member; shard 0 */
-    uint64_t checkpointed_members; /* A bit for each member that the meta group's checkpoint identifies; shard 0. */
+    struct link_data_ids member_ids; /* member_ids.c; on shard 0, as they are in the file */
     /* When the peer connection to a removed member is cut at the latest; 0 until its removal is seen. */
     uint64_t cut_removed_at_ms[64];
     char *peer_names[64];       /* as told by each peer's hello; NULL: never met */
@@ -225,9 +225,13 @@ int spread_at_start(struct node_settings *s, uint16_t wanted, struct err *err); 
 void spread_log(struct node_settings *s); /* each shard has a part of the node's */
 void spread_second(struct shard *s);
 
+/* member_ids.c */
+/* Tells the new links which data directories the members had. Returns ERR_CORRUPT if the file is damaged. */
+int member_ids_load(struct shard *s, struct err *err);
+/* Follows the topology once that is current. Call it every second. */
+void member_ids_update(struct shard *s);
+
 /* membership.c */
-/* Tells the new links which data directories the known members have. */
-void membership_expect_known(struct shard *s);
 void membership_second(struct shard *s);
 
 #endif

@@ -54,6 +54,13 @@ static bool shards_fit(const struct links *l, const struct link_hello *h)
            (may_differ && h->shard_count && h->shard_count <= LINK_SHARDS_MAX);
 }
 
+static bool has_other_data(const struct links *l, const struct link_peer *p, const struct link_hello *h)
+{
+    static const uint8_t unknown[LINK_DATA_ID_SIZE];
+    const uint8_t *expected = p->expects ? p->data_id : h->node < LINK_NODES_MAX ? l->known.of[h->node] : unknown;
+    return memcmp(expected, unknown, sizeof unknown) != 0 && memcmp(expected, h->data_id, sizeof unknown) != 0;
+}
+
 /* Why a peer that says this cannot be linked with; false: it can. `p` is whom we dialled, or who dialled us (NULL: a
  * stranger). */
 static bool find_fault(struct links *l, const struct link_peer *p, const struct link_hello *h,
@@ -87,7 +94,7 @@ static bool find_fault(struct links *l, const struct link_peer *p, const struct 
     else if (h->tls != (l->params.tls_dialler != NULL))
         snprintf(words, ERR_TEXT_SIZE, "cluster.ssl differs: TLS is enabled on node %u but not on node %u",
                  h->tls ? h->node : l->params.node, h->tls ? l->params.node : h->node);
-    else if (p->expects && memcmp(p->data_id, h->data_id, sizeof p->data_id) != 0)
+    else if (has_other_data(l, p, h))
         snprintf(words, ERR_TEXT_SIZE,
                  "node ID %u is already in use by a member with a different data directory. If the node lost its disk, "
                  "remove it with forget_cluster_node and join it with a new node.id; see docs/operate/recovery.md",

@@ -80,6 +80,11 @@ void link_set_open(struct links *l, bool open)
     l->open = open;
 }
 
+void link_know_data_ids(struct links *l, const struct link_data_ids *ids)
+{
+    l->known = *ids;
+}
+
 void link_demand_level(struct links *l, uint16_t level)
 {
     l->level = level;

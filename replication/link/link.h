@@ -10,6 +10,7 @@
 
 #include "base/blob.h"
 #include "base/err.h"
+#include "replication/link/hello.h"
 
 struct links;
 struct tls_context;
@@ -75,6 +76,11 @@ void link_join(struct links *links, const char *address);
 /* The peer's disk has this id; another one is refused in words, and cut when it is linked already. All zero: not
  * known. */
 void link_expect(struct links *links, uint8_t node, const uint8_t *data_id);
+struct link_data_ids {
+    uint8_t of[LINK_NODES_MAX][LINK_DATA_ID_SIZE]; /* by node ID; all zero if it is not known */
+};
+/* Refuses new connections of a node with another data ID, even if it is no peer yet. link_expect() takes precedence. */
+void link_know_data_ids(struct links *links, const struct link_data_ids *ids);
 /* A process of `node` with this epoch has lived: who comes with a lower one runs on an older copy of its data. */
 void link_expect_epoch(struct links *links, uint8_t node, uint32_t epoch);
 /* Cuts the link; the peer is refused with `why` from now on, until it is added again. */

@@ -172,6 +172,7 @@ struct link_peer {
 
 struct links {
     struct link_params params;
+    struct link_data_ids known; /* see link_know_data_ids() */
     bool open;      /* see link_set_open() */
     uint16_t level; /* see link_demand_level() */
     uint8_t data_id[LINK_DATA_ID_SIZE], life[LINK_LIFE_SIZE];

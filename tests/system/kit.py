@@ -233,12 +233,12 @@ def has_all(node, queue):
 
 
 def wait_for_saved_members(made):
-    """Waits for the checkpoints of the meta group in which the nodes of a new cluster record each other's data IDs."""
+    """Waits until the nodes of a new cluster have recorded each other's data IDs."""
     for node in made.nodes:
-        manifest = node.dir / "data" / "groups" / "0" / "manifest"
+        members = node.dir / "data" / "members"
         for other in others(made, node):
-            data_id = bytes.fromhex((other.dir / "data" / "identity").read_text().partition("data.id = ")[2].split()[0])
-            wait_for(f"{node.name} has saved the data ID of {other.name}", lambda: manifest.exists() and data_id in manifest.read_bytes())
+            data_id = (other.dir / "data" / "identity").read_text().partition("data.id = ")[2].split()[0]
+            wait_for(f"{node.name} has saved the data ID of {other.name}", lambda: members.exists() and data_id in members.read_text())
 
 
 def metric(node, name):

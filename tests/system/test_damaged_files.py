@@ -42,7 +42,6 @@ def fill(cluster, kind, bodies, in_segments=True):
             kit.wait_for(f"{node.name} has all messages", lambda: kit.has_all(node, kind))
         if kind == "stream" or not in_segments:  # A stream's files are written without a checkpoint.
             return
-        kit.wait_for_saved_members(cluster)  # These checkpoints are counted too.
         wanted = [kit.metric(node, "warren_checkpoints_total") + 2 for node in cluster.nodes]
 
         def has_checkpoints():

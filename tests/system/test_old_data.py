@@ -125,7 +125,7 @@ def test_a_reset_moves_all_the_data_and_nothing_else() -> None:
 
 def test_members_do_not_join_a_founder_that_lost_its_disk() -> None:
     """The only founder starts a new cluster on an empty disk; restarted members refuse it and keep their messages"""
-    with kit.cluster(nodes=1, settings={"cluster.groups": 1}) as cluster:
+    with kit.cluster(nodes=1, settings={"cluster.groups": 1, "shards": 2}) as cluster:
         for _ in range(2):
             cluster.add_node().start()
         cluster.wait_ready(60)
@@ -153,7 +153,7 @@ def test_members_do_not_join_a_founder_that_lost_its_disk() -> None:
 
 def test_a_wiped_node_elects_no_outdated_leader() -> None:
     """After a restart of all nodes, a node that missed messages refuses the vote of a node with an empty disk"""
-    with kit.cluster(settings={"cluster.groups": 1}) as cluster:
+    with kit.cluster(settings={"cluster.groups": 4, "shards": 2}) as cluster:
         wiped, outdated, complete = cluster.nodes
         with kit.connected(wiped) as connection:
             kit.declare(connection, "kept")
@@ -166,7 +166,9 @@ def test_a_wiped_node_elects_no_outdated_leader() -> None:
         wiped.start()
         outdated.start()
         kit.wait_for("the refusal", lambda: "node ID 1 is already in use" in kit.read_log(outdated)[before:])
-        kit.check("link up node=1" not in kit.read_log(outdated)[before:], "the wiped node could vote")
+        log = kit.read_log(outdated)[before:]
+        kit.check("link up node=1" not in log and "data directory differs" not in log and "group leads" not in log,
+                  "the wiped node could vote")
         kit.start(cluster, complete)
         with kit.connected(complete) as connection:
             kit.check_equal(kit.bodies_of(kit.consume(connection, "kept", COUNT)), kit.numbered(COUNT), "the messages")

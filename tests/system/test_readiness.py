@@ -88,10 +88,9 @@ def test_partial_partition_sends_clients_elsewhere():
 
 def test_forget_without_a_majority():
     """A node that has restarted without a majority does not claim that a member is not in the cluster"""
-    sockets = os.path.join(os.environ["TMPDIR"], "{node}.sock")     # Without a majority, the node may know no users.
+    sockets = os.path.join(os.environ["TMPDIR"], "{node}.sock")     # Without a majority, the node knows no users either.
     with kit.cluster(settings={"management.socket": sockets}) as cluster:
         alone, _, lost = cluster.nodes
-        kit.wait_for_saved_members(cluster)
         kit.kill(*cluster.nodes)
         alone.start()
 
