@@ -70,8 +70,8 @@ void member_ids_update(struct shard *s)
 {
     struct link_data_ids ids = {0};
     if (!broker_topology_is_caught_up(shard_broker(s))) return;
-    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
-        const struct member *m = topology_member(engine_topology(s->engine), node);
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        const struct member *m = topology_member(engine_topology(s->engine), (uint8_t)node);
         if (node != s->settings->node && m->state != MEMBER_GONE) memcpy(ids.of[node], m->data_id, LINK_DATA_ID_SIZE);
     }
     if (!memcmp(&ids, &s->member_ids, sizeof ids)) return;
