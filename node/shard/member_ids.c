@@ -1,4 +1,5 @@
-/* The file `members`, which records the data directory of each other member (docs/internals/formats/files.md).
+/* The file `members`, which records the data directory of each other current or former member
+ * (docs/internals/formats/files.md).
  *
  * A restarted node has an outdated topology until it finds a majority. Without this file, it would meanwhile accept
  * the vote of a member with an empty disk, or join the new cluster that such a member has founded. */
@@ -72,7 +73,7 @@ void member_ids_update(struct shard *s)
     if (!broker_topology_is_caught_up(shard_broker(s))) return;
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         const struct member *m = topology_member(engine_topology(s->engine), (uint8_t)node);
-        if (node != s->settings->node && m->state != MEMBER_GONE) memcpy(ids.of[node], m->data_id, LINK_DATA_ID_SIZE);
+        if (node != s->settings->node) memcpy(ids.of[node], m->data_id, LINK_DATA_ID_SIZE);
     }
     if (!memcmp(&ids, &s->member_ids, sizeof ids)) return;
     link_know_data_ids(s->links, &ids);

@@ -9,6 +9,7 @@ import tempfile
 import typing
 
 import kit
+from test_small_truths import warrenctl
 
 COUNT = 200
 
@@ -149,6 +150,13 @@ def test_members_do_not_join_a_founder_that_lost_its_disk() -> None:
         kit.check("link up node=1" not in kit.read_log(second)[before:], "a member has connected to the new cluster")
         with kit.connected(second) as connection:
             kit.check_equal(kit.bodies_of(kit.consume(connection, "kept", COUNT)), kit.numbered(COUNT), "the messages")
+
+        warrenctl(second, "forget_cluster_node", founder.name)
+        cluster.wait_ready(60, [2, 3])
+        kit.terminate(second, third)
+        before = len(kit.read_log(second))
+        second.start()
+        kit.wait_for("the refusal of the former member", lambda: "node ID 1 is already in use" in kit.read_log(second)[before:])
 
 
 def test_a_wiped_node_elects_no_outdated_leader() -> None:
