@@ -22,7 +22,7 @@ enum {
  * cluster works at the lowest level of its members and never goes back; what is newer is proposed only at
  * topology_level() (decision 0011). */
 #ifndef WARREN_LEVEL /* the test of rolling upgrades builds a program of the next level */
-#define WARREN_LEVEL 6
+#define WARREN_LEVEL 7
 #endif
 enum { LEVEL_NOW = WARREN_LEVEL };
 enum { LEVEL_OF_PAUSES = 3, LEVEL_OF_MESSAGE_GROUPS = 3, LEVEL_OF_LOGS = 3,
@@ -32,6 +32,8 @@ enum { LEVEL_OF_PAUSES = 3, LEVEL_OF_MESSAGE_GROUPS = 3, LEVEL_OF_LOGS = 3,
 enum { LEVEL_OF_ACCOUNTING = 5 };
 /* The cluster's identity, internal state, ports of links, and all else that commit 0931054 does not understand. */
 enum { LEVEL_OF_LINKS = 6 };
+/* Node IDs that the cluster assigns, repair from peers, and all else that commit 90600d8 does not understand. */
+enum { LEVEL_OF_REPAIR = 7 };
 enum member_state { MEMBER_UNKNOWN, MEMBER_IN, MEMBER_DRAINING, MEMBER_LEAVING, MEMBER_GONE };
 
 struct member {

@@ -23,7 +23,8 @@ from drill_traffic import Traffic  # noqa: E402
 from forwarding_load import ForwardingLoad  # noqa: E402
 
 FIRST_RELEASE = "caa49d8"
-LAST_RELEASE, LAST_RELEASE_LEVEL = "df0d79b", 4
+LEVEL_4_RELEASE = "df0d79b"
+LAST_RELEASE, LAST_RELEASE_LEVEL = "90600d8", 6
 BUILD_PATIENCE = 600
 PROMISES = ("duplicated_unflagged", "redelivered_on_open_channel", "reordered", "resurrected", "returned", "foreign")
 
@@ -141,14 +142,11 @@ def test_rolling_upgrade() -> None:
                 restart(node, new, traffic)
 
 
-@kit.limit(600)
-@kit.heavy
-def test_rolling_upgrade_from_the_last_release() -> None:
-    """The same with refused dead letters, moves, delayed and half messages and a stream; one node is downgraded on the way"""
-    old, new = str(released_program(LAST_RELEASE)), str(kit.binary())
+def upgrade_while_forwarding(commit: str, level: int) -> None:
+    old, new = str(released_program(commit)), str(kit.binary())
     with places.prepared_cluster(binary=old, settings=contents.SETTINGS) as cluster, kit.explained(cluster):
         kit.start(cluster, *cluster.nodes)
-        kit.wait_for("the release's feature level", lambda: level_of(cluster) == LAST_RELEASE_LEVEL)
+        kit.wait_for("the release's feature level", lambda: level_of(cluster) == level)
         first, second, third = cluster.nodes
         load = ForwardingLoad(cluster)
         load.start()
@@ -157,7 +155,7 @@ def test_rolling_upgrade_from_the_last_release() -> None:
                 for node, program in ((first, new), (second, new), (first, old), (third, new), (first, new)):
                     load.wait_for_progress()
                     restart(node, program, traffic)
-                kit.wait_for("the next feature level", lambda: level_of(cluster) > LAST_RELEASE_LEVEL)
+                kit.wait_for("the next feature level", lambda: level_of(cluster) > level)
                 load.wait_for_progress()
                 restart(second, new, traffic)   # replays a log with entries of both levels
                 load.wait_for_progress()
@@ -171,9 +169,23 @@ def test_rolling_upgrade_from_the_last_release() -> None:
 
 @kit.limit(600)
 @kit.heavy
+def test_rolling_upgrade_from_the_last_release() -> None:
+    """The same with refused dead letters, moves, delayed and half messages and a stream; one node is downgraded on the way"""
+    upgrade_while_forwarding(LAST_RELEASE, LAST_RELEASE_LEVEL)
+
+
+@kit.limit(600)
+@kit.heavy
+def test_rolling_upgrade_from_level_4() -> None:
+    """The same from feature level 4, which forwards messages in the older way"""
+    upgrade_while_forwarding(LEVEL_4_RELEASE, 4)
+
+
+@kit.limit(600)
+@kit.heavy
 def test_the_outage_of_an_upgrade_expires_no_queue() -> None:
     """A single node is down for longer than x-expires while it is upgraded: the queue and its messages stay"""
-    with places.prepared_cluster(nodes=1, binary=str(released_program(LAST_RELEASE))) as cluster, kit.explained(cluster):
+    with places.prepared_cluster(nodes=1, binary=str(released_program(LEVEL_4_RELEASE))) as cluster, kit.explained(cluster):
         node = cluster.nodes[0]
         kit.start(cluster, node)
         with kit.connected(node) as connection:

@@ -266,7 +266,7 @@ static void draw_cluster(struct drawing *d, struct plan *cluster, unsigned fault
  * sequences, keys, counts and oversized messages do not always work. */
 static void begin_at_old_level(struct drawing *d)
 {
-    for (unsigned site = 0; site < d->s->site_count; site++) d->s->clusters[site].levels_behind = ONE_OF(d, 0, 1, 2);
+    for (unsigned site = 0; site < d->s->site_count; site++) d->s->clusters[site].levels_behind = ONE_OF(d, 0, 2, 3);
     d->s->same_names = false;
     d->odds.sequences = d->odds.keys = d->odds.count = d->odds.padding = d->odds.undeliverable = 0;
 }
