@@ -40,6 +40,7 @@ struct fetch {
 
 static void serve(struct host *h, struct read *r);
 static void go_on(struct host *h);
+static bool pass_to_leader(struct host *h, struct read *r);
 
 static void read_free(struct host *h, struct read *r)
 {
@@ -108,13 +109,13 @@ static void take_reads(struct fetch *f, struct list *reads)
     }
 }
 
-/* The fetch has failed. Its readers are served again at the next tick, by the leader if that is another replica. */
+/* The fetch has failed. Its readers go to the leader if that is another replica, or are served again at the next tick. */
 static void postpone(struct host *h, struct fetch *f)
 {
     while (!list_empty(&f->reads)) {
-        struct list *link = f->reads.next;
-        list_remove(link);
-        list_append(&h->reads.waiting, link);
+        struct read *r = LIST_ITEM(f->reads.next, struct read, link);
+        list_remove(&r->link);
+        if (!pass_to_leader(h, r)) list_append(&h->reads.waiting, &r->link);
     }
     fetch_free(f);
 }

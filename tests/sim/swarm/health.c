@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "node/leader/leader_internal.h"
+#include "replication/group/group_internal.h"
 #include "router/members.h"
 #include "tests/sim/swarm/swarm.h"
 
@@ -94,6 +95,16 @@ void health_mark_logs(struct swarm *s)
     struct group_status leader;
     for (uint32_t group = 0; group < s->w->placement.group_count; group++)
         s->caught_up_index[group] = world_leader_of(s->w, group, &leader) ? leader.applied_index : 0;
+}
+
+bool health_read_has_failed(const struct swarm *s)
+{
+    for (uint8_t node = 1; node <= s->w->node_count; node++)
+        for (uint32_t group = 1; group < s->w->placement.group_count; group++) {
+            const struct group *g = node_group(s->w->nodes[node], group);
+            if (g && g->now_ms < g->damage.blocked_until_ms) return true;
+        }
+    return false;
 }
 
 bool health_disk_is_behind(const struct swarm *s)

@@ -120,6 +120,7 @@ static const char *unfinished(const struct swarm *s)
             return "an operator's request does not succeed";
     if (s->phase == PHASE_SETUP) return NULL;
     if (health_replica_lags(s)) return "a replica does not catch up";
+    if (health_read_has_failed(s)) return "a read fails again and again";
     if (!faults_are_over(s->faults) || cluster_level(s) != LEVEL_NOW) return "the feature level does not rise";
     for (unsigned p = 0; p < plan->publishers; p++)
         if (!publisher_is_done(s->publishers[p])) return "a publisher gets no confirm";

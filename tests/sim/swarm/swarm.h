@@ -106,6 +106,7 @@ void health_check(struct swarm *s); /* notes in the history whether the cluster 
 void health_mark_logs(struct swarm *s);
 bool health_replica_lags(const struct swarm *s);
 /* Tells whether a disk has a long queue. The slowest one needs minutes to delete a thousand segments. */
+bool health_read_has_failed(const struct swarm *s); /* so recently that its retry may still be to come */
 bool health_disk_is_behind(const struct swarm *s);
 bool health_is_forwarding(const struct swarm *s, uint32_t group);
 /* Messages that are still queued, delayed, open or being forwarded, outside streams. */
