@@ -23,9 +23,14 @@ uint64_t hash_secret(void)
 
 struct hash_stream *hash_stream_create(void)
 {
+    return hash_stream_create_seeded(0);
+}
+
+struct hash_stream *hash_stream_create_seeded(uint64_t seed)
+{
     XXH3_state_t *state = XXH3_createState();
     CHECK(state != NULL);
-    XXH3_64bits_reset(state);
+    XXH3_64bits_reset_withSeed(state, seed);
     return (struct hash_stream *)state;
 }
 

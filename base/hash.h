@@ -17,6 +17,7 @@ uint64_t hash_secret(void);
 
 /* A checksum over several parts: start with `hash_stream_create`, add, finish (which frees). */
 struct hash_stream *hash_stream_create(void);
+struct hash_stream *hash_stream_create_seeded(uint64_t seed); /* gives the result of hash_bytes() with that seed */
 void hash_stream_add(struct hash_stream *h, const void *data, size_t size);
 uint64_t hash_stream_finish(struct hash_stream *h);
 

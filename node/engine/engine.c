@@ -110,14 +110,16 @@ int engine_open(struct engine *e, struct err *err)
     };
     e->broker = broker_create(&params);
     int code = open_log(e, err);
-    return code ? code : replicas_open(e, err);
+    if (!code) code = replicas_open(e, err);
+    if (!code) scrub_open(e);
+    return code;
 }
 
 bool engine_idle(const struct engine *e)
 {
     for (uint32_t id = 0; id < e->params.placement->group_count; id++)
         if (e->groups[id].group && (!group_idle(e->groups[id].group) || !store_idle(e->groups[id].store))) return false;
-    return !e->removals && !e->stall.probing && log_idle(e->log) && reached_idle(&e->reached);
+    return !e->removals && !e->stall.probing && log_idle(e->log) && reached_idle(&e->reached) && scrub_idle(e);
 }
 
 bool engine_hurry(struct engine *e)
@@ -130,6 +132,7 @@ bool engine_hurry(struct engine *e)
 
 void engine_close(struct engine *e)
 {
+    scrub_close(e);
     broker_destroy(e->broker);
     for (uint32_t id = 0; id < e->params.placement->group_count; id++) replica_close(e, id);
     reached_close(&e->reached);

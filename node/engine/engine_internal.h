@@ -49,6 +49,7 @@ struct engine {
     struct group_io group_io;
     struct log *log;
     struct engine_stall stall;
+    struct scrub *scrub; /* NULL: the shard does not scrub */
     struct bulk_memory bulk_memory;
     struct reached reached;      /* how far the log had come before this start */
     struct replica *replicas;    /* by group id, as on the disk */
@@ -56,7 +57,7 @@ struct engine {
     uint64_t *rests_until_ms;    /* by group id: struct group_params; UINT64_MAX when not here */
     unsigned leaving;            /* of the groups */
     uint64_t founded_index;      /* topology_index() when spare groups were last looked at */
-    uint64_t replicas_again_ms; /* no replica is opened or removed before: the disk was full */
+    uint64_t replicas_again_ms;  /* no replica is opened or removed before: the disk was full */
     unsigned removals;           /* under way */
 
     struct ring **rings_in; /* from each sibling */
@@ -69,9 +70,9 @@ struct engine {
     uint64_t second_at_ms, log_shrink_at_ms, log_retry_at_ms, lead_check_at_ms;
     uint64_t work_left; /* struct group_params */
     bool saves_room;
-    bool idle;             /* idle.c */
-    uint64_t stirred_ms;   /* when something happened last ... */
-    uint64_t log_position; /* ... and where the log was then */
+    bool idle;                                   /* idle.c */
+    uint64_t stirred_ms;                         /* when something happened last ... */
+    uint64_t log_position;                       /* ... and where the log was then */
     uint64_t peer_up_since_ms[BROKER_NODES_MAX]; /* 0: down */
 };
 
@@ -93,6 +94,14 @@ void stall_turn(struct engine *e);
  * not, a probe is under way; ask again in a later turn. */
 bool stall_disk_responds(struct engine *e);
 
+/* scrub.c */
+void scrub_open(struct engine *e); /* blocks; call it when the replicas are open */
+void scrub_close(struct engine *e);
+void scrub_second(struct engine *e);
+void scrub_turn(struct engine *e);
+uint64_t scrub_deadline_ms(const struct engine *e);
+bool scrub_idle(const struct engine *e);
+
 /* idle.c */
 void idle_turn(struct engine *e);
 void idle_end(struct engine *e); /* something has happened */
@@ -111,6 +120,7 @@ void replicas_topology_applied(void *engine, uint64_t index, struct slice comman
 void replicas_ask(struct engine *e); /* once a second: those that hear no leader */
 
 /* removal.c */
-void removal_begin(struct engine *e, uint32_t group, const char *directory); /* of a closed replica that is listed as dropped */
+void removal_begin(struct engine *e, uint32_t group,
+                   const char *directory); /* of a closed replica that is listed as dropped */
 
 #endif

@@ -36,7 +36,8 @@ static void relieve_log(struct engine *e)
     log_tighten(e->log, e->saves_room);
     if (log_total_bytes(e->log) <= limit) return;
     for (uint32_t g = 0; g < e->params.placement->group_count; g++)
-        if (e->groups[g].group && log_group_reach(e->log, g) > limit / 2) group_relieve(e->groups[g].group, e->saves_room);
+        if (e->groups[g].group && log_group_reach(e->log, g) > limit / 2)
+            group_relieve(e->groups[g].group, e->saves_room);
 }
 
 static void groups_turn(struct engine *e, uint64_t clock)
@@ -94,6 +95,7 @@ static void each_second(struct engine *e)
     e->io->second(e->io->self);
     reached_turn(&e->reached, e->now_ms);
     relieve_log(e);
+    scrub_second(e);
     if (log_waits_for_room(e->log) && !e->stopping) engine_hands_over(e);
     else spread_leaders(e);
     replicas_ask(e);
@@ -150,6 +152,7 @@ void engine_turn(struct engine *e)
     broker_call_observer(e->broker);
     replicas_found(e);
     if (e->leaving && stall_disk_responds(e)) replicas_turn(e);
+    scrub_turn(e);
     bulk_memory_turn(&e->bulk_memory, e->now_ms);
     if (e->now_ms >= e->log_retry_at_ms) {
         e->log_retry_at_ms = e->now_ms + LOG_RETRY_MS;
@@ -172,6 +175,7 @@ uint64_t engine_deadline_ms(const struct engine *e)
     if (e->overflow_count && e->now_ms + OVERFLOW_LOOK_MS < at) at = e->now_ms + OVERFLOW_LOOK_MS;
     if (bulk_memory_deadline_ms(&e->bulk_memory) < at) at = bulk_memory_deadline_ms(&e->bulk_memory);
     if (disk_watch_deadline_ms(&e->stall.watch) < at) at = disk_watch_deadline_ms(&e->stall.watch);
+    if (scrub_deadline_ms(e) < at) at = scrub_deadline_ms(e);
     if (broker_deadline_ms(e->broker) < at) at = broker_deadline_ms(e->broker);
     for (uint32_t g = 0, count = e->params.placement->group_count; g < count; g++) {
         uint64_t group_at = rests(e, g) ? e->rests_until_ms[g] : group_deadline_ms(e->groups[g].group);

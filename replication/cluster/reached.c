@@ -83,7 +83,8 @@ void reached_durable(struct reached *r)
 {
     if (r->began || r->written || r->busy || !has_news(r)) return;
     uint64_t position = log_durable(r->log);
-    if (!write_position(r->fs, r->path, position, NULL)) r->written = position; /* a full disk, say: reached_turn() goes on */
+    if (!write_position(r->fs, r->path, position, NULL))
+        r->written = position; /* a full disk, say: reached_turn() goes on */
 }
 
 void reached_turn(struct reached *r, uint64_t now_ms)
@@ -95,6 +96,12 @@ void reached_turn(struct reached *r, uint64_t now_ms)
     r->busy = true;
     r->job = (struct job){.run = run, .done = done};
     executor_submit(r->executor, &r->job);
+}
+
+int reached_rewrite(struct reached *r, struct err *err)
+{
+    if (r->busy) return (int)err_set(err, ERR_BUSY, "%s is being written", r->path);
+    return write_position(r->fs, r->path, r->written, err);
 }
 
 bool reached_idle(const struct reached *r)

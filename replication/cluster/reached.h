@@ -45,6 +45,8 @@ int reached_open(struct reached *r, struct fs *fs, struct executor *executor, co
  * position. */
 void reached_durable(struct reached *r);
 void reached_turn(struct reached *r, uint64_t now_ms); /* cheap; call every second or so */
+/* Blocks: replaces a damaged file. Returns ERR_BUSY while the executor is writing it. */
+int reached_rewrite(struct reached *r, struct err *err);
 bool reached_idle(const struct reached *r);
 void reached_close(struct reached *r); /* blocks: writes the last position. The log is still open */
 

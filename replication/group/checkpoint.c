@@ -189,6 +189,16 @@ void group_relieve(struct group *g, bool urgent)
     else checkpoint_barrier(g);
 }
 
+void group_request_checkpoint(struct group *g)
+{
+    if (g->checkpoint_running || g->now_ms < g->checkpoint_again_ms) return;
+    uint8_t leader = core_leader(g->core);
+    group_wake(g);
+    if (g->applied > g->snapshot_index) group_checkpoint(g);
+    else if (leader && leader != g->params.node) snapshot_ask_for_barrier(g, leader);
+    else checkpoint_barrier(g);
+}
+
 void checkpoint_barrier(struct group *g)
 {
     if (g->leading && g->commit == core_last_index(g->core)) core_submit(g->core, ENTRY_BARRIER, g->now_ms);

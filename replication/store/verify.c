@@ -59,18 +59,23 @@ static int damaged_at(const char *path, uint64_t offset, struct err *err)
 }
 
 /* A header that fails this check would keep the node from starting (run_check_files()). */
+bool run_head_is_intact(const struct run_head *head, uint64_t number)
+{
+    bool identifies =
+        !memcmp(head->magic, RUN_MAGIC, sizeof head->magic) && head->version == RUN_VERSION && head->number == number;
+    bool flags_are_valid = head->flags_check
+                               ? head->flags == RUN_RETIRED && head->flags_check == run_retired_check(number)
+                               : head->flags <= RUN_RETIRED;
+    return identifies && flags_are_valid;
+}
+
 static int verify_header(const struct run_files *f, const struct manifest_run *run, struct err *err)
 {
     struct run_head head = {0};
     size_t got = 0;
     int code = f->fs->pread(f->index, &head, sizeof head, 0, &got, err);
     if (code) return code;
-    bool identifies =
-        !memcmp(head.magic, RUN_MAGIC, sizeof head.magic) && head.version == RUN_VERSION && head.number == run->number;
-    bool flags_are_valid = head.flags_check
-                               ? head.flags == RUN_RETIRED && head.flags_check == run_retired_check(run->number)
-                               : head.flags <= RUN_RETIRED;
-    return got == sizeof head && identifies && flags_are_valid ? 0 : damaged_at(f->index_path, 0, err);
+    return got == sizeof head && run_head_is_intact(&head, run->number) ? 0 : damaged_at(f->index_path, 0, err);
 }
 
 static int verify_batch(const struct run_files *f, const struct run_line *line, struct buf *bytes, struct err *err)

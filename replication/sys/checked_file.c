@@ -45,6 +45,16 @@ static bool trailer_matches(struct slice bytes)
     return memcmp(bytes.data + text.size, trailer, TRAILER_SIZE) == 0;
 }
 
+bool checked_file_is_intact(struct slice content)
+{
+    if (has_trailer(content)) return trailer_matches(content);
+    for (size_t i = 0; i < content.size; i++) {
+        uint8_t c = content.data[i];
+        if ((c < ' ' || c > '~') && c != '\n' && c != '\r' && c != '\t') return false;
+    }
+    return content.size > 0;
+}
+
 int checked_file_read(struct fs *fs, const char *path, struct checked_text *found, struct err *err)
 {
     uint8_t *data;
@@ -53,7 +63,8 @@ int checked_file_read(struct fs *fs, const char *path, struct checked_text *foun
     if (code) return code;
     bool checked = has_trailer(slice_of(data, size));
     if (checked && !trailer_matches(slice_of(data, size)))
-        code = (int)err_set(err, ERR_CORRUPT, "%s is damaged: its checksum is wrong. See docs/operate/recovery.md", path);
+        code =
+            (int)err_set(err, ERR_CORRUPT, "%s is damaged: its checksum is wrong. See docs/operate/recovery.md", path);
     else *found = (struct checked_text){mem_strndup((const char *)data, checked ? size - TRAILER_SIZE : size), checked};
     mem_free(data);
     return code;

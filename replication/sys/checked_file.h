@@ -26,6 +26,9 @@ int checked_file_write(struct fs *fs, const char *path, struct slice text, struc
  * wrong or incomplete. Fills `found` only on success. */
 int checked_file_read(struct fs *fs, const char *path, struct checked_text *found, struct err *err);
 
+/* Returns whether these bytes, the whole file, have a correct checksum, or are printable text without one. */
+bool checked_file_is_intact(struct slice content);
+
 /* Writes the file again with a checksum if it exists and has none. Does nothing if that fails. */
 void checked_file_upgrade(struct fs *fs, const char *path);
 

@@ -19,11 +19,12 @@ enum {
     BULK_STEP = 512 << 10,      /* bytes that the disk gets, or gets back, at a time */
     THROTTLED_STEP = 128 << 10, /* ... of a large message beside small ones */
     LARGE = 2 << 20,            /* bytes of one part or read: that is one message, as small ones come in less */
+    DIRECT_ALIGN = 4096,        /* of the memory, the offset and the size of a read with O_DIRECT */
 };
 
 struct file {
     int fd;
-    bool bulk, cold;
+    bool bulk, cold, uncached;
     const struct foreground *foreground; /* of a bulk file; may be NULL */
     size_t waiting; /* written since the disk had it all */
     char *path;     /* for words only */
@@ -38,6 +39,7 @@ static int posix_open(struct fs *fs, const char *path, int flags, struct file **
     f->fd = fd;
     f->bulk = flags & FS_BULK;
     f->cold = flags & FS_COLD;
+    f->uncached = flags & FS_UNCACHED;
     f->foreground = f->bulk ? fs->self : NULL;
     f->waiting = 0;
     f->path = mem_strdup(path);
@@ -52,9 +54,35 @@ static void posix_close(struct file *f)
     mem_free(f);
 }
 
+/* Returns false if the file system does not support O_DIRECT. Otherwise `*code` is the result. */
+static bool read_directly(struct file *f, void *data, size_t size, uint64_t offset, size_t *got, int *code, struct err *err)
+{
+    if (fcntl(f->fd, F_SETFL, O_DIRECT)) return false;
+    size_t skip = offset % DIRECT_ALIGN, span = (skip + size + DIRECT_ALIGN - 1) / DIRECT_ALIGN * DIRECT_ALIGN, have = 0;
+    uint8_t *memory = mem_alloc(span + DIRECT_ALIGN);
+    uint8_t *aligned = memory + (DIRECT_ALIGN - (uintptr_t)memory % DIRECT_ALIGN);
+    int failure = 0;
+    while (have < skip + size && !failure) {
+        ssize_t n = pread(f->fd, aligned + have, span - have, (off_t)(offset - skip + have));
+        if (n < 0 && errno != EINTR) failure = errno;
+        if (n > 0) have += (size_t)n;
+        if (n == 0 || have % DIRECT_ALIGN) break; /* the end of the file */
+    }
+    *got = have <= skip ? 0 : have - skip < size ? have - skip : size;
+    if (*got) memcpy(data, aligned + skip, *got);
+    mem_free(memory);
+    fcntl(f->fd, F_SETFL, 0);
+    if (failure == EINVAL) return false;
+    *code = failure ? (int)err_set_errno(err, failure, "read %s at %llu", f->path, (unsigned long long)offset) : 0;
+    return true;
+}
+
 static int posix_pread(struct file *f, void *data, size_t size, uint64_t offset, size_t *got, struct err *err)
 {
     struct throttle throttle = {size >= LARGE ? f->foreground : NULL};
+    int code = 0;
+    if (f->uncached && read_directly(f, data, size, offset, got, &code, err)) return code;
+    if (f->uncached) posix_fadvise(f->fd, (off_t)offset, (off_t)size, POSIX_FADV_DONTNEED);
     *got = 0;
     while (*got < size) {
         throttle_sleep(&throttle);

@@ -60,6 +60,7 @@ static void io_note(void *self, int level, const char *line)
         leaders_check(n->w, n->id, group);
     }
     trap_note(n->w, n->id, line);
+    if (n->w->swarm) swarm_note(n->w->swarm, n->id, line);
 }
 
 static void io_fail(void *self, int code)
@@ -373,6 +374,7 @@ static void create_engine(struct sim_shard *s)
         .idle_after_ms = w->options.seed % 3 ? IDLE_AFTER_MS : 0,
     };
     controlled_params(n, &params);
+    if (w->swarm) params.scrub.executor = s->executors[4];
     if (w->swarm) swarm_engine_params(w->swarm, &params);
     s->engine = engine_create(&params);
 }

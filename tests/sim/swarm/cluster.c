@@ -12,6 +12,10 @@ void swarm_engine_params(const struct swarm *s, struct engine_params *params)
     params->idle_after_ms = b->idle_after_ms;
     params->disconnected_timeout_ms = b->disconnected_timeout_ms;
     params->queue_bounds = &s->queue_bounds;
+    /* Several passes fit into a run. With the smaller steps, records and batches span more than one. */
+    params->scrub.interval_ms = 1000 + s->plan.seed % 5 * 500;
+    params->scrub.rate = 16 << 20;
+    params->scrub.step_bytes = s->plan.seed % 7 < 2 ? 4 << 10 : 64 << 10;
 }
 
 void swarm_group_params(const struct swarm *s, struct group_params *params)
@@ -19,6 +23,14 @@ void swarm_group_params(const struct swarm *s, struct group_params *params)
     params->piece_bytes = s->plan.bounds.piece_bytes;
     params->trailing_entries = s->plan.bounds.trailing_entries;
     params->unsynced_bytes = s->plan.seed % 4 == 1 ? 8 * (uint64_t)params->piece_bytes : 0;
+}
+
+/* Replicas never differ, and nobody finds damage unless bits have flipped. */
+void swarm_note(struct swarm *s, uint8_t node, const char *line)
+{
+    bool is_false_damage = strstr(line, "file_damaged") && !s->plan.faults[FAULT_BIT_FLIP];
+    if (is_false_damage || strstr(line, "state_differs"))
+        world_fail(s->w, "node %u raises a false alarm: %s", node, line);
 }
 
 static void create_cluster(struct swarm *s)

@@ -15,6 +15,7 @@ void swarm_print_plan(uint64_t seed);
 
 void swarm_engine_params(const struct swarm *s, struct engine_params *params);
 void swarm_group_params(const struct swarm *s, struct group_params *params);
+void swarm_note(struct swarm *s, uint8_t node, const char *line); /* A node has logged this line. */
 void swarm_turn_end(struct swarm *s, const struct sim_shard *shard);
 void swarm_node_gone(struct swarm *s, uint8_t node);
 /* A node that stops gracefully closes its shovels and federation links first. Returns true once they are closed. */

@@ -1,0 +1,58 @@
+/* The scrubber of a shard: it reads all stored data in the background and verifies the checksums
+ * (docs/internals/scrubbing.md).
+ *
+ * A pass visits the metadata files, the write-ahead log, and the files of each replica. It reports a damaged segment or
+ * stream segment to its store. The shard itself replaces any other damaged file, from what it has in memory.
+ *
+ * Thread: the shard's. Files are read on scrub_params.executor, one bounded step at a time. */
+#ifndef WARREN_NODE_ENGINE_SCRUB_H
+#define WARREN_NODE_ENGINE_SCRUB_H
+
+#include "base/err.h"
+#include "base/slice.h"
+#include "replication/sys/executor.h"
+
+struct engine;
+
+enum {
+    SCRUB_STEP_BYTES = 256 << 10, /* of one read */
+    SCRUB_PAUSE_FACTOR = 3,       /* of the time that a step took, so that a slow disk is left alone most of the time */
+    SCRUB_NODE_FILES_MAX = 16,
+};
+
+/* A small file in the data directory that the engine's owner writes, always by replacing it atomically. */
+struct scrub_node_file {
+    const char *name;
+    bool may_be_missing;
+    bool (*is_intact)(struct slice content); /* on the executor */
+    /* Writes the file again from memory, on the shard's thread. `self` is that of struct engine_io. */
+    int (*rewrite)(void *self, struct err *err);
+};
+
+struct scrub_params {
+    struct executor *executor; /* used for nothing else; NULL: the shard never scrubs */
+    uint64_t interval_ms;      /* from the start of one pass to the start of the next; 0: only on request */
+    uint64_t rate;             /* bytes per second, above 0 */
+    uint32_t step_bytes, pause_factor;
+    const struct scrub_node_file *node_files;
+    uint32_t node_file_count;
+};
+
+/* Times are wall-clock times. Counters start at 0 with the process. */
+struct scrub_status {
+    bool running;
+    uint64_t pass_bytes, pass_bytes_expected; /* read by the running pass, and an estimate of what it reads in all */
+    uint64_t pass_damaged_files;              /* found by the running pass, or else by the last one */
+    uint64_t completed_ms;                    /* the end of the last complete pass; 0: there was none */
+    uint64_t since_ms;                        /* when this shard first had a scrubber */
+    uint64_t passes, read_bytes, found_files;
+    uint64_t replaced_files; /* damaged manifests, log files and metadata files that the shard has got rid of */
+    uint64_t damaged_files;  /* those that it still has */
+};
+
+/* Starts a pass now. A scheduled pass starts over; a pass that was itself requested continues. */
+void engine_scrub_start(struct engine *e);
+
+void engine_scrub_status(const struct engine *e, struct scrub_status *status);
+
+#endif
