@@ -168,6 +168,13 @@ uint64_t deaths_recent(struct slice copies)
     return amqp_array_next(&r, &v) && v.type == 'l' && v.integer > 0 ? (uint64_t)v.integer : 0;
 }
 
+struct slice deaths_without_recent(struct slice copies)
+{
+    struct reader r = reader_of(copies);
+    struct amqp_value v;
+    return amqp_array_next(&r, &v) && v.type == 'l' ? reader_bytes(&r, reader_left(&r)) : copies;
+}
+
 void deaths_put_copies(struct buf *copies, uint64_t recent, struct slice original)
 {
     struct reader r = reader_of(original);

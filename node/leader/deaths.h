@@ -26,6 +26,8 @@ uint64_t deaths_put(struct buf *table, const struct death_event *e, uint64_t rec
 uint64_t deaths_recent(struct slice copies);
 /* The copies of a dead letter: those of the original, if they still count, behind the number. */
 void deaths_put_copies(struct buf *copies, uint64_t recent, struct slice original);
+/* The copies without the number, for a message whose deaths so far no longer count towards a cycle. */
+struct slice deaths_without_recent(struct slice copies);
 
 /* It has been in this queue since a client published it, and nobody has rejected it on the way round: it would go round
  * for ever. */

@@ -1,5 +1,6 @@
 /* A message that an exchange kept: its delay is over, or somebody wants to see it once more. */
 #include "node/leader/death.h"
+#include "node/leader/deaths.h"
 #include "node/message/marks.h"
 #include "node/message/properties.h"
 
@@ -60,6 +61,8 @@ bool death_compose_moved(struct death *d, struct slice bytes)
 {
     struct amqp_properties p;
     if (!content_decode(bytes, &d->content) || amqp_properties_decode(d->content.properties, &p)) return false;
+    /* An operator has asked for another attempt, so the same path through the queues is not a cycle. */
+    d->content.bcc = deaths_without_recent(d->content.bcc);
     d->at_least_once = true;
     d->persistent = p.delivery_mode == AMQP_DELIVERY_PERSISTENT;
     d->priority = p.priority;

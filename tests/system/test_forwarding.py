@@ -325,3 +325,19 @@ def test_a_history_is_no_route_for_dead_letters():
         kit.declare(connection, "failed")
         connection.call(1, "queue.bind", queue="failed", exchange="recent")
         kit.check_equal(sorted(kit.bodies_of(kit.consume(connection, "failed", 5))), kit.numbered(5), "the dead letters")
+
+
+def test_a_second_attempt_is_no_cycle():
+    """A dead letter that is moved or replayed to the start of a chain of dead-letter queues passes through the chain again"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        api = Api(cluster.nodes[0])
+        api.put("/policies/%2F/replayable", {"pattern": "^parked$", "definition": {"replay-age": "1h"}})
+        kit.declare(connection, "parked")
+        kit.declare(connection, "backoff", arguments={**dead_letters_to("parked"), "x-message-ttl": 1})
+        kit.declare(connection, "work", arguments={**dead_letters_to("backoff"), "x-message-ttl": 1})
+        kit.publish(connection, "work", [b"job"])
+        wait_for_messages(connection, "parked", 1)
+        api.post("/queues/%2F/parked/actions", {"action": "replay", "to": "work", "id": "again"})
+        wait_for_messages(connection, "parked", 2)
+        api.post("/queues/%2F/parked/actions", {"action": "move", "to": "work"})
+        kit.wait_for("both messages are parked again", lambda: kit.queue_facts(cluster.nodes[0], "parked")["ledger"]["accepted"] == 4)
