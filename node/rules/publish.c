@@ -61,7 +61,7 @@ enum rule_result publish_check_size(const struct principal *principal, uint64_t 
 
 /* --- Permissions --- */
 
-static enum rule_result check_not_internal(const struct principal *p, struct slice name, struct refusal *refusal)
+enum rule_result publish_check_not_internal(const struct principal *p, struct slice name, struct refusal *refusal)
 {
     const struct exchange *x = name.size ? topology_exchange(access_topology(p), access_vhost(p), name) : NULL;
     if (!x || !x->internal) return RULE_DONE;
@@ -69,20 +69,26 @@ static enum rule_result check_not_internal(const struct principal *p, struct sli
                        SLICE_ARG(name), SLICE_ARG(p->vhost));
 }
 
-static enum rule_result check_topics(struct principal *p, const struct publish_request *request,
-                                     struct refusal *refusal)
+enum rule_result publish_check_keys(struct principal *p, struct slice exchange, const struct publish_request *request,
+                                    struct refusal *refusal)
 {
     static const char *const headers[] = {"CC", "BCC"};
-    enum rule_result result = check_not_internal(p, request->exchange, refusal); /* RabbitMQ checks topics last. */
-    if (result == RULE_DONE)
-        result = access_check_topic(p, AUTH_WRITE, request->exchange, request->routing_key, refusal);
+    enum rule_result result = access_check_topic(p, AUTH_WRITE, exchange, request->routing_key, refusal);
     for (size_t i = 0; i < sizeof headers / sizeof *headers; i++) {
         struct reader keys = reader_of(publish_copy_keys(request->brief->headers, headers[i]));
         struct amqp_value key;
         while (result == RULE_DONE && amqp_array_next(&keys, &key))
-            if (key.type == 'S') result = access_check_topic(p, AUTH_WRITE, request->exchange, key.bytes, refusal);
+            if (key.type == 'S') result = access_check_topic(p, AUTH_WRITE, exchange, key.bytes, refusal);
     }
     return result;
+}
+
+static enum rule_result check_topics(struct principal *p, const struct publish_request *request,
+                                     struct refusal *refusal)
+{
+    /* RabbitMQ checks topics last. */
+    enum rule_result result = publish_check_not_internal(p, request->exchange, refusal);
+    return result == RULE_DONE ? publish_check_keys(p, request->exchange, request, refusal) : result;
 }
 
 static enum rule_result check_permissions(struct publisher *publisher, const struct publish_request *request,
@@ -133,7 +139,7 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
         return accept_route(p, &cache->route);
 
     cache->topology_version = 0;
-    if (check_not_internal(p, request->exchange, refusal) != RULE_DONE) return RULE_REFUSED;
+    if (publish_check_not_internal(p, request->exchange, refusal) != RULE_DONE) return RULE_REFUSED;
     struct route_query query = {
         .vhost = access_vhost(p),
         .exchange = request->exchange,

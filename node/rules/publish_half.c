@@ -22,6 +22,17 @@ static void add_exchange_arguments(const struct exchange *exchange, struct amqp_
     amqp_half_terms_fill(terms, &arguments);
 }
 
+/* A publisher can have its own message abandoned, which amounts to publishing it to the dead-letter exchange. Only an
+ * exchange's argument, which needs the configure permission, can name an internal exchange. */
+static enum rule_result check_dead_letter_exchange(struct principal *p, const struct publish_request *request,
+                                                   struct slice name, bool from_header, struct refusal *refusal)
+{
+    enum rule_result result = access_check(p, AUTH_WRITE, RESOURCE_EXCHANGE, name, refusal);
+    if (result == RULE_DONE && from_header) result = publish_check_not_internal(p, name, refusal);
+    if (result != RULE_DONE || !access_has_topic_permissions(p, name)) return result;
+    return publish_check_keys(p, name, request, refusal);
+}
+
 /* The broker will write to these objects on the user's behalf. Those that a policy names need no permission. */
 static enum rule_result check_targets(struct principal *p, const struct publish_request *request,
                                       struct amqp_half *half, struct refusal *refusal)
@@ -34,10 +45,11 @@ static enum rule_result check_targets(struct principal *p, const struct publish_
     }
     const struct exchange *exchange = find_exchange(p, request->exchange);
     enum rule_result result = RULE_DONE;
+    bool from_header = terms->dead_letter_exchange.data != NULL;
     if (exchange) add_exchange_arguments(exchange, terms);
     if (terms->check_queue.data) result = access_check(p, AUTH_WRITE, RESOURCE_QUEUE, terms->check_queue, refusal);
     if (result == RULE_DONE && terms->dead_letter_exchange.data)
-        result = access_check(p, AUTH_WRITE, RESOURCE_EXCHANGE, terms->dead_letter_exchange, refusal);
+        result = check_dead_letter_exchange(p, request, terms->dead_letter_exchange, from_header, refusal);
     return result;
 }
 

@@ -4,6 +4,15 @@
 
 #include "node/rules/publish.h"
 
+/* --- publish.c --- */
+
+/* Refuses an internal exchange, to which clients cannot publish. */
+enum rule_result publish_check_not_internal(const struct principal *p, struct slice name, struct refusal *refusal);
+
+/* Checks the topic permissions on `exchange` for the message's routing key, and for the keys in CC and BCC. */
+enum rule_result publish_check_keys(struct principal *p, struct slice exchange, const struct publish_request *request,
+                                    struct refusal *refusal);
+
 /* --- publish_properties.c --- */
 
 /* A message with none of these properties has nothing to be checked or rewritten. */

@@ -152,3 +152,29 @@ def test_import_without_a_majority() -> None:
         api.put("/queues/%2F/before")
         kit.kill(*cluster.nodes[1:])
         api.post("/definitions/%2F", {"queues": [{"name": "after"}]}, expect=503)
+
+
+def test_an_abandoned_half_message_needs_the_permissions_of_a_publish():
+    """x-half-dead-letter-exchange reaches neither a forbidden topic nor an internal exchange"""
+    with kit.cluster(1) as made:
+        admin, anna = Api(made.nodes[0]), Api(made.nodes[0], "anna", "secret")
+
+        def publish(exchange, key, expect, **headers):
+            headers = {"x-half-message": f"{exchange} {key}", **headers}
+            body = {"routing_key": key, "payload": "m", "payload_encoding": "string", "properties": {"headers": headers}}
+            reply = anna.post(f"/exchanges/%2F/{exchange}/publish", body, expect=expect)
+            kit.check(expect == 200 or "topic" in reply.json["reason"] or "internal" in reply.json["reason"], str(reply.json))
+
+        admin.put("/users/anna", {"password": "secret", "tags": "management"})
+        admin.put("/permissions/%2F/anna", {"configure": "", "write": ".*", "read": ""})
+        admin.put("/topic-permissions/%2F/anna", {"exchange": "amq.topic", "write": "^own", "read": ""})
+        admin.put("/exchanges/%2F/inner", {"type": "fanout", "internal": True})
+        for target in ("inner", "amq.topic"):
+            admin.put(f"/exchanges/%2F/to.{target}", {"type": "fanout", "arguments": {"x-half-dead-letter-exchange": target}})
+        to_topic = {"x-half-dead-letter-exchange": "amq.topic"}
+        publish("amq.direct", "own", 200, **to_topic)
+        publish("amq.direct", "payroll", 401, **to_topic)
+        publish("amq.direct", "own.copy", 401, CC=["payroll"], **to_topic)
+        publish("amq.direct", "any", 401, **{"x-half-dead-letter-exchange": "inner"})
+        publish("to.amq.topic", "payroll", 401)
+        publish("to.inner", "any", 200)
