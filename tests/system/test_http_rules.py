@@ -178,3 +178,18 @@ def test_an_abandoned_half_message_needs_the_permissions_of_a_publish():
         publish("amq.direct", "any", 401, **{"x-half-dead-letter-exchange": "inner"})
         publish("to.amq.topic", "payroll", 401)
         publish("to.inner", "any", 200)
+
+
+def test_an_exclusive_queue_keeps_its_messages():
+    """Like get and purge, move and replay cannot read another connection's exclusive queue"""
+    with kit.cluster(1) as made, kit.connected(made.nodes[0]) as owner:
+        api = Api(made.nodes[0])
+        api.put("/policies/%2F/replayable", {"pattern": "^private$", "definition": {"replay-age": "1h"}})
+        kit.declare(owner, "private", exclusive=True)
+        kit.declare(owner, "shared")
+        for queue in ("private", "shared"):
+            kit.publish(owner, queue, [queue.encode()])
+        for action in ("move", "replay"):
+            api.post("/queues/%2F/private/actions", {"action": action, "to": "shared", "id": "1"}, expect=400)
+        api.post("/queues/%2F/shared/actions", {"action": "move", "to": "private"})
+        kit.check_equal(kit.bodies_of(kit.consume(owner, "private", 2)), [b"private", b"shared"], "the owner's messages")

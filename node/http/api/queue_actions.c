@@ -67,7 +67,7 @@ static void change(struct request *r, uint8_t stops, uint8_t goes_on, struct ans
 
 struct asked {
     struct slice vhost, name;
-    bool is_log;
+    bool is_log, exclusive;
 };
 
 static void learn_kind(struct shard *s, void *arg)
@@ -75,14 +75,28 @@ static void learn_kind(struct shard *s, void *arg)
     struct asked *asked = arg;
     const struct queue_record *q = topology_queue(broker_topology(shard_broker(s)), asked->vhost, asked->name);
     asked->is_log = q && q->is_log;
+    asked->exclusive = q && q->exclusive;
+}
+
+static struct asked kind_of_queue(struct request *r)
+{
+    struct asked asked = {.vhost = r->captures[0], .name = r->captures[1]};
+    shard_call_any(node_shard(r->http->params.node, 0), learn_kind, &asked);
+    return asked;
 }
 
 /* A stream is read by offsets, and gives nothing away. */
 static bool is_stream(struct request *r)
 {
-    struct asked asked = {r->captures[0], r->captures[1], false};
-    shard_call_any(node_shard(r->http->params.node, 0), learn_kind, &asked);
-    return asked.is_log;
+    return kind_of_queue(r).is_log;
+}
+
+/* Only its own connection may read an exclusive queue. Returns false if it has answered. */
+static bool shared_answer(struct request *r, struct answer *a)
+{
+    if (!kind_of_queue(r).exclusive) return true;
+    answer_bad(a, "messages cannot be moved or replayed from an exclusive queue; only its connection can read them");
+    return false;
 }
 
 static void pause_parts(struct request *r, struct answer *a)
@@ -95,7 +109,7 @@ static void pause_parts(struct request *r, struct answer *a)
 
 static void move_messages(struct request *r, struct answer *a)
 {
-    if (!level_answer(r, a)) return;
+    if (!level_answer(r, a) || !shared_answer(r, a)) return;
     if (is_stream(r))
         answer_bad(a, "messages cannot be moved out of a stream; use replay to copy them to another queue");
     else queue_move(r, a);
@@ -104,7 +118,7 @@ static void move_messages(struct request *r, struct answer *a)
 
 static void replay_messages(struct request *r, struct answer *a)
 {
-    if (!level_answer(r, a)) return;
+    if (!level_answer(r, a) || !shared_answer(r, a)) return;
     queue_replay(r, a);
     if (!json_is_true(json_object_get(r->body, "dry_run"))) audit_transfer(r, "queue.replayed", "copied", a);
 }
