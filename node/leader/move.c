@@ -47,6 +47,21 @@ static bool awaits_arrival(struct host *h, struct mover *mover, const struct que
            queue_machine_backlog_to(h->queues, mover->target, false, 1);
 }
 
+/* Moved messages can return to the source as dead letters, so a move that took new arrivals might never end. Shortens
+ * the batch to the earlier messages of one priority: returns their number, and sets *next to the place after them. */
+static size_t leave_out_arrivals(struct host *h, struct mover *mover, const struct waiting_message *messages,
+                                 size_t count, uint64_t *next)
+{
+    if (!count) return 0;
+    uint64_t after = move_place_after_priority(messages[0].place);
+    if (!mover->tail || move_place_after_priority(mover->tail) != after)
+        mover->tail = queue_machine_tail_place(h->queues, mover->queue, messages[0].place);
+    size_t earlier = 0;
+    while (earlier < count && messages[earlier].place < mover->tail) earlier++;
+    if (earlier < count) *next = after;
+    return earlier;
+}
+
 enum mover_state broker_move(struct broker *b, struct mover *mover)
 {
     struct host *h = mover->group < b->params.group_count ? b->hosts[mover->group] : NULL;
@@ -63,6 +78,7 @@ enum mover_state broker_move(struct broker *b, struct mover *mover)
     if (pending >= MOVE_PENDING_MAX) return MOVER_WAITS;
     uint64_t next = mover->place;
     size_t count = queue_machine_waiting(h->queues, mover->queue, &next, messages, MOVE_PLACES_MAX), looked = 0;
+    count = leave_out_arrivals(h, mover, messages, count, &next);
     mover->proposed.queue = mover->queue;
     mover->proposed.target = mover->target;
     for (bool wanted; looked < count && judge(h, mover, &messages[looked], &wanted); looked++)

@@ -16,6 +16,7 @@ struct mover {
     void *arg;
     uint64_t place;               /* goes on from here: 0 at first, MOVE_PLACE_END: all were looked at */
     uint64_t safe_place;          /* all before it that were wanted have left the queue */
+    uint64_t tail;                /* the end of the current priority when the move reached it; 0: not yet set */
     bool stops;                   /* no more after those that are proposed */
     uint64_t looked, moved;       /* counted so far */
     uint64_t arrival_deadline_ms; /* until then the last messages are awaited at the target; 0: not yet set */

@@ -130,6 +130,19 @@ size_t queue_machine_waiting(struct queue_machine *m, uint64_t queue, uint64_t *
     return count;
 }
 
+uint64_t queue_machine_tail_place(const struct queue_machine *m, uint64_t queue, uint64_t place)
+{
+    const struct queue *q = map_u64_get(&m->queues, queue);
+    const struct level *l = q ? level_at(q, place) : NULL;
+    CHECK(l && number_of(place) < l->next);
+    return place_of(level_of(place), l->next);
+}
+
+uint64_t move_place_after_priority(uint64_t place)
+{
+    return level_of(place) ? place_of(level_of(place) - 1, 0) : MOVE_PLACE_END;
+}
+
 bool queue_machine_is_waiting(const struct queue_machine *m, uint64_t queue, uint64_t place)
 {
     const struct queue *q = map_u64_get(&m->queues, queue);

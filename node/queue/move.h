@@ -31,6 +31,10 @@ struct waiting_message {
  * are no more. Contents are borrowed until the next apply. Pages that are out stay out. */
 size_t queue_machine_waiting(struct queue_machine *m, uint64_t queue, uint64_t *place, struct waiting_message *messages,
                              size_t count_max);
+/* The place that the next message of the same priority as the waiting message at `place` will get. */
+uint64_t queue_machine_tail_place(const struct queue_machine *m, uint64_t queue, uint64_t place);
+/* The first place of the next lower priority, or MOVE_PLACE_END. It is the same for all places of one priority. */
+uint64_t move_place_after_priority(uint64_t place);
 bool queue_machine_is_waiting(const struct queue_machine *m, uint64_t queue, uint64_t place);
 
 #endif

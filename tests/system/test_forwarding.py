@@ -341,3 +341,20 @@ def test_a_second_attempt_is_no_cycle():
         wait_for_messages(connection, "parked", 2)
         api.post("/queues/%2F/parked/actions", {"action": "move", "to": "work"})
         kit.wait_for("both messages are parked again", lambda: kit.queue_facts(cluster.nodes[0], "parked")["ledger"]["accepted"] == 4)
+
+
+def test_a_move_ends_although_its_messages_return():
+    """A move takes each message once, even if the target dead-letters it straight back to the source"""
+    count = 5000  # More than a move keeps in flight, so the first messages return before the last ones leave.
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        api = Api(cluster.nodes[0])
+        kit.declare(connection, "parked", arguments={"x-max-priority": 3})
+        kit.declare(connection, "work", arguments={**dead_letters_to("parked"), "x-message-ttl": 0})
+        for priority in (0, 2):
+            kit.publish(connection, "parked", kit.numbered(count), priority=priority)
+        request, moved = {"action": "move", "to": "work"}, 0
+        while request.get("from", "") is not None and moved <= 2 * count:
+            reply = api.post("/queues/%2F/parked/actions", request).json
+            request["from"], moved = reply["next"], moved + reply["moved"]
+        kit.check_equal(moved, 2 * count, "moved messages")
+        wait_for_messages(connection, "parked", 2 * count)

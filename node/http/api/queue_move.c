@@ -53,6 +53,20 @@ static enum work_state step(struct shard *s, void *arg, bool stops)
     return state >= MOVER_DONE ? WORK_OVER : WORK_GOES_ON;
 }
 
+/* A cursor is "PLACE:TAIL". Older nodes read and write only the place. */
+static void read_cursor(const char *text, struct mover *mover)
+{
+    char *rest;
+    mover->place = mover->safe_place = strtoull(text, &rest, 10);
+    if (*rest == ':') mover->tail = strtoull(rest + 1, NULL, 10);
+}
+
+static json_t *cursor_of(const struct mover *mover)
+{
+    if (mover->safe_place == MOVE_PLACE_END) return json_null();
+    return json_sprintf("%llu:%llu", (unsigned long long)mover->safe_place, (unsigned long long)mover->tail);
+}
+
 json_t *queue_move_here(struct http *h, const json_t *question)
 {
     struct buf headers = {0};
@@ -60,24 +74,21 @@ json_t *queue_move_here(struct http *h, const json_t *question)
     const char *from = json_string_value(json_object_get(question, "from"));
     struct work w = {.vhost = slice_json(json_object_get(question, "vhost")),
                      .name = slice_json(json_object_get(question, "name")),
-                     .to = slice_json(json_object_get(question, "to")),
-                     .mover = {.place = from ? strtoull(from, NULL, 10) : 0}};
+                     .to = slice_json(json_object_get(question, "to"))};
     if (json_object_size(wanted) && table_of_json(&headers, wanted)) {
         w.headers = buf_slice(&headers);
         w.mover.wants = message_has_headers;
         w.mover.arg = &w.headers;
     }
-    w.mover.safe_place = w.mover.place;
+    if (from) read_cursor(from, &w.mover);
     shard_call_any(node_shard(h->params.node, 0), find_queues, &w);
     if (w.found) work_on_group(h, w.mover.group, step, &w);
     buf_close(&headers);
     if (!w.led) return NULL;
     json_t *answer = json_object();
-    char next[24];
-    snprintf(next, sizeof next, "%llu", (unsigned long long)w.mover.safe_place);
     json_put(answer, "moved", json_number(w.mover.moved));
     json_put(answer, "looked_at", json_number(w.mover.looked));
-    json_put(answer, "next", w.mover.safe_place == MOVE_PLACE_END ? json_null() : json_string(next));
+    json_put(answer, "next", cursor_of(&w.mover));
     return answer;
 }
 
