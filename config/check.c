@@ -167,6 +167,10 @@ static int check_cluster(struct config *c, struct err *err)
         return (int)err_set(
             err, ERR_INVALID,
             "cluster.join requires cluster.listen and cluster.secret_file, and cannot be combined with cluster.peers");
+    if (c->cluster_replace_failed_after_ms && c->cluster_replace_failed_after_ms < c->cluster_node_timeout_ms)
+        return (int)err_set(err, ERR_INVALID,
+                            "cluster.replace_failed_after_ms must be 0 or at least cluster.node_timeout_ms (%lld)",
+                            (long long)c->cluster_node_timeout_ms);
     const char *comma = strchr(c->cluster_join, ',');
     if (comma && strchr(comma + 1, ','))
         return (int)err_set(err, ERR_INVALID, "cluster.join: expected one or two addresses, found %s", c->cluster_join);

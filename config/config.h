@@ -157,6 +157,7 @@ struct config {
     char formation_dns[CONFIG_TEXT_MAX]; /* empty if members are not found so */
     int64_t discovery_limit, discovery_interval_ms;
     int64_t cluster_groups, cluster_replicas, cluster_node_timeout_ms, cluster_transfer_rate;
+    int64_t cluster_replace_failed_after_ms;
     int64_t election_timeout_ms, heartbeat_ms;
     bool throttle_large_messages;
     int64_t shards;

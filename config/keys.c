@@ -509,6 +509,10 @@ const struct key keys[] = {
      "How long the cluster waits after losing its connections to a node before it declares the node failed, in "
      "milliseconds. The connections to a silent node are closed after 5 seconds. The unacknowledged messages of a "
      "failed node's clients are requeued."},
+    {"cluster.replace_failed_after_ms", KEY_INTEGER, AT(cluster_replace_failed_after_ms), "0", 0, 31536000000,
+     "How long a node must be down before the cluster rebuilds its replicas on the other nodes and removes it, in "
+     "milliseconds. 0 means never. Other values must be at least cluster.node_timeout_ms. Set the same value on all "
+     "nodes."},
     {"cluster.transfer_rate", KEY_INTEGER, AT(cluster_transfer_rate), "0", 0, INT64_MAX,
      "The rate limit for sending a checkpoint to a replica that is catching up, in bytes per second for each replica. "
      "0 means no limit. Warren exceeds the limit if the write-ahead log could not otherwise retain what clients "

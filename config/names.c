@@ -61,7 +61,7 @@ static const struct {
     {"classic_queue.*", "all queues use the same storage format"},
     {"max_message_size_*", "max_message_size is the only message size limit"},
     /* cluster */
-    {"cluster_formation.node_cleanup.*", "members are never removed automatically; use warrenctl forget_cluster_node"},
+    {"cluster_formation.node_cleanup.*", "to remove failed nodes automatically, set cluster.replace_failed_after_ms"},
     {"cluster_formation.internal_lock_retries", "no lock is needed to form a cluster"},
     {"cluster_formation.randomized_startup_delay_range.*", "nodes can start simultaneously and in any order"},
     {"cluster_formation.node_type", "all nodes store data on disk"},

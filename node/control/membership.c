@@ -9,24 +9,11 @@
 
 enum {
     MEMBERSHIP_EVERY_MS = 500,
-    MEMBERSHIP_AGAIN_MS = 3000, /* a command that shows no effect is given again */
-    MEMBERSHIP_REPORT_OLD_MS = 5000,
+    MEMBERSHIP_AGAIN_MS = 3000,          /* a command that shows no effect is given again */
     MEMBERSHIP_LEVEL_PATIENCE_MS = 5000, /* a node that has just started waits so long for the cluster's level */
     MEMBERSHIP_MOVES_MAX = 2,            /* groups whose replicas move at once; cluster.transfer_rate is per group */
 };
 enum group_order { ORDER_ADD, ORDER_PROMOTE, ORDER_REMOVE, ORDER_HAND_OVER };
-
-struct report {
-    uint64_t heard_ms; /* 0: never */
-    uint64_t term, configuration;
-    uint8_t leader;
-    bool changing;
-    uint32_t count;
-    struct {
-        uint8_t node, role;
-        bool near;
-    } members[GROUP_MEMBERS_MAX];
-};
 
 struct membership {
     const struct membership_params *params;
@@ -35,6 +22,7 @@ struct membership {
     bool level_known;        /* broker_level_is_known() */
     struct report *reports;  /* by group; shard 0 */
     struct wanted *wanted;
+    struct failed_nodes failed;
     bool settled;           /* nothing moves, and the plan wants nothing else */
     uint32_t moves_open;    /* groups that are not yet where they belong */
     uint32_t moves_running; /* of them, those whose new places can be filled */
@@ -59,6 +47,14 @@ void membership_close(struct broker *b)
 
 /* --- reports --- */
 
+uint64_t control_connected_nodes(const struct broker *b)
+{
+    uint64_t nodes = 0;
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++)
+        if (node == b->params.node || b->io->connected(b->io->self, node)) nodes |= UINT64_C(1) << node;
+    return nodes;
+}
+
 static void take_report(struct broker *b, struct mail *m)
 {
     struct report *r = &b->membership->reports[m->group];
@@ -67,6 +63,7 @@ static void take_report(struct broker *b, struct mail *m)
                          .term = m->term,
                          .configuration = m->a,
                          .changing = m->b,
+                         .connected = m->port,
                          .leader = m->node == 0 ? b->params.node : m->node};
     if (m->term < r->term) return;
     while (reader_left(&in) && new.count < GROUP_MEMBERS_MAX) {
@@ -95,6 +92,7 @@ static void report(struct broker *b, uint32_t group)
     m->node = b->params.node;
     m->a = s.configuration_index;
     m->b = s.changing;
+    m->port = control_connected_nodes(b);
     m->part = (struct part){blob_copy(members.data, members.size), 0, (uint32_t)members.size};
     buf_close(&members);
     uint8_t to = b->leaders[0].node;
@@ -153,7 +151,7 @@ static void plan_placement(struct broker *b)
     struct placed placed;
     m->settled = false;
     if (b->now_ms < m->plan_ms) return;
-    if (!wanted_next_change(b, m->wanted, m->params->founding->replicas, &group, &placed)) {
+    if (!wanted_next_change(b, m->wanted, &m->failed, m->params->founding->replicas, &group, &placed)) {
         m->settled = !m->moves_open && wanted_is_current(m->wanted, b->params.topology);
         return;
     }
@@ -183,7 +181,7 @@ static bool step(struct broker *b, uint32_t group)
 {
     const struct report *r = &b->membership->reports[group];
     const struct placed *p = topology_placed(b->params.topology, group);
-    bool fresh = r->heard_ms && b->now_ms - r->heard_ms <= MEMBERSHIP_REPORT_OLD_MS;
+    bool fresh = report_is_fresh(b, r);
     if (!p->count || !fresh) return !fresh;
     for (uint32_t i = 0; i < r->count && !r->changing; i++) { /* a standby that is not wanted any more */
         if (r->members[i].role == GROUP_VOTER || is_placed(p, r->members[i].node)) continue;
@@ -224,7 +222,7 @@ static bool waits_for_plan(struct topology *t, uint32_t group)
 
 /* A spare group that was lost with a removed node, and whose queues have been deleted. Every node that could hold a
  * replica of it is here, so it will never have a leader again, and nothing should wait for it. */
-static bool is_abandoned(struct broker *b, uint32_t group)
+bool control_group_is_abandoned(struct broker *b, uint32_t group)
 {
     const struct topology *t = b->params.topology;
     bool any_removed = false;
@@ -245,9 +243,9 @@ static void let_go(struct broker *b)
         if (topology_member(b->params.topology, node)->state != MEMBER_LEAVING) continue;
         bool holds = false;
         for (uint32_t g = 1; g < b->params.group_count && !holds; g++) {
-            if (!topology_group_is_there(b->params.topology, g) || is_abandoned(b, g)) continue;
+            if (!topology_group_is_there(b->params.topology, g) || control_group_is_abandoned(b, g)) continue;
             const struct report *r = &b->membership->reports[g];
-            bool fresh = r->heard_ms && b->now_ms - r->heard_ms <= MEMBERSHIP_REPORT_OLD_MS;
+            bool fresh = report_is_fresh(b, r);
             holds = !fresh || find_member(r, node) >= 0 || is_placed(topology_placed(b->params.topology, g), node);
         }
         if (holds || (b->leaders[0].node == node)) continue;
@@ -303,11 +301,12 @@ static void control(struct broker *b)
     m->moves_open = m->moves_running = 0;
     step(b, 0);
     for (uint32_t g = 1; g < b->params.group_count; g++) {
-        if (!topology_group_is_there(t, g) || !step(b, g) || is_abandoned(b, g)) continue;
+        if (!topology_group_is_there(t, g) || !step(b, g) || control_group_is_abandoned(b, g)) continue;
         m->moves_open++;
         /* A group without a leader copies nothing, perhaps for ever, so it must not keep the others waiting. */
         m->moves_running += b->leaders[g].node && !waits_for_plan(t, g);
     }
+    failed_nodes_check(b, &m->failed, m->reports);
     wanted_look(m->wanted, t);
     plan_placement(b);
     let_go(b);
@@ -358,6 +357,7 @@ static void look_at_level(struct broker *b)
 static void not_in_control(struct membership *m)
 {
     wanted_forget(m->wanted);
+    m->failed = (struct failed_nodes){0};
     m->settled = false;
 }
 

@@ -127,7 +127,8 @@ static void fill_want(struct wanted *w, const struct topology *t, uint32_t group
     }
 }
 
-static void fill_plan(struct broker *b, struct wanted *w, struct placement_plan *plan)
+static void fill_plan(struct broker *b, struct wanted *w, const struct failed_nodes *failed,
+                      struct placement_plan *plan)
 {
     struct topology *t = b->params.topology;
     for (uint8_t node = 1; node < NODES; node++) {
@@ -135,6 +136,7 @@ static void fill_plan(struct broker *b, struct wanted *w, struct placement_plan 
         plan->eligible[node] = member_counts(member);
         plan->meta[node] = member_counts(member) || member->state == MEMBER_LEAVING;
         plan->here[node] = node == b->params.node || b->io->connected(b->io->self, node);
+        if (failed->removing >> node & 1) plan->here[node] = false;
         plan->zone[node] = zone_number(t, node);
     }
     if (*b->params.membership->placement_tag) zones_of_tag(t, b->params.membership->placement_tag, plan->zone);
@@ -143,17 +145,19 @@ static void fill_plan(struct broker *b, struct wanted *w, struct placement_plan 
         plan->groups[g].count = placed->count;
         memcpy(plan->groups[g].nodes, placed->nodes, sizeof placed->nodes);
         fill_want(w, t, g, plan->replicas);
+        w->wants[g].without |= failed_nodes_to_vacate(b, failed, g);
     }
 }
 
 /* Before all queues were looked at once, a group may seem to have more replicas than anybody wants. */
-bool wanted_next_change(struct broker *b, struct wanted *w, uint32_t usual, uint32_t *group, struct placed *to)
+bool wanted_next_change(struct broker *b, struct wanted *w, const struct failed_nodes *failed, uint32_t usual,
+                        uint32_t *group, struct placed *to)
 {
     struct placement_plan plan = {
         .group_count = w->group_count, .replicas = usual, .groups = w->placements, .wants = w->wants};
     struct group_placement next;
     if (!w->done) return false;
-    fill_plan(b, w, &plan);
+    fill_plan(b, w, failed, &plan);
     if (!placement_next_change(&plan, group, &next)) return false;
     *to = (struct placed){.count = next.count};
     memcpy(to->nodes, next.nodes, sizeof next.nodes);

@@ -19,7 +19,8 @@ static void fill_membership(struct shard *s)
                                                .data_id = settings->data_id,
                                                .level = LEVEL_NOW,
                                                .founding = &settings->placement,
-                                               .addresses = settings->peers};
+                                               .addresses = settings->peers,
+                                               .replace_failed_after_ms = settings->replace_failed_after_ms};
 }
 
 static int open_engine(struct shard *s, uint32_t epoch, struct err *err)

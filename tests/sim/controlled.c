@@ -27,7 +27,8 @@ void controlled_params(struct sim_node *n, struct engine_params *params)
                                                .data_id = n->data_id,
                                                .level = n->level,
                                                .founding = &n->w->placement,
-                                               .addresses = nowhere};
+                                               .addresses = nowhere,
+                                               .replace_failed_after_ms = n->replace_failed_after_ms};
     params->membership = &n->membership;
 }
 

@@ -97,7 +97,7 @@ static uint32_t io_peer_epoch(void *self, uint8_t peer)
 {
     struct sim_shard *s = self;
     const struct sim_node *n = peer && peer <= s->node->w->node_count ? s->node->w->nodes[peer] : NULL;
-    return n ? n->shards[s->id % n->shard_count].epoch : 0;
+    return n && !n->removed ? n->shards[s->id % n->shard_count].epoch : 0;
 }
 
 static uint64_t scale_of(const struct world *w)

@@ -176,6 +176,8 @@ struct sim_node {
     uint32_t copy_epoch, whole_epoch;
     uint8_t data_id[16];
     uint16_t level;      /* that its program knows */
+    uint64_t replace_failed_after_ms; /* as cluster.replace_failed_after_ms */
+    bool removed;                     /* The cluster has replaced this node, so it stays down. */
     uint64_t upgrade_ms; /* when it gets today's program, if it begins with an older one */
     struct membership_params membership;
     struct layout layout;

@@ -60,6 +60,7 @@ static void create_cluster(struct swarm *s)
         w->nodes[node] = node_create(w, node);
         w->nodes[node]->level = (uint16_t)(LEVEL_NOW - plan->levels_behind);
         w->nodes[node]->upgrade_ms = NEVER;
+        w->nodes[node]->replace_failed_after_ms = plan->replace_failed_after_ms;
         w->nodes[node]->checkpoint_ms = plan->bounds.checkpoint_ms;
     }
 }
@@ -97,7 +98,7 @@ uint16_t cluster_level(const struct swarm *s)
     for (uint8_t node = 1; node <= s->w->node_count; node++) {
         const struct sim_node *n = s->w->nodes[node];
         uint16_t known = n->running ? topology_level(node_topology(n)) : 0;
-        if (known < level) level = known;
+        if (!n->removed && known < level) level = known;
     }
     return level;
 }

@@ -6,8 +6,9 @@
 #include "tests/sim/swarm/swarm.h"
 
 enum {
-    STOP_TIMEOUT_MS = 3000, /* for handing leaderships over, as in node/shard */
-    AMBUSH_MS = 3000,       /* how long a fault waits for forwarding to be under way */
+    STOP_TIMEOUT_MS = 3000,  /* for handing leaderships over, as in node/shard */
+    AMBUSH_MS = 3000,        /* how long a fault waits for forwarding to be under way */
+    LONG_FAILURE_MS = 12000, /* often enough for the cluster to replace the node */
     CLOCK_ERROR_MS = 2 * 3600 * 1000,
     WRONG_CLOCK_MAX_MS = 4000,
     WRONG_CLOCKS_BUDGET_MS = 16000, /* decision 24: a clock that stays wrong for 20 s after an outage is believed */
@@ -36,12 +37,14 @@ struct faults {
     struct node_faults nodes[SIM_NODES_MAX + 1];
 };
 
-static struct sim_node *node_after(const struct sim_node *n)
+static struct sim_node *member_after(const struct world *w, uint8_t node)
 {
-    return n->id < n->w->node_count ? n->w->nodes[n->id + 1] : NULL;
+    while (++node <= w->node_count)
+        if (!w->nodes[node]->removed) return w->nodes[node];
+    return NULL;
 }
 
-#define FOR_NODES(n, f) for (struct sim_node * (n) = (f)->w->nodes[1]; (n); (n) = node_after(n))
+#define FOR_NODES(n, f) for (struct sim_node * (n) = member_after((f)->w, 0); (n); (n) = member_after((f)->w, (n)->id))
 
 struct faults *faults_create(struct swarm *s)
 {
@@ -82,6 +85,21 @@ static void crash(struct faults *f, struct sim_node *n, enum death how)
 {
     node_die(n, how);
     n->start_at_ms = draw_end_ms(f);
+    if (n->replace_failed_after_ms && random_percent(f->s->random, 50))
+        n->start_at_ms += random_below(f->s->random, LONG_FAILURE_MS);
+}
+
+/* Real nodes refuse the connections of a node that was removed. */
+static void stop_removed_nodes(struct faults *f)
+{
+    FOR_NODES(witness, f)
+        FOR_NODES(n, f) {
+            if (!witness->running || topology_member(node_topology(witness), n->id)->state != MEMBER_GONE) continue;
+            world_say(f->w, "node %u was replaced", n->id);
+            n->removed = true;
+            if (n->running) record(f, FAULT_KILL);
+            node_die(n, DEATH_OF_PROCESS);
+        }
 }
 
 static void stop_gracefully(struct faults *f, struct sim_node *n)
@@ -333,6 +351,7 @@ static void inject_any(struct faults *f)
     enum fault drawn[FAULT_COUNT];
     for (enum fault fault = 0; fault < FAULT_COUNT; fault++)
         if (f->s->plan.faults[fault] && fault != FAULT_WRONG_CLOCK_AT_START) drawn[count++] = fault;
+    if (f->s->plan.replace_failed_after_ms && !f->s->plan.faults[FAULT_KILL]) drawn[count++] = FAULT_KILL;
     f->next_ms = swarm_soon_ms(f->s, random_percent(f->s->random, 30) ? 200 : f->s->plan.fault_gap_ms);
     if (count) faults_inject(f, drawn[random_below(f->s->random, count)]);
 }
@@ -371,6 +390,7 @@ void faults_tick(struct faults *f)
     if (injects && f->w->now_ms >= f->next_ms) inject_any(f);
     if (f->upgrade_ms != NEVER && (injects ? f->w->now_ms >= f->upgrade_ms : f->s->phase != PHASE_SETUP)) upgrade(f);
     if (f->heal_ms && f->w->now_ms >= f->heal_ms) f->heal_ms = 0, world_heal(f->w);
+    if (f->s->plan.replace_failed_after_ms) stop_removed_nodes(f);
     continue_ambush(f);
     continue_rolling_restart(f);
     bool clocks_wrong = false;

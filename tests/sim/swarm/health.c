@@ -12,6 +12,7 @@ enum { LONG_DISK_QUEUE = 100 }; /* jobs */
 static bool has_fault(const struct sim_node *n)
 {
     uint64_t now_ms = n->w->now_ms;
+    if (n->removed) return false;
     return !node_alive(n) || n->stop_at_ms || n->slow_until_ms > now_ms || n->hang_until_ms > now_ms ||
            n->full_until_ms || n->room.low;
 }
@@ -20,6 +21,7 @@ static bool is_connected(const struct world *w)
 {
     for (unsigned i = 0; i < w->pair_count; i++) {
         const struct net_pair *p = &w->pairs[i];
+        if (w->nodes[p->a]->removed || w->nodes[p->b]->removed) continue;
         if (!shards_have_line(w->nodes[p->a], w->nodes[p->b], p->line)) continue;
         if (!p->up || p->cut[0] || p->cut[1] || p->slow_until_ms > w->now_ms) return false;
     }
@@ -30,10 +32,13 @@ static bool is_connected(const struct world *w)
 static bool makes_progress(struct swarm *s, uint32_t group)
 {
     struct group_status leader, replica;
+    const struct sim_node *first = s->w->nodes[1];
+    while (first->removed) first = s->w->nodes[first->id + 1];
     if (!world_leader_of(s->w, group, &leader))
-        return !s->w->nodes[1]->running || (group && !topology_group_is_there(node_topology(s->w->nodes[1]), group));
+        return !first->running || (group && !topology_group_is_there(node_topology(first), group));
     bool progress = leader.term == s->term[group] && leader.applied_index >= s->last_index[group];
     for (uint8_t node = 1; node <= s->w->node_count && group == 0; node++) {
+        if (s->w->nodes[node]->removed) continue;
         if (!node_group(s->w->nodes[node], 0)) return false;
         group_status(node_group(s->w->nodes[node], 0), &replica);
         progress &= replica.applied_index >= s->last_index[0];

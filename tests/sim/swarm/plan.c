@@ -283,6 +283,7 @@ void plan_draw(struct plan *plan, uint64_t seed)
     plan->groups = (unsigned)DRAW(&random, 1, 2, 3, 3);
     plan->shards = (unsigned)DRAW(&random, 1, 1, 1, 2, 3, 0);
     plan->levels_behind = random_percent(&random, 10) ? (unsigned)DRAW(&random, 1, 2, 2, 3) : 0;
+    plan->replace_failed_after_ms = plan->nodes > 3 && seed % 3 == 0 ? 1500 : 0;
 
     plan->publish_gap_ms = (unsigned)DRAW(&random, 40, 80, 200);
     plan->body_bytes = (unsigned)DRAW(&random, 20, 300, 300, 3000);
@@ -349,8 +350,9 @@ static void print_queue(const struct plan *plan, unsigned queue, FILE *out)
 void plan_print(const struct plan *plan, FILE *out)
 {
     const struct bounds_plan *b = &plan->bounds;
-    fprintf(out, "  cluster: nodes=%u replicas=%u groups=%u shards=%u levels-behind=%u\n", plan->nodes, plan->replicas,
-            plan->groups, plan->shards, plan->levels_behind);
+    fprintf(out, "  cluster: nodes=%u replicas=%u groups=%u shards=%u levels-behind=%u replace-failed-after=%u\n",
+            plan->nodes, plan->replicas, plan->groups, plan->shards, plan->levels_behind,
+            plan->replace_failed_after_ms);
     fprintf(out,
             "  bounds: wal-file=%" PRIu64 " wal=%" PRIu64 " checkpoint=%" PRIu64
             " piece=%u tables=%u publish-timeout=%u\n",

@@ -130,6 +130,7 @@ struct plan {
     bool uses[FEATURE_COUNT], faults[FAULT_COUNT];
     unsigned nodes, replicas, groups;
     unsigned shards;        /* 0: each node chooses at every start */
+    unsigned replace_failed_after_ms; /* as cluster.replace_failed_after_ms */
     unsigned levels_behind; /* the nodes begin so many feature levels back and are upgraded during the run */
     unsigned vhosts, queue_count, publishers;
     struct queue_plan queues[PLAN_QUEUES_MAX];

@@ -1,0 +1,78 @@
+"""cluster.replace_failed_after_ms: a node that stays down is replaced, but only where that is safe."""
+
+import kit
+from test_membership import SETTINGS, Load, check_nothing_lost, placements
+
+REPLACING = {**SETTINGS, "cluster.node_timeout_ms": 1000, "cluster.replace_failed_after_ms": 6000}
+
+
+def member_ids(node):
+    return sorted(member["id"] for member in node.get_json("/api/cluster/members")["members"])
+
+
+def wait_for_event(cluster, text):
+    kit.wait_for(f"a node logs {text}", lambda: any(text in kit.read_log(node) for node in cluster.nodes), 60)
+
+
+@kit.limit(240)
+def test_a_failed_node_is_replaced():
+    """The replicas of a node that stays down are rebuilt under load, and the cluster then survives another failure"""
+    with kit.cluster(nodes=4, settings=REPLACING) as cluster:
+        load = Load(cluster.node(1))
+        cluster.wait_settled(60)
+        kit.kill(cluster.node(4))
+        wait_for_event(cluster, "member replacing node=4")
+        cluster.wait_settled(90, wanted=[1, 2, 3])
+        kit.wait_for("three replicas of every group",
+                     lambda: all(sorted(group["placement"]) == [1, 2, 3] for group in placements(cluster)))
+        load.stop()
+        kit.kill(cluster.node(3))
+        with kit.connected(cluster.node(2)) as connection:
+            kit.declare(connection, "the meta group has a majority")
+        check_nothing_lost(cluster.node(2), load)
+
+        wait_for_event(cluster, "member not_replaced node=3 name=warren@node3 reason=\"too few nodes")
+        kit.check_equal(member_ids(cluster.node(1)), [1, 2, 3], "the members of a cluster that has no node to spare")
+
+
+@kit.limit(240)
+def test_a_drained_node_and_a_last_replica_are_kept():
+    """A drained node is not replaced, nor is a node that has the only replica of a queue; both return with their data"""
+    with kit.cluster(nodes=5, settings=REPLACING) as cluster:
+        with kit.connected(cluster.node(1)) as connection:
+            kit.declare(connection, "single", arguments={"x-queue-type": "quorum", "x-quorum-initial-group-size": 1})
+            kit.publish(connection, "single", [b"only copy"])
+        cluster.wait_settled(60)
+        holder = cluster.leader("single")
+        asked, drained = kit.others(cluster, holder)[:2]
+
+        asked.change("POST", f"/api/cluster/members/{drained.number}/drain")
+        kit.kill(drained, holder)
+        wait_for_event(cluster, f"member not_replaced node={holder.number} name={holder.name} reason=\"a Raft group has no majority")
+        kit.check_equal(member_ids(asked), [1, 2, 3, 4, 5], "the members while a group has no majority")
+
+        holder.start()
+        cluster.wait_ready(60, [holder.number])
+        with kit.connected(holder) as connection:
+            kit.check_equal(kit.bodies_of(kit.consume(connection, "single", 1)), [b"only copy"], "the queue with one replica")
+        kit.check(not any(f"node={drained.number} name=" in line for node in cluster.nodes for line in kit.read_log(node).splitlines()
+                          if "member replac" in line or "member not_replaced" in line), "the drained node was treated as failed")
+
+
+@kit.limit(240)
+def test_a_replica_without_a_free_node_stays():
+    """A queue with a replica on every node keeps the failed node in the cluster, which gets its share back when it returns"""
+    with kit.cluster(nodes=4, settings=REPLACING) as cluster:
+        with kit.connected(cluster.node(1)) as connection:
+            kit.declare(connection, "wide", arguments={"x-queue-type": "quorum", "x-quorum-initial-group-size": 4})
+        kit.wait_for("four replicas", lambda: any(len(group["placement"]) == 4 for group in placements(cluster) if group["group"]), 60)
+        cluster.wait_settled(60)
+        kit.kill(cluster.node(4))
+        wait_for_event(cluster, "member not_replaced node=4 name=warren@node4 reason=\"no running node is free")
+
+        def on_node_4():
+            return [len(group["placement"]) for group in placements(cluster) if group["group"] and 4 in group["placement"]]
+        kit.wait_for("only the wide group is left on node 4", lambda: on_node_4() == [4], 60)
+        cluster.wait_settled(60, wanted=[1, 2, 3, 4])
+        cluster.node(4).start()
+        kit.wait_for("node 4 receives replicas again", lambda: len(on_node_4()) > 1, 60)
