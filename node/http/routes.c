@@ -178,7 +178,9 @@ void routes_look(struct request *r, const char *method, const char *path)
 {
     if (r->looked_at) return;
     r->looked_at = true;
-    path = without_prefix(r->http, path);
+    /* Tools on the local socket do not know the prefix, which is meant for a proxy. */
+    const char *below = without_prefix(r->http, path);
+    if (below || !r->local) path = below;
     if (path) r->path = mem_strdup(path);
     if (!path || !*path) return;
     r->method = method_of(method);

@@ -38,6 +38,13 @@ def one_node():
         yield cluster, path
 
 
+def test_socket_needs_no_path_prefix():
+    """With management.path_prefix, the tools work on the socket without knowing the prefix"""
+    path = os.path.join(os.environ["TMPDIR"], "warren.sock")
+    with kit.cluster(1, settings={**SETTINGS, "management.socket": path, "management.path_prefix": "/broker"}) as cluster:
+        check("guest" in Tools(cluster).ctl("--url", f"unix:{path}", "list_users"), "the list of users")
+
+
 def test_no_password_on_the_socket():
     """Users are repaired, queues and vhosts made and messages published without any user; the audit says who; a named user still counts"""
     with one_node() as (cluster, path):
