@@ -13,7 +13,16 @@
 
 struct checkpoint; /* replication/store/store.h */
 struct fiber;      /* base/fiber.h */
+struct buf;
+struct content_item; /* replication/store/patch.h */
+struct content_name;
 struct effects;    /* the machine's own kind; the group only passes it on */
+
+enum machine_listing {
+    LISTING_CONTINUES,
+    LISTING_SKIPS_PAGE, /* It continues, but an index was unreadable, so some contents are left out. */
+    LISTING_ENDS,
+};
 
 struct machine_ops {
     /* Carries out one committed entry. Bytes it cannot read are refused in the same way on every replica. */
@@ -45,6 +54,13 @@ struct machine_ops {
     uint64_t (*small_bytes)(void *machine);
     /* Clients may wait at a follower for what it applies, as those of a stream do. NULL: none do. */
     bool (*has_readers)(void *machine);
+
+    /* For repairs; NULL if the machine stores no contents. list_contents() fills the empty `items` with the next struct
+     * content_item that lie in `segment`, and advances `cursor`, which starts zeroed. find_contents() looks items without
+     * bytes up by name, and sets `exists`, `where` and, for those in memory, `bytes`. It ignores stream batches. */
+    enum machine_listing (*list_contents)(void *machine, uint32_t segment, struct content_name *cursor,
+                                          struct buf *items);
+    void (*find_contents)(void *machine, struct content_item *items, size_t count);
 };
 
 struct machine {

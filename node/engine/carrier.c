@@ -284,6 +284,21 @@ static void group_io_unknown(void *self, uint32_t group, uint64_t index, const c
     replica_unknown(self, group, index, what);
 }
 
+static void group_io_broken(void *self, uint32_t group, const struct err *err)
+{
+    rebuild_broken(self, group, err);
+}
+
+static void group_io_reopen(void *self, uint32_t group)
+{
+    rebuild_reopen(self, group);
+}
+
+static void group_io_no_good_copy(void *self, uint32_t group)
+{
+    rebuild_log_lost(self, group);
+}
+
 void carrier_open(struct engine *e)
 {
     uint16_t count = e->params.shard_count;
@@ -322,6 +337,9 @@ void carrier_open(struct engine *e)
         .effects = group_io_effects,
         .dropped = group_io_dropped,
         .unknown = group_io_unknown,
+        .broken = group_io_broken,
+        .reopen = group_io_reopen,
+        .no_good_copy = group_io_no_good_copy,
         .note = io_note,
     };
 }

@@ -85,6 +85,7 @@ int engine_open(struct engine *e, struct err *err)
 {
     const struct placement *placement = e->params.placement;
     e->groups = mem_zalloc(placement->group_count * sizeof *e->groups);
+    e->rebuilds = mem_zalloc(placement->group_count * sizeof *e->rebuilds);
     e->rests_until_ms = mem_alloc(placement->group_count * sizeof *e->rests_until_ms);
     for (uint32_t id = 0; id < placement->group_count; id++) e->rests_until_ms[id] = UINT64_MAX;
     e->topology =
@@ -141,6 +142,7 @@ void engine_close(struct engine *e)
     topology_destroy(e->topology);
     mem_free(e->rests_until_ms);
     mem_free(e->groups);
+    mem_free(e->rebuilds);
     mem_free(e->replicas);
 }
 
@@ -164,12 +166,12 @@ struct topology *engine_topology(const struct engine *e)
 
 struct group *engine_group(const struct engine *e, uint32_t group)
 {
-    return e->groups[group].leaving ? NULL : e->groups[group].group;
+    return e->groups[group].leaving || e->rebuilds[group].stage ? NULL : e->groups[group].group;
 }
 
 struct store *engine_store(const struct engine *e, uint32_t group)
 {
-    return e->groups[group].store;
+    return e->rebuilds[group].stage ? NULL : e->groups[group].store;
 }
 
 struct log *engine_log(const struct engine *e)

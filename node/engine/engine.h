@@ -83,6 +83,7 @@ struct engine_params {
     const struct session_settings *session;
     const struct membership_params *membership; /* as in broker_params */
     const char *const *local_users;
+    bool has_peers;                          /* The node has been part of a cluster, so damage can be repaired. */
     bool open_to_all;                        /* no users */
     uint64_t pace_bytes, bulk_bytes;         /* as in broker_params */
     const struct queue_bounds *queue_bounds; /* scaled down, for the simulator; NULL: as usual */
@@ -117,6 +118,17 @@ uint64_t engine_disk_stalls_any(const struct engine *e);
 /* Returns false while the disk is stalled, and for some seconds afterwards. Only for the shard's own thread. */
 bool engine_disk_is_trusted(const struct engine *e);
 
+/* The damage and the repairs of one Raft group's replica. */
+struct repair_status {
+    uint32_t damaged_files;      /* segments and stream segments */
+    bool awaits_rebuild;         /* It still runs, and waits for its leader's permit. */
+    bool is_rebuilding;          /* It is closed, and takes no part in its group. */
+    struct repair_counts counts; /* since the node started */
+    struct group_lost lost;
+};
+/* Only for the shard's own thread. All is zero for a group that the shard has never held. */
+void engine_repair_status(const struct engine *e, uint32_t group, struct repair_status *status);
+
 /* --- stopping --- */
 void engine_stop(struct engine *e);       /* leaderships go to others; no replica is opened any more */
 bool engine_hands_over(struct engine *e); /* still leads something; asks others to take it, now and then; also while the
@@ -138,8 +150,9 @@ void engine_coming(struct engine *e, uint8_t node, uint8_t type, struct slice be
 /* --- small answers --- */
 struct broker *engine_broker(const struct engine *e);
 struct topology *engine_topology(const struct engine *e);
-struct group *engine_group(const struct engine *e, uint32_t group); /* NULL: it is not here, or about to go */
-struct store *engine_store(const struct engine *e, uint32_t group); /* NULL: it is not here */
+struct group *engine_group(const struct engine *e,
+                           uint32_t group); /* NULL: it is not here, leaves or is being rebuilt */
+struct store *engine_store(const struct engine *e, uint32_t group); /* NULL: it is not here, or being rebuilt */
 struct log *engine_log(const struct engine *e);
 struct bulk_memory *engine_bulk_memory(struct engine *e);
 bool engine_drains(const struct engine *e); /* this node is draining or leaving: it should lead nothing */

@@ -25,6 +25,23 @@ struct engine_group {
     bool removing;       /* ... or while its files go */
 };
 
+/* rebuild.c */
+enum rebuild_stage {
+    REBUILD_NONE,
+    REBUILD_STOPPED, /* The replica is closed as soon as it is idle. */
+    REBUILD_FETCHING,
+    REBUILD_STAND_IN_STOPPED,
+    REBUILD_SWAPPING, /* a job runs */
+    REBUILD_CLOSED,   /* The replica is opened next. */
+};
+struct engine_rebuild {
+    enum rebuild_stage stage;
+    bool has_new_files;
+    uint64_t durable_at; /* The replica is not opened before the log is durable up to here ... */
+    uint64_t again_ms;   /* ... or before this time. */
+    struct repair_counts counts;
+};
+
 /* stall.c */
 struct engine_stall {
     struct disk_watch watch;
@@ -55,6 +72,8 @@ struct engine {
     struct replica *replicas;    /* by group id, as on the disk */
     struct engine_group *groups; /* by group id; .group NULL when not here */
     uint64_t *rests_until_ms;    /* by group id: struct group_params; UINT64_MAX when not here */
+    struct engine_rebuild *rebuilds; /* by group id */
+    unsigned rebuilding;             /* of the groups */
     unsigned leaving;            /* of the groups */
     uint64_t founded_index;      /* topology_index() when spare groups were last looked at */
     uint64_t replicas_again_ms;  /* no replica is opened or removed before: the disk was full */
@@ -118,6 +137,21 @@ void replicas_turn(struct engine *e);
  * this program does not know. */
 void replicas_topology_applied(void *engine, uint64_t index, struct slice command);
 void replicas_ask(struct engine *e); /* once a second: those that hear no leader */
+
+void replica_directory(const struct engine *e, uint32_t group, char *path, size_t size);
+/* Both leave the replica closed if they fail. */
+int replica_open_stored(struct engine *e, uint32_t group, struct err *err);
+int replica_open_stand_in(struct engine *e, uint32_t group, struct err *err);
+void replica_fail(struct engine *e, const struct err *err); /* The node exits. */
+
+/* rebuild.c */
+bool rebuild_can_repair(const struct engine *e, uint32_t group, int code);     /* what replica_open_stored() returned */
+void rebuild_begin(struct engine *e, uint32_t group, const struct err *cause); /* of a closed replica */
+void rebuild_broken(struct engine *e, uint32_t group, const struct err *err);  /* group_io.broken */
+void rebuild_reopen(struct engine *e, uint32_t group);                         /* group_io.reopen */
+void rebuild_cancel(struct engine *e, uint32_t group);                         /* The replica was dropped. */
+void rebuild_log_lost(struct engine *e, uint32_t group);                       /* group_io.no_good_copy */
+void rebuilds_turn(struct engine *e);
 
 /* removal.c */
 void removal_begin(struct engine *e, uint32_t group,

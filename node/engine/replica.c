@@ -4,18 +4,24 @@
 
 #include <stdio.h>
 
+#include "base/check.h"
+#include "replication/store/staged.h"
 #include "router/members.h"
 
 enum { REPLICAS_AGAIN_MS = 5000 /* after the list of replicas found no room on the disk */ };
 
-static void on_store_failed(void *arg, const struct err *err)
+void replica_fail(struct engine *e, const struct err *err)
 {
-    struct engine *e = arg;
     engine_note(e, LOG_ERROR,
                 "store read_failed error=\"%s\" action=\"this node exits and the other nodes take over; check the disk "
                 "and see docs/operate/recovery.md\"",
                 err->text);
     e->io->fail(e->io->self, 74);
+}
+
+static void on_store_failed(void *arg, const struct err *err)
+{
+    replica_fail(arg, err);
 }
 
 /* An older program was put back just when the cluster went on: it would not understand what may come from now on. */
@@ -42,7 +48,7 @@ static void topology_entry_applied(void *arg)
     broker_topology_entry_applied(((struct engine *)arg)->broker);
 }
 
-static void group_directory(const struct engine *e, uint32_t id, char *path, size_t size)
+void replica_directory(const struct engine *e, uint32_t id, char *path, size_t size)
 {
     snprintf(path, size, "%s/groups/%u", e->params.data_dir, id);
 }
@@ -84,7 +90,7 @@ static int forget_rests(struct engine *e, uint32_t id, struct err *err)
 {
     char directory[512];
     forget_entries(e, id);
-    group_directory(e, id, directory, sizeof directory);
+    replica_directory(e, id, directory, sizeof directory);
     return replica_remove_files(e->params.fs, directory, err);
 }
 
@@ -98,6 +104,11 @@ static void open_machine(struct engine *e, uint32_t id)
     if (id && e->params.queue_bounds) queue_machine_set_bounds(g->queues, e->params.queue_bounds);
 }
 
+static bool is_stand_in(const struct engine *e, uint32_t id)
+{
+    return e->rebuilds[id].stage == REBUILD_FETCHING;
+}
+
 static int open_group(struct engine *e, uint32_t id, struct err *err)
 {
     struct engine_group *g = &e->groups[id];
@@ -105,6 +116,9 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
     struct group_params params = {
         .id = id,
         .node = e->params.node,
+        .rebuilds = is_stand_in(e, id),
+        .repair_counts = &e->rebuilds[id].counts,
+        .stopping = &e->stopping,
         .floor = e->replicas[id].floor,
         .log = e->log,
         .store = g->store,
@@ -133,14 +147,14 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
     if (e->io->opens) e->io->opens(e->io->self, &params);
     int code = group_open(&g->group, &params, e->io->now_ms(e->io->self), err);
     if (code) e->rests_until_ms[id] = UINT64_MAX;
-    else broker_add_group(e->broker, g->group, g->store, g->queues, g->meta, &g->effects);
+    else if (!params.rebuilds) broker_add_group(e->broker, g->group, g->store, g->queues, g->meta, &g->effects);
     return code;
 }
 
 static int open_store(struct engine *e, uint32_t id, struct err *err)
 {
     char directory[512];
-    group_directory(e, id, directory, sizeof directory);
+    replica_directory(e, id, directory, sizeof directory);
     uint64_t random;
     e->io->random_bytes(e->io->self, &random, sizeof random);
     struct store_params store = {.fs = e->params.fs,
@@ -149,6 +163,7 @@ static int open_store(struct engine *e, uint32_t id, struct err *err)
                                  .read_executor = e->params.read_executor,
                                  .run_executor = e->params.run_executor,
                                  .directory = directory,
+                                 .staged = is_stand_in(e, id),
                                  .failed = on_store_failed,
                                  .arg = e};
     return store_open(&e->groups[id].store, &store, err);
@@ -159,7 +174,7 @@ static int open_store(struct engine *e, uint32_t id, struct err *err)
 static int remove_manifest(struct engine *e, uint32_t id, struct err *err)
 {
     char directory[512], path[sizeof directory + 16];
-    group_directory(e, id, directory, sizeof directory);
+    replica_directory(e, id, directory, sizeof directory);
     snprintf(path, sizeof path, "%s/manifest", directory);
     int code = e->params.fs->unlink(e->params.fs, path, err);
     return code && code != ERR_NOT_FOUND ? code : e->params.fs->sync_dir(e->params.fs, directory, err);
@@ -177,6 +192,43 @@ static int open_at_start(struct engine *e, uint32_t id, struct err *err)
     code = write_replicas(e, err);
     if (code == ERR_NO_SPACE) code = remove_manifest(e, id, err);
     return code ? code : forget_rests(e, id, err);
+}
+
+static void close_parts(struct engine_group *g)
+{
+    if (g->store) store_close_counts(g->store);
+    if (g->queues) queue_machine_destroy(g->queues);
+    if (g->meta) meta_machine_destroy(g->meta);
+    if (g->queues || g->meta) effects_close(&g->effects);
+    if (g->store) store_close(g->store);
+    *g = (struct engine_group){.forget_lsn = g->forget_lsn};
+}
+
+int replica_open_stored(struct engine *e, uint32_t id, struct err *err)
+{
+    char directory[512];
+    replica_directory(e, id, directory, sizeof directory);
+    int code = staged_recover(e->params.fs, directory, err);
+    if (!code) code = open_at_start(e, id, err);
+    if (code) close_parts(&e->groups[id]);
+    return code;
+}
+
+int replica_open_stand_in(struct engine *e, uint32_t id, struct err *err)
+{
+    CHECK(is_stand_in(e, id));
+    int code = open_store(e, id, err);
+    if (!code) code = open_group(e, id, err);
+    if (code) close_parts(&e->groups[id]);
+    return code;
+}
+
+static int open_or_rebuild(struct engine *e, uint32_t id, struct err *err)
+{
+    int code = replica_open_stored(e, id, err);
+    if (!rebuild_can_repair(e, id, code)) return code;
+    rebuild_begin(e, id, err);
+    return 0;
 }
 
 /* The list of replicas may be an older copy. The rests of a replica are deleted only if the log agrees with it. */
@@ -220,7 +272,7 @@ int replicas_open(struct engine *e, struct err *err)
     if (!code) code = read_replicas(e, err);
     for (uint32_t id = 0; id < count && !code; id++) {
         if (id % e->params.shard_count != e->params.shard) continue;
-        if (replica_is_here(&e->replicas[id])) code = open_at_start(e, id, err);
+        if (replica_is_here(&e->replicas[id])) code = open_or_rebuild(e, id, err);
         else if (!(code = check_is_absent(e, id, err))) code = forget_rests(e, id, err);
         if (code) err_wrap(err, "open Raft group %u", id);
     }
@@ -253,7 +305,7 @@ static void open_new(struct engine *e, uint32_t id, enum replica_kind kind, uint
     struct err err;
     struct replica before = e->replicas[id];
     char directory[512];
-    group_directory(e, id, directory, sizeof directory);
+    replica_directory(e, id, directory, sizeof directory);
     e->replicas[id] = (struct replica){(uint8_t)kind, before.floor, founders};
     int code = forget_rests(e, id, &err);
     if (!code) code = fs_make_folder(e->params.fs, directory, &err); /* a listed replica needs no space to open */
@@ -273,6 +325,7 @@ static void open_new(struct engine *e, uint32_t id, enum replica_kind kind, uint
 
 void replica_open(struct engine *e, uint32_t id)
 {
+    if (e->rebuilds[id].stage != REBUILD_NONE) return;
     if (e->stopping || e->groups[id].removing || log_durable(e->log) < e->groups[id].forget_lsn) return; /* it asks again */
     if (e->now_ms >= e->replicas_again_ms) open_new(e, id, REPLICA_JOINED, 0);
 }
@@ -299,13 +352,9 @@ void replica_close(struct engine *e, uint32_t id)
     struct engine_group *g = &e->groups[id];
     if (!g->group) return;
     group_close(g->group);
-    if (g->queues) queue_machine_destroy(g->queues);
-    if (g->meta) meta_machine_destroy(g->meta);
-    effects_close(&g->effects);
-    store_close(g->store);
     e->rests_until_ms[id] = UINT64_MAX;
     e->leaving -= g->leaving;
-    *g = (struct engine_group){.forget_lsn = g->forget_lsn};
+    close_parts(g);
 }
 
 /* Another program wrote it, of a level that the cluster has not agreed on, or this one was put back. */
@@ -344,11 +393,12 @@ void replicas_turn(struct engine *e)
             stop_for(e, "not_removed", &err);
             return;
         }
-        broker_remove_group(e->broker, id);
+        if (!is_stand_in(e, id)) broker_remove_group(e->broker, id);
+        rebuild_cancel(e, id);
         replica_close(e, id);
         forget_entries(e, id);
         char directory[512];
-        group_directory(e, id, directory, sizeof directory);
+        replica_directory(e, id, directory, sizeof directory);
         removal_begin(e, id, directory);
         engine_note(e, LOG_INFO, "replica removed group=%u", id);
     }

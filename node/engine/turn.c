@@ -152,6 +152,7 @@ void engine_turn(struct engine *e)
     broker_call_observer(e->broker);
     replicas_found(e);
     if (e->leaving && stall_disk_responds(e)) replicas_turn(e);
+    rebuilds_turn(e);
     scrub_turn(e);
     bulk_memory_turn(&e->bulk_memory, e->now_ms);
     if (e->now_ms >= e->log_retry_at_ms) {

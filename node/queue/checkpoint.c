@@ -56,7 +56,8 @@ static bool page_evacuating(const struct queue_machine *m, const struct page *p)
 static void place_page(struct queue_machine *m, struct checkpoint *c, struct queue *q, struct page *p, bool may_go_out,
                        struct location places[static PAGE_SLOTS])
 {
-    if (p->paged_out && (!page_evacuating(m, p) || !page_in(p, m->store))) return;
+    struct err damage;
+    if (p->paged_out && (!page_evacuating(m, p) || !page_try_in(p, m->store, &damage))) return;
     CHECK(!p->pending);
     for (uint16_t i = 0; p->slots && i < p->count; i++) {
         struct pending_content owner = {.page = p, .offset = (uint16_t)(p->base + i)};

@@ -70,22 +70,6 @@ void move_messages(struct queue_machine *m, const struct command *command, struc
 
 /* --- looked at --- */
 
-/* A page that is out: its index has the places of all contents. */
-static bool read_index(struct queue_machine *m, const struct page *p, struct location *locations)
-{
-    uint8_t bytes[PAGE_SLOTS * (PAGE_INDEX_ITEM_TIMED + PAGE_INDEX_KEY)];
-    struct err err;
-    uint32_t item = p->index.size / PAGE_SLOTS;
-    if (store_read_now(m->store, p->index.segment, p->index.offset, bytes, p->index.size, &err)) return false;
-    for (unsigned i = 0; i < PAGE_SLOTS; i++) {
-        struct reader r = reader_of(slice_of(bytes + (size_t)i * item, item));
-        locations[i].segment = reader_le32(&r);
-        locations[i].offset = reader_le32(&r);
-        locations[i].size = reader_le32(&r);
-    }
-    return true;
-}
-
 /* Those of one page, from `number` on; gives the number behind the last one. */
 static uint64_t look_at_page(struct queue_machine *m, struct level *l, unsigned level, uint64_t number,
                              struct waiting_message *messages, size_t *count, size_t count_max)
@@ -93,7 +77,7 @@ static uint64_t look_at_page(struct queue_machine *m, struct level *l, unsigned 
     const struct page *p = level_page(l, number);
     uint64_t end = (number / PAGE_SLOTS + 1) * PAGE_SLOTS;
     struct location locations[PAGE_SLOTS];
-    if (!p || !p->ready || (p->paged_out && !read_index(m, p, locations))) return end;
+    if (!p || !p->ready || (p->paged_out && !page_read_locations(p, m->store, locations))) return end;
     for (; number < end && number < l->next && *count < count_max; number++) {
         struct waiting_message w = {.place = place_of(level, number)};
         if (p->paged_out) {

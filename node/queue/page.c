@@ -101,7 +101,8 @@ static struct slot *slot_in(struct page *p, uint64_t number)
 struct slot *level_slot(struct level *l, uint64_t number, struct store *store)
 {
     struct page *p = level_page(l, number);
-    if (!p || (p->paged_out && !page_in(p, store))) return NULL;
+    if (!p) return NULL;
+    if (p->paged_out) page_in(p, store);
     return slot_in(p, number);
 }
 
@@ -164,7 +165,7 @@ bool level_seek(struct level *l, struct store *store, uint64_t *number, struct s
             continue;
         }
         if (p->paged_out) page_read_ahead(p, store);
-        if (p->paged_out && !page_in(p, store)) break;
+        if (p->paged_out) page_in(p, store);
         *slot = slot_in(p, at);
         if (!*slot || (*slot)->state != SLOT_READY) continue;
         *number = at;

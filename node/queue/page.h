@@ -131,7 +131,12 @@ void level_expiry_back(struct level *l, uint64_t page);
 void level_expiry_move(struct level *l, struct page *p, uint64_t earliest_ms);
 
 /* --- page_out.c --- */
-bool page_in(struct page *p, struct store *store); /* false: the segment is damaged, and the store has said so */
+/* Reads the page's index back. If that is damaged, the page gets placeholders, so that the entry that is being applied
+ * can end in order, and the replica stops (store_lose_state()). */
+void page_in(struct page *p, struct store *store);
+/* These two return false and change nothing if the index is damaged. */
+bool page_try_in(struct page *p, struct store *store, struct err *err);
+bool page_read_locations(const struct page *p, struct store *store, struct location locations[static PAGE_SLOTS]);
 /* For who takes pages in order: another thread fetches the next indexes from the disk, so that page_in() need not wait. */
 void page_read_ahead(const struct page *p, struct store *store);
 void page_out(struct page *p);

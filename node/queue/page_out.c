@@ -2,6 +2,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "node/queue/page.h"
+#include "replication/store/damage.h"
 
 enum { PAGES_AHEAD = 8 /* a few entries of a fast consumer */ };
 
@@ -65,19 +66,43 @@ void page_out(struct page *p)
     p->level->pages_out++;
 }
 
-bool page_in(struct page *p, struct store *store)
+static void allocate_slots(struct page *p)
 {
-    uint8_t bytes[PAGE_SLOTS * (PAGE_INDEX_ITEM_TIMED + PAGE_INDEX_KEY)];
-    struct err err;
-    CHECK(p->paged_out && p->index.size == page_index_size(p));
-    if (store_read_now(store, p->index.segment, p->index.offset, bytes, p->index.size, &err)) {
-        store_fail(store, &err);
-        return false;
-    }
     p->slots = mem_zalloc(PAGE_SLOTS * sizeof *p->slots);
     if (p->keyed) p->keys = mem_zalloc(PAGE_SLOTS * sizeof *p->keys);
     p->base = 0;
     p->count = p->capacity = PAGE_SLOTS;
+}
+
+static void note_paged_in(struct page *p, struct store *store)
+{
+    p->paged_out = p->read_ahead = false;
+    p->level->pages_out--;
+    page_drop_index(p, store);
+}
+
+bool page_read_locations(const struct page *p, struct store *store, struct location locations[static PAGE_SLOTS])
+{
+    uint8_t bytes[PAGE_SLOTS * (PAGE_INDEX_ITEM_TIMED + PAGE_INDEX_KEY)];
+    struct err err;
+    uint32_t item = p->index.size / PAGE_SLOTS;
+    CHECK(p->paged_out);
+    if (store_read_now(store, p->index.segment, p->index.offset, bytes, p->index.size, &err)) return false;
+    for (unsigned i = 0; i < PAGE_SLOTS; i++) {
+        struct reader r = reader_of(slice_of(bytes + (size_t)i * item, item));
+        locations[i].segment = reader_le32(&r);
+        locations[i].offset = reader_le32(&r);
+        locations[i].size = reader_le32(&r);
+    }
+    return true;
+}
+
+bool page_try_in(struct page *p, struct store *store, struct err *err)
+{
+    uint8_t bytes[PAGE_SLOTS * (PAGE_INDEX_ITEM_TIMED + PAGE_INDEX_KEY)];
+    CHECK(p->paged_out && p->index.size == page_index_size(p));
+    if (store_read_now(store, p->index.segment, p->index.offset, bytes, p->index.size, err)) return false;
+    allocate_slots(p);
     struct reader r = reader_of(slice_of(bytes, p->index.size));
     uint64_t bytes_left = p->bytes;
     uint16_t expiring_left = p->expiring;
@@ -96,16 +121,28 @@ bool page_in(struct page *p, struct store *store)
         expiring_left -= s->expires_ms != 0;
     }
     if (bytes_left || expiring_left || !stored) {
-        err_set(&err, ERR_CORRUPT, "segment %u: the index at offset %u belongs to another page", p->index.segment,
+        err_set(err, ERR_CORRUPT, "segment %u: the index at offset %u belongs to another page", p->index.segment,
                 p->index.offset);
-        store_fail(store, &err);
         page_free_slots(p);
         return false;
     }
-    p->paged_out = p->read_ahead = false;
-    p->level->pages_out--;
-    page_drop_index(p, store);
+    note_paged_in(p, store);
     return true;
+}
+
+/* The placeholders agree with the page's totals, so the machine's invariants hold. */
+void page_in(struct page *p, struct store *store)
+{
+    struct err err;
+    if (page_try_in(p, store, &err)) return;
+    store_lose_state(store, &err);
+    allocate_slots(p);
+    for (uint16_t i = 0; i < PAGE_SLOTS; i++) {
+        p->slots[i].state = SLOT_READY;
+        p->slots[i].content.body = (uint32_t)(p->bytes / PAGE_SLOTS + (i < p->bytes % PAGE_SLOTS));
+        p->slots[i].expires_ms = i < p->expiring ? p->earliest_ms : 0;
+    }
+    note_paged_in(p, store);
 }
 
 void page_read_ahead(const struct page *p, struct store *store)

@@ -1,6 +1,7 @@
 /* The queue machine's door: its life, its ports, entries in. */
 #include "node/queue/queue_machine.h"
 
+#include "node/queue/contents.h"
 #include "node/queue/machine_internal.h"
 #include "node/queue/team.h"
 
@@ -223,7 +224,9 @@ struct machine queue_machine_as_machine(struct queue_machine *m)
                                            .uses_wall_clock = machine_uses_wall_clock,
                                            .replay_work = machine_replay_work,
                                            .small_bytes = machine_small_bytes,
-                                           .has_readers = machine_has_readers};
+                                           .has_readers = machine_has_readers,
+                                           .list_contents = machine_list_contents,
+                                           .find_contents = machine_find_contents};
     return (struct machine){&ops, m};
 }
 

@@ -33,6 +33,13 @@ static bool parse(const char *text, struct link_data_ids *ids)
     return true;
 }
 
+bool member_ids_exist(const struct shard *s)
+{
+    char path[PATH_SIZE];
+    members_path(s, path);
+    return fs_exists(fs_posix(), path);
+}
+
 int member_ids_load(struct shard *s, struct err *err)
 {
     char path[PATH_SIZE];

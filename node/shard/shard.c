@@ -52,6 +52,7 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
         .session = &settings->session,
         .membership = &s->membership,
         .local_users = settings->local_users,
+        .has_peers = settings->placement.node_count != 1 || member_ids_exist(s),
         .election_timeout_ms = settings->election_timeout_ms,
         .heartbeat_ms = settings->heartbeat_ms,
         .node_timeout_ms = settings->node_timeout_ms,

@@ -228,6 +228,7 @@ void spread_second(struct shard *s);
 /* member_ids.c */
 /* Tells the new links which data directories the members had. Returns ERR_CORRUPT if the file is damaged. */
 int member_ids_load(struct shard *s, struct err *err);
+bool member_ids_exist(const struct shard *s); /* The node has known another member. */
 /* Follows the topology once that is current. Call it every second. */
 void member_ids_update(struct shard *s);
 

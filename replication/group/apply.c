@@ -41,6 +41,7 @@ static void apply_command(struct group *g, const struct entry *e)
     const struct machine *m = &g->params.machine;
     struct effects *effects = g->leading ? g->params.effects : NULL;
     m->ops->apply(m->self, e, effects);
+    if (g->damage.is_broken) return;
     const char *unknown = m->ops->unknown ? m->ops->unknown(m->self) : NULL;
     if (unknown) {
         stop_at_unknown(g, e, unknown);
@@ -80,7 +81,7 @@ void apply_committed(struct group *g)
     if (g->fiber) return; /* the machine stands still */
     if (waits_for_disk(g)) return;
     while (g->applied < g->commit && g->applied < core_last_index(g->core) && !core_installing(g->core)) {
-        if (g->dropped) return;
+        if (g->dropped || g->damage.is_broken) return;
         if (g->applied_bytes >= GROUP_APPLY_BYTES_PER_TURN || runs_behind(g->params.store) || waits_for_checkpoint(g)) {
             g->apply_waits = true;
             return;

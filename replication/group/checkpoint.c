@@ -150,6 +150,7 @@ int group_checkpoint(struct group *g)
     if (g->checkpoint_running || store_checkpoint_running(g->params.store) || core_installing(g->core) ||
         snapshot_installing(g))
         return ERR_BUSY;
+    if (g->damage.is_broken || g->dropped) return ERR_BUSY;
     if (g->applied <= g->snapshot_index) return 0;
     if (pieces_open(g)) {
         g->checkpoint_missed = true;
@@ -171,7 +172,7 @@ int group_checkpoint(struct group *g)
 
 void group_relieve(struct group *g, bool urgent)
 {
-    if (g->checkpoint_running || g->now_ms < g->checkpoint_again_ms) return;
+    if (g->checkpoint_running || g->now_ms < g->checkpoint_again_ms || g->params.rebuilds) return;
     struct log_group_state state;
     log_group_state(g->params.log, g->params.id, &state);
     group_wake(g);
@@ -209,7 +210,6 @@ static bool much_is_dead(struct group *g)
     if (g->now_ms < g->dead_check_at_ms) return false;
     g->dead_check_at_ms = g->now_ms + GROUP_DEAD_CHECK_MS;
     if (g->params.saves_room && *g->params.saves_room && store_gives_back(g->params.store)) return true;
-    if (store_damage_is_obsolete(g->params.store)) return true;
     uint64_t disk = store_disk_bytes(g->params.store);
     uint64_t live = store_live_bytes(g->params.store) + store_damaged_dead_bytes(g->params.store);
     return disk > live + GROUP_DEAD_BYTES_MIN && disk - live > disk / 2;

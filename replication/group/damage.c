@@ -10,15 +10,19 @@
 enum {
     BLOCKED_VALID_MS = 2500, /* A blocked reader retries sooner than this. */
     ROTATE_AFTER_MS = 2000,  /* A blocked leader waits so long for an intact follower, and then tries a damaged one. */
+    CHECKPOINT_AGAIN_MS = 500,
 };
 
 static void on_damage(void *arg, const struct store_damage *damage)
 {
     struct group *g = arg;
     struct group_damage *d = &g->damage;
-    if (damage->is_new)
-        note(g, 0, "file_damaged error=\"%s\" action=\"other replicas take over; see docs/operate/damaged-files.md\"",
+    if (damage->loses_state) rebuild_break(g, damage->err);
+    if (damage->is_new) {
+        note(g, 0, "file_damaged error=\"%s\" action=\"the node repairs it; see docs/operate/damaged-files.md\"",
              damage->err->text);
+        d->repair_at_ms = d->retry_ms = 0;
+    }
     if (damage->blocks_reader) {
         if (g->now_ms >= d->blocked_until_ms) d->rotate_at_ms = g->now_ms + ROTATE_AFTER_MS;
         d->blocked_until_ms = g->now_ms + BLOCKED_VALID_MS;
@@ -34,11 +38,22 @@ void damage_open(struct group *g)
 void damage_close(struct group *g)
 {
     store_watch_damage(g->params.store, NULL, NULL);
+    repair_close(g);
 }
 
 bool damage_is_here(const struct group *g)
 {
-    return store_damaged_files(g->params.store) > 0;
+    return store_damaged_files(g->params.store) > 0 || g->damage.is_broken || rebuild_is_wanted(g);
+}
+
+bool group_awaits_rebuild(const struct group *g)
+{
+    return g->damage.is_broken || rebuild_is_wanted(g);
+}
+
+const struct group_lost *group_lost(const struct group *g)
+{
+    return &g->damage.lost;
 }
 
 bool group_peer_is_damaged(const struct group *g, uint8_t node)
@@ -60,12 +75,25 @@ static void rotate(struct group *g)
     }
 }
 
-void damage_hand_over(struct group *g)
+static void hand_over(struct group *g)
 {
     if (!g->leading || !damage_is_here(g) || core_transferring(g->core)) return;
     uint8_t successor = group_best_successor(g);
     if (successor && !group_peer_avoids_leading(g, successor) && group_transfer_to(g, successor) == 0) return;
     if (g->now_ms < g->damage.blocked_until_ms && g->now_ms >= g->damage.rotate_at_ms) rotate(g);
+}
+
+void damage_turn(struct group *g)
+{
+    struct group_damage *d = &g->damage;
+    hand_over(g);
+    if (!g->params.repair_counts) return;
+    repair_turn(g);
+    if (g->now_ms >= d->checkpoint_at_ms && !g->checkpoint_running && store_damage_wants_checkpoint(g->params.store)) {
+        d->checkpoint_at_ms = g->now_ms + CHECKPOINT_AGAIN_MS;
+        group_request_checkpoint(g);
+    }
+    rebuild_turn(g);
 }
 
 bool damage_needs_member(const struct group *g, uint8_t node)

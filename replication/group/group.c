@@ -126,7 +126,7 @@ static void leadership_turn(struct group *g)
 {
     bool leader = core_state(g->core) == CORE_LEADER;
     bool new_term = leader && g->lead_term != core_term(g->core);
-    if (g->leading && (!leader || new_term)) {
+    if (g->leading && (!leader || new_term || g->damage.is_broken)) {
         g->leading = false;
         g->heard_ms = g->now_ms; /* the last leader was this one */
         batch_drop(g);
@@ -142,7 +142,7 @@ static void leadership_turn(struct group *g)
         g->in_flight_bytes = 0;
         if (core_submit(g->core, ENTRY_BARRIER, g->now_ms) == 0) g->barrier_index = core_last_index(g->core);
     }
-    if (leader && !g->leading && g->barrier_index && g->applied >= g->barrier_index) {
+    if (leader && !g->leading && g->barrier_index && g->applied >= g->barrier_index && !g->damage.is_broken) {
         g->leading = true;
         figures_leading(g);
         g->params.io->leading(g->params.io->self, g->params.id, g->lead_term, true);
@@ -159,17 +159,22 @@ void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms)
     checkpoint_turn(g);
     g->applied_bytes = 0;
     if (g->dropped) return;
+    if (g->params.rebuilds) {
+        rebuild_fetch_turn(g);
+        return;
+    }
     if (g->apply_waits) checkpoint_policy(g); /* the next entry may wait for just that */
     timer_turn(g);
     election_turn(g);
     leadership_turn(g);
     batch_seal(g);
     apply_committed(g);
-    runs_turn(g->params.store, g->now_ms);
+    if (!g->damage.is_broken) runs_turn(g->params.store, g->now_ms);
     if (g->dropped) return;
     leadership_turn(g);
     stall_hand_over(g);
-    damage_hand_over(g);
+    damage_turn(g);
+    if (g->dropped) return;
     flow_turn(g);
     push_commit(g);
     checkpoint_policy(g);
@@ -211,8 +216,9 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
         return;
     }
     m.peer = from;
+    if (g->params.rebuilds) rebuild_hear(g, &m);
     bool below_floor = m.type == CORE_REQUEST_VOTE && change_is_below(m.last_log_term, m.last_log_index, g->params.floor);
-    if (below_floor || (m.type == CORE_TIMEOUT_NOW && stall_is_stalled(g))) {
+    if (g->params.rebuilds || below_floor || (m.type == CORE_TIMEOUT_NOW && stall_is_stalled(g))) {
         message_close(&m);
         return;
     }
@@ -272,12 +278,14 @@ uint64_t group_deadline_ms(const struct group *g)
 {
     if (g->fiber || (g->apply_waits && !g->dropped)) return g->now_ms + 1;
     if (g->dropped) return UINT64_MAX;
+    if (g->params.rebuilds || g->damage.is_broken) return g->now_ms + GROUP_IN_TIME_MS;
     uint64_t at = timer_is_held(g) ? g->now_ms + g->params.heartbeat_ms : timer_deadline_ms(g);
     uint64_t machine_at = batch_deadline_ms(g), snapshot_at = snapshot_deadline_ms(g), flow_at = flow_deadline_ms(g);
     if (g->takeover.wanted && g->takeover.at_ms < at) at = g->takeover.at_ms;
     if (machine_at < at) at = machine_at;
     if (snapshot_at < at) at = snapshot_at;
     if (flow_at < at) at = flow_at;
+    if (repair_deadline_ms(g) < at) at = repair_deadline_ms(g);
     if (pieces_deadline_ms(g) < at) at = pieces_deadline_ms(g);
     if (g->leading && g->commit_rides_to_ms > g->now_ms && g->commit_rides_to_ms < at) at = g->commit_rides_to_ms;
     if (at <= g->now_ms) at = g->now_ms + 1;

@@ -56,6 +56,27 @@ struct group_floor {
     uint64_t term, index; /* 0: none */
 };
 
+/* Messages that are damaged on every replica. Neighbours share an item. */
+enum { GROUP_LOST_LISTED_MAX = 64 };
+struct group_lost {
+    uint64_t total; /* messages, also those that are not listed */
+    uint32_t count;
+    struct group_lost_item {
+        uint8_t kind;      /* as in struct content_name */
+        uint64_t queue;    /* 0: none */
+        uint64_t position; /* of the first: the number of its name, or its offset in a stream */
+        uint64_t messages;
+    } items[GROUP_LOST_LISTED_MAX];
+};
+
+/* The owner keeps these, because a rebuild closes the replica. Nothing but uint64_t. */
+struct repair_counts {
+    uint64_t files;    /* that were patched */
+    uint64_t records;  /* messages and stream batches that were overwritten with a good copy */
+    uint64_t rebuilds; /* that were completed */
+    uint64_t failures; /* attempts that the disk refused, and rebuilds that found no source */
+};
+
 struct group_io {
     void *self;
     /* Sends head + parts as one message to the same group on another node; drops it when that node is not connected.
@@ -83,6 +104,12 @@ struct group_io {
     /* The committed entry has `what`, which this program does not know. The replica does nothing more; the owner ends the
      * process, for a replica that went on without it would drift away from the others. */
     void (*unknown)(void *self, uint32_t group, uint64_t index, const char *what);
+    /* The machine has lost a part of its state. reopen() follows soon. */
+    void (*broken)(void *self, uint32_t group, const struct err *err);
+    /* The replica does nothing more. The owner closes it (later, not from inside of this call) and opens a stand-in with
+     * group_params.rebuilds. If this is the stand-in, the owner calls staged_adopt() and opens the replica again. */
+    void (*reopen)(void *self, uint32_t group);
+    void (*no_good_copy)(void *self, uint32_t group); /* group_lost() has changed. May be NULL. */
     /* WARN/INFO lines: one event per line, "room event key=value". */
     void (*note)(void *self, int level, const char *line);
 };
@@ -99,6 +126,9 @@ struct group_params {
                                                        store are empty. None: a replica that the leader fills */
     uint32_t member_count;
     bool began; /* this replica has been a voter before: when log and store are empty now, it is refused */
+    bool rebuilds; /* It is a stand-in on a staged store, which only fetches a checkpoint (rebuild.c). */
+    struct repair_counts *repair_counts; /* NULL: damage is only reported */
+    const bool *stopping;                /* Repairs pause. NULL: never */
     struct group_floor floor;
     struct log *log;
     struct store *store;
@@ -190,6 +220,12 @@ void group_node_dead(struct group *g, uint8_t node, uint64_t now_ms);
 int group_transfer(struct group *g, uint8_t node, uint64_t now_ms);
 /* Returns whether that follower has told this leader of damaged files a moment ago. */
 bool group_peer_is_damaged(const struct group *g, uint8_t node);
+/* Has the replica rebuilt from a peer's checkpoint, as soon as its leader can spare it. For queue groups only. */
+void group_request_repair(struct group *g, const char *reason);
+/* Returns whether the replica needs a rebuild that has not begun. */
+bool group_awaits_rebuild(const struct group *g);
+/* Returns the messages of which the last attempt to repair this replica has found no good copy. */
+const struct group_lost *group_lost(const struct group *g);
 /* Membership, one server and one step at a time; the change is made when group_status() shows it as committed.
  *   ERR_NOT_LEADER
  *   ERR_BUSY      not now: another change or a handover is under way, the new configuration has no majority in touch, a

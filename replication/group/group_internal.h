@@ -107,6 +107,24 @@ struct group_damage {
     uint64_t rotate_at_ms;          /* from when a blocked leader hands over even to a damaged follower */
     uint64_t log_index;             /* the newest entry that could not be read from the log; 0: none */
     uint64_t reported_until_ms[64]; /* per node: its last report of damage is valid until then */
+    uint64_t checkpoint_at_ms;      /* No checkpoint is requested for a repair before. */
+
+    /* repair.c, repair_serve.c */
+    struct repair *repair; /* the running pass; NULL: none */
+    uint64_t repair_at_ms, retry_ms;
+    uint64_t installs; /* of snapshots, since the replica was opened */
+    uint64_t requests; /* that it has sent */
+    uint64_t serving;  /* bit per node: its request is being read */
+    struct group_lost lost;
+
+    /* rebuild.c */
+    bool is_broken;           /* The machine's state is lost. Nothing is applied or stored any more. */
+    bool has_diverged;        /* It differs from that of the other replicas. */
+    bool has_unreadable_file; /* A page index or a whole stream segment cannot be patched. */
+    uint64_t ask_at_ms, stop_at_ms;
+    uint8_t source;          /* the peer whose turn it was last */
+    uint8_t rebuilding_node; /* a peer that is being rebuilt ... */
+    uint64_t rebuilding_until_ms;
 };
 
 struct group {
@@ -232,12 +250,26 @@ void stall_hand_over(struct group *g); /* Call it in each turn. */
 /* damage.c */
 void damage_open(struct group *g);
 void damage_close(struct group *g);
-bool damage_is_here(const struct group *g);                    /* This replica has a damaged file. */
-void damage_hand_over(struct group *g);                        /* Call it in each turn. */
+bool damage_is_here(const struct group *g);                    /* This replica has a damaged file or state. */
 bool damage_needs_member(const struct group *g, uint8_t node); /* Every other voter is known to have damaged files. */
 /* An entry could not be read for a follower. The next checkpoint trims it, and the follower gets a snapshot instead. */
 void damage_in_log(struct group *g, uint64_t index, const struct err *err);
 bool damage_wants_checkpoint(const struct group *g);
+void damage_turn(struct group *g); /* Hands over, repairs and rebuilds. The replica may be stopped afterwards. */
+
+/* repair.c */
+void repair_turn(struct group *g);
+uint64_t repair_deadline_ms(const struct group *g); /* UINT64_MAX: nothing to do by time */
+void repair_close(struct group *g);                 /* The store must be idle. */
+
+/* rebuild.c */
+void rebuild_break(struct group *g, const struct err *err);
+bool rebuild_is_wanted(const struct group *g);
+void rebuild_turn(struct group *g);
+/* For the stand-in. */
+void rebuild_open(struct group *g);
+void rebuild_hear(struct group *g, const struct core_message *m);
+void rebuild_fetch_turn(struct group *g);
 
 /* group.c: the parts of group_transfer() */
 bool group_may_succeed(const struct group *g,

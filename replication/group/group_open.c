@@ -151,6 +151,19 @@ bool group_rejoined(struct log *log, struct store *store, uint32_t id, uint8_t n
     return m.index && has_member(m.configuration, node) && !change_is_below(m.term, m.configuration_index, floor);
 }
 
+/* Its core only answers questions: it has no log, and gets no events. */
+static void open_stand_in(struct group *g, struct core_start *start)
+{
+    struct log_group_state state;
+    log_group_state(g->params.log, g->params.id, &state);
+    start->term = state.term;
+    start->voted_for = state.voted_for;
+    start->first_index = 1;
+    g->core = core_open(start, g->now_ms);
+    rebuild_open(g);
+    group_wake(g);
+}
+
 int group_open(struct group **out, const struct group_params *params, uint64_t now_ms, struct err *err)
 {
     struct group *g = mem_zalloc(sizeof *g);
@@ -166,6 +179,11 @@ int group_open(struct group **out, const struct group_params *params, uint64_t n
                                .arg = g,
                                .faults = &g->params.faults};
     struct log_group_state state;
+    if (params->rebuilds) {
+        open_stand_in(g, &start);
+        *out = g;
+        return 0;
+    }
     int code = restore_from_manifest(g, &start, err);
     log_group_state(params->log, params->id, &state);
     if (!code) code = reconcile_log(g, &state, start.snapshot_index, start.snapshot_term, err);

@@ -9,8 +9,15 @@
  *     GONE                                             leader -> follower: this transfer is not known
  *     DONE   [varint segment]                          follower -> leader: it is installed, or not needed any more; or that
  *                                                      segment arrived damaged
- *     BARRIER                                          follower -> leader: it needs an entry to trim its log; transfer 0 */
-#include "replication/group/snapshot_internal.h"
+ *     BARRIER                                          follower -> leader: it needs an entry to trim its log; transfer 0
+ *
+ * Repairs use the same envelope. A version that does not know these types logs and ignores them.
+ *
+ *     FETCH  varint applied index, varint count, then u8 kind, varint owner, varint number for each item
+ *     COPIES varint applied index, varint count, then u8 state, varint size for each item; then all their bytes
+ *     MAY_I_REBUILD, REBUILD_PERMIT                    follower -> leader, and back; transfer 0
+ *     REBUILD varint least index                       stand-in -> any replica: it asks for an OFFER; transfer 0 */
+#include "replication/group/repair_internal.h"
 
 struct installs *installs(struct group *g)
 {
@@ -69,6 +76,21 @@ void snapshot_receive(struct group *g, uint8_t from, struct slice bytes)
         return;
     case TRANSFER_BARRIER:
         checkpoint_barrier(g);
+        return;
+    case TRANSFER_FETCH:
+        repair_serve(g, from, id, &r);
+        return;
+    case TRANSFER_COPIES:
+        repair_receive_copies(g, from, id, &r);
+        return;
+    case TRANSFER_MAY_I_REBUILD:
+        rebuild_consider_permit(g, from);
+        return;
+    case TRANSFER_REBUILD_PERMIT:
+        rebuild_receive_permit(g, from);
+        return;
+    case TRANSFER_REBUILD:
+        rebuild_serve(g, from, &r);
         return;
     case TRANSFER_GONE:
         if (installs(g)->receiving && installs(g)->in.id == id && installs(g)->in.stage <= FETCHING_SEGMENTS)

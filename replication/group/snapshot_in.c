@@ -1,6 +1,6 @@
 /* A checkpoint on its way in: fetched range by range, made durable beside the replica's own files, then told to the core. */
 #include "base/check.h"
-#include "replication/group/snapshot_internal.h"
+#include "replication/group/repair_internal.h"
 
 static void say_done(struct group *g, uint8_t to, uint64_t id)
 {
@@ -77,8 +77,10 @@ void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r
     uint64_t index = reader_varint(r), term = reader_varint(r), size = reader_varint(r);
     struct incoming *in = &installs(g)->in;
     bool current = from == core_leader(g->core) && core_state(g->core) == CORE_FOLLOWER && !core_installing(g->core);
+    if (g->params.rebuilds) current = rebuild_accepts_offer(g, index);
+    if (g->damage.is_broken) return;
     if (r->failed || size > TRANSFER_MANIFEST_MAX || !current || g->now_ms < installs(g)->again_ms) return;
-    if (!snapshot_installing(g) && have_it(g, index, term)) {
+    if (!g->params.rebuilds && !snapshot_installing(g) && have_it(g, index, term)) {
         say_have_it(g, from, id, index, term);
         return;
     }
@@ -90,6 +92,7 @@ void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r
     }
     *in = (struct incoming){
         .node = from, .id = id, .index = index, .term = term, .manifest_size = size, .heard_ms = g->now_ms};
+    in->data_ms = g->now_ms;
     installs(g)->receiving = true;
     note(g, 2, "transfer_begins from=%u index=%llu", from, (unsigned long long)index);
     ask(g);
@@ -111,6 +114,7 @@ static void want_a_newer_one(struct group *g, const struct err *err)
 static void on_written(void *arg, const struct err *err)
 {
     struct group *g = arg;
+    installs(g)->in.data_ms = g->now_ms;
     if (err) want_a_newer_one(g, err);
     incoming_turn(g);
 }
@@ -148,7 +152,7 @@ void incoming_data(struct group *g, uint64_t id, struct reader *r)
     range.size = (uint32_t)reader_varint(r);
     bool whole = reader_left(r) == range.size || (range.segment && !reader_left(r)); /* or dropped */
     if (r->failed || !whole || !installs(g)->receiving || in->id != id || in->abandoned) return;
-    in->heard_ms = g->now_ms;
+    in->heard_ms = in->data_ms = g->now_ms;
     if (in->outstanding) in->outstanding--;
     struct slice bytes = reader_bytes(r, reader_left(r));
     if (in->stage == FETCHING_MANIFEST && !range.segment && range.offset == in->manifest.size) {
@@ -168,6 +172,7 @@ static bool is_pointless(struct group *g)
 {
     const struct incoming *in = &installs(g)->in;
     struct store_manifest now;
+    if (g->params.rebuilds) return false;
     store_manifest(g->params.store, &now);
     return now.index >= in->index || core_state(g->core) == CORE_LEADER || g->applied >= in->index ||
            log_entry_term(g->params.log, g->params.id, in->index) == in->term;
@@ -191,6 +196,10 @@ static void on_durable_manifest(void *arg, const struct err *err)
     transfer_sink_close(in->sink);
     in->sink = NULL;
     in->stage = TELLING_CORE;
+    if (!g->params.rebuilds) return;
+    say_done(g, in->node, in->id);
+    incoming_close(g);
+    rebuild_end(g);
 }
 
 static void begin_install(struct group *g)
@@ -214,6 +223,7 @@ static void finish_install(struct group *g)
     struct store_manifest m;
     struct err err;
     store_install(g->params.store);
+    g->damage.installs++;
     store_manifest(g->params.store, &m);
     if (g->params.machine.ops->restore(g->params.machine.self, m.machine, &err)) {
         note(g, 0, "transfer_restore_failed error=\"%s\"", err.text);
@@ -235,7 +245,7 @@ static void finish_install(struct group *g)
 void incoming_turn(struct group *g)
 {
     struct incoming *in = &installs(g)->in;
-    if (in->abandoned || (in->stage <= FETCHING_SEGMENTS && is_pointless(g))) {
+    if (in->abandoned || (in->stage <= FETCHING_SEGMENTS && (g->dropped || is_pointless(g)))) {
         incoming_close(g);
         return;
     }

@@ -13,7 +13,19 @@ enum {
     TRANSFER_FORGET_MS = 60 * 1000, /* the leader lets the files go when nobody asks for so long ... */
     TRANSFER_FORGET_SOON_MS = 3 * TRANSFER_STALL_MS /* ... or so long, if it leads no more or a disk is short */
 };
-enum transfer_type { TRANSFER_OFFER = 1, TRANSFER_READ, TRANSFER_DATA, TRANSFER_GONE, TRANSFER_DONE, TRANSFER_BARRIER };
+enum transfer_type {
+    TRANSFER_OFFER = 1,
+    TRANSFER_READ,
+    TRANSFER_DATA,
+    TRANSFER_GONE,
+    TRANSFER_DONE,
+    TRANSFER_BARRIER,
+    TRANSFER_FETCH,
+    TRANSFER_COPIES,
+    TRANSFER_MAY_I_REBUILD,
+    TRANSFER_REBUILD_PERMIT,
+    TRANSFER_REBUILD,
+};
 
 /* One on its way out. */
 struct outgoing {
@@ -46,6 +58,7 @@ struct incoming {
     struct transfer_sink *sink;
     uint32_t outstanding;
     uint64_t heard_ms;
+    uint64_t data_ms; /* when the transfer last made progress */
     struct received queue[TRANSFER_WINDOW];
     uint32_t queue_count;
     bool abandoned; /* closes when the sink is idle */
@@ -69,6 +82,8 @@ struct buf transfer_range_head(uint8_t type, uint64_t id, struct transfer_range 
 
 /* snapshot_out.c: the leader's side */
 void outgoing_turn(struct group *g, struct outgoing *o);
+/* Offers the current checkpoint, unless an earlier one that reaches `least_index` is on its way. */
+void outgoing_offer_at_least(struct group *g, uint8_t node, uint64_t least_index);
 void outgoing_close(struct outgoing *o);
 void outgoing_read(struct group *g, uint8_t from, uint64_t id, struct reader *r);
 void outgoing_done(struct group *g, uint8_t from, uint64_t id, uint32_t rejected_file); /* 0: none */

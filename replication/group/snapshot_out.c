@@ -51,6 +51,13 @@ void snapshot_offer(struct group *g, uint8_t node)
     transfer_send(g, node, &b, NULL);
 }
 
+void outgoing_offer_at_least(struct group *g, uint8_t node, uint64_t least_index)
+{
+    struct outgoing *o = outgoing_to(g, node);
+    if (o && o->index < least_index) outgoing_close(o);
+    snapshot_offer(g, node);
+}
+
 struct answer {
     struct group *group;
     uint8_t node;

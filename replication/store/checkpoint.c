@@ -58,10 +58,10 @@ bool store_checkpoint_running(const struct store *store)
     return store->running != NULL;
 }
 
-/* A damaged segment stays as it is for as long as it has messages: moving them would fail the checkpoint. */
+/* A damaged segment stays as it is until it is patched: moving its messages would fail the checkpoint. */
 static bool is_mostly_dead(const struct segment *s)
 {
-    if (s->damaged && s->live) return false;
+    if (s->damaged && s->live) return s->damaged == FILE_PATCHED;
     return s->live * 100 < (uint64_t)s->size * STORE_EVACUATE_PERCENT;
 }
 
@@ -81,6 +81,7 @@ static void choose_evacuated(struct store *store)
     uint64_t moved = store->cramped ? STORE_EVACUATE_BYTES_MAX : 0;
     struct segment *s;
     while ((s = map_u64_next(&store->segments, &at, NULL))) {
+        if (s->evacuating && s->damaged == FILE_PATCHED) s->damaged = FILE_DAMAGED; /* The last attempt has failed. */
         s->evacuating = (uint32_t)(s->key >> 32) == store->lineage && s->live &&
                         is_mostly_dead(s) && moved < STORE_EVACUATE_BYTES_MAX;
         if (s->evacuating) moved += s->live;
@@ -405,7 +406,9 @@ static void on_written(struct job *job)
     if (c->in_doubt) keep_named_segments(c);
     if (!durable) discard_new_segments(c);
     if (durable) CHECK(manifest_adopt(store, &c->manifest, NULL));
-    if (c->run_lost) store_fail(store, &c->err); /* the log brings it again at the next start */
+    if (durable) damage_end_checkpoint(store);
+    if (c->run_lost && c->err.code == ERR_NOT_FOUND) store_lose_state(store, &c->err);
+    else if (c->run_lost) store_fail(store, &c->err); /* the log brings it again at the next start */
     store->in_doubt = !durable && (store->in_doubt || c->in_doubt);
     if (!store->in_doubt) runs_unname(store);
     c->done(c->arg, durable ? NULL : &c->err);

@@ -9,21 +9,21 @@ void store_watch_damage(struct store *store, void (*found)(void *arg, const stru
     store->damage.arg = arg;
 }
 
-void damage_mark(struct store *store, bool *mark, const struct err *err, bool blocks_reader)
+void damage_mark(struct store *store, enum file_damage *mark, const struct err *err, bool blocks_reader)
 {
     CHECK(err->code != ERR_OK);
     struct store_damage damage = {.err = err, .is_new = !*mark, .blocks_reader = blocks_reader};
     store->damage.files += damage.is_new;
-    *mark = true;
+    *mark = FILE_DAMAGED;
     if (store->damage.found) store->damage.found(store->damage.arg, &damage);
 }
 
-void damage_clear(struct store *store, bool *mark)
+void damage_clear(struct store *store, enum file_damage *mark)
 {
     if (!*mark) return;
     CHECK(store->damage.files > 0);
     store->damage.files--;
-    *mark = false;
+    *mark = FILE_INTACT;
 }
 
 uint32_t store_damaged_files(const struct store *store)
@@ -40,12 +40,29 @@ uint64_t store_damaged_dead_bytes(const struct store *store)
     return bytes;
 }
 
-bool store_damage_is_obsolete(const struct store *store)
+bool store_damage_wants_checkpoint(const struct store *store)
 {
     const struct segment *s;
+    const struct run *r;
     for (size_t at = 0; store->damage.files && (s = map_u64_next(&store->segments, &at, NULL));)
-        if (s->damaged && s->current && !s->live) return true;
+        if (s->damaged && s->current && (!s->live || s->damaged == FILE_PATCHED)) return true;
+    for (size_t at = 0; store->damage.files && (r = map_u64_next(&store->runs.by_number, &at, NULL));)
+        if (r->damaged > FILE_DAMAGED && r->live) return true;
     return false;
+}
+
+void damage_end_checkpoint(struct store *store)
+{
+    struct run *r;
+    for (size_t at = 0; store->damage.files && (r = map_u64_next(&store->runs.by_number, &at, NULL));)
+        if (r->damaged == FILE_SYNCING) damage_clear(store, &r->damaged);
+}
+
+void store_lose_state(struct store *store, const struct err *err)
+{
+    store_close_counts(store);
+    if (store->damage.found) store->damage.found(store->damage.arg, &(struct store_damage){err, .loses_state = true});
+    else store_fail(store, err);
 }
 
 /* --- verification --- */

@@ -1,8 +1,8 @@
 /* Damaged files of a store: segments and stream segments in which a read has failed.
  *
  * The store marks such a file and keeps it, because its other records are still good. It does not compact a damaged
- * segment, and does not reuse it for a snapshot. The mark ends with the file. Marks are not stored: after a restart,
- * the next read finds the damage again.
+ * segment, and does not reuse it for a snapshot. The mark ends with the file, or with its repair (patch.h). Marks are not
+ * stored: after a restart, the next read finds the damage again.
  *
  * Thread: the group's shard. */
 #ifndef WARREN_REPLICATION_STORE_DAMAGE_H
@@ -20,6 +20,7 @@ struct store_damage {
     const struct err *err; /* names the file and the position */
     bool is_new;           /* the file had no mark yet */
     bool blocks_reader;    /* a client or a forwarded message needs these bytes */
+    bool loses_state;      /* see store_lose_state() */
 };
 
 /* Sets the one function that is called for each failed read. `found` may be NULL. */
@@ -31,8 +32,12 @@ uint32_t store_damaged_files(const struct store *store);
 /* Returns the bytes in damaged segments that no message needs and that a checkpoint cannot free. */
 uint64_t store_damaged_dead_bytes(const struct store *store);
 
-/* Returns whether the next checkpoint will delete a damaged segment, because all its messages have been removed. */
-bool store_damage_is_obsolete(const struct store *store);
+/* Returns whether the next checkpoint will end the mark of a file that is patched, or has no messages left. */
+bool store_damage_wants_checkpoint(const struct store *store);
+
+/* Reports that the state machine could not read a part of its state, and no longer matches the other replicas. From then
+ * on, the store deletes nothing that the machine releases. Without a watcher, this is store_fail(). */
+void store_lose_state(struct store *store, const struct err *err);
 
 /* Verifies one file of `manifest` in the background, and marks it if it is damaged. `file` is a number as in struct
  * transfer_range. Does nothing if the store lacks that file, or while an earlier verification is running. */

@@ -258,14 +258,15 @@ int store_read_now(struct store *store, uint32_t segment, uint32_t offset, void 
     if (!code) code = store->params.fs->pread(s->file, head, sizeof head, offset - RECORD_HEADER_SIZE, &got, err);
     bool whole = got == sizeof head;
     if (!code) code = store->params.fs->pread(s->file, data, size, offset, &got, err);
-    if (code) return code;
     struct reader r = reader_of(slice_of(head, sizeof head));
-    bool sound = whole && got == size && reader_le32(&r) == size &&
+    bool sound = !code && whole && got == size && reader_le32(&r) == size &&
                  reader_le64(&r) == record_checksum(segment, offset, slice_of(data, size));
     if (sound) return 0;
     char path[STORE_PATH_MAX];
     segment_path(store, s, path);
-    return (int)err_set(err, ERR_CORRUPT, "%s: the record at offset %u is damaged", path, offset - RECORD_HEADER_SIZE);
+    if (!code) err_set(err, ERR_CORRUPT, "%s: the record at offset %u is damaged", path, offset - RECORD_HEADER_SIZE);
+    damage_mark(store, &s->damaged, err, false);
+    return (int)err->code;
 }
 
 /* A read whose bytes are thrown away: the system's cache has them then, and no block of a reader makes room for them. */

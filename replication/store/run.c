@@ -17,8 +17,8 @@ void runs_init(struct runs *runs)
 void run_paths(const struct store *store, uint64_t number, char data[static RUN_PATH_MAX],
                char index[static RUN_PATH_MAX])
 {
-    snprintf(data, RUN_PATH_MAX, "%s/run-%016" PRIx64 ".data", store->directory, number);
-    snprintf(index, RUN_PATH_MAX, "%s/run-%016" PRIx64 ".index", store->directory, number);
+    snprintf(data, RUN_PATH_MAX, "%s/%srun-%016" PRIx64 ".data", store->directory, store->prefix, number);
+    snprintf(index, RUN_PATH_MAX, "%s/%srun-%016" PRIx64 ".index", store->directory, store->prefix, number);
 }
 
 bool run_number_of(const char *name, uint64_t *number)
@@ -324,7 +324,9 @@ uint32_t runs_name(struct store *store, struct buf *named, struct buf *unsynced)
         r->named = r->pinned = true;
         r->users++;
         manifest_put_run(named, (struct manifest_run){r->number, r->queue, r->first, r->next, r->size, r->lines});
-        if ((!r->current || r->lines != r->stored_lines) && !r->retired) buf_put_le64(unsynced, r->number);
+        if (r->damaged == FILE_PATCHED) r->damaged = FILE_SYNCING;
+        bool has_changed = !r->current || r->lines != r->stored_lines || r->damaged == FILE_SYNCING;
+        if (has_changed && !r->retired) buf_put_le64(unsynced, r->number);
     }
     mem_free(live);
     return count;
@@ -419,7 +421,7 @@ static int read_head(struct run *r, const char *path, struct file *index, struct
         return (int)err_set(err, ERR_CORRUPT, "%s: the file is not the index of stream segment %" PRIu64, path,
                             r->number);
     if (head.version != RUN_VERSION)
-        return (int)err_set(err, ERR_VERSION,
+        return (int)err_set(err, ERR_CORRUPT, /* A newer format would come with a newer manifest. */
                             "%s: its format version is %u, but this version of Warren reads format %d", path,
                             head.version, RUN_VERSION);
     return judge_flags(r, path, &head, err);

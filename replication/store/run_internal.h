@@ -32,6 +32,14 @@ enum { RUN_HEAD_FLAGS_AT = offsetof(struct run_head, flags) };
 
 uint32_t run_retired_check(uint64_t number);
 
+/* The mark of a segment or a stream segment (damage.h). */
+enum file_damage {
+    FILE_INTACT,
+    FILE_DAMAGED,
+    FILE_PATCHED, /* What is still needed of it is intact again. */
+    FILE_SYNCING, /* A checkpoint has begun to sync the patched stream segment. */
+};
+
 /* A boundary between two batches. */
 struct run_position {
     uint32_t lines, size;
@@ -69,7 +77,7 @@ struct run {
     bool named;            /* the manifest that is being written does */
     bool pinned;           /* the running checkpoint is one of its users */
     bool retired;          /* its bytes are gone, or about to go */
-    bool damaged;          /* damage.h */
+    enum file_damage damaged;
     uint32_t users;        /* jobs and transfers that are at its files */
     struct run_buffer filling, writing;
     struct file *data, *index; /* for writing; NULL: closed */

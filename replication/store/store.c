@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "replication/store/staged.h"
 
 /* --- segments --- */
 
@@ -16,8 +17,8 @@ static uint64_t key_of(uint32_t lineage, uint32_t id)
 
 void segment_path(const struct store *store, const struct segment *s, char path[static STORE_PATH_MAX])
 {
-    snprintf(path, STORE_PATH_MAX, "%s/seg-%08" PRIx32 "-%08" PRIx32 ".seg", store->directory, (uint32_t)(s->key >> 32),
-             s->id);
+    snprintf(path, STORE_PATH_MAX, "%s/%sseg-%08" PRIx32 "-%08" PRIx32 ".seg", store->directory, store->prefix,
+             (uint32_t)(s->key >> 32), s->id);
 }
 
 struct segment *segment_find(const struct store *store, uint32_t id)
@@ -229,7 +230,7 @@ int manifest_write(const struct store *store, struct slice manifest, bool *in_do
     char path[STORE_PATH_MAX + 16];
     uint8_t *data;
     size_t size;
-    snprintf(path, sizeof path, "%s/manifest", store->directory);
+    snprintf(path, sizeof path, "%s/%smanifest", store->directory, store->prefix);
     int code = fs_write_file(store->params.fs, path, manifest, err);
     *in_doubt = false;
     if (!code) return 0;
@@ -266,7 +267,7 @@ static int read_manifest(struct store *store, struct err *err)
     struct buf bytes = {0};
     uint8_t *data;
     size_t size;
-    snprintf(path, sizeof path, "%s/manifest", store->directory);
+    snprintf(path, sizeof path, "%s/%smanifest", store->directory, store->prefix);
     int code = fs_read_settled(store->params.fs, path, &data, &size, err); /* before anything older may go */
     if (code == ERR_NOT_FOUND) return 0;
     if (code) return code;
@@ -316,6 +317,7 @@ int store_remove_orphans(struct store *store, struct err *err)
 {
     struct fs *fs = store->params.fs;
     struct orphans o = {.store = store};
+    CHECK(!store->params.staged);
     int code = fs->list(fs, store->directory, on_name, &o, err);
     for (size_t at = 0; !code && at < o.names.size; at += strlen((char *)o.names.data + at) + 1) {
         char path[STORE_PATH_MAX + 256];
@@ -346,6 +348,7 @@ int store_open(struct store **out, const struct store_params *params, struct err
 {
     struct store *store = mem_zalloc(sizeof *store);
     store->params = *params;
+    store->prefix = params->staged ? STAGED_PREFIX : "";
     if (!params->run_executor) store->params.run_executor = params->read_executor;
     store->lineage = store->next_segment = 1;
     store->manifest_version = MANIFEST_VERSION_OLD;

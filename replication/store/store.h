@@ -43,8 +43,9 @@ struct store_params {
     struct executor *run_executor;  /* writes runs and removes them, which reads must not wait for either; NULL: read_executor */
     const char *directory;          /* of this group replica */
     uint64_t random;                /* another one at each opening: segments get their identities from it */
-    /* A write has failed, or a page index is unreadable: this replica cannot go on, the node must stop. May be NULL.
-     * Unreadable messages are reported through damage.h instead. */
+    bool staged;                    /* It only receives a checkpoint, beside the replica's own files (staged.h). */
+    /* A write has failed: this replica cannot go on, the node must stop. May be NULL. Unreadable data is reported through
+     * damage.h instead. */
     void (*failed)(void *arg, const struct err *err);
     void *arg;
 };

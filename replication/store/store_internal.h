@@ -33,7 +33,7 @@ struct segment {
     bool current;   /* the durable manifest names it, or one that may be durable */
     bool writing;   /* by the running checkpoint */
     bool evacuating;
-    bool damaged;      /* damage.h */
+    enum file_damage damaged;
     struct file *file; /* open for reading, or NULL */
     bool read;         /* since the last store_shrink() */
 };
@@ -76,6 +76,7 @@ struct damage {
 struct store {
     struct store_params params;
     char directory[STORE_DIRECTORY_MAX];
+    const char *prefix;      /* of the names of its files */
     struct map_u64 segments; /* key -> struct segment */
     uint32_t lineage;        /* which family of segments locations speak of; an installed snapshot begins a new one */
     uint32_t next_segment;
@@ -118,8 +119,9 @@ void store_checkpoint_go(struct checkpoint *c);
 void store_checkpoint_fail(struct checkpoint *c, const struct err *err);
 
 /* damage.c: `mark` is the `damaged` field of a segment or a run. */
-void damage_mark(struct store *store, bool *mark, const struct err *err, bool blocks_reader);
-void damage_clear(struct store *store, bool *mark);
+void damage_mark(struct store *store, enum file_damage *mark, const struct err *err, bool blocks_reader);
+void damage_clear(struct store *store, enum file_damage *mark);
+void damage_end_checkpoint(struct store *store); /* It is durable. */
 
 /* verify.c. Returns ERR_CORRUPT if a record fails its checksum. Uses only the key, the ID and the size of `s`. */
 int segment_verify(const struct store *store, const struct segment *s, struct err *err);

@@ -352,6 +352,7 @@ static void create_engine(struct sim_shard *s)
         .run_executor = s->executors[3],
         .foreground = w->options.seed % 2 ? &n->foreground : NULL,
         .data_dir = "",
+        .has_peers = w->node_count > 1,
         .node = n->id,
         .epoch = n->epoch,
         .shard = s->id,

@@ -90,6 +90,18 @@ static uint64_t watched_small_bytes(void *self)
     return g->inner.ops->small_bytes ? g->inner.ops->small_bytes(g->inner.self) : 0;
 }
 
+static enum machine_listing watched_list(void *self, uint32_t segment, struct content_name *cursor, struct buf *items)
+{
+    struct sim_group *g = self;
+    return g->inner.ops->list_contents(g->inner.self, segment, cursor, items);
+}
+
+static void watched_find(void *self, struct content_item *items, size_t count)
+{
+    struct sim_group *g = self;
+    g->inner.ops->find_contents(g->inner.self, items, count);
+}
+
 static const struct machine_ops watched = {.apply = watched_apply,
                                            .checkpoint = watched_checkpoint,
                                            .checkpoint_done = watched_checkpoint_done,
@@ -100,7 +112,9 @@ static const struct machine_ops watched = {.apply = watched_apply,
                                            .unknown = watched_unknown,
                                            .time_ms = watched_time,
                                            .uses_wall_clock = watched_uses_wall_clock,
-                                           .small_bytes = watched_small_bytes};
+                                           .small_bytes = watched_small_bytes,
+                                           .list_contents = watched_list,
+                                           .find_contents = watched_find};
 
 void watch_machine(struct sim_group *g, struct machine *machine)
 {

@@ -77,7 +77,7 @@ def check_nobody_stopped(cluster):
 
 
 def test_damaged_leader_hands_over():
-    """The leader names the file and the queue, gives up leadership, and is whole again when the messages are gone"""
+    """The leader names the file and the queue, gives up leadership, and leads again after the repair"""
     bodies = messages(60)
     with kit.cluster(settings=SMALL) as cluster:
         fill(cluster, "queue", bodies)
@@ -89,10 +89,7 @@ def test_damaged_leader_hands_over():
         kit.check(any("file_damaged" in line and "offset" in line and any(name in line for name in names)
                       for line in log.splitlines()), f"the log does not name the file: {log[-2000:]}")
         kit.check(names_queue(leader), "the log does not name the queue")
-        kit.check_equal(damaged_files(leader), 1, "damaged files")
-        with kit.connected(leader) as connection:
-            kit.wait_for("the damaged file is deleted",
-                         lambda: connection.call(1, "queue.purge", queue="queue") and damaged_files(leader) == 0)
+        kit.wait_for("the file is repaired", lambda: damaged_files(leader) == 0)
         kit.wait_for("the node leads again", lambda: cluster.leader("queue") is leader, 60)
         check_nobody_stopped(cluster)
 
@@ -129,7 +126,7 @@ def test_damaged_stream_index():
         kit.wait_for("the index is written", lambda: index.stat().st_size > 64)
         flip_bit(index, 64)
         kit.check(read_all(node, "stream", len(bodies)) == bodies, "the messages are not those that were sent")
-        kit.check_equal(damaged_files(node), 1, "damaged files")
+        kit.check("file_damaged" in kit.read_log(node), "the node does not report the damage")
 
 
 def test_only_copy_damaged():
@@ -145,6 +142,7 @@ def test_only_copy_damaged():
             kit.check_equal(blocked.poll(kit.PATIENCE).body, bodies[0], "the first message")
             kit.wait_for("the log names the queue", lambda: names_queue(node))
             kit.check_equal(kit.get(other, "queue").body, bodies[2], "the message behind the damaged one")
+            kit.check_equal(damaged_files(node), 1, "damaged files")
             kit.check_equal(blocked.poll(0.5), None, "a delivery of the damaged message")
             damage(node, FILES["queue"], b"}essage 00001")  # This flips the bit back.
             kit.check_equal(blocked.poll(kit.PATIENCE).body, bodies[1], "the message, once the file is restored")
@@ -214,7 +212,7 @@ def test_checkpoints_go_around_damage():
         damage(follower, FILES["queue"], b"message 00000")
         kit.get(connection, "queue", no_ack=False)
         connection.call(1, "queue.purge", queue="queue")  # It leaves the unacknowledged message.
-        kit.wait_for("the damage is found", lambda: pass_through(connection, 20) or damaged_files(follower))
+        kit.wait_for("the damage is found", lambda: pass_through(connection, 20) or "file_damaged" in kit.read_log(follower))
         before = kit.metric(follower, "warren_checkpoints_total")
         kit.wait_for("a checkpoint", lambda: pass_through(connection, 20) or kit.metric(follower, "warren_checkpoints_total") > before)
         check_nobody_stopped(cluster)

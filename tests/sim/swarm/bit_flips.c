@@ -1,14 +1,15 @@
-/* Flips bits in the stored messages of one node. The other nodes keep intact copies, so nothing may be lost. */
+/* Damages the stored data of one node, and verifies that data without the broker's help. The other nodes keep intact
+ * copies, so nothing may be lost, and the node must repair itself. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "replication/store/store_internal.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum {
-    FLIP_PERCENT = 60,     /* of the files */
-    PAGE_INDEX_STEP = 8192 /* The size of a page index is a multiple of this. Damage there stops the node. */
+    FILE_PERCENT = 60,
+    MANIFEST_PERCENT = 30,
+    STATE_PERCENT = 15, /* of the replicas */
 };
 
 static bool has_suffix(const char *path, const char *suffix)
@@ -17,31 +18,9 @@ static bool has_suffix(const char *path, const char *suffix)
     return size >= suffix_size && !strcmp(path + size - suffix_size, suffix);
 }
 
-/* Returns whether `offset` lies in a record of the segment that holds a message. */
-static bool is_in_message(struct disk *disk, const char *path, uint64_t offset)
+static struct engine *engine_of(const struct sim_node *n, uint32_t group)
 {
-    uint8_t *bytes;
-    size_t size;
-    bool found = false;
-    if (fs_read_file(disk_fs(disk), path, &bytes, &size, NULL)) return false;
-    for (uint64_t at = SEGMENT_HEADER_SIZE; at <= offset && at + RECORD_HEADER_SIZE <= size;) {
-        struct reader header = reader_of(slice_of(bytes + at, RECORD_HEADER_SIZE));
-        uint32_t record_size = reader_le32(&header);
-        if (record_size > size - at - RECORD_HEADER_SIZE) break;
-        struct slice content = slice_of(bytes + at + RECORD_HEADER_SIZE, record_size);
-        uint32_t id = (uint32_t)strtoul(strrchr(path, '-') + 1, NULL, 16);
-        if (reader_le64(&header) != record_checksum(id, (uint32_t)at + RECORD_HEADER_SIZE, content)) break;
-        at += RECORD_HEADER_SIZE + record_size;
-        found = at > offset && record_size % PAGE_INDEX_STEP != 0;
-    }
-    mem_free(bytes);
-    return found;
-}
-
-static bool may_flip(struct disk *disk, const char *path, uint64_t offset)
-{
-    if (has_suffix(path, ".seg")) return is_in_message(disk, path, offset);
-    return has_suffix(path, ".data") || (has_suffix(path, ".index") && offset >= RUN_HEAD_SIZE);
+    return n->shards[group % n->shard_count].engine;
 }
 
 static bool has_three_voters(struct world *w, uint32_t group)
@@ -53,6 +32,39 @@ static bool has_three_voters(struct world *w, uint32_t group)
     return voters >= 3;
 }
 
+static void truncate_file(struct fs *fs, const char *path, uint64_t size)
+{
+    struct file *file;
+    if (fs->open(fs, path, 0, &file, NULL)) return;
+    fs->truncate(file, size, NULL);
+    fs->close(file);
+}
+
+static void damage_file(struct swarm *s, struct sim_node *n, const char *path)
+{
+    uint64_t size = disk_file_size(n->disk, path), offset = random_below(s->random, size + 1);
+    unsigned flips = (unsigned)DRAW(s->random, 1, 1, 1, 1, 1, 20, 0);
+    if (!random_percent(s->random, has_suffix(path, "manifest") ? MANIFEST_PERCENT : FILE_PERCENT)) return;
+    if (!flips) {
+        truncate_file(disk_fs(n->disk), path, offset);
+        world_say(s->w, "node %u: %s is cut off at offset %" PRIu64, n->id, path, offset);
+    }
+    for (; flips; flips--, offset = random_below(s->random, size + 1))
+        if (disk_flip(n->disk, path, offset))
+            world_say(s->w, "node %u: a bit of %s flips at offset %" PRIu64, n->id, path, offset);
+}
+
+/* Queues in a run are seldom long enough for a page index on disk, so this reports such damage directly. */
+static void damage_state(struct swarm *s, struct sim_node *n, uint32_t group)
+{
+    struct err err;
+    if (!node_group(n, group) || !random_percent(s->random, STATE_PERCENT)) return;
+    err_set(&err, ERR_CORRUPT, "an injected fault");
+    world_say(s->w, "node %u: the state of group %u is damaged", n->id, group);
+    if (random_percent(s->random, 50)) store_lose_state(engine_store(engine_of(n, group), group), &err);
+    else group_request_repair(node_group(n, group), err.text);
+}
+
 void bit_flips_inject(struct swarm *s, struct sim_node *n)
 {
     for (uint32_t group = 1; group < s->w->placement.group_count; group++) {
@@ -60,11 +72,49 @@ void bit_flips_inject(struct swarm *s, struct sim_node *n)
         const char *path;
         if (!has_three_voters(s->w, group)) continue;
         snprintf(folder, sizeof folder, "/groups/%u/", group);
-        for (size_t i = 0; (path = disk_name(n->disk, folder, i)); i++) {
-            uint64_t size = disk_file_size(n->disk, path), offset = random_below(s->random, size + 1);
-            if (random_percent(s->random, FLIP_PERCENT) && may_flip(n->disk, path, offset) &&
-                disk_flip(n->disk, path, offset))
-                world_say(s->w, "node %u: a bit of %s flips at offset %" PRIu64, n->id, path, offset);
-        }
+        for (size_t i = 0; (path = disk_name(n->disk, folder, i)); i++) damage_file(s, n, path);
+        damage_state(s, n, group);
     }
+}
+
+/* --- verification --- */
+
+static bool manifest_is_intact(const struct store *store)
+{
+    char path[STORE_PATH_MAX + 16];
+    struct manifest manifest;
+    uint8_t *bytes;
+    size_t size;
+    snprintf(path, sizeof path, "%s/manifest", store->directory);
+    if (fs_read_file(store->params.fs, path, &bytes, &size, NULL)) return !store->manifest_bytes.size;
+    bool is_intact = !manifest_decode(slice_of(bytes, size), &manifest, NULL);
+    mem_free(bytes);
+    return is_intact;
+}
+
+static bool store_is_intact(const struct store *store)
+{
+    struct err err;
+    const struct segment *s;
+    const struct run *r;
+    for (size_t at = 0; (s = map_u64_next(&store->segments, &at, NULL));)
+        if (s->live && (s->writing || segment_verify(store, s, &err))) return false;
+    for (size_t at = 0; (r = map_u64_next(&store->runs.by_number, &at, NULL));) {
+        struct manifest_run extent = {r->number,       r->queue,        r->first,
+                                      r->written_next, r->written_size, r->written_lines};
+        if (r->live && !r->retired && r->written_lines && run_verify(store, &extent, &err)) return false;
+    }
+    return manifest_is_intact(store);
+}
+
+bool bit_flips_are_repaired(const struct sim_node *n)
+{
+    if (!node_alive(n)) return false;
+    for (uint32_t group = 1; group < n->w->placement.group_count; group++) {
+        struct repair_status status;
+        engine_repair_status(engine_of(n, group), group, &status);
+        if (status.damaged_files || status.awaits_rebuild || status.is_rebuilding) return false;
+        if (node_group(n, group) && !store_is_intact(engine_store(engine_of(n, group), group))) return false;
+    }
+    return true;
 }

@@ -32,7 +32,7 @@ struct faults {
     uint64_t rolling_ms;
     uint64_t wrong_clocks_ms; /* for how long any clock has been wrong in this run */
     bool clock_error_is_over; /* see faults_outlast_clock_error() */
-    uint8_t damaged_node;     /* the one node on which bits flip; 0: none has yet */
+    uint8_t damaged_node;     /* on which bits have flipped last; 0: none yet */
     bool removes_replicas;    /* an order may have removed a replica */
     struct node_faults nodes[SIM_NODES_MAX + 1];
 };
@@ -268,7 +268,7 @@ static void move_replica(struct faults *f, struct sim_node *n)
 static void flip_bits(struct faults *f, struct sim_node *n)
 {
     if (f->removes_replicas) return;
-    if (!f->damaged_node) f->damaged_node = n->id;
+    if (!f->damaged_node || bit_flips_are_repaired(f->w->nodes[f->damaged_node])) f->damaged_node = n->id;
     bit_flips_inject(f->s, f->w->nodes[f->damaged_node]);
 }
 

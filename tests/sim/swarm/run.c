@@ -129,7 +129,11 @@ static const char *unfinished(const struct swarm *s)
             if (!consumer_is_done(s->consumers[q][c])) return "a consumer cannot subscribe or finish";
     for (unsigned i = 0; i < s->w->log_client_count; i++)
         if (!log_client_content(s->w->log_clients[i])) return "a client of the stream protocol does not finish";
-    return health_backlog(s) ? "messages are never delivered or forwarded" : NULL;
+    if (health_backlog(s)) return "messages are never delivered or forwarded";
+    for (uint8_t node = 1; plan->faults[FAULT_BIT_FLIP] && node <= s->w->node_count; node++)
+        if (node_alive(s->w->nodes[node]) && !bit_flips_are_repaired(s->w->nodes[node]))
+            return "a damaged replica is not repaired";
+    return NULL;
 }
 
 /* A phase may take long, as long as deliveries show progress or a slow disk works off its queue. */

@@ -86,8 +86,10 @@ void mover_node_gone(struct mover_client *m, uint8_t node);
 bool mover_is_done(const struct mover_client *m);
 
 /* --- bit_flips.c --- */
-/* Damages stored messages of the node, in the groups that have at least three voters. */
+/* Damages files and replicas of the node, in the groups that have at least three voters. */
 void bit_flips_inject(struct swarm *s, struct sim_node *n);
+/* Returns whether the node runs, reports no damage, and has only files that pass their checksums. */
+bool bit_flips_are_repaired(const struct sim_node *n);
 
 /* --- faults.c --- */
 struct faults *faults_create(struct swarm *s);

@@ -1,0 +1,197 @@
+/* Rebuilds a replica whose state is lost, from a peer's checkpoint
+ * (docs/internals/decisions/0029-repair-from-peers.md).
+ *
+ * The replica stops, and its owner opens a stand-in for it on a staged store (group_params.rebuilds). The stand-in takes
+ * no part in Raft and only fetches a checkpoint. The owner then opens the replica again, with its log and its vote, as
+ * after a restart. */
+#include "base/check.h"
+#include "replication/group/repair_internal.h"
+
+enum {
+    ASK_AGAIN_MS = 500,
+    HAND_OVER_MS = 500,       /* A broken leader tries so long to transfer its leadership. */
+    SOURCE_SILENT_MS = 10000, /* Then another peer is asked. */
+    NO_SOURCE_MS = 30000,     /* Then the owner tries the replica's own files again. */
+    PERMIT_VALID_MS = 5000,   /* No other follower gets a permit meanwhile. */
+};
+
+/* --- stopping --- */
+
+static void stop(struct group *g)
+{
+    CHECK(!g->leading);
+    g->dropped = true;
+    g->params.io->reopen(g->params.io->self, g->params.id);
+}
+
+void rebuild_break(struct group *g, const struct err *err)
+{
+    if (g->damage.is_broken) return;
+    g->damage.is_broken = true;
+    g->damage.stop_at_ms = g->now_ms + HAND_OVER_MS;
+    group_wake(g);
+    g->params.io->broken(g->params.io->self, g->params.id, err);
+}
+
+void group_request_repair(struct group *g, const char *reason)
+{
+    if (g->damage.has_diverged || g->params.rebuilds) return;
+    note(g, 0, "rebuild_wanted reason=\"%s\"", reason);
+    g->damage.has_diverged = true;
+    group_wake(g);
+}
+
+bool rebuild_is_wanted(const struct group *g)
+{
+    return g->params.id && (g->damage.has_diverged || g->damage.has_unreadable_file);
+}
+
+static void send_empty(struct group *g, uint8_t node, enum transfer_type type)
+{
+    struct buf b = transfer_head((uint8_t)type, 0);
+    transfer_send(g, node, &b, NULL);
+}
+
+/* A replica that can still apply entries stops only with its leader's permit. */
+void rebuild_turn(struct group *g)
+{
+    struct group_damage *d = &g->damage;
+    bool leads = core_state(g->core) == CORE_LEADER;
+    if (d->is_broken && leads && g->now_ms < d->stop_at_ms) {
+        if (!core_transferring(g->core)) group_transfer(g, 0, g->now_ms);
+    } else if (d->is_broken) {
+        stop(g);
+    } else if (rebuild_is_wanted(g) && !leads && core_leader(g->core) && g->now_ms >= d->ask_at_ms) {
+        d->ask_at_ms = g->now_ms + ASK_AGAIN_MS;
+        send_empty(g, core_leader(g->core), TRANSFER_MAY_I_REBUILD);
+    }
+}
+
+void rebuild_receive_permit(struct group *g, uint8_t from)
+{
+    if (!g->params.rebuilds && rebuild_is_wanted(g) && !g->leading && from == core_leader(g->core)) stop(g);
+}
+
+/* --- the peer's side --- */
+
+static bool others_have_majority(const struct group *g, uint8_t node)
+{
+    uint32_t voters = 0, working = 1;
+    for (uint32_t i = 0; i < g->member_count; i++) {
+        const struct group_member *member = &g->members[i];
+        voters += member->role == GROUP_VOTER;
+        working += member->node != node && group_may_succeed(g, member) &&
+                   core_match_index(g->core, member->node) + GROUP_ENTRIES_IN_FLIGHT_MAX >= core_last_index(g->core);
+    }
+    return working > voters / 2;
+}
+
+static void expect_rebuild(struct group *g, uint8_t node)
+{
+    g->damage.rebuilding_node = node;
+    g->damage.rebuilding_until_ms = g->now_ms + PERMIT_VALID_MS;
+    g->answered &= ~(UINT64_C(1) << (node & 63));
+}
+
+void rebuild_consider_permit(struct group *g, uint8_t from)
+{
+    const struct group_damage *d = &g->damage;
+    bool another_rebuilds = g->now_ms < d->rebuilding_until_ms && d->rebuilding_node != from;
+    if (!g->leading || damage_is_here(g) || core_changing(g->core) || core_transferring(g->core)) return;
+    if (another_rebuilds || snapshot_wanted_from(g) != UINT64_MAX || !others_have_majority(g, from)) return;
+    expect_rebuild(g, from);
+    send_empty(g, from, TRANSFER_REBUILD_PERMIT);
+}
+
+static bool is_member(const struct group *g, uint8_t node)
+{
+    for (uint32_t i = 0; i < g->member_count; i++)
+        if (g->members[i].node == node) return true;
+    return false;
+}
+
+/* Any intact replica can be the source, so that a group without a leader recovers too. */
+void rebuild_serve(struct group *g, uint8_t from, struct reader *r)
+{
+    uint64_t least_index = reader_varint(r);
+    if (r->failed || g->params.rebuilds || !is_member(g, from)) return;
+    expect_rebuild(g, from);
+    if (damage_is_here(g)) return;
+    if (g->snapshot_index >= least_index) outgoing_offer_at_least(g, from, least_index);
+    else if (g->applied >= least_index && g->now_ms >= g->checkpoint_again_ms) group_checkpoint(g);
+}
+
+/* --- the stand-in --- */
+
+/* The replica's log must continue the checkpoint, or the replica would forget entries that it has acknowledged. */
+static uint64_t least_index(const struct group *g)
+{
+    struct log_group_state state;
+    log_group_state(g->params.log, g->params.id, &state);
+    return state.first_index > 1 ? state.first_index - 1 : 1;
+}
+
+bool rebuild_accepts_offer(const struct group *g, uint64_t index)
+{
+    return index >= least_index(g) && !(g->installs && g->installs->receiving);
+}
+
+/* The leader is asked more often than the others: it keeps the entries that follow its checkpoint, so no second transfer
+ * is needed. The members are not known without a manifest, so every node takes its turn. */
+static uint8_t next_source(struct group *g)
+{
+    struct group_damage *d = &g->damage;
+    bool hears_leader = g->hint_leader && g->now_ms < g->heard_ms + 2 * (uint64_t)GROUP_IDLE_MS;
+    if (hears_leader && ++d->requests % 4) return g->hint_leader;
+    for (unsigned step = 0; step < 64; step++) {
+        d->source = (d->source + 1) & 63;
+        if (d->source && d->source != g->params.node && g->params.io->connected(g->params.io->self, d->source))
+            return d->source;
+    }
+    return 0;
+}
+
+void rebuild_open(struct group *g)
+{
+    struct log_group_state state;
+    log_group_state(g->params.log, g->params.id, &state);
+    g->heard_term = log_entry_term(g->params.log, g->params.id, state.last_index);
+    if (!g->heard_term) g->heard_term = state.snapshot_term;
+    g->damage.stop_at_ms = g->now_ms + NO_SOURCE_MS;
+}
+
+void rebuild_hear(struct group *g, const struct core_message *m)
+{
+    if (m->type != CORE_APPEND_ENTRIES || m->term < g->heard_term) return;
+    g->heard_ms = g->now_ms;
+    g->heard_term = m->term;
+    g->hint_leader = m->peer;
+}
+
+void rebuild_end(struct group *g)
+{
+    CHECK(g->params.rebuilds);
+    if (!g->dropped) stop(g);
+}
+
+void rebuild_fetch_turn(struct group *g)
+{
+    struct group_damage *d = &g->damage;
+    const struct incoming *in = &installs(g)->in;
+    snapshot_turn(g);
+    if (g->dropped) return;
+    if (installs(g)->receiving) {
+        bool is_gone = !g->params.io->connected(g->params.io->self, in->node);
+        d->stop_at_ms = g->now_ms + NO_SOURCE_MS;
+        if (!snapshot_installing(g) && (is_gone || g->now_ms > in->data_ms + SOURCE_SILENT_MS)) incoming_close(g);
+    } else if (g->now_ms >= d->stop_at_ms) {
+        stop(g);
+    } else if (g->now_ms >= d->ask_at_ms) {
+        uint8_t source = next_source(g);
+        if (!source) return;
+        struct buf b = transfer_head(TRANSFER_REBUILD, 0);
+        buf_put_varint(&b, least_index(g));
+        transfer_send(g, source, &b, NULL);
+        d->ask_at_ms = g->now_ms + ASK_AGAIN_MS;
+    }
+}

@@ -1,0 +1,399 @@
+/* Repairs the damaged files of a replica with copies from its peers
+ * (docs/internals/decisions/0029-repair-from-peers.md).
+ *
+ * A pass visits every damaged file. It lists what the replica still needs of the file, verifies that, and asks one peer
+ * after the other for each batch of damaged items. Passes are repeated for as long as a file remains damaged. */
+#include "base/check.h"
+#include "replication/group/repair_internal.h"
+#include "replication/store/damage.h"
+
+enum {
+    FIRST_RETRY_MS = 250, /* between passes; doubles up to ... */
+    LAST_RETRY_MS = 30000,
+    ANSWER_TIMEOUT_MS = 2000,
+    ANSWER_BYTES_PER_MS = 1000, /* A large answer may take so much longer. */
+    STREAM_BATCHES_PER_STEP = 64,
+};
+
+enum stage {
+    NEXT_FILE,
+    NEXT_ITEMS, /* of the file */
+    VERIFYING,  /* a job runs */
+    NEXT_BATCH, /* of the damaged items */
+    ASKING,
+    CATCHING_UP, /* with the peers that have answered */
+    WRITING,     /* a job runs */
+};
+
+struct repair {
+    enum stage stage;
+    uint64_t installs; /* group.damage.installs when the pass began: a snapshot gives all locations a new meaning */
+    bool needs_rebuild;
+    struct group_lost lost;
+
+    struct damaged_file file;
+    struct content_name cursor;
+    bool is_listed;     /* The cursor has reached the end of the file. */
+    bool is_incomplete; /* Something in the file could not be patched. */
+    uint64_t patched;   /* items of the file */
+
+    struct buf items;   /* struct content_item: first all that were listed, and then the damaged ones */
+    uint64_t listed_at; /* the applied index */
+
+    size_t batch_from, batch_count; /* in `items` */
+    uint64_t id;                    /* of the request */
+    uint64_t asked;                 /* bit per node */
+    uint8_t awaited;                /* the node that was asked last; 0: it has answered */
+    uint64_t timeout_ms;
+    uint64_t answered_at;                  /* the highest applied index among the answers */
+    uint64_t damaged_on[REPAIR_ITEMS_MAX]; /* bit per node that has said so */
+};
+
+static struct content_item *items_of(const struct repair *p)
+{
+    return (struct content_item *)(void *)p->items.data;
+}
+
+static size_t item_count(const struct repair *p)
+{
+    return p->items.size / sizeof(struct content_item);
+}
+
+static struct content_item *batch_of(const struct repair *p)
+{
+    return items_of(p) + p->batch_from;
+}
+
+static void clear_items(struct repair *p)
+{
+    for (size_t i = 0; i < item_count(p); i++) blob_unref(items_of(p)[i].bytes.blob);
+    buf_clear(&p->items);
+    p->batch_from = p->batch_count = 0;
+}
+
+/* --- passes and files --- */
+
+void repair_close(struct group *g)
+{
+    struct repair *p = g->damage.repair;
+    if (!p) return;
+    CHECK(p->stage != VERIFYING);
+    CHECK(p->stage != WRITING);
+    clear_items(p);
+    buf_close(&p->items);
+    mem_free(p);
+    g->damage.repair = NULL;
+}
+
+static void publish_lost(struct group *g, const struct group_lost *lost)
+{
+    struct group_lost *known = &g->damage.lost;
+    bool is_new = lost->total != known->total || (lost->total && lost->items[0].position != known->items[0].position);
+    *known = *lost;
+    if (is_new && lost->total && g->params.io->no_good_copy)
+        g->params.io->no_good_copy(g->params.io->self, g->params.id);
+}
+
+static void end_pass(struct group *g, struct repair *p)
+{
+    struct group_damage *d = &g->damage;
+    publish_lost(g, &p->lost);
+    d->has_unreadable_file = p->needs_rebuild;
+    d->retry_ms = d->retry_ms ? 2 * d->retry_ms : FIRST_RETRY_MS;
+    if (d->retry_ms > LAST_RETRY_MS) d->retry_ms = LAST_RETRY_MS;
+    d->repair_at_ms = g->now_ms + d->retry_ms;
+    repair_close(g);
+}
+
+static void next_file(struct group *g, struct repair *p)
+{
+    if (!store_next_damaged(g->params.store, p->file.key + 1, &p->file)) {
+        end_pass(g, p);
+        return;
+    }
+    p->cursor = (struct content_name){0};
+    p->is_listed = p->is_incomplete = false;
+    p->patched = 0;
+    p->stage = NEXT_ITEMS;
+}
+
+static void end_file(struct group *g, struct repair *p)
+{
+    p->stage = NEXT_FILE;
+    if (p->is_incomplete) return;
+    store_note_patched(g->params.store, &p->file);
+    g->params.repair_counts->files++;
+    note(g, 2, "file_patched kind=%s number=%llu records=%llu", p->file.segment ? "segment" : "stream",
+         (unsigned long long)(p->file.segment ? p->file.segment : p->file.run), (unsigned long long)p->patched);
+}
+
+static void give_up_file(struct group *g, struct repair *p, const struct err *err)
+{
+    if (err->code == ERR_NOT_FOUND) p->needs_rebuild = true;
+    else note(g, 0, "repair_failed error=\"%s\" action=\"check the disk; the node retries\"", err->text);
+    g->params.repair_counts->failures++;
+    p->stage = NEXT_FILE;
+}
+
+/* --- finding the damaged items --- */
+
+static void on_verified(void *arg, const struct err *err)
+{
+    struct group *g = arg;
+    struct repair *p = g->damage.repair;
+    size_t damaged = 0;
+    CHECK(p->stage == VERIFYING);
+    group_wake(g);
+    for (size_t i = 0; i < item_count(p); i++)
+        if (items_of(p)[i].exists && !items_of(p)[i].is_intact) items_of(p)[damaged++] = items_of(p)[i];
+    p->items.size = damaged * sizeof(struct content_item);
+    p->stage = NEXT_BATCH;
+    if (err) give_up_file(g, p, err);
+}
+
+static void list_stream_batches(struct repair *p)
+{
+    for (unsigned i = 0; i < STREAM_BATCHES_PER_STEP && p->cursor.number < p->file.batches; i++) {
+        struct content_item item = {.name = {CONTENT_STREAM_BATCH, p->file.run, p->cursor.number++}, .exists = true};
+        item.where.size = RUN_LINE_BYTES; /* an estimate, for the size of a request */
+        buf_put(&p->items, &item, sizeof item);
+    }
+    p->is_listed = p->cursor.number == p->file.batches;
+}
+
+static void list_messages(struct group *g, struct repair *p)
+{
+    const struct machine *m = &g->params.machine;
+    enum machine_listing result = m->ops->list_contents(m->self, p->file.segment, &p->cursor, &p->items);
+    p->is_listed = result == LISTING_ENDS;
+    if (result == LISTING_SKIPS_PAGE) p->is_incomplete = p->needs_rebuild = true;
+}
+
+/* Even an empty list goes through a job, so that a long search leaves time for the shard's other work. */
+static void next_items(struct group *g, struct repair *p)
+{
+    clear_items(p);
+    if (p->is_listed) {
+        end_file(g, p);
+        return;
+    }
+    if (p->file.segment) list_messages(g, p);
+    else list_stream_batches(p);
+    p->listed_at = g->applied;
+    p->stage = VERIFYING;
+    store_read_items(g->params.store, items_of(p), item_count(p), false, on_verified, g);
+}
+
+/* --- fetching copies --- */
+
+/* Drops the items of the batch that have left their places since they were listed, and takes what is in memory.
+ *
+ * A name that has kept its location from the listing until now has meant the same message all that time. So a peer's
+ * copy is the right one if the peer's applied index was in between. */
+static void refresh_batch(struct group *g, struct repair *p)
+{
+    const struct machine *m = &g->params.machine;
+    struct content_item now[REPAIR_ITEMS_MAX] = {0};
+    if (!p->file.segment) return;
+    for (size_t i = 0; i < p->batch_count; i++) now[i].name = batch_of(p)[i].name;
+    m->ops->find_contents(m->self, now, p->batch_count);
+    for (size_t i = 0; i < p->batch_count; i++) {
+        struct content_item *item = &batch_of(p)[i];
+        item->exists &= now[i].exists && !memcmp(&now[i].where, &item->where, sizeof item->where);
+        if (item->exists && !item->bytes.blob) item->bytes = now[i].bytes;
+        else blob_unref(now[i].bytes.blob);
+    }
+}
+
+static void next_batch(struct group *g, struct repair *p)
+{
+    uint64_t bytes = 0;
+    p->batch_from += p->batch_count;
+    p->batch_count = 0;
+    while (p->batch_from + p->batch_count < item_count(p) && p->batch_count < REPAIR_ITEMS_MAX) {
+        bytes += batch_of(p)[p->batch_count].where.size;
+        if (p->batch_count && bytes > REPAIR_BYTES_MAX) break;
+        p->damaged_on[p->batch_count++] = 0;
+    }
+    p->stage = p->batch_count ? ASKING : NEXT_ITEMS;
+    if (!p->batch_count) return;
+    p->id = core_term(g->core) << 32 | (uint32_t)(g->params.seed + ++g->damage.requests);
+    p->asked = p->answered_at = 0;
+    p->awaited = 0;
+    refresh_batch(g, p);
+}
+
+static bool lacks_copy(const struct content_item *item)
+{
+    return item->exists && !item->bytes.blob;
+}
+
+/* The leader comes first, because it has applied the most. */
+static uint8_t next_peer(const struct group *g, const struct repair *p)
+{
+    uint8_t found = 0;
+    for (uint32_t i = 0; i < g->member_count; i++) {
+        uint8_t node = g->members[i].node;
+        if (node == g->params.node || p->asked >> (node & 63) & 1 || !g->params.io->connected(g->params.io->self, node))
+            continue;
+        if (!found || node == core_leader(g->core)) found = node;
+    }
+    return found;
+}
+
+static void ask_next_peer(struct group *g, struct repair *p)
+{
+    uint64_t bytes = 0;
+    bool is_needed = false;
+    for (size_t i = 0; i < p->batch_count; i++) {
+        is_needed |= lacks_copy(&batch_of(p)[i]);
+        bytes += batch_of(p)[i].where.size;
+    }
+    p->awaited = is_needed ? next_peer(g, p) : 0;
+    if (!p->awaited) {
+        p->stage = CATCHING_UP;
+        return;
+    }
+    struct buf b = transfer_head(TRANSFER_FETCH, p->id);
+    buf_put_varint(&b, p->listed_at);
+    buf_put_varint(&b, p->batch_count);
+    for (size_t i = 0; i < p->batch_count; i++) {
+        buf_put_u8(&b, batch_of(p)[i].name.kind);
+        buf_put_varint(&b, batch_of(p)[i].name.owner);
+        buf_put_varint(&b, batch_of(p)[i].name.number);
+    }
+    transfer_send(g, p->awaited, &b, NULL);
+    p->asked |= UINT64_C(1) << (p->awaited & 63);
+    p->timeout_ms = g->now_ms + ANSWER_TIMEOUT_MS + g->damage.retry_ms + bytes / ANSWER_BYTES_PER_MS;
+}
+
+void repair_receive_copies(struct group *g, uint8_t from, uint64_t id, struct reader *r)
+{
+    struct repair *p = g->damage.repair;
+    uint8_t states[REPAIR_ITEMS_MAX];
+    uint64_t sizes[REPAIR_ITEMS_MAX], applied = reader_varint(r), count = reader_varint(r);
+    if (!p || p->stage != ASKING || id != p->id || count > p->batch_count) return;
+    if (from == p->awaited) p->awaited = 0;
+    for (size_t i = 0; i < count; i++) {
+        states[i] = reader_u8(r);
+        sizes[i] = reader_varint(r);
+    }
+    if (r->failed || !count || applied < p->listed_at) return;
+    if (applied > p->answered_at) p->answered_at = applied;
+    for (size_t i = 0; i < count; i++) {
+        struct content_item *item = &batch_of(p)[i];
+        struct slice bytes = reader_bytes(r, sizes[i]);
+        if (r->failed) return;
+        if (states[i] == COPY_DAMAGED) p->damaged_on[i] |= UINT64_C(1) << (from & 63);
+        if (states[i] != COPY_INTACT || !lacks_copy(item) || !store_item_accepts(g->params.store, item, bytes))
+            continue;
+        struct blob *blob = blob_copy(bytes.data, bytes.size);
+        item->bytes = (struct part){blob, 0, blob->size};
+    }
+}
+
+/* --- writing them --- */
+
+static bool is_damaged_on_all_peers(const struct group *g, uint64_t damaged_on)
+{
+    for (uint32_t i = 0; i < g->member_count; i++)
+        if (g->members[i].node != g->params.node && !(damaged_on >> (g->members[i].node & 63) & 1)) return false;
+    return true;
+}
+
+static void note_lost(struct group_lost *lost, const struct content_item *item)
+{
+    bool is_batch = item->name.kind == CONTENT_STREAM_BATCH;
+    struct group_lost_item named = {.kind = item->name.kind,
+                                    .queue = item->queue,
+                                    .position = is_batch ? item->first : item->name.number,
+                                    .messages = is_batch ? item->count : 1};
+    struct group_lost_item *last = lost->count ? &lost->items[lost->count - 1] : NULL;
+    bool continues = last && last->kind == named.kind && last->queue == named.queue;
+    if (continues && is_batch && named.position == last->position) return; /* Both have damaged index records. */
+    lost->total += named.messages;
+    if (continues && named.position == last->position + last->messages) last->messages += named.messages;
+    else if (lost->count < GROUP_LOST_LISTED_MAX) lost->items[lost->count++] = named;
+}
+
+static void on_written(void *arg, const struct err *err)
+{
+    struct group *g = arg;
+    struct repair *p = g->damage.repair;
+    CHECK(p->stage == WRITING);
+    group_wake(g);
+    for (size_t i = 0; i < p->batch_count; i++) {
+        struct content_item *item = &batch_of(p)[i];
+        bool is_written = !err && item->exists && item->bytes.blob;
+        p->patched += is_written;
+        g->params.repair_counts->records += is_written;
+        blob_unref(item->bytes.blob);
+        item->bytes = (struct part){0};
+    }
+    p->stage = NEXT_BATCH;
+    if (err) give_up_file(g, p, err);
+}
+
+static void write_batch(struct group *g, struct repair *p)
+{
+    CHECK(g->applied >= p->answered_at);
+    refresh_batch(g, p);
+    for (size_t i = 0; i < p->batch_count; i++) {
+        if (!lacks_copy(&batch_of(p)[i])) continue;
+        p->is_incomplete = true;
+        if (is_damaged_on_all_peers(g, p->damaged_on[i])) note_lost(&p->lost, &batch_of(p)[i]);
+    }
+    p->stage = WRITING;
+    store_write_items(g->params.store, batch_of(p), p->batch_count, on_written, g);
+}
+
+/* --- the turn --- */
+
+/* Returns false if the pass has to wait. */
+static bool step(struct group *g, struct repair *p)
+{
+    bool is_awaited =
+        p->awaited && g->now_ms < p->timeout_ms && g->params.io->connected(g->params.io->self, p->awaited);
+    if (p->stage == VERIFYING || p->stage == WRITING) return false;
+    if (p->installs != g->damage.installs) repair_close(g);
+    else if (p->stage == NEXT_FILE) next_file(g, p);
+    else if (p->stage == NEXT_ITEMS) next_items(g, p);
+    else if (p->stage == NEXT_BATCH) next_batch(g, p);
+    else if (p->stage == ASKING && !is_awaited) ask_next_peer(g, p);
+    else if (p->stage == CATCHING_UP && g->applied >= p->answered_at) write_batch(g, p);
+    else return false;
+    return true;
+}
+
+static bool is_paused(const struct group *g)
+{
+    bool stops = g->params.stopping && *g->params.stopping;
+    return stops || g->fiber || g->damage.is_broken || stall_is_stalled(g) || snapshot_installing(g);
+}
+
+void repair_turn(struct group *g)
+{
+    struct group_damage *d = &g->damage;
+    struct damaged_file file;
+    if (!d->repair && !store_damaged_files(g->params.store)) {
+        d->lost.total = d->lost.count = 0;
+        d->has_unreadable_file = false;
+        return;
+    }
+    if (is_paused(g) || !g->params.machine.ops->list_contents) return;
+    if (!d->repair && g->now_ms >= d->repair_at_ms &&
+        (d->lost.total || store_next_damaged(g->params.store, 0, &file))) {
+        d->repair = mem_zalloc(sizeof *d->repair);
+        d->repair->installs = d->installs;
+    }
+    while (d->repair && step(g, d->repair)) continue;
+}
+
+uint64_t repair_deadline_ms(const struct group *g)
+{
+    const struct repair *p = g->damage.repair;
+    uint64_t at = UINT64_MAX;
+    if (p && p->stage == ASKING) at = p->timeout_ms;
+    else if (!p && store_damaged_files(g->params.store)) at = g->damage.repair_at_ms;
+    return at > g->now_ms ? at : UINT64_MAX;
+}

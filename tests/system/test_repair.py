@@ -1,0 +1,165 @@
+"""A replica with damaged files is repaired from its peers, and never loses the last good copy of a message."""
+
+import struct
+
+import kit
+from test_damaged_files import (FILES, SMALL, check_nobody_stopped, containing, damage, damaged_files, fill, messages,
+                                pass_through, read_all)
+from test_disk import flip_bit
+
+PAGE_INDEX_SIZE = 1024 * 16
+LONG_QUEUE = 9000  # Its later pages exist only as indexes on disk.
+
+
+def log_count(node, event):
+    return kit.read_log(node).count(event)
+
+
+def wait_until_repaired(node, event="file_patched"):
+    kit.wait_for(f"{node.name} logs {event}", lambda: log_count(node, event), 60)
+    kit.wait_for(f"{node.name} has no damaged file", lambda: damaged_files(node) == 0, 60)
+
+
+def check_serves_its_own_copy(cluster, node, kind, bodies):
+    """The node leads and delivers everything without finding more damage."""
+    found = log_count(node, "file_damaged")
+    kit.lead(cluster, kind, node)
+    kit.check(read_all(node, kind, len(bodies)) == bodies, "the messages are not those that were sent")
+    kit.check_equal(log_count(node, "file_damaged"), found, "reports of damage")
+    check_nobody_stopped(cluster)
+
+
+def check_leader_is_patched(kind):
+    bodies = messages(60)
+    with kit.cluster(settings=SMALL) as cluster:
+        fill(cluster, kind, bodies)
+        leader = cluster.leader(kind)
+        kit.lead(cluster, kind, leader)
+        for text in (b"message 00007", b"message 00041"):
+            damage(leader, FILES[kind], text)
+        kit.check(read_all(leader, kind, len(bodies)) == bodies, "the messages are not those that were sent")
+        wait_until_repaired(leader)
+        kit.wait_for("the node has both messages again", lambda: not containing(leader, FILES[kind], b"}essage")
+                     and containing(leader, FILES[kind], b"message 00007") and containing(leader, FILES[kind], b"message 00041"))
+        kit.terminate(leader)
+        kit.start(cluster, leader)
+        check_serves_its_own_copy(cluster, leader, kind, bodies)
+
+
+def test_segment_is_patched():
+    """A damaged message is fetched from a peer while it is still queued, and the repair survives a restart"""
+    check_leader_is_patched("queue")
+
+
+def test_stream_is_patched():
+    """The same for a stream"""
+    check_leader_is_patched("stream")
+
+
+def test_replicas_repair_each_other():
+    """No replica is intact, but each message has a good copy somewhere"""
+    bodies = messages(60)
+    with kit.cluster(settings=SMALL) as cluster:
+        fill(cluster, "queue", bodies)
+        for node in cluster.nodes:
+            for number in {1, 2, 3} - {node.number}:
+                damage(node, FILES["queue"], b"message %05d" % number)
+        kit.check(read_all(cluster.nodes[0], "queue", len(bodies)) == bodies, "the messages are not those that were sent")
+        for node in cluster.nodes:
+            wait_until_repaired(node)
+        check_serves_its_own_copy(cluster, cluster.nodes[1], "queue", bodies)
+
+
+def test_no_good_copy_is_named_and_kept():
+    """A message that is damaged everywhere is named, and is repaired everywhere once one copy is restored"""
+    bodies = messages(30)
+    with kit.cluster(settings=SMALL) as cluster:
+        fill(cluster, "queue", bodies)
+        for node in cluster.nodes:
+            damage(node, FILES["queue"], b"message 00001")
+        with kit.connected(cluster.nodes[0]) as connection:
+            connection.call(1, "basic.consume", queue="queue")
+            kit.check_equal(connection.poll(kit.PATIENCE).body, bodies[0], "the first message")
+            for node in cluster.nodes:
+                kit.wait_for(f"{node.name} names the message", lambda: log_count(node, 'queue="queue" kind=queued position=1 messages=1'))
+            damage(cluster.nodes[2], FILES["queue"], b"}essage 00001")  # This flips the bit back.
+            kit.check_equal(connection.poll(60).body, bodies[1], "the restored message")
+        for node in cluster.nodes:
+            wait_until_repaired(node)
+
+
+START_UP_DAMAGE = (
+    ("groups/1/manifest", lambda path: flip_bit(path, 30)),
+    ("groups/1/manifest", lambda path: path.unlink()),
+    ("groups/1/*.seg", lambda path: path.unlink()),
+    ("groups/1/*.seg", lambda path: path.write_bytes(path.read_bytes()[:100])),
+)
+
+
+def test_rebuild_at_start():
+    """A node starts with a damaged or missing manifest or segment, and rebuilds that replica"""
+    bodies = messages(60)
+    with kit.cluster(settings=SMALL) as cluster:
+        fill(cluster, "queue", bodies)
+        with kit.connected(cluster.nodes[0]) as connection:
+            pass_through(connection, 600)  # The log no longer begins with the first entry.
+        node = cluster.nodes[2]
+        for done, (pattern, spoil) in enumerate(START_UP_DAMAGE):
+            kit.terminate(node)
+            for path in (node.dir / "data").glob(pattern):
+                spoil(path)
+            kit.start(cluster, node)
+            kit.wait_for("the replica is rebuilt", lambda: log_count(node, "replica rebuilt") > done, 60)
+        kit.check_equal(list((node.dir / "data").glob("groups/*/new-*")), [], "staged files")
+        check_serves_its_own_copy(cluster, node, "queue", bodies)
+
+
+def test_rebuild_without_a_majority():
+    """With one node down, the damaged replica is rebuilt from the survivor, and the two make a majority again"""
+    bodies = messages(60)
+    with kit.cluster(settings=SMALL) as cluster:
+        fill(cluster, "queue", bodies)
+        survivor, node, dead = cluster.nodes
+        kit.kill(node, dead)
+        flip_bit(node.dir / "data/groups/1/manifest", 30)
+        kit.start(cluster, node)
+        kit.wait_for("the replica is rebuilt", lambda: log_count(node, "replica rebuilt"), 60)
+        kit.check(read_all(node, "queue", len(bodies)) == bodies, "the messages are not those that were sent")
+
+
+def damage_page_indexes(node):
+    damaged = 0
+    for path in (node.dir / "data").glob(FILES["queue"]):
+        data, at = path.read_bytes(), 16
+        while at < len(data):
+            size, = struct.unpack_from("<I", data, at)
+            if size == PAGE_INDEX_SIZE:
+                flip_bit(path, at + 100)
+                damaged += 1
+            at += 12 + size
+    kit.check(damaged, "the node has no page index on disk")
+
+
+def check_page_index_is_rebuilt(leads):
+    bodies = kit.numbered(LONG_QUEUE)
+    with kit.cluster(settings=SMALL) as cluster:
+        fill(cluster, "queue", bodies)
+        leader = cluster.leader("queue")
+        kit.lead(cluster, "queue", leader)
+        node = leader if leads else kit.others(cluster, leader)[0]
+        damage_page_indexes(node)
+        with kit.connected(node) as connection:
+            got = kit.bodies_of(kit.consume(connection, "queue", LONG_QUEUE - 1500, timeout=60, prefetch=100))
+        kit.check(got == bodies[:len(got)], "the messages are not those that were sent")
+        kit.wait_for("the replica is rebuilt", lambda: log_count(node, "replica rebuilt"), 60)
+        check_serves_its_own_copy(cluster, node, "queue", bodies[len(got):])
+
+
+def test_damaged_page_index_of_the_leader():
+    """A leader that cannot read a long queue's index hands over and is rebuilt, and its consumer keeps its connection"""
+    check_page_index_is_rebuilt(leads=True)
+
+
+def test_damaged_page_index_of_a_follower():
+    """The same on a follower"""
+    check_page_index_is_rebuilt(leads=False)
