@@ -137,7 +137,7 @@ static void leadership_turn(struct group *g)
         memset(g->commit_told, 0, sizeof g->commit_told);
         g->commit_rides = 0;
         g->lost_data = 0;
-        g->answered = g->idle_members = 0;
+        g->answered = g->idle_members = g->damage.closed_peers = 0;
         g->barrier_index = 0;
         g->in_flight_bytes = 0;
         if (core_submit(g->core, ENTRY_BARRIER, g->now_ms) == 0) g->barrier_index = core_last_index(g->core);
@@ -225,6 +225,7 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
     if (m.type == CORE_APPEND_ENTRIES_RESULT && m.term == g->lead_term) {
         if (!(g->answered >> (from & 63) & 1)) clock_member_answers(g);
         g->answered |= UINT64_C(1) << (from & 63);
+        g->damage.closed_peers &= ~(UINT64_C(1) << (from & 63));
     }
     if (m.type == CORE_APPEND_ENTRIES_RESULT && m.rejected) flow_refused(g, from, m.rejected);
     timer_hears(g, &m);
@@ -357,7 +358,8 @@ void group_status(const struct group *g, struct group_status *s)
                                .dropped = g->dropped};
     for (uint32_t i = 0; i < g->member_count; i++) {
         s->members[i] = g->members[i];
-        s->match_index[i] = core_match_index(g->core, g->members[i].node);
+        bool is_closed = g->damage.closed_peers >> (g->members[i].node & 63) & 1;
+        s->match_index[i] = is_closed ? 0 : core_match_index(g->core, g->members[i].node);
         s->online[i] =
             g->members[i].node == g->params.node || g->params.io->connected(g->params.io->self, g->members[i].node);
     }

@@ -260,7 +260,7 @@ struct group_status {
     uint64_t term, commit_index, applied_index, last_index, durable_index, snapshot_index;
     uint32_t member_count;
     struct group_member members[GROUP_MEMBERS_MAX];
-    uint64_t match_index[GROUP_MEMBERS_MAX]; /* leader only */
+    uint64_t match_index[GROUP_MEMBERS_MAX]; /* leader only; 0 for a replica that is being rebuilt */
     uint64_t configuration_index;            /* of `members`, the committed one; 0: none */
     bool changing;                           /* a newer one is on its way */
     bool dropped;                            /* see group_io.dropped */

@@ -123,8 +123,8 @@ struct group_damage {
     bool has_unreadable_file; /* A page index or a whole stream segment cannot be patched. */
     uint64_t ask_at_ms, stop_at_ms;
     uint8_t source;          /* the peer whose turn it was last */
-    uint8_t rebuilding_node; /* a peer that is being rebuilt ... */
-    uint64_t rebuilding_until_ms;
+    uint64_t closed_peers;   /* bit per node: it is being rebuilt, and has not answered a Raft message since */
+    uint64_t permit_ms;      /* No permit is given before. */
 };
 
 struct group {
@@ -266,6 +266,7 @@ void repair_close(struct group *g);                 /* The store must be idle. *
 void rebuild_break(struct group *g, const struct err *err);
 bool rebuild_is_wanted(const struct group *g);
 void rebuild_turn(struct group *g);
+void rebuild_note_closed(struct group *g, uint8_t node);
 /* For the stand-in. */
 void rebuild_open(struct group *g);
 void rebuild_hear(struct group *g, const struct core_message *m);

@@ -9,10 +9,11 @@
 
 enum {
     ASK_AGAIN_MS = 500,
-    HAND_OVER_MS = 500,       /* A broken leader tries so long to transfer its leadership. */
-    SOURCE_SILENT_MS = 10000, /* Then another peer is asked. */
-    NO_SOURCE_MS = 30000,     /* Then the owner tries the replica's own files again. */
-    PERMIT_VALID_MS = 5000,   /* No other follower gets a permit meanwhile. */
+    HAND_OVER_MS = 500,                   /* A broken leader tries so long to transfer its leadership. */
+    SOURCE_SILENT_MS = 10000,             /* Then another peer is asked. */
+    NO_SOURCE_MS = 30000,                 /* Then the owner tries the replica's own files again. */
+    PERMIT_PAUSE_MS = 3000,               /* By then, a follower with a permit has reported that it is closed. */
+    LEADER_WAIT_MS = GROUP_IDLE_MS + 200, /* A stand-in asks other peers only if it hears no leader so long. */
 };
 
 /* --- stopping --- */
@@ -86,20 +87,23 @@ static bool others_have_majority(const struct group *g, uint8_t node)
     return working > voters / 2;
 }
 
-static void expect_rebuild(struct group *g, uint8_t node)
+void rebuild_note_closed(struct group *g, uint8_t node)
 {
-    g->damage.rebuilding_node = node;
-    g->damage.rebuilding_until_ms = g->now_ms + PERMIT_VALID_MS;
+    g->damage.closed_peers |= UINT64_C(1) << (node & 63);
     g->answered &= ~(UINT64_C(1) << (node & 63));
 }
 
 void rebuild_consider_permit(struct group *g, uint8_t from)
 {
-    const struct group_damage *d = &g->damage;
-    bool another_rebuilds = g->now_ms < d->rebuilding_until_ms && d->rebuilding_node != from;
+    bool another_rebuilds = g->now_ms < g->damage.permit_ms;
+    for (uint32_t i = 0; i < g->member_count; i++) {
+        uint8_t node = g->members[i].node;
+        another_rebuilds |=
+            g->damage.closed_peers >> (node & 63) & 1 && g->params.io->connected(g->params.io->self, node);
+    }
     if (!g->leading || damage_is_here(g) || core_changing(g->core) || core_transferring(g->core)) return;
     if (another_rebuilds || snapshot_wanted_from(g) != UINT64_MAX || !others_have_majority(g, from)) return;
-    expect_rebuild(g, from);
+    g->damage.permit_ms = g->now_ms + PERMIT_PAUSE_MS;
     send_empty(g, from, TRANSFER_REBUILD_PERMIT);
 }
 
@@ -115,7 +119,6 @@ void rebuild_serve(struct group *g, uint8_t from, struct reader *r)
 {
     uint64_t least_index = reader_varint(r);
     if (r->failed || g->params.rebuilds || !is_member(g, from)) return;
-    expect_rebuild(g, from);
     if (damage_is_here(g)) return;
     if (g->snapshot_index >= least_index) outgoing_offer_at_least(g, from, least_index);
     else if (g->applied >= least_index && g->now_ms >= g->checkpoint_again_ms) group_checkpoint(g);
@@ -158,14 +161,17 @@ void rebuild_open(struct group *g)
     g->heard_term = log_entry_term(g->params.log, g->params.id, state.last_index);
     if (!g->heard_term) g->heard_term = state.snapshot_term;
     g->damage.stop_at_ms = g->now_ms + NO_SOURCE_MS;
+    g->damage.ask_at_ms = g->now_ms + LEADER_WAIT_MS;
 }
 
 void rebuild_hear(struct group *g, const struct core_message *m)
 {
     if (m->type != CORE_APPEND_ENTRIES || m->term < g->heard_term) return;
+    if (!g->hint_leader) g->damage.ask_at_ms = g->now_ms;
     g->heard_ms = g->now_ms;
     g->heard_term = m->term;
     g->hint_leader = m->peer;
+    stall_report(g, m->peer);
 }
 
 void rebuild_end(struct group *g)

@@ -368,7 +368,8 @@ static bool step(struct group *g, struct repair *p)
 static bool is_paused(const struct group *g)
 {
     bool stops = g->params.stopping && *g->params.stopping;
-    return stops || g->fiber || g->damage.is_broken || stall_is_stalled(g) || snapshot_installing(g);
+    bool receives_snapshot = g->installs && g->installs->receiving; /* It writes to the same stream segments. */
+    return stops || receives_snapshot || g->fiber || g->damage.is_broken || stall_is_stalled(g);
 }
 
 void repair_turn(struct group *g)

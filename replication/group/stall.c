@@ -6,6 +6,7 @@ enum {
     STALL_REPORT_VERSION = 1,
     REPORT_STALLED = 1, /* Flags in an optional second byte. A version that ignores them assumes a stall. */
     REPORT_DAMAGED = 2,
+    REPORT_CLOSED = 4,           /* The replica is being rebuilt, and answers no Raft messages. */
     REPORT_VALID_HEARTBEATS = 3, /* A follower repeats its report after each heartbeat, also after those when idle. */
 };
 
@@ -22,6 +23,7 @@ void stall_report(struct group *g, uint8_t leader)
     const struct group_disk *disk = g->params.disk;
     if (!disk || !disk->may_report) return;
     uint8_t flags = (disk->suspect ? REPORT_STALLED : 0) | (damage_is_here(g) ? REPORT_DAMAGED : 0);
+    if (g->params.rebuilds) flags = REPORT_DAMAGED | REPORT_CLOSED;
     if (!flags || (g->now_ms < g->stall.report_again_ms && g->stall.report_term == core_term(g->core))) return;
     const uint8_t report[] = {STALL_REPORT_VERSION, flags};
     g->stall.report_term = core_term(g->core);
@@ -40,6 +42,7 @@ void stall_receive(struct group *g, uint8_t from, struct slice bytes)
     uint64_t until_ms = g->now_ms + GROUP_IDLE_MS + (uint64_t)g->params.heartbeat_ms * REPORT_VALID_HEARTBEATS;
     if (flags & REPORT_STALLED) g->stall.suspect_until_ms[from & 63] = until_ms;
     if (flags & REPORT_DAMAGED) g->damage.reported_until_ms[from & 63] = until_ms;
+    if (flags & REPORT_CLOSED) rebuild_note_closed(g, from);
 }
 
 bool stall_peer_is_suspect(const struct group *g, uint8_t node)

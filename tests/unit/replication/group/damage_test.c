@@ -1,16 +1,17 @@
 /* A replica with a damaged file avoids leading, and the last intact replica is not removed. */
+#include "replication/group/snapshot_internal.h"
 #include "replication/store/store_internal.h"
 #include "tests/unit/replication/group/group_bench.h"
 
 static const struct group_disk disk = {.may_report = true};
-static bool mark;
+static enum file_damage mark;
 
 static int set_up_leader(void **state)
 {
     set_up(state);
     struct bench *b = *state;
     b->params.disk = &disk;
-    mark = false;
+    mark = FILE_INTACT;
     open_and_lead(b);
     acknowledge(b, 3);
     return 0;
@@ -100,6 +101,57 @@ static void the_last_intact_replica_is_not_removed(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up_leader, tear_down)
 
+static void receive(struct bench *b, uint8_t peer, uint8_t kind, const uint8_t *bytes, size_t size)
+{
+    struct blob *message = blob_copy(bytes, size);
+    group_receive(b->group, peer, kind, message, 0, message->size, b->now_ms);
+    blob_unref(message);
+}
+
+static void peer_reports_that_it_is_closed(struct bench *b, uint8_t peer)
+{
+    receive(b, peer, GROUP_MESSAGE_STALLED, (const uint8_t[]){1, 6}, 2);
+}
+
+static bool gets_permit(struct bench *b, uint8_t peer)
+{
+    b->transfer_type = 0;
+    receive(b, peer, GROUP_MESSAGE_TRANSFER, (const uint8_t[]){TRANSFER_VERSION, TRANSFER_MAY_I_REBUILD, 0}, 3);
+    return b->transfer_type == TRANSFER_REBUILD_PERMIT;
+}
+
+static void a_closed_replica_is_not_up_to_date(void **state)
+{
+    struct bench *b = *state;
+    peer_reports_that_it_is_closed(b, 2);
+    assert_int_equal(status(b).match_index[1], 0);
+    acknowledge(b, 2);
+    assert_int_equal(status(b).match_index[1], status(b).last_index);
+}
+
+static void one_follower_at_a_time_may_rebuild(void **state)
+{
+    struct bench *b = *state;
+    assert_true(gets_permit(b, 2));
+    for (uint64_t end_ms = b->now_ms + 5000; b->now_ms < end_ms;) {
+        assert_false(gets_permit(b, 3));
+        peer_reports_that_it_is_closed(b, 2);
+        acknowledge(b, 3);
+    }
+    acknowledge(b, 2);
+    assert_true(gets_permit(b, 3));
+}
+
+static void no_permit_without_a_majority_or_an_intact_source(void **state)
+{
+    struct bench *b = *state;
+    group_node_dead(b->group, 3, b->now_ms);
+    assert_false(gets_permit(b, 2));
+    acknowledge(b, 3);
+    find_damage(b, false);
+    assert_false(gets_permit(b, 2));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -109,6 +161,9 @@ int main(void)
         TEST(a_requested_handover_avoids_a_damaged_follower),
         TEST(leadership_does_not_return_to_a_draining_node),
         TEST(the_last_intact_replica_is_not_removed),
+        TEST(a_closed_replica_is_not_up_to_date),
+        TEST(one_follower_at_a_time_may_rebuild),
+        TEST(no_permit_without_a_majority_or_an_intact_source),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
