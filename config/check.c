@@ -154,7 +154,7 @@ static int check_cluster(struct config *c, struct err *err)
     bool peers = any(c->cluster_peers), secret = *c->cluster_secret_file || *c->cluster_secret || c->secret_missing;
     if (peers && !*c->cluster_listen)
         return (int)err_set(err, ERR_INVALID, "cluster.listen is required because cluster.peers is set");
-    if (peers && !*c->cluster_peers[c->node_id])
+    if (peers && c->has_node_id && !*c->cluster_peers[c->node_id])
         return (int)err_set(err, ERR_INVALID, "cluster.peers has no entry for this node: add cluster.peers.%lld",
                             (long long)c->node_id);
     if (peers && !secret)

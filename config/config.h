@@ -90,8 +90,11 @@ struct config_management {
     struct config_pair samples[CONFIG_PAIRS_MAX]; /* management.sample_retention_policies.SET.SPAN = seconds */
 };
 
+enum { CONFIG_OTHER_PODS_MAX = 9 };
+
 struct config {
     int64_t node_id;
+    bool has_node_id; /* It is not just the default: node.id or peer discovery has set it. */
     char node_name[CONFIG_TEXT_MAX];
     char data_dir[CONFIG_TEXT_MAX];
     char listeners_tcp[CONFIG_LIST_MAX][CONFIG_TEXT_MAX]; /* [0] is listeners.tcp.default, [N] listeners.tcp.N */
@@ -144,6 +147,10 @@ struct config {
     char cluster_peers[CONFIG_LIST_MAX][CONFIG_TEXT_MAX]; /* by node id */
     char cluster_name[CONFIG_TEXT_MAX];
     char cluster_join[CONFIG_TEXT_MAX];
+    char cluster_advertised_address[CONFIG_TEXT_MAX];
+    bool cluster_rejoin_after_removal;
+    bool expects_peers; /* cluster.listen or peer discovery says that other nodes may connect. */
+    char other_pods[CONFIG_OTHER_PODS_MAX][CONFIG_TEXT_MAX]; /* where k8s discovery looks for a cluster; may be empty */
     char node_zone[CONFIG_TEXT_MAX];
     char cluster_secret_file[CONFIG_TEXT_MAX];
     char cluster_secret[CONFIG_TEXT_MAX]; /* the secret itself, from the environment; the file counts more */

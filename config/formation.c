@@ -112,6 +112,7 @@ static int form_by_list(struct config *c, struct err *err)
                             "node.name (RABBITMQ_NODENAME) to a listed name",
                             c->node_name);
     c->node_id = own;
+    c->has_node_id = true;
     if (count == 1) return 0; /* alone */
     for (int64_t id = 1; id <= FORMATION_NODES_MAX && !code; id++)
         if (*c->formation_nodes[id]) code = put_peer(c, id, host_of(c->formation_nodes[id]), err);
@@ -125,6 +126,20 @@ static void pod_name(const struct config *c, const char *set, int64_t number, ch
     bool suffix = *c->formation_k8s_suffix;
     snprintf(to, POD_SIZE, "%s-%lld%s%s", set, (long long)number, suffix ? "" : ".",
              suffix ? c->formation_k8s_suffix : c->formation_k8s_service);
+}
+
+/* The cluster may have more pods than the size hint says, so an empty pod asks all that it can have. */
+static void list_pods(struct config *c, const char *set, int64_t own)
+{
+    char pod[POD_SIZE];
+    for (int64_t number = 0; number < CONFIG_OTHER_PODS_MAX || number <= own; number++) {
+        pod_name(c, set, number, pod);
+        if (strlen(pod) > HOST_MAX) continue;
+        if (number == own && !*c->cluster_advertised_address)
+            config_join_address(c->cluster_advertised_address, pod, c->formation_port);
+        if (number != own && number < CONFIG_OTHER_PODS_MAX)
+            config_join_address(c->other_pods[number], pod, c->formation_port);
+    }
 }
 
 /* A pod beyond those that the cluster started with asks the first two. */
@@ -169,6 +184,9 @@ static int form_by_pods(struct config *c, struct err *err)
                             FORMATION_NODES_MAX);
     *dash = '\0';
     c->node_id = own + 1;
+    c->has_node_id = c->expects_peers = true;
+    list_pods(c, host, own);
+    if (*c->cluster_secret_file || *c->cluster_secret) listen_for_members(c); /* A single pod may get peers. */
     if (own >= c->formation_size) return join_pods(c, host, err);
     int code = 0;
     for (int64_t id = 0; id < c->formation_size && c->formation_size > 1 && !code; id++) {
@@ -228,6 +246,8 @@ int config_form(struct config *c, struct err *err)
     bool named = *c->cluster_join; /* Warren's own keys count more; and checking twice is checking once */
     int code;
     for (int i = 0; i < CONFIG_LIST_MAX; i++) named = named || *c->cluster_peers[i];
+    c->has_node_id |= config_origin_of(c, "node.id") != 0;
+    c->expects_peers |= config_origin_of(c, "cluster.listen") != 0;
     if (!ends_with(backend, "dns") || named) *c->formation_dns = '\0';
     if (named) return 0;
     if (!*backend || ends_with(backend, "classic_config")) code = form_by_list(c, err);

@@ -119,8 +119,9 @@
 
 const struct key keys[] = {
     {"node.id", KEY_INTEGER, AT(node_id), "1", 1, 63,
-     "The ID of this node in the cluster. It is recorded in data_dir and cannot change: a node that is configured with "
-     "a different ID refuses to start.",
+     "The ID that this node asks for at its first start. It is optional: without it, a founder takes its number in "
+     "cluster.peers.N, and the cluster assigns an ID to any other node. The cluster also assigns another ID if this "
+     "one has been used before. A node refuses to start if the key is later set to a different value.",
      .section = "Node"},
     {"node.name", KEY_TEXT, AT(node_name), "", 0, 0,
      "The node name shown in tools, logs and the management page. Default: `warren@HOSTNAME`."},
@@ -449,13 +450,20 @@ const struct key keys[] = {
      "of more than one node.",
      .section = "Cluster"},
     {"cluster.peers.", KEY_LIST, AT(cluster_peers), "", 1, CONFIG_LIST_MAX - 1,
-     "The `host:port` of a founding member; the number in the key is that member's node.id. List all founding members, "
-     "including this node. Default: a single-node cluster.",
+     "The `host:port` of a founding member; the number in the key is that member's first node ID. List all founding "
+     "members, including this node. Default: a single-node cluster.",
      .example = "10.0.0.1:25672"},
     {"cluster.join", KEY_TEXT, AT(cluster_join), "", 0, 0,
      "One or two existing members that a new node contacts to join the cluster: `host:port[,host:port]`. Use it "
      "instead of cluster.peers.N.",
      .example = "10.0.0.1:25672"},
+    {"cluster.advertised_address", KEY_ADDRESS, AT(cluster_advertised_address), "", 0, 0,
+     "The `host:port` at which the other nodes reach this node. Default: cluster.listen. If that is a wildcard "
+     "address, the default is this node's entry in cluster.peers.N, its pod's name, or the address that it connects from.",
+     .example = "warren-a.example.com:25672"},
+    {"cluster.rejoin_after_removal", KEY_BOOLEAN, AT(cluster_rejoin_after_removal), "false", 0, 0,
+     "Whether a node that was removed from its cluster joins again as a new member when it is started with its old "
+     "data. It moves that data aside. By default, such a node refuses to start or is refused by the others."},
     {"cluster_formation.peer_discovery_backend", KEY_TEXT, AT(formation_backend), "", 0, 0,
      "The peer discovery method to use if cluster.peers.N is not set: classic_config (a list of nodes), `k8s` (the "
      "pods `NAME-0`, `NAME-1` and so on of a StatefulSet) or `dns` (the addresses of a host name). RabbitMQ's module "

@@ -17,6 +17,7 @@
 #include "node/start/data_lock.h"
 #include "node/start/discovery.h"
 #include "node/start/force.h"
+#include "node/start/join.h"
 #include "node/start/logging.h"
 #include "node/start/options.h"
 #include "node/start/owner.h"
@@ -35,6 +36,7 @@ enum { LOG_FLUSH_MS = 2000 };
 enum {
     BEGIN_ANEW = -1, /* somebody has asked for a reset */
     LEFT = -2,       /* the cluster has let this node go, and a service manager must not start it again */
+    RESTART = -3,    /* The process starts again on the same data directory. */
 };
 enum { STOP_ANSWER_MS = 100 /* the request that asked for the stop gets its answer */ };
 
@@ -72,9 +74,10 @@ static void announce_stop(struct node *node, const siginfo_t *signal, struct log
     if (signal->si_code == SI_USER && signal->si_pid == getpid()) nanosleep(&answer, NULL);
 }
 
-/* Until the node is to stop. Meanwhile changed certificates are read, and the service manager hears that we live. */
-static void wait_for_signal(struct node *node, sigset_t *signals, struct logger *logger, struct security *security,
-                            struct http *http)
+/* Until the node is to stop. Meanwhile changed certificates are read, and the service manager hears that we live.
+ * Returns true if the node has found out that it was removed, which it checks only with `rejoins`. */
+static bool wait_for_signal(struct node *node, sigset_t *signals, struct logger *logger, struct security *security,
+                            struct http *http, bool rejoins)
 {
     unsigned alive_ms = service_alive_ms(), look_ms = SECURITY_LOOK_S * 1000;
     if (alive_ms && alive_ms < look_ms) look_ms = alive_ms;
@@ -84,8 +87,9 @@ static void wait_for_signal(struct node *node, sigset_t *signals, struct logger 
         int number = sigtimedwait(signals, &signal, &look);
         if (number == SIGTERM || number == SIGINT) {
             announce_stop(node, &signal, logger);
-            return;
+            return false;
         }
+        if (rejoins && join_notice_removal(node)) return true;
         if (number == SIGHUP) reload(logger, security);
         else security_reload(security, false, logger);
         if (http) http_reload(http, number == SIGHUP);
@@ -168,9 +172,13 @@ static int serve(struct node_settings *settings, const struct node_listeners *li
     group_library_init();
     ports_fill(&addresses, c);
     int code = ports_check_free(&addresses, c, err);
+    if (code) return code;
     service_opening();
-    if (!code) code = node_open(&node, settings, listeners, err);
-    if (!code) code = node_start(node, err);
+    struct join_params join = {settings, c, security};
+    enum join_outcome outcome = join_before_open(&join, err);
+    if (outcome == JOIN_OPEN && node_open(&node, settings, listeners, err)) outcome = join_after_failure(&join, err);
+    if (outcome != JOIN_OPEN) return outcome == JOIN_FAILED ? (int)err->code : outcome == JOIN_RESTART ? RESTART : 0;
+    code = node_start(node, err);
     if (code) return code;
     code = open_http(&http, node, security, &addresses, definitions, c, err);
     if (!code) code = runner_open(&runner, node, c, err);
@@ -178,7 +186,8 @@ static int serve(struct node_settings *settings, const struct node_listeners *li
     if (http && !code) http_set_links(http, &links);
     if (!code) {
         announce_start(node_settings(node), listeners, &addresses, c);
-        wait_for_signal(node, &signals, settings->logger, security, http);
+        if (wait_for_signal(node, &signals, settings->logger, security, http, c->cluster_rejoin_after_removal))
+            code = RESTART;
     }
     if (http) http_close(http);
     if (runner) runner_drain(runner);
@@ -301,7 +310,7 @@ static int run(const struct options *o, struct data_lock *lock, struct node_sett
     }
     if (code == BEGIN_ANEW) code = data_move_aside(c->data_dir, &err) ? EXIT_SOFTWARE : BEGIN_ANEW;
     if (code == LEFT) return EXIT_LEFT;
-    if (!code || code == BEGIN_ANEW) return code;
+    if (!code || code == BEGIN_ANEW || code == RESTART) return code;
     logger_flush(settings->logger, LOG_FLUSH_MS); /* The reason for the exit must be the last line of the output. */
     fprintf(stderr, "warrend: %s\n", err.text);
     return EXIT_SOFTWARE;
@@ -361,7 +370,7 @@ int main(int argc, char **argv)
     if (settings.logger) logger_close(settings.logger);
     settings_free(&settings);
     mem_free(o);
-    if (code != BEGIN_ANEW) return code;
+    if (code != BEGIN_ANEW && code != RESTART) return code;
     execv("/proc/self/exe", argv); /* the same process for a service manager */
     fprintf(stderr, "warrend: cannot restart the process: %s\n", strerror(errno));
     return EXIT_SOFTWARE;

@@ -1,6 +1,6 @@
 #include "router/lives.h"
 
-#include "router/topology_internal.h"
+#include "router/members_internal.h"
 
 /* --- reads --- */
 
@@ -81,6 +81,7 @@ void life_seen(struct topology *t, const struct topology_command *c, bool change
     }
     if (!any(t, false)) t->era++;
     *life = (struct life){.epoch = c->epoch};
+    members_note_epoch(t, c->node, c->epoch);
     settle(t);
 }
 

@@ -112,7 +112,7 @@ static bool is_zero(const uint8_t *bytes, size_t size)
     return true;
 }
 
-static void keep_text(char *to, size_t size, struct slice text)
+void members_keep_text(char *to, size_t size, struct slice text)
 {
     size_t length = text.size < size - 1 ? text.size : size - 1;
     if (length) memcpy(to, text.data, length);
@@ -120,7 +120,7 @@ static void keep_text(char *to, size_t size, struct slice text)
 }
 
 /* Each member has a replica of the meta group, which has so many at most. */
-static uint32_t member_count(const struct topology *t)
+uint32_t topology_member_count(const struct topology *t)
 {
     uint32_t count = 0;
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
@@ -136,13 +136,13 @@ static void tell(struct topology *t, const struct topology_command *c, bool chan
     bool knows = c->arguments.size == MEMBER_DATA_ID_SIZE;
     bool known = !is_zero(m->data_id, sizeof m->data_id);
     if (m->state == MEMBER_GONE) {
-        refuse(r, 403, "ACCESS_REFUSED - node %u was removed from the cluster; its node ID cannot be reused", c->node);
+        refuse(r, 403, "ACCESS_REFUSED - node %u was removed from the cluster", c->node);
     } else if (knows && known && memcmp(m->data_id, c->arguments.data, sizeof m->data_id) != 0) {
         refuse(r, 403,
                "ACCESS_REFUSED - node %u is already a member with a different data directory: two nodes have the same "
                "node.id, or the member lost its disk",
                c->node);
-    } else if (m->state == MEMBER_UNKNOWN && member_count(t) >= PLACED_MAX) {
+    } else if (m->state == MEMBER_UNKNOWN && topology_member_count(t) >= PLACED_MAX) {
         refuse(r, 406, "PRECONDITION_FAILED - the cluster already has the maximum of %d members", PLACED_MAX);
     } else if (c->group && c->group < t->members->level) {
         refuse(r, 406,
@@ -153,10 +153,10 @@ static void tell(struct topology *t, const struct topology_command *c, bool chan
         if (m->state == MEMBER_UNKNOWN) m->state = MEMBER_IN;
         if (c->group) m->level = c->group < UINT16_MAX ? (uint16_t)c->group : UINT16_MAX - 1;
         if (knows) memcpy(m->data_id, c->arguments.data, sizeof m->data_id);
-        if (c->name.size) keep_text(m->name, sizeof m->name, c->name);
-        if (c->source.size) keep_text(m->address, sizeof m->address, c->source);
-        keep_text(m->zone, sizeof m->zone, c->routing_key);
-        keep_text(m->tags, sizeof m->tags, c->kind);
+        if (c->name.size) members_keep_text(m->name, sizeof m->name, c->name);
+        if (c->source.size) members_keep_text(m->address, sizeof m->address, c->source);
+        members_keep_text(m->zone, sizeof m->zone, c->routing_key);
+        members_keep_text(m->tags, sizeof m->tags, c->kind);
     }
 }
 
@@ -188,6 +188,7 @@ static void set_state(struct topology *t, const struct topology_command *c, bool
         refuse(r, 406, "PRECONDITION_FAILED - the membership state of node %u does not allow this change", c->node);
     else if (c->group != MEMBER_IN && !others)
         refuse(r, 406, "PRECONDITION_FAILED - node %u is the last active member of the cluster", c->node);
+    else if (change && c->group == MEMBER_GONE) members_remove(t, c->node);
     else if (change) m->state = (uint8_t)c->group;
 }
 
@@ -226,6 +227,9 @@ void members_change(struct topology *t, const struct topology_command *c, bool c
     case ACTION_LEVEL:
         raise_level(t, c, change, r);
         return;
+    case ACTION_ADMIT:
+        members_admit(t, c, change, r);
+        return;
     default:
         if (placed_change(t, c, change, r)) return;
         refuse(r, 540, "NOT_IMPLEMENTED - unknown membership change");
@@ -233,6 +237,8 @@ void members_change(struct topology *t, const struct topology_command *c, bool c
 }
 
 /* --- manifest --- */
+
+enum { STATE_HAS_HISTORY = 0x80 }; /* from LEVEL_OF_REPAIR on */
 
 void members_encode(const struct topology *t, struct buf *b)
 {
@@ -246,7 +252,14 @@ void members_encode(const struct topology *t, struct buf *b)
         const struct member *m = &t->members->of[node];
         if (m->state == MEMBER_UNKNOWN) continue;
         buf_put_u8(b, (uint8_t)node);
-        buf_put_u8(b, m->state);
+        bool has_history = !is_zero((const uint8_t *)&m->history, sizeof m->history);
+        buf_put_u8(b, m->state | (has_history ? STATE_HAS_HISTORY : 0));
+        if (has_history) {
+            buf_put_le32(b, m->history.generation);
+            buf_put_le32(b, m->history.epoch_block);
+            buf_put_le32(b, m->history.removal);
+            buf_put_le32(b, m->history.knows_removals_below);
+        }
         buf_put_le16(b, m->level);
         buf_put(b, m->data_id, sizeof m->data_id);
         buf_put_counted(b, slice_str(m->name));
@@ -260,6 +273,15 @@ void members_encode(const struct topology *t, struct buf *b)
 static bool restore_member(struct topology *t, struct reader *r)
 {
     uint8_t node = reader_u8(r), state = reader_u8(r);
+    struct member_history history = {0};
+    if (state & STATE_HAS_HISTORY) {
+        state ^= STATE_HAS_HISTORY;
+        history.generation = reader_le32(r);
+        history.epoch_block = reader_le32(r);
+        history.removal = reader_le32(r);
+        history.knows_removals_below = reader_le32(r);
+        if (is_zero((const uint8_t *)&history, sizeof history)) return false;
+    }
     uint16_t level = reader_le16(r);
     struct slice data_id = reader_bytes(r, MEMBER_DATA_ID_SIZE);
     struct slice name = reader_counted(r), address = reader_counted(r), zone = reader_counted(r);
@@ -270,12 +292,13 @@ static bool restore_member(struct topology *t, struct reader *r)
     struct member *m = &t->members->of[node];
     if (m->state != MEMBER_UNKNOWN) return false;
     m->state = state;
+    m->history = history;
     m->level = level;
     memcpy(m->data_id, data_id.data, sizeof m->data_id);
-    keep_text(m->name, sizeof m->name, name);
-    keep_text(m->address, sizeof m->address, address);
-    keep_text(m->zone, sizeof m->zone, zone);
-    keep_text(m->tags, sizeof m->tags, tags);
+    members_keep_text(m->name, sizeof m->name, name);
+    members_keep_text(m->address, sizeof m->address, address);
+    members_keep_text(m->zone, sizeof m->zone, zone);
+    members_keep_text(m->tags, sizeof m->tags, tags);
     return true;
 }
 

@@ -4,7 +4,8 @@
  *     (unknown) -----------> IN <-> DRAINING ------> LEAVING -------------------------------> GONE
  *                             +----------------------- forget (it is dead) ------------------->
  *
- * GONE stays for ever: a number that was given up is never another node's. Pure. Thread: the owner's shard. */
+ * Only member_admit_command() gives the ID of a GONE member to another node (decision 28). Pure.
+ * Thread: the owner's shard. */
 #ifndef WARREN_ROUTER_MEMBERS_H
 #define WARREN_ROUTER_MEMBERS_H
 
@@ -16,6 +17,7 @@ enum {
     MEMBER_TAG_MAX = 63,   /* of the name of a tag */
     MEMBER_TAGS_MAX = 255, /* of all tags */
     MEMBER_DATA_ID_SIZE = 16,
+    MEMBER_EPOCH_BLOCK = 4096,
     PLACED_MAX = 9
 };
 /* What a program knows: a release whose commands or frames an older one would not understand raises LEVEL_NOW. The
@@ -36,7 +38,16 @@ enum { LEVEL_OF_LINKS = 6 };
 enum { LEVEL_OF_REPAIR = 7 };
 enum member_state { MEMBER_UNKNOWN, MEMBER_IN, MEMBER_DRAINING, MEMBER_LEAVING, MEMBER_GONE };
 
+/* What is known of the successive holders of a node ID. All zero below LEVEL_OF_REPAIR. */
+struct member_history {
+    uint32_t generation;           /* how often the cluster has assigned the ID; 0 if a configuration chose it */
+    uint32_t epoch_block;          /* the highest known epoch, divided by MEMBER_EPOCH_BLOCK */
+    uint32_t removal;              /* the ID's last removal was the cluster's n-th */
+    uint32_t knows_removals_below; /* The holder was running after all removals with a lower number. */
+};
+
 struct member {
+    struct member_history history;
     uint8_t state;
     uint16_t level;                       /* of its program; 0: not told yet */
     uint8_t data_id[MEMBER_DATA_ID_SIZE]; /* of its disk; zero: not told yet */
@@ -77,6 +88,26 @@ bool topology_members_seeded(const struct topology *t);     /* what the configur
 uint16_t topology_level(const struct topology *t); /* that the cluster works at; 0: a new one, before all have told */
 uint16_t topology_level_of_members(const struct topology *t); /* the lowest; 0: somebody has not told */
 bool member_counts(const struct member *m);                   /* IN or DRAINING: replicas belong there */
+bool member_is_current(const struct member *m);               /* It has joined, and has not been removed. */
+uint32_t topology_member_count(const struct topology *t);     /* of current members */
+/* Returns the current or removed member with this data directory, or 0. */
+uint8_t topology_member_by_data_id(const struct topology *t, const uint8_t data_id[static MEMBER_DATA_ID_SIZE]);
+/* Returns true if the ID was never used, or if its holder was removed and no placement names it any more. */
+bool topology_id_is_free(const struct topology *t, uint8_t node);
+/* Returns the epoch after which a member that has not started yet begins. It is 0 unless the ID is reused. */
+uint32_t member_first_epoch(const struct member *m);
+
+struct member_admission {
+    uint8_t node;   /* a free ID */
+    uint8_t former; /* the member that is replaced, or 0 */
+    uint16_t level;
+    struct slice name, address;
+    const uint8_t *data_id;
+};
+/* Adds a member under the next generation of an ID, and removes `former` in the same step. The new member inherits a
+ * drain and the placement orders of `former`. The command is refused if either ID changes hands first, and it is safe to
+ * repeat. It borrows from `a`, and requires LEVEL_OF_REPAIR. */
+struct topology_command member_admit_command(const struct topology *t, const struct member_admission *a);
 
 /* Adds a member (state IN), or tells its name, address, zone, tags (set .kind) and level (set .group) anew; refused
  * when its number belongs to another disk or was given up, or when its program knows less than the cluster works with.

@@ -15,7 +15,8 @@ enum members_action {
     ACTION_REMOVE_REPLICA,
     ACTION_COUNT_REPLICAS,
     ACTION_LEAD,
-    ACTION_LEVEL
+    ACTION_LEVEL,
+    ACTION_ADMIT
 };
 
 struct placed_group {
@@ -33,6 +34,14 @@ struct members {
     struct member of[MEMBERS_MAX];
     struct placed_group *groups; /* the meta group and the spare groups included */
 };
+
+/* members.c: copies as much of `text` as fits into `size` bytes with a terminating zero. */
+void members_keep_text(char *to, size_t size, struct slice text);
+
+/* admit.c */
+void members_admit(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r);
+void members_remove(struct topology *t, uint8_t node);
+void members_note_epoch(struct topology *t, uint8_t node, uint32_t epoch);
 
 /* placed.c. False: no such action. */
 bool placed_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r);

@@ -46,6 +46,8 @@ class Node:
 
     def write_config(self):
         (self.dir / "data").mkdir(parents=True, exist_ok=True)
+        if self.number <= self.cluster.founders and not (self.dir / "warren.conf").exists():
+            (self.dir / "data" / "new-cluster").touch()     # A first start need not rule out that a cluster exists.
         lines = [
             "# ha/cluster overwrites this file at every node start. To change a setting, edit cluster.json or use ha/cluster up --set.",
             f"node.id = {self.number}",

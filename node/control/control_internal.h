@@ -32,6 +32,11 @@ static inline bool report_is_fresh(const struct broker *b, const struct report *
 /* membership.c */
 /* Returns the bits of this node and of the nodes that this shard is connected to. */
 uint64_t control_connected_nodes(const struct broker *b);
+/* Returns the latest report of each group, as far as this node has received them. */
+const struct report *control_reports(const struct broker *b);
+/* Puts a command straight into this leader's log. Unlike a port, it does not repeat the command to the next leader, by
+ * when the reasons for it may be gone. */
+void control_propose(struct broker *b, const struct topology_command *c);
 /* Returns true for an empty spare group that will never have a leader again. */
 bool control_group_is_abandoned(struct broker *b, uint32_t group);
 

@@ -118,10 +118,7 @@ static bool holds_nothing(struct broker *b, const struct report *reports, uint8_
 static void propose_removal(struct broker *b, uint8_t node)
 {
     struct topology_command c = member_state_command(node, MEMBER_GONE);
-    struct buf bytes = {0};
-    topology_command_encode(&bytes, &c);
-    command_topology_encode(host_system_writer(b->hosts[0]), buf_slice(&bytes));
-    buf_close(&bytes);
+    control_propose(b, &c);
 }
 
 static void replace(struct broker *b, struct failed_nodes *f, const struct report *reports, uint8_t node)

@@ -16,12 +16,8 @@ static uint32_t epoch_of(const struct broker *b, uint8_t node)
 
 static void propose(void *arg, uint8_t node, uint32_t epoch)
 {
-    struct broker *b = arg;
     struct topology_command c = life_seen_command(node, epoch);
-    struct buf bytes = {0};
-    topology_command_encode(&bytes, &c);
-    command_topology_encode(host_system_writer(b->hosts[0]), buf_slice(&bytes));
-    buf_close(&bytes);
+    control_propose(arg, &c);
 }
 
 void lives_tick(struct broker *b)

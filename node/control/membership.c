@@ -55,6 +55,19 @@ uint64_t control_connected_nodes(const struct broker *b)
     return nodes;
 }
 
+const struct report *control_reports(const struct broker *b)
+{
+    return b->membership->reports;
+}
+
+void control_propose(struct broker *b, const struct topology_command *c)
+{
+    struct buf bytes = {0};
+    topology_command_encode(&bytes, c);
+    command_topology_encode(host_system_writer(b->hosts[0]), buf_slice(&bytes));
+    buf_close(&bytes);
+}
+
 static void take_report(struct broker *b, struct mail *m)
 {
     struct report *r = &b->membership->reports[m->group];
@@ -184,7 +197,10 @@ static bool step(struct broker *b, uint32_t group)
     bool fresh = report_is_fresh(b, r);
     if (!p->count || !fresh) return !fresh;
     for (uint32_t i = 0; i < r->count && !r->changing; i++) { /* a standby that is not wanted any more */
-        if (r->members[i].role == GROUP_VOTER || is_placed(p, r->members[i].node)) continue;
+        /* A full group must also drop a removed voter before it can add the successor. */
+        bool blocks = r->count == GROUP_MEMBERS_MAX && r->members[i].node != r->leader &&
+                      topology_member(b->params.topology, r->members[i].node)->state == MEMBER_GONE;
+        if ((r->members[i].role == GROUP_VOTER && !blocks) || is_placed(p, r->members[i].node)) continue;
         order(b, group, ORDER_REMOVE, r->members[i].node);
         return true;
     }
@@ -323,6 +339,7 @@ static void tell_self(struct broker *b)
     bool same = !strcmp(known->name, p->name) && (!*p->address || !strcmp(known->address, p->address)) &&
                 !strcmp(known->zone, p->zone) && !strcmp(known->tags, p->tags) && known->level == p->level &&
                 !memcmp(known->data_id, p->data_id, MEMBER_DATA_ID_SIZE);
+    if (known->history.generation != p->generation) return; /* This copy still shows an earlier holder of the ID. */
     if (same || known->state == MEMBER_UNKNOWN || known->state == MEMBER_GONE || b->now_ms < m->tell_ms) return;
     m->tell_ms = b->now_ms + MEMBERSHIP_AGAIN_MS;
     struct topology_command c = member_tell_command(b->params.node, slice_str(p->name), slice_str(p->address),

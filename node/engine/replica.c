@@ -69,13 +69,18 @@ static int read_replicas(struct engine *e, struct err *err)
     int code = replicas_read(e->params.fs, path, e->replicas, placement->group_count, err);
     if (code != ERR_NOT_FOUND) return code;
     if (e->reached.began || log_total_bytes(e->log))
-        return (int)err_set(err, ERR_REFUSED,
+        return (int)err_set(err, ERR_CORRUPT,
                             "%s is missing, but this node has held replicas before. Restore the file, or replace the "
-                            "node (forget_cluster_node, a new node.id, --reset); see docs/operate/recovery.md",
+                            "node; see docs/operate/recovery.md",
                             path);
     for (uint32_t id = 0; id < placement->group_count; id++)
         if (id % e->params.shard_count == e->params.shard && placement_holds(placement, id, e->params.node))
             e->replicas[id].kind = REPLICA_FOUNDER;
+    /* Under a reused ID, the node begins as if it had dropped the replicas of the ID's earlier holders. */
+    const struct group_floor *floors = e->params.membership ? e->params.membership->floors : NULL;
+    for (uint32_t id = 0; floors && id < placement->group_count; id++)
+        if (id % e->params.shard_count == e->params.shard && floors[id].index)
+            e->replicas[id] = (struct replica){.kind = REPLICA_DROPPED, .floor = floors[id]};
     return write_replicas(e, err);
 }
 

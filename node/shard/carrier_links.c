@@ -66,12 +66,13 @@ void carrier_link_params(struct shard *s, struct link_params *params)
     *params = (struct link_params){
         .loop = &s->loop,
         .node = settings->node,
+        .generation = settings->generation,
         .epoch = s->epoch,
         .shard = s->id,
         .shard_count = settings->shard_count,
         .group_count = settings->placement.group_count,
         .node_name = settings->name,
-        .listen_address = settings->cluster_listen,
+        .listen_address = settings->cluster_address,
         .data_id = settings->data_id,
         .level = LEVEL_NOW,
         .joins = settings->join[0] != NULL,
@@ -99,12 +100,5 @@ int carrier_open_links(struct shard *s, struct err *err)
     if (!settings->cluster_listen) return 0;
     carrier_link_params(s, &params);
     int code = link_open(&s->links, &params, err);
-    if (code) return code;
-    for (unsigned node = 1; node < 64; node++)
-        if (node != settings->node && settings->peers[node])
-            link_add_peer(s->links, (uint8_t)node, settings->peers[node]);
-    for (int i = 0; i < 2; i++)
-        if (settings->join[i]) link_join(s->links, settings->join[i]);
-    link_set_open(s->links, settings->join[0] != NULL); /* until the members are known */
-    return member_ids_load(s, err);
+    return code ? code : membership_find_peers(s, err);
 }

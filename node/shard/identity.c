@@ -1,5 +1,6 @@
 /* Who a data directory belongs to. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 #include <time.h>
@@ -11,6 +12,7 @@
 #include "node/shard/shard_internal.h"
 #include "replication/cluster/layout.h"
 #include "replication/sys/checked_file.h"
+#include "router/members.h"
 
 enum { IDENTITY_TEXT_MAX = 1024, EPOCH_TEXT_MAX = 32, EPOCH_MAX = 0xffffff /* what a port's number has room for */ };
 
@@ -36,6 +38,9 @@ static int write_identity(const struct node_settings *s, const char *shards, str
     for (size_t i = 0; i < sizeof s->data_id; i++)
         size += (size_t)snprintf(text + size, sizeof text - size, "%02x", s->data_id[i]);
     size += (size_t)snprintf(text + size, sizeof text - size, "\n");
+    if (s->generation)
+        size += (size_t)snprintf(text + size, sizeof text - size, "generation = %u\nconfigured.id = %u\n",
+                                 s->generation, s->listed_as);
     path_of(s, "identity", path, sizeof path);
     return (s->identity_has_checksum ? checked_file_write : fs_write_file)(fs_posix(), path, slice_of(text, size), err);
 }
@@ -43,6 +48,14 @@ static int write_identity(const struct node_settings *s, const char *shards, str
 static void on_name(void *arg, const char *name)
 {
     if (strncmp(name, "shard-", 6) == 0 || strcmp(name, "groups") == 0) *(bool *)arg = true;
+}
+
+bool identity_is_absent(const struct node_settings *s)
+{
+    char path[512];
+    bool used = false;
+    path_of(s, "identity", path, sizeof path);
+    return !fs_posix()->list(fs_posix(), s->data_dir, on_name, &used, NULL) && !used && !fs_exists(fs_posix(), path);
 }
 
 /* Epoch 0 is there before the identity: an identity without an epoch has lost it. */
@@ -83,6 +96,15 @@ static int create(struct node_settings *s, struct err *err)
     if (code) return code;
     CHECK(getrandom(s->data_id, sizeof s->data_id, 0) == (ssize_t)sizeof s->data_id);
     return write_with_checksums(s, err);
+}
+
+static int look_for_agent(struct node_settings *s, bool is_new, struct err *err);
+
+int identity_create(struct node_settings *s, uint32_t first_epoch, struct err *err)
+{
+    int code = first_epoch ? identity_write_epoch(s, first_epoch, err) : begin_epochs(s, err);
+    if (!code) code = look_for_agent(s, true, err);
+    return code ? code : write_with_checksums(s, err);
 }
 
 void identity_add_checksums(struct node_settings *s)
@@ -149,8 +171,8 @@ static int check_removed(const struct node_settings *s, struct err *err)
     mem_free(found);
     return (int)err_set(
         err, ERR_REFUSED,
-        "%s belongs to a node that was removed from its cluster. To reuse the server, set a new node.id and "
-        "cluster.join, and start it once with --reset, which moves the old data aside; see docs/operate/recovery.md",
+        "%s belongs to a node that was removed from its cluster. To reuse the server, start it once with "
+        "--reset, which moves the old data aside; see docs/operate/recovery.md",
         s->data_dir);
 }
 
@@ -172,10 +194,30 @@ static int look_for_agent(struct node_settings *s, bool is_new, struct err *err)
     return code == ERR_NO_SPACE ? 0 : code; /* the next start writes it */
 }
 
+static unsigned long number_after(const char *text, const char *key)
+{
+    const char *at = strstr(text, key);
+    return at ? strtoul(at + strlen(key), NULL, 10) : 0;
+}
+
+/* The stored ID counts, unless the configuration names another one than it did when the ID was stored. */
+static void take_node_id(struct node_settings *s, const char *text)
+{
+    unsigned long node = number_after(text, "node.id = ");
+    unsigned long configured = number_after(text, "\nconfigured.id = ");
+    if (!node || node >= MEMBERS_MAX || configured >= MEMBERS_MAX) return;
+    if (s->configured_node && s->configured_node != node && s->configured_node != configured) return;
+    bool is_alone = s->placement.node_count == 1 && !s->peers[s->placement.nodes[0]];
+    s->node = (uint8_t)node;
+    s->generation = (uint32_t)number_after(text, "\ngeneration = ");
+    s->listed_as = (uint8_t)(s->generation ? configured : node);
+    if (s->generation) s->placement.node_count = 0; /* It has founded nothing. */
+    else if (is_alone) s->placement.nodes[0] = s->node;
+}
+
 int identity_check(struct node_settings *s, struct err *err)
 {
     char path[512], wanted[IDENTITY_TEXT_MAX], text[IDENTITY_TEXT_MAX] = {0};
-    size_t wanted_size = shape_text(s, wanted);
     struct checked_text found;
     int code = check_removed(s, err);
     if (code) return code;
@@ -189,6 +231,8 @@ int identity_check(struct node_settings *s, struct err *err)
     snprintf(text, sizeof text, "%s", found.text);
     s->identity_has_checksum = found.has_checksum;
     mem_free(found.text);
+    take_node_id(s, text);
+    size_t wanted_size = shape_text(s, wanted);
     if (strncmp(text, wanted, wanted_size) != 0)
         return (int)err_set(err, ERR_REFUSED,
                             "%s belongs to another node or to a cluster with different settings. It contains\n%sbut "

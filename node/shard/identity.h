@@ -4,7 +4,12 @@
 
 #include "node/shard/shard.h"
 
-/* Reads data_id, or makes it at the first start. shard_count: in, the number of new data; out, that of the data that is
+/* Returns true if the data directory has neither an identity nor data. */
+bool identity_is_absent(const struct node_settings *s);
+/* Writes the identity of a new member, from `node`, `generation`, `listed_as` and `data_id`. Its first start takes the
+ * epoch after `first_epoch`. */
+int identity_create(struct node_settings *s, uint32_t first_epoch, struct err *err);
+/* Reads the node ID and data_id, or makes them at the first start. shard_count: in, the number of new data; out, that of the data that is
  * there. */
 int identity_check(struct node_settings *s, struct err *err);
 /* From now on this node's number of shards is its own matter, and no program of level 2 can have its data. */

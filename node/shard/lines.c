@@ -109,6 +109,10 @@ void lines_accept(struct shard *s, int fd, struct slice hello)
 {
     struct link_hello h;
     bool sound = s->links && !link_hello_decode(hello, &h);
+    if (sound && !h.node) {
+        membership_take_inquiry(s, fd, hello);
+        return;
+    }
     if (sound && h.shard == s->id) {
         link_accept(s->links, fd, hello);
         return;

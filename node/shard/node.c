@@ -9,6 +9,7 @@
 
 #include "node/shard/agent.h"
 #include "node/shard/descriptors.h"
+#include "node/shard/member_files.h"
 #include "node/shard/shard_internal.h"
 
 struct listener {
@@ -52,7 +53,7 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
     if (code) err_wrap(err, "data_dir");
     room_release(settings); /* the start writes, too */
     if (!code) code = identity_check(&n->settings, err);
-    if (!code) code = identity_take_epoch(settings, &epoch, err);
+    if (!code) code = identity_take_epoch(&n->settings, &epoch, err);
     if (!code) code = spread_at_start(&n->settings, settings->shard_count, err);
     if (code) {
         mem_free(n);
@@ -66,8 +67,14 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
     atomic_init(&n->limits[NODE_LIMIT_DISK_WATCHED], 1);
     n->shards = mem_zalloc(n->settings.shard_count * sizeof(struct shard *));
     *out = n;
+    struct group_floor *floors = mem_zalloc(n->settings.placement.group_count * sizeof *floors);
+    code = member_files_read_floors(&n->settings, floors, err);
+    n->settings.floors = floors;
     for (uint16_t i = 0; i < n->settings.shard_count && !code; i++)
         code = shard_open(&n->shards[i], n, &n->settings, i, epoch, err);
+    n->settings.floors = NULL;
+    mem_free(floors);
+    if (!code) member_files_delete_floors(&n->settings);
     if (!code) identity_add_checksums(&n->settings);
     return code;
 }
@@ -81,8 +88,8 @@ void node_removed(struct shard *s)
     if (identity_retire(&n->settings, &err))
         logger_printf(n->settings.logger, LOG_ERROR, s->id, "node retirement_not_written error=\"%s\"", err.text);
     logger_printf(n->settings.logger, LOG_WARN, s->id,
-                  "node removed_from_cluster action=\"this node exits; to reuse the server, start it with a new "
-                  "node.id and --reset; see docs/operate/recovery.md\"");
+                  "node removed_from_cluster action=\"this node exits; to reuse the server, start it with "
+                  "--reset; see docs/operate/recovery.md\"");
     kill(getpid(), SIGTERM);
 }
 

@@ -1,22 +1,26 @@
 /* A shard's life: opened by the main thread, run by its own, stopped in phases. */
+#include "node/shard/member_files.h"
 #include "node/shard/outside.h"
 #include "node/shard/shard_internal.h"
 
 #include "node/shard/audit.h"
+#include "replication/sys/socket.h"
 #include "router/members.h"
 
 /* "All addresses" says nothing to others: they keep the one that they learn. */
 static void fill_membership(struct shard *s)
 {
     const struct node_settings *settings = s->settings;
-    const char *listen = settings->cluster_listen ? settings->cluster_listen : "";
-    bool wildcard = !strncmp(listen, "0.0.0.0:", 8) || !strncmp(listen, "[::]:", 5) || *listen == ':';
+    const char *listen = settings->cluster_address ? settings->cluster_address : "";
+    bool wildcard = socket_address_is_wildcard(listen);
     s->membership = (struct membership_params){.name = settings->name,
                                                .address = wildcard ? "" : listen,
                                                .zone = settings->zone,
                                                .tags = settings->tags,
                                                .placement_tag = settings->placement_tag,
                                                .data_id = settings->data_id,
+                                               .generation = settings->generation,
+                                               .floors = settings->floors,
                                                .level = LEVEL_NOW,
                                                .founding = &settings->placement,
                                                .addresses = settings->peers,
@@ -52,7 +56,7 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
         .session = &settings->session,
         .membership = &s->membership,
         .local_users = settings->local_users,
-        .has_peers = settings->placement.node_count != 1 || member_ids_exist(s),
+        .has_peers = settings->placement.node_count != 1 || member_files_name_peers(settings),
         .election_timeout_ms = settings->election_timeout_ms,
         .heartbeat_ms = settings->heartbeat_ms,
         .node_timeout_ms = settings->node_timeout_ms,
@@ -64,6 +68,7 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
         .transfer_rate = settings->transfer_rate,
     });
     int code = engine_open(s->engine, err);
+    s->membership.floors = NULL;
     if (!code) shard_audit_start(s);
     return code;
 }
@@ -144,6 +149,7 @@ void shard_phase_turn(struct shard *s)
         if (s->sockets_open || (s->linger.count && !late)) break;
         net_linger_close(&s->linger);
         begin(s, SHARD_CLOSING, 0);
+        membership_close_inquiries(s);
         lines_close(s);
         break;
     case SHARD_CLOSING:

@@ -35,7 +35,11 @@ struct audit_actor;
 struct audit_trail;
 
 struct node_settings {
-    uint8_t node;
+    uint8_t node;                     /* from the configuration, until identity_check() has read it */
+    uint8_t configured_node;          /* 0: the configuration names no ID */
+    uint8_t listed_as;                /* this node's number in `peers`, or the ID that it asked for; may be 0 */
+    uint32_t generation;              /* of the ID; 0 unless the cluster has assigned it */
+    const struct group_floor *floors; /* as in membership_params; only while the shards open */
     const char *name;
     const char *data_dir;
     uint16_t shard_count; /* wanted; once the node is open those that it has */
@@ -52,6 +56,7 @@ struct node_settings {
     uint8_t data_id[16];
     const char *join[2];        /* addresses of members to ask; NULL: none */
     const char *cluster_listen; /* NULL: alone */
+    const char *cluster_address; /* as told to peers; NULL: alone */
     const char *peers[64];      /* address by node id; NULL: none */
     const uint8_t *secret;
     size_t secret_size;

@@ -7,6 +7,7 @@
 
 #include "base/map.h"
 #include "base/mem.h"
+#include "node/control/roster.h"
 #include "node/engine/engine.h"
 #include "node/net/linger.h"
 #include "node/net/net.h"
@@ -130,7 +131,10 @@ struct shard {
     const char *alarm_reason; /* NULL: no alarm anywhere */
     struct question_events questions;
     uint64_t join_again_ms[64]; /* by node that asks to be a member; shard 0 */
-    struct link_data_ids member_ids; /* member_ids.c; on shard 0, as they are in the file */
+    struct roster roster;
+    bool roster_is_unsaved;
+    struct inquiries *inquiries; /* shard 0; NULL until the first one comes */
+    uint64_t inquiry_refused_ms; /* when a refusal was last logged */
     /* When the peer connection to a removed member is cut at the latest; 0 until its removal is seen. */
     uint64_t cut_removed_at_ms[64];
     char *peer_names[64];       /* as told by each peer's hello; NULL: never met */
@@ -225,14 +229,12 @@ int spread_at_start(struct node_settings *s, uint16_t wanted, struct err *err); 
 void spread_log(struct node_settings *s); /* each shard has a part of the node's */
 void spread_second(struct shard *s);
 
-/* member_ids.c */
-/* Tells the new links which data directories the members had. Returns ERR_CORRUPT if the file is damaged. */
-int member_ids_load(struct shard *s, struct err *err);
-bool member_ids_exist(const struct shard *s); /* The node has known another member. */
-/* Follows the topology once that is current. Call it every second. */
-void member_ids_update(struct shard *s);
-
 /* membership.c */
 void membership_second(struct shard *s);
+/* Tells the new links whom to dial and whom to refuse. Returns ERR_CORRUPT if the file `members` is damaged. */
+int membership_find_peers(struct shard *s, struct err *err);
+/* Takes over a connection from a node without an ID (replication/link/inquiry.h). */
+void membership_take_inquiry(struct shard *s, int fd, struct slice hello);
+void membership_close_inquiries(struct shard *s);
 
 #endif

@@ -96,7 +96,8 @@ static int keep(const struct config *c, struct err *err)
     char path[PATH_SIZE];
     struct buf text = {0};
     path_of(c, path);
-    buf_printf(&text, "node.id = %lld\n", (long long)c->node_id);
+    if (*c->cluster_join) buf_printf(&text, "cluster.join = %s\n", c->cluster_join);
+    else buf_printf(&text, "node.id = %lld\n", (long long)c->node_id);
     for (int id = 1; id < CONFIG_LIST_MAX; id++)
         if (*c->cluster_peers[id]) buf_printf(&text, "cluster.peers.%d = %s\n", id, c->cluster_peers[id]);
     int code = fs_make_folders(fs_posix(), c->data_dir, err);
@@ -114,6 +115,7 @@ static int remember(struct config *c, struct err *err)
     int code = checked_file_read(fs_posix(), path, &found, err);
     if (code) return code;
     code = config_parse(c, slice_str(found.text), path, err);
+    c->has_node_id |= !*c->cluster_join;
     mem_free(found.text);
     return code;
 }
@@ -152,6 +154,7 @@ static int found_cluster(struct config *c, const struct found *f, struct err *er
                             "this host; set cluster.listen to this node's address",
                             c->formation_dns);
     c->node_id = (int64_t)own;
+    c->has_node_id = true;
     for (size_t i = 0; i < f->count; i++) put_address(c, &f->items[i], c->cluster_peers[i + 1]);
     return keep(c, err);
 }
@@ -185,5 +188,8 @@ int discovery_run(struct config *c, void (*note)(const char *text), struct err *
     int code = later ? ERR_NOT_FOUND : remember(c, err);
     if (code != ERR_NOT_FOUND) return code;
     wait_for_addresses(c, later ? 1 : (size_t)c->formation_size, &found, note);
-    return later ? join_cluster(c, &found, err) : found_cluster(c, &found, err);
+    bool has_grown = found.count > (size_t)c->formation_size && found.count <= ADDRESSES_MAX;
+    if (!later && !has_grown) return found_cluster(c, &found, err);
+    code = join_cluster(c, &found, err);
+    return code || later ? code : keep(c, err);
 }

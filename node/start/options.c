@@ -24,7 +24,7 @@ static const char help[] =
     "\n"
     "Recovery (stop the node first, and read docs/operate/recovery.md):\n"
     "  --reset             move the data in data_dir to a backup directory (*aside-N), then start\n"
-    "                      as a new, empty node. To rejoin a cluster, it needs a new node.id.\n"
+    "                      as a new, empty node. It then joins its cluster as a new member.\n"
     "  --reset-only        move the data as --reset does, and exit\n"
     "  --force-lost-majority \"confirmed messages may be lost\"\n"
     "                      after the permanent loss of a majority of the nodes, make this node\n"

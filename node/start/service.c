@@ -28,6 +28,11 @@ void service_ready(void)
     sd_notify(0, "READY=1\nSTATUS=serving");
 }
 
+void service_waiting(bool is_long)
+{
+    if (is_long) sd_notify(0, "READY=1\nWATCHDOG=1\nSTATUS=waiting to found or join a cluster");
+}
+
 void service_reloading(void)
 {
     struct timespec now;

@@ -10,6 +10,9 @@
 bool service_listens(void);   /* systemd has started us, and hears what we say */
 void service_opening(void); /* the data is read, and perhaps copied: that may take longer than starts usually may */
 void service_ready(void);     /* listeners accept; whether there is a majority is another question (/health/ready) */
+/* The node waits for an ID; call it at least every second. With `is_long`, the start counts as finished, so that a
+ * script which starts the nodes one after another can go on to the next. */
+void service_waiting(bool is_long);
 void service_reloading(void); /* followed by service_ready() */
 void service_stopping(void);
 /* How often service_alive() is wanted; 0: never. */

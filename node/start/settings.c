@@ -83,6 +83,8 @@ void settings_fill(struct node_settings *s, const struct config *c)
 {
     *s = (struct node_settings){
         .node = (uint8_t)c->node_id,
+        .configured_node = c->has_node_id ? (uint8_t)c->node_id : 0,
+        .listed_as = (uint8_t)c->node_id,
         .name = c->node_name,
         .data_dir = c->data_dir,
         .shard_count = c->shards ? (uint16_t)c->shards : resources_shards(),
@@ -116,6 +118,9 @@ void settings_fill(struct node_settings *s, const struct config *c)
         .placement_tag = c->placement_tag,
         .tags = node_tags(c),
         .cluster_listen = *c->cluster_listen ? c->cluster_listen : NULL,
+        .cluster_address = !*c->cluster_listen              ? NULL
+                           : *c->cluster_advertised_address ? c->cluster_advertised_address
+                                                            : c->cluster_listen,
         .election_timeout_ms = (uint32_t)c->election_timeout_ms,
         .heartbeat_ms = (uint32_t)c->heartbeat_ms,
         .node_timeout_ms = (uint32_t)c->cluster_node_timeout_ms,

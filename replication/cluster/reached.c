@@ -46,14 +46,14 @@ int reached_open(struct reached *r, struct fs *fs, struct executor *executor, co
     r->began = r->written > 0;
     if (log_lost_its_end(log))
         return (int)err_set(
-            err, ERR_REFUSED,
+            err, ERR_CORRUPT,
             "the write-ahead log ends at position %" PRIu64
             ", but this node had written more: the last log files are missing or damaged. Restore them, or replace the "
-            "node (forget_cluster_node, a new node.id, --reset); see docs/operate/recovery.md",
+            "node; see docs/operate/recovery.md",
             log_end(log));
     /* Positions leap at a start, far beyond any file that is missing; only reached_accept() writes where they leapt to. */
     if (log_end(log) >= r->written || r->at_open == r->written) return 0;
-    return (int)err_set(err, ERR_REFUSED,
+    return (int)err_set(err, ERR_CORRUPT,
                         "the write-ahead log ends at position %" PRIu64 ", but this node had written up to %" PRIu64
                         ": log files are missing. Restore them, or replace the node (forget_cluster_node, a new "
                         "node.id, --reset); see docs/operate/recovery.md",

@@ -38,7 +38,7 @@ struct reached {
 /* Writes position 0 unless the file exists. Once every shard has the file, a missing one is a sign of lost data. */
 int reached_create(struct fs *fs, const char *path, struct err *err);
 
-/* `log` is open, and nothing was appended to it. ERR_CORRUPT: the file is damaged. ERR_REFUSED: the log ends too early; `err` says what to do. */
+/* `log` is open, and nothing was appended to it. ERR_CORRUPT: the file is damaged, or the log ends too early; `err` says what to do. */
 int reached_open(struct reached *r, struct fs *fs, struct executor *executor, const char *path, const struct log *log,
                  struct err *err);
 /* Something became durable, and nobody has heard of it yet. Blocks once in the life of a log: it writes the first

@@ -37,9 +37,9 @@ static void bootstrap(struct group *g)
 static int refuse_amnesia(struct err *err)
 {
     return (int)err_set(
-        err, ERR_REFUSED,
+        err, ERR_CORRUPT,
         "this node had a voting replica, but its write-ahead log and checkpoint are both missing. Restore the files, "
-        "or replace the node (forget_cluster_node, a new node.id, --reset); see docs/operate/recovery.md");
+        "or replace the node; see docs/operate/recovery.md");
 }
 
 /* What the core will take for the configuration: the newest in the log, else the checkpoint's. */
@@ -196,6 +196,8 @@ int group_open(struct group **out, const struct group_params *params, uint64_t n
     }
     group_wake(g);
     if (empty && params->member_count) bootstrap(g);
+    /* A leader from before the floor may still count on an earlier holder of this node's ID. */
+    else if (empty && state.term < params->floor.term) log_append_vote(params->log, params->id, params->floor.term, 0);
     log_group_state(params->log, params->id, &state);
     if (!start.snapshot_index) first_configuration(g, &state);
     start.term = state.term;

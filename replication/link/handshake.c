@@ -14,6 +14,8 @@ static void make_hello(struct links *l, struct buf *out)
         .shard = l->params.shard,
         .shard_count = l->params.shard_count,
         .epoch = l->params.epoch,
+        .generation = l->params.generation,
+        .cluster = l->known.cluster,
         .group_count = l->params.group_count,
         .level = l->params.level,
         .tls = l->params.tls_dialler != NULL,
@@ -57,7 +59,8 @@ static bool shards_fit(const struct links *l, const struct link_hello *h)
 static bool has_other_data(const struct links *l, const struct link_peer *p, const struct link_hello *h)
 {
     static const uint8_t unknown[LINK_DATA_ID_SIZE];
-    const uint8_t *expected = p->expects ? p->data_id : h->node < LINK_NODES_MAX ? l->known.of[h->node] : unknown;
+    bool is_known = h->node < LINK_NODES_MAX && l->known.generation[h->node] == h->generation;
+    const uint8_t *expected = p->expects ? p->data_id : is_known ? l->known.of[h->node] : unknown;
     return memcmp(expected, unknown, sizeof unknown) != 0 && memcmp(expected, h->data_id, sizeof unknown) != 0;
 }
 
@@ -66,7 +69,12 @@ static bool has_other_data(const struct links *l, const struct link_peer *p, con
 static bool find_fault(struct links *l, const struct link_peer *p, const struct link_hello *h,
                        char words[ERR_TEXT_SIZE])
 {
-    if (h->node == l->params.node)
+    bool is_successor =
+        p && p->node && h->generation > p->generation; /* Nothing that we know of the ID applies to it. */
+    if (h->cluster && l->known.cluster && h->cluster != l->known.cluster)
+        snprintf(words, ERR_TEXT_SIZE, "node %u and node %u belong to different clusters; check the peer addresses",
+                 h->node, l->params.node);
+    else if (h->node == l->params.node)
         snprintf(
             words, ERR_TEXT_SIZE,
             "node ID %u is already in use: two nodes have the same node.id, or a peer address points back to this node",
@@ -74,10 +82,13 @@ static bool find_fault(struct links *l, const struct link_peer *p, const struct 
     else if (!p)
         snprintf(words, ERR_TEXT_SIZE, "node %u is not a member of the cluster according to node %u", h->node,
                  l->params.node);
-    else if (p->removed) snprintf(words, ERR_TEXT_SIZE, "%s", p->why_removed);
+    else if (p->removed && !is_successor) snprintf(words, ERR_TEXT_SIZE, "%s", p->why_removed);
     else if (p->node && h->node != p->node)
         snprintf(words, ERR_TEXT_SIZE,
                  "expected node %u at this address, but node %u replied; check the peer addresses", p->node, h->node);
+    else if (h->generation < p->generation)
+        snprintf(words, ERR_TEXT_SIZE, "node %u was removed from the cluster, and its ID now belongs to another node",
+                 h->node);
     else if (h->group_count != l->params.group_count)
         snprintf(words, ERR_TEXT_SIZE,
                  "cluster.groups differs: node %u has %u Raft groups including the meta group, but node %u has %u",
@@ -94,16 +105,15 @@ static bool find_fault(struct links *l, const struct link_peer *p, const struct 
     else if (h->tls != (l->params.tls_dialler != NULL))
         snprintf(words, ERR_TEXT_SIZE, "cluster.ssl differs: TLS is enabled on node %u but not on node %u",
                  h->tls ? h->node : l->params.node, h->tls ? l->params.node : h->node);
-    else if (has_other_data(l, p, h))
+    else if (!is_successor && has_other_data(l, p, h))
         snprintf(words, ERR_TEXT_SIZE,
-                 "node ID %u is already in use by a member with a different data directory. If the node lost its disk, "
-                 "remove it with forget_cluster_node and join it with a new node.id; see docs/operate/recovery.md",
+                 "node ID %u is already in use by a member with a different data directory. Reset the node so that "
+                 "it joins as a new member; see docs/operate/recovery.md",
                  h->node);
-    else if (link_past_is_older_copy(&p->past, h->epoch, link_hello_life(h)))
+    else if (!is_successor && link_past_is_older_copy(&p->past, h->epoch, link_hello_life(h)))
         snprintf(words, ERR_TEXT_SIZE,
                  "node %u uses epoch %u, which an earlier process already used: its data is an older copy and may lack "
-                 "confirmed writes. Remove it with forget_cluster_node and join it with a new node.id; see "
-                 "docs/operate/recovery.md",
+                 "confirmed writes. Reset the node so that it joins as a new member; see docs/operate/recovery.md",
                  h->node, h->epoch);
     else if (h->shard != l->params.shard)
         snprintf(words, ERR_TEXT_SIZE, "expected shard %u, but shard %u replied", h->shard, l->params.shard);
@@ -159,6 +169,7 @@ void link_accept(struct links *l, int fd, struct slice hello)
     struct link_conn *c = link_conn_open(l, p, fd, false, LINK_HELLO_SENT);
     if (!c) return;
     c->epoch = h.epoch;
+    c->generation = h.generation;
     buf_put_slice(&c->peer_hello, hello);
     if (!link_peer_wants(p, c)) {
         refuse(c, LINK_REFUSED_CROSSING, "another connection is being established");
@@ -187,12 +198,30 @@ static bool adopt(struct link_conn *c, const struct link_hello *h)
 {
     if (c->peer->node) return true;
     struct link_peer *p = link_peer_of_hello(c->links, h);
-    if (!p || p->up || p->dialling || p->removed) return false;
+    c->peer->found = h->node;
+    if (!p || (h->generation <= p->generation && (p->up || p->removed))) return false;
+    if (p->dialling && p->dialling->state != LINK_CONNECTING) return false;
+    if (p->dialling) link_conn_cut(p->dialling, NULL); /* Its address may be outdated. */
+    if (p->lookup) loop_lookup_cancel(p->lookup);
+    p->lookup = NULL;
+    p->dialled_address = strcmp(p->address[0], c->peer->address[0]) != 0;
+    memcpy(p->address[p->dialled_address], c->peer->address[0], sizeof p->address[0]);
     c->peer->dialling = NULL;
     link_peer_dial_later(c->peer);
     c->peer = p;
     p->dialling = c;
     return true;
+}
+
+/* A node without an ID is at a member's address. Our proof tells it that it has a cluster to ask (inquiry.h). */
+static void greet_empty_node(struct link_conn *c, struct slice hello)
+{
+    if (c->peer->node) {
+        buf_put_slice(&c->peer_hello, hello);
+        put_proof(c);
+        link_conn_flush(c);
+    }
+    if (c->state != LINK_GONE) link_conn_cut(c, NULL);
 }
 
 /* Whom we dialled answers. */
@@ -208,6 +237,8 @@ static void take_hello(struct link_conn *c, struct slice payload)
         refuse(c, LINK_REFUSED_WRONG, words);
     } else if (code) {
         link_conn_cut(c, NULL);
+    } else if (!h.node) {
+        greet_empty_node(c, payload);
     } else if (find_fault(c->links, c->peer, &h, words)) {
         refuse(c, LINK_REFUSED_WRONG, words);
     } else if (!adopt(c, &h)) {
@@ -216,6 +247,7 @@ static void take_hello(struct link_conn *c, struct slice payload)
         refuse(c, LINK_REFUSED_WRONG, words);
     } else {
         c->epoch = h.epoch;
+        c->generation = h.generation;
         buf_put_slice(&c->peer_hello, payload);
         link_conn_move(c, LINK_PROOF_SENT);
         put_proof(c);

@@ -9,16 +9,17 @@
 
 static const uint8_t magic[4] = {'W', 'R', 'N', 'L'};
 
-enum { FLAG_TLS = 1, FLAG_JOINS = 2 };
+enum { FLAG_TLS = 1, FLAG_JOINS = 2, FLAG_CLUSTER = 4 };
 
 void link_hello_encode(struct buf *out, const struct link_hello *h)
 {
     CHECK(h->name.size <= LINK_NAME_MAX);
     CHECK(h->address.size <= LINK_NAME_MAX);
+    bool has_cluster = h->generation || h->cluster;
     buf_put(out, magic, sizeof magic);
     buf_put_le16(out, LINK_VERSION);
     buf_put_u8(out, h->node);
-    buf_put_u8(out, (h->tls ? FLAG_TLS : 0) | (h->joins ? FLAG_JOINS : 0));
+    buf_put_u8(out, (h->tls ? FLAG_TLS : 0) | (h->joins ? FLAG_JOINS : 0) | (has_cluster ? FLAG_CLUSTER : 0));
     buf_put_le16(out, h->shard);
     buf_put_le16(out, h->shard_count);
     buf_put_le32(out, h->epoch);
@@ -28,6 +29,9 @@ void link_hello_encode(struct buf *out, const struct link_hello *h)
     buf_put(out, h->data_id, sizeof h->data_id);
     buf_put_counted(out, h->name);
     buf_put_counted(out, h->address);
+    if (!has_cluster) return;
+    buf_put_le32(out, h->generation);
+    buf_put_le64(out, h->cluster);
 }
 
 int link_hello_decode(struct slice payload, struct link_hello *h)
@@ -48,7 +52,12 @@ int link_hello_decode(struct slice payload, struct link_hello *h)
     struct slice nonce = reader_bytes(&r, LINK_NONCE_SIZE), data_id = reader_bytes(&r, LINK_DATA_ID_SIZE);
     h->name = reader_counted(&r);
     h->address = reader_counted(&r);
-    if (r.failed || reader_left(&r) || (flags & ~(FLAG_TLS | FLAG_JOINS))) return ERR_FORMAT;
+    if (flags & FLAG_CLUSTER) {
+        h->generation = reader_le32(&r);
+        h->cluster = reader_le64(&r);
+        if (!h->generation && !h->cluster) return ERR_FORMAT;
+    }
+    if (r.failed || reader_left(&r) || (flags & ~(FLAG_TLS | FLAG_JOINS | FLAG_CLUSTER))) return ERR_FORMAT;
     if (h->name.size > LINK_NAME_MAX || h->address.size > LINK_NAME_MAX) return ERR_FORMAT;
     if (memchr(h->name.data, 0, h->name.size) || memchr(h->address.data, 0, h->address.size)) return ERR_FORMAT;
     h->tls = flags & FLAG_TLS;

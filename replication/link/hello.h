@@ -38,6 +38,9 @@ struct link_hello {
     bool joins;                         /* the sender has no cluster yet and asks to become a member */
     uint8_t data_id[LINK_DATA_ID_SIZE]; /* of its disk */
     bool tls;         /* the sender's links are TLS: its bytes behind this hello are, and so must the answer be */
+    /* From feature level 7 on; 0 if the sender has none. */
+    uint32_t generation; /* of its node ID */
+    uint64_t cluster;
     uint16_t version; /* of the sender; filled also when it is not ours */
 };
 
@@ -49,6 +52,7 @@ const uint8_t *link_hello_life(const struct link_hello *hello); /* of the sender
 enum link_refusal_kind {
     LINK_REFUSED_CROSSING = 1, /* nothing is wrong: another connection is being made, or is up */
     LINK_REFUSED_WRONG = 2,    /* a person must look */
+    LINK_REFUSED_INQUIRY = 3,  /* the same, from a version that knows inquiries (inquiry.h) */
 };
 void link_refusal_encode(struct buf *out, uint8_t kind, const char *words);
 bool link_refusal_decode(struct slice payload, uint8_t *kind, char words[static LINK_REFUSAL_MAX + 1]); /* printable */

@@ -55,6 +55,7 @@ static void on_closed(void *self)
     void *owner = l->params.self;
     free_gone(l);
     for (unsigned node = 0; node < LINK_NODES_MAX; node++) mem_free(l->peers[node]);
+    for (unsigned i = 0; i < l->seed_count; i++) mem_free(l->seeds[i]);
     if (l->secret.size) explicit_bzero(l->secret.data, l->secret.size);
     buf_close(&l->secret);
     mem_free(l->node_name);
@@ -71,6 +72,7 @@ void link_close(struct links *l)
     LIST_FOR_SAFE(&l->conns, link) link_conn_cut(LIST_ITEM(link, struct link_conn, link), NULL);
     for (unsigned node = 0; node < LINK_NODES_MAX; node++)
         if (l->peers[node]) link_peer_close(l->peers[node]);
+    for (unsigned i = 0; i < l->seed_count; i++) link_peer_close(l->seeds[i]);
     loop_timer_close(l->resume, NULL, NULL);
     loop_timer_close(l->tick, on_closed, l);
 }
@@ -83,6 +85,20 @@ void link_set_open(struct links *l, bool open)
 void link_know_data_ids(struct links *l, const struct link_data_ids *ids)
 {
     l->known = *ids;
+    for (unsigned node = 1; node < LINK_NODES_MAX; node++)
+        if (l->peers[node] && ids->generation[node] > l->peers[node]->generation)
+            link_peer_renew(l->peers[node], ids->generation[node]);
+}
+
+void link_set_seeking(struct links *l, bool seeking)
+{
+    l->seeking = seeking;
+}
+
+uint32_t link_peer_generation(const struct links *l, uint8_t node)
+{
+    if (node >= LINK_NODES_MAX) return 0;
+    return l->peers[node] ? l->peers[node]->generation : l->known.generation[node];
 }
 
 void link_demand_level(struct links *l, uint16_t level)

@@ -22,6 +22,7 @@ struct uv_loop_s;
 
 enum {
     LINK_NODES_MAX = 64,
+    LINK_SEEDS_MAX = 16,        /* addresses of link_join() */
     LINK_FRAME_MAX = 256 << 20, /* bytes of a frame in one piece; a peer that announces more is cut off */
     LINK_QUEUE_MAX = 1 << 30,   /* bytes waiting towards one peer; beyond, the link is cut (the peer does not read) */
     LINK_SHARDS_MAX = 63,       /* of a node */
@@ -36,6 +37,7 @@ struct foreground;  /* replication/sys/throttle.h */
 struct link_params {
     struct uv_loop_s *loop;
     uint8_t node;
+    uint32_t generation; /* of the node ID; 0 unless the cluster has assigned it */
     uint32_t epoch; /* of this node's life; told to peers */
     uint16_t shard, shard_count; /* of the line that these links are, and of this node; docs/internals/formats/link.md */
     uint32_t group_count;
@@ -71,15 +73,21 @@ int link_open(struct links **links, const struct link_params *params, struct err
 void link_close(struct links *links);
 /* Dials (and dials again, every 50 ms rising to 1 s) until the link is up. */
 void link_add_peer(struct links *links, uint8_t node, const char *address);
-/* Dials an address whose node is not known: whoever answers there becomes a peer. Two at most. */
+/* Dials an address whose node is not known: whoever answers there becomes a peer. It is dialled only while no
+ * peer is connected, or while link_set_seeking() is on. Addresses beyond LINK_SEEDS_MAX are ignored. */
 void link_join(struct links *links, const char *address);
+void link_set_seeking(struct links *links, bool seeking);
 /* The peer's disk has this id; another one is refused in words, and cut when it is linked already. All zero: not
  * known. */
 void link_expect(struct links *links, uint8_t node, const uint8_t *data_id);
 struct link_data_ids {
     uint8_t of[LINK_NODES_MAX][LINK_DATA_ID_SIZE]; /* by node ID; all zero if it is not known */
+    uint32_t generation[LINK_NODES_MAX];
+    uint64_t cluster; /* 0 if it is not known */
 };
-/* Refuses new connections of a node with another data ID, even if it is no peer yet. link_expect() takes precedence. */
+/* Refuses new connections of a node with another data ID, even if it is no peer yet. link_expect() takes precedence.
+ * A later generation of a node ID is always accepted, and an earlier one never. A peer whose ID now has a later
+ * generation is cut off and forgotten, even if it was removed. Nodes of another cluster are refused. */
 void link_know_data_ids(struct links *links, const struct link_data_ids *ids);
 /* A process of `node` with this epoch has lived: who comes with a lower one runs on an older copy of its data. */
 void link_expect_epoch(struct links *links, uint8_t node, uint32_t epoch);
@@ -94,6 +102,7 @@ void link_demand_level(struct links *links, uint16_t level);
 bool link_has_peer(const struct links *links, uint8_t node);
 const char *link_peer_address(const struct links *links, uint8_t node);    /* "": not known */
 const uint8_t *link_peer_data_id(const struct links *links, uint8_t node); /* of the last hello; NULL: never seen */
+uint32_t link_peer_generation(const struct links *links, uint8_t node);    /* the latest that is known */
 uint16_t link_peer_level(const struct links *links, uint8_t node);         /* of the last hello; 0: never seen */
 uint16_t link_peer_shards(const struct links *links, uint8_t node);        /* the same: how many the node has */
 /* A connection that a listener accepted and whose hello (already read and checked for form) names this shard: takes

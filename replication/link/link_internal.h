@@ -123,7 +123,7 @@ struct link_conn {
     bool written;                 /* since the last tick */
     size_t flushed;               /* by the flush at hand */
     unsigned ticks;               /* since the last byte came (up) or since the start */
-    uint32_t epoch;               /* the peer's, of this connection's hello */
+    uint32_t epoch, generation;   /* the peer's, of this connection's hello */
     struct buf hello, peer_hello; /* payloads */
     struct buf rest;              /* a part of a frame */
     struct blob *big;             /* a frame that gets a blob of its own */
@@ -144,6 +144,8 @@ struct link_conn {
 struct link_peer {
     struct links *links;
     uint8_t node;
+    uint8_t found; /* of a seed, whose `node` is 0: the node that answered last */
+    uint32_t generation;
     bool added; /* with an address to dial; else it is only a number that somebody has told, until it was up */
     bool ever_up;
     bool dead_told; /* since the last link broke */
@@ -179,6 +181,9 @@ struct links {
     char *node_name, *listen_address;
     struct buf secret;
     struct link_peer *peers[LINK_NODES_MAX];
+    struct link_peer *seeds[LINK_SEEDS_MAX]; /* see link_join() */
+    unsigned seed_count;
+    bool seeking;
     struct list conns, gone, dirty;
     unsigned pending; /* connections whose handshake is not over */
     struct loop_timer *tick;
@@ -252,6 +257,10 @@ bool link_peer_wants(const struct link_peer *p, const struct link_conn *c);
 void link_peer_up(struct link_conn *c);
 void link_peer_lost(struct link_conn *c, int error); /* a connection ended; `error`: of the connect, else 0 */
 void link_peer_dial_later(struct link_peer *p);
+/* Forgets all that was known of the previous holder of the node ID, and cuts its connections. */
+void link_peer_renew(struct link_peer *p, uint32_t generation);
+/* The address that the peer at the other end of `fd` means by `told`. Returns false if it is invalid. */
+bool link_told_address(int fd, struct slice told, char text[static LINK_NAME_MAX + 1]);
 void link_peer_close(struct link_peer *p);
 
 #endif

@@ -18,7 +18,10 @@ struct link_peer *link_peer_get(struct links *l, uint8_t node)
 
 static struct link_peer *new_peer(struct links *l, uint8_t node)
 {
-    struct link_peer *p = l->peers[node] = mem_zalloc(sizeof *p);
+    struct link_peer *p = mem_zalloc(sizeof *p);
+    if (node) l->peers[node] = p;
+    else l->seeds[l->seed_count++] = p;
+    p->generation = l->known.generation[node];
     p->links = l;
     p->node = node;
     p->backoff_ms = LINK_DIAL_MIN_MS;
@@ -30,20 +33,42 @@ static struct link_peer *new_peer(struct links *l, uint8_t node)
 struct link_peer *link_peer_of_hello(struct links *l, const struct link_hello *h)
 {
     struct link_peer *p = link_peer_get(l, h->node);
-    bool may = h->node && h->node < LINK_NODES_MAX && h->node != l->params.node && (l->open || h->joins);
+    bool welcome = l->open || h->joins || h->generation; /* We may not have heard of its admission yet. */
+    bool may = h->node && h->node < LINK_NODES_MAX && h->node != l->params.node && welcome;
     if (p || !may) return p;
     p = new_peer(l, h->node);
     memcpy(p->address[0], h->address.data, h->address.size);
     return p;
 }
 
+static bool has_peers(const struct links *l)
+{
+    for (unsigned node = 1; node < LINK_NODES_MAX; node++)
+        if (link_has_peer(l, (uint8_t)node)) return true;
+    return false;
+}
+
 void link_join(struct links *l, const char *address)
 {
-    struct link_peer *p = l->peers[0];
     CHECK(strlen(address) <= LINK_NAME_MAX);
-    if (!p) p = new_peer(l, 0);
-    snprintf(p->address[*p->address[0] ? 1 : 0], sizeof p->address[0], "%s", address);
-    loop_timer_start(p->timer, 0, 0);
+    if (l->seed_count == LINK_SEEDS_MAX) return;
+    struct link_peer *p = new_peer(l, 0);
+    snprintf(p->address[0], sizeof p->address[0], "%s", address);
+    loop_timer_start(p->timer, has_peers(l) ? LINK_DIAL_MAX_MS : 0, 0); /* Known peers get the first chance. */
+}
+
+void link_peer_renew(struct link_peer *p, uint32_t generation)
+{
+    CHECK(generation > p->generation);
+    link_remove_peer(p->links, p->node, "");
+    loop_timer_stop(p->timer);
+    if (p->lookup) loop_lookup_cancel(p->lookup);
+    mem_free(p->refusal);
+    *p = (struct link_peer){.links = p->links,
+                            .node = p->node,
+                            .generation = generation,
+                            .timer = p->timer,
+                            .backoff_ms = LINK_DIAL_MIN_MS};
 }
 
 void link_expect(struct links *l, uint8_t node, const uint8_t *data_id)
@@ -147,6 +172,7 @@ static bool lower_dialled(const struct link_conn *c)
 bool link_peer_wants(const struct link_peer *p, const struct link_conn *c)
 {
     const struct link_conn *up = p->up, *mine = p->dialling;
+    if (c->generation != p->generation) return c->generation > p->generation;
     if (p->removed) return false;
     if (up && c->epoch != up->epoch) return c->epoch > up->epoch;
     if (up) return lower_dialled(c) || !lower_dialled(up);
@@ -179,24 +205,33 @@ static bool is_loopback(const char *host)
     return strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0 || strcmp(host, "localhost") == 0;
 }
 
-/* A peer that dialled us says where it listens. "All addresses", or its own loopback seen from another host, means: the
- * address that it dials from. A name that people configured stays; what was told is then only tried when the name
- * fails. */
-static void learn_told(struct link_peer *p, struct link_conn *c, struct slice told)
+/* "All addresses", or its own loopback seen from another host, means: the address that it dials from. */
+bool link_told_address(int fd, struct slice told, char text[static LINK_NAME_MAX + 1])
 {
     struct socket_address a, from;
-    struct sockaddr_storage storage;
-    socklen_t size;
-    char text[LINK_NAME_MAX + 1], peer[SOCKET_TEXT_MAX];
-    if (told.size == 0 || told.size > LINK_NAME_MAX) return;
+    char peer[SOCKET_TEXT_MAX];
+    if (told.size == 0 || told.size > LINK_NAME_MAX) return false;
     memcpy(text, told.data, told.size);
     text[told.size] = 0;
-    socket_name(c->fd, true, peer);
-    if (socket_address_parse(text, &a, NULL) || socket_address_parse(peer, &from, NULL)) return;
+    socket_name(fd, true, peer);
+    if (socket_address_parse(text, &a, NULL) || socket_address_parse(peer, &from, NULL)) return false;
     if (is_wildcard(a.host) || (is_loopback(a.host) && !is_loopback(from.host)))
         memcpy(a.host, from.host, sizeof a.host);
-    int length = snprintf(text, sizeof text, strchr(a.host, ':') ? "[%s]:%s" : "%s:%s", a.host, a.port);
-    if (length >= (int)sizeof text || strcmp(text, p->address[0]) == 0) return;
+    return snprintf(text, LINK_NAME_MAX + 1, strchr(a.host, ':') ? "[%s]:%s" : "%s:%s", a.host, a.port) <=
+           LINK_NAME_MAX;
+}
+
+/* A peer that dialled us says where it listens. A name that people configured stays; what was told is then only tried
+ * when the name fails. */
+static void learn_told(struct link_peer *p, struct link_conn *c, struct slice told)
+{
+    struct socket_address a;
+    struct sockaddr_storage storage;
+    socklen_t size;
+    char text[LINK_NAME_MAX + 1];
+    if (!link_told_address(c->fd, told, text) || strcmp(text, p->address[0]) == 0) return;
+    if (socket_address_parse(text, &a, NULL)) return;
+    if (!*p->address[0]) memcpy(p->address[0], text, sizeof text);
     if (p->known_name || !socket_address_numeric(&a, &storage, &size)) {
         memcpy(p->address[1], text, sizeof text);
         return;
@@ -208,9 +243,21 @@ static void learn_told(struct link_peer *p, struct link_conn *c, struct slice to
     p->links->params.address(p->links->params.self, p->node, text);
 }
 
+/* The peer of this connection has proved that it holds a later generation of the node ID. */
+static void renew_for(struct link_conn *c)
+{
+    struct link_peer *p = c->peer;
+    char address[LINK_NAME_MAX + 1] = "";
+    if (c->dialled) memcpy(address, p->address[p->dialled_address], sizeof address);
+    if (p->dialling == c) p->dialling = NULL;
+    link_peer_renew(p, c->generation);
+    memcpy(p->address[0], address, sizeof address);
+}
+
 void link_peer_up(struct link_conn *c)
 {
     struct link_peer *p = c->peer;
+    if (c->generation > p->generation) renew_for(c);
     struct link_conn *old = p->up, *dialling = p->dialling;
     const struct link_params *params = &p->links->params;
     struct link_hello h;
@@ -348,7 +395,7 @@ static void on_dial(void *self)
     struct err err;
     socklen_t size;
     if (p->links->closing || p->up || p->dialling || p->lookup || p->removed) return;
-    if (!p->node && anybody_up(p->links)) {
+    if (!p->node && (p->links->seeking ? link_up(p->links, p->found) : anybody_up(p->links))) {
         link_peer_dial_later(p);
         return;
     }

@@ -132,7 +132,7 @@ static int hole(const struct scan *s, uint64_t sequence, uint64_t offset, uint64
                         "file %016" PRIx64 ".wal, offset %" PRIu64 " (position %" PRIu64
                         "): damaged, although everything up to position %" PRIu64
                         " was durable. Do not delete the file; see docs/operate/recovery.md. Restore a good copy, or "
-                        "replace the node (forget_cluster_node, a new node.id, --reset)",
+                        "replace the node",
                         sequence, offset, s->want, claim);
 }
 

@@ -27,7 +27,7 @@ int checked_file_write(struct fs *fs, const char *path, struct slice text, struc
 {
     char trailer[TRAILER_SIZE + 1];
     struct buf bytes = {0};
-    CHECK(!has_trailer(text));
+    CHECK(!text.size || !memchr(text.data, '#', text.size));
     make_trailer(text, trailer);
     buf_put_slice(&bytes, text);
     buf_put(&bytes, trailer, TRAILER_SIZE);

@@ -19,7 +19,7 @@ struct checked_text {
     bool has_checksum;
 };
 
-/* Replaces the file atomically, as fs_write_file() does. `text` must contain neither '#' nor the word "checksum". */
+/* Replaces the file atomically, as fs_write_file() does. `text` must not contain '#'. */
 int checked_file_write(struct fs *fs, const char *path, struct slice text, struct err *err);
 
 /* Reads the file, as fs_read_settled() does. Returns ERR_NOT_FOUND if it is missing, and ERR_CORRUPT if its checksum is

@@ -40,6 +40,12 @@ int socket_address_parse(const char *text, struct socket_address *a, struct err 
     return 0;
 }
 
+bool socket_address_is_wildcard(const char *text)
+{
+    struct socket_address a;
+    return !socket_address_parse(text, &a, NULL) && (!*a.host || !strcmp(a.host, "0.0.0.0") || !strcmp(a.host, "::"));
+}
+
 bool socket_address_numeric(const struct socket_address *a, struct sockaddr_storage *storage, socklen_t *size)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV}, *list = NULL;

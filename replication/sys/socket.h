@@ -22,6 +22,8 @@ struct socket_address {
 int socket_address_parse(const char *text, struct socket_address *address, struct err *err);
 /* Fills `storage` when the host is numeric; false when it is a name (or empty). */
 bool socket_address_numeric(const struct socket_address *address, struct sockaddr_storage *storage, socklen_t *size);
+/* Returns true if the address stands for all addresses of a host, and so tells a peer nothing. */
+bool socket_address_is_wildcard(const char *text);
 
 /* A bound, listening, non-blocking socket with SO_REUSEADDR. Looks a name up (blocking) and prefers IPv4 for names. */
 int socket_listen(const char *address, int backlog, int *fd, struct err *err);

@@ -241,6 +241,14 @@ def wait_for_saved_members(made):
             wait_for(f"{node.name} has saved the data ID of {other.name}", lambda: members.exists() and data_id in members.read_text())
 
 
+def wait_for_saved_removal(nodes, node_id):
+    """Waits until these nodes have rewritten their file `members` to say that a member was removed."""
+    for node in nodes:
+        wait_for(f"{node.name} has saved the removal of node {node_id}", lambda: any(
+            line.startswith(f"{node_id} = ") and line.endswith(" removed")
+            for line in (node.dir / "data" / "members").read_text().splitlines()))
+
+
 def metric(node, name):
     """A figure of /metrics."""
     for line in node.get("/metrics")[1].decode().splitlines():

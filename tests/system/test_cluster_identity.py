@@ -9,7 +9,7 @@ import places
 from cluster import Cluster
 from cluster_node import Node
 from http_api import Api
-from test_releases import LAST_RELEASE, LAST_RELEASE_LEVEL, level_of, released_program
+from test_releases import LEVEL_4_RELEASE, level_of, released_program
 
 DEDUPLICATING = {"x-message-deduplication": True, "x-cache-size": 1000}
 
@@ -144,13 +144,13 @@ def upgrade(cluster: Cluster) -> None:
         if node.process.pid():
             kit.terminate(node)
         kit.start(cluster, node)
-    kit.wait_for("the next feature level", lambda: level_of(cluster) > LAST_RELEASE_LEVEL)
+    kit.wait_for("the next feature level", lambda: level_of(cluster) > 4)
 
 
 @kit.limit(600)
 def test_upgrade() -> None:
     """Two clusters named "warren" are upgraded: the backlog and the keys of stored messages stay, and they stop colliding"""
-    old = str(released_program(LAST_RELEASE))
+    old = str(released_program(LEVEL_4_RELEASE))
     with hub_node() as hub, places.running_cluster(3, False, binary=old, settings={"cluster.groups": 2}) as first, \
             places.running_cluster(1, False, binary=old, settings={"cluster.groups": 2}) as second, kit.explained(first):
         east, west = first.nodes[0], second.nodes[0]

@@ -233,6 +233,7 @@ def test_a_dead_node_is_replaced():
         cluster.wait_settled(90, wanted=[1, 2, 4])
         for group in placements(cluster):
             kit.check(sorted(group["placement"]) == [1, 2, 4], f"group {group} is not on 1, 2 and 4")
+        kit.wait_for_saved_removal(cluster.nodes[:2], 3)
         dead.start()
         kit.wait_for("node 3 is told that it was removed", lambda: "was removed from the cluster" in kit.read_log(dead))
         kit.kill(dead)
@@ -292,27 +293,6 @@ def test_drain_with_a_single_replica():
         warrenctl(node, "await_online_quorum_plus_one")
         warrenctl(node, "drain")
         kit.check(cluster.leader("alone") is node, "the queue has lost its leader")
-
-
-@kit.limit(180)
-def test_a_taken_number_is_refused():
-    """Who joins under the number of a member, or comes back without its disk, is refused in words on both sides"""
-    with kit.cluster(settings=SETTINGS) as cluster:
-        cluster.wait_settled(60)
-        victim, host = cluster.node(2), cluster.node(1)
-        # Each by its own copy of the members: from then on a second at most, or the link to the wrong disk is cut again.
-        kit.wait_for("all know the disk of node 2", lambda: all(
-            member["level"] > 0 for node in cluster.nodes for member in node.get_json("/api/cluster/members")["members"]))
-        kit.terminate(victim)
-        (victim.dir / "data").rename(victim.dir / "data.lost")
-        victim.start()
-        kit.wait_for("both say that the number is taken", lambda: all("already in use" in kit.read_log(node) for node in (victim, host)))
-        kit.check(not victim.health()[0], "a node that lost its disk serves")
-        kit.kill(victim)
-        cluster.helper(2).change("DELETE", "/api/cluster/members/2")
-        cluster.remove_node(2)
-        grow(cluster)
-        cluster.wait_settled(90, wanted=[1, 3, 4])
 
 
 @kit.limit(180)
@@ -403,12 +383,6 @@ def test_a_machine_is_used_again_after_a_reset():
         start_on(gone, data)
         kit.check(gone.process.wait_gone(kit.PATIENCE), "a node that has left starts on its old data")
         kit.check("--reset" in kit.read_log(gone).splitlines()[-1], f"its last words: {gone.process.last_output(3)}")
-        start_on(gone, data, "--reset")     # a number that was given back is not taken again
-        try:
-            kit.wait_for("its old number is refused", lambda: "refused" in kit.read_log(gone).rpartition("is now in")[2])
-            kit.check(not gone.health()[0], "it serves under its old number")
-        finally:
-            kit.kill(gone)      # the cluster does not know it any more
 
         again = cluster.add_node()
         start_on(again, data, "--reset")

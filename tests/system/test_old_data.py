@@ -18,13 +18,14 @@ def data(node: typing.Any) -> pathlib.Path:
     return pathlib.Path(node.dir) / "data"
 
 
-def refuses_to_start(node: typing.Any, wanted: str) -> None:
-    """It says what is wrong, and what to do."""
+def waits_to_be_replaced(node: typing.Any, wanted: str) -> None:
+    """It says what is wrong, and takes no part in the cluster."""
     before = len(kit.read_log(node))
     node.start()
-    kit.check(node.process.wait_gone(kit.PATIENCE), f"{node.name} runs without its data")
+    kit.wait_for(f"{node.name} waits", lambda: "node waits_to_join" in kit.read_log(node)[before:])
+    kit.kill(node)
     words = kit.read_log(node)[before:]
-    kit.check(wanted in words and "--reset" in words, f"the line does not say what is wrong and what to do: {words}")
+    kit.check(wanted in words and "node started" not in words, f"the log does not say what is wrong: {words}")
 
 
 @contextlib.contextmanager
@@ -45,18 +46,19 @@ def without(folder: pathlib.Path, pattern: str, aside: pathlib.Path) -> collecti
 
 
 def test_a_node_without_its_log_refuses() -> None:
-    """Whatever of its log is deleted: the node refuses to start, and nothing confirmed is lost; with the files back it serves"""
+    """Whatever of its log is deleted: the node waits to be replaced and changes nothing; with the files back it serves"""
     with kit.cluster(settings={"cluster.groups": 2}) as cluster:
         node = cluster.nodes[1]
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, "kept")
             kit.publish(connection, "kept", kit.numbered(COUNT))
-        kit.terminate(node)     # it writes down how far its log is; while it runs it does so from time to time
+        kit.wait_for_saved_members(cluster)
+        kit.terminate(*cluster.nodes)     # it writes down how far its log is; while it runs it does so from time to time
         for pattern, wanted in (("shard-*/log/*.wal", "log files are missing"), ("shard-*", "log files are missing"),
                                 ("shard-*/replicas", "is missing")):
             with without(data(node), pattern, node.dir / "deleted"):
-                refuses_to_start(node, wanted)
-        kit.start(cluster, node)
+                waits_to_be_replaced(node, wanted)
+        kit.start(cluster, *cluster.nodes)
         with kit.connected(node) as connection:
             kit.check(kit.bodies_of(kit.consume(connection, "kept", COUNT)) == kit.numbered(COUNT), "messages are missing")
 
@@ -144,7 +146,7 @@ def test_members_do_not_join_a_founder_that_lost_its_disk() -> None:
         kit.start(cluster, founder)
         before = len(kit.read_log(second))
         second.start()
-        kit.wait_for("the refusal", lambda: "node ID 1 is already in use" in kit.read_log(second)[before:])
+        kit.wait_for("the refusal", lambda: "link refused" in kit.read_log(second)[before:])
         third.start()
         cluster.wait_ready(60, [2, 3])
         kit.check("link up node=1" not in kit.read_log(second)[before:], "a member has connected to the new cluster")
@@ -152,11 +154,12 @@ def test_members_do_not_join_a_founder_that_lost_its_disk() -> None:
             kit.check_equal(kit.bodies_of(kit.consume(connection, "kept", COUNT)), kit.numbered(COUNT), "the messages")
 
         warrenctl(second, "forget_cluster_node", founder.name)
-        cluster.wait_ready(60, [2, 3])
+        kit.wait_for_saved_removal([second], 1)
         kit.terminate(second, third)
         before = len(kit.read_log(second))
         second.start()
-        kit.wait_for("the refusal of the former member", lambda: "node ID 1 is already in use" in kit.read_log(second)[before:])
+        kit.wait_for("the refusal of the former member", lambda: "link refused" in kit.read_log(second)[before:])
+        kit.check("link up node=1" not in kit.read_log(second)[before:], "a member has connected to the former member")
 
 
 def test_a_wiped_node_elects_no_outdated_leader() -> None:
@@ -171,6 +174,9 @@ def test_a_wiped_node_elects_no_outdated_leader() -> None:
         kit.kill(wiped, complete)
         shutil.rmtree(data(wiped))
         before = len(kit.read_log(outdated))
+        data(wiped).mkdir()     # Only an identity that is made by hand, or by an older version, gets it this far.
+        (data(wiped) / "identity").write_text(f"node.id = 1\ncluster.groups = 4\nshards = 2\ndata.id = {'ab' * 16}\n")
+        (data(wiped) / "epoch").write_text("0\n")
         wiped.start()
         outdated.start()
         kit.wait_for("the refusal", lambda: "node ID 1 is already in use" in kit.read_log(outdated)[before:])

@@ -10,7 +10,7 @@ import kit
 import places
 from http_api import Api
 from test_forwarding import dead_letters_to, ready, wait_for_messages
-from test_releases import LAST_RELEASE, LAST_RELEASE_LEVEL, level_of, released_program
+from test_releases import LEVEL_4_RELEASE, level_of, released_program
 
 
 def restart(cluster):
@@ -354,10 +354,10 @@ def test_a_limit_stays_lifted_after_a_disk_stall():
 @kit.heavy
 def test_a_limit_stays_lifted_after_a_disk_stall_during_an_upgrade():
     """The same on an upgraded node while another node holds the cluster at feature level 4"""
-    old = str(released_program(LAST_RELEASE))
+    old = str(released_program(LEVEL_4_RELEASE))
     with places.prepared_cluster(binary=old, settings={"cluster.replicas": 1}) as cluster, kit.explained(cluster):
         kit.start(cluster, *cluster.nodes)
-        kit.wait_for("the release's feature level", lambda: level_of(cluster) == LAST_RELEASE_LEVEL)
+        kit.wait_for("the release's feature level", lambda: level_of(cluster) == 4)
         upgraded = cluster.nodes[1:]
         cluster.binary = str(faults.write_launcher(upgraded[0].dir.parent))
         for node in upgraded:

@@ -53,22 +53,23 @@ def test_a_declaration_is_compared_with_what_is_in_force():
 
 
 def test_an_empty_disk_is_told():
-    """A node that comes back with an empty disk says why the others refuse it: its health check, and whoever logs in"""
+    """A node that comes back with an empty disk and cannot join says why: in its health check, and to warrenctl"""
     with kit.cluster(nodes=3) as made:
         lost = made.nodes[2]
-        kit.kill(lost)
+        kit.kill(lost, made.nodes[1])
         shutil.rmtree(lost.dir / "data")
         lost.start()
 
         def reason():
-            return json.loads(lost.get("/health/ready")[1]).get("reason", "")
-        said = kit.wait_for("it to say why", lambda: "refuses this node" in reason() and reason())
-        kit.check("forg" in said.lower(), f"it does not say what to do: {said}")
-
-        def login_says_it():
-            why = reason()  # asked again: the others may have learnt whose disk it was, and then put it another way
-            return why and why in warrenctl(lost, "explain", "node", expect=69)
-        kit.wait_for("the login to give the same reason", login_says_it)
+            try:
+                return json.loads(lost.get("/health/ready")[1]).get("reason", "")
+            except OSError:
+                return ""
+        said = kit.wait_for("it to say why", lambda: "has no majority" in reason() and reason())
+        kit.check("start the other nodes" in said, f"it does not say what to do: {said}")
+        kit.wait_for("warrenctl to give the same reason", lambda: said in warrenctl(lost, "explain", "node", expect=69))
+        kit.kill(lost)
+        kit.start(made, made.nodes[1])
         kit.check("The node is down" in warrenctl(made.nodes[0], "explain", "node", "node3"), "a node by its short name")
 
 

@@ -276,7 +276,7 @@ static void a_log_that_has_lost_its_files_is_not_copied(void **state)
     struct err err;
     struct disk *d = create_node(1);
     assert_int_equal(replica_remove_files(disk_fs(d), "/shard-0/log", &err), 0);
-    assert_int_equal(change(d, 1, 2, &err), ERR_REFUSED);
+    assert_int_equal(change(d, 1, 2, &err), ERR_CORRUPT);
     struct layout layout;
     assert_int_equal(layout_read(disk_fs(d), "", &layout, &err), ERR_NOT_FOUND);
     disk_destroy(d);

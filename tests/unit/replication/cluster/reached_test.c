@@ -117,9 +117,9 @@ static void a_log_that_lost_its_only_file_is_refused(void **state)
     vote(b, 3);
     close_bench(b);
     delete_newest_file(b);
-    assert_int_equal(open_bench(b, &err), ERR_REFUSED);
+    assert_int_equal(open_bench(b, &err), ERR_CORRUPT);
     assert_non_null(strstr(err.text, "--reset"));       /* it says what to do */
-    assert_int_equal(open_bench(b, &err), ERR_REFUSED); /* and says it again */
+    assert_int_equal(open_bench(b, &err), ERR_CORRUPT); /* and says it again */
 }
 
 static void a_log_that_lost_its_newest_file_is_refused(void **state)
@@ -129,7 +129,7 @@ static void a_log_that_lost_its_newest_file_is_refused(void **state)
     vote(b, 200);
     crash(b, true);
     delete_newest_file(b);
-    assert_int_equal(open_bench(b, &err), ERR_REFUSED);
+    assert_int_equal(open_bench(b, &err), ERR_CORRUPT);
 }
 
 static void on_durable(void *arg)
@@ -148,7 +148,7 @@ static void a_log_that_is_deleted_right_after_its_first_bytes_is_missed(void **s
     vote(b, 1);
     crash(b, false);
     delete_newest_file(b);
-    assert_int_equal(open_bench(b, &err), ERR_REFUSED);
+    assert_int_equal(open_bench(b, &err), ERR_CORRUPT);
 }
 
 static void a_crash_at_the_first_start_is_no_loss(void **state)
@@ -193,7 +193,7 @@ static void a_person_may_accept_what_is_left(void **state)
     vote(b, 200);
     close_bench(b);
     delete_newest_file(b);
-    assert_int_equal(open_bench(b, &err), ERR_REFUSED);
+    assert_int_equal(open_bench(b, &err), ERR_CORRUPT);
     struct log_params params = {.fs = disk_fs(b->disk),
                                 .executor = b->jobs,
                                 .directory = "/shard-0/log",
@@ -220,7 +220,7 @@ static void a_lost_file_is_missed_though_older_ones_are_there(void **state)
     vote(b, 5);
     crash(b, true);
     delete_newest_file(b);
-    assert_int_equal(open_bench(b, &err), ERR_REFUSED);
+    assert_int_equal(open_bench(b, &err), ERR_CORRUPT);
 }
 
 static void a_file_that_is_newer_than_the_position_is_missed(void **state)
@@ -238,7 +238,7 @@ static void a_file_that_is_newer_than_the_position_is_missed(void **state)
     vote(b, 1); /* into a new file */
     crash(b, false);
     delete_newest_file(b);
-    assert_int_equal(open_bench(b, &err), ERR_REFUSED);
+    assert_int_equal(open_bench(b, &err), ERR_CORRUPT);
 }
 
 static void a_damaged_position_is_refused(void **state)

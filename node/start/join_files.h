@@ -1,0 +1,37 @@
+/* The files that a node uses while it joins, and the old data that it leaves (docs/internals/formats/files.md).
+ *
+ * Thread: any. All functions block. */
+#ifndef WARREN_NODE_START_JOIN_FILES_H
+#define WARREN_NODE_START_JOIN_FILES_H
+
+#include "base/err.h"
+#include "router/members.h"
+
+enum { DAMAGED_COPIES_KEPT = 2 };
+
+/* The file `joining` */
+struct joining {
+    uint8_t data_id[MEMBER_DATA_ID_SIZE];
+    unsigned aside; /* The old data is to be moved to `damaged-N` with this number; 0: there is none. */
+    char address[TOPOLOGY_NAME_MAX + 1]; /* of a member; with it, the node never founds a cluster */
+};
+
+/* Fills `joining` with a random data ID and nothing else. */
+void joining_init(struct joining *joining);
+/* Returns false if the text is malformed. */
+bool joining_parse(const char *text, struct joining *joining);
+/* Returns ERR_NOT_FOUND if there is no such file, and ERR_CORRUPT if it is damaged. */
+int joining_read(const char *data_dir, struct joining *joining, struct err *err);
+int joining_write(const char *data_dir, const struct joining *joining, struct err *err);
+
+bool data_dir_has(const char *data_dir, const char *name);
+/* Deletes the file durably, if it exists. */
+int data_dir_delete(const char *data_dir, const char *name, struct err *err);
+
+/* Returns the next number for `damaged-N`. */
+unsigned damaged_next_number(const char *data_dir);
+/* Moves the node's data to `damaged-N`, and deletes all but the newest DAMAGED_COPIES_KEPT of these directories. It can
+ * be repeated after a crash. */
+int damaged_move_aside(const char *data_dir, unsigned number, struct err *err);
+
+#endif

@@ -1,0 +1,284 @@
+"""A node that has lost its data replaces its former self, and empty nodes never take a cluster over."""
+
+import contextlib
+import json
+import os
+import pathlib
+import re
+import shutil
+from collections.abc import Iterator
+
+import kit
+import places
+from certificates import Authority
+from cluster import Cluster
+from cluster_node import Node
+from test_membership import QUEUES, Load, check_nothing_lost
+
+SETTINGS = {"cluster.groups": 2, "checkpoint.log_bytes": "256KiB", "shards": 2}
+COUNT = 200
+PATIENCE = 90
+
+
+def data(node: Node) -> pathlib.Path:
+    return node.dir / "data"
+
+
+def wipe(*nodes: Node) -> None:
+    kit.kill(*nodes)
+    for node in nodes:
+        shutil.rmtree(data(node))
+
+
+def identity(node: Node, key: str = "node.id") -> int:
+    found = re.search(rf"^{key} = (\d+)$", (data(node) / "identity").read_text(), re.MULTILINE)
+    return int(found[1]) if found else 0
+
+
+def wait_until_whole(cluster: Cluster) -> None:
+    """Waits until the nodes are the only members, and each has a voting replica of every Raft group."""
+    cluster.wait_ready(PATIENCE)
+    ids = sorted(identity(node) for node in cluster.nodes)
+
+    def is_whole() -> bool:
+        found = cluster.members()
+        groups = [group for group in cluster.nodes[0].get_json("/api/cluster/groups") if not group["spare"]]
+        return (sorted(member["id"] for member in found["members"]) == ids and found["settled"]
+                and all(sorted(group["placement"]) == ids for group in groups))
+    kit.wait_for(f"every Raft group is on the nodes {ids}", is_whole, PATIENCE, 0.2)
+
+
+def wait_for_reason(node: Node, text: str) -> None:
+    """Waits until the node's health check and its log give this reason for its wait."""
+    def says_it() -> bool:
+        with contextlib.suppress(OSError):
+            status, body = node.get("/health/ready")
+            return status == 503 and text in json.loads(body)["reason"] and node.get("/health/live")[0] == 200
+        return False
+    kit.wait_for(f"the health check of {node.name} says '{text}'", says_it, PATIENCE)
+    kit.wait_for(f"the log of {node.name} says '{text}'",
+                 lambda: re.search(f"node waits_to_join .*{re.escape(text)}", kit.read_log(node)), PATIENCE)
+
+
+def fill(node: Node, queue: str = "kept", **fields: object) -> None:
+    with kit.connected(node) as connection:
+        kit.declare(connection, queue, **fields)
+        kit.publish(connection, queue, kit.numbered(COUNT))
+
+
+def check_messages(node: Node, queue: str = "kept") -> None:
+    with kit.connected(node) as connection:
+        kit.check_equal(kit.bodies_of(kit.consume(connection, queue, COUNT)), kit.numbered(COUNT), "the messages")
+
+
+def edit_config(node: Node, *replacements: tuple[str, str]) -> None:
+    """Applies regular expressions to the node's configuration at every start."""
+    write = node.write_config
+
+    def write_edited() -> None:
+        write()
+        (data(node) / "new-cluster").unlink(missing_ok=True)
+        text = (node.dir / "warren.conf").read_text()
+        for pattern, replacement in replacements:
+            text = re.sub(pattern, replacement, text, flags=re.MULTILINE)
+        (node.dir / "warren.conf").write_text(text)
+    node.write_config = write_edited
+
+
+WITHOUT_ID = (r"^node\.id = .*\n", "")
+
+
+@contextlib.contextmanager
+def unstarted_cluster(settings: dict[str, object] | None = None) -> Iterator[Cluster]:
+    """Three founders without node.id, which have not been told that their cluster is new."""
+    with places.prepared_cluster(binary=kit.binary(), settings={**SETTINGS, **(settings or {})}) as cluster, kit.explained(cluster):
+        for node in cluster.nodes:
+            edit_config(node, WITHOUT_ID)
+        yield cluster
+
+
+def damage_log(node: Node) -> tuple[pathlib.Path, bytes]:
+    """Flips a bit in a message in the write-ahead log. Returns the file's relative path and its new content."""
+    path = next(path for path in sorted(data(node).glob("shard-*/log/*.wal")) if b"m100" in path.read_bytes())
+    content = bytearray(path.read_bytes())
+    content[content.index(b"m100")] ^= 1
+    path.write_bytes(content)
+    return path.relative_to(data(node)), bytes(content)
+
+
+@kit.limit(300)
+def test_every_node_loses_its_disk() -> None:
+    """Each node is wiped in turn and rejoins under load; the old configurations then restart the whole cluster"""
+    with kit.cluster(settings=SETTINGS) as cluster:
+        wait_until_whole(cluster)
+        for victim, witness in zip(cluster.nodes, cluster.nodes[1:] + cluster.nodes[:1]):
+            load = Load(witness)
+            wipe(victim)
+            victim.start()
+            wait_until_whole(cluster)
+            load.stop()
+            check_nothing_lost(victim, load)
+        kit.check_equal([identity(node) for node in cluster.nodes], [4, 5, 6], "the node IDs")
+        fill(cluster.nodes[0])
+        kit.kill(*cluster.nodes)
+        (data(cluster.nodes[0]) / "members").unlink()   # Its configuration alone must lead to the others.
+        kit.start(cluster, *cluster.nodes[:2])
+        check_messages(cluster.nodes[0])
+
+
+@kit.limit(240)
+def test_founding_needs_every_founder() -> None:
+    """Founders without node.id, and with TLS between them, wait for the last one; SIGTERM ends the wait"""
+    authority = Authority(pathlib.Path(os.environ["TMPDIR"]))
+    certificate, key = authority.issue("node")
+    tls = {"cluster.ssl.cacertfile": str(authority.file), "cluster.ssl.certfile": str(certificate), "cluster.ssl.keyfile": str(key)}
+    with unstarted_cluster(tls) as cluster:
+        first, second, third = cluster.nodes
+        for node in second, third:
+            node.start()
+        for node in second, third:
+            wait_for_reason(node, f"all founders are running and empty; {first.host}:{first.link_port}")
+        kit.terminate(third)
+        kit.start(cluster, first, third)
+        wait_until_whole(cluster)
+        kit.check_equal([identity(node) for node in cluster.nodes], [1, 2, 3], "the node IDs")
+        fill(first)
+        wipe(second)
+        kit.start(cluster, second)
+        check_messages(second)
+
+
+@kit.limit(240)
+def test_a_majority_founds_a_cluster_that_is_marked_as_new() -> None:
+    """With the file new-cluster two founders of three serve, and the third takes its own ID when it comes"""
+    with places.prepared_cluster(binary=kit.binary(), settings=SETTINGS) as cluster, kit.explained(cluster):
+        kit.start(cluster, *cluster.nodes[:2])
+        kit.check(not list(cluster.dir.glob("*/data/new-cluster")), "the marker has outlived the founding")
+        fill(cluster.nodes[0])
+        edit_config(cluster.nodes[2])
+        cluster.nodes[2].start()
+        wait_until_whole(cluster)
+        kit.check_equal(identity(cluster.nodes[2]), 3, "the late founder's ID")
+        check_messages(cluster.nodes[2])
+
+
+@kit.limit(240)
+def test_two_empty_nodes_wait_for_the_survivor() -> None:
+    """Two wiped nodes neither found a cluster nor outvote the survivor, and join it once it has been forced to go on"""
+    with kit.cluster(settings=SETTINGS) as cluster:
+        survivor, *wiped = cluster.nodes
+        fill(survivor)
+        kit.wait_for("the survivor has the messages", lambda: kit.has_all(survivor, "kept"))
+        kit.kill(survivor)
+        wipe(*wiped)
+        for node in wiped:
+            node.start()
+        for node in wiped:
+            wait_for_reason(node, "all founders are running and empty")
+        survivor.start()
+        for node in wiped:
+            wait_for_reason(node, "a cluster exists, but it has no majority")
+        kit.terminate(survivor)
+        kit.check(not list(cluster.dir.glob("node-[23]/data/identity")), "an empty node has taken an identity")
+        survivor.process.start([cluster.binary, "--config", str(survivor.dir / "warren.conf"),
+                                "--force-lost-majority", "confirmed messages may be lost"])
+        kit.check(survivor.process.wait_gone(kit.PATIENCE), "the forced recovery does not end")
+        survivor.start()
+        wait_until_whole(cluster)
+        check_messages(wiped[0])
+
+
+@kit.limit(240)
+def test_the_only_replica_of_a_queue_holds_the_replacement_up() -> None:
+    """A node with a damaged log keeps its data and waits while it has a queue's only replica; then the data moves aside"""
+    with kit.cluster(settings={**SETTINGS, "checkpoint.log_bytes": "64MiB"}) as cluster:
+        fill(cluster.nodes[0])
+        fill(cluster.nodes[0], "single", arguments={"x-quorum-initial-group-size": 1})
+        victim = cluster.leader("single")
+        witness = kit.others(cluster, victim)[0]
+        kit.wait_for("the victim has the messages", lambda: kit.has_all(victim, "kept"))
+        kit.terminate(victim)
+        path, content = damage_log(victim)
+        victim.start()
+        wait_for_reason(victim, f"has no healthy majority without node {victim.number}")
+        kit.check((data(victim) / path).read_bytes() == content, "the damaged log was changed before the cluster agreed")
+        for old in 1, 2:
+            (data(victim) / f"damaged-{old}" / "groups").mkdir(parents=True)
+        witness.change("DELETE", "/api/queues/%2F/single", timeout=PATIENCE)
+        kit.wait_for("the data has moved", lambda: "node data_moved_aside" in kit.read_log(victim), PATIENCE)
+        cluster.wait_ready(PATIENCE)
+        kit.check((data(victim) / "damaged-3" / path).read_bytes() == content, "the damaged log was not kept")
+        kit.check_equal(sorted(path.name for path in data(victim).glob("damaged-*")), ["damaged-2", "damaged-3"], "the copies")
+        check_messages(victim)
+
+
+@kit.limit(240)
+def test_a_namesake_does_not_replace_a_running_member() -> None:
+    """A second process under a member's name waits; a node with a name of its own gets an ID without asking for one"""
+    with kit.cluster(settings=SETTINGS) as cluster:
+        fill(cluster.nodes[0])
+        extra = cluster.add_node()
+        edit_config(extra, WITHOUT_ID, (r"^node\.name = .*", "node.name = warren@node2"))
+        extra.start()
+        wait_for_reason(extra, "node 2 is running with this node's name")
+        kit.check_equal([member["id"] for member in cluster.members(but=4)["members"]], [1, 2, 3], "the members")
+        kit.terminate(extra)
+        edit_config(extra, (r"^node\.name = .*", "node.name = warren@node4"))
+        kit.start(cluster, extra)
+        check_messages(extra)
+
+
+@kit.limit(240)
+def test_the_only_founder_rejoins_its_grown_cluster() -> None:
+    """A wiped node without peers in its configuration hears from its cluster, instead of founding another"""
+    with kit.cluster(nodes=1, settings=SETTINGS) as cluster:
+        for _ in range(2):
+            cluster.add_node().start()
+        wait_until_whole(cluster)
+        founder = cluster.nodes[0]
+        fill(founder)
+        wipe(founder)
+        founder.start()
+        wait_until_whole(cluster)
+        check_messages(founder)
+
+
+@kit.limit(240)
+def test_a_forgotten_node_rejoins_if_configured() -> None:
+    """With cluster.rejoin_after_removal, a node that was removed while it was down moves its data aside and joins again"""
+    with kit.cluster(settings={**SETTINGS, "cluster.rejoin_after_removal": "true"}) as cluster:
+        first, _, third = cluster.nodes
+        fill(first)
+        kit.wait_for("the third node knows its cluster", lambda: "cluster = " in (data(third) / "members").read_text())
+        kit.kill(third)
+        kit.wait_for("it is forgotten", lambda: first.change("DELETE", "/api/cluster/members/3") is None)
+        kit.wait_for_saved_removal(kit.others(cluster, third), 3)
+        third.start()
+        kit.wait_for("it has a new ID", lambda: "node admitted id=4" in kit.read_log(third), PATIENCE)
+        wait_until_whole(cluster)
+        kit.check((data(third) / "damaged-1" / "groups").exists(), "the old data was not kept")
+        check_messages(third)
+
+
+@kit.long
+@kit.limit(3000)
+def test_many_replacements() -> None:
+    """80 replacements in a row, so that node IDs are reused, with restarts of all nodes in between: nothing is lost"""
+    with kit.cluster(settings=SETTINGS) as cluster:
+        fill(cluster.nodes[0])
+        wait_until_whole(cluster)
+        for turn in range(80):
+            victim, witness = cluster.nodes[turn % 3], cluster.nodes[(turn + 1) % 3]
+            with kit.connected(witness) as connection:
+                kit.declare(connection, QUEUES[0])
+                wipe(victim)
+                victim.start()
+                kit.publish(connection, QUEUES[0], [b"%d" % turn])
+            wait_until_whole(cluster)
+            if turn % 10 == 9:
+                kit.kill(*cluster.nodes)
+                kit.start(cluster, *cluster.nodes)
+        kit.check(all(identity(node, "generation") > 1 for node in cluster.nodes), "no node ID was reused")
+        check_messages(cluster.nodes[0])
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.check_equal(kit.bodies_of(kit.consume(connection, QUEUES[0], 80)), [b"%d" % turn for turn in range(80)], "the messages")
