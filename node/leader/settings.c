@@ -86,6 +86,7 @@ void settings_sync(struct host *h, bool resume)
     if (!level_has_sync(h)) return;
     const struct topology *t = h->broker->params.topology;
     struct command_sync sync = {topology_index(t), resume, .links = topology_level(t) >= LEVEL_OF_LINKS};
+    sync.repair = topology_level(t) >= LEVEL_OF_REPAIR;
     command_sync_encode(host_system_writer(h), &sync);
     h->settings_unsent = true;
 }

@@ -320,6 +320,13 @@ bool queue_machine_outruns_checkpoint(const struct queue_machine *m)
     return m->saving_weight > UNSAVED_WEIGHT_MAX && m->unsaved_weight > UNSAVED_WEIGHT_MAX;
 }
 
+static uint8_t state_version(const struct queue_machine *m)
+{
+    if (m->defers_leases) return MACHINE_VERSION_REPAIR;
+    if (m->links) return MACHINE_VERSION_LINKS;
+    return m->accounting ? MACHINE_VERSION_ACCOUNTING : MACHINE_VERSION;
+}
+
 void machine_checkpoint(void *self, struct checkpoint *c)
 {
     struct queue_machine *m = self;
@@ -327,7 +334,7 @@ void machine_checkpoint(void *self, struct checkpoint *c)
     CHECK(!m->pending.count && !m->indexed_count);
     m->unsaved_weight = 0;
     struct buf *b = checkpoint_manifest(c);
-    buf_put_u8(b, m->links ? MACHINE_VERSION_LINKS : m->accounting ? MACHINE_VERSION_ACCOUNTING : MACHINE_VERSION);
+    buf_put_u8(b, state_version(m));
     buf_put_le64(b, m->now_ms);
     buf_put_le64(b, m->dead_number);
     port_table_encode(&m->ports, b);

@@ -9,7 +9,8 @@
 enum {
     MACHINE_VERSION = 1,
     MACHINE_VERSION_ACCOUNTING = 2, /* at feature level 5 */
-    MACHINE_VERSION_LINKS = 3,      /* from feature level 6 on */
+    MACHINE_VERSION_LINKS = 3,      /* at feature level 6 */
+    MACHINE_VERSION_REPAIR = 4,     /* from feature level 7 on */
 };
 /* What may stand behind the rest, each at most once, in this order. */
 enum section { SECTION_HALVES = 1, SECTION_LOGS = 2, SECTION_TEAMS = 3, SECTION_ACCOUNTING = 4 };

@@ -4,12 +4,15 @@
 
 enum { SMALL_MESSAGE_MAX = 64 << 10 /* bytes; who sends more does not count milliseconds */ };
 
-static uint64_t expiry(struct queue_machine *m, const struct queue *q, uint64_t ttl_ms)
+/* A TTL starts late while downtime is pending. The queue's x-expires period must not start before it, or a queue that
+ * delays messages would be deleted before it has dead-lettered them. */
+static uint64_t expiry(struct queue_machine *m, struct queue *q, uint64_t ttl_ms)
 {
     uint64_t ttl = q->settings.message_ttl_ms >= 0 ? (uint64_t)q->settings.message_ttl_ms : UINT64_MAX;
     if (ttl_ms < ttl) ttl = ttl_ms;
     if (ttl == UINT64_MAX) return 0;
     uint64_t start_ms = timer_start_ms(m, ttl);
+    if (m->defers_leases && start_ms > m->now_ms && q->settings.expires_ms >= 0) lease_start(q, start_ms);
     return ttl >= UINT64_MAX - start_ms ? 0 : start_ms + ttl;
 }
 

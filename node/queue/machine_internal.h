@@ -223,6 +223,7 @@ struct queue_machine {
     /* From feature level 5 on (accounting_state.c) */
     bool accounting;
     bool links; /* The group has reached feature level 6, which implies `accounting`. */
+    bool defers_leases;      /* It has reached feature level 7, which implies `links`. See expiry() in enqueue.c. */
     uint64_t term;           /* of the last entry */
     uint64_t topology_index; /* the newest that the group has acted on */
     uint64_t legacy_number;  /* dead_number when the group reached level 5 */
@@ -282,6 +283,12 @@ bool queue_front(struct queue_machine *m, struct queue *q, uint8_t *level, uint6
 void queue_drop_page(struct queue_machine *m, struct queue *q, uint8_t level, struct page *p,
                      enum removal_reason reason);
 void queue_used(struct queue_machine *m, struct queue *q);
+
+/* Lets the queue's x-expires period start at `at_ms`, unless it starts later already. */
+static inline void lease_start(struct queue *q, uint64_t at_ms)
+{
+    if (at_ms > q->used_ms) q->used_ms = at_ms;
+}
 
 /* It has a log, and what comes goes there. */
 static inline bool log_is_kept(const struct queue *q)

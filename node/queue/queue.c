@@ -130,6 +130,6 @@ void queue_drop_page(struct queue_machine *m, struct queue *q, uint8_t level, st
 void queue_used(struct queue_machine *m, struct queue *q)
 {
     if (q->claimed && !q->consumer_count) return; /* who looks at it does not keep it */
-    q->used_ms = m->now_ms;
+    lease_start(q, m->now_ms);
     if (q->settings.expires_ms >= 0) timer_set(m, q);
 }

@@ -375,10 +375,11 @@ int machine_restore(void *self, struct slice manifest, struct err *err)
     machine_clear(m, false);
     struct reader r = reader_of(manifest);
     uint8_t version = reader_u8(&r);
-    if (version < MACHINE_VERSION || version > MACHINE_VERSION_LINKS)
+    if (version < MACHINE_VERSION || version > MACHINE_VERSION_REPAIR)
         return (int)err_set(err, ERR_VERSION, "queue checkpoint: this version of Warren does not support its format");
     m->accounting = version >= MACHINE_VERSION_ACCOUNTING;
     m->links = version >= MACHINE_VERSION_LINKS;
+    m->defers_leases = version >= MACHINE_VERSION_REPAIR;
     m->now_ms = reader_le64(&r);
     m->dead_number = reader_le64(&r);
     if (!port_table_decode(&m->ports, &r)) reader_fail(&r);

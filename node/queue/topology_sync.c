@@ -2,7 +2,7 @@
 
 #include "node/queue/machine_internal.h"
 
-enum { SYNC_RESUME = 1, SYNC_REWIND = 2, SYNC_SUSPEND = 4, SYNC_LINKS = 8 };
+enum { SYNC_RESUME = 1, SYNC_REWIND = 2, SYNC_SUSPEND = 4, SYNC_LINKS = 8, SYNC_REPAIR = 16 };
 
 void machine_begin_accounting(struct queue_machine *m)
 {
@@ -58,7 +58,7 @@ uint64_t queue_machine_newest_queue(const struct queue_machine *m)
 
 void leases_restart(struct queue_machine *m)
 {
-    for (size_t i = 0; i < m->queue_count; i++) m->order[i]->used_ms = m->now_ms;
+    for (size_t i = 0; i < m->queue_count; i++) lease_start(m->order[i], m->now_ms);
     halves_restart_last_checks(m);
 }
 
@@ -79,7 +79,7 @@ void sync_note_term(struct queue_machine *m, uint64_t term)
 static void resume(struct queue_machine *m, struct queue *q, struct effects *effects)
 {
     q->suspended = false;
-    q->used_ms = m->now_ms;
+    lease_start(q, m->now_ms);
     drop_heads(m, q, effects);
     log_retain(m, q);
     timer_set(m, q);
@@ -98,7 +98,8 @@ void command_sync_encode(struct chunk_writer *w, const struct command_sync *c)
     chunk_writer_begin_command(w, 0, COMMAND_SYNC, 9);
     buf_put_le64(&w->bytes, c->topology_index);
     buf_put_u8(&w->bytes, (c->resume ? SYNC_RESUME : 0) | (c->rewind ? SYNC_REWIND : 0) |
-                              (c->suspend ? SYNC_SUSPEND : 0) | (c->links ? SYNC_LINKS : 0));
+                              (c->suspend ? SYNC_SUSPEND : 0) | (c->links ? SYNC_LINKS : 0) |
+                              (c->repair ? SYNC_REPAIR : 0));
 }
 
 void sync_apply(struct queue_machine *m, const struct command *command, struct effects *effects)
@@ -108,7 +109,8 @@ void sync_apply(struct queue_machine *m, const struct command *command, struct e
     uint8_t flags = reader_u8(&r);
     c.resume = flags & SYNC_RESUME;
     if (r.failed || reader_left(&r)) return;
-    if (flags & SYNC_LINKS) machine_begin_links(m);
+    if (flags & (SYNC_LINKS | SYNC_REPAIR)) machine_begin_links(m);
+    if (flags & SYNC_REPAIR) m->defers_leases = true;
     if (flags & SYNC_SUSPEND) sync_suspend(m);
     if (flags & SYNC_REWIND) rewind_to(m, c.topology_index);
     if (c.topology_index < m->topology_index) return;

@@ -20,6 +20,7 @@ struct command_sync {
     bool suspend; /* the leader has lost the meta group */
     bool rewind;  /* it is current, but older than one the group has acted on: the meta group was recovered by force */
     bool links;   /* the cluster has reached feature level 6 */
+    bool repair;  /* ... and feature level 7 */
 };
 void command_sync_encode(struct chunk_writer *w, const struct command_sync *c);
 

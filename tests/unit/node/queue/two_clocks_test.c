@@ -4,7 +4,7 @@
 #include "node/queue/replay.h"
 #include "node/queue/topology_sync.h"
 #include "replication/store/run.h"
-#include "tests/unit/node/queue/bench.h"
+#include "tests/unit/node/queue/accounting.h"
 
 enum { QUEUE = 1, STREAM = 2, MINUTE_MS = 60000, HOUR_MS = 60 * MINUTE_MS };
 
@@ -135,6 +135,35 @@ static void stream_timestamps_follow_the_wall_clock(void **state)
     assert_int_equal(stat_of(b, STREAM).log_runs, 2);
 }
 
+/* Returns how many messages the queue had when it was reported as unused. */
+static uint64_t messages_at_end_of_lease(struct bench *b, uint64_t queue)
+{
+    for (uint64_t ms = 0; ms < 3L * HOUR_MS; ms += 1000) {
+        run_for(b, 1000);
+        for (size_t i = 0; i < b->effects.count; i++)
+            if (b->effects.items[i].type == EFFECT_QUEUE_UNUSED) return stat_of(b, queue).ready;
+    }
+    fail_msg("the queue never expires");
+    return 0;
+}
+
+static void a_lease_outlasts_a_shorter_ttl_that_starts_after_an_outage(void **state)
+{
+    enum { DELAY_QUEUE = 3 };
+    struct bench *b = *state;
+    struct queue_settings delay = plain_settings();
+    delay.message_ttl_ms = 30000;
+    delay.expires_ms = 40000;
+    command_sync_encode(begin_system(b), &(struct command_sync){.resume = true, .repair = true});
+    end_system(b);
+    outage(b, 2L * HOUR_MS);
+    configure(b, DELAY_QUEUE, delay);
+    publish(b, DELAY_QUEUE, "waits");
+    restart(b);
+    step_clock(b, -2L * HOUR_MS);
+    assert_int_equal(messages_at_end_of_lease(b, DELAY_QUEUE), 0);
+}
+
 int main(void)
 {
 #define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, bench_tear_down)
@@ -143,6 +172,7 @@ int main(void)
         TEST(downtime_expires_only_what_is_older_than_the_outage),
         TEST(a_stream_does_not_keep_longer_what_came_while_the_clock_was_ahead),
         TEST(stream_timestamps_follow_the_wall_clock),
+        TEST(a_lease_outlasts_a_shorter_ttl_that_starts_after_an_outage),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
