@@ -48,20 +48,27 @@ static bool makes_progress(struct swarm *s, uint32_t group)
     return progress;
 }
 
-static bool commands_wait_at(const struct sim_node *n)
+static uint64_t chunks_waiting_at(const struct sim_node *n)
 {
+    uint64_t count = 0;
     for (uint16_t shard = 0; n->running && shard < n->shard_count; shard++) {
         const struct broker *b = engine_broker(n->shards[shard].engine);
         for (uint32_t group = 1; group < b->params.group_count; group++)
-            if (b->hosts[group] && !list_empty(&b->hosts[group]->waiting)) return true;
+            if (b->hosts[group]) LIST_FOR(&b->hosts[group]->waiting, link) count++;
     }
-    return false;
+    return count;
+}
+
+uint64_t health_waiting_chunks(const struct swarm *s)
+{
+    uint64_t count = 0;
+    for (uint8_t node = 1; node <= s->w->node_count; node++) count += chunks_waiting_at(s->w->nodes[node]);
+    return count;
 }
 
 static void note_backpressure(struct swarm *s)
 {
-    bool wait = false;
-    for (uint8_t node = 1; node <= s->w->node_count; node++) wait |= commands_wait_at(s->w->nodes[node]);
+    bool wait = health_waiting_chunks(s) > 0;
     if (wait && s->commands_waited && !s->backpressure)
         s->backpressure = history_begin(&s->history, EVENT_BACKPRESSURE, 0);
     if (!wait && s->backpressure) {

@@ -136,10 +136,10 @@ static const char *unfinished(const struct swarm *s)
     return NULL;
 }
 
-/* A phase may take long, as long as deliveries show progress or a slow disk works off its queue. */
+/* A phase may take long, as long as deliveries show progress or a disk or a leader works off its queue. */
 static void finish_phase(struct swarm *s, enum swarm_phase phase)
 {
-    uint64_t deliveries = s->history.delivery_count;
+    uint64_t deliveries = s->history.delivery_count, waiting = 0;
     unsigned quiet = 0;
     s->phase = phase;
     world_say(s->w, "phase %d begins", phase);
@@ -150,7 +150,9 @@ static void finish_phase(struct swarm *s, enum swarm_phase phase)
         quiet = reason ? 0 : quiet + 1;
         if (deliveries != s->history.delivery_count)
             deliveries = s->history.delivery_count, progress_ms = ms, quiet = 0;
-        if (health_disk_is_behind(s)) progress_ms = ms;
+        uint64_t waiting_before = waiting;
+        waiting = health_waiting_chunks(s);
+        if (health_disk_is_behind(s) || waiting < waiting_before) progress_ms = ms;
         if (ms > progress_ms + STALL_MS && health_postponed(s) && faults_outlast_clock_error(s->faults))
             progress_ms = ms;
         if (reason && (ms > progress_ms + STALL_MS || ms > DRAIN_MAX_MS)) world_fail(s->w, "%s", reason);

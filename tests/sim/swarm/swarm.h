@@ -109,6 +109,7 @@ void health_mark_logs(struct swarm *s);
 bool health_replica_lags(const struct swarm *s);
 /* Tells whether a disk has a long queue. The slowest one needs minutes to delete a thousand segments. */
 bool health_read_has_failed(const struct swarm *s); /* so recently that its retry may still be to come */
+uint64_t health_waiting_chunks(const struct swarm *s); /* that leaders have received and not yet proposed */
 bool health_disk_is_behind(const struct swarm *s);
 bool health_is_forwarding(const struct swarm *s, uint32_t group);
 /* Messages that are still queued, delayed, open or being forwarded, outside streams. */
