@@ -563,6 +563,14 @@ const struct key keys[] = {
      "The memory that all shards together use to cache WAL entries for followers that are slightly behind, in bytes."},
     {"checkpoint.log_bytes", KEY_INTEGER, AT(checkpoint_log_bytes), "32MiB", 1 << 16, INT64_C(1) << 40,
      "The amount of WAL data, in bytes, above which a Raft group writes a checkpoint."},
+    {"scrub.interval_ms", KEY_INTEGER, AT(scrub_interval_ms), "604800000", 0, 31536000000,
+     "How often the node reads all its stored data to find damage, in milliseconds from the start of one pass to the "
+     "start of the next. The default is one week. With 0, passes start only with `warrenctl scrub`."},
+    {"scrub.rate", KEY_INTEGER, AT(scrub_rate), "8MiB", 1 << 16, INT64_C(1) << 40,
+     "The most that scrubbing reads from the disk, in bytes per second for all shards together."},
+    {"scrub.compare_interval_ms", KEY_INTEGER, AT(scrub_compare_interval_ms), "3600000", 0, 31536000000,
+     "How often the replicas of each Raft group that this node leads compare their state, in milliseconds. With 0, "
+     "they do so only for `warrenctl scrub`."},
 
     {"management.tcp", KEY_ADDRESS, AT(management_tcp), "", 0, 0,
      "The `host:port` or port of the management listener, which serves the management page, the HTTP API, health "

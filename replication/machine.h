@@ -39,6 +39,9 @@ struct machine_ops {
     int (*restore)(void *machine, struct slice manifest, struct err *err);
 
     uint64_t (*digest)(void *machine);                  /* of the logical state; equal on all replicas at an index */
+    /* The same value. It may take long, and tells the fiber what it has done. While that pauses nothing is applied, but a
+     * checkpoint may begin or end. NULL: digest() is quick. */
+    uint64_t (*digest_slowly)(void *machine, struct fiber *f);
     bool (*check)(void *machine, struct err *err);      /* all invariants; false: what is wrong */
     uint64_t (*deadline_ms)(void *machine);             /* the leader must commit an entry at this time; UINT64_MAX: none */
     /* What an entry had that this program does not know, in a few words: it was not carried out, and the state is worth

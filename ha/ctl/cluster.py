@@ -4,6 +4,7 @@ from . import facts
 from .api import path_of
 from .commands import CTL, DIAGNOSTICS, command
 from .formatters import Message, Report
+from .integrity_text import integrity_summary
 from .nodes import in_sections
 from .outcome import Failure, Refused, Unreachable
 from .progress import Progress
@@ -34,6 +35,7 @@ def cluster_data(call):
             "maintenance_status": {node["name"]: facts.maintenance_of(node, states.get(node["name"]))
                                    for node in running},
             "partitions": {node["name"]: node["partitions"] for node in running if node.get("partitions")},
+            "integrity": {node["name"]: node.get("integrity") for node in running},
             "ram_nodes": [],
             "running_nodes": sorted(node["name"] for node in running),
             "versions": {node["name"]: {**version, "program": facts.program_of(node)} for node in running}}
@@ -61,6 +63,7 @@ def cluster_status(call):
          or ["(none)"]),
         ("Network Partitions", [f"Node {node} cannot communicate with {', '.join(others)}"
                                 for node, others in data["partitions"].items()] or ["(none)"]),
+        ("Data integrity", [f"Node: {node}, {integrity_summary(one)}" for node, one in data["integrity"].items()]),
         ("Listeners", [f"Node: {node}, i{facts.listener_line(listener)[1:]}"
                        for node, there in data["listeners"].items() for listener in there] or ["(none)"]),
         ("Feature flags", flags or ["(none)"])]

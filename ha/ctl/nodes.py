@@ -6,6 +6,7 @@ import time
 from . import facts
 from .commands import CTL, DIAGNOSTICS, command
 from .formatters import Message, Report, bright
+from .integrity_text import integrity_lines
 from .outcome import DATA, BadUsage, Failure, Unreachable
 from .progress import Progress
 
@@ -132,6 +133,7 @@ def status_data(call):
             "run_queue": node.get("run_queue", 0), "tags": overview.get("node_tags") or {},
             "totals": {"virtual_host_count": len(call.api.get("/api/vhosts")),
                        "connection_count": totals.get("connections", 0), "queue_count": totals.get("queues", 0)},
+            "integrity": node.get("integrity"),
             "uptime": node.get("uptime", 0) // 1000,
             **{name: node.get(name) for name in ("warren_version", "warren_commit", "warren_level")},
             "vm_memory_calculation_strategy": node.get("mem_calculation_strategy", "rss"),
@@ -179,6 +181,7 @@ def status_text(call, data):
                               f"Sockets: {files['sockets_used']}, limit: {files['sockets_limit']}"]),
         ("Free Disk Space", [f"Low free disk space watermark: {facts.in_unit(data['disk_free_limit'] or 0, unit)}",
                              f"Free disk space: {facts.in_unit(data['disk_free'] or 0, unit)}"]),
+        ("Data integrity", integrity_lines(data["integrity"])),
         ("Totals", [f"Connection count: {data['totals']['connection_count']}",
                     f"Queue count: {data['totals']['queue_count']}",
                     f"Virtual host count: {data['totals']['virtual_host_count']}"]),

@@ -10,6 +10,7 @@
 #include "replication/cluster/layout.h"
 #include "replication/cluster/reached.h"
 #include "replication/cluster/replicas.h"
+#include "replication/group/compare.h"
 #include "replication/sys/bulk_memory.h"
 
 /* A group replica of this shard and what belongs to it. */
@@ -66,6 +67,8 @@ struct engine {
     struct group_io group_io;
     struct log *log;
     struct engine_stall stall;
+    struct compare_counts compare_counts;
+    atomic_bool scrubbing; /* A pass is running. The other shards read this. */
     struct scrub *scrub; /* NULL: the shard does not scrub */
     struct bulk_memory bulk_memory;
     struct reached reached;      /* how far the log had come before this start */

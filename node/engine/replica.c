@@ -142,6 +142,8 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
         .rests_until_ms = &e->rests_until_ms[id],
         .checkpoint_log_bytes = e->params.checkpoint_log_bytes,
         .transfer_rate = e->params.transfer_rate,
+        .compare_interval_ms = e->params.scrub.compare_interval_ms,
+        .compare_counts = &e->compare_counts,
     };
     /* What placement founded began with the first start; a spare group's founder may have died before it wrote anything. */
     params.began = e->reached.began && e->replicas[id].kind == REPLICA_FOUNDER && !e->replicas[id].founders;

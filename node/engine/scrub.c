@@ -1,10 +1,10 @@
 /* The passes of the scrubber: when they begin, how fast they proceed, and how they survive a restart. */
-#include <inttypes.h>
 #include <stdio.h>
 
 #include "node/engine/scrub_internal.h"
 #include "replication/store/damage.h"
 #include "replication/sys/checked_file.h"
+#include "router/members.h"
 
 enum {
     START_DELAY_MS = 10000,        /* A node that has just started is busy catching up. */
@@ -17,7 +17,7 @@ enum {
 
 static uint64_t scaled_ms(const struct scrub *s, uint64_t ms)
 {
-    uint64_t part = s->engine->params.scrub.interval_ms / INTERVAL_PARTS;
+    uint64_t part = (s->engine->params.scrub.interval_ms + INTERVAL_PARTS - 1) / INTERVAL_PARTS;
     return part && part < ms ? part : ms;
 }
 
@@ -100,13 +100,14 @@ static void begin_pass(struct scrub *s)
 static void end_pass(struct scrub *s)
 {
     s->record.running = 0;
+    atomic_store_explicit(&s->engine->scrubbing, false, memory_order_relaxed);
     s->record.completed_ms = wall_ms(s);
     s->requested = false;
     s->unsaved = true;
     s->passes++;
     engine_note(s->engine, s->record.found ? LOG_WARN : LOG_INFO,
-                "scrub completed shard=%u bytes=%" PRIu64 " damaged_files=%" PRIu64, s->engine->params.shard,
-                s->record.bytes, s->record.found);
+                "scrub completed shard=%u bytes=%llu damaged_files=%llu", s->engine->params.shard,
+                (unsigned long long)s->record.bytes, (unsigned long long)s->record.found);
 }
 
 static bool pass_is_due(const struct scrub *s)
@@ -127,15 +128,27 @@ static void run_step(struct job *job)
     s->result = file_check_step(s->check, s->engine->params.scrub.step_bytes);
 }
 
+/* The shards that are scrubbing share the rate equally. */
+static uint64_t own_rate(const struct engine *e)
+{
+    uint64_t shards = 1;
+    for (uint16_t shard = 0; shard < e->params.shard_count; shard++) {
+        const struct engine *other = shard == e->params.shard ? NULL : e->io->sibling(e->io->self, shard);
+        shards += other && atomic_load_explicit(&other->scrubbing, memory_order_relaxed);
+    }
+    return (e->params.scrub.rate + shards - 1) / shards;
+}
+
 static void pause_after_step(struct scrub *s)
 {
     const struct scrub_params *params = &s->engine->params.scrub;
     uint64_t now_ms = s->engine->io->now_ms(s->engine->io->self);
     uint64_t pause_ms = (now_ms - s->step_began_ms) * params->pause_factor;
+    uint64_t rate = own_rate(s->engine);
     s->owed += s->check->read_bytes * 1000;
-    uint64_t by_rate_ms = s->step_began_ms + s->owed / params->rate;
+    uint64_t by_rate_ms = s->step_began_ms + s->owed / rate;
     uint64_t by_disk_ms = now_ms + (pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
-    s->owed %= params->rate;
+    s->owed %= rate;
     s->next_ms = by_rate_ms > by_disk_ms ? by_rate_ms : by_disk_ms;
 }
 
@@ -167,6 +180,7 @@ static void conclude_file(struct scrub *s)
     if (failed) {
         s->record.found++;
         s->found_files++;
+        s->request_found_files += s->requested;
         scrub_report_file(s);
     }
     move_to(s, s->record.stage, s->record.key + 1);
@@ -199,6 +213,7 @@ static void step(struct scrub *s)
         end_pass(s);
         return;
     }
+    atomic_store_explicit(&s->engine->scrubbing, true, memory_order_relaxed);
     s->step_began_ms = s->engine->now_ms;
     submit(s, run_step, on_step);
 }
@@ -254,10 +269,18 @@ static bool may_work(const struct scrub *s)
     return s && !s->engine->stopping && !s->engine->stall.disk.stalled;
 }
 
+static void compare_groups(struct engine *e, void (*compare)(struct group *g, uint64_t now_ms))
+{
+    if (topology_level(e->topology) < LEVEL_OF_REPAIR) return;
+    for (uint32_t id = 0; id < e->params.placement->group_count; id++)
+        if (engine_group(e, id)) compare(engine_group(e, id), e->now_ms);
+}
+
 void scrub_second(struct engine *e)
 {
     struct scrub *s = e->scrub;
     if (!may_work(s)) return;
+    compare_groups(e, group_compare_when_due);
     bool damaged = s->forgot_damage || has_damaged_files(s);
     s->unsaved |= damaged != (bool)s->record.damaged;
     s->record.damaged = damaged;
@@ -286,7 +309,10 @@ void engine_scrub_start(struct engine *e)
     if (!s || s->requested) return;
     if (!s->step_began_ms) s->next_ms = e->now_ms; /* This ends the delay after the start. */
     s->requested = true;
+    s->request_found_files = 0;
     begin_pass(s);
+    s->requested_ms = s->record.began_ms;
+    compare_groups(e, group_compare);
     e->io->turn_soon(e->io->self);
 }
 
@@ -299,12 +325,21 @@ void engine_scrub_status(const struct engine *e, struct scrub_status *status)
     *status = (struct scrub_status){.running = s->record.running,
                                     .pass_bytes = s->record.bytes,
                                     .pass_bytes_expected = is_estimate ? s->pass_bytes_expected : s->record.bytes,
-                                    .pass_damaged_files = s->record.found,
                                     .completed_ms = s->record.completed_ms,
                                     .since_ms = s->record.since_ms,
                                     .passes = s->passes,
                                     .read_bytes = s->read_bytes,
                                     .found_files = s->found_files,
                                     .replaced_files = s->replaced_files,
-                                    .damaged_files = scrub_replace_count(s)};
+                                    .damaged_files = scrub_replace_count(s),
+                                    .comparisons = e->compare_counts.rounds,
+                                    .mismatches = e->compare_counts.mismatches,
+                                    .requested_ms = s->requested_ms,
+                                    .request_is_open = s->requested,
+                                    .request_found_files = s->request_found_files};
+    for (uint32_t id = 0; id < e->params.placement->group_count; id++) {
+        const struct group *g = engine_group(e, id);
+        status->request_is_open |= g && group_is_comparing(g, e->now_ms);
+        status->differing_replicas += g && group_state_differs(g);
+    }
 }

@@ -48,7 +48,8 @@ static struct file_check *check_metadata(const struct engine *e, uint64_t key)
     scrub_metadata_path(e, key, path);
     if (key >= METADATA_FIRST_NODE_FILE) {
         const struct scrub_node_file *file = &e->params.scrub.node_files[key - METADATA_FIRST_NODE_FILE];
-        return file_check_small(e->params.fs, path, file->may_be_missing, file->is_intact);
+        return file_check_small(e->params.fs, path, file->may_be_missing && file->may_be_missing(e->io->self),
+                                file->is_intact);
     }
     bool may_be_missing = key == METADATA_REACHED && !e->reached.written;
     return file_check_small(e->params.fs, path, may_be_missing, checked_file_is_intact);

@@ -45,6 +45,7 @@ struct scrub {
 
     struct scrub_damage damage;
     uint64_t pass_bytes_expected, passes, read_bytes, found_files, replaced_files;
+    uint64_t requested_ms, request_found_files;
 };
 
 /* scrub_files.c: these concern the file at record.stage and record.key. */

@@ -51,6 +51,8 @@ json_t *question_answer(struct http *h, struct slice question)
         return replica_here(h, (uint32_t)strtoul(number, NULL, 10));
     }
     if (slice_is(word, "replicas")) return quorum_replicas_here(h);
+    if (slice_is(word, "integrity")) return integrity_of_question(h, rest, false);
+    if (slice_is(word, "start scrub")) return integrity_of_question(h, rest, true);
     if (slice_is(word, "moves")) return moves_here(h);
     if (slice_is(word, "links")) return links_here(h);
     if (slice_is(word, "move messages")) {

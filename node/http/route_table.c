@@ -41,6 +41,8 @@ const struct route_entry route_table[] = {
     {"/api/nodes", TAG_MONITORING, GET = api_nodes_list},
     {"/api/nodes/{}", TAG_MONITORING, GET = api_node_get},
     {"/api/nodes/{}/log", TAG_ADMINISTRATOR, GET = api_node_log}, /* of our own */
+    {"/api/nodes/{}/scrub", TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_node_scrub, /* of our own */
+     POST = api_node_scrub, AUDITED(POST, "scrub.started", "name")},
     {"/api/nodes/{}/memory", TAG_MONITORING, GET = api_node_memory},
     {"/api/nodes/{}/memory/relative", TAG_MONITORING, GET = api_node_memory_relative},
 
@@ -179,6 +181,7 @@ const struct route_entry route_table[] = {
     {"/api/health/checks/port-listener/{}", TAG_MANAGEMENT, GET = api_check_port},
     {"/api/health/checks/protocol-listener/{}", TAG_MANAGEMENT, GET = api_check_protocol},
     {"/api/health/checks/certificate-expiration/{}/{}", TAG_MANAGEMENT, GET = api_check_certificates},
+    {"/api/health/checks/data-integrity", TAG_MONITORING, GET = api_check_integrity}, /* of our own */
     {"/api/health/checks/virtual-hosts", TAG_MANAGEMENT, GET = api_check_vhosts},
     {"/api/health/checks/node-is-quorum-critical", TAG_MANAGEMENT, GET = api_check_quorum_critical},
     {"/api/health/checks/node-is-mirror-sync-critical", TAG_MANAGEMENT, GET = api_check_mirror_critical},

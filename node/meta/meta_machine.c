@@ -142,12 +142,13 @@ static void apply(void *self, const struct entry *entry, struct effects *effects
     if (m->entry_applied) m->entry_applied(m->arg);
 }
 
-static void encode(struct meta_machine *m, struct buf *b, struct fiber *f)
+static void encode(struct meta_machine *m, void (*put_port)(const struct port_base *, struct buf *), struct buf *b,
+                   struct fiber *f)
 {
     buf_put_u8(b, VERSION);
     port_table_encode(&m->ports, b);
     buf_put_varint(b, m->ports.ports.count);
-    LIST_FOR(&m->ports.order, link) port_base_encode(LIST_ITEM(link, struct port_base, link), b);
+    LIST_FOR(&m->ports.order, link) put_port(LIST_ITEM(link, struct port_base, link), b);
     struct buf topology = {0};
     topology_encode_slowly(m->topology, &topology, f);
     buf_put_counted(b, buf_slice(&topology));
@@ -156,7 +157,7 @@ static void encode(struct meta_machine *m, struct buf *b, struct fiber *f)
 
 static void checkpoint(void *self, struct checkpoint *checkpoint)
 {
-    encode(self, checkpoint_manifest(checkpoint), checkpoint_fiber(checkpoint));
+    encode(self, port_base_encode, checkpoint_manifest(checkpoint), checkpoint_fiber(checkpoint));
 }
 
 static void checkpoint_done(void *self, bool durable, struct fiber *f)
@@ -199,13 +200,18 @@ static int restore(void *self, struct slice manifest, struct err *err)
     return code;
 }
 
-static uint64_t digest(void *self)
+static uint64_t digest_slowly(void *self, struct fiber *f)
 {
     struct buf b = {0};
-    encode(self, &b, NULL);
+    encode(self, port_base_digest, &b, f);
     uint64_t value = hash_slice(buf_slice(&b));
     buf_close(&b);
     return value;
+}
+
+static uint64_t digest(void *self)
+{
+    return digest_slowly(self, NULL);
 }
 
 static bool check(void *self, struct err *err)
@@ -231,6 +237,7 @@ struct machine meta_machine_as_machine(struct meta_machine *m)
                                            .checkpoint_done = checkpoint_done,
                                            .restore = restore,
                                            .digest = digest,
+                                           .digest_slowly = digest_slowly,
                                            .check = check,
                                            .deadline_ms = deadline_ms,
                                            .unknown = unknown};

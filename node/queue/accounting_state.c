@@ -98,14 +98,14 @@ void accounting_restore(struct queue_machine *m, struct reader *r)
     former_routes_count(m);
 }
 
-void accounting_digest(const struct queue_machine *m, struct buf *b)
+void accounting_digest(const struct queue_machine *m, struct buf *b, struct fiber *f)
 {
     const struct former_route *route;
     struct buf one = {0};
     uint64_t sum = 0;
     if (!m->accounting) return;
-    encode_plain(m, b, NULL);
-    outbox_digest(&m->outbox, b);
+    encode_plain(m, b, f);
+    outbox_digest(&m->outbox, b, f);
     for (size_t at = 0; (route = map_u64_next(&m->former_routes, &at, &(uint64_t){0}));) {
         buf_clear(&one);
         encode_former_route(route, &one);

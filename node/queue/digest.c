@@ -1,6 +1,10 @@
-/* What all replicas must agree on, as one number. Tests and the simulator ask. */
+/* What all replicas must agree on, as one number (replication/group/compare.h). It must not depend on where contents
+ * are stored or on which pages are in memory: a checkpoint can change both while the fiber pauses. */
+#include "base/fiber.h"
 #include "base/hash.h"
 #include "node/queue/machine_internal.h"
+
+enum { COST_SLOT = 15, COST_ITEM = 50, COST_PAGE = 100, COST_QUEUE = 500 }; /* ns, for the fiber */
 
 /* Of a page: counts, and its slots; of a page whose every slot is ready only those that are more than a plain message,
  * because one that is out has only such. */
@@ -27,16 +31,19 @@ static void digest_page(struct buf *b, const struct page *p, uint64_t number)
 }
 
 /* However the heap is arranged. */
-static uint64_t digest_delayed(const struct queue *q)
+static uint64_t digest_delayed(const struct queue *q, struct fiber *f)
 {
     uint64_t sum = 0;
-    for (size_t i = 0; i < q->delayed_count; i++)
+    for (size_t i = 0; i < q->delayed_count; i++) {
         sum += hash_u64(q->delayed[i].at_ms ^ hash_u64(q->delayed[i].number ^ (uint64_t)q->delayed[i].level << 56));
+        fiber_worked(f, COST_SLOT);
+    }
     return sum + q->delayed_count;
 }
 
-static void digest_queue(struct buf *b, const struct queue *q)
+static void digest_queue(struct buf *b, const struct queue *q, struct fiber *f)
 {
+    fiber_worked(f, COST_QUEUE + q->consumer_count * COST_ITEM);
     buf_put_le64(b, q->id);
     queue_settings_encode(b, &q->settings);
     buf_put_le64(b, q->ready);
@@ -47,9 +54,9 @@ static void digest_queue(struct buf *b, const struct queue *q)
     buf_put_le64(b, q->used_ms);
     buf_put_le64(b, q->timer_ms);
     buf_put_le64(b, q->timeout_at_ms);
-    buf_put_le64(b, digest_delayed(q));
-    if (q->dedup) dedup_encode(q->dedup, b, NULL);
-    log_digest(q->log, b);
+    buf_put_le64(b, digest_delayed(q, f));
+    if (q->dedup) dedup_encode(q->dedup, b, f);
+    log_digest(q->log, b, f);
     buf_put_u8(b, q->had_consumers);
     buf_put_u8(b, q->unused_told);
     buf_put_u8(b, q->claimed);
@@ -59,8 +66,11 @@ static void digest_queue(struct buf *b, const struct queue *q)
         buf_put_varint(b, i);
         buf_put_varint(b, l->next);
         buf_put_varint(b, l->scanned);
-        for (uint64_t n = l->first_page; n < l->first_page + l->page_count; n++)
-            digest_page(b, level_page(l, n * PAGE_SLOTS), n);
+        for (uint64_t n = l->first_page; n < l->first_page + l->page_count; n++) {
+            const struct page *p = level_page(l, n * PAGE_SLOTS);
+            digest_page(b, p, n);
+            fiber_worked(f, COST_PAGE + (p && p->slots ? p->count * COST_SLOT : 0));
+        }
     }
     LIST_FOR(&q->consumers, link)
     {
@@ -74,9 +84,10 @@ static void digest_queue(struct buf *b, const struct queue *q)
     }
 }
 
-static void digest_port(struct buf *b, const struct machine_port *p)
+static void digest_port(struct buf *b, const struct machine_port *p, struct fiber *f)
 {
-    port_base_encode(&p->base, b);
+    fiber_worked(f, COST_PAGE);
+    port_base_digest(&p->base, b);
     buf_put_le64(b, p->next_dseq);
     buf_put_le32(b, p->limit);
     if (p->link.id) link_port_encode(&p->link, b);
@@ -90,10 +101,11 @@ static void digest_port(struct buf *b, const struct machine_port *p)
         buf_put_le64(b, item->number);
         buf_put_le32(b, item->consumer);
         buf_put_le64(b, item->delivered_ms);
+        fiber_worked(f, COST_ITEM);
     }
 }
 
-static uint64_t digest_postponed(const struct queue_machine *m)
+static uint64_t digest_postponed(const struct queue_machine *m, struct fiber *f)
 {
     uint64_t sum = m->postponed_count;
     for (size_t i = 0; i < m->postponed_count; i++) {
@@ -101,6 +113,7 @@ static uint64_t digest_postponed(const struct queue_machine *m)
         uint64_t aim =
             dead_letter_returns(d->reason) ? hash_slice(d->targets) ^ hash_u64(d->queue) : hash_slice(d->exchange);
         sum += hash_u64(d->due_ms ^ hash_u64(d->serial ^ aim ^ (uint64_t)d->content.size << 32));
+        fiber_worked(f, COST_ITEM);
     }
     return sum;
 }
@@ -117,15 +130,15 @@ static void digest_histories(struct buf *b, const struct queue_machine *m)
     }
 }
 
-uint64_t machine_digest(void *self)
+uint64_t machine_digest_slowly(void *self, struct fiber *f)
 {
     struct queue_machine *m = self;
     struct buf b = {0};
     buf_put_le64(&b, m->now_ms);
     buf_put_le64(&b, m->dead_number);
     port_table_encode(&m->ports, &b);
-    LIST_FOR(&m->ports.order, link) digest_port(&b, (struct machine_port *)LIST_ITEM(link, struct port_base, link));
-    for (size_t i = 0; i < m->queue_count; i++) digest_queue(&b, m->order[i]);
+    LIST_FOR(&m->ports.order, link) digest_port(&b, (struct machine_port *)LIST_ITEM(link, struct port_base, link), f);
+    for (size_t i = 0; i < m->queue_count; i++) digest_queue(&b, m->order[i], f);
     LIST_FOR(&m->dead, link)
     {
         const struct dead_letter_record *d = LIST_ITEM(link, struct dead_letter_record, link);
@@ -134,13 +147,19 @@ uint64_t machine_digest(void *self)
         buf_put_u8(&b, d->reason);
         buf_put_le32(&b, d->content.size);
         buf_put_slice(&b, d->targets);
+        fiber_worked(f, COST_ITEM);
     }
     buf_put_le64(&b, m->postponed_serial);
-    buf_put_le64(&b, digest_postponed(m));
+    buf_put_le64(&b, digest_postponed(m, f));
     digest_histories(&b, m);
-    buf_put_le64(&b, halves_digest(&m->halves));
-    accounting_digest(m, &b);
+    buf_put_le64(&b, halves_digest(&m->halves, f));
+    accounting_digest(m, &b, f);
     uint64_t value = hash_slice(buf_slice(&b));
     buf_close(&b);
     return value;
+}
+
+uint64_t machine_digest(void *self)
+{
+    return machine_digest_slowly(self, NULL);
 }

@@ -55,7 +55,7 @@ bool halves_empty(const struct halves *all); /* there has never been one, so a m
 struct checkpoint;
 void halves_encode(struct queue_machine *m, struct checkpoint *c);
 void halves_restore(struct queue_machine *m, struct reader *r);
-uint64_t halves_digest(const struct halves *all); /* whatever the heap's order */
+uint64_t halves_digest(const struct halves *all, struct fiber *f); /* whatever the heap's order */
 bool halves_check(const struct queue_machine *m, struct err *err);
 
 /* For half_checkpoint.c */

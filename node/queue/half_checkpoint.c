@@ -97,7 +97,7 @@ void halves_restore(struct queue_machine *m, struct reader *r)
     if (!r->failed) recall_decode(&m->halves.settled, r);
 }
 
-uint64_t halves_digest(const struct halves *all)
+uint64_t halves_digest(const struct halves *all, struct fiber *f)
 {
     struct buf b = {0};
     uint64_t sum = all->serial;
@@ -105,8 +105,9 @@ uint64_t halves_digest(const struct halves *all)
         const struct half *h = all->heap[i];
         uint64_t facts = h->serial ^ hash_u64(h->due_ms) ^ hash_u64(h->asked) ^ h->likeness ^ h->letter->owner;
         sum += hash_u64(facts ^ hash_slice(h->names.key));
+        fiber_worked(f, COST_HALF);
     }
-    recall_encode(&all->settled, &b, NULL);
+    recall_encode(&all->settled, &b, f);
     sum ^= hash_slice(buf_slice(&b));
     buf_close(&b);
     return sum;

@@ -72,7 +72,7 @@ const struct log_run *log_run_at(const struct queue_log *l, uint64_t offset);
 bool logs_exist(const struct queue_machine *m);
 void logs_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
 void logs_restore(struct queue_machine *m, struct reader *r);
-void log_digest(const struct queue_log *l, struct buf *b);
+void log_digest(const struct queue_log *l, struct buf *b, struct fiber *f);
 bool log_check(const struct queue *q, struct err *err);
 
 #endif

@@ -91,7 +91,7 @@ void logs_restore(struct queue_machine *m, struct reader *r)
     for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore(m, r, version == LOGS_VERSION_STAMPED, &last);
 }
 
-void log_digest(const struct queue_log *l, struct buf *b)
+void log_digest(const struct queue_log *l, struct buf *b, struct fiber *f)
 {
     if (!l) return;
     buf_put_le64(b, l->next);
@@ -101,7 +101,8 @@ void log_digest(const struct queue_log *l, struct buf *b)
         buf_put_le32(b, run_size(l->runs[i].run));
         buf_put_le32(b, run_lines(l->runs[i].run));
     }
-    recall_encode(&l->offsets, b, NULL);
+    fiber_worked(f, COST_LOG + l->count * COST_RUN);
+    recall_encode(&l->offsets, b, f);
     teams_digest(&l->teams, b);
 }
 

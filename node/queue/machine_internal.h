@@ -258,7 +258,7 @@ void former_routes_clear(struct queue_machine *m);
 /* accounting_state.c */
 void accounting_encode(struct queue_machine *m, struct checkpoint *c);
 void accounting_restore(struct queue_machine *m, struct reader *r);
-void accounting_digest(const struct queue_machine *m, struct buf *b);
+void accounting_digest(const struct queue_machine *m, struct buf *b, struct fiber *f);
 
 /* The time from which a duration that starts now is counted; see machine_clock_start_ms(). */
 static inline uint64_t timer_start_ms(struct queue_machine *m, uint64_t duration_ms)
@@ -453,6 +453,7 @@ int machine_restore(void *self, struct slice manifest, struct err *err);
 
 /* digest.c, check.c */
 uint64_t machine_digest(void *self);
+uint64_t machine_digest_slowly(void *self, struct fiber *f);
 bool machine_check(void *self, struct err *err);
 
 /* commands.c */

@@ -256,7 +256,7 @@ void outbox_restore(struct queue_machine *m, struct reader *r)
     map_u64_close(&records);
 }
 
-void outbox_digest(const struct outbox *o, struct buf *b)
+void outbox_digest(const struct outbox *o, struct buf *b, struct fiber *f)
 {
     LIST_FOR(&o->routed, link) {
         const struct dead_letter_record *d = LIST_ITEM(link, struct dead_letter_record, link);
@@ -264,8 +264,9 @@ void outbox_digest(const struct outbox *o, struct buf *b)
         buf_put_le32(b, d->content.size);
         buf_put_u8(b, d->reason);
         buf_put_u8(b, d->taken);
+        fiber_worked(f, COST_ITEM);
     }
-    encode_lanes(o, b, NULL);
+    encode_lanes(o, b, f);
 }
 
 bool outbox_check(const struct outbox *o, struct err *err)

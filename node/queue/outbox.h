@@ -45,7 +45,7 @@ void outbox_forwarded(struct queue_machine *m, const struct command *command, st
 
 void outbox_encode(struct queue_machine *m, struct checkpoint *c);
 void outbox_restore(struct queue_machine *m, struct reader *r); /* fails `r` if the bytes are damaged */
-void outbox_digest(const struct outbox *o, struct buf *b);
+void outbox_digest(const struct outbox *o, struct buf *b, struct fiber *f);
 bool outbox_check(const struct outbox *o, struct err *err);
 
 /* --- what the leader reads --- */

@@ -241,7 +241,7 @@ void port_table_nodes(const struct port_table *t,
 
 /* --- manifest --- */
 
-void port_base_encode(const struct port_base *port, struct buf *b)
+static void encode_port(const struct port_base *port, struct slice reply_text, struct buf *b)
 {
     buf_put_le64(b, port->id);
     buf_put_le64(b, port->applied);
@@ -250,9 +250,19 @@ void port_base_encode(const struct port_base *port, struct buf *b)
     buf_put_u8(b, port->reply_code);
     buf_put_le64(b, port->reply_a);
     buf_put_le64(b, port->reply_b);
-    buf_put_counted(b, slice_of(port->reply_text, port->reply_text_size));
+    buf_put_counted(b, reply_text);
     buf_put_varint(b, port->refused_count);
     for (uint32_t i = 0; i < port->refused_count; i++) buf_put_le64(b, port->refused[i]);
+}
+
+void port_base_encode(const struct port_base *port, struct buf *b)
+{
+    encode_port(port, slice_of(port->reply_text, port->reply_text_size), b);
+}
+
+void port_base_digest(const struct port_base *port, struct buf *b)
+{
+    encode_port(port, (struct slice){0}, b);
 }
 
 bool port_base_decode(struct reader *r, struct port_base *port)

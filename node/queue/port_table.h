@@ -81,7 +81,9 @@ bool port_table_hello(struct port_table *t, uint64_t port, bool known, struct ef
 void port_table_nodes(const struct port_table *t,
                       void (*each)(void *arg, uint8_t node, uint32_t epoch_min, uint32_t epoch_max), void *arg);
 
-/* The common part of a port in a manifest, and in a digest. */
+/* Leaves out the text of the last reply, whose wording depends on the version that applied the command. */
+void port_base_digest(const struct port_base *port, struct buf *b);
+/* The common part of a port in a manifest. */
 void port_base_encode(const struct port_base *port, struct buf *b);
 bool port_base_decode(struct reader *r, struct port_base *port);
 void port_table_encode(const struct port_table *t, struct buf *b); /* floors; the machine writes the ports, in order */

@@ -217,6 +217,7 @@ struct machine queue_machine_as_machine(struct queue_machine *m)
                                            .checkpoint_done = machine_checkpoint_done,
                                            .restore = machine_restore,
                                            .digest = machine_digest,
+                                           .digest_slowly = machine_digest_slowly,
                                            .check = machine_check,
                                            .deadline_ms = machine_deadline,
                                            .unknown = machine_unknown,

@@ -300,3 +300,16 @@ int identity_take_epoch(const struct node_settings *s, uint32_t *epoch, struct e
         "higher number into the file, or replace the node; see docs/operate/recovery.md",
         path, code ? "missing" : "damaged", s->node);
 }
+
+int identity_rewrite(const struct node_settings *s, bool shards_may_differ, struct err *err)
+{
+    char shards[8];
+    snprintf(shards, sizeof shards, "%u", s->shard_count);
+    return write_identity(s, shards_may_differ ? "any" : shards, err);
+}
+
+bool identity_epoch_is_intact(struct slice content)
+{
+    uint32_t epoch;
+    return read_epoch(content, &epoch);
+}

@@ -26,4 +26,8 @@ int identity_retire(const struct node_settings *s, struct err *err);
 int identity_take_epoch(const struct node_settings *s, uint32_t *epoch, struct err *err);
 int identity_write_epoch(const struct node_settings *s, uint32_t epoch, struct err *err);
 
+/* For the scrubber. `shards_may_differ`: identity_free_shards() has succeeded, in this process or an earlier one. */
+int identity_rewrite(const struct node_settings *s, bool shards_may_differ, struct err *err);
+bool identity_epoch_is_intact(struct slice content);
+
 #endif

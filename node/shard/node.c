@@ -28,6 +28,7 @@ struct node {
     uint16_t next_shard;     /* shard 0's: round robin of accepted clients */
     unsigned listeners_open; /* shard 0's */
     atomic_uint epoch;
+    pthread_mutex_t epoch_lock; /* for writing its file */
     atomic_bool stopping;
     atomic_bool serving; /* its copy of the topology is one that others wait for */
     atomic_bool removed;
@@ -62,6 +63,7 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
     spread_log(&n->settings);
     foreground_init(&n->foreground);
     atomic_init(&n->epoch, epoch);
+    pthread_mutex_init(&n->epoch_lock, NULL);
     atomic_init(&n->limits[NODE_LIMIT_MEMORY], settings->memory_limit);
     atomic_init(&n->limits[NODE_LIMIT_DISK], n->settings.disk_free_limit);
     atomic_init(&n->limits[NODE_LIMIT_DISK_WATCHED], 1);
@@ -217,6 +219,7 @@ void node_close(struct node *n)
 {
     for (uint16_t i = 0; i < n->settings.shard_count; i++) shard_close(n->shards[i]);
     mem_free(n->shards);
+    pthread_mutex_destroy(&n->epoch_lock);
     mem_free(n);
 }
 
@@ -336,13 +339,22 @@ uint64_t node_started_ms(const struct node *n)
     return n->started_ms;
 }
 
+/* The lock keeps a shard from putting back the number that another one has just replaced. */
+int node_rewrite_epoch(struct node *n, struct err *err)
+{
+    pthread_mutex_lock(&n->epoch_lock);
+    int code = identity_write_epoch(&n->settings, atomic_load(&n->epoch), err);
+    pthread_mutex_unlock(&n->epoch_lock);
+    return code;
+}
+
 void node_epoch_gone(struct shard *s, uint32_t epoch)
 {
     struct node *n = s->node;
     unsigned expected = epoch;
     if (!atomic_compare_exchange_strong(&n->epoch, &expected, epoch + 1)) return; /* a sibling was first */
     struct err err;
-    if (identity_write_epoch(&n->settings, epoch + 1, &err)) { /* the next life would take the same number */
+    if (node_rewrite_epoch(n, &err)) { /* the next life would take the same number */
         logger_printf(n->settings.logger, LOG_ERROR, s->id,
                       "node epoch_not_written error=\"%s\" action=\"this node exits and the other nodes take over; "
                       "check the disk\"",

@@ -66,6 +66,7 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
         .log_cache_size = settings->log_cache_size,
         .checkpoint_log_bytes = settings->checkpoint_log_bytes,
         .transfer_rate = settings->transfer_rate,
+        .scrub = shard_scrub_open(s),
     });
     int code = engine_open(s->engine, err);
     s->membership.floors = NULL;
@@ -119,6 +120,7 @@ static void close_handles(struct shard *s)
     executor_uv_close(s->store_executor);
     executor_uv_close(s->read_executor);
     executor_uv_close(s->run_executor);
+    shard_scrub_close(s);
     outside_answers_end(s->outside_answers);
     wake_end(&s->wake, NULL);
     uv_close((uv_handle_t *)&s->check, NULL);

@@ -10,6 +10,7 @@
 #include "base/err.h"
 #include "node/auth/certificate.h"
 #include "node/broker/broker.h"
+#include "node/engine/scrub.h"
 #include "node/logger/logger.h"
 #include "node/protocol/session.h"
 #include "node/stream/session.h"
@@ -67,6 +68,7 @@ struct node_settings {
     bool disk_free_limit_is_default;        /* The configuration sets no limit, so the node may raise it. */
     uint64_t memory_total;                  /* of the machine */
     uint64_t log_file_size, log_bytes_max, log_cache_size, checkpoint_log_bytes, transfer_rate;
+    struct scrub_params scrub;                                /* only the intervals and the rate */
     bool throttles; /* bulk work makes way for small messages */
     const struct net_entrance *entrances;                     /* by AMQP listener */
     struct tls_context *link_listener_tls, *link_dialler_tls; /* NULL: links are plain */
@@ -152,6 +154,14 @@ bool shard_next_closed_exchange(const struct shard *s, size_t *cursor, struct sl
                                 struct session_exchange_info *info);
 bool shard_close_connection(struct shard *s, struct slice name, struct slice reason);
 size_t shard_connection_count(const struct shard *s);
+
+void shard_scrub_start(struct shard *s); /* as engine_scrub_start() */
+void shard_scrub_status(const struct shard *s, struct scrub_status *status);
+struct shard_repairs {
+    uint64_t running, without_good_copy; /* replicas */
+    uint64_t completed, failed;          /* since the start */
+};
+void shard_add_repairs(const struct shard *s, struct shard_repairs *sum);
 
 uint64_t shard_longest_step_any(const struct shard *s); /* ns; of a turn, in the last one or two minutes */
 unsigned shard_busy_any(const struct shard *s); /* thousandths of the last seconds that its thread was at work */

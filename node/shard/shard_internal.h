@@ -82,6 +82,8 @@ struct shard {
     struct fs throttled_fs;
     struct fs_counted fs; /* of log and stores, in front of it */
     struct executor *log_executor, *store_executor, *read_executor, *run_executor;
+    struct executor *scrub_executor;
+    char *formation;                        /* scrub.c, shard 0: the text of that file; NULL: there is none */
     struct links *links; /* the line of this shard's number, with every node */
     struct links *further[LINK_SHARDS_MAX]; /* lines.c: by line / shard_count; [0] is NULL */
     unsigned further_open;
@@ -142,6 +144,11 @@ struct shard {
 
 /* node.c */
 struct foreground *node_foreground(struct node *n); /* NULL: nothing is throttled */
+int node_rewrite_epoch(struct node *n, struct err *err); /* blocks; from any shard */
+
+/* scrub.c */
+struct scrub_params shard_scrub_open(struct shard *s);
+void shard_scrub_close(struct shard *s);
 
 /* loop.c */
 void loop_setup(struct shard *s);

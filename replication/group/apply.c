@@ -74,13 +74,20 @@ static bool waits_for_disk(const struct group *g)
     return stall_is_stalled(g) && g->params.commits_ride && core_state(g->core) != CORE_LEADER;
 }
 
+static bool waits_for_digest(struct group *g)
+{
+    g->apply_waits = !g->dropped && !g->damage.is_broken && compare_holds_machine(g);
+    return g->apply_waits;
+}
+
 void apply_committed(struct group *g)
 {
     struct err err;
     g->apply_waits = false;
     if (g->fiber) return; /* the machine stands still */
     if (waits_for_disk(g)) return;
-    while (g->applied < g->commit && g->applied < core_last_index(g->core) && !core_installing(g->core)) {
+    while (!waits_for_digest(g) && g->applied < g->commit && g->applied < core_last_index(g->core) &&
+           !core_installing(g->core)) {
         if (g->dropped || g->damage.is_broken) return;
         if (g->applied_bytes >= GROUP_APPLY_BYTES_PER_TURN || runs_behind(g->params.store) || waits_for_checkpoint(g)) {
             g->apply_waits = true;

@@ -43,7 +43,8 @@ void damage_close(struct group *g)
 
 bool damage_is_here(const struct group *g)
 {
-    return store_damaged_files(g->params.store) > 0 || g->damage.is_broken || rebuild_is_wanted(g);
+    return store_damaged_files(g->params.store) > 0 || g->damage.is_broken || rebuild_is_wanted(g) ||
+           g->compare.is_outvoted;
 }
 
 bool group_awaits_rebuild(const struct group *g)

@@ -107,6 +107,7 @@ bool group_idle(const struct group *g)
 void group_close(struct group *g)
 {
     CHECK(group_idle(g));
+    compare_release_machine(g);
     damage_close(g);
     store_close_counts(g->params.store);
     batch_drop(g);
@@ -210,6 +211,10 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
         stall_receive(g, from, slice_of(blob->data + offset, size));
         return;
     }
+    if (kind == GROUP_MESSAGE_COMPARE) {
+        compare_receive(g, from, slice_of(blob->data + offset, size));
+        return;
+    }
     struct core_message m;
     if (!message_decode(blob, offset, size, &m)) {
         note(g, 1, "message_unreadable node=%u size=%u", from, size);
@@ -250,7 +255,7 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
 
 bool group_message_is_urgent(uint8_t kind, struct slice head, uint32_t part_count)
 {
-    if (kind == GROUP_MESSAGE_MEMBERSHIP || kind == GROUP_MESSAGE_STALLED) return true;
+    if (kind == GROUP_MESSAGE_MEMBERSHIP || kind == GROUP_MESSAGE_STALLED || kind == GROUP_MESSAGE_COMPARE) return true;
     return kind == GROUP_MESSAGE_RAFT && !part_count && message_type(head) != CORE_TIMEOUT_NOW; /* it follows entries */
 }
 

@@ -15,6 +15,7 @@
 #include "replication/store/store.h"
 
 struct bulk_memory;
+struct compare_counts;
 struct group;
 
 enum {
@@ -40,6 +41,7 @@ enum group_message_kind {
     GROUP_MESSAGE_TRANSFER = 2,
     GROUP_MESSAGE_MEMBERSHIP = 3,
     GROUP_MESSAGE_STALLED = 4,
+    GROUP_MESSAGE_COMPARE = 6,
 };
 
 /* What the owner knows about the node's disk. It calls group_wake() when `stalled` changes. */
@@ -157,6 +159,8 @@ struct group_params {
     uint32_t piece_bytes; /* of a large chunk in one entry; 0: the product's, once group_know_pieces() was called */
     struct foreground *foreground;   /* hears of small messages, and large chunks make way for them; may be NULL */
     struct bulk_memory *bulk_memory; /* in which pieces are joined; may be NULL */
+    uint64_t compare_interval_ms;    /* compare.h; 0: only on request */
+    struct compare_counts *compare_counts; /* may be NULL */
     uint64_t seed;
     struct group_faults faults;
 };

@@ -127,6 +127,21 @@ struct group_damage {
     uint64_t permit_ms;      /* No permit is given before. */
 };
 
+/* compare.c; the sets have a bit for each node */
+struct group_compare {
+    uint64_t term, serial, index, began_ms; /* of the latest round; term 0: there was none */
+    bool wanted;                            /* This replica's digest at `index` is still to be sent. */
+    struct fiber *fiber;                    /* computes it; nothing is applied meanwhile */
+    uint64_t computed;
+    uint64_t answered, known; /* who has sent a digest, and whose is comparable */
+    uint64_t digests[64];
+    uint64_t reported; /* whose digest was logged as different */
+    bool counted, differs;
+    bool is_outvoted; /* A majority has agreed on another state. */
+    bool asking; /* group_compare() has not led to a round yet. */
+    uint64_t awaited_until_ms, first_at_ms;
+};
+
 struct group {
     struct group_params params;
     struct raft_core *core;
@@ -184,6 +199,7 @@ struct group {
     struct takeover takeover;
     struct group_stall stall;
     struct group_damage damage;
+    struct group_compare compare;
     struct group_figures figures;
     uint64_t proposed_ms[GROUP_ENTRIES_IN_FLIGHT_MAX]; /* by index: when our own entries were */
 
@@ -278,6 +294,12 @@ bool group_may_succeed(const struct group *g,
 bool group_peer_avoids_leading(const struct group *g, uint8_t node); /* It has damaged files, or its node drains. */
 uint8_t group_best_successor(const struct group *g);       /* 0: none */
 int group_transfer_to(struct group *g, uint8_t node);
+
+/* compare.c */
+void compare_receive(struct group *g, uint8_t from, struct slice bytes);
+/* Call it before each entry is applied, and after the last. True: a digest is being computed; call it again next turn. */
+bool compare_holds_machine(struct group *g);
+void compare_release_machine(struct group *g); /* Call it before the machine is restored or closed. */
 
 /* rest.c */
 void rest_begin(struct group *g); /* at the end of a turn, if there is nothing left to do */

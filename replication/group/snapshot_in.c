@@ -222,6 +222,7 @@ static void finish_install(struct group *g)
 {
     struct store_manifest m;
     struct err err;
+    compare_release_machine(g);
     store_install(g->params.store);
     g->damage.installs++;
     store_manifest(g->params.store, &m);

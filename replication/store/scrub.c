@@ -90,7 +90,7 @@ static struct file_check *check_manifest(const struct store *store)
 
 static bool segment_is_in_use(const struct segment *s)
 {
-    return s && !s->writing && (s->live || s->current);
+    return s && !s->writing && !s->damaged && (s->live || s->current);
 }
 
 /* The seed is that of record_checksum(). */
@@ -138,7 +138,7 @@ struct run_check {
 
 static bool run_is_in_use(const struct run *r)
 {
-    return r && r->live && !r->retired && r->written_lines;
+    return r && r->live && !r->retired && !r->damaged && r->written_lines;
 }
 
 static uint64_t line_offset(uint64_t line)

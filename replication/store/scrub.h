@@ -1,8 +1,8 @@
 /* The files of a store, for the scrubber: which of them exist, and how each is verified.
  *
  * Files are identified by kind and key, and are visited in ascending order of their keys. A newer file has a higher key.
- * Files that are being written as a whole, or that wait for their deletion, are left out. Of a stream segment, the part
- * that has been written is verified.
+ * Files that are being written as a whole, that wait for their deletion, or that are marked as damaged are left out.
+ * Of a stream segment, the part that has been written is verified.
  *
  * Thread: the group's shard. The checks that this module creates do not refer to the store (file_check.h). */
 #ifndef WARREN_REPLICATION_STORE_SCRUB_H

@@ -4,6 +4,7 @@
  * nothing is; what another store takes over is sound from end to end. */
 #include <sys/uio.h>
 
+#include "replication/store/scrub.h"
 #include "replication/store/store_internal.h"
 #include "replication/store/transfer.h"
 #include "tests/sim/disk.h"
@@ -267,6 +268,19 @@ static void send_all(struct bench *b, struct reader *in)
     bench_close(&other);
 }
 
+/* The scrubber's steps come to the same result as a verification of the whole file. */
+static void scrub(struct bench *b, uint32_t step_bytes)
+{
+    struct file_check *check;
+    struct err err;
+    for (uint64_t key = 0; (check = store_scrub_next(b->store, STORE_FILE_SEGMENT, &key, UINT64_MAX)); key++) {
+        enum file_check_result result = FILE_CHECK_MORE;
+        while (result == FILE_CHECK_MORE) result = file_check_step(check, step_bytes);
+        CHECK((result == FILE_CHECK_INTACT) == !segment_verify(b->store, map_u64_get(&b->store->segments, key), &err));
+        file_check_destroy(check);
+    }
+}
+
 static void use(struct bench *b, struct reader *in)
 {
     uint8_t what = reader_u8(in);
@@ -287,6 +301,9 @@ static void use(struct bench *b, struct reader *in)
     case 4:
         store_release(b->store, b->places[content]);
         store_retain(b->store, b->places[content]);
+        return;
+    case 5:
+        scrub(b, FILE_CHECK_STEP_MIN + what * 8u);
         return;
     default:
         fetch(b, b->places[content], (int)content);

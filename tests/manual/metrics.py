@@ -38,6 +38,7 @@ SECTIONS = (
     ("Cluster and replication", "warren_", r"safety .* members|raft (put_(lag|pauses|groups) |scrape_own (build|group|leader|commit))"),
     ("Messages and queues", "warren_", r"ledger |queues ledger_figures |raft scrape_own (queues|messages|dead_letters|timers)_"),
     ("Node and storage", "warren_", r"safety |raft (put_|scrape_own )"),
+    ("Damage, repairs and scrubbing", "warren_", r"integrity "),
     ("Shovels and federation links", "warren_", r"links .* (link|downstream)_"),
     ("Memory breakdown", "rabbitmq_", r"node scrape_memory "),
     ("Node", "process_", r"node scrape_node "),

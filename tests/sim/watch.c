@@ -53,6 +53,12 @@ static uint64_t watched_digest(void *self)
     return g->inner.ops->digest(g->inner.self);
 }
 
+static uint64_t watched_digest_slowly(void *self, struct fiber *f)
+{
+    struct sim_group *g = self;
+    return g->inner.ops->digest_slowly(g->inner.self, f);
+}
+
 static bool watched_check(void *self, struct err *err)
 {
     struct sim_group *g = self;
@@ -107,6 +113,7 @@ static const struct machine_ops watched = {.apply = watched_apply,
                                            .checkpoint_done = watched_checkpoint_done,
                                            .restore = watched_restore,
                                            .digest = watched_digest,
+                                           .digest_slowly = watched_digest_slowly,
                                            .check = watched_check,
                                            .deadline_ms = watched_deadline,
                                            .unknown = watched_unknown,

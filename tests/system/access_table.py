@@ -185,7 +185,8 @@ TABLE = [
         /api/shovels/vhost/{v}/none /api/federation-links /api/federation-links/state/down /api/federation-links/{v}
         /api/federation-links/{v}/state/down /api/federation-downstreams /api/federation-downstreams/{v} /api/cluster/members
         /api/cluster/events /api/cluster/event-exchange /api/cluster/groups /api/this-node/log/levels /api/this-node/limits
-        /api/this-node/plugins /api/auth/attempts/none /api/auth/attempts/none/source"""),
+        /api/this-node/plugins /api/auth/attempts/none /api/auth/attempts/none/source /api/nodes/none/scrub
+        /api/health/checks/data-integrity"""),
     *routes(ADMINISTRATORS, """
         GET /api/nodes/none/log /api/definitions /api/vhosts/{v}/permissions /api/vhosts/{v}/topic-permissions /api/users
         /api/users/without-permissions /api/users/none/permissions /api/users/none/topic-permissions /api/auth/hash_password/x
@@ -197,7 +198,7 @@ TABLE = [
         POST /api/queues/quorum/{v}/none/replicas/add /api/queues/quorum/{v}/none/leader /api/queues/quorum/replicas/on/none/grow
         /api/definitions /api/cluster/definitions/check /api/vhosts/{v}/start/none /api/users/bulk-delete /api/cluster/members/none/drain
         /api/cluster/members/none/revive /api/cluster/members/none/leave /api/this-node/log/rotate /api/this-node/listeners/none
-        /api/this-node/reset /api/rebalance/queues
+        /api/this-node/reset /api/rebalance/queues /api/nodes/none/scrub
         DELETE /api/queues/quorum/{v}/none/replicas/delete /api/queues/quorum/replicas/on/none/shrink /api/topic-permissions/{v}/none/none
         /api/cluster/members/none /api/reset /api/reset/none /api/auth/attempts/none /api/auth/attempts/none/source
         /api/global-parameters/drill-report%20none"""),

@@ -48,7 +48,6 @@ tests:
       - {series: 'warren_downstream_messages{instance="a",exchange="x",downstream="south"}', values: '0x9 5x20'}
       - {series: 'warren_certificate_not_after_seconds{instance="a",protocol="https",address="p"}', values: '1209900x30'}
       - {series: 'rabbitmq_disk_space_available_bytes{instance="a"}', values: '1000-10x30'}
-      - {series: 'warren_damaged_files{instance="a"}', values: '0x9 1x20'}
       - {series: 'warren_disk_stalled{instance="a"}', values: '0x9 1x20'}
       - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="a"}', values: '50x30'}
       - {series: 'rabbitmq_alarms_memory_used_watermark{instance="a"}', values: '0x9 1x20'}
@@ -70,10 +69,6 @@ tests:
       - eval_time: 15m
         alertname: WarrenCertificateEnds
         exp_alerts: [{exp_labels: {instance: a, protocol: https, address: p, severity: warning}, exp_annotations: {summary: 'The certificate of the https listener p on a expires in 13d 23h 50m 0s', description: 'Replace the certificate and key files. The node loads them within 3 seconds, without a restart. See docs/operate/tls.md#how-do-i-rotate-certificates'}}]
-      - {eval_time: 9m, alertname: WarrenDamagedFiles}
-      - eval_time: 11m
-        alertname: WarrenDamagedFiles
-        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a has damaged files', description: 'Some messages have one copy fewer. Check the disk. See docs/operate/damaged-files.md'}}]
       - {eval_time: 9m, alertname: WarrenDiskStalled}
       - eval_time: 15m
         alertname: WarrenDiskStalled
@@ -123,3 +118,43 @@ tests:
       - eval_time: 35m
         alertname: WarrenDuplicatesPersist
         exp_alerts: [{exp_labels: {cluster_id: north, severity: warning}, exp_annotations: {summary: 'Confirmed publishes have been dropped as duplicates for 30 minutes', description: 'Run warrenctl list_queues name discarded_by_reason to find the queues. Check whether a producer has reset its sequence or reuses deduplication keys. See docs/use/deduplication.md'}}]
+  - name: damage, repairs and scrubbing; node b scrubs only on request, and has repaired a file at once
+    interval: 1m
+    input_series:
+      - {series: 'warren_damaged_files{instance="a"}', values: '0x9 1x30'}
+      - {series: 'warren_repairs_completed_total{instance="a"}', values: '0x9 1x90'}
+      - {series: 'warren_repairs_without_good_copy{instance="a"}', values: '0x9 1x30'}
+      - {series: 'warren_repairs_running{instance="a"}', values: '0x9 1x90'}
+      - {series: 'warren_replica_mismatches_total{instance="a"}', values: '0x9 1x90'}
+      - {series: 'warren_scrub_age_seconds{instance="a"}', values: '0+60x120'}
+      - {series: 'warren_scrub_interval_seconds{instance="a"}', values: '600x120'}
+      - {series: 'warren_scrub_age_seconds{instance="b"}', values: '0+60x120'}
+      - {series: 'warren_scrub_interval_seconds{instance="b"}', values: '0x120'}
+      - {series: 'warren_damaged_files{instance="b"}', values: '0x13 1 0x30'}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: WarrenDamagedFiles}
+      - eval_time: 16m
+        alertname: WarrenDamagedFiles
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a has damaged files that have not been repaired', description: 'Some data has one copy fewer. Check the disk, and that the other nodes are running. See docs/operate/damaged-files.md'}}]
+      - {eval_time: 9m, alertname: WarrenDamageFound}
+      - eval_time: 11m
+        alertname: WarrenDamageFound
+        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'a has found or repaired damage in the last hour', description: 'The disk or the memory may be failing. Check them and the kernel log. See docs/operate/scrubbing.md'}}]
+      - {eval_time: 9m, alertname: WarrenNoGoodCopy}
+      - eval_time: 11m
+        alertname: WarrenNoGoodCopy
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a has damaged data of which no replica has a good copy', description: 'The log of the node names the queue and the messages. See docs/operate/damaged-files.md#no-good-copy'}}]
+      - {eval_time: 24m, alertname: WarrenRepairStuck}
+      - eval_time: 75m
+        alertname: WarrenRepairStuck
+        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'a has been repairing a replica for 15 minutes', description: 'Check the log of the node, its free disk space, and that the other nodes are running. See docs/operate/damaged-files.md'}}]
+      - {eval_time: 9m, alertname: WarrenReplicasDiffer}
+      - eval_time: 11m
+        alertname: WarrenReplicasDiffer
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a has found replicas whose state differs', description: 'Search the logs of all nodes for state_differs. See docs/operate/scrubbing.md#replicas-that-differ'}}]
+      - {eval_time: 70m, alertname: WarrenScrubOverdue}
+      - eval_time: 90m
+        alertname: WarrenScrubOverdue
+        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'a has not completed a scrubbing pass for two intervals', description: 'Damage can stay hidden. Raise scrub.rate, or search the log for scrub waits. See docs/operate/scrubbing.md#monitoring'}}]
+      - {eval_time: 80m, alertname: WarrenDamageFound}
+      - {eval_time: 80m, alertname: WarrenReplicasDiffer}

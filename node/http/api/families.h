@@ -27,6 +27,9 @@ const char *listener_protocol(const struct net_entrance *listener);
 /* The certificate of each port that has one; `not_after`: seconds since 1970. */
 typedef void certificate_found(void *arg, const char *protocol, const char *address, int64_t not_after);
 void certificates_each(struct http *h, certificate_found *found, void *arg);
+/* integrity.c: damage, repairs and scrubbing. The second returns NULL unless `name` is that of this node. */
+json_t *integrity_here(struct http *h, bool starts_pass);
+json_t *integrity_of_question(struct http *h, struct slice name, bool starts_pass);
 json_t *moves_here(struct http *h);       /* what has still to move, if this node knows */
 json_t *links_here(struct http *h);       /* shovels and federation links that run on this node */
 /* at_leader.c, for queue_move.c and queue_replay.c. One answer is half a second's work on the shard of the queue's group, which

@@ -178,6 +178,7 @@ json_t *node_here(struct http *h, const struct view *v)
     put_storage(o, &totals);
     put_lag(o, h);
     moves_put(o, h);
+    json_put(o, "integrity", integrity_here(h, false));
     put_without_counterpart(o);
     put_stats(o, h, &totals, v);
     if (v->stats) json_put(o, "group_ledgers", ledger_json_of_replicas(h));

@@ -178,7 +178,7 @@ static struct scrape *begin(struct request *r, struct answer *a, enum scrape_kin
 
 static scrape_part *const whole[] = {scrape_identity, scrape_totals,    scrape_globals, scrape_refusals,  scrape_sizes,
                                      FIGURES_OF_ALL,  scrape_links,     scrape_telemetry, scrape_own,    scrape_safety,
-                                     scrape_group_ledgers, NULL};
+                                     scrape_integrity, scrape_group_ledgers, NULL};
 
 void api_metrics_get(struct request *r, struct answer *a)
 {

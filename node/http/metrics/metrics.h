@@ -78,6 +78,8 @@ scrape_part scrape_vhosts, scrape_exchange_names, scrape_exchange_bindings;
 scrape_part scrape_group_ledgers, scrape_queue_ledgers;
 /* metrics_safety.c: what may end the service soon */
 scrape_part scrape_safety;
+/* metrics_integrity.c: damage, repairs and scrubbing */
+scrape_part scrape_integrity;
 /* metrics_links.c: shovels and federation links of this node */
 scrape_part scrape_links;
 

@@ -257,8 +257,6 @@ bool scrape_own(struct scrape *s, struct exposition *outer)
            node_disk_hangs_any(s->http->params.node));
     expose(e, "disk_stalls_total", "counter", "Number of times that a disk operation exceeded the stall timeout",
            node_disk_stalls_any(s->http->params.node));
-    expose(e, "damaged_files", "gauge", "Number of segment files and stream segments in which damage has been found",
-           t->stores.damaged_files);
     expose(e, "log_bytes", "gauge", "Size in bytes of the write-ahead log files in use", t->log_bytes);
     expose(e, "segment_bytes", "gauge", "Size in bytes of all segment files", t->stores.disk_bytes);
     expose(e, "segment_live_bytes", "gauge", "Bytes in segment files that belong to messages that are still stored",

@@ -3,6 +3,7 @@ import {call, tryGet} from "./api.js";
 import {timeChart} from "./chart.js";
 import {button, bytes, card, count, duration, facts, h, rate, table} from "./dom.js";
 import {events, happenings, history, perSecond, rangePicker} from "./history.js";
+import {integrityPanel} from "./integrity.js";
 
 const LOG_LINES = 40;
 
@@ -141,6 +142,7 @@ export async function node([name], context) {
             "div",
             {className: "panels"},
             h("section", {}, h("h2", {}, "Recent events"), happenings(marks)),
+            integrityPanel(found, context),
             h("section", {}, h("h2", {}, "Replica moves"), moves(nodes, name)),
             h(
                 "section",

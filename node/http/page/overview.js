@@ -5,6 +5,7 @@ import {connectionsToBlame, queuesToBlame} from "./blame.js";
 import {timeChart} from "./chart.js";
 import {bytes, card, count, duration, form, h, rate, table} from "./dom.js";
 import {events, gapOf, happenings, history, perSecond, rangePicker, steadied, sum} from "./history.js";
+import {integrityCell} from "./integrity.js";
 import {removals} from "./ledger.js";
 import {nodeLink} from "./node.js";
 
@@ -89,6 +90,7 @@ const NODE_COLUMNS = [
             n.disk_free_limit ? h("div", {className: "quiet"}, `${bytes(n.disk_free_limit)} low watermark`) : "",
         ],
     },
+    {title: "Last scrub", number: true, cell: integrityCell},
     {title: "File descriptors", number: true, cell: n => [count(n.fd_used), share(n.fd_used, n.fd_total)]},
     {title: "Sockets", number: true, cell: n => count(n.sockets_used)},
     {title: "Uptime", number: true, cell: n => (n.running ? duration(n.uptime) : "–")},

@@ -1,6 +1,7 @@
 // What an operator looks for at 3 a.m., worst first: nodes that are down, alarms, queues without a leader, links that do not run.
 import {tryGet} from "./api.js";
 import {bytes, count} from "./dom.js";
+import {integrityTroubles} from "./integrity.js";
 
 /** Two digits are enough at a glance, and a screen reader does not hear of each message. */
 const about = number => count(Number((number ?? 0).toPrecision(2)));
@@ -21,6 +22,7 @@ function ofNode(node) {
             text: `Memory alarm on ${node.name} (${bytes(node.mem_used)} used). Publishers are blocked on all nodes.`,
             href,
         });
+    found.push(...integrityTroubles(node, href));
     if (node.being_drained)
         found.push({level: "warn", text: `Node ${node.name} is drained for maintenance.`, href});
     return found;

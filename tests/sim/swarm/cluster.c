@@ -14,6 +14,7 @@ void swarm_engine_params(const struct swarm *s, struct engine_params *params)
     params->queue_bounds = &s->queue_bounds;
     /* Several passes fit into a run. With the smaller steps, records and batches span more than one. */
     params->scrub.interval_ms = 1000 + s->plan.seed % 5 * 500;
+    params->scrub.compare_interval_ms = 500 + s->plan.seed % 4 * 700;
     params->scrub.rate = 16 << 20;
     params->scrub.step_bytes = s->plan.seed % 7 < 2 ? 4 << 10 : 64 << 10;
 }

@@ -81,6 +81,7 @@ static void fill(struct bench *b, uint64_t count)
 struct work {
     struct bench *b;
     struct checkpoint *checkpoint;
+    uint64_t digest;
     unsigned pieces;
     double longest_ms, second_ms, all_ms; /* of the thread's own time */
 };
@@ -157,10 +158,51 @@ static void a_checkpoint_is_made_in_short_steps(void **state)
     assert_int_equal(digest(b), before);
 }
 
+static void compute_digest(struct fiber *f, void *arg)
+{
+    struct work *w = arg;
+    w->digest = w->b->machine.ops->digest_slowly(w->b->machine.self, f);
+}
+
+static void a_digest_is_made_in_short_steps(void **state)
+{
+    struct work w = {.b = *state};
+    fill(w.b, items());
+    carry_out(&w, compute_digest);
+    assert_true(w.pieces > 1);
+    tell(&w, "digest");
+    assert_int_equal(w.digest, digest(w.b));
+}
+
+static void pages_may_leave_memory_while_a_digest_pauses(void **state)
+{
+    struct work w = {.b = *state};
+    struct bench *b = w.b;
+    declare(b, KEYS);
+    publish_many(b, KEYS, 20 * (uint64_t)CHUNK, false);
+    uint64_t before = digest(b);
+    struct fiber *f = fiber_create(compute_digest, &w);
+    fiber_resume(f, PIECE / 100);
+    assert_false(fiber_ended(f));
+    w.checkpoint = store_checkpoint_begin(b->store, b->index, 1, 0, slice_str("configuration"));
+    carry_out(&w, take_down);
+    store_checkpoint_run(b->store, w.checkpoint, on_durable, NULL);
+    while (jobs_pending(b->jobs)) jobs_step(b->jobs);
+    carry_out(&w, settle_all);
+    struct store_figures figures;
+    store_figures(b->store, &figures);
+    assert_true(figures.index_writes > 10);
+    fiber_resume(f, FIBER_ALL);
+    fiber_destroy(f);
+    assert_int_equal(w.digest, before);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         BENCH_TEST(a_checkpoint_is_made_in_short_steps),
+        BENCH_TEST(a_digest_is_made_in_short_steps),
+        BENCH_TEST(pages_may_leave_memory_while_a_digest_pauses),
     };
     mem_setup();
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -130,6 +130,36 @@ static void little_of_a_cold_file_stays_in_memory(void **state)
     assert_in_range(bytes_that_are(CACHED), 0, SIZE / 2);
 }
 
+static void uncached_reads_return_any_range_and_leave_nothing_in_memory(void **state)
+{
+    (void)state;
+    enum { END = SIZE - 1000 };
+    static const size_t ranges[][2] = {{0, 1}, {4095, 2}, {4096, 4096}, {17, 300000}, {END - 5, 10}, {END, 1}, {SIZE, 9}};
+    struct fs *fs = fs_posix();
+    struct file *f;
+    struct statfs about;
+    uint8_t *bytes = mem_alloc(SIZE), *back = mem_alloc(SIZE);
+    size_t got;
+    fill(bytes);
+    assert_int_equal(fs->open(fs, path, FS_CREATE | FS_TRUNCATE | FS_BULK | FS_COLD, &f, NULL), 0);
+    assert_int_equal(fs->pwritev(f, &(struct iovec){bytes, END}, 1, 0, NULL), 0);
+    fs->close(f);
+    assert_int_equal(fs->open(fs, path, FS_READ_ONLY | FS_UNCACHED, &f, NULL), 0);
+    for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
+        size_t at = ranges[i][0], size = ranges[i][1];
+        assert_int_equal(fs->pread(f, back, size, at, &got, NULL), 0);
+        assert_int_equal(got, at >= END ? 0 : at + size > END ? END - at : size);
+        if (got) assert_memory_equal(back, bytes + at, got);
+    }
+    assert_int_equal(fs->pread(f, back, SIZE, 0, &got, NULL), 0);
+    assert_int_equal(got, END);
+    fs->close(f);
+    mem_free(back);
+    mem_free(bytes);
+    assert_int_equal(statfs(path, &about), 0);
+    if (about.f_type == EXT4_SUPER_MAGIC || about.f_type == XFS_SUPER_MAGIC) assert_in_range(bytes_that_are(CACHED), 0, SIZE / 2);
+}
+
 /* A clock that stands still, and sees the sizes that a file has between steps. */
 struct watch {
     struct foreground foreground;
@@ -211,6 +241,7 @@ int main(void)
         cmocka_unit_test(a_bulk_file_has_what_was_written),
         cmocka_unit_test(little_of_a_bulk_file_waits_for_the_sync),
         cmocka_unit_test(little_of_a_cold_file_stays_in_memory),
+        cmocka_unit_test(uncached_reads_return_any_range_and_leave_nothing_in_memory),
         cmocka_unit_test(a_large_message_goes_to_the_disk_and_back_in_steps),
         cmocka_unit_test(a_large_file_gives_its_blocks_back_in_steps),
         cmocka_unit_test(a_file_with_another_name_stays_whole),

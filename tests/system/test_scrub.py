@@ -1,0 +1,215 @@
+"""Scrubbing finds damage that no client has read, and replicas find out when their states differ."""
+
+import ctypes
+import json
+import os
+import pathlib
+import struct
+import subprocess
+
+import kit
+from http_api import Api
+from test_ctl import BIN, Tools
+from test_damaged_files import FILES, SMALL, check_nobody_stopped, damage, fill, messages, pass_through, read_all
+from test_disk import flip_bit
+from test_page import PICTURES, TOUR
+
+FAST = {**SMALL, "scrub.rate": "1GiB"}
+FOUND_DAMAGE = 65
+MAX_LENGTH = 0x123456789A
+
+
+def integrity(node):
+    return node.get_json(f"/api/nodes/{node.name}/scrub", timeout=kit.PATIENCE)
+
+
+def is_healthy(node):
+    return node.get("/api/health/checks/data-integrity", timeout=kit.PATIENCE)[0] == 200
+
+
+def ctl(cluster, node, *words, code=0):
+    return Tools(cluster).run("warrenctl", "-n", node.name, *words, code=code, timeout=kit.seconds(60))
+
+
+def wait_for_level(cluster):
+    for node in cluster.nodes:
+        kit.wait_for("feature level 7", lambda: node.get_json("/api/cluster/members")["level"] >= 7)
+
+
+def test_follower_is_repaired_without_a_reader():
+    """Scheduled passes find damage in a follower's segment, stream and stream index, and the node repairs it"""
+    bodies = messages(60)
+    with kit.cluster(settings={**FAST, "scrub.interval_ms": 2000}) as cluster:
+        fill(cluster, "queue", bodies)
+        fill(cluster, "stream", bodies)
+        node = kit.others(cluster, cluster.leader("queue"), cluster.leader("stream"))[0]
+        kit.wait_for("a pass", lambda: kit.metric(node, "warren_scrub_passes_total"))
+        kit.check_equal(kit.metric(node, "warren_scrub_found_files_total"), 0, "damaged files before the damage")
+        index, = (node.dir / "data").glob("groups/*/run-*.index")
+        for spoil in (lambda: damage(node, FILES["queue"], b"message 00007"), lambda: damage(node, FILES["stream"], b"message 00008"),
+                      lambda: flip_bit(index, 70), lambda: flip_bit(index, 1)):
+            before = integrity(node)
+            spoil()
+            kit.wait_for("the damage is found", lambda: integrity(node)["scrub"]["found_files"] > before["scrub"]["found_files"])
+            kit.wait_for("the repair", lambda: integrity(node)["repairs"]["completed"] > before["repairs"]["completed"]
+                         and integrity(node)["damaged_files"] == 0, 60)
+        kit.check("found no damage" in ctl(cluster, node, "scrub"), "the result of a pass after the repairs")
+        check_nobody_stopped(cluster)
+
+
+def test_no_false_alarms_under_load():
+    """Files are written, recycled and deleted during passes and comparisons without a break"""
+    settings = {**FAST, "wal.file_size": "1MiB", "wal.size": "4MiB", "scrub.interval_ms": 500, "scrub.compare_interval_ms": 1}
+    with kit.cluster(settings=settings) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, "traffic")
+        kit.declare(connection, "stream", arguments={"x-queue-type": "stream", "x-max-length-bytes": 300000,
+                                                     "x-stream-max-segment-size-bytes": 100000})
+
+        def has_done_enough():
+            pass_through(connection, 40)
+            kit.publish(connection, "stream", messages(10))
+            return all(kit.metric(node, "warren_scrub_passes_total") >= 5 and kit.metric(node, "warren_replica_comparisons_total") >= 10
+                       for node in cluster.nodes)
+        kit.wait_for("passes and comparisons", has_done_enough, 30, interval=0)
+        for node in cluster.nodes:
+            kit.check_equal((integrity(node)["scrub"]["found_files"], integrity(node)["mismatches"]), (0, 0), f"findings of {node.name}")
+
+
+def test_other_files_are_replaced():
+    """A running node replaces its damaged manifests, write-ahead log and metadata files, and then starts from them"""
+    bodies = messages(60)
+    with kit.cluster(settings={**FAST, "shards": 1}) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            write_meta_checkpoint(cluster, connection)
+        fill(cluster, "queue", bodies)
+        kit.wait_for_saved_members(cluster)
+        node = kit.others(cluster, cluster.leader("queue"))[0]
+        data = node.dir / "data"
+        kit.wait_for("the file shards", (data / "shards").exists)
+        texts = {name: (data / name).read_bytes() for name in ("identity", "epoch", "members", "shards", "shard-0/replicas")}
+        damaged_logs = sorted(data.glob("shard-0/log/*.wal"))
+        for path in [*(data / name for name in texts), *data.glob("groups/*/manifest"), *damaged_logs]:
+            flip_bit(path, 1)
+        (data / "reached-0").unlink()
+        kit.check("damaged files" in ctl(cluster, node, "scrub", code=FOUND_DAMAGE), "the result does not name the damage")
+        kit.wait_for("the files are replaced", lambda: is_healthy(node), 60)
+        kit.check_equal({name: (data / name).read_bytes() for name in texts}, texts, "the metadata files")
+        kit.wait_for("the damaged log files are deleted", lambda: not any(path.exists() for path in damaged_logs))
+        ctl(cluster, node, "scrub")
+        kit.kill(node)
+        kit.start(cluster, node)
+        kit.lead(cluster, "queue", node)
+        kit.check(read_all(node, "queue", len(bodies)) == bodies, "the messages are not those that were sent")
+        kit.check("rebuilding" not in kit.read_log(node), "the node needed its peers to start")
+
+
+def test_command_and_health_check():
+    """warrenctl scrub reports progress and exits with 0, 75 or 65, and the health check and the status follow"""
+    with kit.cluster(nodes=1, settings={**SMALL, "scrub.rate": "1MiB"}) as cluster:
+        node = cluster.nodes[0]
+        fill(cluster, "queue", messages(160))
+        kit.check("Last complete scrub: none yet" in ctl(cluster, node, "status"), "the status before the first pass")
+        ctl(cluster, node, "scrub", "--timeout", "0.7", code=75)
+        kit.terminate(node)
+        kit.start(cluster, node)
+        kit.check(integrity(node)["scrub"]["running"], "the pass does not continue after a restart")
+        done = subprocess.run([str(BIN / "warrenctl"), "scrub", "--all-nodes"], env={**os.environ, "WARREN_DIR": str(cluster.dir)},
+                              capture_output=True, text=True, timeout=kit.seconds(120), check=True)
+        kit.check("found no damage" in done.stdout and " % (" in done.stderr, f"the result and the progress: {done}")
+        kit.check("ago" in ctl(cluster, node, "check_data_integrity") and "ago" in ctl(cluster, node, "cluster_status"), "the age")
+
+        damage(node, FILES["queue"], b"message 00007")
+        result = json.loads(ctl(cluster, node, "scrub", "--formatter", "json", code=FOUND_DAMAGE))
+        kit.check_equal(result["nodes"][node.name]["damaged_files"], 1, "damaged files")
+        kit.wait_for("no good copy", lambda: kit.metric(node, "warren_repairs_without_good_copy") == 1)
+        kit.check("Damaged files: 1" in ctl(cluster, node, "check_data_integrity", code=69), "the check does not name the damage")
+        kit.check(node.is_ready(), "damage makes the node unready")
+
+
+def test_overdue_pass_fails_the_check():
+    """The rate is too low for the interval"""
+    with kit.cluster(nodes=1, settings={**SMALL, "scrub.rate": "64KiB", "scrub.interval_ms": 1000}) as cluster:
+        fill(cluster, "queue", messages(100))
+        kit.wait_for("the check fails", lambda: b"two intervals" in cluster.nodes[0].get("/api/health/checks/data-integrity")[1])
+
+
+def change_manifest(path, old, new):
+    """Changes the state in a manifest and corrects its checksum, as damage in memory before a checkpoint would."""
+    checksum = ctypes.CDLL("libxxhash.so.0").XXH3_64bits
+    checksum.restype, checksum.argtypes = ctypes.c_uint64, (ctypes.c_char_p, ctypes.c_size_t)
+    content = path.read_bytes()[:-8]
+    kit.check(old in content, f"{path} does not contain {old}")
+    content = content.replace(old, new)
+    path.write_bytes(content + struct.pack("<Q", checksum(content, len(content))))
+
+
+def test_divergent_replica_is_rebuilt():
+    """A replica with another length limit is reported, left alone without a majority, and rebuilt once two others agree"""
+    bodies, limit = messages(60), struct.pack("<Q", MAX_LENGTH)
+    with kit.cluster(settings=FAST) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "limited", arguments={"x-max-length": MAX_LENGTH})
+        fill(cluster, "queue", bodies)
+        wait_for_level(cluster)
+        witness, absent, node = cluster.nodes
+        kit.lead(cluster, "queue", witness)
+        kit.terminate(node)
+        change_manifest(node.dir / "data/groups/1/manifest", limit, struct.pack("<Q", MAX_LENGTH + 1))
+        with kit.connected(witness) as connection:
+            kit.publish(connection, "limited", [b"The changed replica is behind, so that it cannot be elected at once."])
+        kit.kill(absent)
+        kit.start(cluster, node)
+
+        def compares_until(condition):
+            node.change("POST", f"/api/nodes/{node.name}/scrub")
+            return condition()
+        kit.wait_for("both report it", lambda: compares_until(lambda: all(integrity(one)["differing_replicas"] for one in (node, witness))))
+        kit.check("whose replicas differ" in ctl(cluster, node, "scrub", code=FOUND_DAMAGE), "the result does not name the mismatch")
+        kit.check(all("state_differs" in kit.read_log(one) and "rebuild" not in kit.read_log(one) for one in (node, witness)),
+                  "the logs while no majority agrees")
+
+        kit.start(cluster, absent)
+        kit.wait_for("the rebuild", lambda: compares_until(lambda: "replica rebuilt" in kit.read_log(node)), 60)
+        kit.wait_for("all agree", lambda: compares_until(lambda: all(map(is_healthy, cluster.nodes))))
+        kit.check(limit in (node.dir / "data/groups/1/manifest").read_bytes(), "the rebuilt replica has the wrong limit")
+        kit.check(all("replica rebuilding" not in kit.read_log(one) for one in (witness, absent)), "a correct replica was rebuilt")
+        kit.check(read_all(node, "queue", len(bodies)) == bodies, "the messages are not those that were sent")
+
+
+def write_meta_checkpoint(cluster, connection):
+    kit.declare(connection, "bound")
+    connection.call(1, "queue.bind", queue="bound", exchange="amq.direct", routing_key="the-right-key")
+    for number in range(10):
+        Api(cluster.nodes[0]).put(f"/global-parameters/padding-{number}", {"value": "x" * 40000})
+    for node in cluster.nodes:
+        kit.wait_for("a checkpoint of the meta group", (node.dir / "data/groups/0/manifest").exists)
+
+
+def test_divergent_meta_replica_is_reported():
+    """Scheduled comparisons find a node with another binding. Only that node fails the check, and it does not lead"""
+    with kit.cluster(settings={**FAST, "scrub.compare_interval_ms": 1000}) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            write_meta_checkpoint(cluster, connection)
+        node = cluster.nodes[0]
+        kit.terminate(node)
+        change_manifest(node.dir / "data/groups/0/manifest", b"the-right-key", b"the-wrong-key")
+        kit.start(cluster, node)
+        kit.wait_for("the node differs", lambda: kit.metric(node, "warren_replicas_differing") == 1 and not is_healthy(node))
+        for other in kit.others(cluster, node):
+            kit.wait_for("the others report it", lambda: kit.metric(other, "warren_replica_mismatches_total") and is_healthy(other))
+        kit.wait_for("another node leads the meta group", lambda: node.get("/health/leader")[0] == 503)
+
+
+@kit.limit(180)
+def test_page_shows_damage():
+    """The node's page starts a pass, and the banner and the table of nodes show what it has found"""
+    if not pathlib.Path("/usr/bin/chromedriver").exists():
+        raise kit.Skip("needs the packages chromium, chromium-driver and python3-selenium")
+    with kit.cluster(nodes=1, settings=FAST) as cluster:
+        node = cluster.nodes[0]
+        fill(cluster, "queue", messages(30))
+        damage(node, FILES["queue"], b"message 00007")
+        told = subprocess.run(["/usr/bin/python3", str(TOUR.with_name("page_integrity.py")), f"http://127.0.0.1:{node.http_port}",
+                               node.name, *filter(None, [os.environ.get(PICTURES)])], capture_output=True, text=True, timeout=170,
+                              check=False)
+        kit.check(told.returncode == 0, told.stderr[-4000:])
