@@ -25,6 +25,7 @@ from forwarding_load import ForwardingLoad  # noqa: E402
 FIRST_RELEASE = "caa49d8"
 LEVEL_4_RELEASE = "df0d79b"
 LAST_RELEASE, LAST_RELEASE_LEVEL = "90600d8", 6
+LAST_LEVEL_WITHOUT_COMPARISONS = 6
 BUILD_PATIENCE = 600
 PROMISES = ("duplicated_unflagged", "redelivered_on_open_channel", "reordered", "resurrected", "returned", "foreign")
 
@@ -130,6 +131,21 @@ def level_of(cluster: Cluster) -> int:
     return int(cluster.nodes[0].get_json("/api/cluster/members")["level"])
 
 
+def check_nothing_is_damaged(cluster: Cluster) -> None:
+    """Each replica has applied other entries with the old version, and has files that it wrote."""
+    kit.wait_for("a level that compares replicas", lambda: level_of(cluster) > LAST_LEVEL_WITHOUT_COMPARISONS)
+    for node in cluster.nodes:
+        path = f"/api/nodes/{node.name}/scrub"
+
+        def has_compared() -> bool:
+            node.change("POST", path)
+            kit.wait_for("the pass", lambda: not node.get_json(path)["scrub"]["request_running"], 60)
+            return bool(node.get_json(path)["comparisons"])
+        kit.wait_for("a comparison", has_compared)
+        status = node.get_json(path)
+        kit.check_equal((status["mismatches"], status["scrub"]["found_files"]), (0, 0), f"mismatches and damaged files of {node.name}")
+
+
 @kit.limit(600)
 @kit.heavy
 def test_rolling_upgrade() -> None:
@@ -140,6 +156,7 @@ def test_rolling_upgrade() -> None:
         with checked_traffic(cluster) as traffic:
             for node in cluster.nodes:
                 restart(node, new, traffic)
+        check_nothing_is_damaged(cluster)
 
 
 def upgrade_while_forwarding(commit: str, level: int) -> None:
@@ -161,6 +178,7 @@ def upgrade_while_forwarding(commit: str, level: int) -> None:
                 load.wait_for_progress()
         finally:
             load.stop()
+        check_nothing_is_damaged(cluster)
         load.collect_the_rest()
         print({target: len(bodies) for target, bodies in load.confirmed.items()})
         kit.check_equal(load.missing(), {}, "confirmed messages that did not arrive")
