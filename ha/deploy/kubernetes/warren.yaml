@@ -3,8 +3,24 @@
 #   kubectl apply -f warren.yaml
 # A new cluster creates the user `warren` with that password, because guest could log in only from inside a pod.
 #
-# The pods start in parallel, and any majority forms the cluster. Each pod keeps its name, node ID and volume. Confirmed messages
-# are stored on the volumes, so they survive even if all pods are lost at the same time.
+# The first three pods form the cluster together. Confirmed messages are stored on the volumes, so they survive even if all pods
+# are lost at the same time. A pod that loses its volume rejoins by itself. The chart in ha/deploy/helm has more features.
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: warren, labels: {app: warren}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: warren, labels: {app: warren}}
+rules:    # A pod reads its StatefulSet to tell a scale-down from a restart.
+  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [warren], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: warren, labels: {app: warren}}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: warren}
+subjects: [{kind: ServiceAccount, name: warren}]
+---
 apiVersion: v1
 kind: Service
 metadata: {name: warren-nodes, labels: {app: warren}}
@@ -42,7 +58,8 @@ spec:
   template:
     metadata: {labels: {app: warren}}
     spec:
-      terminationGracePeriodSeconds: 360
+      serviceAccountName: warren
+      terminationGracePeriodSeconds: 604800 # Only a scale-down, which moves replicas, takes more than 5 minutes.
       securityContext: {runAsNonRoot: true, runAsUser: 999, fsGroup: 999, seccompProfile: {type: RuntimeDefault}}
       affinity:
         podAntiAffinity:
@@ -57,24 +74,34 @@ spec:
           args:
             - >-
               exec /usr/bin/warrend
-              --set node.id=$((${HOSTNAME##*-} + 1)) --set node.name=warren@$HOSTNAME
+              --set node.name=warren@$HOSTNAME
               --set data_dir=/var/lib/warren --set listeners.tcp.default=5672 --set management.tcp=15672
               --set management.socket=/var/lib/warren/warren.sock
               --set cluster.listen=25672 --set cluster.secret_file=/etc/warren/secret
-              --set cluster.peers.1=warren-0.warren-nodes:25672 --set cluster.peers.2=warren-1.warren-nodes:25672
-              --set cluster.peers.3=warren-2.warren-nodes:25672
+              --set cluster_formation.peer_discovery_backend=k8s --set cluster_formation.k8s.service_name=warren-nodes
+              --set cluster_formation.target_cluster_size_hint=3 --set cluster.rejoin_after_removal=true
           env:
+            - {name: WARREN_POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: RABBITMQ_DEFAULT_USER, value: warren}
             - {name: RABBITMQ_DEFAULT_PASS, valueFrom: {secretKeyRef: {name: warren-cluster, key: password}}}
           ports:
             - {name: amqp, containerPort: 5672}
             - {name: management, containerPort: 15672}
             - {name: link, containerPort: 25672}
-          startupProbe: {httpGet: {path: /health/live, port: management}, periodSeconds: 1, failureThreshold: 300}
-          livenessProbe: {httpGet: {path: /health/live, port: management}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 3}
+          startupProbe:
+            httpGet: {path: /health/live, port: management}
+            periodSeconds: 1
+            failureThreshold: 300
+            terminationGracePeriodSeconds: 30
+          livenessProbe:
+            httpGet: {path: /health/live, port: management}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 3
+            terminationGracePeriodSeconds: 30
           readinessProbe: {httpGet: {path: /health/ready, port: management}, periodSeconds: 2, timeoutSeconds: 2}
-          lifecycle:    # A restarted pod is ready before its replicas have caught up, so wait for them before stopping.
-            preStop: {exec: {command: [warrenctl, --quiet, await_online_quorum_plus_one, -t, "300"]}}
+          lifecycle:    # Waits for the other pods' replicas before a restart, and leaves the cluster in a scale-down.
+            preStop: {exec: {command: [/usr/share/warren/ha/deploy/kubernetes/pod, pre-stop]}}
           volumeMounts:
             - {name: data, mountPath: /var/lib/warren}
             - {name: secret, mountPath: /etc/warren, readOnly: true}

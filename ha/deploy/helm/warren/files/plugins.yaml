@@ -1,0 +1,25 @@
+# The plugins that Warren has built in. A test compares this list with config/plugins.c.
+- rabbitmq_auth_backend_cache
+- rabbitmq_auth_backend_http
+- rabbitmq_auth_mechanism_ssl
+- rabbitmq_consistent_hash_exchange
+- rabbitmq_delayed_message_exchange
+- rabbitmq_event_exchange
+- rabbitmq_federation
+- rabbitmq_federation_management
+- rabbitmq_federation_prometheus
+- rabbitmq_management
+- rabbitmq_management_agent
+- rabbitmq_message_deduplication
+- rabbitmq_peer_discovery_common
+- rabbitmq_peer_discovery_k8s
+- rabbitmq_prometheus
+- rabbitmq_random_exchange
+- rabbitmq_recent_history_exchange
+- rabbitmq_sharding
+- rabbitmq_shovel
+- rabbitmq_shovel_management
+- rabbitmq_shovel_prometheus
+- rabbitmq_stream
+- rabbitmq_stream_management
+- rabbitmq_web_dispatch

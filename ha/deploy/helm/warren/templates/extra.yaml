@@ -1,0 +1,4 @@
+{{- range .Values.extraDeploy }}
+---
+{{ include "warren.render" (list $ .) }}
+{{- end }}

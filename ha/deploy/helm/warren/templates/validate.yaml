@@ -1,0 +1,13 @@
+{{- /* Helm renders the templates in reverse alphabetical order, so these checks run before a wrong value can break another template. */ -}}
+{{- $types := .Files.Get "files/types.yaml" | fromYaml -}}
+{{- $unsupported := .Files.Get "files/unsupported.yaml" | fromYaml -}}
+{{- $problems := include "warren.checkNames" (dict "values" .Values "types" $types "prefix" "" "unsupported" $unsupported) -}}
+{{- /* The other checks rely on the types. */ -}}
+{{- if not (contains " must be " $problems) -}}
+{{- range list "warren.checkFormats" "warren.checkBroker" "warren.checkKubernetes" "warren.checkChanges" -}}
+{{- $problems = print $problems (include . $) -}}
+{{- end -}}
+{{- end -}}
+{{- if $problems -}}
+{{- fail (print "Warren's chart cannot use these values:" (replace "\n" "\n  - " $problems)) -}}
+{{- end -}}
