@@ -1,0 +1,305 @@
+"""The chart and the manifest against a real API server, with their pods running as plain processes."""
+
+import base64
+import contextlib
+import json
+import pathlib
+import signal
+import socket
+import ssl
+import urllib.parse
+import urllib.request
+
+import certificates
+import kit
+from load import Load
+from simulated_cluster import TIMEOUT, run
+from test_templates import nested, refusal
+
+SMALL = "shards = 1\ncluster.groups = 4\nwal.file_size = 4MiB\n"
+LOGIN = ("user", "secret")
+# A queue with one replica is lost unless a scale-down moves it.
+LONE_REPLICAS = {f"lone-{number}": {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1} for number in range(5)}
+
+
+def small(count, **values):
+    return {"replicaCount": count, "extraConfiguration": SMALL, "auth": {"password": LOGIN[1]}, **values}
+
+
+def secret(namespace, name):
+    return {key: base64.b64decode(text).decode() for key, text in namespace.get(f"secret/{name}")["data"].items()}
+
+
+def fetch(url, user="", password=""):
+    credentials = base64.b64encode(f"{user}:{password}".encode()).decode()
+    with urllib.request.urlopen(urllib.request.Request(url, headers={"Authorization": f"Basic {credentials}"} if user else {}),
+                                timeout=kit.PATIENCE) as response:
+        return response.read().decode()
+
+
+def wait_for_cluster(namespace, count, login=LOGIN, prefix=""):
+    """Waits until `count` pods are the only members, and each queue has its replicas. Returns the members by pod name."""
+    namespace.wait_for_pods(count)
+
+    def settled():
+        reply = json.loads(fetch(f"http://{namespace.pod(0).address}:15672{prefix}/api/cluster/members", *login))
+        found = sorted((member["name"], member["state"], member["running"]) for member in reply["members"])
+        kit.check(len(found) == len({name for name, _, _ in found}), f"a name is there twice: {found}")
+        if found != [(f"warren@warren-{ordinal}", "member", True) for ordinal in range(count)] or not reply["settled"]:
+            raise kit.Problem(str(reply))
+        return {member["name"].partition("@")[2]: member for member in reply["members"]}
+    return kit.wait_for(f"the cluster has settled with {count} members", settled, timeout=TIMEOUT, interval=0.5)
+
+
+def lose_volume(namespace, ordinal):
+    """Kills a pod without its hook and deletes its volume. Returns when the StatefulSet has replaced the pod."""
+    old = namespace.pod(ordinal)
+    namespace.kubectl("delete", "pvc", f"data-{old.name}", "--wait=false")
+    namespace.kubelet.held.add(old.name)
+    old.container.signal(signal.SIGKILL)
+    namespace.kubectl("delete", "pod", old.name, "--wait=false")
+    kit.wait_for("the pod has ended", lambda: old.ended)
+    namespace.kubelet.held.discard(old.name)
+    kit.wait_for("a new pod runs", lambda: namespace.pod(ordinal).is_running(), timeout=TIMEOUT)
+
+
+def crash(namespace, ordinal):
+    """Kills a pod's container, which stays down until the test removes the pod's name from kubelet.held."""
+    pod = namespace.pod(ordinal)
+    namespace.kubelet.held.add(pod.name)
+    pod.container.signal(signal.SIGKILL)
+    kit.wait_for("the container has exited", lambda: not pod.is_running() and not pod.ready)
+
+
+def claims(namespace):
+    return {claim["metadata"]["name"]: claim["metadata"]["uid"] for claim in namespace.get("pvc")["items"]}
+
+
+def test_life_cycle(namespace):
+    """With the default values: install, spread over zones, upgrade, evict, uninstall and install again, without losing a message"""
+    kit.check("violates PodSecurity" in refusal(namespace.kubectl, "run", "unrestricted", "--image=none", "--dry-run=server",
+                                                "--overrides", '{"spec": {"hostPID": true}}'), "Pod Security is not enforced")
+    notes = namespace.deploy({}, "--wait", f"--timeout={TIMEOUT}s")
+    first = secret(namespace, "warren")
+    command, = (line for line in notes.splitlines() if " get secret " in line)
+    login = ("user", run("sh", "-c", command))
+    kit.check_equal(login[1], first["rabbitmq-password"], "the password that the notes print")
+    members = wait_for_cluster(namespace, 3, login)
+    kit.check_equal(sorted(member["zone"] for member in members.values()), ["a", "b", "c"], "the members' zones")
+    kit.check("warren@warren-2" in namespace.execute(0, "warrenctl", "cluster_status"), "warrenctl in a pod")
+    with Load(namespace, *login) as load:
+        for settings, expected in (({"auth.password": "new"}, "applies only to a new cluster"),
+                                   ({"auth.erlangCookie": "c" * 16}, "auth.erlangCookie cannot change"),
+                                   ({"clustering.tls.enabled": True}, "clustering.tls.enabled cannot change")):
+            message = refusal(namespace.deploy, nested(settings))
+            kit.check(expected in message, message)
+        old = namespace.pods()
+        namespace.deploy({"extraConfiguration": "heartbeat = 17"})
+        wait_for_cluster(namespace, 3, login)
+        kit.check(all(pod.ended for pod in old), "the upgrade has not replaced all pods")
+        kit.check("heartbeat = 17" in namespace.execute(1, "warrenctl", "environment"), "the new setting")
+        kit.check_equal(secret(namespace, "warren"), first, "the Secret after the upgrade")
+        load.wait_for_confirms()
+
+        def evict(name):
+            return namespace.api.call("POST", f"/api/v1/namespaces/{namespace.name}/pods/{name}/eviction",
+                                      {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})
+        namespace.kubelet.held.add("warren-1")
+        kit.wait_for("the budget allows an eviction", lambda: evict("warren-1"))
+        kit.check("disruption budget" in refusal(evict, "warren-2"), "a second eviction")
+        namespace.kubelet.held.clear()
+        wait_for_cluster(namespace, 3, login)
+
+        namespace.helm("uninstall", "warren")
+        kit.wait_for("the pods have stopped", lambda: not namespace.pods(), timeout=60)
+        namespace.deploy({})
+        wait_for_cluster(namespace, 3, login)
+
+
+def test_features(namespace):
+    """TLS, definitions, metrics, the node's zone label and awkward text all work, and an upgrade keeps the certificates"""
+    for kind in ("ServiceMonitor", "PrometheusRule"):    # These accept any content.
+        plural = f"{kind.lower()}s"
+        namespace.api.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", {
+            "metadata": {"name": f"{plural}.monitoring.coreos.com"},
+            "spec": {"group": "monitoring.coreos.com", "scope": "Namespaced", "names": {"kind": kind, "plural": plural}, "versions": [{
+                "name": "v1", "served": True, "storage": True,
+                "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}})
+    namespace.kubectl("wait", "--for=condition=Established", "crd", "--all")
+    login = ("'a #$(HOSTNAME) {{ b }}'", "\" #$$(PATH) {{ .Release.Name }} = 'é' \\n\"")
+    definitions = {"queues": [{"name": "of-{{ .Release.Name }}", "vhost": "/", "durable": True}]}
+    values = nested({
+        "auth.username": login[0], "auth.password": login[1], "clustering.name": "# $(WARREN_POD) \"{{",
+        "auth.tls": {"enabled": True, "autoGenerated": True}, "clustering.tls.enabled": True,
+        "loadDefinition": {"enabled": True, "existingSecret": "{{ .Release.Name }}-definitions"},
+        "extraSecrets.definitions": {"load_definition.json": json.dumps(definitions)}, "extraSecretsPrependReleaseName": True,
+        "extraConfiguration": SMALL + "management.path_prefix = /broker", "extraPlugins": "rabbitmq_stream",
+        "service": {"type": "LoadBalancer", "extraPorts": [{"name": "stream", "port": 5552}]},
+        "memoryHighWatermark": {"enabled": True, "type": "absolute", "value": "512Mi"},
+        "zoneSpreading": {"readNodeLabel": True, "topologyKey": "kubernetes.io/hostname"},
+        "ingress": {"enabled": True, "tls": True, "extraHosts": [{"name": "other.local"}]},
+        "networkPolicy": {"allowExternal": False, "ingressNSMatchLabels": {"team": "a"}},
+        "metrics.enabled": True, "metrics.prometheusRule": {"enabled": True, "rules": [{"alert": "Down", "expr": "up == 0"}]},
+        "metrics.serviceMonitor": {"default": {"enabled": True}, "perObject": {"enabled": True},
+                                   "detailed": {"enabled": True, "family": ["queue_coarse_metrics"]}}})
+    namespace.deploy(values)
+    members = wait_for_cluster(namespace, 3, login, "/broker")
+    pods = namespace.pods()
+    kit.check_equal([members[pod.name]["zone"] for pod in pods], [pod.latest["spec"]["nodeName"] for pod in pods], "the zones")
+    kit.check_equal(json.loads(fetch(f"http://{pods[0].address}:15672/broker/api/cluster-name", *login))["name"],
+                    values["clustering"]["name"], "the cluster's name")
+
+    generated = {name: secret(namespace, name) for name in ("warren-generated-certs", "warren-cluster-certs")}
+    pair = generated["warren-generated-certs"]
+    (namespace.folder / "client.pem").write_text(pair["tls.crt"] + pair["tls.key"])
+    context = ssl.create_default_context(cadata=pair["ca.crt"])
+    for name in ("warren", f"warren.{namespace.name}.svc", f"warren-0.warren-headless.{namespace.name}.svc.cluster.local"):
+        context.wrap_socket(socket.create_connection((pods[0].address, 5671)), server_hostname=name).close()
+    context.check_hostname = False      # The test's own client has only addresses.
+    with contextlib.suppress(*kit.LOSSES), kit.connected((pods[0].address, 5671), user=login[0], password=login[1], tls=context):
+        raise AssertionError("a client without a certificate could connect")
+    context.load_cert_chain(namespace.folder / "client.pem")
+    with kit.connected((pods[0].address, 5671), user=login[0], password=login[1], tls=context) as connection:
+        kit.publish(connection, "of-warren", [b"over TLS"])
+    socket.create_connection((pods[0].address, 5552)).close()
+
+    monitor = namespace.get("servicemonitor/warren")["spec"]
+    selector = ",".join(f"{key}={value}" for key, value in monitor["selector"]["matchLabels"].items())
+    slices = json.loads(namespace.kubectl("get", "endpointslices", f"--selector={selector}", "--output=json"))["items"]
+    kit.check_equal(len(monitor["endpoints"]), 3, "the ServiceMonitor's endpoints")
+    for endpoint in monitor["endpoints"]:
+        targets = [(target["addresses"][0], port["port"]) for found in slices for target in found["endpoints"] or []
+                   for port in found["ports"] if port["name"] == endpoint["port"]]
+        kit.check_equal(sorted(address for address, _ in targets), sorted(pod.address for pod in pods), "the scraped pods")
+        query = urllib.parse.urlencode(endpoint.get("params", {}), doseq=True)
+        scraped = "".join(fetch(f"http://{address}:{port}{endpoint['path']}?{query}") for address, port in targets)
+        kit.check("queue_messages_ready" in scraped, f"{endpoint}: {scraped[:200]}")
+    kit.check('protocol="clustering"' in fetch(f"http://{pods[0].address}:9419/metrics"), "the nodes use no certificate between them")
+
+    namespace.deploy({**values, "replicaCount": 2})
+    wait_for_cluster(namespace, 2, login, "/broker")
+    kit.check_equal({name: secret(namespace, name) for name in generated}, generated, "the certificates after the upgrade")
+    kit.check_equal(namespace.pods(), pods[:2], "the pods after scaling")
+
+
+def test_existing_secrets(namespace):
+    """A single pod without a persistent volume takes its password, cluster secret, certificate and settings from existing Secrets"""
+    authority = certificates.Authority(namespace.folder, "own")
+    certificate, key = authority.issue("own-server")
+    certificates.openssl("pkey", "-in", key, "-out", f"{key}.encrypted", "-aes128", "-passout", "pass:of #the key")
+    namespace.api.call("POST", f"/api/v1/namespaces/{namespace.name}/secrets", {"metadata": {"name": "own"}, "stringData": {
+        "password": "own\n", "cookie": "a secret of the cluster\n", "key": "of #the key",
+        "extraConfiguration": SMALL + "default_vhost = own",
+        "tls.crt": certificate.read_text() + authority.file.read_text(), "tls.key": pathlib.Path(f"{key}.encrypted").read_text()}})
+    namespace.deploy(nested({
+        "replicaCount": 1, "persistence.enabled": False, "extraConfigurationExistingSecret": "own", "auth.username": "guest",
+        "auth.existingPasswordSecret": "own", "auth.existingSecretPasswordKey": "password",
+        "auth.existingErlangSecret": "own", "auth.existingSecretErlangKey": "cookie",
+        "auth.tls": {"enabled": True, "existingSecret": "own", "existingSecretFullChain": True, "sslOptionsVerify": "verify_none",
+                     "sslOptionsPassword": {"enabled": True, "existingSecret": "own", "key": "key"}}}))
+    wait_for_cluster(namespace, 1, ("guest", "own"))
+    context = authority.context()
+    context.check_hostname = False
+    with kit.connected((namespace.pod(0).address, 5671), user="guest", password="own", vhost="own", tls=context) as connection:
+        kit.declare(connection, "queue")
+
+
+def test_lost_volume(namespace):
+    """Each pod in turn loses its volume and rejoins, while messages are published"""
+    namespace.deploy(small(3))
+    wait_for_cluster(namespace, 3)
+    with Load(namespace, *LOGIN) as load:
+        for ordinal in range(3):
+            before = claims(namespace)[f"data-warren-{ordinal}"]
+            lose_volume(namespace, ordinal)
+            wait_for_cluster(namespace, 3)
+            kit.check(claims(namespace)[f"data-warren-{ordinal}"] != before, "the pod still has its old volume")
+            load.wait_for_confirms()
+
+
+def test_scaling_retained(namespace):
+    """1, 3, 5, 1 and 3 pods, with helm and kubectl, on volumes that a scale-down retains"""
+    namespace.deploy(small(1))
+    wait_for_cluster(namespace, 1)
+    first = namespace.pod(0)
+    with Load(namespace, *LOGIN) as load:
+        namespace.deploy(small(3))
+        members = wait_for_cluster(namespace, 3)
+        kit.check_equal(len({member["replicas"] for member in members.values()}), 1, f"different numbers of replicas: {members}")
+        namespace.deploy(small(5))
+        wait_for_cluster(namespace, 5)
+        volumes = claims(namespace)
+        with Load(namespace, *LOGIN, queues=LONE_REPLICAS):
+            for count in (1, 3):
+                namespace.scale(count)
+                wait_for_cluster(namespace, count)
+                load.wait_for_confirms()
+        kit.check_equal(claims(namespace), volumes, "the volumes")
+        kit.check_equal((namespace.pod(0), first.starts), (first, 1), "the first pod and the number of its starts")
+
+
+def test_scaling_deleted(namespace):
+    """5, 3, 1 and 3 pods on volumes that a scale-down deletes, with pods that are down meanwhile"""
+    deleting = {"persistentVolumeClaimRetentionPolicy": {"enabled": True, "whenScaled": "Delete"}}
+    namespace.deploy(small(5, **deleting))
+    wait_for_cluster(namespace, 5)
+    with Load(namespace, *LOGIN) as load:
+        crash(namespace, 3)     # It has no hook that could run, so pod 4 must remove it.
+        kit.wait_for("the StatefulSet has noticed", lambda: namespace.get("statefulset/warren")["status"]["readyReplicas"] == 4)
+        for count, expected in ((0, "would delete all messages"), (3, "wait until all pods are ready")):
+            message = refusal(namespace.deploy, small(count, **deleting))
+            kit.check(expected in message, message)
+        namespace.scale(3)
+        wait_for_cluster(namespace, 3)
+        load.wait_for_confirms()
+
+        crash(namespace, 0)
+        namespace.scale(1)
+        kit.wait_for("the scale-down waits", lambda: all("waiting for warren@warren-0 to run" in namespace.pod(at).log() for at in (1, 2)))
+        namespace.kubelet.held.clear()
+        wait_for_cluster(namespace, 1)
+        kit.wait_for("the volumes are deleted", lambda: list(claims(namespace)) == ["data-warren-0"], interval=0.5)
+        load.wait_for_confirms()
+
+        crash(namespace, 0)
+        namespace.scale(3)
+        kit.wait_for("the empty pods wait for the first", lambda: all("waits_to_join" in namespace.pod(at).log() for at in (1, 2)))
+        kit.check_equal([pod.ready for pod in namespace.pods()], [False] * 3, "the readiness without the only pod that has data")
+        namespace.kubelet.held.clear()
+        wait_for_cluster(namespace, 3)
+
+
+def test_interruptions(namespace):
+    """Scaling to 0, a scale-down that is taken back, and one that comes with a new configuration lose nothing"""
+    namespace.deploy(small(4))
+    wait_for_cluster(namespace, 4)
+    with Load(namespace, *LOGIN) as load:
+        last = namespace.pod(3)
+        namespace.scale(3)
+        kit.wait_for("the node begins to leave", lambda: "to leave the cluster" in last.log())
+        namespace.scale(4)
+        wait_for_cluster(namespace, 4)
+        load.wait_for_confirms()
+        namespace.deploy(small(0), "--force-conflicts")     # kubectl has taken over the number of replicas.
+        namespace.wait_for_pods(0)
+        namespace.deploy(small(4, clustering={"tls": {"enabled": True}}))
+        wait_for_cluster(namespace, 4)
+        namespace.deploy(small(1, clustering={"tls": {"enabled": True}}, image={"tag": "next"}))
+        wait_for_cluster(namespace, 1)
+
+
+def test_manifest(namespace):
+    """The released manifest is upgraded to the current one, whose pods rejoin after a lost volume and after a scale-down"""
+    login = ("warren", "secret")
+    namespace.kubectl("create", "secret", "generic", "warren-cluster", f"--from-literal=secret={'s' * 32}",
+                      f"--from-literal=password={login[1]}")
+    namespace.kubectl("apply", f"--filename={pathlib.Path(__file__).with_name('released.yaml')}")
+    wait_for_cluster(namespace, 3, login)
+    with Load(namespace, *login):
+        namespace.kubectl("apply", f"--filename={kit.places.ROOT}/ha/deploy/kubernetes/warren.yaml")
+        wait_for_cluster(namespace, 3, login)
+        lose_volume(namespace, 0)
+        wait_for_cluster(namespace, 3, login)
+        for count in (2, 3):
+            namespace.scale(count)
+            wait_for_cluster(namespace, count, login)

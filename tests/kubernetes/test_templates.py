@@ -1,0 +1,142 @@
+"""What `helm template` renders and refuses. These tests need no API server."""
+
+import base64
+import json
+import re
+
+import kit
+import yaml
+from simulated_cluster import CHART, run
+
+MONITORED = {"enabled": True, "serviceMonitor": {"default": {"enabled": True}}}
+
+
+def render(values, *options):
+    """Returns {(kind, name): object}."""
+    text = run("helm", "template", "warren", CHART, "--values=-", *options, text=json.dumps(values))
+    return {(found["kind"], found["metadata"]["name"]): found for found in yaml.safe_load_all(text) if found}
+
+
+def pod_of(objects):
+    return objects["StatefulSet", "warren"]["spec"]["template"]
+
+
+def nested(settings):
+    """Turns {"a.b": 1} into {"a": {"b": 1}}."""
+    values = {}
+    for path, value in settings.items():
+        *sections, key = path.split(".")
+        section = values
+        for name in sections:
+            section = section.setdefault(name, {})
+        section[key] = value
+    return values
+
+
+def refusal(function, *arguments):
+    try:
+        function(*arguments)
+    except kit.Problem as problem:
+        return str(problem)
+    raise AssertionError(f"accepted: {arguments}")
+
+
+def test_chart_files():
+    """The chart passes helm lint, and its lists agree with values.yaml, the broker and the build"""
+    run("helm", "lint", "--strict", CHART)
+
+    def compare(values, types, path):
+        kit.check_equal(sorted(values), sorted(types), f"the names in {path or 'files/types.yaml'}")
+        for key, value in values.items():
+            if isinstance(types[key], dict):
+                compare(value, types[key], f"{path}{key}.")
+            else:
+                kit.check_equal(types[key], {dict: "map", list: "list", bool: "boolean"}.get(type(value), "scalar"), path + key)
+
+    def load(name):
+        return yaml.safe_load((CHART / name).read_text())
+
+    compare({**load("values.yaml"), "enabled": True}, load("files/types.yaml"), "")
+    root = kit.places.ROOT
+    kit.check_equal(load("files/plugins.yaml"), re.findall(r'\{"(rabbitmq_\w+)"', (root / "config/plugins.c").read_text()), "plugins")
+    kit.check(f"VERSION {load('Chart.yaml')['appVersion']} " in (root / "CMakeLists.txt").read_text(), "appVersion is not Warren's version")
+    kit.check_equal(pod_of(render({}))["spec"]["containers"][0]["image"], f"warren:{load('Chart.yaml')['appVersion']}", "the image")
+
+
+def test_unsupported_values():
+    """Every Bitnami value that the chart lacks is refused with advice, unless it asks for nothing"""
+    unsupported = yaml.safe_load((CHART / "files/unsupported.yaml").read_text())
+    message = refusal(render, nested({path: "something" for path in unsupported}))
+    for path, entry in unsupported.items():
+        kit.check(re.search(rf"- {re.escape(path)} is not supported.*: {re.escape(entry['advice'])}", message), f"{path}: {message}")
+    kit.check("ldap is not supported" in refusal(render, {"ldap": {"enabled": True}}), "LDAP")
+    kit.check("route is not supported" in refusal(render, nested({"route.web.enabled": True})), "a route")
+    harmless = {path: entry["accepted"][0] if "accepted" in entry else "" for path, entry in unsupported.items()}
+    harmless.update({"ldap": {"enabled": False, "uri": "ldap://directory"}, "hostPorts": {"amqp": ""}, "global.ofAnotherChart": 1,
+                     "auth.password": "p", "auth.erlangCookie": "c" * 16})
+    kit.check_equal(render(nested(harmless)), render({"auth": {"password": "p", "erlangCookie": "c" * 16}}), "the objects")
+
+
+def test_wrong_values():
+    """Misspelt, mistyped, contradictory and unsafe values are refused by name"""
+    for settings, expected in [
+        ({"auth.pasword": "x"}, "auth.pasword is not a value of this chart"),
+        ({"auth.tls.enabled": "false"}, "auth.tls.enabled must be true or false"),
+        ({"auth": "x"}, "auth must be a map"),
+        ({"replicaCount": 10}, "replicaCount must be a number from 0 to 9"),
+        ({"auth.password": 12345678}, "auth.password must be in quotes"),
+        ({"auth.erlangCookie": "short"}, "auth.erlangCookie must be one line of 16"),
+        ({"auth.username": "a\nloopback_users = none"}, "auth.username must be one line"),
+        ({"auth.username": "a = b", "auth.enableLoopbackUser": True}, "auth.username must be made of letters"),
+        ({"clusterDomain": "local\ndefault_user = b"}, "clusterDomain must be a DNS name"),
+        ({"memoryHighWatermark.enabled": True, "memoryHighWatermark.value": "1Gi"}, "memoryHighWatermark.value must be a fraction"),
+        ({"image.repository": "bitnami/rabbitmq"}, "names RabbitMQ's image"),
+        ({"extraPlugins": "rabbitmq_stream rabbitmq_mqtt"}, "The plugin rabbitmq_mqtt is not available"),
+        ({"extraConfiguration": "heartbeat = 5\n data_dir = /tmp"}, "extraConfiguration sets data_dir"),
+        ({"auth.tls.enabled": True}, "exactly one source of the certificate"),
+        ({"auth.tls.enabled": True, "auth.tls.serverKey": "k"}, "exactly one source of the certificate"),
+        ({"loadDefinition.enabled": True}, "loadDefinition.enabled needs a file"),
+        ({"pdb.minAvailable": 2, "pdb.maxUnavailable": 0}, "are both set"),
+        ({"rbac.create": False}, "must be able to read their StatefulSet"),
+        ({"metrics.serviceMonitor.enabled": True}, "need metrics.enabled"),
+        ({"persistentVolumeClaimRetentionPolicy": {"enabled": True, "whenScaled": "Delete"}, "terminationGracePeriodSeconds": 120},
+         "terminationGracePeriodSeconds must be at least 86400"),
+    ]:
+        message = refusal(render, nested(settings))
+        kit.check(expected in message, f"{settings}: {message}")
+
+
+def test_pod_template():
+    """A change of the configuration or the definitions restarts the pods, and a change of replicaCount does not"""
+    original = pod_of(render({}))
+    kit.check_equal(pod_of(render({"replicaCount": 5})), original, "the pod template")
+    kit.check(pod_of(render({"extraConfiguration": "heartbeat = 5"})) != original, "the configuration is not in the pod template")
+    first, second = (pod_of(render({"extraSecrets": {"definitions": {"load_definition.json": text}}})) for text in ("{}", "{ }"))
+    kit.check(first != second, "the definitions are not in the pod template")
+
+
+def test_bitnami_values():
+    """Common values of Bitnami's chart reach the objects"""
+    objects = render(nested({
+        "global.imageRegistry": "registry", "image.tag": "7", "global.imagePullSecrets": ["a", {"name": "b"}],
+        "commonLabels": {"team": "{{ .Release.Name }}", "number": 1000000}, "pdb.minAvailable": "60%", "persistence.storageClass": "-",
+        "service.type": "NodePort", "service.nodePorts.amqp": "30672", "podAntiAffinityPreset": "hard", "metrics": MONITORED,
+        "memoryHighWatermark": {"enabled": True, "type": "absolute", "value": "512Mi"}, "livenessProbe.initialDelaySeconds": 9,
+        "customReadinessProbe": {"tcpSocket": {"port": "amqp"}}}), "--api-versions=security.openshift.io/v1")
+    pod = pod_of(objects)["spec"]
+    container, = pod["containers"]
+    kit.check_equal((container["image"], pod["imagePullSecrets"]), ("registry/warren:7", [{"name": "a"}, {"name": "b"}]), "the image")
+    kit.check_equal({(found["metadata"]["labels"]["team"], found["metadata"]["labels"]["number"]) for found in objects.values()},
+                    {("warren", "1000000")}, "commonLabels")
+    kit.check_equal(objects["PodDisruptionBudget", "warren"]["spec"]["minAvailable"], "60%", "the disruption budget")
+    kit.check_equal(objects["StatefulSet", "warren"]["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"], "", "the class")
+    kit.check_equal(objects["Service", "warren"]["spec"]["ports"][0],
+                    {"name": "amqp", "port": 5672, "targetPort": "amqp", "nodePort": 30672}, "the AMQP port")
+    kit.check_equal(list(pod["affinity"]["podAntiAffinity"]), ["requiredDuringSchedulingIgnoredDuringExecution"], "the affinity")
+    kit.check_equal((container["livenessProbe"]["initialDelaySeconds"], container["readinessProbe"]),
+                    (9, {"tcpSocket": {"port": "amqp"}}), "the probes")
+    kit.check("runAsUser" not in container["securityContext"] and "fsGroup" not in pod["securityContext"], "IDs are fixed on OpenShift")
+    configuration = base64.b64decode(objects["Secret", "warren-config"]["data"]["warren.conf"]).decode()
+    kit.check("\nvm_memory_high_watermark.absolute = 512MiB\n" in configuration, configuration)
+    kit.check_equal(objects["ServiceMonitor", "warren"]["spec"]["endpoints"],
+                    [{"port": "metrics", "path": "/metrics", "interval": "30s"}], "the endpoints")
