@@ -217,6 +217,7 @@ static int check(struct config *c, struct err *err)
     }
     code = place_log(c, err);
     if (!code) code = config_form(c, err);
+    if (!code) config_lone_node_listen(c);
     if (!code) code = check_cluster(c, err);
     if (code) return code;
     if (c->heartbeat_ms * 3 > c->election_timeout_ms)

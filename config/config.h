@@ -165,6 +165,7 @@ struct config {
     int64_t discovery_limit, discovery_interval_ms;
     int64_t cluster_groups, cluster_replicas, cluster_node_timeout_ms, cluster_transfer_rate;
     int64_t cluster_replace_failed_after_ms;
+    bool cluster_listen_is_implicit; /* The node can do without that port. */
     int64_t election_timeout_ms, heartbeat_ms;
     bool throttle_large_messages;
     int64_t shards;

@@ -78,5 +78,7 @@ void config_warn(struct config *c, const char *format, ...) __attribute__((forma
 
 /* formation.c: cluster.peers, cluster.listen and node.id from RabbitMQ's cluster_formation keys. */
 int config_form(struct config *c, struct err *err);
+/* lone_node.c: sets cluster.listen and the secret of a node without peers that is configured as RabbitMQ is. */
+void config_lone_node_listen(struct config *c);
 
 #endif

@@ -23,6 +23,7 @@
 #include "node/start/owner.h"
 #include "node/start/pid_file.h"
 #include "node/start/ports.h"
+#include "node/start/restart.h"
 #include "node/start/security.h"
 #include "node/start/service.h"
 #include "node/start/settings.h"
@@ -34,9 +35,9 @@ enum { LOG_FLUSH_MS = 2000 };
 
 /* What serve() and run() may give beside an error. */
 enum {
-    BEGIN_ANEW = -1, /* somebody has asked for a reset */
-    LEFT = -2,       /* the cluster has let this node go, and a service manager must not start it again */
-    RESTART = -3,    /* The process starts again on the same data directory. */
+    REQUESTED = -1, /* The node has asked for a restart, which may change the data directory. */
+    LEFT = -2,      /* the cluster has let this node go, and a service manager must not start it again */
+    RESTART = -3,   /* The process starts again on the same data directory. */
 };
 enum { STOP_ANSWER_MS = 100 /* the request that asked for the stop gets its answer */ };
 
@@ -144,7 +145,10 @@ static int open_http(struct http **http, struct node *node, struct security *sec
                                  .version = c->product_version,
                                  .cluster_name = c->cluster_name,
                                  .management = &c->management,
-                                 .config = c};
+                                 .config = c,
+                                 .join_is_removed = join_is_removed,
+                                 .join_check = join_check,
+                                 .reset_after_leaving = restart_reset_after_leaving};
     bool wanted = *params.address || !no_socket || params.tls.tls || params.metrics_tls.tls || *addresses->metrics ||
                   definitions;
     return wanted ? http_open(http, &params, err) : 0;
@@ -161,8 +165,10 @@ static void announce_start(const struct node_settings *settings, const struct no
 }
 
 static int serve(struct node_settings *settings, const struct node_listeners *listeners, struct security *security,
-                 const struct http_definitions *definitions, const struct config *c, struct err *err)
+                 const struct http_definitions *definitions, const struct config *c, struct restart *restart,
+                 struct err *err)
 {
+    bool is_blank = node_start_is_blank(settings->start_mode);
     struct node *node;
     struct http *http = NULL;
     struct runner *runner = NULL;
@@ -175,15 +181,16 @@ static int serve(struct node_settings *settings, const struct node_listeners *li
     if (code) return code;
     service_opening();
     struct join_params join = {settings, c, security};
-    enum join_outcome outcome = join_before_open(&join, err);
-    if (outcome == JOIN_OPEN && node_open(&node, settings, listeners, err)) outcome = join_after_failure(&join, err);
+    enum join_outcome outcome = is_blank ? JOIN_OPEN : join_before_open(&join, err);
+    if (outcome == JOIN_OPEN && node_open(&node, settings, listeners, err))
+        outcome = is_blank ? JOIN_FAILED : join_after_failure(&join, err);
     if (outcome != JOIN_OPEN) return outcome == JOIN_FAILED ? (int)err->code : outcome == JOIN_RESTART ? RESTART : 0;
     code = node_start(node, err);
     if (code) return code;
     code = open_http(&http, node, security, &addresses, definitions, c, err);
-    if (!code) code = runner_open(&runner, node, c, err);
+    if (!code && !is_blank) code = runner_open(&runner, node, c, err);
     struct http_links links = {runner, links_status, link_restart, links_check};
-    if (http && !code) http_set_links(http, &links);
+    if (http && runner && !code) http_set_links(http, &links);
     if (!code) {
         announce_start(node_settings(node), listeners, &addresses, c);
         if (wait_for_signal(node, &signals, settings->logger, security, http, c->cluster_rejoin_after_removal))
@@ -193,8 +200,9 @@ static int serve(struct node_settings *settings, const struct node_listeners *li
     if (runner) runner_drain(runner);
     if (runner) runner_close(runner);
     node_stop(node);
-    if (!code && node_removed_any(node) && service_listens()) code = LEFT;
-    if (!code && node_wants_reset_any(node)) code = BEGIN_ANEW;
+    if (!code && restart_is_wanted(restart, node)) code = REQUESTED;
+    if (!code && (node_removed_any(node) || settings->start_mode == NODE_START_REMOVED) && service_listens())
+        code = LEFT;
     outside_close(settings->outside);
     settings->outside = NULL;
     node_close(node);
@@ -291,7 +299,7 @@ static int create_data_dir(struct data_lock *lock, const char *path, struct err 
 
 static int run(const struct options *o, struct data_lock *lock, struct node_settings *settings,
                const struct node_listeners *listeners, struct security *security,
-               const struct http_definitions *definitions)
+               const struct http_definitions *definitions, struct restart *restart)
 {
     struct err err;
     const struct config *c = &o->config;
@@ -304,13 +312,14 @@ static int run(const struct options *o, struct data_lock *lock, struct node_sett
                       warren_commit, LEVEL_NOW);
         log_motd(settings->logger, c->motd_file);
         settings->audit = audit_trail_create();
-        code = serve(settings, listeners, security, definitions, c, &err);
+        restart_adjust_settings(restart, settings);
+        code = serve(settings, listeners, security, definitions, c, restart, &err);
         audit_trail_destroy(settings->audit);
         pid_file_close(&pid_file);
     }
-    if (code == BEGIN_ANEW) code = data_move_aside(c->data_dir, &err) ? EXIT_SOFTWARE : BEGIN_ANEW;
+    if (code == REQUESTED) code = restart_change_data(restart, c, &err) ? EXIT_SOFTWARE : RESTART;
     if (code == LEFT) return EXIT_LEFT;
-    if (!code || code == BEGIN_ANEW || code == RESTART) return code;
+    if (!code || code == RESTART) return code;
     logger_flush(settings->logger, LOG_FLUSH_MS); /* The reason for the exit must be the last line of the output. */
     fprintf(stderr, "warrend: %s\n", err.text);
     return EXIT_SOFTWARE;
@@ -322,7 +331,7 @@ static void tell(const char *text)
 }
 
 /* What is done before the configuration is used. Returns the exit code. */
-static int begin(struct options *o, struct data_lock *lock)
+static int begin(struct options *o, struct data_lock *lock, struct restart *restart)
 {
     struct err err;
     if (o->config.secret_missing) {
@@ -331,8 +340,10 @@ static int begin(struct options *o, struct data_lock *lock)
         return EXIT_CONFIG;
     }
     int code = data_lock_take(lock, o->config.data_dir, &err);
+    if (!code) code = restart_tidy(restart, &o->config, &err);
     if (!code && o->reset) code = data_move_aside(o->config.data_dir, &err);
-    if (!code && !o->reset_only) code = discovery_run(&o->config, tell, &err);
+    if (!code && !o->reset_only && !node_start_is_blank(restart->mode)) code = discovery_run(&o->config, tell, &err);
+    if (!code && !o->reset_only) ports_drop_implicit_if_taken(&o->config);
     if (code) fprintf(stderr, "warrend: %s\n", err.text);
     return code ? EXIT_SOFTWARE : 0;
 }
@@ -352,26 +363,29 @@ int main(int argc, char **argv)
         return code;
     }
     struct err err;
+    struct restart restart;
+    restart_init(&restart);
+    if (restart.is_restart) o->reset = false;
     code = 0;
     went_wrong(data_check_owner(o->config.data_dir, &err), &o->config, &err, &code);
     if (!code && (o->check_only || o->reset || o->force))
         went_wrong(owner_become(o->config.data_dir, &err), &o->config, &err, &code);
-    if (!code && !o->check_only) code = begin(o, &lock);
+    if (!code && !o->check_only) code = begin(o, &lock, &restart);
     if (code || o->reset_only) {
         mem_free(o);
         return code;
     }
     code = prepare(&settings, &listeners, &security, &definitions, o);
     if (!code && o->check_only) puts("the configuration is valid");
-    if (!code && !o->check_only) code = run(o, &lock, &settings, &listeners, &security, definitions);
+    if (!code && !o->check_only) code = run(o, &lock, &settings, &listeners, &security, definitions, &restart);
     outside_close(settings.outside);
     http_definitions_close(definitions);
     security_close(&security);
     if (settings.logger) logger_close(settings.logger);
     settings_free(&settings);
     mem_free(o);
-    if (code != BEGIN_ANEW && code != RESTART) return code;
-    execv("/proc/self/exe", argv); /* the same process for a service manager */
+    if (code != RESTART) return code;
+    restart_exec(&restart, argv);
     fprintf(stderr, "warrend: cannot restart the process: %s\n", strerror(errno));
     return EXIT_SOFTWARE;
 }

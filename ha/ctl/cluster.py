@@ -113,15 +113,33 @@ def number_of(call, wanted):
     raise Failure(NOT_MEMBER)
 
 
+def has_stopped_app(call, number):
+    """RabbitMQ forgets a node whose process runs after stop_app. Such a node can hand its replicas over."""
+    member = next(member for member in members_of(call) if member["id"] == number)
+    if not member["running"] or member["name"] == call.node:
+        return False
+    return bool((call.api.find(path_of("nodes", member["name"])) or {}).get("listeners_suspended"))
+
+
+def has_left(call, number):
+    left = [member for member in members_of(call) or [] if member["id"] == number]
+    return not left, f"{left[0].get('replicas')} remaining" if left else ""
+
+
 @command("forget_cluster_node", "[--offline] [--force] <existing_cluster_member_node>",
          "Removes a failed node from the cluster and rebuilds its replicas on other nodes",
          SECTION, words=(1, 1), switches={"all-in-khepri": bool, "force": bool}, default_timeout=MOVE_TIMEOUT,
          details=[("--force", "remove the node even if some Raft groups have no quorum without it; their queues can be lost permanently")],
          banner=lambda call: f"Removing node {call.words[0]} from the cluster",
          examples=[("forget_cluster_node warren@c",
-                    "remove a node that has failed permanently; its node ID cannot be used again")])
+                    "remove a node that has failed permanently, or one that has run stop_app")])
 def forget_cluster_node(call):
-    path = path_of("cluster", "members", number_of(call, call.words[0]))
+    number = number_of(call, call.words[0])
+    path = path_of("cluster", "members", number)
+    if has_stopped_app(call, number):
+        call.api.post(f"{path}/leave")
+        call.wait(lambda: has_left(call, number), Progress("waiting for the replicas to move", call.quiet))
+        return
     try:
         call.api.delete(path + ("?force=true" if call.option("force") else ""))
     except Refused as refused:
@@ -132,37 +150,24 @@ def forget_cluster_node(call):
 
 @command("leave_cluster", "", "Moves a running node's replicas to other nodes, then removes the node from the cluster", SECTION,
          default_timeout=MOVE_TIMEOUT, banner=lambda call: f"Removing node {call.node_or_url()} from the cluster ...",
-         examples=[("leave_cluster -n warren@c", "the node stops when its replicas have moved; its node ID cannot be used again")])
+         examples=[("leave_cluster -n warren@c", "the node stops when its replicas have moved; reset it before it joins again")])
 def leave_cluster(call):
     """The node stops by itself at the end: nobody answers then, and that is what is waited for."""
     number, name = number_of(call, call.node), call.node
+    own = call.api.find("/api/this-node") or {}
     call.api.post(path_of("cluster", "members", number, "leave"))
+    if (own.get("name"), own.get("state")) == (name, "suspended"):
+        from .service import stop_when_removed      # That module imports this one.
+        stop_when_removed(call)
+        return Message(f"Node {name} has left the cluster", "message")
 
     def question():
         try:
-            left = [member for member in members_of(call) or [] if member["id"] == number]
+            return has_left(call, number)
         except Unreachable:
             return True, ""
-        return not left, f"{left[0].get('replicas')} remaining" if left else ""
     call.wait(question, Progress("waiting for the replicas to move", call.quiet))
     return Message(f"Node {name} has left the cluster", "message")
-
-
-JOIN = ("join_cluster cannot add a running node, because a Warren node joins a cluster when it starts. In the new node's configuration, "
-        "set 'cluster.join = HOST:PORT' (any member), the cluster's secret and a node.id that has never been used. Then start the node. "
-        "For a local test cluster, run ha/cluster join")
-
-
-@command("join_cluster", "[--disc|--ram] <existing_cluster_member>",
-         "Succeeds if the node is already in the given node's cluster. A new node joins through cluster.join", SECTION, words=(1, 1),
-         switches={"disc": bool, "ram": bool},
-         banner=lambda call: f"Clustering node {call.node_or_url()} with {call.words[0]}")
-def join_cluster(call):
-    """A node that is a member already has what was asked for; another one finds its cluster when it starts."""
-    wanted = call.words[0]
-    if wanted in [node["name"] for node in call.api.get("/api/nodes")]:
-        return
-    raise Failure(JOIN)
 
 
 def refused(name, usage, about, instead, words=(0, None), switches=None, section=SECTION):

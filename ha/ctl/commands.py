@@ -11,7 +11,8 @@ import typing
 FAMILIES = {
     "help": "autocomplete help version",
     "nodes": "await_online_nodes await_settled await_startup ping status wait",
-    "service": "force_reset reset resume_listeners shutdown start_app stop stop_app suspend_listeners",
+    "joining": "force_reset join_cluster reset",
+    "service": "resume_listeners shutdown start_app stop stop_app suspend_listeners",
     "limits": (
         "activate_free_disk_space_monitoring deactivate_free_disk_space_monitoring set_disk_free_limit "
         "set_vm_memory_high_watermark"),
@@ -19,7 +20,7 @@ FAMILIES = {
     "cluster": (
         "change_cluster_node_type cluster_status force_boot force_standalone_khepri_boot "
         "forget_cluster_node "
-        "join_cluster leave_cluster rename_cluster_node set_cluster_name update_cluster_nodes"),
+        "leave_cluster rename_cluster_node set_cluster_name update_cluster_nodes"),
     "users": (
         "add_user authenticate_user change_password clear_password clear_user_limits delete_user hash_password "
         "list_user_limits list_users set_user_limits set_user_tags"),
@@ -87,14 +88,14 @@ FAMILIES = {
 
 # Commands that change one node. They never go through a load balancer (one_node.py).
 ONE_NODE = frozenset((
-    "activate_free_disk_space_monitoring deactivate_free_disk_space_monitoring drain force_reset leave_cluster reset "
+    "activate_free_disk_space_monitoring deactivate_free_disk_space_monitoring drain force_reset join_cluster leave_cluster reset "
     "reset_node_auth_attempt_metrics resume_listeners revive rotate_logs set_disk_free_limit set_log_level "
     "set_vm_memory_high_watermark shutdown start_app stop stop_app suspend_listeners").split())
 # Those of them that any node can carry out for another. With --url and -n they work if that node cannot be reached.
 ADDRESSED_BY_NAME = frozenset("close_all_connections drain leave_cluster reset_node_auth_attempt_metrics revive".split())
 # Which argument of a command is the name of a node.
 NODE_ARGUMENT = {"add_member": 1, "add_replica": 1, "delete_member": 1, "delete_replica": 1, "forget_cluster_node": 0, "grow": 0,
-                 "join_cluster": 0, "shrink": 0, "transfer_leadership": 1}
+                 "shrink": 0, "transfer_leadership": 1}
 
 CTL, DIAGNOSTICS, QUEUES = "rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queues"
 UPGRADE, PLUGINS, STREAMS = "rabbitmq-upgrade", "rabbitmq-plugins", "rabbitmq-streams"

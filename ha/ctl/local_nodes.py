@@ -79,14 +79,14 @@ def running() -> list[LocalNode]:
 
 def _tcp_listeners(port: int) -> list[tuple[str, int]]:
     """Returns the address and owner of each TCP socket that listens on `port`."""
-    listeners = []
+    found = []
     for table, family in (("tcp", socket.AF_INET), ("tcp6", socket.AF_INET6)):
         for row in _rows(table, 9):
             address, _, number = row[1].partition(":")
             if row[3] == TCP_LISTENING and int(number, 16) == port:
                 packed = b"".join(int(address[at:at + 8], 16).to_bytes(4, sys.byteorder) for at in range(0, len(address), 8))
-                listeners.append((socket.inet_ntop(family, packed).removeprefix("::ffff:"), int(row[7])))
-    return listeners
+                found.append((socket.inet_ntop(family, packed).removeprefix("::ffff:"), int(row[7])))
+    return found
 
 
 def _accepts(listener: str, host: str) -> bool:
@@ -122,16 +122,20 @@ def trustworthy(addresses: list[tuple[str, int]]) -> list[LocalNode]:
     return [node for node in nodes if node in trusted or node.uid in users]
 
 
-def _reports_listener(node: LocalNode, host: str, port: int) -> bool:
+def listeners(node: LocalNode) -> list[dict[str, typing.Any]]:
+    """Returns the listeners that the node reports for itself, or none if it does not answer."""
     connection = node.connection()
     try:
         overview = json.loads(connection.request("GET", "/api/overview", {}, None, LISTENERS_TIMEOUT)[2])
-        return any((one["node"], one["port"]) == (overview["node"], port) and _accepts(one["ip_address"].strip("[]") or "::", host)
-                   for one in overview["listeners"])
+        return [one for one in overview["listeners"] if one["node"] == overview["node"]]
     except (Unreachable, TimedOut, ValueError, KeyError):
-        return False
+        return []
     finally:
         connection.close()
+
+
+def _reports_listener(node: LocalNode, host: str, port: int) -> bool:
+    return any(one["port"] == port and _accepts(one["ip_address"].strip("[]") or "::", host) for one in listeners(node))
 
 
 def listening_at(nodes: list[LocalNode], host: str, port: int) -> list[LocalNode]:

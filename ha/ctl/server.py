@@ -4,15 +4,20 @@ import contextlib
 import os
 import pathlib
 import pwd
+import secrets
 import shlex
 import shutil
+import socket
 import subprocess
 import sys
+import time
 
-from . import layout, target
+from . import layout, local_nodes, target
 from .outcome import CONFIGURATION, OK, SOFTWARE, USAGE, Failure
 
 HA = pathlib.Path(__file__).resolve().parent.parent
+DETACH_WAIT, POLL_INTERVAL = 5.0, 0.02      # seconds
+COOKIE_BYTES = 20
 HELP = """\
 usage: rabbitmq-server [-detached] [-APPLICATION KEY VALUE ...]
 
@@ -78,6 +83,20 @@ def become_owner(settings: dict[str, str]) -> None:
     os.setuid(owner.st_uid)
 
 
+def create_cookie(settings: dict[str, str]) -> None:
+    """RabbitMQ creates its cookie at the first start, and scripts copy that file to the other nodes before join_cluster."""
+    home = layout.system_path("/var/lib/rabbitmq")
+    has_own_way = any(key.startswith(("cluster.secret", "cluster.peers", "cluster.join", "cluster_formation.")) for key in settings)
+    if has_own_way or os.environ.get("RABBITMQ_ERLANG_COOKIE") or not settings["data_dir"].startswith(f"{home}/mnesia/"):
+        return
+    with contextlib.suppress(OSError):      # The cookie exists, or the node has to do without one.
+        os.makedirs(home, exist_ok=True)
+        with open(os.open(f"{home}/.erlang.cookie", os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o400), "w", encoding="ascii") as file:
+            file.write(secrets.token_hex(COOKIE_BYTES).upper())
+            file.flush()
+            os.fsync(file.fileno())
+
+
 def open_output(data_dir: str) -> int:
     """Opens the file for a detached node's output: beside the data folder, or inside it if the parent is read-only."""
     data_dir = os.path.abspath(data_dir)
@@ -89,13 +108,27 @@ def open_output(data_dir: str) -> int:
         return os.open(os.path.join(data_dir, "warrend.out"), flags, 0o640)
 
 
-def detach(command: list[str], data_dir: str) -> int:
-    """Checks the configuration first, because nobody sees the errors of a detached node."""
+def has_local_socket(settings: dict[str, str], before: set[local_nodes.LocalNode]) -> bool:
+    """Checks for the node's configured socket, or for a default socket that is not one of `before`."""
+    path = settings.get("management.socket") or os.environ.get("WARREN_URL", "").removeprefix("unix:")
+    if not path.startswith("/"):
+        return path == "none" or bool(set(local_nodes.running()) - before)
+    with socket.socket(socket.AF_UNIX) as probe:
+        return probe.connect_ex(path) == 0
+
+
+def detach(command: list[str], settings: dict[str, str]) -> int:
+    """Checks the configuration first, because nobody sees the errors of a detached node. Then waits briefly for the node's local
+    socket, because scripts often call rabbitmqctl in their next line."""
     checked = subprocess.run([*command, "--check-config"], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, check=False)
     if checked.returncode:
         return checked.returncode
-    output = open_output(data_dir)
-    subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
+    output = open_output(settings["data_dir"])
+    before = set(local_nodes.running())
+    node = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
+    end = time.monotonic() + DETACH_WAIT
+    while node.poll() is None and time.monotonic() < end and not has_local_socket(settings, before):
+        time.sleep(POLL_INTERVAL)
     return OK
 
 
@@ -109,10 +142,11 @@ def start(words: list[str]) -> int:
         os.environ["RABBITMQ_SERVER_START_ARGS"] = f"{os.environ.get('RABBITMQ_SERVER_START_ARGS', '')} {shlex.join(erlang)}"
     command = [program(), *arguments]
     become_owner(settings)
+    create_cookie(settings)
     if os.environ.get("RABBITMQ_LOG_BASE"):
         os.makedirs(os.environ["RABBITMQ_LOG_BASE"], exist_ok=True)
     if "-detached" in words:
-        return detach(command, settings["data_dir"])
+        return detach(command, settings)
     os.execv(command[0], command)
 
 

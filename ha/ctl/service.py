@@ -24,9 +24,11 @@ FORCE_DETAILS = [("--force", "proceed even if some Raft groups lose their quorum
 
 
 def wait_until_it_leads_nothing(call, number):
-    """There is nobody else to lead while no other node runs, or in a group with one replica."""
+    """A group keeps its leader if no other replica is on a running node that is in service."""
     def question():
-        led = sum(group["leader"] == number and group["placement"] != [number] for group in call.api.get("/api/cluster/groups"))
+        successors = {member["id"] for member in members_of(call) if member["running"] and member["state"] == "member"} - {number}
+        led = sum(group["leader"] == number and not successors.isdisjoint(group["placement"])
+                  for group in call.api.get("/api/cluster/groups"))
         return not led, f"Raft groups still led by this node: {led}"
     if len(facts.running_nodes(call)) > 1:
         call.wait(question, Progress("waiting for leaders to move", call.quiet))
@@ -153,6 +155,47 @@ def stop(call):
 
 # Service without ending the process
 
+def node_state(call):
+    """Returns "running", "suspended", "blank", "removed" or "stopping". Earlier versions always count as running."""
+    return (call.api.find("/api/this-node") or {}).get("state", "running")
+
+
+def wait_for_restart(call, question, progress):
+    """Waits for a node whose process replaces itself. Only its default socket gets a new name and has to be found again."""
+    api = call.api
+    api.connection.close()
+    has_default_socket = api.connection.scheme == "unix" and api.connection.host.startswith("@")
+    (call.wait_for_start if has_default_socket else call.wait)(question, progress)
+
+
+def stop_when_removed(call):
+    """A node that leaves its cluster after stop_app would otherwise wait for reset."""
+    wait_for_restart(call, lambda: (node_state(call) == "removed", "the node is still a member"),
+                     Progress("waiting for the replicas to move", call.quiet))
+    call.api.post("/api/this-node/stop")
+
+
+def drain_if_possible(call):
+    """A node without a majority leads nothing, and has to be stopped all the same before it can be reset."""
+    found = call.api.find("/api/cluster/members") or {}
+    own = [member for member in found.get("members", []) if member["name"] == call.node]
+    if not own or len(found["members"]) == 1 or not found["leader"]:
+        return
+    if own[0]["state"] == "member":
+        try:
+            call.api.post(path_of("cluster", "members", own[0]["id"], "drain"))
+        except Refused as refused:
+            if refused.status != 412:       # All other members are leaving.
+                raise
+    wait_until_it_leads_nothing(call, own[0]["id"])
+
+
+def revive_if_drained(call):
+    members = members_of(call) or []
+    if len(members) > 1 or any(member["state"] == "draining" for member in members):
+        call.api.post(path_of("cluster", "members", number_of(call, call.node), "revive"))
+
+
 def own_connections(call):
     return [connection for connection in pages(call, "/api/connections", ("name", "node"))
             if connection["node"] == call.node]
@@ -164,11 +207,8 @@ def own_connections(call):
                                                                     f"{call.node_or_url()} ...",
          examples=[("stop_app -n warren@b", "take the node out of service until start_app; its replicas still count towards quorum")])
 def stop_app(call):
-    number = number_of(call, call.node)
     call.api.post("/api/this-node/listeners/suspend")
-    if len(members_of(call) or []) > 1:     # the only one cannot give its leadership to anybody
-        call.api.post(path_of("cluster", "members", number, "drain"))
-    wait_until_it_leads_nothing(call, number)
+    drain_if_possible(call)
     for connection in own_connections(call):
         try:
             call.api.delete(path_of("connections", connection["name"]), headers={"X-Reason": "node stop requested"})
@@ -181,9 +221,12 @@ def stop_app(call):
          banner=lambda call: f"Starting node {call.node_or_url()} ...",
          examples=[("start_app -n warren@b", "resume service; this does not start a stopped process, which needs the service manager")])
 def start_app(call):
+    was_blank = node_state(call) in ("blank", "removed")
     call.api.post("/api/this-node/listeners/resume")
-    if len(members_of(call) or []) > 1:
-        call.api.post(path_of("cluster", "members", number_of(call, call.node), "revive"))
+    if was_blank:
+        wait_for_restart(call, call.is_ready, Progress("waiting for the node", call.quiet))
+        return
+    revive_if_drained(call)
     call.wait(call.is_ready, Progress("waiting for the node", call.quiet))
 
 
@@ -203,28 +246,3 @@ def suspend_listeners(call):
                              "The node will now accept client connections")
 def resume_listeners(call):
     call.api.post("/api/this-node/listeners/resume")
-
-
-# Beginning anew
-
-RUNNING = ("this command requires the 'rabbit' app to be stopped on the target node. Stop it with 'rabbitmqctl "
-           "stop_app'.")
-
-
-def resetting(name, banner, about):
-    @command(name, "", about, "Cluster", default_timeout=START_TIMEOUT,
-             banner=lambda call: f"{banner} node {call.node_or_url()} ...",
-             details=[("the data directory", "is not deleted, but moved to DATA_DIR.aside-1, DATA_DIR.aside-2 and so on")],
-             examples=[(f"{name} -n warren@a",
-                        "run stop_app first and start_app afterwards; a node in a larger cluster refuses, and must use leave_cluster")])
-    def run(call):
-        try:
-            call.api.post("/api/this-node/reset")
-        except Refused as refused:
-            raise Failure(RUNNING if "stop_app" in refused.text else refused.text) from None
-        call.wait_for_start(call.is_ready, Progress("waiting for the new node", call.quiet))
-    return run
-
-
-resetting("reset", "Resetting", "Resets a standalone node to its initial, empty state")
-resetting("force_reset", "Forcefully resetting", "Same as reset")

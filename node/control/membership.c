@@ -255,6 +255,10 @@ bool control_group_is_abandoned(struct broker *b, uint32_t group)
 /* All replicas of a node that leaves are elsewhere; only the meta group's is left, so that it learns of the end. */
 static void let_go(struct broker *b)
 {
+    /* A removed node exits, so one at a time: two of them could be the meta group's majority. */
+    const struct report *meta = &b->membership->reports[0];
+    for (uint32_t i = 0; i < meta->count; i++)
+        if (topology_member(b->params.topology, meta->members[i].node)->state == MEMBER_GONE) return;
     for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
         if (topology_member(b->params.topology, node)->state != MEMBER_LEAVING) continue;
         bool holds = false;
@@ -267,6 +271,7 @@ static void let_go(struct broker *b)
         if (holds || (b->leaders[0].node == node)) continue;
         struct topology_command c = member_state_command(node, MEMBER_GONE);
         question_housekeeping(b, &c);
+        return;
     }
 }
 

@@ -245,6 +245,7 @@ const struct route_entry route_table[] = {
      PUT = api_plugins_put, AUDITED(PUT, "plugins.set", "enabled")},
     {"/api/this-node/stop", TAG_ADMINISTRATOR, POST = api_stop},
     {"/api/this-node/reset", TAG_ADMINISTRATOR, POST = api_node_reset},
+    {"/api/this-node/join", TAG_ADMINISTRATOR, POST = api_node_join},
     {"/api/config/effective", TAG_ADMINISTRATOR, GET = api_effective_config},
     {"/api/rebalance/queues", TAG_ADMINISTRATOR, POST = api_rebalance, AUDITED(POST, "cluster.rebalanced", NULL)},
     {"/api/reset", TAG_ADMINISTRATOR, DELETE = api_reset, AUDITED(DELETE, "statistics.reset", NULL)},

@@ -128,6 +128,14 @@ static void handle(struct request *r, const struct route_entry *e, struct answer
     e->handlers[r->method](r, a);
 }
 
+/* A blank node keeps nothing. */
+static bool would_be_lost(const struct request *r, const struct route_entry *e)
+{
+    static const char own[] = "/api/this-node/";
+    return r->method != HTTP_GET && node_is_blank(r->http->params.node) &&
+           strncmp(e->pattern, own, sizeof own - 1) != 0;
+}
+
 static void call(struct request *r, const struct route_entry *e, struct answer *a)
 {
     request_handler *handler = r->method < HTTP_METHODS ? e->handlers[r->method] : NULL;
@@ -140,6 +148,9 @@ static void call(struct request *r, const struct route_entry *e, struct answer *
         a->challenge = true;
     } else if (!has_tag(r, e)) {
         refuse(a, r->wanted);
+    } else if (would_be_lost(r, e)) {
+        answer_error(a, 503, "service_unavailable",
+                     "this node has been reset or removed; run warrenctl start_app first");
     } else if (r->too_large) {
         answer_bad(a, "the body has more than %lld bytes", body_max(r));
     } else if (parse_body(r), !json_is_object(r->body) && handler != api_login && handler != api_definitions_post &&

@@ -177,8 +177,9 @@ void membership_second(struct shard *s)
     const struct member *own = member_of(s, s->settings->node);
     /* While the log is replayed, the ID can show an earlier holder. */
     if (s->id == 0 && own->history.generation == s->settings->generation) {
-        if (meta && group_has_voter(meta, s->settings->node)) node_serve(s);
-        if (own->state == MEMBER_GONE) node_removed(s);
+        bool votes = meta && group_has_voter(meta, s->settings->node);
+        if (votes) node_serve(s);
+        if (own->state == MEMBER_GONE) node_removed(s, votes);
     }
     if (!s->links || s->links_closed) return;
     update_roster(s);

@@ -12,6 +12,9 @@
 #include "node/shard/member_files.h"
 #include "node/shard/shard_internal.h"
 
+/* The remaining members may need a removed node's vote to drop it from the meta group. They cut its links after 5 s. */
+enum { REMOVED_VOTER_STAYS_MS = 5000 };
+
 struct listener {
     struct node *node;
     struct net_listener *net;
@@ -32,8 +35,11 @@ struct node {
     atomic_bool stopping;
     atomic_bool serving; /* its copy of the topology is one that others wait for */
     atomic_bool removed;
+    uint64_t exit_at_ms;   /* shard 0's: when a removed node exits at the latest; 0: no exit is pending */
     atomic_bool suspended; /* on purpose: the listeners are closed, the node runs */
-    atomic_bool reset_wanted;
+    atomic_bool just_joined;
+    bool restarts; /* written by the one thread that has set `stopping` */
+    struct node_restart restart;
     atomic_ullong limits[NODE_LIMIT_COUNT];
     struct foreground foreground;
     uint64_t started_ms, up_since_ms; /* wall clock; and one that nobody sets */
@@ -64,6 +70,8 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
     foreground_init(&n->foreground);
     atomic_init(&n->epoch, epoch);
     pthread_mutex_init(&n->epoch_lock, NULL);
+    atomic_init(&n->suspended, settings->start_mode != NODE_START_NORMAL);
+    atomic_init(&n->just_joined, settings->start_mode == NODE_START_JOINED);
     atomic_init(&n->limits[NODE_LIMIT_MEMORY], settings->memory_limit);
     atomic_init(&n->limits[NODE_LIMIT_DISK], n->settings.disk_free_limit);
     atomic_init(&n->limits[NODE_LIMIT_DISK_WATCHED], 1);
@@ -82,16 +90,26 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
 }
 
 /* The cluster has let this node go: it stops, and this disk is not used as a member's again. */
-void node_removed(struct shard *s)
+static void retire(struct shard *s)
 {
     struct node *n = s->node;
     struct err err;
-    if (atomic_exchange(&n->removed, true)) return;
     if (identity_retire(&n->settings, &err))
         logger_printf(n->settings.logger, LOG_ERROR, s->id, "node retirement_not_written error=\"%s\"", err.text);
     logger_printf(n->settings.logger, LOG_WARN, s->id,
                   "node removed_from_cluster action=\"this node exits; to reuse the server, start it with "
                   "--reset; see docs/operate/recovery.md\"");
+}
+
+void node_removed(struct shard *s, bool still_votes)
+{
+    struct node *n = s->node;
+    if (!atomic_exchange(&n->removed, true)) {
+        retire(s);
+        n->exit_at_ms = shard_now_ms(s) + REMOVED_VOTER_STAYS_MS;
+    }
+    if (!n->exit_at_ms || (still_votes && shard_now_ms(s) < n->exit_at_ms)) return;
+    n->exit_at_ms = 0;
     kill(getpid(), SIGTERM);
 }
 
@@ -173,7 +191,7 @@ int node_start(struct node *n, struct err *err)
     if (n->settings.cluster_listen) code = link_listen(&n->links, loop, n->settings.cluster_listen, on_peer, n, err);
     if (code) err_wrap(err, "cluster.listen");
     if (n->links) link_listener_on_note(n->links, on_link_note);
-    if (!code) code = open_listeners(n, err);
+    if (!code && !node_suspended_any(n)) code = open_listeners(n, err);
     if (!code && n->addresses.agent) {
         code = net_listen(&n->agent, loop, n->addresses.agent, n->addresses.backlog, on_agent_check, n, err);
         if (code) err_wrap(err, "agent.tcp");
@@ -276,6 +294,7 @@ int node_resume(struct node *n, struct err *err)
     struct resumption r = {.node = n, .err = err};
     shard_call_any(n->shards[0], resume, &r);
     if (!r.code) atomic_store(&n->suspended, false);
+    if (!r.code) atomic_store(&n->just_joined, false);
     return r.code;
 }
 
@@ -309,14 +328,34 @@ bool node_suspended_any(const struct node *n)
     return atomic_load(&((struct node *)n)->suspended);
 }
 
-void node_want_reset(struct node *n)
+bool node_request_restart(struct node *n, const struct node_restart *request)
 {
-    atomic_store(&n->reset_wanted, true);
+    if (node_removed_any(n) || atomic_exchange(&n->stopping, true)) return false;
+    n->restart = *request;
+    n->restarts = true;
+    kill(getpid(), SIGTERM);
+    return true;
 }
 
-bool node_wants_reset_any(const struct node *n)
+bool node_restart_requested(const struct node *n, struct node_restart *request)
 {
-    return atomic_load(&((struct node *)n)->reset_wanted);
+    *request = n->restart;
+    return n->restarts;
+}
+
+bool node_is_blank(const struct node *n)
+{
+    return node_start_is_blank(n->settings.start_mode);
+}
+
+void node_note_join(struct node *n)
+{
+    atomic_store(&n->just_joined, node_suspended_any(n));
+}
+
+bool node_has_just_joined(const struct node *n)
+{
+    return atomic_load(&n->just_joined);
 }
 
 uint64_t node_limit_any(const struct node *n, enum node_limit which)

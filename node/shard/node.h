@@ -42,7 +42,8 @@ uint8_t node_cut_off_from_any(struct node *n);
 bool node_disk_hangs_any(struct node *n);
 uint64_t node_disk_stalls_any(struct node *n); /* how often it has stalled since the start */
 void node_serve(struct shard *s);              /* from shard 0's thread */
-void node_removed(struct shard *s);            /* from shard 0's thread: the cluster let this node go */
+/* From shard 0's thread, every second once the cluster has let this node go. `still_votes`: in the meta group. */
+void node_removed(struct shard *s, bool still_votes);
 bool node_removed_any(const struct node *n);
 
 /* --- while it runs: any thread that is no shard's --- */
@@ -65,9 +66,24 @@ int node_resume(struct node *n, struct err *err); /* an address was taken meanwh
  * opens it when it resumes. Fails if the address is taken. Must not be called again once it has succeeded. */
 int node_add_stream_listener(struct node *n, const char *address, struct err *err);
 bool node_suspended_any(const struct node *n);
-/* The process begins anew, with a new folder of data, when the node has stopped: main.c asks. */
-void node_want_reset(struct node *n);
-bool node_wants_reset_any(const struct node *n);
+
+enum { NODE_ADDRESS_SIZE = 256 };
+/* A restart of the process, which node/start/restart.h carries out. */
+struct node_restart {
+    enum node_start_mode mode;
+    bool resets;                          /* The data is moved aside. */
+    char join_address[NODE_ADDRESS_SIZE]; /* of a member of the cluster to join, or empty */
+};
+/* Stops the node for a restart. Returns false, and does nothing, if the node is already stopping. */
+bool node_request_restart(struct node *n, const struct node_restart *request);
+/* Returns true, and fills `request`, if a restart was requested. Call it when the threads that may request one have ended. */
+bool node_restart_requested(const struct node *n, struct node_restart *request);
+/* Returns true if the process is only a stand-in that waits for reset, join_cluster or start_app. */
+bool node_is_blank(const struct node *n);
+/* Notes that join_cluster has succeeded. node_has_just_joined() is then true until the listeners are resumed. */
+void node_note_join(struct node *n);
+bool node_has_just_joined(const struct node *n);
+
 /* How many groups would lose their majority, if it stopped now, because too few nodes are connected. None in a cluster of
  * one. Whether the connected replicas are up to date is not considered: see node/http/state/quorum.h. */
 uint32_t node_critical_groups(struct node *n);

@@ -35,12 +35,26 @@ struct outside;
 struct audit_actor;
 struct audit_trail;
 
+/* How the process starts. All but the first are for the restarts of node/start/restart.h, and begin with suspended listeners. */
+enum node_start_mode {
+    NODE_START_NORMAL,
+    NODE_START_JOINED,  /* after join_cluster */
+    NODE_START_BLANK,   /* after reset, as a stand-in without data */
+    NODE_START_REMOVED, /* as a stand-in for a removed node whose data is still there */
+};
+
+static inline bool node_start_is_blank(enum node_start_mode mode)
+{
+    return mode == NODE_START_BLANK || mode == NODE_START_REMOVED;
+}
+
 struct node_settings {
     uint8_t node;                     /* from the configuration, until identity_check() has read it */
     uint8_t configured_node;          /* 0: the configuration names no ID */
     uint8_t listed_as;                /* this node's number in `peers`, or the ID that it asked for; may be 0 */
     uint32_t generation;              /* of the ID; 0 unless the cluster has assigned it */
     const struct group_floor *floors; /* as in membership_params; only while the shards open */
+    enum node_start_mode start_mode;
     const char *name;
     const char *data_dir;
     uint16_t shard_count; /* wanted; once the node is open those that it has */

@@ -9,7 +9,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "replication/sys/fs.h"
+
 enum { ASIDE_MAX = 1000, PATH_SIZE = 1024, NAME_SIZE = 260 };
+
+static const char pending_name[] = "aside-pending";
 
 /* What stands in RabbitMQ's folders: of a node, of all nodes, and its home. */
 static bool is_of_rabbitmq(const char *name)
@@ -71,21 +75,45 @@ static int move_entries(const char *folder, const char *to, struct err *err)
         if (stays(entry->d_name)) continue;
         snprintf(from, sizeof from, "%s/%s", folder, entry->d_name);
         snprintf(target, sizeof target, "%s/%s", to, entry->d_name);
-        if (mkdir(to, 0750) && errno != EEXIST) code = (int)err_set_errno(err, errno, "create %s", to);
-        else if (rename(from, target)) code = (int)err_set_errno(err, errno, "move %s to %s", from, target);
+        if (rename(from, target)) code = (int)err_set_errno(err, errno, "move %s to %s", from, target);
     }
     closedir(dir);
     return code;
 }
 
-/* Moves the entries back after a failure, because a part of the data is of no use in either place. */
+/* Where a directory cannot be synced, the order of the renames is up to the file system. */
+static int sync_folder(const char *folder, struct err *err)
+{
+    int code = fs_posix()->sync_dir(fs_posix(), folder, err);
+    return code == ERR_REFUSED ? 0 : code;
+}
+
+static int sync_parent(const char *path, struct err *err)
+{
+    char parent[PATH_SIZE + NAME_SIZE];
+    snprintf(parent, sizeof parent, "%s/..", path);
+    return sync_folder(parent, err);
+}
+
+/* The entries are gathered in a directory that gets its final name last. While it exists, the move is unfinished. After a
+ * failure they are moved back, because a part of the data is of no use in either place. */
 static int move_all_or_nothing(const char *folder, const char *aside, struct err *err)
 {
+    char pending[PATH_SIZE];
     struct err ignored;
-    int code = move_entries(folder, aside, err);
-    if (code && !move_entries(aside, folder, &ignored)) rmdir(aside);
-    if (!code && access(aside, F_OK) == 0) tell(folder, aside);
-    return code;
+    snprintf(pending, sizeof pending, "%s/%s", folder, pending_name);
+    if (mkdir(pending, 0750) && errno != EEXIST)
+        return errno == ENOENT ? 0 : (int)err_set_errno(err, errno, "create %s", pending);
+    int code = sync_folder(folder, err);
+    if (!code) code = move_entries(folder, pending, err);
+    if (code && !move_entries(pending, folder, &ignored)) rmdir(pending);
+    if (code) return code;
+    if (rmdir(pending) == 0) return sync_folder(folder, err); /* There was nothing to move. */
+    code = sync_folder(pending, err);
+    if (!code) code = sync_folder(folder, err);
+    if (!code && rename(pending, aside)) code = (int)err_set_errno(err, errno, "move %s to %s", pending, aside);
+    if (!code) tell(folder, aside);
+    return code ? code : sync_folder(folder, err);
 }
 
 static int move_inside(const char *folder, struct err *err)
@@ -100,6 +128,18 @@ static int move_inside(const char *folder, struct err *err)
                         folder);
 }
 
+static bool is_being_moved(const char *folder)
+{
+    char pending[PATH_SIZE];
+    snprintf(pending, sizeof pending, "%s/%s", folder, pending_name);
+    return access(pending, F_OK) == 0;
+}
+
+int data_finish_move(const char *folder, struct err *err)
+{
+    return is_being_moved(folder) ? move_inside(folder, err) : 0;
+}
+
 int data_move_aside(const char *folder, struct err *err)
 {
     char to[PATH_SIZE];
@@ -108,13 +148,13 @@ int data_move_aside(const char *folder, struct err *err)
     while (length > 1 && folder[length - 1] == '/') length--;
     snprintf(to, sizeof to, "%.*s", length, folder);
     /* Renaming a link would leave the data in place, and put the new node's data on another disk. */
-    if (lstat(to, &status) == 0 && S_ISLNK(status.st_mode)) return move_inside(folder, err);
+    if ((lstat(to, &status) == 0 && S_ISLNK(status.st_mode)) || is_being_moved(folder)) return move_inside(folder, err);
     for (unsigned n = 1; n < ASIDE_MAX; n++) {
         snprintf(to, sizeof to, "%.*s.aside-%u", length, folder, n);
         if (access(to, F_OK) == 0) continue;
         if (rename(folder, to) == 0) {
             tell(folder, to);
-            return 0;
+            return sync_parent(to, err);
         }
         if (errno == ENOENT) return 0;
         if (errno == EROFS || errno == EBUSY || errno == EACCES || errno == EPERM || errno == EXDEV)

@@ -10,6 +10,9 @@
  * After a failure, the data is where it was. */
 int data_move_aside(const char *folder, struct err *err);
 
+/* Completes a data_move_aside() that a crash has interrupted, if there is one. */
+int data_finish_move(const char *folder, struct err *err);
+
 /* Refuses a folder that a node of RabbitMQ keeps its data in. Changes nothing. */
 int data_check_owner(const char *folder, struct err *err);
 

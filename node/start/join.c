@@ -240,11 +240,16 @@ static void look_for_refusal(struct shard *s, void *arg)
     *(bool *)arg = !broker_leader(shard_broker(s), 0) && shard_refused_by(s, &why);
 }
 
-bool join_notice_removal(struct node *node)
+bool join_is_removed(struct node *node)
 {
     bool is_refused = false;
     shard_call_any(node_shard(node, 0), look_for_refusal, &is_refused);
-    return is_refused && peer_confirms_removal(node_settings(node)) && !identity_retire(node_settings(node), NULL);
+    return is_refused && peer_confirms_removal(node_settings(node));
+}
+
+bool join_notice_removal(struct node *node)
+{
+    return join_is_removed(node) && !identity_retire(node_settings(node), NULL);
 }
 
 static int judge_check(const struct admission_reply *reply, const char *address, struct err *err)
@@ -267,7 +272,7 @@ static int judge_check(const struct admission_reply *reply, const char *address,
 
 int join_check(const struct node_settings *s, const char *address, struct err *err)
 {
-    if (!can_have_peers(s))
+    if (!s->cluster_address || !s->secret_size)
         return (int)err_set(err, ERR_REFUSED, "this node cannot join a cluster without cluster.listen and a secret");
     struct admission_reply *first = mem_alloc(sizeof *first);
     struct admission_reply *reply = mem_alloc(sizeof *reply);
@@ -277,7 +282,8 @@ int join_check(const struct node_settings *s, const char *address, struct err *e
     for (unsigned node = 1; !code && best->verdict == ADMISSION_NOT_LEADER && node < MEMBERS_MAX; node++) {
         const char *other = first->roster.of[node].address;
         if (node == first->sender || !*other || ask(s, other, reply, NULL)) continue;
-        if (reply->verdict > ADMISSION_NOT_LEADER) best = reply;
+        /* If this node has lost its disk, it answers at its former self's address, for a cluster of its own. */
+        if (reply->roster.cluster == first->roster.cluster && reply->verdict > ADMISSION_NOT_LEADER) best = reply;
     }
     if (!code) code = judge_check(best, address, err);
     mem_free(reply);

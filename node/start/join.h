@@ -33,6 +33,8 @@ enum join_outcome join_after_failure(const struct join_params *params, struct er
 /* Finds out whether a running node is refused because it was removed while it was away. If a peer confirms that, it
  * marks the data as that of a removed node, and returns true. Takes a few seconds at most. */
 bool join_notice_removal(struct node *node);
+/* Makes the same check, and changes nothing. Any thread but a shard's. */
+bool join_is_removed(struct node *node);
 
 /* Asks the member at `address` whether this node could join, and changes nothing. Any thread but a shard's.
  *

@@ -37,3 +37,18 @@ int ports_check_free(const struct http_addresses *a, const struct config *c, str
     }
     return 0;
 }
+
+void ports_drop_implicit_if_taken(struct config *c)
+{
+    int fd;
+    struct err err;
+    if (!c->cluster_listen_is_implicit) return;
+    if (!socket_listen(c->cluster_listen, 1, &fd, &err)) {
+        close(fd);
+        return;
+    }
+    fprintf(stderr,
+            "warrend: warning: %s; this node cannot be part of a cluster until RABBITMQ_DIST_PORT is a free port\n",
+            err.text);
+    *c->cluster_listen = '\0';
+}

@@ -15,4 +15,7 @@ void ports_fill(struct http_addresses *a, const struct config *c);
  * again at each attempt while another process has a port. The error names key and address. */
 int ports_check_free(const struct http_addresses *a, const struct config *c, struct err *err);
 
+/* Drops a listener for other nodes that nobody has configured, with a warning, if its port is taken. */
+void ports_drop_implicit_if_taken(struct config *c);
+
 #endif

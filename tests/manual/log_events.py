@@ -19,7 +19,7 @@ CALLS = (
     (rf'\blogger_printf\([^,";]+,{LEVEL},[^,";]+,\s*{FORMAT}', "{}"),
     (rf'\b(?:engine|broker|link_peer)_note\([^,";]+,{LEVEL},\s*{FORMAT}', "{}"),
     (rf"\bnote\(g,{LEVEL},\s*{FORMAT}", "group=G {}"),
-    (rf"\baudit\(r,\s*{FORMAT}", "audit {} by= source="),
+    (rf"\b(?:this_node_)?audit\(r,\s*{FORMAT}", "audit {} by= source="),
     # A line that is formatted first and logged later is recognised by its shape.
     (rf'\b(?:log_format|snprintf)\([^,";]+,[^,";]+,\s*(?="[a-z]+ [a-z_%]+ [a-z_]+=){FORMAT}', "{}"),
 )

@@ -198,7 +198,7 @@ TABLE = [
         POST /api/queues/quorum/{v}/none/replicas/add /api/queues/quorum/{v}/none/leader /api/queues/quorum/replicas/on/none/grow
         /api/definitions /api/cluster/definitions/check /api/vhosts/{v}/start/none /api/users/bulk-delete /api/cluster/members/none/drain
         /api/cluster/members/none/revive /api/cluster/members/none/leave /api/this-node/log/rotate /api/this-node/listeners/none
-        /api/this-node/reset /api/rebalance/queues /api/nodes/none/scrub
+        /api/this-node/reset /api/this-node/join /api/rebalance/queues /api/nodes/none/scrub
         DELETE /api/queues/quorum/{v}/none/replicas/delete /api/queues/quorum/replicas/on/none/shrink /api/topic-permissions/{v}/none/none
         /api/cluster/members/none /api/reset /api/reset/none /api/auth/attempts/none /api/auth/attempts/none/source
         /api/global-parameters/drill-report%20none"""),

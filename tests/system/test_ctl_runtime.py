@@ -225,7 +225,7 @@ def test_message_sizes():
 
 
 def test_reset_of_a_node_that_is_alone():
-    """stop_app, reset, start_app: the node begins anew in the same process, its old data stays aside; members refuse"""
+    """stop_app, reset, start_app: the node begins anew in the same process, its old data stays aside"""
     with kit.cluster(1, settings=SETTINGS) as cluster:
         tools, node = Tools(cluster), cluster.nodes[0]
         tools.ctl("add_vhost", "shop")
@@ -251,29 +251,34 @@ def test_reset_of_a_node_that_is_alone():
         check_equal([row["name"] for row in tools.rows("list_queues")], ["new"], "queues after another start")
 
 
+@kit.limit(180)
 def test_a_member_without_a_majority_is_not_reset():
     """a restarted node refuses reset although it has not yet applied the entries that made the cluster grow"""
     with kit.cluster(1, settings={"cluster.groups": 1}) as cluster:
         cluster.add_node().start()
-        cluster.wait_settled(60)
+        kit.wait_for("the new node votes", lambda: "serves_clients" in kit.read_log(cluster.node(2)), 60)
         kit.kill(*cluster.nodes)
         tools = Tools(cluster)
         for node in cluster.nodes:
             node.start()
             kit.wait_for("the node answers", lambda: node.get("/health/ready"))
             tools.ctl("-n", node.name, "suspend_listeners")
-            check("leave_cluster" in tools.ctl("-n", node.name, "reset", code=69), f"reset of {node.name}")
+            check("cannot leave its cluster" in tools.ctl("-n", node.name, "reset", "-t", "16", code=69), f"reset of {node.name}")
             kit.kill(node)
 
 
-def test_a_member_is_not_reset():
-    """reset of one of several says what to do instead"""
+@kit.limit(180)
+def test_a_member_with_configured_peers_is_reset():
+    """reset makes a member leave, and start_app returns it to the configured cluster; the API leaves only if it is asked to"""
     with kit.cluster(settings=SETTINGS) as cluster:
-        tools = Tools(cluster)
+        tools, node = Tools(cluster), cluster.nodes[2]
         cluster.wait_settled(60)
-        tools.ctl("-n", cluster.nodes[2].name, "stop_app")
-        check("leave_cluster" in tools.ctl("-n", cluster.nodes[2].name, "reset", code=69), "reset of a member")
-        tools.ctl("-n", cluster.nodes[2].name, "start_app")
+        tools.ctl("-n", node.name, "stop_app")
+        check_equal(Api(node)("POST", "/this-node/reset", {}).status, 409, "a plain request to reset a member")
+        tools.ctl("-n", node.name, "reset")
+        cluster.wait_settled(60, wanted=[1, 2])
+        tools.ctl("-n", node.name, "start_app")
+        tools.ctl("-n", node.name, "await_online_nodes", "3")
 
 
 def test_rights_and_words_of_this_node():

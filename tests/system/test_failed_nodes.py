@@ -16,8 +16,8 @@ def wait_for_event(cluster, text):
 
 @kit.limit(240)
 def test_a_failed_node_is_replaced():
-    """The replicas of a node that stays down are rebuilt under load, and the cluster then survives another failure"""
-    with kit.cluster(nodes=4, settings=REPLACING) as cluster:
+    """The replicas of a node that stays down are rebuilt under load, the cluster survives another failure, and the node can return"""
+    with kit.cluster(nodes=4, settings={**REPLACING, "cluster.rejoin_after_removal": "true"}) as cluster:
         load = Load(cluster.node(1))
         cluster.wait_settled(60)
         kit.kill(cluster.node(4))
@@ -33,6 +33,10 @@ def test_a_failed_node_is_replaced():
 
         wait_for_event(cluster, "member not_replaced node=3 name=warren@node3 reason=\"too few nodes")
         kit.check_equal(member_ids(cluster.node(1)), [1, 2, 3], "the members of a cluster that has no node to spare")
+
+        for number in (3, 4):
+            cluster.node(number).start()
+        kit.wait_for("the removed node rejoins", lambda: len(member_ids(cluster.node(1))) == 4, 90)
 
 
 @kit.limit(240)

@@ -15,6 +15,10 @@ json_t *connections_here(struct http *h, const struct view *v);
 json_t *channels_here(struct http *h, const struct view *v);
 json_t *consumers_here(struct http *h);
 json_t *queues_here(struct http *h, const struct view *v); /* those whose group this node leads */
+/* Logs and records a change of this node. `format` makes the text after "audit ". */
+void this_node_audit(struct request *r, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Replies to a request to resume the listeners of a blank node, by starting the real one. */
+void app_start_blank_node(struct request *r, struct answer *a);
 void node_attempts_reset(struct http *h);
 /* {token: name, peer_host, peer_port} of those of these tokens (numbers with blanks between) that are here. */
 json_t *owners_here(struct http *h, struct slice tokens);

@@ -54,7 +54,7 @@ request_handler api_cluster_name_put, api_rebalance, api_reset, api_login, api_a
     api_auth_attempts_by_source, api_auth_attempts_reset, api_feature_flags_list, api_feature_flag_enable,
     api_deprecated_features_list, api_deprecated_features_used, api_effective_config, api_cli_index, api_rabbitmqadmin;
 request_handler api_log_get, api_log_levels_get, api_log_levels_put, api_log_rotate, api_limits_get, api_limits_put,
-    api_listeners_act, api_stop, api_node_reset, api_exchange_route, api_plugins_get, api_plugins_put,
+    api_listeners_act, api_stop, api_node_reset, api_node_join, api_exchange_route, api_plugins_get, api_plugins_put,
     api_this_node_get;
 request_handler api_events_list, api_node_log;
 request_handler api_audit_list, api_event_exchange_get, api_event_exchange_put, api_event_exchange_delete;

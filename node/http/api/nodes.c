@@ -168,6 +168,7 @@ json_t *node_here(struct http *h, const struct view *v)
     json_put(o, "id", json_integer(settings->node));
     json_put(o, "type", json_string("disc"));
     json_put(o, "running", json_true());
+    json_put(o, "listeners_suspended", json_boolean(node_suspended_any(h->params.node)));
     program_put(o);
     json_put(o, "rabbitmq_version", json_string(h->params.version));
     erlang_put(o);

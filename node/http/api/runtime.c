@@ -16,8 +16,7 @@
 #include "node/http/state/shards.h"
 #include "node/shard/audit.h"
 
-static void audit(struct request *r, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static void audit(struct request *r, const char *format, ...)
+void this_node_audit(struct request *r, const char *format, ...)
 {
     char change[512], line[LOGGER_LINE_SIZE];
     va_list arguments;
@@ -91,7 +90,7 @@ void api_log_levels_put(struct request *r, struct answer *a)
         answer_bad(a, "unknown log category '%s'; GET /api/this-node/log/levels lists the categories", category);
     } else {
         logger_set_level(node_settings(r->http->params.node)->logger, number, logger_level(level));
-        audit(r, "log_level category=%s level=%s", category ? category : "all", level);
+        this_node_audit(r, "log_level category=%s level=%s", category ? category : "all", level);
         answer_done(a, false);
     }
 }
@@ -103,7 +102,7 @@ void api_log_rotate(struct request *r, struct answer *a)
         answer_error(a, 500, "internal_error", err.text);
         return;
     }
-    audit(r, "log_rotated");
+    this_node_audit(r, "log_rotated");
     answer_done(a, false);
 }
 
@@ -159,8 +158,8 @@ void api_limits_put(struct request *r, struct answer *a)
     node_set_limit(n, NODE_LIMIT_MEMORY, memory);
     node_set_limit(n, NODE_LIMIT_DISK, disk);
     node_set_limit(n, NODE_LIMIT_DISK_WATCHED, watched);
-    audit(r, "limits vm_memory_high_watermark=%llu disk_free_limit=%llu disk_monitoring=%s", (unsigned long long)memory,
-          (unsigned long long)disk, watched ? "true" : "false");
+    this_node_audit(r, "limits vm_memory_high_watermark=%llu disk_free_limit=%llu disk_monitoring=%s",
+                    (unsigned long long)memory, (unsigned long long)disk, watched ? "true" : "false");
     answer_done(a, false);
 }
 
@@ -175,11 +174,14 @@ void api_listeners_act(struct request *r, struct answer *a)
     } else if (!slice_is(r->captures[0], "resume")) {
         answer_not_found(a);
         return;
+    } else if (node_is_blank(n)) {
+        app_start_blank_node(r, a);
+        return;
     } else if (node_resume(n, &err)) {
         answer_error(a, 503, "service_unavailable", err.text);
         return;
     }
-    audit(r, "listeners %s", node_suspended_any(n) ? "suspended" : "resumed");
+    this_node_audit(r, "listeners %s", node_suspended_any(n) ? "suspended" : "resumed");
     answer_done(a, false);
 }
 
@@ -188,6 +190,8 @@ void api_stop(struct request *r, struct answer *a)
     bool forced;
     char reason[256];
     if (!body_bool(r, "force", false, &forced, a)) return;
+    /* Entry scripts of containers stop the node after join_cluster, to start it again in the foreground. */
+    forced |= node_has_just_joined(r->http->params.node);
     uint32_t critical = node_critical_groups(r->http->params.node);
     if (!critical && !forced) critical = quorum_groups_behind(r->http, QUORUM_MAJORITY);
     if (critical && !forced) {
@@ -198,37 +202,7 @@ void api_stop(struct request *r, struct answer *a)
         answer_error(a, 409, "conflict", reason);
         return;
     }
-    audit(r, "stop forced=%s groups_without_majority=%u", forced ? "true" : "false", critical);
+    this_node_audit(r, "stop forced=%s groups_without_majority=%u", forced ? "true" : "false", critical);
     answer_empty(a, 202);
     kill(getpid(), SIGTERM); /* the main thread stops the node when this answer is out */
-}
-
-/* After a restart without a majority, the topology may not list the other members yet. The meta group's log does. */
-static void look_for_other_replicas(struct shard *s, void *found)
-{
-    const struct group *meta = broker_group(shard_broker(s), 0);
-    struct group_status status = {0};
-    if (meta) group_status(meta, &status);
-    *(bool *)found = status.member_count > 1 || status.changing;
-}
-
-/* Only a node that is alone: the number of one that leaves others is never used again, so it needs
- * a new configuration. */
-void api_node_reset(struct request *r, struct answer *a)
-{
-    struct node *n = r->http->params.node;
-    bool has_other_replicas = false;
-    shard_call_any(node_shard(n, 0), look_for_other_replicas, &has_other_replicas);
-    if (has_other_replicas || members_count(r->http) > 1) {
-        answer_error(a, 409, "conflict",
-                     "this node is a member of a cluster; remove it with warrenctl leave_cluster, then start it with "
-                     "--reset and a new node.id; see docs/operate/recovery.md");
-    } else if (!node_suspended_any(n)) {
-        answer_error(a, 409, "conflict", "the node is still serving clients; run warrenctl stop_app first");
-    } else {
-        audit(r, "reset");
-        node_want_reset(n);
-        answer_empty(a, 202);
-        kill(getpid(), SIGTERM);
-    }
 }

@@ -53,9 +53,16 @@ static int client_port(const struct request *r)
     return 0;
 }
 
+static const char *state_of(const struct node *n)
+{
+    if (node_stopping_any(n)) return "stopping";
+    if (node_is_blank(n)) return node_settings(n)->start_mode == NODE_START_REMOVED ? "removed" : "blank";
+    return node_suspended_any(n) ? "suspended" : "running";
+}
+
 void api_this_node_get(struct request *r, struct answer *a)
 {
     const char *name = node_settings(r->http->params.node)->name;
-    answer_json(a, json_pack("{s:o, s:i, s:b}", "name", json_slice(slice_str(name)), "client_port", client_port(r),
-                             "client_checks_health", checks_health(r)));
+    answer_json(a, json_pack("{s:o, s:i, s:b, s:s}", "name", json_slice(slice_str(name)), "client_port", client_port(r),
+                             "client_checks_health", checks_health(r), "state", state_of(r->http->params.node)));
 }

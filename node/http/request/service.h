@@ -59,6 +59,10 @@ struct http_params {
     const char *product, *version, *cluster_name;
     const struct config_management *management; /* of `config`; outlives this */
     const struct config *config;                /* what config/effective shows; outlives this */
+    /* These are the functions of node/start/join.h and restart.h, which this folder cannot call itself. */
+    bool (*join_is_removed)(struct node *node);
+    int (*join_check)(const struct node_settings *s, const char *address, struct err *err);
+    int (*reset_after_leaving)(const struct node_settings *s, struct err *err);
 };
 
 /* How a request finds its answer; the server calls these, and the table of paths is behind them. */

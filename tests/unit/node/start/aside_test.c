@@ -90,11 +90,29 @@ static void what_is_in_a_folder_that_cannot_be_moved_moves_inside(void **state)
     assert_false(there(p, "data/aside-3")); /* nothing was there */
 }
 
+static void an_interrupted_move_is_finished(void **state)
+{
+    struct place *p = *state;
+    struct err err;
+    char pending[sizeof p->folder + 16];
+    put(p, "second");
+    assert_int_equal(data_finish_move(p->folder, &err), 0);
+    assert_true(there(p, "data/second"));
+    snprintf(pending, sizeof pending, "%s/aside-pending", p->folder);
+    assert_int_equal(mkdir(pending, 0700), 0);
+    put(p, "aside-pending/first");
+    assert_int_equal(data_finish_move(p->folder, &err), 0);
+    assert_true(there(p, "data/aside-1/first"));
+    assert_true(there(p, "data/aside-1/second"));
+    assert_false(there(p, "data/aside-pending"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(the_folder_is_moved_as_often_as_asked, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_is_in_a_folder_that_cannot_be_moved_moves_inside, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_interrupted_move_is_finished, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
