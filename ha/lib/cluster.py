@@ -124,10 +124,11 @@ class Cluster:
     def wait_settled(self, timeout, wanted=None, progress=None):
         """Waits until the members are the `wanted` numbers, and replicas are where they belong."""
         wanted = sorted(wanted or [node.number for node in self.nodes])
+        numbers = {node.name: node.number for node in self.all_nodes}
         limit, calm, told = time.monotonic() + timeout, 0, None
         while calm < 6:
             found = self.members(timeout=max(1.0, limit - time.monotonic()))
-            present = sorted(member["id"] for member in found["members"] if member["state"] != "leaving")
+            present = sorted(numbers.get(member["name"], member["id"]) for member in found["members"] if member["state"] != "leaving")
             calm = calm + 1 if present == wanted and not found["moves_open"] else 0
             if progress and found["moves_open"] != told:
                 told = found["moves_open"]
@@ -136,6 +137,11 @@ class Cluster:
                 raise Problem(f"the membership change did not finish within {timeout:.0f} s: the members are {present}, "
                               f"and {found['moves_open']} Raft groups still have replicas to move")
             time.sleep(0.25)
+
+    def member_id(self, node):
+        """Returns the node's ID in the cluster, which differs from its number once the node has replaced its former self."""
+        members = self.members()["members"]
+        return next((member["id"] for member in members if member["name"] == node.name), node.number)
 
     def helper(self, number):
         """A node other than this one that can be asked."""

@@ -26,14 +26,14 @@ def leave(options, say):
     cluster = Cluster(options.dir)
     cluster.lock()
     node = cluster.node(options.node)
-    cluster.helper(node.number).change("POST", f"/api/cluster/members/{node.number}/leave")
+    cluster.helper(node.number).change("POST", f"/api/cluster/members/{cluster.member_id(node)}/leave")
     say(f"{node.name} is leaving the cluster; its replicas are moving to other nodes")
     limit = time.monotonic() + MOVE_TIMEOUT
     while node.process.pid() is not None:
         if time.monotonic() > limit:
             raise Problem(f"{node.name} has not stopped after {MOVE_TIMEOUT:.0f} s; see ha/cluster logs {node.number}")
         time.sleep(0.2)
-    say(f"{node.name} has stopped; its node ID will not be reused")
+    say(f"{node.name} has left the cluster and stopped")
     cluster.remove_node(node.number)
     if cluster.with_haproxy:
         cluster.start_haproxy()
@@ -43,7 +43,7 @@ def forget(options, say):
     cluster = Cluster(options.dir)
     cluster.lock()
     node = cluster.node(options.node)
-    cluster.helper(node.number).change("DELETE", f"/api/cluster/members/{node.number}")
+    cluster.helper(node.number).change("DELETE", f"/api/cluster/members/{cluster.member_id(node)}")
     cluster.remove_node(node.number)
     cluster.wait_settled(MOVE_TIMEOUT, progress=say)
     say(f"{node.name} was removed from the cluster")
@@ -54,9 +54,10 @@ def forget(options, say):
 def maintain(options, say):
     cluster = Cluster(options.dir)
     node = cluster.node(options.node)
-    cluster.helper(0).change("POST", f"/api/cluster/members/{node.number}/{options.verb}")
+    member = cluster.member_id(node)
+    cluster.helper(0).change("POST", f"/api/cluster/members/{member}/{options.verb}")
     limit = time.monotonic() + READY_TIMEOUT
-    while options.verb == "drain" and any(group["leader"] == node.number and group["placement"] != [node.number]
+    while options.verb == "drain" and any(group["leader"] == member and group["placement"] != [member]
                                           for group in cluster.helper(node.number).get_json("/api/cluster/groups")):
         if time.monotonic() > limit:
             raise Problem(f"{node.name} still leads Raft groups after {READY_TIMEOUT:.0f} s")

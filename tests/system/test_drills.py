@@ -7,6 +7,8 @@ import kit
 import places
 from random_ledger import RandomBooks
 
+BUSY_MACHINE = ("--promise", "longest_pause_ms=15000")   # Other tests run at the same time.
+
 
 def drill(fault, *arguments, timeout=165):
     result = subprocess.run([str(places.ROOT / "ha" / "drill"), "--fault", fault, "--binary", str(kit.binary()), "--rate", "600",
@@ -37,6 +39,18 @@ def test_pause_leader():
 def test_rolling_restart():
     """ha/drill --fault rolling-restart: nothing lost, duplicated or reordered"""
     drill("rolling-restart", "--rounds", "1")
+
+
+@kit.limit(180)
+def test_damage_disk():
+    """ha/drill --fault damage-disk: the cluster repairs flipped bits under load"""
+    drill("damage-disk", "--rounds", "2", *BUSY_MACHINE)
+
+
+@kit.limit(180)
+def test_wipe_disk():
+    """ha/drill --fault wipe-disk: a node with an empty disk rejoins under load"""
+    drill("wipe-disk", "--rounds", "1", *BUSY_MACHINE)
 
 
 @kit.limit(180)

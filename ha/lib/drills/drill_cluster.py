@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tempfile
 
+import drill_disks
 from cluster import Cluster
 from cluster_node import Problem
 from program import program, settings_of
@@ -32,6 +33,8 @@ def refuse_beside_a_service(options):
 def own_cluster(options, say):
     """A cluster for this drill, in namespaces when the fault is about the network."""
     binary, settings = program(options.binary, say), settings_of(options.set)
+    if breaks_disks(options):
+        settings = {**drill_disks.SETTINGS, **settings}
     directory = pathlib.Path(tempfile.mkdtemp(prefix="warren-drill-"))
     namespaces = None
     if parts(options) or (options.fault == "random" and os.getuid() == 0 and can_part()):
@@ -70,6 +73,10 @@ def running_cluster(options):
     cluster = Cluster(options.dir)
     cluster.wait_ready(START_TIMEOUT)
     yield cluster, None
+
+
+def breaks_disks(options):
+    return any(step.fault in drill_disks.FAULTS for step in options.steps)
 
 
 def parts(options):

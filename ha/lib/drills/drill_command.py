@@ -12,6 +12,7 @@ import time
 LIB = pathlib.Path(__file__).resolve().parent.parent
 sys.path[:0] = [str(LIB), str(LIB.parent)]      # clusters and clients; ctl
 import amqp
+import drill_disks
 import drill_page
 import drill_preflight
 import drill_record
@@ -20,7 +21,7 @@ import random_drill
 import sites_drill
 from cluster_node import Problem
 from ctl.outcome import Failure
-from drill_cluster import own_cluster, refuse_beside_a_service, running_cluster
+from drill_cluster import breaks_disks, own_cluster, refuse_beside_a_service, running_cluster
 from drill_elsewhere import Elsewhere, Login, address_of, seen_from_outside
 from drill_faults import FAULTS
 from drill_outside import CannotBreak
@@ -51,6 +52,8 @@ Faults ("the leader" is the node that leads the drill's first queue):
   pause-leader      suspend the leader with SIGSTOP for --hold seconds
   partition-leader  cut the leader off from the other nodes for --hold seconds; clients can still reach it
   rolling-restart   restart each node gracefully in turn; a nack also fails this drill
+  damage-disk       flip bits in the leader's stored messages, and wait until the cluster has repaired them by itself
+  wipe-disk         kill the leader, delete its data and restart it, and wait until it has rejoined and has its replicas again
   none              inject no fault, to measure a baseline
   random            kill, suspend and partition nodes in an order that --seed determines; see below
   command           run --fault-command, and --heal-command after --hold seconds; {host}, {node} and {name} (the node name
@@ -76,7 +79,8 @@ promise is broken. The metrics marked * must be 0:
   duplicated_by_republishing   published twice because the first confirm did not arrive
   longest_pause_ms             longest time for which a publisher received no confirm
 
-Add your own limit on a metric with --promise, for example --promise longest_pause_ms=5000.
+Add your own limit on a metric with --promise, for example --promise longest_pause_ms=5000. For damage-disk and wipe-disk,
+that limit is 1000 unless you set it.
 
 With --fault random, five clients each connect to one node and publish or get one message at a time. At the end the drill heals all
 faults and empties the queue. Network partitions require root and a temporary cluster; otherwise nodes are only killed and suspended.
@@ -201,6 +205,10 @@ def check(parser, options):
     if options.elsewhere and (inside or options.sites == 2):
         parser.error(f"{inside[0] if inside else '--sites 2'} requires a local cluster and cannot be used with --url or "
                      "--address; for a deployed cluster, use --fault-command or --haproxy")
+    if breaks_disks(options) and (options.dir or options.nodes < 3):
+        parser.error("damage-disk and wipe-disk destroy data, and need a temporary cluster of at least three nodes; omit --dir")
+    if breaks_disks(options) and all(step.fault in (*drill_disks.FAULTS, "none") for step in options.steps):
+        options.promises.setdefault("longest_pause_ms", drill_disks.PAUSE_LIMIT_MS)
     if options.share and (options.sites == 2 or not (options.url or options.dir)):
         parser.error("--share cannot store the report in a temporary cluster; use it with --url or --dir")
     if options.elsewhere and options.dir:

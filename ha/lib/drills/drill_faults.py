@@ -6,6 +6,7 @@ import signal
 import time
 
 from cluster_node import kill
+from drill_disks import DiskFaults
 
 READY_TIMEOUT = 60.0
 
@@ -62,6 +63,12 @@ class Faults:
             self.namespaces.heal()
         self.cluster.wait_ready(READY_TIMEOUT)
 
+    def damage_disk(self, queue):
+        DiskFaults(self.cluster, self.say, self.record).damage_disk(queue)
+
+    def wipe_disk(self, queue):
+        DiskFaults(self.cluster, self.say, self.record).wipe_disk(queue)
+
     def rolling_restart(self, _):
         for node in self.cluster.nodes:
             self.wait_until_others_have_caught_up(node)
@@ -85,6 +92,7 @@ class Faults:
         self.cluster.wait_ready(READY_TIMEOUT)
 
 
-FAULTS = ("kill-leader", "kill-all", "pause-leader", "partition-leader", "rolling-restart", "none")
+FAULTS = ("kill-leader", "kill-all", "pause-leader", "partition-leader", "rolling-restart", "damage-disk", "wipe-disk", "none")
 # How long the damage lasts when nobody says: longer than an election, shorter than the time after which a silent node is given up.
-HOLD = {"kill-leader": 2.0, "kill-all": 0.5, "pause-leader": 3.0, "partition-leader": 5.0, "rolling-restart": 0.0, "none": 2.0}
+HOLD = {"kill-leader": 2.0, "kill-all": 0.5, "pause-leader": 3.0, "partition-leader": 5.0, "rolling-restart": 0.0, "none": 2.0,
+        "damage-disk": 0.0, "wipe-disk": 0.0}
