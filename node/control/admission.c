@@ -150,7 +150,8 @@ static bool choose_id(struct answer *a, uint8_t former, uint8_t *chosen)
     *chosen = a->request.node;
     if (*chosen && topology_member(a->t, *chosen)->state == MEMBER_UNKNOWN) return true;
     uint8_t oldest = 0;
-    for (*chosen = 1; *chosen < MEMBERS_MAX; ++*chosen) {
+    uint8_t max = a->b->params.membership->node_id_max ? a->b->params.membership->node_id_max : MEMBERS_MAX - 1;
+    for (*chosen = 1; *chosen <= max; ++*chosen) {
         const struct member *m = topology_member(a->t, *chosen);
         if (m->state == MEMBER_UNKNOWN) return true;
         bool is_older = !oldest || m->history.removal < topology_member(a->t, oldest)->history.removal;

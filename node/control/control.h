@@ -16,6 +16,7 @@ struct membership_params {
     const uint8_t *data_id;            /* MEMBER_DATA_ID_SIZE */
     uint32_t generation;               /* of this node's ID (router/members.h) */
     const struct group_floor *floors;  /* by group, for the first start under a reused ID; may be NULL */
+    uint8_t node_id_max;               /* that the cluster assigns; lowered in the simulator; 0: as usual */
     uint16_t level;                    /* of this program: LEVEL_NOW */
     const struct placement *founding;  /* of the configuration; node_count 0: this node joins */
     const char *const *addresses;      /* of the founders, by node id */

@@ -197,10 +197,10 @@ static bool step(struct broker *b, uint32_t group)
     bool fresh = report_is_fresh(b, r);
     if (!p->count || !fresh) return !fresh;
     for (uint32_t i = 0; i < r->count && !r->changing; i++) { /* a standby that is not wanted any more */
-        /* A full group must also drop a removed voter before it can add the successor. */
-        bool blocks = r->count == GROUP_MEMBERS_MAX && r->members[i].node != r->leader &&
-                      topology_member(b->params.topology, r->members[i].node)->state == MEMBER_GONE;
-        if ((r->members[i].role == GROUP_VOTER && !blocks) || is_placed(p, r->members[i].node)) continue;
+        /* Or a removed member: its vote only raises the quorum, and a full group has no place for its successor. */
+        bool is_removed = r->members[i].node != r->leader &&
+                          topology_member(b->params.topology, r->members[i].node)->state == MEMBER_GONE;
+        if ((r->members[i].role == GROUP_VOTER && !is_removed) || is_placed(p, r->members[i].node)) continue;
         order(b, group, ORDER_REMOVE, r->members[i].node);
         return true;
     }

@@ -3,7 +3,7 @@ add_library(sim_disk STATIC disk.c)
 target_link_libraries(sim_disk base replication_sys)
 
 add_library(sim_cluster OBJECT world.c node.c shards.c data.c watch.c net.c client.c log_client.c log_book.c kinds.c ledger.c agreement.c leaders.c traps.c planted.c filling.c fleeting.c controlled.c upgrade.c
-    swarm/command.c swarm/cluster.c swarm/plan.c swarm/faults.c swarm/bit_flips.c swarm/health.c swarm/history.c)
+    swarm/command.c swarm/cluster.c swarm/plan.c swarm/faults.c swarm/bit_flips.c swarm/wipes.c swarm/health.c swarm/history.c)
 target_link_libraries(sim_cluster sim_disk node_stream node_engine replication_link node_session node_amqp node_meta node_queue replication_group replication_cluster router base)
 
 add_executable(warren-sim main.c swarm/run.c swarm/connection.c swarm/wire.c swarm/publisher.c swarm/consumer.c

@@ -18,15 +18,17 @@ void controlled_params(struct sim_node *n, struct engine_params *params)
 {
     static const char *const nowhere[64];
     if (!upgrade_tells_levels(n->w)) return;
-    n->data_id[0] = n->id;
-    n->membership = (struct membership_params){.name = "",
-                                               .address = "",
+    n->membership = (struct membership_params){.name = n->name,
+                                               .address = n->name,
                                                .zone = n->id % 2 ? "left" : "right",
                                                .tags = "",
                                                .placement_tag = "",
                                                .data_id = n->data_id,
+                                               .generation = n->generation,
+                                               .floors = n->floors,
+                                               .node_id_max = n->node_id_max,
                                                .level = n->level,
-                                               .founding = &n->w->placement,
+                                               .founding = &n->founding,
                                                .addresses = nowhere,
                                                .replace_failed_after_ms = n->replace_failed_after_ms};
     params->membership = &n->membership;

@@ -135,8 +135,7 @@ static void dial(struct log_client *c)
     static const struct stream_settings settings = {0};
     uint8_t node = (uint8_t)(1 + random_below(&c->w->random, c->w->node_count));
     struct sim_node *n = c->w->nodes[node];
-    struct group *meta = node_alive(n) ? node_group(n, 0) : NULL;
-    if (!meta || !group_has_voter(meta, node)) return; /* the node does not serve clients yet */
+    if (!node_serves(n)) return;
     c->node = node;
     c->shard = n->shard_count > 1 ? (uint16_t)random_below(&c->w->random, n->shard_count) : 0;
     c->connection = broker_connection_open(engine_broker(n->shards[c->shard].engine));

@@ -80,6 +80,12 @@ bool net_connected(struct world *w, uint32_t line, uint8_t a, uint8_t b)
     return p && p->up;
 }
 
+bool net_is_cut(struct world *w, uint8_t a, uint8_t b)
+{
+    const struct net_pair *p = pair_of(w, 0, a, b);
+    return !p || p->cut[0] || p->cut[1];
+}
+
 static bool has_large(const struct list *packets, uint64_t way)
 {
     for (const struct list *link = packets->previous; link != packets; link = link->previous) {

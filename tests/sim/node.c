@@ -4,6 +4,7 @@
 #include "node/port/pace.h"
 #include "replication/link/link.h"
 #include "router/lives.h"
+#include "router/members.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/swarm/hooks.h"
 
@@ -22,7 +23,20 @@ bool node_alive(const struct sim_node *n)
     return n->running && n->paused_until_ms <= n->w->now_ms;
 }
 
+bool node_serves(const struct sim_node *n)
+{
+    const struct group *meta = node_alive(n) ? node_group(n, 0) : NULL;
+    return meta && group_has_voter(meta, n->member) &&
+           topology_member(node_topology(n), n->member)->history.generation == n->generation;
+}
+
 /* --- what an engine asks of the world --- */
+
+/* Engines name their peers by node ID. */
+static uint8_t node_of(const struct sim_shard *s, uint8_t member)
+{
+    return world_node_of_member(s->node->w, member);
+}
 
 static uint64_t io_now_ms(void *self)
 {
@@ -76,6 +90,7 @@ static void io_send(void *self, uint8_t to, uint64_t way, uint8_t type, struct s
                     uint32_t part_count)
 {
     struct sim_shard *s = self;
+    if (!(to = node_of(s, to))) return;
     if (s->node->w->options.bugs.slow_heartbeats) way = 0; /* nothing passes anything */
     if (!s->node->ghost && !planted_skips(s, type, head, parts, part_count))
         net_send(s->node->w, shard_line_of_frame(s, to, type, head), s->node->id, to, way, type, head, parts, part_count);
@@ -84,19 +99,20 @@ static void io_send(void *self, uint8_t to, uint64_t way, uint8_t type, struct s
 static bool io_connected(void *self, uint8_t peer)
 {
     struct sim_shard *s = self;
-    return !s->node->ghost && shard_connected(s, peer);
+    return !s->node->ghost && shard_connected(s, node_of(s, peer));
 }
 
 static bool io_reaches(void *self, uint8_t peer, uint32_t group)
 {
     struct sim_shard *s = self;
+    if (!(peer = node_of(s, peer))) return false;
     return !s->node->ghost && net_connected(s->node->w, shard_line_of_group(s, peer, group), s->node->id, peer);
 }
 
 static uint32_t io_peer_epoch(void *self, uint8_t peer)
 {
     struct sim_shard *s = self;
-    const struct sim_node *n = peer && peer <= s->node->w->node_count ? s->node->w->nodes[peer] : NULL;
+    const struct sim_node *n = s->node->w->nodes[node_of(s, peer)];
     return n && !n->removed ? n->shards[s->id % n->shard_count].epoch : 0;
 }
 
@@ -108,13 +124,14 @@ static uint64_t scale_of(const struct world *w)
 static uint64_t io_queued_bytes(void *self, uint8_t peer)
 {
     struct sim_shard *s = self;
-    return shard_queued(s, peer) * scale_of(s->node->w);
+    return shard_queued(s, node_of(s, peer)) * scale_of(s->node->w);
 }
 
 static uint64_t io_queued_before(void *self, uint8_t peer, uint64_t way, uint64_t position)
 {
     struct sim_shard *s = self;
     struct world *w = s->node->w;
+    if (!(peer = node_of(s, peer))) return 0;
     uint32_t line = shard_line_of_group(s, peer, (uint32_t)way);
     return w->options.bugs.flood ? 0 : net_queued_before(w, line, s->node->id, peer, way, position) * scale_of(w);
 }
@@ -122,6 +139,7 @@ static uint64_t io_queued_before(void *self, uint8_t peer, uint64_t way, uint64_
 static uint64_t io_position(void *self, uint8_t peer, uint32_t group)
 {
     struct sim_shard *s = self;
+    if (!(peer = node_of(s, peer))) return 0;
     return net_position(s->node->w, shard_line_of_group(s, peer, group), s->node->id, peer);
 }
 
@@ -187,7 +205,7 @@ static void io_begin(void *self)
 static void lived(void *arg, uint8_t node, uint32_t epoch)
 {
     struct sim_shard *s = arg;
-    if (node != s->node->id) link_past_lived(&s->past[node], epoch);
+    if (node != s->node->member) link_past_lived(&s->past[node_of(s, node)], epoch);
 }
 
 static void io_second(void *self)
@@ -312,7 +330,8 @@ struct sim_node *node_create(struct world *w, uint8_t id)
 {
     struct sim_node *n = mem_zalloc(sizeof *n);
     n->w = w;
-    n->id = id;
+    n->id = n->member = n->data_id[0] = id;
+    n->name = "";
     n->disk = disk_create();
     n->shard_count = w->options.shards ? w->options.shards : 1;
     for (uint32_t g = 0; g < SIM_GROUPS; g++) n->groups[g] = (struct sim_group){.node = n, .id = g};
@@ -340,6 +359,8 @@ static void create_engine(struct sim_shard *s)
     struct sim_node *n = s->node;
     struct world *w = n->w;
     for (int i = 0; i < SIM_EXECUTORS; i++) s->executors[i] = jobs_create();
+    n->founding = w->placement;
+    if (n->generation) n->founding.node_count = 0;
     s->epoch = n->epoch;
     memset(s->past, 0, sizeof s->past);
     n->foreground = (struct foreground){.now_ns = world_now_ns, .self = w};
@@ -353,12 +374,12 @@ static void create_engine(struct sim_shard *s)
         .foreground = w->options.seed % 2 ? &n->foreground : NULL,
         .data_dir = "",
         .has_peers = w->node_count > 1,
-        .node = n->id,
+        .node = n->member,
         .epoch = n->epoch,
         .shard = s->id,
         .shard_count = n->shard_count,
         .side = n->layout.side,
-        .placement = &w->placement,
+        .placement = &n->founding,
         .session = &w->session,
         .open_to_all = true,
         .pace_bytes = pace_bytes(w),
@@ -476,12 +497,12 @@ void node_destroy(struct sim_node *n)
 void node_up(struct sim_node *n, uint32_t line, uint8_t peer)
 {
     const struct sim_node *other = n->w->nodes[peer];
-    engine_node_up(n->shards[line % n->shard_count].engine, peer, other->shards[line % other->shard_count].epoch);
+    engine_node_up(n->shards[line % n->shard_count].engine, other->member, other->shards[line % other->shard_count].epoch);
 }
 
 void node_down(struct sim_node *n, uint32_t line, uint8_t peer, bool dead)
 {
-    if (n->running) engine_node_down(n->shards[line % n->shard_count].engine, peer, dead);
+    if (n->running) engine_node_down(n->shards[line % n->shard_count].engine, n->w->nodes[peer]->member, dead);
 }
 
 static void check_group(struct sim_node *n, uint32_t group)
@@ -496,7 +517,7 @@ static void check_group(struct sim_node *n, uint32_t group)
 void node_frame(struct sim_node *n, uint32_t line, uint8_t from, uint8_t type, struct blob *blob)
 {
     uint32_t group;
-    engine_frame(n->shards[line % n->shard_count].engine, from, type, blob, 0, blob->size);
+    engine_frame(n->shards[line % n->shard_count].engine, n->w->nodes[from]->member, type, blob, 0, blob->size);
     if (type != ENGINE_FRAME_GROUP) return;
     memcpy(&group, blob->data, 4);
     check_group(n, group);
@@ -504,7 +525,7 @@ void node_frame(struct sim_node *n, uint32_t line, uint8_t from, uint8_t type, s
 
 void node_coming(struct sim_node *n, uint32_t line, uint8_t from, uint8_t type, struct slice begun)
 {
-    engine_coming(n->shards[line % n->shard_count].engine, from, type, begun);
+    engine_coming(n->shards[line % n->shard_count].engine, n->w->nodes[from]->member, type, begun);
 }
 
 static void run_jobs(struct sim_shard *s)

@@ -86,6 +86,7 @@ struct sim_options {
     enum sim_trap trap;     /* instead of faults by chance */
     unsigned verbose;       /* how often -v was given */
     bool soon_disconnected; /* by world_run(): every second seed */
+    unsigned wipes;         /* with `swarm`: the load lasts until so many wiped nodes have rejoined */
     struct sim_bugs bugs;
 };
 
@@ -121,6 +122,7 @@ uint64_t net_queued(struct world *w, uint32_t line, uint8_t from, uint8_t to);
 /* As link_queued_before() and link_position(). */
 uint64_t net_queued_before(struct world *w, uint32_t line, uint8_t from, uint8_t to, uint64_t way, uint64_t position);
 uint64_t net_position(struct world *w, uint32_t line, uint8_t from, uint8_t to);
+bool net_is_cut(struct world *w, uint8_t a, uint8_t b); /* in either direction */
 void net_tick(struct world *w);
 void net_node_died(struct world *w, uint8_t node);
 void net_cut(struct world *w, uint8_t a, uint8_t b, bool one_way, bool cut);
@@ -152,7 +154,13 @@ struct sim_shard {
 };
 struct sim_node {
     struct world *w;
-    uint8_t id;
+    uint8_t id;     /* its place in the world */
+    uint8_t member; /* its node ID in the cluster, which differs after a wipe (swarm/wipes.c) */
+    uint8_t node_id_max;
+    uint32_t generation;
+    const struct group_floor *floors;
+    const char *name; /* also its address */
+    struct placement founding;
     bool running;
     bool ghost; /* crashed: what it still does has no effect */
     bool stop_wanted;
@@ -195,6 +203,7 @@ void node_tick(struct sim_node *n);
 void node_clock_jumps(struct sim_node *n); /* an hour, or back */
 uint64_t node_clock_ms(const struct sim_node *n);
 bool node_alive(const struct sim_node *n); /* runs and is not paused */
+bool node_serves(const struct sim_node *n); /* It runs, and would accept clients. */
 void node_up(struct sim_node *n, uint32_t line, uint8_t peer);
 void node_down(struct sim_node *n, uint32_t line, uint8_t peer, bool dead);
 void node_frame(struct sim_node *n, uint32_t line, uint8_t from, uint8_t type, struct blob *blob);
@@ -446,6 +455,8 @@ struct world {
 
 /* The node that leads a group, as it believes itself; 0: none. Of two, the one with the newer term. */
 uint8_t world_leader_of(const struct world *w, uint32_t group, struct group_status *status);
+/* The node that has this node ID in the cluster; 0: none. */
+uint8_t world_node_of_member(const struct world *w, uint8_t member);
 struct session_settings world_session_settings(void);
 void world_heal(struct world *w);
 void world_fill_disk(struct world *w, uint8_t node, uint64_t left,

@@ -210,6 +210,13 @@ uint8_t world_leader_of(const struct world *w, uint32_t group, struct group_stat
     return leader;
 }
 
+uint8_t world_node_of_member(const struct world *w, uint8_t member)
+{
+    for (uint8_t node = 1; member && node <= w->node_count; node++)
+        if (w->nodes[node] && w->nodes[node]->member == member) return node;
+    return 0;
+}
+
 static bool is_member(const struct group_status *s, uint8_t node)
 {
     for (uint32_t i = 0; i < s->member_count; i++)

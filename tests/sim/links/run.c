@@ -58,10 +58,10 @@ bool swarm_close_links(struct swarm *s, uint8_t node)
     return host_close_links((struct site *)s, node);
 }
 
-void swarm_print_plan(uint64_t seed)
+void swarm_print_plan(const struct sim_options *options)
 {
     struct scenario *s = mem_zalloc(sizeof *s);
-    scenario_draw(s, seed);
+    scenario_draw(s, options->seed);
     scenario_print(s, stdout);
     mem_free(s);
 }

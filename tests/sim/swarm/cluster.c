@@ -80,12 +80,14 @@ void cluster_open(struct swarm *s, const struct sim_options *options)
     s->history.now_ms = w->now_ms;
     if (s->plan.levels_behind) history_begin(&s->history, EVENT_OLD_LEVEL, 0);
     create_cluster(s);
+    s->wipes = wipes_create(s);
 }
 
 void cluster_close(struct swarm *s)
 {
     struct world *w = s->w;
     faults_destroy(s->faults);
+    wipes_destroy(s->wipes);
     net_close(w);
     agreement_destroy(w->agreement);
     leaders_close(&w->leaders);

@@ -46,13 +46,15 @@ int swarm_command(const char *program, const struct sim_options *options, uint64
     int code = 0;
     setvbuf(stdout, NULL, _IOLBF, 0);
     for (one.seed = first; one.seed <= last; one.seed++) {
-        if (one.verbose) swarm_print_plan(one.seed);
+        if (one.verbose) swarm_print_plan(&one);
         if (run_seed(&one, keep_going)) continue;
         code = 1;
         if (keep_going) continue;
-        swarm_print_plan(one.seed);
-        printf("repeat it with: %s --seeds %" PRIu64 "-%" PRIu64 " --run %" PRIu64 " -v\n", program, one.seed,
+        swarm_print_plan(&one);
+        printf("repeat it with: %s --seeds %" PRIu64 "-%" PRIu64 " --run %" PRIu64 " -v", program, one.seed,
                one.seed, one.run_ms);
+        if (one.wipes) printf(" --wipes %u", one.wipes);
+        printf("\n");
         break;
     }
     return code;

@@ -33,6 +33,7 @@ struct faults {
     uint64_t wrong_clocks_ms; /* for how long any clock has been wrong in this run */
     bool clock_error_is_over; /* see faults_outlast_clock_error() */
     uint8_t damaged_node;     /* on which bits have flipped last; 0: none yet */
+    uint64_t wipe_ms;         /* A disk is wiped as soon after this as one can be spared. */
     bool removes_replicas;    /* an order may have removed a replica */
     struct node_faults nodes[SIM_NODES_MAX + 1];
 };
@@ -94,7 +95,9 @@ static void stop_removed_nodes(struct faults *f)
 {
     FOR_NODES(witness, f)
         FOR_NODES(n, f) {
-            if (!witness->running || topology_member(node_topology(witness), n->id)->state != MEMBER_GONE) continue;
+            if (!witness->running || wipes_node_waits(f->s->wipes, n)) continue;
+            const struct member *m = topology_member(node_topology(witness), n->member);
+            if (m->state != MEMBER_GONE || m->history.generation != n->generation) continue;
             world_say(f->w, "node %u was replaced", n->id);
             n->removed = true;
             if (n->running) record(f, FAULT_KILL);
@@ -187,8 +190,10 @@ static void isolate_leader(struct faults *f, uint32_t group)
     if (!leader) return;
     record(f, FAULT_STALE_LEADER);
     world_say(f->w, "node %u loses its followers in group %u", leader, group);
-    for (uint32_t i = 0; i < status.member_count; i++)
-        if (status.members[i].node != leader) net_cut_group(f->w, leader, status.members[i].node, group);
+    for (uint32_t i = 0; i < status.member_count; i++) {
+        uint8_t follower = world_node_of_member(f->w, status.members[i].node);
+        if (follower && follower != leader) net_cut_group(f->w, leader, follower, group);
+    }
     f->heal_ms = swarm_soon_ms(f->s, 700) + 1000;
 }
 
@@ -251,7 +256,7 @@ static void transfer_leaderships(struct faults *f, struct sim_node *n)
 static void move_replica(struct faults *f, struct sim_node *n)
 {
     uint32_t group = 1 + (uint32_t)random_below(f->s->random, f->w->placement.group_count - 1);
-    uint8_t node = any_node(f)->id;
+    uint8_t node = any_node(f)->member;
     if (!node_alive(n) || !topology_group_is_there(node_topology(n), group)) return;
     struct topology_command orders[] = {members_add_replica_command(group, node),
                                         members_remove_replica_command(group, node), members_lead_command(group, node),
@@ -267,9 +272,23 @@ static void move_replica(struct faults *f, struct sim_node *n)
  * copy (docs/operate/damaged-files.md). A run therefore has either flipped bits or such orders. */
 static void flip_bits(struct faults *f, struct sim_node *n)
 {
-    if (f->removes_replicas) return;
+    if (f->removes_replicas || !wipes_are_repaired(f->s->wipes)) return;
     if (!f->damaged_node || bit_flips_are_repaired(f->w->nodes[f->damaged_node])) f->damaged_node = n->id;
     bit_flips_inject(f->s, f->w->nodes[f->damaged_node]);
+}
+
+/* Damage on one node and a wipe of another would not be a minority. */
+static void continue_wipe(struct faults *f)
+{
+    if (f->w->now_ms < f->wipe_ms) return;
+    struct sim_node *n = any_node(f);
+    f->wipe_ms = swarm_soon_ms(f->s, 100);
+    if (!wipes_is_minority(f->s->wipes, n)) return;
+    if (f->damaged_node && f->damaged_node != n->id && !bit_flips_are_repaired(f->w->nodes[f->damaged_node])) return;
+    record(f, FAULT_WIPE);
+    wipes_inject(f->s->wipes, n);
+    f->damaged_node = 0;
+    f->wipe_ms = swarm_soon_ms(f->s, (uint64_t)DRAW(f->s->random, 100, 2000));
 }
 
 /* --- the schedule --- */
@@ -340,6 +359,7 @@ void faults_inject(struct faults *f, enum fault fault)
         flip_bits(f, n);
         break;
     case FAULT_WRONG_CLOCK_AT_START:
+    case FAULT_WIPE:
     case FAULT_COUNT:
         break;
     }
@@ -349,7 +369,7 @@ static void inject_any(struct faults *f)
 {
     unsigned count = 0;
     enum fault drawn[FAULT_COUNT];
-    for (enum fault fault = 0; fault < FAULT_COUNT; fault++)
+    for (enum fault fault = 0; fault < FAULT_WIPE; fault++)
         if (f->s->plan.faults[fault] && fault != FAULT_WRONG_CLOCK_AT_START) drawn[count++] = fault;
     if (f->s->plan.replace_failed_after_ms && !f->s->plan.faults[FAULT_KILL]) drawn[count++] = FAULT_KILL;
     f->next_ms = swarm_soon_ms(f->s, random_percent(f->s->random, 30) ? 200 : f->s->plan.fault_gap_ms);
@@ -371,7 +391,8 @@ static void tick_node(struct faults *f, struct sim_node *n)
         state->writes_work_ms = 0, disk_refuse_growth_of(n->disk, NULL);
     if (n->full_until_ms && now_ms >= n->full_until_ms) n->full_until_ms = 0, disk_set_size(n->disk, n->disk_bytes);
     if (f->s->phase != PHASE_LOAD) disk_fail_next_sync_of(n->disk, NULL);
-    if (n->running || f->outage_ms || now_ms < n->start_at_ms) return;
+    if (wipes_node_waits(f->s->wipes, n)) wipes_tick(f->s->wipes, n);
+    if (n->running || f->outage_ms || now_ms < n->start_at_ms || wipes_node_waits(f->s->wipes, n)) return;
 
     bool is_restart = n->epoch > 0;
     if (is_restart && f->s->plan.faults[FAULT_WRONG_CLOCK_AT_START] && random_percent(f->s->random, 60)) {
@@ -391,6 +412,10 @@ void faults_tick(struct faults *f)
     if (f->upgrade_ms != NEVER && (injects ? f->w->now_ms >= f->upgrade_ms : f->s->phase != PHASE_SETUP)) upgrade(f);
     if (f->heal_ms && f->w->now_ms >= f->heal_ms) f->heal_ms = 0, world_heal(f->w);
     if (f->s->plan.replace_failed_after_ms) stop_removed_nodes(f);
+    if (injects && f->s->plan.faults[FAULT_WIPE]) {
+        if (!f->wipe_ms) f->wipe_ms = swarm_soon_ms(f->s, 1500);
+        continue_wipe(f);
+    }
     continue_ambush(f);
     continue_rolling_restart(f);
     bool clocks_wrong = false;

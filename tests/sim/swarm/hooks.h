@@ -11,7 +11,7 @@ int swarm_command(const char *program, const struct sim_options *options, uint64
 
 /* Runs one seed. Returns true and a summary in `text`, or false and the finding; the finding's details go to stdout. */
 bool swarm_run(const struct sim_options *options, char *text, size_t text_size);
-void swarm_print_plan(uint64_t seed);
+void swarm_print_plan(const struct sim_options *options);
 
 void swarm_engine_params(const struct swarm *s, struct engine_params *params);
 void swarm_group_params(const struct swarm *s, struct group_params *params);

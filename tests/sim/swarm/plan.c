@@ -65,6 +65,7 @@ static const char *const fault_names[FAULT_COUNT] = {
     [FAULT_LEADER_TRANSFER] = "leader-transfer",
     [FAULT_REPLICA_MOVE] = "replica-move",
     [FAULT_BIT_FLIP] = "bit-flip",
+    [FAULT_WIPE] = "wipe",
 };
 
 #define BIT(number) (UINT64_C(1) << (number))
@@ -263,7 +264,7 @@ static void draw_features_and_faults(struct plan *plan, struct random *random)
         bool focused = focuses[plan->focus].features & BIT(f);
         plan->uses[f] = random_percent(random, focused ? FOCUSED_PERCENT : features[f].percent * density / 100);
     }
-    for (int f = 0; f < FAULT_COUNT; f++)
+    for (int f = 0; f < FAULT_WIPE; f++)
         plan->faults[f] =
             random_percent(random, focuses[plan->focus].faults & BIT(f) ? FOCUSED_PERCENT : fault_percent);
     plan->only_lifts_policies = random_percent(random, plan->focus == FOCUS_POLICIES ? 70 : 20);
@@ -305,6 +306,23 @@ void plan_draw(struct plan *plan, uint64_t seed)
         plan->bounds.checkpoint_bytes = 2 << 10;
         plan->bounds.wal_bytes = 4 << 20;
     }
+    plan->faults[FAULT_WIPE] = plan->replicas > 1 && random_percent(&random, 30);
+    if (plan->faults[FAULT_WIPE]) plan->node_id_max = (unsigned)DRAW(&random, 0, 2 * plan->nodes, 2 * plan->nodes);
+}
+
+void plan_for_many_wipes(struct plan *plan)
+{
+    static const enum fault without[] = {FAULT_REPLICA_MOVE, FAULT_LONG_OUTAGE, FAULT_WRONG_CLOCK,
+                                         FAULT_WRONG_CLOCK_AT_START};
+    for (size_t i = 0; i < sizeof without / sizeof without[0]; i++) plan->faults[without[i]] = false;
+    for (unsigned q = 0; q < plan->queue_count; q++) plan->queues[q].replicas = 0;
+    plan->uses[USE_REPLICA_COUNTS] = plan->uses[USE_STREAM_PROTOCOL] = false;
+    plan->faults[FAULT_WIPE] = true;
+    if (plan->nodes < 3) plan->nodes = 3;
+    plan->replicas = 3;
+    plan->replace_failed_after_ms = plan->burst = 0;
+    plan->publish_gap_ms = 2000;
+    plan->operation_gap_ms = plan->move_gap_ms = 30000;
 }
 
 /* --- printing --- */
@@ -350,6 +368,7 @@ static void print_queue(const struct plan *plan, unsigned queue, FILE *out)
 void plan_print(const struct plan *plan, FILE *out)
 {
     const struct bounds_plan *b = &plan->bounds;
+    if (plan->node_id_max) fprintf(out, "  node IDs up to %u\n", plan->node_id_max);
     fprintf(out, "  cluster: nodes=%u replicas=%u groups=%u shards=%u levels-behind=%u replace-failed-after=%u\n",
             plan->nodes, plan->replicas, plan->groups, plan->shards, plan->levels_behind,
             plan->replace_failed_after_ms);

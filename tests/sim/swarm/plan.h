@@ -81,6 +81,7 @@ enum fault {
     FAULT_LEADER_TRANSFER,
     FAULT_REPLICA_MOVE,
     FAULT_BIT_FLIP,
+    FAULT_WIPE, /* It stays the last, because it is drawn separately. */
     FAULT_COUNT
 };
 
@@ -131,6 +132,7 @@ struct plan {
     unsigned nodes, replicas, groups;
     unsigned shards;        /* 0: each node chooses at every start */
     unsigned replace_failed_after_ms; /* as cluster.replace_failed_after_ms */
+    unsigned node_id_max;   /* If it is not 0, node IDs are reused soon. */
     unsigned levels_behind; /* the nodes begin so many feature levels back and are upgraded during the run */
     unsigned vhosts, queue_count, publishers;
     struct queue_plan queues[PLAN_QUEUES_MAX];
@@ -142,6 +144,8 @@ struct plan {
     struct bounds_plan bounds;
 };
 
+/* Changes the plan for a long run with one wipe after another. */
+void plan_for_many_wipes(struct plan *plan);
 void plan_draw(struct plan *plan, uint64_t seed);
 void plan_print(const struct plan *plan, FILE *out);
 

@@ -114,6 +114,7 @@ static void tick(struct swarm *s)
 static const char *unfinished(const struct swarm *s)
 {
     const struct plan *plan = &s->plan;
+    if (!wipes_are_repaired(s->wipes)) return "a wiped node does not get all its replicas back";
     if (!s->history.healthy) return "the cluster does not become healthy";
     for (unsigned v = 0; v < plan->vhosts; v++)
         if (!operator_is_done(s->operators[v]) || !mover_is_done(s->movers[v]))
@@ -165,6 +166,11 @@ static void apply_load(struct swarm *s)
     s->phase = PHASE_LOAD;
     if (s->plan.uses[USE_STREAM_PROTOCOL]) create_stream_clients(w);
     for (uint64_t ms = 0; ms < w->options.run_ms && !w->failed; ms++) tick(s);
+    for (unsigned done = 0; done < w->options.wipes && !w->failed; done++)
+        for (uint64_t ms = 0; wipes_count_rejoined(s->wipes) <= done && !w->failed; ms++) {
+            tick(s);
+            if (ms == DRAIN_MAX_MS) world_fail(w, "no wiped node rejoins after the first %u", done);
+        }
     for (unsigned i = 0; i < w->log_client_count; i++) log_client_finish(w->log_clients[i]);
 }
 
@@ -188,10 +194,11 @@ static void judge(struct swarm *s, struct tally *tally, struct finding *finding)
         world_fail(s->w, "%s", finding->text);
 }
 
-void swarm_print_plan(uint64_t seed)
+void swarm_print_plan(const struct sim_options *options)
 {
     struct plan plan;
-    plan_draw(&plan, seed);
+    plan_draw(&plan, options->seed);
+    if (options->wipes) plan_for_many_wipes(&plan);
     plan_print(&plan, stdout);
 }
 
@@ -199,6 +206,7 @@ static struct swarm *create(const struct sim_options *options)
 {
     struct swarm *s = mem_zalloc(sizeof *s);
     plan_draw(&s->plan, options->seed);
+    if (options->wipes) plan_for_many_wipes(&s->plan);
     cluster_open(s, options);
     create_clients(s);
     s->faults = faults_create(s);
@@ -222,8 +230,8 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
 
     bool passed = !w->failed;
     if (passed)
-        snprintf(text, text_size, "%u nodes, %u faults, %u messages confirmed, %u received, %u excused", s->plan.nodes,
-                 history_count_faults(&s->history, 0, NEVER), tally.confirmed, tally.received, tally.excused);
+        snprintf(text, text_size, "%u nodes, %u faults, %u rejoins, %u messages confirmed, %u received, %u excused",
+                 s->plan.nodes, history_count_faults(&s->history, 0, NEVER), wipes_count_rejoined(s->wipes), tally.confirmed, tally.received, tally.excused);
     else snprintf(text, text_size, "%s", w->why);
     if (!passed) health_print(s, stdout);
     if (finding.other) history_print_message(finding.other, stdout);

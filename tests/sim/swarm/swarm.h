@@ -31,6 +31,7 @@ struct swarm {
     struct vhost_operator *operators[PLAN_VHOSTS_MAX];
     struct mover_client *movers[PLAN_VHOSTS_MAX];
     struct faults *faults;
+    struct wipes *wipes;
     uint64_t last_index[SIM_GROUPS], term[SIM_GROUPS]; /* of each leader at the last health check */
     bool commands_waited;                              /* at any leader, at the last health check */
     struct event *backpressure;                        /* NULL unless they did at the last two */
@@ -90,6 +91,19 @@ bool mover_is_done(const struct mover_client *m);
 void bit_flips_inject(struct swarm *s, struct sim_node *n);
 /* Returns whether the node runs, reports no damage, and has only files that pass their checksums. */
 bool bit_flips_are_repaired(const struct sim_node *n);
+
+/* --- wipes.c --- */
+struct wipes *wipes_create(struct swarm *s);
+void wipes_destroy(struct wipes *wipes);
+/* Returns whether every group would keep a majority of replicas with data if the node lost its disk now. */
+bool wipes_is_minority(const struct wipes *wipes, const struct sim_node *n);
+void wipes_inject(struct wipes *wipes, struct sim_node *n);
+/* A wiped node must not be started while it waits for an ID. Call wipes_tick() for it instead. */
+bool wipes_node_waits(const struct wipes *wipes, const struct sim_node *n);
+void wipes_tick(struct wipes *wipes, struct sim_node *n);
+/* Returns whether all wiped nodes have rejoined, and every group has all its voters again. */
+bool wipes_are_repaired(const struct wipes *wipes);
+unsigned wipes_count_rejoined(const struct wipes *wipes);
 
 /* --- faults.c --- */
 struct faults *faults_create(struct swarm *s);
