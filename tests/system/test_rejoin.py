@@ -6,6 +6,7 @@ import os
 import pathlib
 import re
 import shutil
+import time
 from collections.abc import Iterator
 
 import kit
@@ -14,6 +15,7 @@ from certificates import Authority
 from cluster import Cluster
 from cluster_node import Node
 from test_membership import QUEUES, Load, check_nothing_lost
+from test_releases import LAST_RELEASE, LAST_RELEASE_LEVEL, level_of, released_program
 
 SETTINGS = {"cluster.groups": 2, "checkpoint.log_bytes": "256KiB", "shards": 2}
 COUNT = 200
@@ -257,6 +259,53 @@ def test_a_forgotten_node_rejoins_if_configured() -> None:
         kit.wait_for("it has a new ID", lambda: "node admitted id=4" in kit.read_log(third), PATIENCE)
         wait_until_whole(cluster)
         kit.check((data(third) / "damaged-1" / "groups").exists(), "the old data was not kept")
+        check_messages(third)
+
+
+@kit.limit(300)
+def test_crashes_while_a_node_rejoins() -> None:
+    """A node with a damaged log is killed later and later in its start, until it has rejoined; its old log is kept"""
+    with kit.cluster(settings={**SETTINGS, "checkpoint.log_bytes": "64MiB"}) as cluster:
+        victim = cluster.nodes[2]
+        fill(victim)
+        wait_until_whole(cluster)
+        kit.wait_for("the victim has the messages", lambda: kit.has_all(victim, "kept"))
+        kit.terminate(victim)
+        path, content = damage_log(victim)
+        for attempt in range(60):
+            victim.start()
+            time.sleep(0.005 * attempt)     # the moment of the crash
+            kit.kill(victim)
+        victim.start()
+        wait_until_whole(cluster)
+        kit.check((data(victim) / "damaged-1" / path).read_bytes() == content, "the damaged log was not kept")
+        check_messages(victim)
+
+
+@kit.limit(600)
+@kit.heavy
+def test_during_a_rolling_upgrade() -> None:
+    """Beside the last release, a new node joins with its node.id, and a wiped one waits until the level has risen"""
+    old, new = str(released_program(LAST_RELEASE)), str(kit.binary())
+    with places.prepared_cluster(binary=old, settings=SETTINGS) as cluster, kit.explained(cluster):
+        kit.start(cluster, *cluster.nodes)
+        fill(cluster.nodes[0])
+        kit.wait_for("the release's feature level", lambda: level_of(cluster) == LAST_RELEASE_LEVEL)
+        fourth = cluster.add_node()
+        cluster.binary = new
+        kit.start(cluster, fourth)
+        kit.check_equal((identity(fourth), identity(fourth, "generation")), (4, 0), "the new node's ID and generation")
+        cluster.wait_settled(PATIENCE)
+        first, second, third, _ = cluster.nodes
+        wipe(third)
+        third.start()
+        wait_for_reason(third, "upgrade")
+        kit.wait_for("it is forgotten", lambda: first.change("DELETE", "/api/cluster/members/3") is None)
+        for node in first, second:
+            kit.terminate(node)
+            kit.start(cluster, node, timeout=PATIENCE)
+        cluster.wait_ready(PATIENCE)
+        kit.check_equal(identity(third), 5, "the wiped node's ID")
         check_messages(third)
 
 

@@ -164,10 +164,10 @@ static void the_disk_of_another_node_is_refused(void **state)
     struct bench b;
     bench_open(&b);
     assert_int_equal(start(&b), 1);
-    b.settings.node = 4;
+    b.settings.node = b.settings.configured_node = 4;
     assert_int_equal(start(&b), 0);
     assert_int_equal(b.err.code, ERR_REFUSED);
-    b.settings.node = 3;
+    b.settings.node = b.settings.configured_node = 3;
     assert_int_equal(start(&b), 2);
     assert_int_equal(identity_retire(&b.settings, &b.err), 0);
     assert_int_equal(start(&b), 0);

@@ -98,7 +98,7 @@ static void a_voter_that_has_lost_everything_is_refused(void **state)
     struct err err;
     b->params.began = true;
     assert_int_equal(group_open(&b->group, &b->params, b->now_ms, &err), ERR_CORRUPT);
-    assert_non_null(strstr(err.text, "--reset")); /* it says what to do */
+    assert_non_null(strstr(err.text, "recovery.md")); /* it says what to do */
     b->params.began = false;
     assert_int_equal(group_open(&b->group, &b->params, b->now_ms, &err), 0);
     b->params.began = true;

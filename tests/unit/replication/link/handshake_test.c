@@ -422,6 +422,40 @@ static void an_epoch_below_one_that_has_lived_is_refused(void **state)
     bench_close(b);
 }
 
+/* --- reused node IDs --- */
+
+static void a_later_generation_is_accepted_and_an_earlier_one_refused(void **state)
+{
+    (void)state;
+    struct bench *b = bench_open();
+    struct bench_node *two = node_open(b, 2, (struct bench_setting){0});
+    link_know_data_ids(two->links, &(struct link_data_ids){.of[1] = {7}, .generation[1] = 1});
+    link_remove_peer(two->links, 1, "removed");
+    link_expect_epoch(two->links, 1, 9);
+    struct bench_node *one = node_open(b, 1, (struct bench_setting){.generation = 2});
+    link_add_peer(one->links, 2, two->address);
+    WAIT_FOR(b, both_up(one, two));
+    assert_string_equal(link_peer_address(two->links, 1), one->address);
+    link_know_data_ids(two->links, &(struct link_data_ids){.generation[1] = 3});
+    assert_false(link_up(two->links, 1));
+    WAIT_FOR(b, strstr(one->notes, "its ID now belongs to another node"));
+    bench_close(b);
+}
+
+static void a_node_of_another_cluster_is_refused(void **state)
+{
+    (void)state;
+    struct bench *b = bench_open();
+    struct bench_node *one = node_open(b, 1, (struct bench_setting){.generation = 1});
+    struct bench_node *two = node_open(b, 2, (struct bench_setting){.generation = 1});
+    link_know_data_ids(one->links, &(struct link_data_ids){.cluster = 5});
+    link_know_data_ids(two->links, &(struct link_data_ids){.cluster = 7});
+    introduce(one, two);
+    WAIT_FOR(b, strstr(one->notes, "different clusters") && strstr(two->notes, "different clusters"));
+    assert_int_equal(one->ups + two->ups, 0);
+    bench_close(b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -439,6 +473,8 @@ int main(void)
         cmocka_unit_test(a_program_that_knows_too_little_is_refused),
         cmocka_unit_test(an_epoch_that_another_process_had_is_refused),
         cmocka_unit_test(an_epoch_below_one_that_has_lived_is_refused),
+        cmocka_unit_test(a_later_generation_is_accepted_and_an_earlier_one_refused),
+        cmocka_unit_test(a_node_of_another_cluster_is_refused),
         cmocka_unit_test(a_hello_that_does_not_come_is_given_up),
         cmocka_unit_test(damaged_and_huge_frames_cut_the_link_with_a_clear_note),
         cmocka_unit_test(a_frame_of_use_before_the_proof_is_not_taken),

@@ -55,7 +55,7 @@ struct bench_node {
 
 struct bench_setting { /* zero: as usual */
     const char *secret;
-    uint32_t epoch, group_count;
+    uint32_t epoch, generation, group_count;
     uint16_t shard_count, level;
     const char *told;   /* as listening address */
     const char *listen; /* really */
@@ -223,6 +223,7 @@ static inline struct bench_node *node_open(struct bench *b, uint8_t node, struct
         .loop = &b->loop,
         .node = node,
         .epoch = setting.epoch ? setting.epoch : 1,
+        .generation = setting.generation,
         .shard = 0,
         .shard_count = setting.shard_count ? setting.shard_count : 1,
         .group_count = setting.group_count ? setting.group_count : 17,

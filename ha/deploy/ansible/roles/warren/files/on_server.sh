@@ -41,7 +41,8 @@ installed_version() { dpkg-query -W -f '${Version}' "${1:-warren}" 2>/dev/null |
 
 runs() { [ -S "$socket" ] && warrenctl --quiet ping >/dev/null 2>&1; }
 
-node_in() { sed -n 's/^node\.id = //p' "$1" 2>/dev/null || true; }
+# The configured node ID. An identity whose ID the cluster has assigned names it on a later line.
+node_in() { sed -n -e 's/^node\.id = //p' -e 's/^configured\.id = //p' "$1" 2>/dev/null | tail -n 1 || true; }
 
 # The names of all members, of the node that runs here.
 members() {
@@ -232,7 +233,8 @@ save() {
     has_no_copy "$1"
     if change "back up $data to $1/warren.tar"; then
         mkdir -p "$1"
-        (umask 077 && tar -C / --dereference --exclude="${data#/}/aside-*" -cf "$1/warren.tar.part" "${data#/}" "${membership#/}")
+        (umask 077 && tar -C / --dereference --exclude="${data#/}/aside-*" --exclude="${data#/}/damaged-*" \
+            -cf "$1/warren.tar.part" "${data#/}" "${membership#/}")
         mv "$1/warren.tar.part" "$1/warren.tar"
     fi
 }
