@@ -16,10 +16,10 @@ def start_time(pid):
     gone: until then its ports are taken."""
     try:
         stat = pathlib.Path(f"/proc/{pid}/stat").read_text()
-        threads = len(os.listdir(f"/proc/{pid}/task"))
     except OSError:
         return None
     words = stat.rpartition(")")[2].split()
+    threads = int(words[17])    # A listing of /proc/PID/task can miss threads while others exit.
     return None if words[0] in "ZX" and threads < 2 else int(words[19])
 
 
