@@ -497,7 +497,8 @@ void node_destroy(struct sim_node *n)
 void node_up(struct sim_node *n, uint32_t line, uint8_t peer)
 {
     const struct sim_node *other = n->w->nodes[peer];
-    engine_node_up(n->shards[line % n->shard_count].engine, other->member, other->shards[line % other->shard_count].epoch);
+    engine_node_up(n->shards[line % n->shard_count].engine, other->member,
+                   other->shards[line % other->shard_count].epoch);
 }
 
 void node_down(struct sim_node *n, uint32_t line, uint8_t peer, bool dead)

@@ -231,7 +231,8 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     bool passed = !w->failed;
     if (passed)
         snprintf(text, text_size, "%u nodes, %u faults, %u rejoins, %u messages confirmed, %u received, %u excused",
-                 s->plan.nodes, history_count_faults(&s->history, 0, NEVER), wipes_count_rejoined(s->wipes), tally.confirmed, tally.received, tally.excused);
+                 s->plan.nodes, history_count_faults(&s->history, 0, NEVER), wipes_count_rejoined(s->wipes),
+                 tally.confirmed, tally.received, tally.excused);
     else snprintf(text, text_size, "%s", w->why);
     if (!passed) health_print(s, stdout);
     if (finding.other) history_print_message(finding.other, stdout);

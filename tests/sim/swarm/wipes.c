@@ -73,7 +73,8 @@ static bool keeps_majority_without(const struct wipes *wipes, const struct topol
     struct group_status status;
     unsigned voters = 0;
     unsigned left = 0;
-    if (!topology_group_is_there(t, group)) return !topology_class(t, group); /* It may be about to begin on this node. */
+    if (!topology_group_is_there(t, group))
+        return !topology_class(t, group); /* It may be about to begin on this node. */
     if (!world_leader_of(wipes->w, group, &status) || status.changing) return false;
     if (placed->count < 3 && memchr(placed->nodes, member, placed->count)) return false;
     for (uint32_t i = 0; i < status.member_count; i++) {
@@ -153,7 +154,8 @@ static void ask(struct wipes *wipes, struct sim_node *n, unsigned index, struct 
     struct buf reply = {0};
     struct err failure;
     if (!net_is_cut(wipes->w, n->id, other->id)) {
-        if (wipes_node_waits(wipes, other)) applicant_answer(wipes->nodes[other->id].applicant, request, n->name, &reply);
+        if (wipes_node_waits(wipes, other))
+            applicant_answer(wipes->nodes[other->id].applicant, request, n->name, &reply);
         else if (node_alive(other)) admission_answer(node_broker(other), &wipes->roster, request, n->name, &reply);
     }
     err_set(&failure, ERR_NOT_FOUND, "no reply");

@@ -25,7 +25,8 @@ static struct topology *founded(uint8_t members, uint16_t level)
     for (uint8_t node = 1; node <= members; node++) {
         uint8_t disk[MEMBER_DATA_ID_SIZE] = {0, node};
         struct slice none = {0};
-        struct topology_command c = member_tell_command(node, none, none, slice_str("hall"), slice_of(disk, sizeof disk));
+        struct topology_command c =
+            member_tell_command(node, none, none, slice_str("hall"), slice_of(disk, sizeof disk));
         c.group = level;
         assert_int_equal(apply(t, c), 0);
     }

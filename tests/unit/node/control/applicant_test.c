@@ -161,7 +161,8 @@ static void only_a_joiner_with_an_id_of_its_own_joins_an_old_cluster(void **stat
     places[2].is_old = true;
     applicant_add_contact(start_with(4, (struct applicant_params){.joins_only = true}), "2:1", false);
     assert_waits(4);
-    applicant_add_contact(start_with(4, (struct applicant_params){.request.node = 4, .joins_only = true}), "2:1", false);
+    applicant_add_contact(start_with(4, (struct applicant_params){.request.node = 4, .joins_only = true}), "2:1",
+                          false);
     assert_int_equal(round_of(4), APPLICANT_AS_CONFIGURED);
 }
 

@@ -118,7 +118,7 @@ static void a_log_that_lost_its_only_file_is_refused(void **state)
     close_bench(b);
     delete_newest_file(b);
     assert_int_equal(open_bench(b, &err), ERR_CORRUPT);
-    assert_non_null(strstr(err.text, "recovery.md")); /* it says what to do */
+    assert_non_null(strstr(err.text, "recovery.md"));   /* it says what to do */
     assert_int_equal(open_bench(b, &err), ERR_CORRUPT); /* and says it again */
 }
 
