@@ -78,6 +78,7 @@ enum mover_state broker_move(struct broker *b, struct mover *mover)
     if (pending >= MOVE_PENDING_MAX) return MOVER_WAITS;
     uint64_t next = mover->place;
     size_t count = queue_machine_waiting(h->queues, mover->queue, &next, messages, MOVE_PLACES_MAX), looked = 0;
+    if (!count && next != MOVE_PLACE_END) return MOVER_WAITS; /* A damaged index: another replica takes over. */
     count = leave_out_arrivals(h, mover, messages, count, &next);
     mover->proposed.queue = mover->queue;
     mover->proposed.target = mover->target;

@@ -70,14 +70,15 @@ void move_messages(struct queue_machine *m, const struct command *command, struc
 
 /* --- looked at --- */
 
-/* Those of one page, from `number` on; gives the number behind the last one. */
+/* Those of one page, from `number` on; gives the number behind the last one, or `number` if the index is damaged. */
 static uint64_t look_at_page(struct queue_machine *m, struct level *l, unsigned level, uint64_t number,
                              struct waiting_message *messages, size_t *count, size_t count_max)
 {
     const struct page *p = level_page(l, number);
     uint64_t end = (number / PAGE_SLOTS + 1) * PAGE_SLOTS;
     struct location locations[PAGE_SLOTS];
-    if (!p || !p->ready || (p->paged_out && !page_read_locations(p, m->store, locations))) return end;
+    if (!p || !p->ready) return end;
+    if (p->paged_out && !page_read_locations(p, m->store, locations)) return number;
     for (; number < end && number < l->next && *count < count_max; number++) {
         struct waiting_message w = {.place = place_of(level, number)};
         if (p->paged_out) {
@@ -104,10 +105,14 @@ size_t queue_machine_waiting(struct queue_machine *m, uint64_t queue, uint64_t *
     for (; q && q->level_count; level--, number = 0) {
         struct level *l = q->levels[level];
         if (l && number < l->first_page * PAGE_SLOTS) number = l->first_page * PAGE_SLOTS;
-        while (l && l->ready && number < l->next && count < count_max)
-            number = look_at_page(m, l, level, number, messages, &count, count_max);
+        bool is_damaged = false;
+        while (l && l->ready && number < l->next && count < count_max && !is_damaged) {
+            uint64_t after = look_at_page(m, l, level, number, messages, &count, count_max);
+            is_damaged = after == number;
+            number = after;
+        }
         *place = place_of(level, number);
-        if (count == count_max) return count;
+        if (count == count_max || is_damaged) return count;
         if (!level) break;
     }
     *place = MOVE_PLACE_END;

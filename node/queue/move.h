@@ -28,7 +28,8 @@ struct waiting_message {
     struct location location; /* ... here */
 };
 /* Up to `count_max` messages that are ready, from *place on, which moves behind the last of them; MOVE_PLACE_END: there
- * are no more. Contents are borrowed until the next apply. Pages that are out stay out. */
+ * are no more. Contents are borrowed until the next apply. Pages that are out stay out. If the index of such a page is
+ * damaged, *place stops in front of it. */
 size_t queue_machine_waiting(struct queue_machine *m, uint64_t queue, uint64_t *place, struct waiting_message *messages,
                              size_t count_max);
 /* The place that the next message of the same priority as the waiting message at `place` will get. */

@@ -3,9 +3,11 @@
 import struct
 
 import kit
+from http_api import Api
 from test_damaged_files import (FILES, SMALL, check_nobody_stopped, containing, damage, damaged_files, fill, messages,
                                 pass_through, read_all)
 from test_disk import flip_bit
+from test_small_truths import warrenctl
 
 PAGE_INDEX_SIZE = 1024 * 16
 LONG_QUEUE = 9000  # Its later pages exist only as indexes on disk.
@@ -163,3 +165,38 @@ def test_damaged_page_index_of_the_leader():
 def test_damaged_page_index_of_a_follower():
     """The same on a follower"""
     check_page_index_is_rebuilt(leads=False)
+
+
+def test_move_does_not_skip_a_damaged_page_index():
+    """A move that meets a damaged index continues on the next leader, and moves every message in order"""
+    bodies = kit.numbered(LONG_QUEUE)
+    with kit.cluster(settings=SMALL) as cluster:
+        fill(cluster, "queue", bodies)
+        leader = cluster.leader("queue")
+        kit.lead(cluster, "queue", leader)
+        damage_page_indexes(leader)
+        with kit.connected(leader) as connection:
+            kit.declare(connection, "target")
+            warrenctl(leader, "move_messages", "queue", "target")
+            kit.check_equal(kit.declare(connection, "queue", passive=True).fields["message_count"], 0, "messages in the source")
+            got = kit.bodies_of(kit.consume(connection, "target", LONG_QUEUE, timeout=60))
+        kit.check(got == bodies, "the messages are not those that were sent")
+
+
+def test_move_waits_at_a_damaged_page_index():
+    """Without another replica, a move stops in front of the damaged index and does not claim to have finished"""
+    bodies = kit.numbered(LONG_QUEUE)
+    with kit.cluster(nodes=1, settings=SMALL) as cluster:
+        node = cluster.nodes[0]
+        fill(cluster, "queue", bodies)
+        damage_page_indexes(node)
+        with kit.connected(node) as connection:
+            kit.declare(connection, "target")
+            request = {"action": "move", "to": "target"}
+
+            def moves_nothing():
+                answer = Api(node).post("/queues/%2F/queue/actions", request).json
+                kit.check(answer["next"], "the move claims to have finished")
+                request["from"] = answer["next"]
+                return damaged_files(node) and not answer["moved"]
+            kit.wait_for("the move waits", moves_nothing)
