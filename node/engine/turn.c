@@ -36,8 +36,7 @@ static void relieve_log(struct engine *e)
     log_tighten(e->log, e->saves_room);
     if (log_total_bytes(e->log) <= limit) return;
     for (uint32_t g = 0; g < e->params.placement->group_count; g++)
-        if (e->groups[g].group && log_group_reach(e->log, g) > limit / 2)
-            group_relieve(e->groups[g].group, e->saves_room);
+        if (e->groups[g].group && log_group_reach(e->log, g) > limit / 2) group_relieve(e->groups[g].group, e->saves_room);
 }
 
 static void groups_turn(struct engine *e, uint64_t clock)

@@ -83,8 +83,7 @@ void reached_durable(struct reached *r)
 {
     if (r->began || r->written || r->busy || !has_news(r)) return;
     uint64_t position = log_durable(r->log);
-    if (!write_position(r->fs, r->path, position, NULL))
-        r->written = position; /* a full disk, say: reached_turn() goes on */
+    if (!write_position(r->fs, r->path, position, NULL)) r->written = position; /* a full disk, say: reached_turn() goes on */
 }
 
 void reached_turn(struct reached *r, uint64_t now_ms)

@@ -124,14 +124,13 @@ int run_check_files(struct run *r, struct err *err);
 enum { RUN_FILE_INDEX, RUN_FILE_DATA };
 #define RUN_FILE UINT32_C(0x80000000)
 bool run_of_file(const struct manifest *m, uint32_t file, struct manifest_run *run); /* false: there is none */
-uint32_t run_file_size(const struct manifest *m, uint32_t file);                     /* 0: there is none */
+uint32_t run_file_size(const struct manifest *m, uint32_t file); /* 0: there is none */
 void run_file_path(const struct store *store, const struct manifest *m, uint32_t file, char path[static RUN_PATH_MAX]);
 /* The run's data: it was dropped, and after a crash its file may be as long as ever, with anything in it. */
 bool run_file_is_gone(const struct store *store, const struct manifest *m, uint32_t file);
 /* The sender has dropped the run. First, on an executor, its head says so here too; then the store is told.
  * *lost: as of run_sync(). */
-int run_file_mark_dropped(const struct store *store, const struct manifest *m, uint32_t file, bool *lost,
-                          struct err *err);
+int run_file_mark_dropped(const struct store *store, const struct manifest *m, uint32_t file, bool *lost, struct err *err);
 void run_file_dropped(struct store *store, const struct manifest *m, uint32_t file);
 /* The run is kept for the transfer. Returns how much of the file is here already. */
 uint32_t run_file_begin(struct store *store, const struct manifest *m, uint32_t file);

@@ -18,8 +18,7 @@ enum {
     FS_CREATE = 1,
     FS_READ_ONLY = 2,
     FS_TRUNCATE = 4,
-    FS_BULK =
-        8, /* much will be written: it goes to the disk bit by bit, so that syncs of other files find little before them */
+    FS_BULK = 8, /* much will be written: it goes to the disk bit by bit, so that syncs of other files find little before them */
     FS_COLD = 16, /* with FS_BULK: nobody will read it soon, so the system need not keep in memory what the disk has */
     FS_UNCACHED = 32, /* with FS_READ_ONLY: reads come from the disk, not from the page cache */
 };
@@ -30,15 +29,13 @@ struct fs {
     void *self;
     int (*open)(struct fs *, const char *path, int flags, struct file **, struct err *);
     void (*close)(struct file *);
-    int (*pread)(struct file *, void *data, size_t size, uint64_t offset, size_t *got,
-                 struct err *); /* short only at the end */
-    int (*pwritev)(struct file *, const struct iovec *, int count, uint64_t offset, struct err *); /* all or an error */
-    int (*allocate)(struct file *, uint64_t size, struct err *); /* reserves blocks, sets the size */
+    int (*pread)(struct file *, void *data, size_t size, uint64_t offset, size_t *got, struct err *); /* short only at the end */
+    int (*pwritev)(struct file *, const struct iovec *, int count, uint64_t offset, struct err *);    /* all or an error */
+    int (*allocate)(struct file *, uint64_t size, struct err *);                                     /* reserves blocks, sets the size */
     int (*truncate)(struct file *, uint64_t size, struct err *);
-    int (*sync)(struct file *, struct err *); /* fdatasync; never retried after an error */
+    int (*sync)(struct file *, struct err *);                                                        /* fdatasync; never retried after an error */
     int (*size)(struct file *, uint64_t *size, struct err *);
-    int (*mkdir)(struct fs *, const char *path,
-                 struct err *); /* one folder; ERR_EXISTS. fs_make_folder() makes it last */
+    int (*mkdir)(struct fs *, const char *path, struct err *); /* one folder; ERR_EXISTS. fs_make_folder() makes it last */
     int (*unlink)(struct fs *, const char *path, struct err *);
     int (*unlink_bulk)(struct fs *, const char *path, struct err *); /* may be NULL: call fs_unlink_bulk() */
     int (*rename)(struct fs *, const char *from, const char *to, struct err *);

@@ -36,13 +36,13 @@ enum {
     SIM_LOGS = 2,
     SIM_LOG_PUBLISHERS = 4,
     SIM_LOG_CLIENTS = SIM_LOG_PUBLISHERS + 6, /* the rest read */
-    SIM_PRIORITIES = 3,                       /* and values of a message group */
+    SIM_PRIORITIES = 3, /* and values of a message group */
     SIM_POLICIES_MAX = 200,
     SIM_SENT_CHUNKS = 1024, /* that a shard remembers, for a planted bug */
     SIM_LOG_FILE_SIZE = 96 << 10,
     SIM_CHECKPOINT_LOG_BYTES = 24 << 10,
     SIM_LINK_SILENCE_MS = 1000, /* a link that carries nothing for so long is given up */
-    SIM_WHOLE_MAX = 1 << 10, /* a larger packet lets small ones pass, and those of other ways share the line with it */
+    SIM_WHOLE_MAX = 1 << 10,    /* a larger packet lets small ones pass, and those of other ways share the line with it */
     /* With --pressure everything about links is so many times smaller than in the product, except messages. */
     SIM_LINK_SCALE = 16,
     SIM_LINK_QUEUE_MAX = 8 << 20, /* bytes that wait; one more and the link is cut */
@@ -58,10 +58,10 @@ struct swarm;
 struct sim_bugs {
     bool confirm_before_sync, skip_sync, drop_acks, skip_resend, send_before_vote, trust_cache;
     bool forget_log, accept_copies, wall_clock, slow_heartbeats;
-    bool flood;                             /* ports and deliveries do not look at what links can take */
+    bool flood;            /* ports and deliveries do not look at what links can take */
     bool forget_references, skip_on_return; /* publishers' and readers' of logs */
-    unsigned repair_off;                    /* 1..13; 0: none */
-    unsigned ignored_kind;                  /* what this kind of queue asks for is not heard; 0: none */
+    unsigned repair_off;   /* 1..13; 0: none */
+    unsigned ignored_kind; /* what this kind of queue asks for is not heard; 0: none */
 };
 
 /* Courses of events that lead to where a fault of the Raft library waits: traps.c. */
@@ -69,21 +69,21 @@ enum sim_trap { TRAP_NONE, TRAP_LOST_ANSWERS, TRAP_OLD_DISK, TRAP_OLD_TERM };
 
 struct sim_options {
     uint64_t seed;
-    uint64_t run_ms;        /* of faults; then everything heals */
-    uint64_t settle_ms;     /* patience afterwards */
-    bool swarm;             /* the seed draws features and faults (swarm/); the options up to `trap` are not used */
-    bool calm;              /* no faults at all */
-    bool membership;        /* replicas come and go, too */
-    bool replicas;          /* ... as the product's controller wants it: controlled.c */
-    bool features;          /* queues of all kinds, and policies that change */
-    bool logs;              /* log queues: log_client.c */
-    bool full_disks;        /* they fill, and consumers make room: filling.c */
-    bool slow_disks;        /* one write in twenty is slow */
-    bool bad_syncs;         /* syncs of other files than the log fail often */
-    bool slow_lines;        /* some messages keep a slow line busy for longer than an election takes */
-    uint16_t shards;        /* of each node; 0: as each has chosen at its start */
-    bool pressure;          /* slow links, and clients that have more under way than these hold */
-    enum sim_trap trap;     /* instead of faults by chance */
+    uint64_t run_ms;    /* of faults; then everything heals */
+    uint64_t settle_ms; /* patience afterwards */
+    bool swarm;         /* the seed draws features and faults (swarm/); the options up to `trap` are not used */
+    bool calm;          /* no faults at all */
+    bool membership;    /* replicas come and go, too */
+    bool replicas;      /* ... as the product's controller wants it: controlled.c */
+    bool features;      /* queues of all kinds, and policies that change */
+    bool logs;          /* log queues: log_client.c */
+    bool full_disks;    /* they fill, and consumers make room: filling.c */
+    bool slow_disks;    /* one write in twenty is slow */
+    bool bad_syncs;     /* syncs of other files than the log fail often */
+    bool slow_lines;    /* some messages keep a slow line busy for longer than an election takes */
+    uint16_t shards;    /* of each node; 0: as each has chosen at its start */
+    bool pressure;      /* slow links, and clients that have more under way than these hold */
+    enum sim_trap trap; /* instead of faults by chance */
     unsigned verbose;       /* how often -v was given */
     bool soon_disconnected; /* by world_run(): every second seed */
     unsigned wipes;         /* with `swarm`: the load lasts until so many wiped nodes have rejoined */
@@ -174,8 +174,8 @@ struct sim_node {
     struct disk *disk;
     uint64_t disk_bytes; /* 0: without end */
     uint64_t reserve_bytes, look_at_ms, low_told_ms;
-    uint64_t answered_when_full;  /* world.answered_bytes, when another program took the disk */
-    uint64_t log_had_room_ms;     /* when no log of it was last seen waiting */
+    uint64_t answered_when_full; /* world.answered_bytes, when another program took the disk */
+    uint64_t log_had_room_ms;    /* when no log of it was last seen waiting */
     struct disk_room_answer room; /* at the last look */
     uint8_t life[LINK_LIFE_SIZE]; /* of this process */
     struct disk *copy;            /* of some starts ago; or NULL */
@@ -250,8 +250,7 @@ enum sim_kind {
 enum {
     KIND_RETRY_MIN_MS = 200,
     KIND_TIMEOUT_MS = 1000,
-    KIND_SLACK_MS =
-        1500, /* a write may be slow: in a calm cluster everything that is due has happened after this ... */
+    KIND_SLACK_MS = 1500, /* a write may be slow: in a calm cluster everything that is due has happened after this ... */
     KIND_COMES_MS = 2800, /* ... and what was confirmed has come after this, as two reads before it may be slow, too */
 };
 #define KIND_DELAYED_EXCHANGE "late"
@@ -301,9 +300,9 @@ struct course_client *course_client_create(struct world *w, unsigned number);
 void course_client_destroy(struct course_client *c);
 void course_client_tick(struct course_client *c);
 void course_client_turn_end(struct course_client *c, const struct sim_shard *s); /* if it is connected there */
-void course_client_node_gone(struct course_client *c, uint8_t node);             /* its connection breaks */
-bool course_client_content(const struct course_client *c);                       /* nothing is open or unconfirmed */
-void course_client_finish(struct course_client *c);                              /* publishes nothing new from here */
+void course_client_node_gone(struct course_client *c, uint8_t node); /* its connection breaks */
+bool course_client_content(const struct course_client *c);           /* nothing is open or unconfirmed */
+void course_client_finish(struct course_client *c);                  /* publishes nothing new from here */
 
 /* --- log_client.c --- */
 struct log_client;
@@ -377,8 +376,7 @@ int trap_of_word(const char *word); /* as in --trap WORD; 0: there is none */
 const char *trap_word(enum sim_trap trap);
 void trap_tick(struct world *w);
 void trap_note(struct world *w, uint8_t node, const char *line);
-bool trap_may_end(
-    const struct world *w);     /* not while a node with an old disk waits until the others have what it forgot */
+bool trap_may_end(const struct world *w); /* not while a node with an old disk waits until the others have what it forgot */
 void trap_end(struct world *w); /* who is down starts */
 
 /* --- planted.c --- */
@@ -389,8 +387,8 @@ bool planted_skips(struct sim_shard *s, uint8_t type, struct slice head, const s
 /* --- filling.c --- */
 void filling_setup(struct world *w);
 void filling_turn(struct sim_shard *s);
-void filling_release(struct sim_node *n);   /* the reserve goes */
-void filling_no_room(struct sim_node *n);   /* a log finds none */
+void filling_release(struct sim_node *n); /* the reserve goes */
+void filling_no_room(struct sim_node *n); /* a log finds none */
 bool filling_blocks(const struct world *w); /* publishers wait */
 void filling_tick(struct world *w);
 void filling_fates(struct world *w);
@@ -445,8 +443,7 @@ struct world {
     uint8_t touched; /* the node that runs on an older copy of its disk; 0: none. Nothing else happens meanwhile */
     uint64_t lives;
     uint64_t groups_from_ms; /* what is published from here on belongs to its message group */
-    uint64_t
-        others_stay_from_ms; /* what other programs take of disks they keep from here on until queues are drained */
+    uint64_t others_stay_from_ms; /* what other programs take of disks they keep from here on until queues are drained */
     uint64_t published_bytes, answered_bytes; /* of all publishers */
     bool failed;
     char why[512];
@@ -459,8 +456,7 @@ uint8_t world_leader_of(const struct world *w, uint32_t group, struct group_stat
 uint8_t world_node_of_member(const struct world *w, uint8_t member);
 struct session_settings world_session_settings(void);
 void world_heal(struct world *w);
-void world_fill_disk(struct world *w, uint8_t node, uint64_t left,
-                     uint64_t for_ms); /* nothing may grow beyond `left` */
+void world_fill_disk(struct world *w, uint8_t node, uint64_t left, uint64_t for_ms); /* nothing may grow beyond `left` */
 /* True: all promises were kept; else w->why says which was not. */
 bool world_run(const struct sim_options *options, char *why, size_t why_size);
 void world_fail(struct world *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
