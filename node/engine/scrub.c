@@ -13,6 +13,8 @@ enum {
     OPEN_AGAIN_MS = 5000,          /* after a file could not be opened */
     PAUSE_MAX_MS = 1000,           /* for the time that a step took */
     INTERVAL_PARTS = 4,            /* The delays above are at most this part of the interval. */
+    USUAL_TIME_PERCENT = 2,        /* of the time, during which a step is under way */
+    URGENT_TIME_PERCENT = 25,      /* the same if an operator waits, or half the interval has passed */
 };
 
 static uint64_t scaled_ms(const struct scrub *s, uint64_t ms)
@@ -128,26 +130,35 @@ static void run_step(struct job *job)
     s->result = file_check_step(s->check, s->engine->params.scrub.step_bytes);
 }
 
-/* The shards that are scrubbing share the rate equally. */
-static uint64_t own_rate(const struct engine *e)
+/* The shards that are scrubbing share the rate and the disk's time equally. */
+static uint64_t scrubbing_shards(const struct engine *e)
 {
     uint64_t shards = 1;
     for (uint16_t shard = 0; shard < e->params.shard_count; shard++) {
         const struct engine *other = shard == e->params.shard ? NULL : e->io->sibling(e->io->self, shard);
         shards += other && atomic_load_explicit(&other->scrubbing, memory_order_relaxed);
     }
-    return (e->params.scrub.rate + shards - 1) / shards;
+    return shards;
+}
+
+/* A rate alone would take a large part of a slow or busy disk. A step's time includes its wait for the disk and for the
+ * shard's thread, so the scrubber slows down when either is busy. */
+static uint64_t yield_ms(const struct scrub *s, uint64_t step_ms, uint64_t shards)
+{
+    const struct scrub_params *params = &s->engine->params.scrub;
+    if (!params->yields) return 0;
+    bool is_urgent = s->requested || wall_ms(s) >= s->record.began_ms + params->interval_ms / 2;
+    uint64_t pause_ms = step_ms * (shards * 100 / (is_urgent ? URGENT_TIME_PERCENT : USUAL_TIME_PERCENT) - 1);
+    return pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS;
 }
 
 static void pause_after_step(struct scrub *s)
 {
-    const struct scrub_params *params = &s->engine->params.scrub;
-    uint64_t now_ms = s->engine->io->now_ms(s->engine->io->self);
-    uint64_t pause_ms = (now_ms - s->step_began_ms) * params->pause_factor;
-    uint64_t rate = own_rate(s->engine);
+    uint64_t now_ms = s->engine->io->now_ms(s->engine->io->self), shards = scrubbing_shards(s->engine);
+    uint64_t rate = (s->engine->params.scrub.rate + shards - 1) / shards;
     s->owed += s->check->read_bytes * 1000;
     uint64_t by_rate_ms = s->step_began_ms + s->owed / rate;
-    uint64_t by_disk_ms = now_ms + (pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
+    uint64_t by_disk_ms = now_ms + yield_ms(s, now_ms - s->step_began_ms, shards);
     s->owed %= rate;
     s->next_ms = by_rate_ms > by_disk_ms ? by_rate_ms : by_disk_ms;
 }

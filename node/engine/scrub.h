@@ -16,7 +16,6 @@ struct engine;
 
 enum {
     SCRUB_STEP_BYTES = 256 << 10, /* of one read */
-    SCRUB_PAUSE_FACTOR = 3,       /* of the time that a step took, so that a slow disk is left alone most of the time */
     SCRUB_NODE_FILES_MAX = 16,
 };
 
@@ -34,7 +33,8 @@ struct scrub_params {
     uint64_t interval_ms;         /* from the start of one pass to the start of the next; 0: only on request */
     uint64_t compare_interval_ms; /* between two comparisons of a group's replicas; 0: only on request */
     uint64_t rate;                /* bytes per second of all shards together, above 0 */
-    uint32_t step_bytes, pause_factor;
+    uint32_t step_bytes;
+    bool yields; /* Each step is followed by a pause that grows with the time that the step took. */
     const struct scrub_node_file *node_files;
     uint32_t node_file_count;
 };

@@ -80,7 +80,7 @@ struct scrub_params shard_scrub_open(struct shard *s)
     struct scrub_params params = s->settings->scrub;
     params.executor = s->scrub_executor = executor_uv_open(&s->loop, "scrub");
     params.step_bytes = SCRUB_STEP_BYTES;
-    params.pause_factor = SCRUB_PAUSE_FACTOR;
+    params.yields = true;
     if (s->id != 0) return params;
     char path[LAYOUT_PATH_MAX];
     struct checked_text found;

@@ -62,21 +62,24 @@ static void start(struct bench *b)
     static const struct placement placement = {.node_count = 1, .nodes = {1}, .group_count = 2, .replicas = 1};
     static const struct session_settings session;
     struct err err;
-    b->engine = engine_create(&(struct engine_params){
-        .io = &b->io,
-        .fs = disk_fs(b->disk),
-        .log_executor = b->jobs,
-        .store_executor = b->jobs,
-        .read_executor = b->jobs,
-        .data_dir = "/data",
-        .node = 2,
-        .shard_count = 1,
-        .placement = &placement,
-        .session = &session,
-        .election_timeout_ms = 500,
-        .heartbeat_ms = 100,
-        .log_file_size = FILE_BYTES,
-        .scrub = {.executor = b->scrub_jobs, .interval_ms = b->interval_ms, .rate = RATE, .step_bytes = STEP_BYTES}});
+    b->engine = engine_create(&(struct engine_params){.io = &b->io,
+                                                      .fs = disk_fs(b->disk),
+                                                      .log_executor = b->jobs,
+                                                      .store_executor = b->jobs,
+                                                      .read_executor = b->jobs,
+                                                      .data_dir = "/data",
+                                                      .node = 2,
+                                                      .shard_count = 1,
+                                                      .placement = &placement,
+                                                      .session = &session,
+                                                      .election_timeout_ms = 500,
+                                                      .heartbeat_ms = 100,
+                                                      .log_file_size = FILE_BYTES,
+                                                      .scrub = {.executor = b->scrub_jobs,
+                                                                .interval_ms = b->interval_ms,
+                                                                .rate = RATE,
+                                                                .step_bytes = STEP_BYTES,
+                                                                .yields = true}});
     if (engine_open(b->engine, &err)) fail_msg("%s", err.text);
 }
 
@@ -178,6 +181,33 @@ static void a_pass_keeps_to_the_rate(void **state)
     assert_true(status(b).pass_bytes > LOG_FILES * FILE_BYTES * 9 / 10);
 }
 
+/* Returns the percentage of the time during which a job is with a disk that takes `job_ms` for each. */
+static uint64_t percent_of_a_slow_disk(struct bench *b, uint64_t job_ms)
+{
+    enum { MEASURED_MS = 30000 };
+    uint64_t busy_ms = 0;
+    for (uint64_t end_ms = b->now_ms + MEASURED_MS; b->now_ms < end_ms; b->now_ms++) {
+        engine_look_at_clock(b->engine);
+        scrub_second(b->engine);
+        scrub_turn(b->engine);
+        if (!jobs_pending(b->scrub_jobs)) continue;
+        b->now_ms += job_ms;
+        busy_ms += job_ms;
+        complete(b->scrub_jobs);
+    }
+    assert_true(status(b).running);
+    return busy_ms * 100 / MEASURED_MS;
+}
+
+static void a_pass_yields_a_slow_disk_until_it_is_late(void **state)
+{
+    struct bench *b = *state;
+    b->now_ms += HOUR_MS;
+    assert_in_range(percent_of_a_slow_disk(b, 18), 1, 2);
+    b->now_ms += INTERVAL_MS / 2;
+    assert_in_range(percent_of_a_slow_disk(b, 100), 23, 26);
+}
+
 static void a_node_that_restarts_often_completes_its_pass(void **state)
 {
     struct bench *b = *state;
@@ -267,6 +297,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_pass_keeps_to_the_rate, set_up_with_log, tear_down),
+        cmocka_unit_test_setup_teardown(a_pass_yields_a_slow_disk_until_it_is_late, set_up_with_log, tear_down),
         cmocka_unit_test_setup_teardown(a_node_that_restarts_often_completes_its_pass, set_up_with_log, tear_down),
         cmocka_unit_test_setup_teardown(the_schedule_survives_a_restart, set_up, tear_down),
         cmocka_unit_test_setup_teardown(without_an_interval_only_requests_start_a_pass, set_up, tear_down),
