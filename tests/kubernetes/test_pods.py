@@ -176,6 +176,8 @@ def test_features(namespace):
         kit.check("queue_messages_ready" in scraped, f"{endpoint}: {scraped[:200]}")
     kit.check('protocol="clustering"' in fetch(f"http://{pods[0].address}:9419/metrics"), "the nodes use no certificate between them")
 
+    namespace.scale(2)
+    kit.check("conflict" in refusal(namespace.deploy, values), "Helm has undone kubectl scale without --force-conflicts")
     namespace.deploy({**values, "replicaCount": 2})
     wait_for_cluster(namespace, 2, login, "/broker")
     kit.check_equal({name: secret(namespace, name) for name in generated}, generated, "the certificates after the upgrade")

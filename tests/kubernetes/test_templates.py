@@ -63,6 +63,12 @@ def test_chart_files():
     kit.check_equal(pod_of(render({}))["spec"]["containers"][0]["image"], f"warren:{load('Chart.yaml')['appVersion']}", "the image")
 
 
+def test_manual():
+    """The chart accepts the manual's example"""
+    example = re.search(r"```yaml\n(.*?)```", (kit.places.ROOT / "docs/operate/kubernetes.md").read_text(), re.S)[1]
+    kit.check(("ServiceMonitor", "warren") in render(yaml.safe_load(example)), "the example has no ServiceMonitor")
+
+
 def test_unsupported_values():
     """Every Bitnami value that the chart lacks is refused with advice, unless it asks for nothing"""
     unsupported = yaml.safe_load((CHART / "files/unsupported.yaml").read_text())
