@@ -10,6 +10,7 @@
 enum {
     RETRY_MS = 5000, /* after the disk has refused a step */
     LOST_LOGGED_MAX = 20,
+    LACKS_SOURCE_MS = 120000, /* longer than an attempt that finds no source */
 };
 
 /* A closed replica keeps the whole shard's log from being trimmed. Without a source, the node exits before that fills
@@ -140,6 +141,7 @@ static void open_again(struct engine *e, uint32_t group)
     struct engine_rebuild *r = &e->rebuilds[group];
     struct err err;
     bool log_is_too_long = log_total_bytes(e->log) > e->params.log_bytes_max + EXCESS_LOG_BYTES_MAX;
+    r->lacks_source_until_ms = r->has_new_files ? 0 : e->now_ms + LACKS_SOURCE_MS;
     if (!r->has_new_files) {
         engine_note(e, LOG_ERROR,
                     "replica no_good_copy group=%u action=\"start the group's other nodes, or see "
@@ -187,6 +189,8 @@ void engine_repair_status(const struct engine *e, uint32_t group, struct repair_
     const struct engine_rebuild *r = &e->rebuilds[group];
     const struct group *g = engine_group(e, group);
     *status = (struct repair_status){.counts = r->counts, .is_rebuilding = r->stage != REBUILD_NONE};
+    status->lacks_source =
+        e->now_ms < r->lacks_source_until_ms && (g ? group_awaits_rebuild(g) : status->is_rebuilding);
     if (!g) return;
     status->damaged_files = store_damaged_files(e->groups[group].store);
     status->awaits_rebuild = group_awaits_rebuild(g);

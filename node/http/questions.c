@@ -67,6 +67,13 @@ json_t *question_answer(struct http *h, struct slice question)
         json_decref(asked);
         return answer;
     }
+    if (slice_is(word, "damaged messages")) return damaged_messages_here(h);
+    if (slice_is(word, "discard damaged messages")) {
+        json_t *asked = json_loadb((const char *)rest.data, rest.size, 0, NULL);
+        json_t *answer = damaged_messages_discard_here(h, asked);
+        json_decref(asked);
+        return answer;
+    }
     if (slice_is(word, "downstreams")) return downstreams_here(h);
     if (slice_is(word, "log readers")) return log_readers_here(h);
     if (slice_is(word, "log ends")) return log_ends_here(h, rest);

@@ -225,6 +225,8 @@ const struct route_entry route_table[] = {
      .audit.events = {[HTTP_PUT] = "event_exchange.enabled", [HTTP_DELETE] = "event_exchange.disabled"}},
     {"/api/cluster/drills", TAG_POLICYMAKER, OR_READ_BY = TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR,
      GET = api_drills_list, POST = api_drill_post},
+    {"/api/cluster/damaged-messages", TAG_MONITORING, GET = api_damaged_messages_list},
+    {"/api/cluster/damaged-messages/{}", TAG_ADMINISTRATOR, DELETE = api_damaged_messages_discard},
     {"/api/cluster/groups", TAG_MONITORING, GET = api_groups_list},
     {"/api/cluster/members/{}", TAG_ADMINISTRATOR, DELETE = api_member_forget,
      AUDITED(DELETE, "member.forgotten", "name")},

@@ -248,6 +248,11 @@ static void remove_done(struct host *h)
 {
     while (!list_empty(&h->dead_letters)) {
         struct dead_letter *d = LIST_ITEM(h->dead_letters.next, struct dead_letter, link);
+        if (!d->ready && !d->reading && d->number < queue_machine_first_unrouted(h->queues)) {
+            drop(d); /* It was unreadable, and an operator has discarded it. */
+            h->dead_letter_wake = true;
+            continue;
+        }
         if (!d->sent || d->pending) break;
         if (chunk_writer_empty(&h->system)) chunk_writer_begin(&h->system, 0, 0, 0);
         if (d->again) try_again(h, d);

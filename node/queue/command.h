@@ -60,6 +60,8 @@ enum command_type {
     COMMAND_FORWARDED = 32, /* forward_command.h */
     /* from ports, from level 6 on */
     COMMAND_LINK = 33, /* link_port.h; not replied */
+    /* from the system, from level 7 on */
+    COMMAND_DISCARD = 34, /* discard.h */
     /* meta group (node/meta): payload is a router/topology_command */
     COMMAND_TOPOLOGY = 64, /* replied */
     COMMAND_NOTHING = 65,  /* a committed round trip ("refresh"); replied */

@@ -262,6 +262,9 @@ static void system_command(struct queue_machine *m, const struct command *comman
     case COMMAND_DEAD_LETTER_AGAIN:
         dead_letter_again(m, command);
         return;
+    case COMMAND_DISCARD:
+        discard_apply(m, command, effects);
+        return;
     case COMMAND_MOVE:
         move_messages(m, command, effects);
         return;

@@ -35,13 +35,32 @@ uint64_t content_position(uint8_t kind, uint64_t number)
 
 /* --- messages outside queues --- */
 
-typedef void (*record_visitor)(void *arg, struct content_name name, const struct dead_letter_record *record);
+typedef void (*record_visitor)(void *arg, const struct content_origin *origin, const struct dead_letter_record *record);
+
+/* The other records have no exchange, or keep the name of a queue in that field. */
+static struct content_origin origin_of(uint8_t kind, uint64_t number, const struct dead_letter_record *d)
+{
+    struct content_origin origin = {.name = {kind, 0, number}};
+    if (d->vhost.size) origin.vhost = d->vhost;
+    if (d->reason == DEAD_DUE || d->reason == DEAD_COMMITTED || d->reason == DEAD_GIVEN_UP)
+        origin.exchange = d->exchange;
+    return origin;
+}
+
+static void visit_half(const struct half *h, record_visitor visit, void *arg)
+{
+    struct content_origin origin = {.name = {CONTENT_HALF, 0, h->serial}, .exchange = h->names.exchange};
+    struct slice user, id;
+    half_key_read(h->names.key, &user, &origin.vhost, &id);
+    visit(arg, &origin, h->letter);
+}
 
 static void visit_numbered(const struct list *records, record_visitor visit, void *arg)
 {
     LIST_FOR(records, link) {
         const struct dead_letter_record *d = LIST_ITEM(link, struct dead_letter_record, link);
-        visit(arg, (struct content_name){CONTENT_FORWARDED, 0, d->number}, d);
+        struct content_origin origin = origin_of(CONTENT_FORWARDED, d->number, d);
+        visit(arg, &origin, d);
     }
 }
 
@@ -49,16 +68,17 @@ static void visit_records(const struct queue_machine *m, record_visitor visit, v
 {
     visit_numbered(&m->dead, visit, arg);
     visit_numbered(&m->outbox.routed, visit, arg);
-    for (size_t i = 0; i < m->postponed_count; i++)
-        visit(arg, (struct content_name){CONTENT_POSTPONED, 0, m->postponed[i]->serial}, m->postponed[i]);
-    for (size_t i = 0; i < m->halves.count; i++)
-        visit(arg, (struct content_name){CONTENT_HALF, 0, m->halves.heap[i]->serial}, m->halves.heap[i]->letter);
+    for (size_t i = 0; i < m->postponed_count; i++) {
+        struct content_origin origin = origin_of(CONTENT_POSTPONED, m->postponed[i]->serial, m->postponed[i]);
+        visit(arg, &origin, m->postponed[i]);
+    }
+    for (size_t i = 0; i < m->halves.count; i++) visit_half(m->halves.heap[i], visit, arg);
     LIST_FOR(&m->histories, at) {
         const struct history *h = LIST_ITEM(at, struct history, link);
-        uint64_t owner = hash_bytes(h->exchange.data, h->exchange.size, hash_slice(h->vhost)), position = 0;
+        struct content_origin origin = {{CONTENT_HISTORY, history_name_hash(h), 0}, h->vhost, h->exchange};
         LIST_FOR(&h->messages, link) {
-            struct content_name name = {CONTENT_HISTORY, owner, position++};
-            visit(arg, name, LIST_ITEM(link, struct dead_letter_record, link));
+            visit(arg, &origin, LIST_ITEM(link, struct dead_letter_record, link));
+            origin.name.number++;
         }
     }
 }
@@ -70,15 +90,21 @@ struct listing {
     struct buf *items;
 };
 
-static void list_item(const struct listing *l, struct content_name name, struct location where, uint64_t queue)
+static void list_item(const struct listing *l, struct content_name name, struct location where, uint64_t queue,
+                      uint64_t label)
 {
-    struct content_item item = {.name = name, .where = where, .exists = true, .queue = queue};
+    struct content_item item = {.name = name, .where = where, .exists = true, .queue = queue, .label = label};
     if (where.segment == l->segment) buf_put(l->items, &item, sizeof item);
 }
 
-static void list_record(void *arg, struct content_name name, const struct dead_letter_record *record)
+/* Each message of a history is reported alone, because a discard has to compare its location. */
+static void list_record(void *arg, const struct content_origin *origin, const struct dead_letter_record *record)
 {
-    list_item(arg, name, record->content.where, record->queue);
+    const struct listing *l = arg;
+    if (record->content.where.segment != l->segment) return;
+    uint64_t label = hash_bytes(origin->exchange.data, origin->exchange.size, hash_slice(origin->vhost));
+    if (origin->name.kind == CONTENT_HISTORY) label = origin->name.number;
+    list_item(l, origin->name, record->content.where, record->queue, label);
 }
 
 static bool page_uses(const struct page *p, uint32_t segment)
@@ -96,7 +122,7 @@ static bool list_page(struct queue_machine *m, const struct listing *l, const st
     if (p->paged_out && !page_read_locations(p, m->store, locations)) return false;
     for (uint16_t i = 0; p->slots && i < p->count; i++)
         if (p->slots[i].state != SLOT_GONE) locations[p->base + i] = p->slots[i].content.where;
-    for (unsigned i = 0; i < PAGE_SLOTS; i++, name.number++) list_item(l, name, locations[i], name.owner);
+    for (unsigned i = 0; i < PAGE_SLOTS; i++, name.number++) list_item(l, name, locations[i], name.owner, 0);
     return true;
 }
 
@@ -184,12 +210,15 @@ static uint64_t key_of(struct content_name name)
     return hash_u64(name.number ^ hash_u64(name.owner ^ name.kind)) | 1;
 }
 
-static void find_record(void *arg, struct content_name name, const struct dead_letter_record *record)
+static bool is_same_name(struct content_name a, struct content_name b)
 {
-    struct content_item *item = map_u64_get(arg, key_of(name));
-    if (!item || item->exists) return;
-    if (item->name.kind == name.kind && item->name.owner == name.owner && item->name.number == name.number)
-        take_content(item, &record->content);
+    return a.kind == b.kind && a.owner == b.owner && a.number == b.number;
+}
+
+static void find_record(void *arg, const struct content_origin *origin, const struct dead_letter_record *record)
+{
+    struct content_item *item = map_u64_get(arg, key_of(origin->name));
+    if (item && !item->exists && is_same_name(item->name, origin->name)) take_content(item, &record->content);
 }
 
 void machine_find_contents(void *self, struct content_item *items, size_t count)
@@ -205,5 +234,21 @@ void machine_find_contents(void *self, struct content_item *items, size_t count)
         else map_u64_set(&records, key_of(item->name), item);
     }
     if (records.count) visit_records(m, find_record, &records);
+    map_u64_close(&records);
+}
+
+static void find_origin(void *arg, const struct content_origin *origin, const struct dead_letter_record *record)
+{
+    struct content_origin *wanted = map_u64_get(arg, key_of(origin->name));
+    (void)record;
+    if (wanted && is_same_name(wanted->name, origin->name)) *wanted = *origin;
+}
+
+void machine_find_origins(const struct queue_machine *m, struct content_origin *origins, size_t count)
+{
+    struct map_u64 records = {0};
+    for (size_t i = 0; i < count; i++)
+        if (origins[i].name.kind > CONTENT_QUEUED) map_u64_set(&records, key_of(origins[i].name), &origins[i]);
+    if (records.count) visit_records(m, find_origin, &records);
     map_u64_close(&records);
 }

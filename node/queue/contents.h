@@ -27,4 +27,13 @@ enum machine_listing machine_list_contents(void *self, uint32_t segment, struct 
                                            struct buf *items);
 void machine_find_contents(void *self, struct content_item *items, size_t count);
 
+/* Where a message that is not in a queue was published. A slice's data is NULL if the machine does not know it. */
+struct content_origin {
+    struct content_name name;
+    struct slice vhost, exchange; /* borrowed until the next apply */
+};
+struct queue_machine;
+/* Looks the names up, and fills in the rest. Leaves those that it does not find unchanged. */
+void machine_find_origins(const struct queue_machine *m, struct content_origin *origins, size_t count);
+
 #endif

@@ -1,5 +1,7 @@
 #include "node/queue/half.h"
 
+#include <stdlib.h>
+
 #include "base/hash.h"
 #include "node/queue/machine_internal.h"
 
@@ -133,6 +135,31 @@ static void end(struct queue_machine *m, struct half *h, uint8_t outcome, struct
         send_on(m, h, DEAD_GIVEN_UP, names->dead_letter_exchange, effects);
     else record_remove(m, h->letter, REMOVED_ROLLED_BACK);
     take_out(&m->halves, h);
+}
+
+static int by_serial(const void *left, const void *right)
+{
+    const struct half *a = *(struct half *const *)left, *b = *(struct half *const *)right;
+    return a->serial < b->serial ? -1 : a->serial > b->serial;
+}
+
+/* The transaction counts as rolled back, so that a later commit is refused. Outcomes are remembered in the order of the
+ * serials, because the order of the heap may differ between replicas. */
+uint64_t halves_discard(struct queue_machine *m, const struct content_range *range)
+{
+    struct halves *all = &m->halves;
+    struct half **named = (struct half **)mem_alloc((all->count + 1) * sizeof(struct half *));
+    size_t count = 0;
+    for (size_t i = 0; i < all->count; i++)
+        if (content_range_has(range, all->heap[i]->serial)) named[count++] = all->heap[i];
+    qsort((void *)named, count, sizeof(struct half *), by_serial);
+    for (size_t i = 0; i < count; i++) {
+        remember(m, named[i], HALF_ROLLED_BACK);
+        record_remove(m, named[i]->letter, REMOVED_DAMAGED);
+        take_out(all, named[i]);
+    }
+    mem_free((void *)named);
+    return count;
 }
 
 /* --- deleted vhosts --- */

@@ -1,6 +1,7 @@
 /* The last messages of x-recent-history exchanges, in the group that the exchange's name decides. A new binding gets
  * them like dead letters: numbered, sent by the leader's shell to its queue or exchange, and gone
  * when they are there. */
+#include "base/hash.h"
 #include "node/queue/machine_internal.h"
 
 static struct history *find(const struct queue_machine *m, struct slice vhost, struct slice exchange)
@@ -33,12 +34,36 @@ void history_append(struct history *h, struct dead_letter_record *d)
     h->count++;
 }
 
+static void drop_message(struct queue_machine *m, struct history *h, struct list *link)
+{
+    list_remove(link);
+    dead_letter_free(m, LIST_ITEM(link, struct dead_letter_record, link));
+    h->count--;
+    m->history_dropped_at = m->entry_index;
+}
+
 static void drop_oldest(struct queue_machine *m, struct history *h)
 {
-    struct dead_letter_record *d = LIST_ITEM(h->messages.next, struct dead_letter_record, link);
-    list_remove(&d->link);
-    dead_letter_free(m, d);
-    h->count--;
+    drop_message(m, h, h->messages.next);
+}
+
+uint64_t history_name_hash(const struct history *h)
+{
+    return hash_bytes(h->exchange.data, h->exchange.size, hash_slice(h->vhost));
+}
+
+uint64_t history_discard(struct queue_machine *m, const struct content_range *range)
+{
+    LIST_FOR(&m->histories, at) {
+        struct history *h = LIST_ITEM(at, struct history, link);
+        uint64_t position = 0, count = h->count;
+        if (history_name_hash(h) != range->owner || range->first >= count) continue;
+        LIST_FOR_SAFE(&h->messages, link) {
+            if (content_range_has(range, position++)) drop_message(m, h, link);
+        }
+        return count - h->count;
+    }
+    return 0;
 }
 
 void history_keep(struct queue_machine *m, struct slice vhost, const struct enqueue_store *store,

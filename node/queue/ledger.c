@@ -20,7 +20,8 @@ const char *removal_reason_name(enum removal_reason reason)
                                                        [REMOVED_UNROUTABLE] = "unroutable",
                                                        [REMOVED_CYCLE] = "cycle",
                                                        [REMOVED_ROLLED_BACK] = "rolled_back",
-                                                       [REMOVED_EXCHANGE_DELETED] = "exchange_deleted"};
+                                                       [REMOVED_EXCHANGE_DELETED] = "exchange_deleted",
+                                                       [REMOVED_DAMAGED] = "damaged"};
     CHECK(reason < REMOVAL_REASONS);
     return names[reason];
 }

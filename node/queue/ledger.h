@@ -32,6 +32,7 @@ enum removal_reason {
     REMOVED_CYCLE,            /* a dead letter would have circled for ever */
     REMOVED_ROLLED_BACK,      /* a half message was rolled back, or none of its status checks was answered */
     REMOVED_EXCHANGE_DELETED, /* the exchange or vhost that held a delayed or half message was deleted */
+    REMOVED_DAMAGED,          /* an operator gave it up (discard.h); from feature level 7 on */
     REMOVAL_REASONS
 };
 

@@ -115,6 +115,21 @@ void log_retain(struct queue_machine *m, struct queue *q)
     if (q->settings.log_age_ms >= 0) timer_set(m, q);
 }
 
+/* The range must end with a run. If the last run has grown, the operator has not agreed to lose its new messages. */
+uint64_t log_discard(struct queue_machine *m, const struct content_range *range)
+{
+    struct queue *q = queue_find(m, range->owner);
+    struct content_range prefix;
+    uint64_t end = range->first + range->count;
+    if (!queue_machine_stream_prefix(m, range->owner, end - 1, &prefix)) return 0;
+    if (prefix.first < range->first || prefix.first + prefix.count != end) return 0;
+    uint64_t stored = queue_stream_messages(q);
+    while (log_first(q->log) < end) drop_oldest(q->log);
+    CHECK(log_first(q->log) == end);
+    ledger_remove(m, q, REMOVED_DAMAGED, stored - queue_stream_messages(q));
+    return prefix.count;
+}
+
 void logs_correct_ages(struct queue_machine *m)
 {
     for (size_t i = 0; m->log_count && i < m->queue_count; i++) {

@@ -8,6 +8,7 @@
 #include "base/pile.h"
 #include "node/queue/clock.h"
 #include "node/queue/dedup.h"
+#include "node/queue/discard.h"
 #include "node/queue/groups.h"
 #include "node/queue/half.h"
 #include "node/queue/link_port.h"
@@ -220,6 +221,10 @@ struct queue_machine {
     struct queue_machine_figures figures; /* what is counted; the rest is looked up */
     struct queue_bounds bounds;
     struct ledger_counts ledger;
+    /* For discard.c. None of these is in the manifest, and none influences a later entry. */
+    uint64_t entry_index;        /* of the entry that is being applied */
+    uint64_t history_dropped_at; /* the index of the last entry that removed a message from a history */
+    uint64_t discard_request, discarded;
     /* From feature level 5 on (accounting_state.c) */
     bool accounting;
     bool links; /* The group has reached feature level 6, which implies `accounting`. */
@@ -246,6 +251,14 @@ void ledger_reset(struct queue_machine *m);
 bool ledger_check(const struct queue_machine *m, struct err *err);
 void ledger_encode(const struct ledger_counts *ledger, struct buf *b);
 void ledger_decode(struct ledger_counts *ledger, struct reader *r);
+
+/* discard.c, and its parts in the files that keep each kind of message. They return how many they have removed. */
+void discard_apply(struct queue_machine *m, const struct command *command, struct effects *effects);
+uint64_t outbox_discard(struct queue_machine *m, const struct content_range *range, struct effects *effects);
+uint64_t postponed_discard(struct queue_machine *m, const struct content_range *range);
+uint64_t halves_discard(struct queue_machine *m, const struct content_range *range);
+uint64_t history_discard(struct queue_machine *m, const struct content_range *range);
+uint64_t log_discard(struct queue_machine *m, const struct content_range *range);
 
 /* former_route.c */
 void former_route_keep(struct queue_machine *m, const struct queue *q); /* before it loses its dead-letter exchange */
@@ -361,6 +374,7 @@ bool history_bind(struct queue_machine *m, const struct command_history *c, stru
 void history_forget(struct queue_machine *m, const struct command_history *c);
 void history_forget_older(struct queue_machine *m, const struct command_forget *c);
 void histories_clear(struct queue_machine *m);
+uint64_t history_name_hash(const struct history *h); /* the `owner` of its messages' names (contents.h) */
 
 /* retry.c */
 void retry_push(struct queue *q, struct delayed item);
@@ -372,6 +386,8 @@ void retry_later(struct queue_machine *m, struct queue *q, uint8_t level, uint64
                  uint64_t delay_ms);
 void retry_due(struct queue_machine *m, struct queue *q); /* stirs the queue if anything got ready */
 void retry_all(struct queue_machine *m, struct queue *q); /* due or not */
+/* The same for the messages of one priority from `first` up to, but not including, `end`. */
+void retry_between(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first, uint64_t end);
 
 /* timeout.c */
 uint64_t consumer_timeout_start_ms(struct queue_machine *m, const struct consumer *c); /* of a delivery that goes out now */

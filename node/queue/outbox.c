@@ -149,6 +149,48 @@ void outbox_forwarded(struct queue_machine *m, const struct command *command, st
     lane_destroy(&m->outbox, lane);
 }
 
+/* A target that has taken a later message never asks for an earlier one, so a lane may lose any of its items. */
+static void lane_discard(struct outbox *o, struct lane *lane, const struct content_range *range)
+{
+    uint64_t end = lane->head;
+    for (uint64_t position = lane->head; position < lane->end; position++) {
+        struct lane_item item = *item_at(lane, position);
+        if (!content_range_has(range, item.record->number)) {
+            *item_at(lane, end++) = item;
+            continue;
+        }
+        CHECK(item.record->lanes > 0);
+        mem_free((void *)item.details.data);
+        lane->copies -= record_is_copy(item.record);
+        item.record->lanes--;
+    }
+    lane->end = end;
+    if (lane->head == lane->end) lane_destroy(o, lane);
+}
+
+static uint64_t discard_records(struct queue_machine *m, struct list *records, const struct content_range *range)
+{
+    uint64_t removed = 0;
+    LIST_FOR_SAFE(records, link) {
+        struct dead_letter_record *d = LIST_ITEM(link, struct dead_letter_record, link);
+        if (!content_range_has(range, d->number)) continue;
+        list_remove(&d->link);
+        record_remove(m, d, REMOVED_DAMAGED);
+        removed++;
+    }
+    return removed;
+}
+
+uint64_t outbox_discard(struct queue_machine *m, const struct content_range *range, struct effects *effects)
+{
+    struct outbox *o = &m->outbox;
+    LIST_FOR_SAFE(&o->lane_order, link) lane_discard(o, LIST_ITEM(link, struct lane, link), range);
+    uint64_t removed = discard_records(m, &o->routed, range);
+    removed += discard_records(m, &m->dead, range);
+    if (effects && !list_empty(&m->dead)) effects_add(effects, EFFECT_UNROUTED, 0);
+    return removed;
+}
+
 /* --- what the leader reads --- */
 
 void queue_machine_lanes(const struct queue_machine *m, struct effects *effects)

@@ -178,6 +178,23 @@ void postponed_forget(struct queue_machine *m, const struct command_forget *c)
     heap_build(&postponed_order, m->postponed, kept);
 }
 
+uint64_t postponed_discard(struct queue_machine *m, const struct content_range *range)
+{
+    size_t kept = 0, count = m->postponed_count;
+    for (size_t i = 0; i < count; i++) {
+        struct dead_letter_record *d = m->postponed[i];
+        if (!content_range_has(range, d->serial)) {
+            m->postponed[kept++] = d;
+            continue;
+        }
+        uncount_kept(m, d);
+        record_remove(m, d, REMOVED_DAMAGED);
+    }
+    m->postponed_count = kept;
+    heap_build(&postponed_order, m->postponed, kept);
+    return count - kept;
+}
+
 void postpone_again(struct queue_machine *m, struct dead_letter_record *d, uint64_t after_ms)
 {
     d->number = 0;

@@ -84,6 +84,7 @@ static void machine_apply(void *self, const struct entry *entry, struct effects 
     struct entry_cursor cursor;
     struct part chunk;
     if (!port_table_entry(&m->ports, &cursor, entry)) return;
+    m->entry_index = entry->index;
     advance_time(m, entry, cursor.time_ms);
     runs_next_entry(m->store);
     sync_note_term(m, entry->term);

@@ -72,3 +72,15 @@ void retry_all(struct queue_machine *m, struct queue *q)
     for (size_t i = 0; i < q->delayed_count; i++) make_ready(m, q, &q->delayed[i]);
     q->delayed_count = 0;
 }
+
+void retry_between(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first, uint64_t end)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < q->delayed_count; i++) {
+        struct delayed d = q->delayed[i];
+        if (d.level == level && d.number >= first && d.number < end) make_ready(m, q, &d);
+        else q->delayed[kept++] = d;
+    }
+    q->delayed_count = kept;
+    heap_build(&retry_order, q->delayed, kept);
+}

@@ -249,6 +249,11 @@ void shard_store_figures(const struct shard *s, uint32_t group, struct store_fig
     if (engine_store(s->engine, group)) store_figures(engine_store(s->engine, group), f);
 }
 
+void shard_repair_status(const struct shard *s, uint32_t group, struct repair_status *status)
+{
+    engine_repair_status(s->engine, group, status);
+}
+
 void shard_figures(const struct shard *s, struct shard_figures *f)
 {
     *f = (struct shard_figures){.connections_opened = s->connections_opened,

@@ -61,6 +61,8 @@ struct group_floor {
 /* Messages that are damaged on every replica. Neighbours share an item. */
 enum { GROUP_LOST_LISTED_MAX = 64 };
 struct group_lost {
+    uint64_t pass;                /* the repair pass that has found them; the first is 1 */
+    uint64_t configuration_index; /* of the members when that pass began */
     uint64_t total; /* messages, also those that are not listed */
     uint32_t count;
     struct group_lost_item {
@@ -68,6 +70,8 @@ struct group_lost {
         uint64_t queue;    /* 0: none */
         uint64_t position; /* of the first: the number of its name, or its offset in a stream */
         uint64_t messages;
+        uint64_t owner, label; /* as in struct content_item */
+        struct location where; /* of the first */
     } items[GROUP_LOST_LISTED_MAX];
 };
 
@@ -230,6 +234,8 @@ void group_request_repair(struct group *g, const char *reason);
 bool group_awaits_rebuild(const struct group *g);
 /* Returns the messages of which the last attempt to repair this replica has found no good copy. */
 const struct group_lost *group_lost(const struct group *g);
+/* Has the next repair pass begin without delay, if a file is damaged. Returns the number that this pass will have. */
+uint64_t group_verify_damage(struct group *g);
 /* Membership, one server and one step at a time; the change is made when group_status() shows it as committed.
  *   ERR_NOT_LEADER
  *   ERR_BUSY      not now: another change or a handover is under way, the new configuration has no majority in touch, a

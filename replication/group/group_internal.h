@@ -113,6 +113,7 @@ struct group_damage {
     struct repair *repair; /* the running pass; NULL: none */
     uint64_t repair_at_ms, retry_ms;
     uint64_t installs; /* of snapshots, since the replica was opened */
+    uint64_t passes;   /* that have begun */
     uint64_t requests; /* that it has sent */
     uint64_t serving;  /* bit per node: its request is being read */
     struct group_lost lost;

@@ -13,6 +13,8 @@ enum {
     ANSWER_TIMEOUT_MS = 2000,
     ANSWER_BYTES_PER_MS = 1000, /* A large answer may take so much longer. */
     STREAM_BATCHES_PER_STEP = 64,
+    ASK_AGAIN_MS = 50, /* A peer that is behind or busy is asked again after this time, ... */
+    ASK_AGAIN_MAX = 4, /* ... so often for one batch. */
 };
 
 enum stage {
@@ -45,6 +47,9 @@ struct repair {
     uint64_t asked;                 /* bit per node */
     uint8_t awaited;                /* the node that was asked last; 0: it has answered */
     uint64_t timeout_ms;
+    uint64_t declined; /* bit per node that has answered for no item */
+    unsigned asked_again;
+    bool pauses;                           /* until timeout_ms, before it asks those again */
     uint64_t answered_at;                  /* the highest applied index among the answers */
     uint64_t damaged_on[REPAIR_ITEMS_MAX]; /* bit per node that has said so */
 };
@@ -218,7 +223,8 @@ static void next_batch(struct group *g, struct repair *p)
     p->stage = p->batch_count ? ASKING : NEXT_ITEMS;
     if (!p->batch_count) return;
     p->id = core_term(g->core) << 32 | (uint32_t)(g->params.seed + ++g->damage.requests);
-    p->asked = p->answered_at = 0;
+    p->asked = p->declined = p->answered_at = 0;
+    p->asked_again = 0;
     p->awaited = 0;
     refresh_batch(g, p);
 }
@@ -250,6 +256,13 @@ static void ask_next_peer(struct group *g, struct repair *p)
         bytes += batch_of(p)[i].where.size;
     }
     p->awaited = is_needed ? next_peer(g, p) : 0;
+    p->pauses = is_needed && !p->awaited && p->declined && p->asked_again++ < ASK_AGAIN_MAX;
+    if (p->pauses) {
+        p->asked &= ~p->declined;
+        p->declined = 0;
+        p->timeout_ms = g->now_ms + ASK_AGAIN_MS;
+        return;
+    }
     if (!p->awaited) {
         p->stage = CATCHING_UP;
         return;
@@ -274,6 +287,7 @@ void repair_receive_copies(struct group *g, uint8_t from, uint64_t id, struct re
     uint64_t sizes[REPAIR_ITEMS_MAX], applied = reader_varint(r), count = reader_varint(r);
     if (!p || p->stage != ASKING || id != p->id || count > p->batch_count) return;
     if (from == p->awaited) p->awaited = 0;
+    if (!count) p->declined |= UINT64_C(1) << (from & 63);
     for (size_t i = 0; i < count; i++) {
         states[i] = reader_u8(r);
         sizes[i] = reader_varint(r);
@@ -307,9 +321,13 @@ static void note_lost(struct group_lost *lost, const struct content_item *item)
     struct group_lost_item named = {.kind = item->name.kind,
                                     .queue = item->queue,
                                     .position = is_batch ? item->first : item->name.number,
-                                    .messages = is_batch ? item->count : 1};
+                                    .messages = is_batch ? item->count : 1,
+                                    .owner = item->name.owner,
+                                    .label = item->label,
+                                    .where = item->where};
     struct group_lost_item *last = lost->count ? &lost->items[lost->count - 1] : NULL;
-    bool continues = last && last->kind == named.kind && last->queue == named.queue;
+    bool continues = last && last->kind == named.kind && last->queue == named.queue && last->owner == named.owner &&
+                     last->label == named.label;
     if (continues && is_batch && named.position == last->position) return; /* Both have damaged index records. */
     lost->total += named.messages;
     if (continues && named.position == last->position + last->messages) last->messages += named.messages;
@@ -352,8 +370,8 @@ static void write_batch(struct group *g, struct repair *p)
 /* Returns false if the pass has to wait. */
 static bool step(struct group *g, struct repair *p)
 {
-    bool is_awaited =
-        p->awaited && g->now_ms < p->timeout_ms && g->params.io->connected(g->params.io->self, p->awaited);
+    bool is_awaited = g->now_ms < p->timeout_ms &&
+                      (p->pauses || (p->awaited && g->params.io->connected(g->params.io->self, p->awaited)));
     if (p->stage == VERIFYING || p->stage == WRITING) return false;
     if (p->installs != g->damage.installs) repair_close(g);
     else if (p->stage == NEXT_FILE) next_file(g, p);
@@ -386,8 +404,17 @@ void repair_turn(struct group *g)
         (d->lost.total || store_next_damaged(g->params.store, 0, &file))) {
         d->repair = mem_zalloc(sizeof *d->repair);
         d->repair->installs = d->installs;
+        d->repair->lost.pass = ++d->passes;
+        d->repair->lost.configuration_index = g->conf_index;
     }
     while (d->repair && step(g, d->repair)) continue;
+}
+
+uint64_t group_verify_damage(struct group *g)
+{
+    g->damage.repair_at_ms = g->damage.retry_ms = 0;
+    group_wake(g);
+    return g->damage.passes + 1;
 }
 
 uint64_t repair_deadline_ms(const struct group *g)

@@ -22,6 +22,7 @@ struct content_item {
     bool exists;           /* This replica has the item. */
     bool is_intact;        /* It has passed its checksum, or is in memory. */
     uint64_t queue;        /* that it belongs to; 0: none */
+    uint64_t label;        /* Reports join neighbouring items only if the state machine gives them the same label. */
     uint64_t first, count; /* of a damaged batch: the stream offsets that cannot be read */
 };
 

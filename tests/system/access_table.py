@@ -186,7 +186,7 @@ TABLE = [
         /api/federation-links/{v}/state/down /api/federation-downstreams /api/federation-downstreams/{v} /api/cluster/members
         /api/cluster/events /api/cluster/event-exchange /api/cluster/groups /api/this-node/log/levels /api/this-node/limits
         /api/this-node/plugins /api/auth/attempts/none /api/auth/attempts/none/source /api/nodes/none/scrub
-        /api/health/checks/data-integrity"""),
+        /api/health/checks/data-integrity /api/cluster/damaged-messages"""),
     *routes(ADMINISTRATORS, """
         GET /api/nodes/none/log /api/definitions /api/vhosts/{v}/permissions /api/vhosts/{v}/topic-permissions /api/users
         /api/users/without-permissions /api/users/none/permissions /api/users/none/topic-permissions /api/auth/hash_password/x
@@ -201,5 +201,5 @@ TABLE = [
         /api/this-node/reset /api/this-node/join /api/rebalance/queues /api/nodes/none/scrub
         DELETE /api/queues/quorum/{v}/none/replicas/delete /api/queues/quorum/replicas/on/none/shrink /api/topic-permissions/{v}/none/none
         /api/cluster/members/none /api/reset /api/reset/none /api/auth/attempts/none /api/auth/attempts/none/source
-        /api/global-parameters/drill-report%20none"""),
+        /api/global-parameters/drill-report%20none /api/cluster/damaged-messages/none"""),
 ]

@@ -62,6 +62,9 @@ json_t *queue_replay_here(struct http *h, const json_t *question);
 void queue_replay(struct request *r, struct answer *a);
 json_t *audit_here(struct http *h);  /* this node's audit trail, oldest first */
 bool event_exchange_exists(struct http *h);
+/* This node's part of the list of damaged messages, and one step of a discard. The step is NULL for a bad question. */
+json_t *damaged_messages_here(struct http *h);
+json_t *damaged_messages_discard_here(struct http *h, const json_t *question);
 json_t *halves_here(struct http *h); /* half messages of groups that this node leads */
 json_t *downstreams_here(struct http *h); /* of other clusters, whose messages wait in queues led here */
 void link_restart_here(struct http *h, struct slice kind, struct slice vhost, struct slice name, struct slice upstream);

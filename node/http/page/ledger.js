@@ -18,6 +18,7 @@ const MEANINGS = {
     cycle: "Dropped to end a dead-letter cycle",
     rolled_back: "Half messages that were rolled back, or never committed",
     exchange_deleted: "Delayed and half messages whose exchange or virtual host was deleted",
+    damaged: "Discarded by an operator because no replica had a good copy",
 };
 
 export const discardedCard = ledger => (ledger ? card("discarded", count(ledger.discarded)) : "");

@@ -1,0 +1,375 @@
+"""An operator lists the messages that are damaged on every replica, and discards exactly those."""
+
+import contextlib
+
+import kit
+from http_api import Api
+from stream_client import Client
+from test_ctl import Tools
+from test_damaged_files import FILES, SMALL, STREAM, check_nobody_stopped, damage, damaged_files, messages, pass_through
+from test_disk import flip_bit
+from test_http_tags import make_user
+from test_queue_care import wait_for_level
+from test_stream_protocol import read, settings
+
+PATH = "/cluster/damaged-messages"
+BODIES = messages(5, size=100)
+LOST, INTACT = b"message 00001", BODIES[:1] + BODIES[2:]
+HOUR_MS = 3600000
+
+
+@contextlib.contextmanager
+def started(nodes, more=None):
+    with kit.cluster(nodes=nodes, settings={**SMALL, **(more or {})}) as cluster:
+        wait_for_level(cluster, 7)
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "traffic")
+            yield cluster, connection
+        check_nobody_stopped(cluster)
+
+
+def checkpoint(cluster, connection):
+    wanted = [kit.metric(node, "warren_checkpoints_total") + 2 for node in cluster.nodes]
+    kit.wait_for("checkpoints", lambda: pass_through(connection, 20) or all(
+        kit.metric(node, "warren_checkpoints_total") >= count for node, count in zip(cluster.nodes, wanted)))
+
+
+def damage_everywhere(cluster, connection, *texts, files="queue"):
+    checkpoint(cluster, connection)
+    for node in cluster.nodes:
+        for text in texts:
+            damage(node, FILES[files], text)
+
+
+def listed(cluster, *kinds):
+    """Waits until the list has exactly these kinds, and returns its items in that order."""
+    def look():
+        items = Api(cluster.nodes[-1]).get(PATH)["messages"]
+        return sorted(item["kind"] for item in items) == sorted(kinds) and sorted(items, key=lambda item: kinds.index(item["kind"]))
+    return kit.wait_for(f"the list shows {kinds}", look, 60)
+
+
+def check_item(item, **wanted):
+    kit.check_equal({name: item[name] for name in wanted}, wanted, "the listed item")
+
+
+def discard(cluster, item):
+    kit.check_equal(Api(cluster.nodes[0]).delete(f"{PATH}/{item['id']}", expect=200).json, {"discarded": item["discards"]}, "the reply")
+
+
+def check_damage_ends(cluster, discarded):
+    kit.wait_for("the damage marks end", lambda: all(damaged_files(node) == 0 for node in cluster.nodes), 60)
+    api = Api(cluster.nodes[0])
+    kit.check_equal(api.get(PATH)["messages"], [], "the list")
+    kit.wait_for("the ledger counts the discards",
+                 lambda: api.get("/overview")["ledger"]["discarded_by_reason"].get("damaged", 0) == discarded)
+
+
+def receive(connection, count):
+    events = [connection.poll(60) for _ in range(count)]
+    kit.check(all(events), "a message did not arrive")
+    return kit.bodies_of(events)
+
+
+def check_queue_has(cluster, queue, bodies):
+    with kit.connected(cluster.nodes[0]) as connection:
+        kit.check_equal(kit.bodies_of(kit.consume(connection, queue, len(bodies), timeout=60)), bodies, f"the messages of {queue}")
+        kit.check_equal(kit.get(connection, queue), None, f"a further message of {queue}")
+
+
+def discard_unread(cluster, connection, kind):
+    """No client reads a message of this kind, so scrubbing finds the damage. Returns the item that was discarded."""
+    damage_everywhere(cluster, connection, LOST)
+    Tools(cluster).run("warrenctl", "scrub", "--all-nodes", "--no-wait")
+    item, = listed(cluster, kind)
+    discard(cluster, item)
+    return item
+
+
+def check_queued(nodes):
+    with started(nodes) as (cluster, connection), kit.connected(cluster.nodes[-1]) as blocked:
+        kit.declare(connection, "orders")
+        kit.publish(connection, "orders", BODIES)
+        damage_everywhere(cluster, connection, LOST, b"message 00004")
+        blocked.call(1, "basic.qos", prefetch_count=2)
+        blocked.call(1, "basic.consume", queue="orders")
+        kit.check_equal(receive(blocked, 1), BODIES[:1], "the first message")
+        held, ready = listed(cluster, "queued", "queued")
+        check_item(held, vhost="/", queue="orders", position=1, messages=1, discards=1)
+        discard(cluster, held)
+        kit.check_equal(receive(blocked, 1), BODIES[2:3], "the message that takes the free place in the prefetch")
+        check_item(listed(cluster, "queued")[0], id=ready["id"], position=4)
+        discard(cluster, ready)
+        blocked.ack(1, 2, multiple=True)
+        kit.check_equal(receive(blocked, 1), BODIES[3:4], "the last intact message")
+        check_damage_ends(cluster, 2)
+        kit.check_equal(Api(cluster.nodes[0]).get("/queues/%2F/orders")["messages"], 1, "messages in the queue")
+
+
+def test_queued_on_one_node():
+    """A blocked consumer continues once its message is discarded, and a ready message is discarded separately"""
+    check_queued(1)
+
+
+def test_queued_on_three_nodes():
+    """The same in a cluster"""
+    check_queued(3)
+
+
+def check_dead_letter(nodes):
+    with started(nodes) as (cluster, connection):
+        kit.declare(connection, "target")
+        kit.declare(connection, "source", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "target"})
+        kit.publish(connection, "source", BODIES)
+        damage_everywhere(cluster, connection, LOST)
+        Api(cluster.nodes[0]).put("/policies/%2F/empty", {"pattern": "^source$", "definition": {"max-length": 0}})
+        item, = listed(cluster, "forwarded")
+        check_item(item, vhost="/", queue="source", messages=1)
+        discard(cluster, item)
+        check_queue_has(cluster, "target", INTACT)
+        check_damage_ends(cluster, 1)
+
+
+def test_dead_letter_on_one_node():
+    """The dead letters behind a discarded one reach their target"""
+    check_dead_letter(1)
+
+
+def test_dead_letter_on_three_nodes():
+    """The same in a cluster"""
+    check_dead_letter(3)
+
+
+def test_routed_message():
+    """A message is discarded from the middle of those that wait for a full queue"""
+    with started(3) as (cluster, connection):
+        kit.declare(connection, "target", arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+        kit.publish(connection, "target", [b"in the way"])
+        declare_delayed(connection)
+        kit.publish(connection, "", BODIES, "later", headers={"x-delay": 1})
+        check_item(discard_unread(cluster, connection, "forwarded"), vhost="/", exchange="later", messages=1)
+        check_queue_has(cluster, "target", [b"in the way"] + INTACT)
+        check_damage_ends(cluster, 1)
+
+
+def declare_delayed(connection):
+    connection.call(1, "exchange.declare", exchange="later", type="x-delayed-message", durable=True, arguments={"x-delayed-type": "fanout"})
+    connection.call(1, "queue.bind", queue="target", exchange="later")
+
+
+def check_delayed(nodes):
+    with started(nodes) as (cluster, connection):
+        kit.declare(connection, "target")
+        declare_delayed(connection)
+        kit.publish(connection, "", BODIES, "later", headers={"x-delay": HOUR_MS})
+        check_item(discard_unread(cluster, connection, "delayed"), vhost="/", queue=None, exchange="later", messages=1)
+        check_damage_ends(cluster, 1)
+        kit.check_equal(Api(cluster.nodes[0]).get("/overview")["ledger"]["stored"], len(INTACT), "delayed messages")
+
+
+def test_delayed_on_one_node():
+    """A delayed message is named by its exchange and discarded, and the others stay"""
+    check_delayed(1)
+
+
+def test_delayed_on_three_nodes():
+    """The same in a cluster"""
+    check_delayed(3)
+
+
+def check_half(nodes):
+    with started(nodes) as (cluster, connection):
+        kit.declare(connection, "target")
+        for number, body in enumerate(BODIES):
+            kit.publish(connection, "target", [body], headers={"x-half-message": f"t{number}", "x-half-check-after": HOUR_MS})
+        check_item(discard_unread(cluster, connection, "half"), vhost="/", exchange="", messages=1)
+        publisher = kit.Publisher(connection)
+        for number in range(len(BODIES)):
+            publisher.send("", b"t%d" % number, headers={"x-half-commit": f"t{number}"})
+            publisher.settle()
+        kit.check_equal(publisher.nacked, [b"t1"], "the commits that were refused")
+        check_queue_has(cluster, "target", INTACT)
+        check_damage_ends(cluster, 1)
+
+
+def test_half_on_one_node():
+    """The commit of a discarded half message is refused, and the other transactions commit"""
+    check_half(1)
+
+
+def test_half_on_three_nodes():
+    """The same in a cluster"""
+    check_half(3)
+
+
+def check_history(nodes):
+    with started(nodes) as (cluster, connection):
+        connection.call(1, "exchange.declare", exchange="news", type="x-recent-history", durable=True)
+        connection.call(1, "queue.bind", queue="traffic", exchange="news")
+        kit.publish(connection, "", BODIES, "news")
+        connection.call(1, "queue.purge", queue="traffic")
+        check_item(discard_unread(cluster, connection, "history"), vhost="/", exchange="news", position=1, messages=1)
+        kit.declare(connection, "late")
+        connection.call(1, "queue.bind", queue="late", exchange="news")
+        check_queue_has(cluster, "late", INTACT)
+        check_damage_ends(cluster, 0)  # The ledger does not count histories.
+
+
+def test_history_on_one_node():
+    """A new binding receives the rest of a history"""
+    check_history(1)
+
+
+def test_history_on_three_nodes():
+    """The same in a cluster"""
+    check_history(3)
+
+
+def subscribe(connection):
+    connection.call(1, "basic.qos", prefetch_count=100)
+    connection.call(1, "basic.consume", queue="events", arguments={"x-stream-offset": "first"})
+
+
+def check_stream(nodes):
+    bodies, (base, listeners) = messages(9), settings()  # A stream segment holds three of them.
+    with started(nodes, listeners) as (cluster, connection):
+        kit.declare(connection, "events", arguments={**STREAM, "x-stream-max-segment-size-bytes": 65536})
+        kit.publish(connection, "events", bodies, window=0)
+        damage_everywhere(cluster, connection, b"message 00004", files="stream")
+        with kit.connected(cluster.nodes[0]) as blocked, contextlib.closing(Client("127.0.0.1", base + nodes, timeout=60)) as client:
+            subscribe(blocked)
+            client.subscribe(1, "events", 0)
+            kit.check_equal(receive(blocked, 4), bodies[:4], "the messages before the damage")
+            kit.check_equal([message.offset for message in read(client, 4)], [0, 1, 2, 3], "offsets in the stream protocol")
+            item, = listed(cluster, "stream")
+            check_item(item, queue="events", position=4, messages=1, discards=6, discards_below_offset=6)
+            warning = Tools(cluster).run("warrenctl", "discard_damaged_messages", item["id"], code=69)
+            kit.check("below offset 6" in warning and "1 damaged and 5 INTACT" in warning, f"the warning: {warning}")
+            discard(cluster, item)
+            kit.check_equal(receive(blocked, 3), bodies[6:], "the messages of the next segment")
+            kit.check_equal([message.offset for message in read(client, 3)], [6, 7, 8], "offsets after the discard")
+        check_damage_ends(cluster, 6)
+        node = cluster.nodes[-1]
+        if nodes > 1:  # It returns by a snapshot transfer.
+            kit.terminate(node)
+            pass_through(connection, 600)
+            kit.start(cluster, node)
+            kit.wait_for("the snapshot is installed", lambda: "transfer_installed" in kit.read_log(node), 60)
+        else:
+            connection.close()
+            kit.terminate(node)
+            kit.start(cluster, node)
+        with kit.connected(node) as reader:
+            subscribe(reader)
+            kit.check_equal(receive(reader, 3), bodies[6:], "the stream after a restart")
+
+
+def test_stream_on_one_node():
+    """A stream loses its segments up to the damaged one, and the readers of both protocols continue behind it"""
+    check_stream(1)
+
+
+def test_stream_on_three_nodes():
+    """The same in a cluster"""
+    check_stream(3)
+
+
+def test_stream_has_grown():
+    """A message that arrives in the damaged segment is not discarded under the earlier ID"""
+    with started(1) as (cluster, connection), kit.connected(cluster.nodes[0]) as blocked:
+        kit.declare(connection, "events", arguments=STREAM)
+        kit.publish(connection, "events", BODIES, window=0)
+        damage_everywhere(cluster, connection, LOST, files="stream")
+        subscribe(blocked)
+        kit.check_equal(receive(blocked, 1), BODIES[:1], "the first message")
+        item, = listed(cluster, "stream")
+        kit.publish(connection, "events", [b"newer"])
+        Api(cluster.nodes[0]).delete(f"{PATH}/{item['id']}", expect=404)
+        item, = listed(cluster, "stream")
+        check_item(item, discards=6)
+        discard(cluster, item)
+        kit.publish(connection, "events", [b"newest"])
+        kit.check_equal(receive(blocked, 1), [b"newest"], "the first message after the discard")
+        check_damage_ends(cluster, 6)
+
+
+@contextlib.contextmanager
+def blocked_consumer(nodes):
+    with started(nodes) as (cluster, connection), kit.connected(cluster.nodes[0]) as blocked:
+        kit.declare(connection, "orders")
+        kit.publish(connection, "orders", BODIES)
+        damage_everywhere(cluster, connection, LOST)
+        blocked.call(1, "basic.consume", queue="orders")
+        kit.check_equal(receive(blocked, 1), BODIES[:1], "the first message")
+        yield cluster, blocked, listed(cluster, "queued")[0]
+
+
+def check_refused(api, item):
+    """The status depends on whether a repair pass has updated the list meanwhile."""
+    reply = api("DELETE", f"{PATH}/{item['id']}")
+    kit.check(reply.status in (404, 409), f"the reply: {reply.status} {reply.body}")
+
+
+def test_a_possible_good_copy_is_kept():
+    """An outdated list discards nothing while a replica is down, or once one has a good copy again"""
+    with blocked_consumer(3) as (cluster, blocked, item):
+        api, node = Api(cluster.nodes[0]), cluster.nodes[2]
+        kit.terminate(node)
+        damage(node, FILES["queue"], b"}essage 00001")  # This flips the bit back.
+        check_refused(api, item)
+        kit.start(cluster, node)
+        check_refused(api, item)
+        kit.check_equal(receive(blocked, 4), BODIES[1:], "the other messages")
+        check_damage_ends(cluster, 0)
+
+
+def test_restored_file_is_verified_again():
+    """The discard does not trust the list: it verifies the message again"""
+    with blocked_consumer(1) as (cluster, blocked, item):
+        damage(cluster.nodes[0], FILES["queue"], b"}essage 00001")
+        check_refused(Api(cluster.nodes[0]), item)
+        kit.check_equal(receive(blocked, 4), BODIES[1:], "the other messages")
+
+
+def test_command_permissions_and_audit():
+    """Monitoring may list, only an administrator may discard, warrenctl needs --force, and the audit trail names the queue"""
+    with blocked_consumer(1) as (cluster, blocked, item):
+        node, tools = cluster.nodes[0], Tools(cluster)
+        make_user(node, "bob", "management")("GET", PATH, expect=401)
+        watcher = make_user(node, "ann", "monitoring,policymaker")
+        kit.check_equal(watcher.get(PATH)["messages"], [item], "what a monitoring user sees")
+        watcher.delete(f"{PATH}/{item['id']}", expect=401)
+        for wrong in ("x", "1-queued", item["id"] + "0", item["id"].removesuffix("-1-1") + "-0-1", "%00"):
+            kit.check(Api(node)("DELETE", f"{PATH}/{wrong}").status in (400, 404), f"the ID {wrong} is accepted")
+        row, = tools.rows("list_damaged_messages", name="warrenctl")
+        check_item(row, id=item["id"], vhost="/", queue="orders", kind="queued", position=1, messages=1)
+        tools.run("warrenctl", "discard_damaged_messages", "1-queued-1-0-9", "--force", code=65)
+        warning = tools.run("warrenctl", "discard_damaged_messages", item["id"], code=69)
+        kit.check("queue 'orders'" in warning and "--force" in warning, f"the warning: {warning}")
+        tools.run("warrenctl", "discard_damaged_messages", item["id"], "--force", "--dry-run")
+        kit.check_equal(Api(node).get("/queues/%2F/orders")["messages"], len(BODIES), "messages before the confirmation")
+        tools.run("warrenctl", "discard_damaged_messages", item["id"], "--force")
+        kit.check_equal(receive(blocked, 3), BODIES[2:], "the other messages")
+        entry, = kit.wait_for("the audit entry", lambda: Api(node).get("/cluster/audit?action=damaged.messages.discarded"))
+        kit.check("orders" in str(entry) and item["id"] in str(entry), f"the audit entry: {entry}")
+
+
+@kit.limit(180)
+def test_replica_without_a_source():
+    """The queues of a replica that cannot be rebuilt are named"""
+    with kit.cluster(settings=SMALL) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "traffic")
+            checkpoint(cluster, connection)
+        kit.terminate(*cluster.nodes)
+        for node in cluster.nodes:
+            flip_bit(node.dir / "data/groups/1/manifest", 30)
+            node.start()
+
+        def states():
+            with contextlib.suppress(OSError):
+                reply = Api(cluster.nodes[0])("GET", PATH)
+                return reply.status == 200 and [replica["state"] for replica in reply.json["replicas"]] == ["no_good_copy"] * 3
+        kit.wait_for("the replicas are listed", states, 120, 0.5)
+        rows = Tools(cluster).rows("list_damaged_replicas", name="warrenctl")
+        kit.check_equal([(row["group"], row["vhost"], row["queue"]) for row in rows], [(1, "/", "traffic")] * 3, "the rows")
