@@ -162,7 +162,8 @@ def test_every_reason_is_shown():
         kit.check_equal(rows["drop_unroutable"], 1, "confirmed publishes that matched no queue")
         exported = set(re.findall(r'^warren_messages_discarded_total.*reason="(\w+)"', cluster.leader("target").get("/metrics")[1].decode(),
                                   re.MULTILINE))
-        kit.check_equal(exported, set(total["discarded_by_reason"]), "the reasons that exist, and those that this test provokes")
+        provoked = {*total["discarded_by_reason"], "damaged"}  # test_no_good_copy.py provokes that one.
+        kit.check_equal(exported, provoked, "the reasons that exist, and those that the tests provoke")
 
         leader = cluster.leader("duplicate")
         kit.kill(leader)
