@@ -22,7 +22,7 @@ static const char *const obstacles[] = {
     [OBSTACLE_TARGET] = "no running node is free to take one of its replicas; add a node",
 };
 
-static uint64_t bit(uint8_t node)
+static uint64_t bit(unsigned node)
 {
     CHECK(node < MEMBERS_MAX);
     return UINT64_C(1) << node;
@@ -39,7 +39,7 @@ static uint64_t placed_nodes(const struct placed *placed)
 static uint64_t counting_members(const struct topology *t)
 {
     uint64_t nodes = 0;
-    for (uint8_t node = 1; node < MEMBERS_MAX; node++)
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
         if (member_counts(topology_member(t, node))) nodes |= bit(node);
     return nodes;
 }
@@ -169,7 +169,7 @@ void failed_nodes_check(struct broker *b, struct failed_nodes *f, const struct r
     uint64_t step_ms = f->checked_ms ? b->now_ms - f->checked_ms : 0, reached = reached_by_anyone(b, reports);
     f->checked_ms = b->now_ms;
     f->vacated = 0;
-    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         note_removal(b, f, node);
         /* A drained node is down on purpose, and the replicas of a leaving node move anyway. */
         if (topology_member(t, node)->state != MEMBER_IN || (reached & bit(node))) {

@@ -252,6 +252,18 @@ bool control_group_is_abandoned(struct broker *b, uint32_t group)
     return any_removed;
 }
 
+/* Returns true if the voters that remain without `node` have a connected majority. */
+static bool works_without(const struct report *r, uint8_t node)
+{
+    uint32_t voters = 0, connected = 0;
+    for (uint32_t i = 0; i < r->count; i++) {
+        if (r->members[i].role != GROUP_VOTER || r->members[i].node == node) continue;
+        voters++;
+        connected += r->connected >> (r->members[i].node % MEMBERS_MAX) & 1;
+    }
+    return connected > voters / 2;
+}
+
 /* All replicas of a node that leaves are elsewhere; only the meta group's is left, so that it learns of the end. */
 static void let_go(struct broker *b)
 {
@@ -268,7 +280,7 @@ static void let_go(struct broker *b)
             bool fresh = report_is_fresh(b, r);
             holds = !fresh || find_member(r, node) >= 0 || is_placed(topology_placed(b->params.topology, g), node);
         }
-        if (holds || (b->leaders[0].node == node)) continue;
+        if (holds || b->leaders[0].node == node || !works_without(meta, node)) continue;
         struct topology_command c = member_state_command(node, MEMBER_GONE);
         question_housekeeping(b, &c);
         return;

@@ -5,6 +5,7 @@ drill's first queue. The drill looks for that backlog in the nodes' files, and f
 """
 
 import contextlib
+import functools
 import itertools
 import pathlib
 import random
@@ -56,14 +57,6 @@ def missing_on(node: Node, labels: list[bytes]) -> list[bytes]:
     for _, content in segment_files(node):
         labels = [label for label in labels if label not in content]
     return labels
-
-
-def metric(node: Node, name: str) -> float:
-    lines = node.get("/metrics")[1].decode().splitlines()
-    values = [float(line.split()[-1]) for line in lines if line.startswith(f"{name} ")]
-    if not values:
-        raise Problem(f"{node.name} does not report the metric {name}")
-    return values[0]
 
 
 class Backlog:
@@ -142,8 +135,9 @@ def why_unhealthy(cluster: Cluster, queue: str) -> str:
         ready, reason = node.health()
         if not ready:
             return f"{node.name} is not ready: {reason}"
-        if metric(node, "warren_damaged_files"):
-            return f"{node.name} has damaged files"
+        status, body = node.get("/api/health/checks/data-integrity")
+        if status != 200:
+            return f"{node.name} reports damage: {body[:300].decode(errors='replace')}"
         if node.get("/api/health/checks/node-is-quorum-critical")[0] != 200:
             return f"some Raft group has no up-to-date majority without {node.name}"
     rows = cluster.nodes[0].get_json(f"/api/queues/quorum/%2F/{queue}/status")
@@ -180,7 +174,7 @@ class DiskFaults:
             began, reports = time.monotonic(), self.damage_reports(node)
             flipped = flip_bits(node, backlog.labels)
             self.say(f"flipped {len(flipped)} bits in the stored messages of {node.name}, the leader of {queue}")
-            wait_until("the damage was not repaired", lambda flipped=flipped: self.why_unrepaired(node, flipped))
+            wait_until("the damage was not repaired", functools.partial(self.why_unrepaired, node, flipped))
             if self.damage_reports(node) > reports:
                 break
         else:

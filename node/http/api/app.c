@@ -34,7 +34,7 @@ static void look_at_standing(struct shard *s, void *arg)
     /* After a restart without a majority, the topology may not list the other members yet. The meta group's log does. */
     if (meta) group_status(meta, &status);
     standing->has_others = !meta || status.member_count != 1 || status.changing;
-    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         uint8_t state = topology_member(broker_topology(b), node)->state;
         if (node == self || state == MEMBER_UNKNOWN || state == MEMBER_GONE) continue;
         standing->has_others = true;
