@@ -105,8 +105,8 @@ unsigned damaged_next_number(const char *data_dir)
 /* Only these are moved, because old copies are deleted in the end, and the directory may hold the operator's files. */
 static bool is_node_data(const char *name)
 {
-    static const char *const patterns[] = {"identity", "epoch", "members",   "floors",  "removed",
-                                           "shards",   "agent", "reached-*", "shard-*", "groups"};
+    static const char *const patterns[] = {"identity", "epoch",   "members",   "floors",  "removed", "shards",
+                                           "agent",    "scrub-*", "reached-*", "shard-*", "groups"};
     for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
         if (!fnmatch(patterns[i], name, 0)) return true;
     return false;

@@ -328,6 +328,8 @@ def test_many_replacements() -> None:
                 kit.kill(*cluster.nodes)
                 kit.start(cluster, *cluster.nodes)
         kit.check(all(identity(node, "generation") > 1 for node in cluster.nodes), "no node ID was reused")
+        for path in cluster.dir.glob("*/data/shard-*/replicas"):
+            kit.check(" joined 0 0" not in path.read_text(), f"{path} has a replica without a floor")
         check_messages(cluster.nodes[0])
         with kit.connected(cluster.nodes[0]) as connection:
             kit.check_equal(kit.bodies_of(kit.consume(connection, QUEUES[0], 80)), [b"%d" % turn for turn in range(80)], "the messages")

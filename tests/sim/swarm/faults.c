@@ -283,6 +283,8 @@ static void continue_wipe(struct faults *f)
     if (f->w->now_ms < f->wipe_ms) return;
     struct sim_node *n = any_node(f);
     f->wipe_ms = swarm_soon_ms(f->s, 100);
+    /* Otherwise nearly every wipe would hit the node that has just rejoined, and has no replicas yet. */
+    if (!wipes_are_repaired(f->s->wipes) && !random_percent(f->s->random, 2)) return;
     if (!wipes_is_minority(f->s->wipes, n)) return;
     if (f->damaged_node && f->damaged_node != n->id && !bit_flips_are_repaired(f->w->nodes[f->damaged_node])) return;
     record(f, FAULT_WIPE);

@@ -107,6 +107,7 @@ static void tick(struct swarm *s)
     for (uint8_t node = 1; node <= w->node_count && !w->failed; node++) node_tick(w->nodes[node]);
     if (w->now_ms % HEALTH_CHECK_MS) return;
     health_check(s);
+    wipes_check_floors(s->wipes);
     if (cluster_level(s) == LEVEL_NOW) history_end_all(&s->history, EVENT_OLD_LEVEL, 0, NEVER, NULL);
 }
 

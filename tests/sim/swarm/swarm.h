@@ -103,6 +103,8 @@ bool wipes_node_waits(const struct wipes *wipes, const struct sim_node *n);
 void wipes_tick(struct wipes *wipes, struct sim_node *n);
 /* Returns whether all wiped nodes have rejoined, and every group has all its voters again. */
 bool wipes_are_repaired(const struct wipes *wipes);
+/* Fails the run if a replica under a reused ID has no floor above the configurations of its earlier holder. */
+void wipes_check_floors(struct wipes *wipes);
 unsigned wipes_count_rejoined(const struct wipes *wipes);
 
 /* --- faults.c --- */

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "node/control/applicant.h"
+#include "replication/group/group_internal.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum {
@@ -19,6 +20,7 @@ struct wipes {
     struct world *w;
     unsigned rejoined;
     bool any;
+    uint64_t last_vote[MEMBERS_MAX][SIM_GROUPS]; /* an entry whose configuration had the ID's earlier holder */
     const char *founders[MEMBERS_MAX];
     struct roster roster; /* as the founders have written it */
     struct {
@@ -137,8 +139,25 @@ static void start_applicant(struct wipes *wipes, struct sim_node *n, bool has_ne
     wipes->nodes[n->id].round_ms = swarm_soon_ms(wipes->s, (uint64_t)DRAW(wipes->s->random, 1, 200, 1500));
 }
 
+/* Runs hardly ever reach the election that a missing floor would spoil, so the floors are checked directly. */
+void wipes_check_floors(struct wipes *wipes)
+{
+    for (uint8_t id = 1; wipes->any && id <= wipes->w->node_count; id++)
+        for (uint32_t group = 0; group < wipes->w->placement.group_count; group++) {
+            const struct sim_node *n = wipes->w->nodes[id];
+            const struct group *g = node_group(n, group);
+            if (g && wipes->last_vote[n->member][group] && g->params.floor.index <= wipes->last_vote[n->member][group])
+                world_fail(wipes->w, "node %u may vote in group %u in the place of an earlier holder of its ID", id,
+                           group);
+        }
+}
+
 void wipes_inject(struct wipes *wipes, struct sim_node *n)
 {
+    for (uint32_t group = 0; group < wipes->w->placement.group_count; group++) {
+        const struct group *g = node_group(n, group);
+        if (g && group_has_voter(g, n->member)) wipes->last_vote[n->member][group] = g->conf_index;
+    }
     world_say(wipes->w, "node %u, member %u, loses its disk", n->id, n->member);
     node_die(n, DEATH_OF_MACHINE);
     disk_destroy(n->disk);
