@@ -40,7 +40,7 @@ const struct route_entry route_table[] = {
      PUT = api_cluster_name_put},
     {"/api/nodes", TAG_MONITORING, GET = api_nodes_list},
     {"/api/nodes/{}", TAG_MONITORING, GET = api_node_get},
-    {"/api/nodes/{}/log", TAG_ADMINISTRATOR, GET = api_node_log}, /* of our own */
+    {"/api/nodes/{}/log", TAG_ADMINISTRATOR, GET = api_node_log},                                 /* of our own */
     {"/api/nodes/{}/scrub", TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_node_scrub, /* of our own */
      POST = api_node_scrub, AUDITED(POST, "scrub.started", "name")},
     {"/api/nodes/{}/memory", TAG_MONITORING, GET = api_node_memory},
