@@ -155,7 +155,9 @@ static void open_again(struct engine *e, uint32_t group)
         return;
     }
     set_stage(e, group, REBUILD_NONE);
+    r->awaits_source = !r->has_new_files;
     int code = replica_open_stored(e, group, &err);
+    r->awaits_source = false;
     if (!code && r->has_new_files) {
         r->counts.rebuilds++;
         engine_note(e, LOG_INFO, "replica rebuilt group=%u", group);

@@ -122,6 +122,7 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
         .id = id,
         .node = e->params.node,
         .rebuilds = is_stand_in(e, id),
+        .awaits_source = e->rebuilds[id].awaits_source,
         .repair_counts = &e->rebuilds[id].counts,
         .stopping = &e->stopping,
         .floor = e->replicas[id].floor,

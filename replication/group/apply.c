@@ -85,7 +85,7 @@ void apply_committed(struct group *g)
     struct err err;
     g->apply_waits = false;
     if (g->fiber) return; /* the machine stands still */
-    if (waits_for_disk(g)) return;
+    if (waits_for_disk(g) || g->damage.held_until_ms) return;
     while (!waits_for_digest(g) && g->applied < g->commit && g->applied < core_last_index(g->core) &&
            !core_installing(g->core)) {
         if (g->dropped || g->damage.is_broken) return;

@@ -43,7 +43,8 @@ void election_turn(struct group *g)
     struct takeover *t = &g->takeover;
     if (!t->wanted || g->now_ms < t->at_ms) return;
     bool settled = core_state(g->core) == CORE_LEADER || (core_leader(g->core) && core_leader(g->core) != t->leader);
-    if (settled || t->tries >= TAKEOVER_TRIES_MAX || core_installing(g->core) || stall_is_stalled(g)) {
+    if (settled || t->tries >= TAKEOVER_TRIES_MAX || core_installing(g->core) || stall_is_stalled(g) ||
+        g->damage.held_until_ms) {
         t->wanted = false;
         return;
     }

@@ -133,6 +133,7 @@ struct group_params {
     uint32_t member_count;
     bool began; /* this replica has been a voter before: when log and store are empty now, it is refused */
     bool rebuilds; /* It is a stand-in on a staged store, which only fetches a checkpoint (rebuild.c). */
+    bool awaits_source;                  /* No peer could rebuild it, so it first offers them its copies (rebuild.c). */
     struct repair_counts *repair_counts; /* NULL: damage is only reported */
     const bool *stopping;                /* Repairs pause. NULL: never */
     struct group_floor floor;

@@ -121,8 +121,9 @@ struct group_damage {
     /* rebuild.c */
     bool is_broken;           /* The machine's state is lost. Nothing is applied or stored any more. */
     bool has_diverged;        /* It differs from that of the other replicas. */
-    bool has_unreadable_file; /* A page index or a whole stream segment cannot be patched. */
+    bool has_unreadable_file; /* A page index is damaged, which cannot be patched. */
     uint64_t ask_at_ms, stop_at_ms;
+    uint64_t held_until_ms;  /* It applies nothing and starts no election before; 0: it is not held. */
     uint8_t source;          /* the peer whose turn it was last */
     uint64_t closed_peers;   /* bit per node: it is being rebuilt, and has not answered a Raft message since */
     uint64_t permit_ms;      /* No permit is given before. */
@@ -284,6 +285,7 @@ void rebuild_break(struct group *g, const struct err *err);
 bool rebuild_is_wanted(const struct group *g);
 void rebuild_turn(struct group *g);
 void rebuild_note_closed(struct group *g, uint8_t node);
+void rebuild_hold(struct group *g); /* See group_params.awaits_source. */
 /* For the stand-in. */
 void rebuild_open(struct group *g);
 void rebuild_hear(struct group *g, const struct core_message *m);

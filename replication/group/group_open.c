@@ -220,6 +220,7 @@ int group_open(struct group **out, const struct group_params *params, uint64_t n
     if (!g->conf_index && g->member_count) g->conf_index = 1;
     g->heard_ms = now_ms;
     damage_open(g);
+    if (params->awaits_source && !sole_voter(g)) rebuild_hold(g);
     buf_close(&kept_conf);
     *out = g;
     return 0;

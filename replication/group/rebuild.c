@@ -12,6 +12,7 @@ enum {
     HAND_OVER_MS = 500,                   /* A broken leader tries so long to transfer its leadership. */
     SOURCE_SILENT_MS = 10000,             /* Then another peer is asked. */
     NO_SOURCE_MS = 30000,                 /* Then the owner tries the replica's own files again. */
+    HOLD_MS = 35000,                      /* longer than the pause between two of a peer's attempts to repair itself */
     PERMIT_PAUSE_MS = 3000,               /* By then, a follower with a permit has reported that it is closed. */
     LEADER_WAIT_MS = GROUP_IDLE_MS + 200, /* A stand-in asks other peers only if it hears no leader so long. */
 };
@@ -44,7 +45,15 @@ void group_request_repair(struct group *g, const char *reason)
 
 bool rebuild_is_wanted(const struct group *g)
 {
-    return g->params.id && (g->damage.has_diverged || g->damage.has_unreadable_file);
+    const struct group_damage *d = &g->damage;
+    return g->params.id && (d->has_diverged || d->has_unreadable_file || d->held_until_ms);
+}
+
+/* The peers may be unfit as sources because they need messages that only this replica has intact. It would break again
+ * on the next entries, so it stays at its checkpoint for a while, where it can serve those messages. */
+void rebuild_hold(struct group *g)
+{
+    g->damage.held_until_ms = g->now_ms + HOLD_MS;
 }
 
 static void send_empty(struct group *g, uint8_t node, enum transfer_type type)
@@ -58,6 +67,7 @@ void rebuild_turn(struct group *g)
 {
     struct group_damage *d = &g->damage;
     bool leads = core_state(g->core) == CORE_LEADER;
+    if (g->now_ms >= d->held_until_ms) d->held_until_ms = 0;
     if (d->is_broken && leads && g->now_ms < d->stop_at_ms) {
         if (!core_transferring(g->core)) group_transfer(g, 0, g->now_ms);
     } else if (d->is_broken) {

@@ -47,7 +47,7 @@ struct repair {
     uint64_t asked;                 /* bit per node */
     uint8_t awaited;                /* the node that was asked last; 0: it has answered */
     uint64_t timeout_ms;
-    uint64_t declined; /* bit per node that has answered for no item */
+    uint64_t declined; /* bit per node that was busy or behind */
     unsigned asked_again;
     bool pauses;                           /* until timeout_ms, before it asks those again */
     uint64_t answered_at;                  /* the highest applied index among the answers */
@@ -134,8 +134,7 @@ static void end_file(struct group *g, struct repair *p)
 
 static void give_up_file(struct group *g, struct repair *p, const struct err *err)
 {
-    if (err->code == ERR_NOT_FOUND) p->needs_rebuild = true;
-    else note(g, 0, "repair_failed error=\"%s\" action=\"check the disk; the node retries\"", err->text);
+    note(g, 0, "repair_failed error=\"%s\" action=\"check the disk; the node retries\"", err->text);
     g->params.repair_counts->failures++;
     p->stage = NEXT_FILE;
 }
@@ -268,7 +267,6 @@ static void ask_next_peer(struct group *g, struct repair *p)
         return;
     }
     struct buf b = transfer_head(TRANSFER_FETCH, p->id);
-    buf_put_varint(&b, p->listed_at);
     buf_put_varint(&b, p->batch_count);
     for (size_t i = 0; i < p->batch_count; i++) {
         buf_put_u8(&b, batch_of(p)[i].name.kind);
@@ -292,12 +290,16 @@ void repair_receive_copies(struct group *g, uint8_t from, uint64_t id, struct re
         states[i] = reader_u8(r);
         sizes[i] = reader_varint(r);
     }
-    if (r->failed || !count || applied < p->listed_at) return;
+    if (r->failed || !count) return;
+    /* A peer that is behind may have the last good copy, but its names may mean other messages. */
+    bool is_behind = applied < p->listed_at;
+    if (is_behind) p->declined |= UINT64_C(1) << (from & 63);
     if (applied > p->answered_at) p->answered_at = applied;
     for (size_t i = 0; i < count; i++) {
         struct content_item *item = &batch_of(p)[i];
         struct slice bytes = reader_bytes(r, sizes[i]);
         if (r->failed) return;
+        if (is_behind && (states[i] != COPY_INTACT || !store_item_proves(item, bytes))) continue;
         if (states[i] == COPY_DAMAGED) p->damaged_on[i] |= UINT64_C(1) << (from & 63);
         if (states[i] != COPY_INTACT || !lacks_copy(item) || !store_item_accepts(g->params.store, item, bytes))
             continue;

@@ -69,7 +69,7 @@ static void on_read(void *arg, const struct err *err)
 void repair_serve(struct group *g, uint8_t from, uint64_t id, struct reader *r)
 {
     const struct machine *m = &g->params.machine;
-    uint64_t listed_at = reader_varint(r), count = reader_varint(r), bit = UINT64_C(1) << (from & 63);
+    uint64_t count = reader_varint(r), bit = UINT64_C(1) << (from & 63);
     if (r->failed || !count || count > REPAIR_ITEMS_MAX || !m->ops->find_contents) return;
     struct service *s = mem_zalloc(sizeof *s);
     *s = (struct service){.group = g, .node = from, .id = id, .applied = g->applied, .count = count};
@@ -81,7 +81,7 @@ void repair_serve(struct group *g, uint8_t from, uint64_t id, struct reader *r)
     }
     bool is_trusted = !g->params.rebuilds && !g->damage.is_broken && !g->damage.has_diverged;
     bool is_busy = g->fiber || g->damage.serving & bit || stall_is_stalled(g);
-    if (r->failed || !is_trusted || is_busy || g->applied < listed_at) {
+    if (r->failed || !is_trusted || is_busy) {
         answer(s, 0);
         return;
     }

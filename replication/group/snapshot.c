@@ -13,7 +13,7 @@
  *
  * Repairs use the same envelope. A version that does not know these types logs and ignores them.
  *
- *     FETCH  varint applied index, varint count, then u8 kind, varint owner, varint number for each item
+ *     FETCH  varint count, then u8 kind, varint owner, varint number for each item
  *     COPIES varint applied index, varint count, then u8 state, varint size for each item; then all their bytes
  *     MAY_I_REBUILD, REBUILD_PERMIT                    follower -> leader, and back; transfer 0
  *     REBUILD varint least index                       stand-in -> any replica: it asks for an OFFER; transfer 0 */

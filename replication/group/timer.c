@@ -53,7 +53,8 @@ uint64_t timer_deadline_ms(const struct group *g)
 /* A replica whose disk is stalled cannot store its vote, so its election would only disturb those of the others. */
 bool timer_is_held(const struct group *g)
 {
-    return change_below_floor(g) || (stall_is_stalled(g) && core_state(g->core) != CORE_LEADER);
+    return change_below_floor(g) || g->damage.held_until_ms ||
+           (stall_is_stalled(g) && core_state(g->core) != CORE_LEADER);
 }
 
 /* A turn that comes sooner for something else leaves the heartbeat for its moment, or the group would be on its own from

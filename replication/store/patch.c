@@ -53,6 +53,12 @@ bool store_item_accepts(const struct store *store, const struct content_item *it
            run_line_matches(&line, bytes.data + sizeof line);
 }
 
+bool store_item_proves(const struct content_item *item, struct slice bytes)
+{
+    return item->name.kind == CONTENT_STREAM_BATCH ||
+           item->checksum == record_checksum(item->where.segment, item->where.offset, bytes);
+}
+
 /* --- jobs --- */
 
 /* The file of an item, which is pinned while the job runs. Both pointers are NULL for an item that is skipped. */
@@ -84,10 +90,17 @@ static void close_files(struct items_job *j)
     j->open = NULL;
 }
 
-/* A missing segment is no error: its records count as damaged, and writing them creates it again. */
-static int open_files(struct items_job *j, const struct place *place)
+/* A missing file is no error: its records count as damaged, and writing them creates it again. */
+static int open_file(struct items_job *j, const char *path, struct file **file)
 {
     struct fs *fs = j->store->params.fs;
+    int code = fs->open(fs, path, j->writes ? FS_CREATE : FS_READ_ONLY, file, &j->err);
+    if (code == ERR_NOT_FOUND && !j->writes) j->err.code = ERR_OK;
+    return (int)j->err.code;
+}
+
+static int open_files(struct items_job *j, const struct place *place)
+{
     char data_path[STORE_PATH_MAX], index_path[RUN_PATH_MAX];
     const void *wanted = place->segment ? (const void *)place->segment : (const void *)place->run;
     if (j->open == wanted) return 0;
@@ -95,13 +108,11 @@ static int open_files(struct items_job *j, const struct place *place)
     j->open = wanted;
     if (place->segment) {
         segment_path(j->store, place->segment, data_path);
-        int code = fs->open(fs, data_path, j->writes ? FS_CREATE : FS_READ_ONLY, &j->data, &j->err);
-        if (code == ERR_NOT_FOUND && !j->writes) j->err.code = ERR_OK;
-        return (int)j->err.code;
+        return open_file(j, data_path, &j->data);
     }
     run_paths(j->store, place->extent.number, data_path, index_path);
-    int code = fs->open(fs, data_path, j->writes ? 0 : FS_READ_ONLY, &j->data, &j->err);
-    return code ? code : fs->open(fs, index_path, j->writes ? 0 : FS_READ_ONLY, &j->index, &j->err);
+    int code = open_file(j, data_path, &j->data);
+    return code ? code : open_file(j, index_path, &j->index);
 }
 
 static bool read_exactly(const struct items_job *j, struct file *file, void *data, size_t size, uint64_t offset)
@@ -120,15 +131,16 @@ static bool read_line(const struct items_job *j, uint64_t batch, struct run_line
     return read_exactly(j, j->index, line, sizeof *line, index_offset(batch)) && run_line_is_intact(line);
 }
 
-static struct part read_message(const struct items_job *j, struct location where)
+static struct part read_message(const struct items_job *j, struct content_item *item)
 {
+    struct location where = item->where;
     struct blob *blob = blob_create((size_t)RECORD_HEADER_SIZE + where.size);
     struct part content = {blob, RECORD_HEADER_SIZE, where.size};
     if (read_exactly(j, j->data, blob->data, blob->size, where.offset - RECORD_HEADER_SIZE)) {
         struct reader header = reader_of(slice_of(blob->data, RECORD_HEADER_SIZE));
-        if (reader_le32(&header) == where.size &&
-            reader_le64(&header) == record_checksum(where.segment, where.offset, part_slice(content)))
-            return content;
+        bool has_size = reader_le32(&header) == where.size;
+        item->checksum = reader_le64(&header);
+        if (has_size && store_item_proves(item, part_slice(content))) return content;
     }
     blob_unref(blob);
     return (struct part){0};
@@ -185,9 +197,9 @@ static int restore_header(struct items_job *j, const struct manifest_run *run)
 
 static int read_item(struct items_job *j, const struct place *place, struct content_item *item)
 {
-    if (place->run && !item->name.number && !j->keeps_bytes && restore_header(j, &place->extent))
+    if (place->run && !item->name.number && !j->keeps_bytes && j->index && restore_header(j, &place->extent))
         return (int)j->err.code;
-    struct part bytes = place->run ? read_batch(j, &place->extent, item) : read_message(j, item->where);
+    struct part bytes = place->run ? read_batch(j, &place->extent, item) : read_message(j, item);
     item->is_intact = bytes.blob != NULL;
     if (j->keeps_bytes) item->bytes = bytes;
     else blob_unref(bytes.blob);
@@ -206,14 +218,15 @@ static int write_message(struct items_job *j, struct location where, struct slic
     return code;
 }
 
-static int write_batch(struct items_job *j, uint64_t batch, struct slice bytes)
+static int write_batch(struct items_job *j, const struct manifest_run *run, uint64_t batch, struct slice bytes)
 {
     struct fs *fs = j->store->params.fs;
     struct run_line line;
     memcpy(&line, bytes.data, sizeof line);
     CHECK(run_line_is_intact(&line));
     struct iovec data = {(void *)(bytes.data + sizeof line), bytes.size - sizeof line};
-    int code = fs->pwritev(j->data, &data, 1, line.at, &j->err);
+    int code = batch ? 0 : restore_header(j, run);
+    if (!code) code = fs->pwritev(j->data, &data, 1, line.at, &j->err);
     return code ? code : fs->pwritev(j->index, &(struct iovec){&line, sizeof line}, 1, index_offset(batch), &j->err);
 }
 
@@ -225,7 +238,7 @@ static void run_items(struct job *job)
         struct content_item *item = &j->items[i];
         if ((!place->segment && !place->run) || open_files(j, place)) continue;
         if (!j->writes) read_item(j, place, item);
-        else if (place->run) write_batch(j, item->name.number, part_slice(item->bytes));
+        else if (place->run) write_batch(j, &place->extent, item->name.number, part_slice(item->bytes));
         else write_message(j, item->where, part_slice(item->bytes));
     }
     close_files(j);
@@ -280,6 +293,7 @@ static void pin(struct items_job *j, struct place *place, struct content_item *i
     struct run *r = place->run = run_of(j->store, item);
     item->exists = r != NULL;
     if (!r) return;
+    if (r->damaged && !r->writing.line_count) run_close_files(r); /* They may have been deleted. */
     r->users++;
     item->queue = r->queue;
     place->extent =

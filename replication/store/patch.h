@@ -23,6 +23,7 @@ struct content_item {
     bool is_intact;        /* It has passed its checksum, or is in memory. */
     uint64_t queue;        /* that it belongs to; 0: none */
     uint64_t label;        /* Reports join neighbouring items only if the state machine gives them the same label. */
+    uint64_t checksum;     /* of a damaged message, as its record has it */
     uint64_t first, count; /* of a damaged batch: the stream offsets that cannot be read */
 };
 
@@ -41,13 +42,16 @@ bool store_next_damaged(const struct store *store, uint64_t key, struct damaged_
 typedef void (*store_items_cb)(void *arg, const struct err *err);
 
 /* Verifies those items that exist and have no bytes, and sets `is_intact`. Marks the files in which it finds damage.
- * With `for_peer`, intact items get their bytes. Clears `exists` of batches that this replica does not have. A missing
- * stream segment is ERR_NOT_FOUND. */
+ * With `for_peer`, intact items get their bytes. Clears `exists` of batches that this replica does not have. */
 void store_read_items(struct store *store, struct content_item *items, size_t count, bool for_peer, store_items_cb done,
                       void *arg);
 
 /* Returns whether `bytes` can be the good copy of `item`. */
 bool store_item_accepts(const struct store *store, const struct content_item *item, struct slice bytes);
+
+/* Returns whether `bytes` are certainly the content of `item`, whatever the state of the replica that sent them. A
+ * message proves it by the checksum in its damaged record, and the name of a batch is never reused. */
+bool store_item_proves(const struct content_item *item, struct slice bytes);
 
 /* Writes those items that exist and have bytes to their places. The writes are not synced. */
 void store_write_items(struct store *store, struct content_item *items, size_t count, store_items_cb done, void *arg);

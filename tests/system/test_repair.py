@@ -72,6 +72,23 @@ def test_replicas_repair_each_other():
         check_serves_its_own_copy(cluster, cluster.nodes[1], "queue", bodies)
 
 
+def test_deleted_stream_files_are_fetched_again():
+    """Two replicas lose a file of the same stream while it is open, and it keeps growing afterwards"""
+    bodies = messages(60)
+    with kit.cluster(settings=SMALL) as cluster:
+        fill(cluster, "stream", bodies[:40])
+        for node, suffix in zip(cluster.nodes, (".data", ".index")):
+            path, = kit.wait_for("the stream is stored", lambda: containing(node, FILES["stream"], b"message 00039"))
+            kit.check(read_all(node, "stream", 40) == bodies[:40], "the node has not stored everything")
+            path.with_suffix(suffix).unlink()
+            kit.wait_for("the loss is noticed", lambda: read_all(node, "stream", 40) and log_count(node, "file_damaged"))
+        for node in cluster.nodes[:2]:
+            wait_until_repaired(node)
+        fill(cluster, "stream", bodies[40:])
+        for node in cluster.nodes[:2]:
+            check_serves_its_own_copy(cluster, node, "stream", bodies)
+
+
 def test_no_good_copy_is_named_and_kept():
     """A message that is damaged everywhere is named, and is repaired everywhere once one copy is restored"""
     bodies = messages(30)
@@ -155,6 +172,23 @@ def check_page_index_is_rebuilt(leads):
         kit.check(got == bodies[:len(got)], "the messages are not those that were sent")
         kit.wait_for("the replica is rebuilt", lambda: log_count(node, "replica rebuilt"), 60)
         check_serves_its_own_copy(cluster, node, "queue", bodies[len(got):])
+
+
+@kit.limit(240)
+def test_broken_replica_has_the_last_good_copy():
+    """A replica that awaits its rebuild gives its peers a message that is damaged on both, and is then rebuilt from them"""
+    bodies = messages(30)
+    with kit.cluster(settings=SMALL) as cluster:
+        fill(cluster, "queue", bodies)
+        fill(cluster, "long", kit.numbered(LONG_QUEUE))
+        broken, *others = cluster.nodes
+        damage_page_indexes(broken)
+        for node in others:
+            damage(node, FILES["queue"], b"message 00007")
+        with kit.connected(others[0]) as connection:
+            kit.consume(connection, "long", LONG_QUEUE, timeout=60)
+        kit.wait_for("the replica is rebuilt", lambda: log_count(broken, "replica rebuilt"), 150)
+        check_serves_its_own_copy(cluster, broken, "queue", bodies)
 
 
 def test_damaged_page_index_of_the_leader():
