@@ -459,7 +459,8 @@ const struct key keys[] = {
      .example = "10.0.0.1:25672"},
     {"cluster.advertised_address", KEY_ADDRESS, AT(cluster_advertised_address), "", 0, 0,
      "The `host:port` at which the other nodes reach this node. Default: cluster.listen. If that is a wildcard "
-     "address, the default is this node's entry in cluster.peers.N, its pod's name, or the address that it connects from.",
+     "address, the default is this node's entry in cluster.peers.N, its pod's name, or the address that it connects "
+     "from.",
      .example = "warren-a.example.com:25672"},
     {"cluster.rejoin_after_removal", KEY_BOOLEAN, AT(cluster_rejoin_after_removal), "false", 0, 0,
      "Whether a node that was removed from its cluster joins again as a new member when it is started with its old "
