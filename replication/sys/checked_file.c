@@ -63,7 +63,8 @@ int checked_file_read(struct fs *fs, const char *path, struct checked_text *foun
     if (code) return code;
     bool checked = has_trailer(slice_of(data, size));
     if (checked && !trailer_matches(slice_of(data, size)))
-        code = (int)err_set(err, ERR_CORRUPT, "%s is damaged: its checksum is wrong. See docs/operate/recovery.md", path);
+        code =
+            (int)err_set(err, ERR_CORRUPT, "%s is damaged: its checksum is wrong. See docs/operate/recovery.md", path);
     else *found = (struct checked_text){mem_strndup((const char *)data, checked ? size - TRAILER_SIZE : size), checked};
     mem_free(data);
     return code;
