@@ -43,10 +43,10 @@ struct engine_io {
     void (*no_room)(void *self); /* the disk is full, and the log waits: what was put by for that day may go */
     /* --- links to the shards of other nodes that have the same groups: node/engine/lines.h --- */
     void (*send)(void *self, uint8_t node, uint64_t way, uint8_t type, struct slice head, const struct part *parts,
-                 uint32_t part_count);                         /* `way`: see replication/link/link.h */
-    bool (*connected)(void *self, uint8_t node);               /* by all lines that there are to it */
+                 uint32_t part_count); /* `way`: see replication/link/link.h */
+    bool (*connected)(void *self, uint8_t node); /* by all lines that there are to it */
     bool (*reaches)(void *self, uint8_t node, uint32_t group); /* by the line of this group */
-    uint32_t (*peer_epoch)(void *self, uint8_t node);          /* 0: never seen */
+    uint32_t (*peer_epoch)(void *self, uint8_t node); /* 0: never seen */
     uint64_t (*queued_bytes)(void *self, uint8_t node);
     /* What a frame of this way has to wait for: its large frames, and small ones from before the link came to `position`. */
     uint64_t (*queued_before)(void *self, uint8_t node, uint64_t way, uint64_t position);
@@ -66,7 +66,7 @@ struct engine_io {
     void (*sessions)(void *self);             /* sessions make what they held back for the whole turn */
     void (*write)(void *self);                /* one write per link, one per connection */
     void (*opens)(void *self, struct group_params *params); /* a group is about to; NULL: nobody wants to know */
-    void (*step_ended)(void *self);                         /* one of the turn's steps; may be NULL */
+    void (*step_ended)(void *self);           /* one of the turn's steps; may be NULL */
 };
 
 struct engine_params {
@@ -84,8 +84,8 @@ struct engine_params {
     const struct membership_params *membership; /* as in broker_params */
     const char *const *local_users;
     bool has_peers;                          /* The node has been part of a cluster, so damage can be repaired. */
-    bool open_to_all;                        /* no users */
-    uint64_t pace_bytes, bulk_bytes;         /* as in broker_params */
+    bool open_to_all;    /* no users */
+    uint64_t pace_bytes, bulk_bytes; /* as in broker_params */
     const struct queue_bounds *queue_bounds; /* scaled down, for the simulator; NULL: as usual */
     uint32_t election_timeout_ms, heartbeat_ms, node_timeout_ms;
     uint64_t disconnected_timeout_ms;

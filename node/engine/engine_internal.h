@@ -81,7 +81,7 @@ struct engine {
     unsigned rebuilding;             /* of the groups */
     unsigned leaving;            /* of the groups */
     uint64_t founded_index;      /* topology_index() when spare groups were last looked at */
-    uint64_t replicas_again_ms;  /* no replica is opened or removed before: the disk was full */
+    uint64_t replicas_again_ms; /* no replica is opened or removed before: the disk was full */
     unsigned removals;           /* under way */
 
     struct ring **rings_in; /* from each sibling */
@@ -94,9 +94,9 @@ struct engine {
     uint64_t second_at_ms, log_shrink_at_ms, log_retry_at_ms, lead_check_at_ms;
     uint64_t work_left; /* struct group_params */
     bool saves_room;
-    bool idle;                                   /* idle.c */
-    uint64_t stirred_ms;                         /* when something happened last ... */
-    uint64_t log_position;                       /* ... and where the log was then */
+    bool idle;             /* idle.c */
+    uint64_t stirred_ms;   /* when something happened last ... */
+    uint64_t log_position; /* ... and where the log was then */
     uint64_t peer_up_since_ms[BROKER_NODES_MAX]; /* 0: down */
 };
 
@@ -159,7 +159,6 @@ void rebuild_log_lost(struct engine *e, uint32_t group);                       /
 void rebuilds_turn(struct engine *e);
 
 /* removal.c */
-void removal_begin(struct engine *e, uint32_t group,
-                   const char *directory); /* of a closed replica that is listed as dropped */
+void removal_begin(struct engine *e, uint32_t group, const char *directory); /* of a closed replica that is listed as dropped */
 
 #endif

@@ -23,10 +23,10 @@ enum {
     GROUP_ENTRIES_IN_FLIGHT_MAX = 64,     /* uncommitted entries of a leader (R6) */
     GROUP_BYTES_IN_FLIGHT_MAX = 64 << 20, /* and their bytes; one entry may always go */
     GROUP_BATCH_BYTES_MAX = 4 << 20,      /* bytes of one entry; a chunk that is larger goes alone */
-    GROUP_COMMIT_RIDES_MS = 25,        /* a commit waits so long for an entry that takes it along (commits_ride) ... */
-    GROUP_COMMIT_READ_MS = 5,          /* ... and so long if its machine has readers */
-    GROUP_IDLE_MS = 1000,              /* between two heartbeats, when the shards of all members are idle */
-    GROUP_MESSAGE_BYTES_MAX = 1 << 20, /* bytes of entries in one AppendEntries, one entry may always go */
+    GROUP_COMMIT_RIDES_MS = 25,           /* a commit waits so long for an entry that takes it along (commits_ride) ... */
+    GROUP_COMMIT_READ_MS = 5,             /* ... and so long if its machine has readers */
+    GROUP_IDLE_MS = 1000,                 /* between two heartbeats, when the shards of all members are idle */
+    GROUP_MESSAGE_BYTES_MAX = 1 << 20,    /* bytes of entries in one AppendEntries, one entry may always go */
 };
 
 enum group_role { GROUP_VOTER = 1, GROUP_STANDBY = 0 };
@@ -46,8 +46,8 @@ enum group_message_kind {
 
 /* What the owner knows about the node's disk. It calls group_wake() when `stalled` changes. */
 struct group_disk {
-    bool stalled;    /* The disk does not answer. A leader hands over, and a follower does not stand for election. */
-    bool suspect;    /* The disk is stalled, or was a moment ago. */
+    bool stalled; /* The disk does not answer. A leader hands over, and a follower does not stand for election. */
+    bool suspect; /* The disk is stalled, or was a moment ago. */
     bool may_report; /* All members understand GROUP_MESSAGE_STALLED. */
 };
 
@@ -142,27 +142,25 @@ struct group_params {
     struct machine machine;
     struct effects *effects; /* the machine's kind; passed to apply while this replica is a usable leader */
     const struct group_io *io;
-    uint32_t election_timeout_ms; /* 500 */
-    uint32_t heartbeat_ms;        /* 100 */
-    bool
-        commits_ride; /* nobody waits for what a follower applies: it hears of a commit with an entry that comes soon */
+    uint32_t election_timeout_ms;  /* 500 */
+    uint32_t heartbeat_ms;         /* 100 */
+    bool commits_ride; /* nobody waits for what a follower applies: it hears of a commit with an entry that comes soon */
     uint64_t checkpoint_log_bytes; /* log share that triggers a checkpoint */
     uint64_t *
         work_left; /* ns by estimate: what the groups of a shard may do in this turn for checkpoints; NULL: 4 ms each */
-    const bool
-        *saves_room; /* the disk is short: a checkpoint is worth it as soon as files can go with it; NULL: never */
+    const bool *saves_room; /* the disk is short: a checkpoint is worth it as soon as files can go with it; NULL: never */
     const struct group_disk *disk; /* NULL: it never stalls */
-    const bool *idle; /* nothing has happened on this shard for a while; group_wake() when it changes. NULL: never */
+    const bool *idle;       /* nothing has happened on this shard for a while; group_wake() when it changes. NULL: never */
     /* Here the group says until when a turn would do nothing that cannot wait, unless one of its functions is called meanwhile;
      * 0: it does not rest. The owner has these of all its groups side by side, and so passes them by without touching them. */
     uint64_t *rests_until_ms;
-    uint64_t trailing_bytes;   /* log kept behind a checkpoint, so that a brief absence needs no transfer; 0:
+    uint64_t trailing_bytes;       /* log kept behind a checkpoint, so that a brief absence needs no transfer; 0:
                                       GROUP_TRAILING_BYTES */
     uint32_t trailing_entries; /* 0: GROUP_TRAILING_ENTRIES */
     uint64_t unsynced_bytes;   /* of entries that a member is sent beyond what it has synced; 0: the product's */
     uint64_t transfer_rate;    /* bytes per second to a lagging replica; 0: no limit */
-    uint32_t piece_bytes; /* of a large chunk in one entry; 0: the product's, once group_know_pieces() was called */
-    struct foreground *foreground;   /* hears of small messages, and large chunks make way for them; may be NULL */
+    uint32_t piece_bytes;      /* of a large chunk in one entry; 0: the product's, once group_know_pieces() was called */
+    struct foreground *foreground; /* hears of small messages, and large chunks make way for them; may be NULL */
     struct bulk_memory *bulk_memory; /* in which pieces are joined; may be NULL */
     uint64_t compare_interval_ms;    /* compare.h; 0: only on request */
     struct compare_counts *compare_counts; /* may be NULL */
