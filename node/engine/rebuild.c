@@ -28,8 +28,8 @@ struct swap {
 
 static bool has_peers(const struct engine *e)
 {
-    for (uint8_t node = 1; node < MEMBERS_MAX; node++)
-        if (node != e->params.node && member_counts(topology_member(e->topology, node))) return true;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (node != e->params.node && member_counts(topology_member(e->topology, (uint8_t)node))) return true;
     return e->params.has_peers;
 }
 

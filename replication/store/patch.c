@@ -222,6 +222,7 @@ static int write_batch(struct items_job *j, const struct manifest_run *run, uint
 {
     struct fs *fs = j->store->params.fs;
     struct run_line line;
+    CHECK(bytes.data);
     memcpy(&line, bytes.data, sizeof line);
     CHECK(run_line_is_intact(&line));
     struct iovec data = {(void *)(bytes.data + sizeof line), bytes.size - sizeof line};
