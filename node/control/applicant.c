@@ -294,8 +294,8 @@ enum applicant_decision applicant_decide(struct applicant *a, uint64_t now_ms)
     a->running_since_ms = 0;
     assume_first_place(a, now_ms);
     if (a->params.joins_only || find_cluster(a)) return decide_as_joiner(a, committed);
-    bool is_alone = __builtin_popcountll(a->founders) <= 1; /* Its cluster may have grown, and will dial it then. */
-    if (is_alone && !a->params.is_new_cluster && now_ms < a->began_ms + APPLICANT_LISTEN_MS) return APPLICANT_WAIT;
+    /* The cluster may have grown beyond its founders, and the later members will dial this node then. */
+    if (!a->params.is_new_cluster && now_ms < a->began_ms + APPLICANT_LISTEN_MS) return APPLICANT_WAIT;
     if (a->founders) return decide_as_founder(a, now_ms);
     return found_with(a, &a->empty_founders, a->params.request.node ? a->params.request.node : 1);
 }

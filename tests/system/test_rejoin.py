@@ -246,6 +246,20 @@ def test_the_only_founder_rejoins_its_grown_cluster() -> None:
 
 
 @kit.limit(240)
+def test_empty_founders_wait_for_a_later_member() -> None:
+    """Both founders of a grown cluster lose their disks, hear from the third node, and do not found another cluster"""
+    with kit.cluster(nodes=2, settings=SETTINGS) as cluster:
+        cluster.add_node().start()
+        wait_until_whole(cluster)
+        founders = cluster.nodes[:2]
+        wipe(*founders)
+        for node in founders:
+            node.start()
+        for node in founders:
+            wait_for_reason(node, "a cluster exists, but it has no majority")
+
+
+@kit.limit(240)
 def test_a_forgotten_node_rejoins_if_configured() -> None:
     """With cluster.rejoin_after_removal, a node that was removed while it was down moves its data aside and joins again"""
     with kit.cluster(settings={**SETTINGS, "cluster.rejoin_after_removal": "true"}) as cluster:

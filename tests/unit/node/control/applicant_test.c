@@ -128,6 +128,17 @@ static void a_member_that_was_seen_once_prevents_founding_until_it_is_empty(void
     assert_int_equal(round_of(1), APPLICANT_FOUND);
 }
 
+static void founders_listen_for_later_members_before_they_found(void **state)
+{
+    (void)state;
+    for (unsigned node = 1; node <= FOUNDERS; node++) start_founder((uint8_t)node);
+    now_ms += APPLICANT_LISTEN_MS - 1;
+    assert_int_equal(round_of(1), APPLICANT_WAIT);
+    now_ms++;
+    assert_int_equal(round_of(1), APPLICANT_ASK_AGAIN);
+    assert_int_equal(round_of(1), APPLICANT_FOUND);
+}
+
 static void founders_with_different_lists_wait(void **state)
 {
     (void)state;
@@ -172,6 +183,7 @@ int main(void)
         cmocka_unit_test_teardown(founding_needs_two_rounds_with_the_same_empty_founders, clear),
         cmocka_unit_test_teardown(nobody_founds_beside_damaged_data_or_an_old_version, clear),
         cmocka_unit_test_teardown(a_member_that_was_seen_once_prevents_founding_until_it_is_empty, clear),
+        cmocka_unit_test_teardown(founders_listen_for_later_members_before_they_found, clear),
         cmocka_unit_test_teardown(founders_with_different_lists_wait, clear),
         cmocka_unit_test_teardown(a_namesake_gives_up_for_good, clear),
         cmocka_unit_test_teardown(only_a_joiner_with_an_id_of_its_own_joins_an_old_cluster, clear),
