@@ -101,6 +101,18 @@ def has_joined(call: Call) -> tuple[bool, str]:
     return status == 200, body.decode(errors="replace")
 
 
+def check_membership(call: Call) -> None:
+    """A node that crashed before it had saved the request starts again, and serves, as a cluster of its own."""
+    try:
+        is_alone = len(call.api.get("/api/cluster/members")["members"]) < 2
+    except Refused as refused:
+        if refused.status != 401:       # The cluster has other users.
+            raise
+        return
+    if is_alone:
+        raise Failure(f"the node restarted before it had joined {call.words[0]}; repeat the command")
+
+
 def check_node_type(call: Call) -> None:
     if call.option("disc") and call.option("ram"):
         raise BadUsage("The node type must be either disc or ram.")
@@ -131,6 +143,7 @@ def join_cluster(call: Call) -> Message | None:
             raise
     if joined:
         wait_for_restart(call, lambda: has_joined(call), Progress("waiting for the cluster", call.quiet))
+        check_membership(call)
     if not joined and node_state(call) == "suspended":
         revive_if_drained(call)     # A drain would outlast the restart that some scripts use in place of start_app.
     if was_running:

@@ -79,6 +79,8 @@ void restart_adjust_settings(const struct restart *r, struct node_settings *s)
 {
     s->start_mode = r->mode;
     if (!node_start_is_blank(r->mode)) return;
+    /* A removed node still has its cluster's data, and that cluster may have deleted the default user. */
+    if (r->mode == NODE_START_REMOVED) s->user = NULL;
     s->data_dir = r->scratch;
     s->node = 1;
     s->placement.nodes[0] = s->node;

@@ -1,7 +1,9 @@
 """RabbitMQ's way to form a cluster, as deployment scripts use it: stop_app, reset, join_cluster and start_app."""
 
+import base64
 import concurrent.futures
 import contextlib
+import http.client
 import json
 import os
 import pathlib
@@ -246,6 +248,45 @@ def test_crashes_between_the_steps():
         check(all((second.data / "aside-1" / name).exists() for name in ("identity", "groups")), "the old data is not in one place")
         second.run(DANCE.format(first.name))
         second.check_has("orders")
+
+
+def status_for_guest(host: Host) -> int:
+    with contextlib.closing(http.client.HTTPConnection(host.address, 15672, timeout=kit.PATIENCE)) as connection:
+        connection.request("GET", "/api/whoami", headers={"Authorization": "Basic " + base64.b64encode(b"guest:guest").decode()})
+        return connection.getresponse().status
+
+
+@kit.limit(240)
+def test_a_removed_node_has_no_default_user():
+    """The default user cannot log in to a removed node, which still has its old data, until the node is reset"""
+    with hosts(2, started=False) as (first, second):
+        with open(second.root / "etc/rabbitmq/rabbitmq.conf", "a") as config:
+            config.write(f"management.tcp = {second.address}:15672\n")
+        for host in (first, second):
+            host.start()
+            host.run("rabbitmqctl await_startup")
+        form(first, second)
+        second.run("rabbitmqctl stop_app")
+        first.run(f"rabbitmqctl forget_cluster_node {second.name}")
+        kit.wait_for("the node waits for a reset", lambda: second.output.read_text().count("node started") == 4, 60)
+        kit.wait_for("the default user is refused", lambda: status_for_guest(second) == 401)
+        second.run("rabbitmqctl reset")
+        kit.wait_for("the default user can log in", lambda: status_for_guest(second) == 200)
+
+
+@kit.limit(240)
+def test_a_join_that_was_lost_in_a_restart_fails():
+    """join_cluster fails if the node exits before it has saved the request, and is then started as a cluster of its own"""
+    with hosts(2) as (first, second), concurrent.futures.ThreadPoolExecutor() as pool:
+        second.run("rabbitmqctl stop_app; rabbitmqctl reset")
+        obstacle = second.data / "joining"
+        obstacle.mkdir()
+        process = pathlib.Path("/proc", second.pid_file.read_text().strip())
+        join = pool.submit(second.run, f"rabbitmqctl join_cluster -t 100 {first.name}", 69)
+        kit.wait_for("the node exits", lambda: not (process / "exe").exists(), 60)
+        obstacle.rmdir()
+        second.start()
+        check("before it had joined" in join.result(), "the reason for the failure")
 
 
 @kit.limit(180)
