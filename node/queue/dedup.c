@@ -2,6 +2,9 @@
 
 #include "base/mem.h"
 
+/* Marks the end time of a key that was stored after an outage, and that ends before the downtime is added. */
+static const uint64_t ENDS_BEFORE_DOWNTIME = UINT64_C(1) << 63;
+
 struct dedup *dedup_create(void)
 {
     struct dedup *d = mem_zalloc(sizeof *d);
@@ -53,11 +56,16 @@ static struct dedup_exchange *add_exchange(struct dedup *d, struct slice name)
 
 /* --- looking --- */
 
-static bool in_window(const struct dedup *d, struct slice name, struct slice key, uint64_t now_ms)
+static uint64_t end_of(const struct recall_entry *e)
+{
+    return e->value & ~ENDS_BEFORE_DOWNTIME;
+}
+
+static bool in_window(const struct dedup *d, struct slice name, struct slice key, uint64_t now_ms, uint64_t pending_ms)
 {
     const struct dedup_exchange *x = find_exchange(d, name);
     const struct recall_entry *e = x ? recall_find(&x->window, key) : NULL;
-    return e && e->value > now_ms;
+    return e && end_of(e) > now_ms + (e->value & ENDS_BEFORE_DOWNTIME ? 0 : pending_ms);
 }
 
 static bool has_own_window(const struct queue_settings *s)
@@ -66,16 +74,16 @@ static bool has_own_window(const struct queue_settings *s)
 }
 
 bool dedup_knows(const struct dedup *d, const struct queue_settings *s, const struct enqueue_marks *m, bool windowed,
-                 uint64_t now_ms)
+                 uint64_t now_ms, uint64_t pending_ms)
 {
     if (m->producer.data) {
         const struct recall_entry *e = recall_find(&d->producers, m->producer);
         if (e && m->sequence <= e->value) return true;
     }
     if (!m->key.data) return false;
-    if (windowed && in_window(d, m->window, m->key, now_ms)) return true;
+    if (windowed && in_window(d, m->window, m->key, now_ms, pending_ms)) return true;
     if (s->deduplicates && recall_find(&d->held, m->key)) return true;
-    return has_own_window(s) && in_window(d, slice_str(""), m->key, now_ms);
+    return has_own_window(s) && in_window(d, slice_str(""), m->key, now_ms, pending_ms);
 }
 
 /* --- remembering --- */
@@ -84,11 +92,19 @@ bool dedup_knows(const struct dedup *d, const struct queue_settings *s, const st
 static void make_room(struct recall *w, uint64_t size, uint64_t now_ms)
 {
     struct recall_entry *e;
-    while ((e = recall_oldest(w)) && (e->value <= now_ms || recall_count(w) >= size)) recall_remove(w, e);
+    while ((e = recall_oldest(w)) && (end_of(e) <= now_ms || recall_count(w) >= size)) recall_remove(w, e);
+}
+
+static uint64_t key_end(uint64_t ttl_ms, struct dedup_time time)
+{
+    if (!ttl_ms) return UINT64_MAX;
+    uint64_t end_ms = machine_clock_start_ms(time.clock, time.now_ms, ttl_ms) + ttl_ms;
+    bool marked = time.counts_pending && time.clock->after_outage && end_ms < time.clock->confirm_at_ms;
+    return marked ? end_ms | ENDS_BEFORE_DOWNTIME : end_ms;
 }
 
 static void remember_key(struct dedup *d, struct slice name, struct slice key, uint64_t size, uint64_t ttl_ms,
-                         uint64_t now_ms, struct machine_clock *clock)
+                         struct dedup_time time)
 {
     struct dedup_exchange *x = find_exchange(d, name);
     if (!x) x = add_exchange(d, name);
@@ -96,8 +112,8 @@ static void remember_key(struct dedup *d, struct slice name, struct slice key, u
     list_append(&d->exchanges, &x->link);
     struct recall_entry *e = recall_find(&x->window, key);
     if (e) recall_remove(&x->window, e); /* its time was over */
-    make_room(&x->window, size && size < DEDUP_WINDOW_MAX ? size : DEDUP_WINDOW_MAX, now_ms);
-    recall_add(&x->window, key, ttl_ms ? machine_clock_start_ms(clock, now_ms, ttl_ms) + ttl_ms : UINT64_MAX);
+    make_room(&x->window, size && size < DEDUP_WINDOW_MAX ? size : DEDUP_WINDOW_MAX, time.now_ms);
+    recall_add(&x->window, key, key_end(ttl_ms, time));
 }
 
 static void remember_producer(struct dedup *d, struct slice producer, uint64_t sequence)
@@ -118,16 +134,15 @@ static uint64_t limit(int64_t setting)
 }
 
 void dedup_note(struct dedup *d, const struct queue_settings *s, const struct enqueue_marks *m, bool windowed,
-                uint64_t place, uint64_t now_ms, struct machine_clock *clock)
+                uint64_t place, struct dedup_time time)
 {
     if (m->producer.data) remember_producer(d, m->producer, m->sequence);
     if (!m->key.data) return;
     if (windowed)
-        remember_key(d, m->window, m->key, m->window_size, m->key_ttl_ms ? m->key_ttl_ms : m->window_ttl_ms, now_ms,
-                     clock);
+        remember_key(d, m->window, m->key, m->window_size, m->key_ttl_ms ? m->key_ttl_ms : m->window_ttl_ms, time);
     if (has_own_window(s))
         remember_key(d, slice_str(""), m->key, limit(s->window_size),
-                     m->key_ttl_ms ? m->key_ttl_ms : limit(s->window_ttl_ms), now_ms, clock);
+                     m->key_ttl_ms ? m->key_ttl_ms : limit(s->window_ttl_ms), time);
     if (s->deduplicates) map_u64_set(&d->places, place, recall_add(&d->held, m->key, place));
 }
 

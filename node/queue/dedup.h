@@ -30,15 +30,23 @@ struct dedup {
     struct map_u64 places;   /* the same, by place */
 };
 
+struct dedup_time {
+    uint64_t now_ms;
+    struct machine_clock *clock;
+    bool counts_pending; /* dedup_knows() is given the pending downtime. True from feature level 7 on. */
+};
+
 struct dedup *dedup_create(void);
 void dedup_destroy(struct dedup *d); /* NULL is fine */
 
-/* True: the queue has seen it. Changes nothing. `windowed`: it came through the exchange's window. */
+/* True: the queue has seen it. Changes nothing. `windowed`: it came through the exchange's window.
+ * A key that would not outlast the pending downtime `pending_ms` is not known, because a new message with that key
+ * would be confirmed and dropped. The key stays in its window, in case the wall clock is wrong. */
 bool dedup_knows(const struct dedup *d, const struct queue_settings *s, const struct enqueue_marks *m, bool windowed,
-                 uint64_t now_ms);
+                 uint64_t now_ms, uint64_t pending_ms);
 /* The queue took it, at this place. */
 void dedup_note(struct dedup *d, const struct queue_settings *s, const struct enqueue_marks *m, bool windowed,
-                uint64_t place, uint64_t now_ms, struct machine_clock *clock);
+                uint64_t place, struct dedup_time time);
 /* A forwarded message with this key lies at `place`. It holds the key unless another message does. */
 void dedup_hold(struct dedup *d, struct slice key, uint64_t place);
 void dedup_gone(struct dedup *d, uint64_t place); /* the message there leaves the queue */

@@ -66,7 +66,8 @@ static void note_marks(struct queue_machine *m, struct queue *q, const struct co
     if (!keyed && !marks->producer.data) return;
     if (!q->dedup) q->dedup = dedup_create();
     uint64_t place = dedup_place(level, number);
-    if (!(c->flags & ENQUEUE_JUDGED)) dedup_note(q->dedup, &q->settings, marks, windowed, place, m->now_ms, &m->clock);
+    struct dedup_time time = {m->now_ms, &m->clock, m->defers_leases};
+    if (!(c->flags & ENQUEUE_JUDGED)) dedup_note(q->dedup, &q->settings, marks, windowed, place, time);
     else if (keyed && q->settings.deduplicates) dedup_hold(q->dedup, marks->key, place);
 }
 
@@ -74,7 +75,8 @@ static bool is_duplicate(const struct queue_machine *m, const struct queue *q, c
                          bool windowed)
 {
     if (!q->dedup || (c->flags & (ENQUEUE_MARKED | ENQUEUE_JUDGED)) != ENQUEUE_MARKED) return false;
-    return dedup_knows(q->dedup, &q->settings, &c->marks, windowed, m->now_ms);
+    return dedup_knows(q->dedup, &q->settings, &c->marks, windowed, m->now_ms,
+                       m->defers_leases ? m->clock.pending_ms : 0);
 }
 
 static void note_group(const struct queue *q, struct level *l, uint64_t number, const struct stored *content)

@@ -216,8 +216,8 @@ static void extend(struct stretch *s, const uint8_t *from, const uint8_t *to, co
 static bool is_repeated(struct queue_machine *m, struct queue *q, struct slice producer, uint64_t sequence)
 {
     struct enqueue_marks marks = {.producer = producer, .sequence = sequence};
-    if (dedup_knows(q->dedup, &q->settings, &marks, false, m->now_ms)) return true;
-    dedup_note(q->dedup, &q->settings, &marks, false, 0, m->now_ms, &m->clock);
+    if (dedup_knows(q->dedup, &q->settings, &marks, false, m->now_ms, 0)) return true;
+    dedup_note(q->dedup, &q->settings, &marks, false, 0, (struct dedup_time){m->now_ms, &m->clock, false});
     return false;
 }
 

@@ -164,6 +164,40 @@ static void a_lease_outlasts_a_shorter_ttl_that_starts_after_an_outage(void **st
     assert_int_equal(messages_at_end_of_lease(b, DELAY_QUEUE), 0);
 }
 
+/* Returns true if the queue stores a message with this key, which is remembered for `ttl_ms`. */
+static bool accepts_key(struct bench *b, const char *key, uint64_t ttl_ms)
+{
+    uint64_t queue = QUEUE, before = stat_of(b, QUEUE).ready;
+    struct enqueue_marks marks = {
+        .key = slice_str(key), .window = slice_str("x"), .windowed = 1, .window_size = 10, .window_ttl_ms = ttl_ms};
+    struct content content = {.properties = slice_of("\0\0", 2), .body = slice_str("m")};
+    command_enqueue_marked_encode(begin(b, 1), 0, 0, 0, UINT64_MAX, &queue, 1, &marks, &content);
+    end(b, 1);
+    return stat_of(b, QUEUE).ready > before;
+}
+
+static void a_key_that_expired_in_an_outage_drops_nothing(void **state)
+{
+    struct bench *b = *state;
+    command_sync_encode(begin_system(b), &(struct command_sync){.resume = true, .repair = true});
+    end_system(b);
+    assert_true(accepts_key(b, "short", 3000));
+    assert_true(accepts_key(b, "minute", MINUTE_MS));
+    assert_true(accepts_key(b, "untouched", MINUTE_MS));
+    assert_true(accepts_key(b, "long", 3L * HOUR_MS));
+    outage(b, 2L * HOUR_MS);
+    assert_true(accepts_key(b, "short", 3000));
+    assert_true(accepts_key(b, "minute", MINUTE_MS));
+    restart(b);
+    assert_false(accepts_key(b, "short", 3000));
+    assert_false(accepts_key(b, "minute", MINUTE_MS));
+    assert_false(accepts_key(b, "long", 3L * HOUR_MS));
+    step_clock(b, -2L * HOUR_MS); /* The clock was wrong. */
+    assert_false(accepts_key(b, "untouched", MINUTE_MS));
+    run_for(b, 3000);
+    assert_true(accepts_key(b, "short", 3000));
+}
+
 int main(void)
 {
 #define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, bench_tear_down)
@@ -173,6 +207,7 @@ int main(void)
         TEST(a_stream_does_not_keep_longer_what_came_while_the_clock_was_ahead),
         TEST(stream_timestamps_follow_the_wall_clock),
         TEST(a_lease_outlasts_a_shorter_ttl_that_starts_after_an_outage),
+        TEST(a_key_that_expired_in_an_outage_drops_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
