@@ -19,8 +19,11 @@ void leaders_set(struct broker *b, uint32_t group, uint8_t node, uint64_t term)
 {
     const struct leader *before = &b->leaders[group];
     uint64_t lost_ms = node ? 0 : before->node ? b->now_ms : before->lost_ms;
+    bool outage_ends = node && before->lost_ms && !broker_group_is_led(b, group);
+    uint64_t outage_ended_ms = outage_ends ? b->now_ms : before->outage_ended_ms;
     if (term != before->term) reach_led_anew(b, group); /* not when a link to the same leader is back */
-    b->leaders[group] = (struct leader){.node = node, .term = term, .lost_ms = lost_ms};
+    b->leaders[group] =
+        (struct leader){.node = node, .term = term, .lost_ms = lost_ms, .outage_ended_ms = outage_ended_ms};
     if (shard_of_group(b, group) == b->params.shard) tell_siblings(b, group);
     if (group == 0) {
         if (node && !b->meta_first_led_ms) b->meta_first_led_ms = b->now_ms;

@@ -1,4 +1,5 @@
 /* Keeps a queue from expiring, and a half message from being abandoned, because this node has shut its clients out.
+ * A half message is also kept while the queue for its status checks is unavailable.
  *
  * The leader treats such a period as a freeze of its process: it marks the entry in which the time would run out. The
  * machine then restarts the x-expires periods and repeats the last status checks (node/queue/topology_sync.h). */
@@ -17,18 +18,32 @@ static uint64_t in_machine_time(const struct broker *b, uint64_t machine_ms, uin
     return moment_ms && ago_ms < machine_ms ? machine_ms - ago_ms : 0;
 }
 
+static uint64_t answerable_since(const void *arg, struct slice vhost, struct slice check_queue)
+{
+    const struct host *h = arg;
+    const struct broker *b = h->broker;
+    const struct queue_record *q = check_queue.data ? topology_queue(b->params.topology, vhost, check_queue) : NULL;
+    uint64_t since_ms = b->publishes_blocked_ms;
+    if (q && q->group < b->params.group_count) {
+        const struct leader *l = &b->leaders[q->group];
+        uint64_t available_ms = l->node ? l->outage_ended_ms : b->now_ms;
+        if (available_ms > since_ms) since_ms = available_ms;
+    }
+    return in_machine_time(b, group_machine_ms_at(h->group, b->now_ms), since_ms);
+}
+
 /* An alarm does not keep an unused queue, because its deletion may be what ends the alarm. */
 static bool time_runs_out_unfairly(const struct host *h)
 {
     const struct broker *b = h->broker;
     uint64_t now_ms = group_machine_ms_at(h->group, b->now_ms);
     return queue_machine_expires_queue(h->queues, now_ms, in_machine_time(b, now_ms, b->connects_refused_ms)) ||
-           queue_machine_abandons_half(h->queues, now_ms, in_machine_time(b, now_ms, b->publishes_blocked_ms));
+           queue_machine_abandons_half(h->queues, now_ms, answerable_since, h);
 }
 
 void leaders_guard_leases(struct broker *b)
 {
-    for (uint32_t group = 1; b->publishes_blocked_ms && group < b->params.group_count; group++) {
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
         struct host *h = b->hosts[group];
         if (!h || !h->leads || !h->queues || !machine_is_accounting(h->queues) || !time_runs_out_unfairly(h)) continue;
         group_note_freeze(h->group);

@@ -338,19 +338,23 @@ void halves_due(struct queue_machine *m, struct effects *effects)
 }
 
 /* Visits only the half messages that are due, from `at` downwards in the heap. */
-static bool abandons(const struct halves *all, size_t at, uint64_t now_ms, uint64_t began_ms)
+static bool abandons(const struct halves *all, size_t at, uint64_t now_ms, half_answerable_cb *since, const void *arg)
 {
     if (at >= all->count || all->heap[at]->due_ms > now_ms) return false;
     const struct half *h = all->heap[at];
+    struct slice user, vhost, id;
+    half_key_read(h->names.key, &user, &vhost, &id);
+    uint64_t began_ms = since(arg, vhost, h->names.check_queue);
     /* halves_restart_last_checks() may have extended the wait without sending the check again. */
     bool asked_before = h->asked && h->asked_ms && h->asked_ms < began_ms;
     if (h->asked >= h->checks && (asked_before || h->due_ms < began_ms + h->check_after_ms)) return true;
-    return abandons(all, 2 * at + 1, now_ms, began_ms) || abandons(all, 2 * at + 2, now_ms, began_ms);
+    return abandons(all, 2 * at + 1, now_ms, since, arg) || abandons(all, 2 * at + 2, now_ms, since, arg);
 }
 
-bool queue_machine_abandons_half(const struct queue_machine *m, uint64_t now_ms, uint64_t began_ms)
+bool queue_machine_abandons_half(const struct queue_machine *m, uint64_t now_ms, half_answerable_cb *since,
+                                 const void *arg)
 {
-    return abandons(&m->halves, 0, now_ms, began_ms);
+    return abandons(&m->halves, 0, now_ms, since, arg);
 }
 
 /* If the time is over, the last status check has expired in its queue too, so it is sent again. */

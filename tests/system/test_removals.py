@@ -141,6 +141,26 @@ def test_an_alarm_abandons_no_half_message():
                             lambda: api.put("/this-node/limits", {"vm_memory_high_watermark": {"relative": 1}}, expect=204))
 
 
+def test_an_unavailable_check_queue_abandons_no_half_message():
+    """While only the status check queue has no majority, nobody can answer, so the transaction stays open"""
+    with kit.cluster() as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "orders")
+            kit.declare(connection, "checks", arguments={"x-queue-type": "quorum", "x-quorum-initial-group-size": 1})
+        member, = kit.queue_facts(cluster.nodes[0], "checks")["members"]
+        lost, = (node for node in cluster.nodes if node.get_json("/api/overview")["node"] == member)
+        others = [node for node in cluster.nodes if node is not lost]
+        kit.terminate(lost)
+        kit.wait_for("the others miss the node", lambda: all(
+            sum(seen["running"] for seen in node.get_json("/api/nodes")) == 2 for node in others))
+        checks = {"x-half-check-queue": "checks", "x-half-check-after": 500, "x-half-checks": 1}
+        with kit.connected(others[0]) as connection:
+            kit.publish(connection, "orders", [b"order"], headers={"x-half-message": "1", **checks})
+            time.sleep(3)    # Three times as long as the transaction would otherwise stay open.
+            kit.publish(connection, "orders", [b""], headers={"x-half-commit": "1"})
+            kit.check_equal(kit.bodies_of(kit.consume(connection, "orders", 1)), [b"order"], "the committed message")
+
+
 def test_an_acked_key_can_be_published_again_at_once():
     """With x-message-deduplication, an ack frees its key before the next publish on another channel, whatever the prefetch"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as consumer, kit.connected(cluster.nodes[0]) as producer:
