@@ -164,6 +164,7 @@ struct config {
     char formation_dns[CONFIG_TEXT_MAX]; /* empty if members are not found so */
     int64_t discovery_limit, discovery_interval_ms;
     int64_t cluster_groups, cluster_replicas, cluster_node_timeout_ms, cluster_transfer_rate;
+    int64_t cluster_founders_timeout_ms;
     int64_t cluster_replace_failed_after_ms;
     bool cluster_listen_is_implicit; /* The node can do without that port. */
     int64_t election_timeout_ms, heartbeat_ms;

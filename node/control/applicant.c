@@ -195,6 +195,18 @@ static enum applicant_decision found_with(struct applicant *a, const struct rost
     return APPLICANT_FOUND;
 }
 
+/* A founder that answers in any other way than "empty" may have data. */
+static bool has_given_up_on_founders(const struct applicant *a, uint64_t now_ms)
+{
+    if (!a->params.founders_timeout_ms || now_ms < a->began_ms + a->params.founders_timeout_ms) return false;
+    for (unsigned i = 0; i < a->asked_count; i++) {
+        const struct contact *c = &a->contacts[i];
+        bool is_other_founder = c->founder && c->founder != a->own_number;
+        if (is_other_founder && c->verdict != ADMISSION_EMPTY && c->failure != ERR_NOT_FOUND) return false;
+    }
+    return true;
+}
+
 /* Nodes that founded a cluster while one of them was away cannot be told from nodes that have lost their disks while the
  * survivor is away, so every founder must answer. Two equal rounds prove that all of them were empty at the same moment. */
 static enum applicant_decision decide_as_founder(struct applicant *a, uint64_t now_ms)
@@ -216,6 +228,7 @@ static enum applicant_decision decide_as_founder(struct applicant *a, uint64_t n
     }
     unsigned listed = (unsigned)__builtin_popcountll(a->founders);
     bool majority_will_do = a->params.is_new_cluster && now_ms >= a->began_ms + APPLICANT_FOUNDERS_MS;
+    majority_will_do |= has_given_up_on_founders(a, now_ms);
     bool is_enough = a->own_number && (majority_will_do ? present > listed / 2 : !missing && present == listed);
     if (!is_enough) {
         if (!a->own_number && !missing)

@@ -24,6 +24,7 @@ struct applicant_params {
     const char *const *founders;      /* addresses by node ID, borrowed; NULL if the node has no such list */
     bool joins_only;                  /* It never founds a cluster. */
     bool is_new_cluster;              /* The operator vouches that no cluster exists yet. */
+    uint64_t founders_timeout_ms;     /* Then a majority will do, if the other founders are unreachable. 0: never */
 };
 
 enum applicant_decision {

@@ -42,6 +42,7 @@ static struct applicant *create_applicant(const struct join_params *p, const str
                                       .joins_only = s->join[0] || *joining->address,
                                       .is_new_cluster = data_dir_has(s->data_dir, new_cluster)};
     params.request.has_run = has_run;
+    if (s->configured_node) params.founders_timeout_ms = (uint64_t)p->config->cluster_founders_timeout_ms;
     struct applicant *a = applicant_create(&params, join_now_ms());
     applicant_add_contact(a, joining->address, false);
     for (size_t i = 0; i < sizeof s->join / sizeof s->join[0]; i++)

@@ -167,7 +167,7 @@ def test_a_majority_founds_a_cluster_that_is_marked_as_new() -> None:
 @kit.limit(240)
 def test_two_empty_nodes_wait_for_the_survivor() -> None:
     """Two wiped nodes neither found a cluster nor outvote the survivor, and join it once it has been forced to go on"""
-    with kit.cluster(settings=SETTINGS) as cluster:
+    with kit.cluster(settings={**SETTINGS, "cluster.founders_timeout_ms": 0}) as cluster:
         survivor, *wiped = cluster.nodes
         fill(survivor)
         kit.wait_for("the survivor has the messages", lambda: kit.has_all(survivor, "kept"))
