@@ -7,6 +7,8 @@
 
 #define STREAM_KEY (UINT64_C(1) << 63)
 
+enum { DISK_VIEW_BYTES = 64 << 10 };
+
 /* --- the files --- */
 
 bool store_next_damaged(const struct store *store, uint64_t key, struct damaged_file *file)
@@ -66,6 +68,14 @@ struct place {
     struct segment *segment;
     struct run *run;
     struct manifest_run extent; /* of the stream segment, when the job began */
+    bool is_suspect;            /* The batch may be intact only in the page cache. */
+};
+
+/* A part of a file as it is on the disk. */
+struct disk_view {
+    struct file *file;
+    uint64_t offset;
+    struct buf bytes;
 };
 
 struct items_job {
@@ -77,13 +87,23 @@ struct items_job {
     bool writes, keeps_bytes;
     const void *open; /* the segment or stream segment of `data` and `index` */
     struct file *data, *index;
+    struct disk_view data_view, index_view;
     struct err err;
     store_items_cb done;
     void *arg;
 };
 
+static void close_view(const struct items_job *j, struct disk_view *view)
+{
+    if (view->file) j->store->params.fs->close(view->file);
+    buf_close(&view->bytes);
+    *view = (struct disk_view){0};
+}
+
 static void close_files(struct items_job *j)
 {
+    close_view(j, &j->data_view);
+    close_view(j, &j->index_view);
     if (j->data) j->store->params.fs->close(j->data);
     if (j->index) j->store->params.fs->close(j->index);
     j->data = j->index = NULL;
@@ -195,15 +215,62 @@ static int restore_header(struct items_job *j, const struct manifest_run *run)
     return (int)j->err.code;
 }
 
+static bool disk_has(struct fs *fs, struct disk_view *view, uint64_t offset, struct slice bytes)
+{
+    for (size_t at = 0; at < bytes.size;) {
+        if (offset + at < view->offset || offset + at >= view->offset + view->bytes.size) {
+            size_t got = 0;
+            buf_clear(&view->bytes);
+            view->offset = offset + at;
+            uint8_t *room = buf_reserve(&view->bytes, DISK_VIEW_BYTES);
+            if (fs->pread(view->file, room, DISK_VIEW_BYTES, view->offset, &got, NULL) || !got) return false;
+            view->bytes.size = got;
+        }
+        size_t skip = (size_t)(offset + at - view->offset), size = view->bytes.size - skip;
+        if (size > bytes.size - at) size = bytes.size - at;
+        if (memcmp(view->bytes.data + skip, bytes.data + at, size) != 0) return false;
+        at += size;
+    }
+    return true;
+}
+
+static void write_if_disk_differs(struct items_job *j, struct disk_view *view, const char *path, uint64_t offset,
+                                  struct slice bytes)
+{
+    struct fs *fs = j->store->params.fs;
+    struct file *file;
+    if (j->err.code || (!view->file && fs->open(fs, path, FS_READ_ONLY | FS_UNCACHED, &view->file, &j->err))) return;
+    if (disk_has(fs, view, offset, bytes) || fs->open(fs, path, 0, &file, &j->err)) return;
+    fs->pwritev(file, &(struct iovec){(void *)bytes.data, bytes.size}, 1, offset, &j->err);
+    fs->close(file);
+}
+
+/* `bytes` are intact, but may have come from the page cache. Segments need no such step, because a checkpoint copies
+ * their messages to a new file. */
+static void restore_on_disk(struct items_job *j, const struct manifest_run *run, uint64_t batch, struct slice bytes)
+{
+    struct run_head head;
+    struct run_line line;
+    char data_path[RUN_PATH_MAX], index_path[RUN_PATH_MAX];
+    run_paths(j->store, run->number, data_path, index_path);
+    memcpy(&line, bytes.data, sizeof line);
+    if (!batch && read_exactly(j, j->index, &head, sizeof head, 0))
+        write_if_disk_differs(j, &j->index_view, index_path, 0, slice_of(&head, sizeof head));
+    write_if_disk_differs(j, &j->index_view, index_path, index_offset(batch), slice_of(&line, sizeof line));
+    write_if_disk_differs(j, &j->data_view, data_path, line.at,
+                          slice_of(bytes.data + sizeof line, bytes.size - sizeof line));
+}
+
 static int read_item(struct items_job *j, const struct place *place, struct content_item *item)
 {
     if (place->run && !item->name.number && !j->keeps_bytes && j->index && restore_header(j, &place->extent))
         return (int)j->err.code;
     struct part bytes = place->run ? read_batch(j, &place->extent, item) : read_message(j, item);
     item->is_intact = bytes.blob != NULL;
+    if (item->is_intact && place->is_suspect) restore_on_disk(j, &place->extent, item->name.number, part_slice(bytes));
     if (j->keeps_bytes) item->bytes = bytes;
     else blob_unref(bytes.blob);
-    return 0;
+    return (int)j->err.code;
 }
 
 static int write_message(struct items_job *j, struct location where, struct slice content)
@@ -270,6 +337,8 @@ static void on_items(struct job *job)
         struct place *place = &j->places[i];
         if (!place->segment && !place->run) continue;
         if (!j->writes && !j->err.code && !j->items[i].is_intact) mark_file(store, place, &j->items[i]);
+        if (place->is_suspect && !j->err.code && j->items[i].name.number + 1 == place->run->suspect_lines)
+            place->run->suspect_lines = 0;
         if (place->run) {
             run_release(place->run);
             continue;
@@ -297,6 +366,7 @@ static void pin(struct items_job *j, struct place *place, struct content_item *i
     if (r->damaged && !r->writing.line_count) run_close_files(r); /* They may have been deleted. */
     r->users++;
     item->queue = r->queue;
+    place->is_suspect = !j->writes && !j->keeps_bytes && item->name.number < r->suspect_lines;
     place->extent =
         (struct manifest_run){r->number, r->queue, r->first, r->written_next, r->written_size, r->written_lines};
     j->job.bytes += RUN_LINE_BYTES;

@@ -77,6 +77,7 @@ struct run {
     bool named;            /* the manifest that is being written does */
     bool pinned;           /* the running checkpoint is one of its users */
     bool retired;          /* its bytes are gone, or about to go */
+    uint32_t suspect_lines; /* The scrubber has found damage in so many first lines, which the page cache may hide. */
     enum file_damage damaged;
     uint32_t users;        /* jobs and transfers that are at its files */
     struct run_buffer filling, writing;

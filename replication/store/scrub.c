@@ -292,6 +292,7 @@ void store_scrub_mark(struct store *store, enum store_file_kind kind, const stru
         damage_mark(store, &s->damaged, &check->err, false);
     } else {
         struct run *r = map_u64_get(&store->runs.by_number, key);
+        r->suspect_lines = r->written_lines;
         damage_mark(store, &r->damaged, &check->err, false);
     }
 }

@@ -33,6 +33,8 @@ struct switches {
     volatile int64_t hanging;       /* the kinds of calls that do not return */
     volatile int64_t sync_delay_ms; /* added to every sync */
     volatile int64_t no_space;      /* writes to files whose path contains `pattern` fail with ENOSPC */
+    volatile int64_t
+        bad_offset; /* Unless 0, this byte of such files is wrong on the disk, but not in the page cache. */
     char pattern[PATTERN_SIZE];
 };
 
@@ -86,6 +88,29 @@ static bool may_write(int fd)
     if (!switches->no_space || !is_affected(path_of(fd, path)) || !strstr(path, switches->pattern)) return true;
     errno = ENOSPC;
     return false;
+}
+
+/* The node has written the bad byte again. */
+static volatile int64_t rewritten_offset;
+
+static bool covers_bad_byte(int fd, int64_t offset, ssize_t size)
+{
+    char path[PATH_MAX];
+    int64_t bad = switches->bad_offset;
+    if (!bad || bad == rewritten_offset || bad < offset || bad >= offset + size) return false;
+    return is_affected(path_of(fd, path)) && strstr(path, switches->pattern);
+}
+
+static ssize_t after_read(int fd, uint8_t *data, int64_t offset, ssize_t size)
+{
+    if (covers_bad_byte(fd, offset, size) && fcntl(fd, F_GETFL) & O_DIRECT) data[switches->bad_offset - offset] ^= 1;
+    return size;
+}
+
+static ssize_t after_write(int fd, int64_t offset, ssize_t size)
+{
+    if (covers_bad_byte(fd, offset, size)) rewritten_offset = switches->bad_offset;
+    return size;
 }
 
 static void before_sync(int fd)
@@ -154,11 +179,12 @@ int unlink(const char *path)
     ssize_t pread##suffix(int fd, void *data, size_t size, off##suffix##_t offset)                \
     {                                                                                             \
         hang(READS, fd);                                                                          \
-        return NEXT(pread##suffix)(fd, data, size, offset);                                       \
+        return after_read(fd, data, offset, NEXT(pread##suffix)(fd, data, size, offset));         \
     }                                                                                             \
     ssize_t pwritev##suffix(int fd, const struct iovec *parts, int count, off##suffix##_t offset) \
     {                                                                                             \
-        return may_write(fd) ? NEXT(pwritev##suffix)(fd, parts, count, offset) : -1;              \
+        if (!may_write(fd)) return -1;                                                            \
+        return after_write(fd, offset, NEXT(pwritev##suffix)(fd, parts, count, offset));          \
     }                                                                                             \
     int posix_fallocate##suffix(int fd, off##suffix##_t offset, off##suffix##_t size)             \
     {                                                                                             \

@@ -17,7 +17,7 @@ import places
 
 SYNCS, WRITES, READS, METADATA = 1, 2, 4, 8     # the kinds of calls that can hang, as in faults.c
 EVERYTHING = SYNCS | WRITES | READS | METADATA
-CLOCK_SHIFT, HANGING, SYNC_DELAY, NO_SPACE, PATTERN = range(0, 40, 8)   # offsets in struct switches
+CLOCK_SHIFT, HANGING, SYNC_DELAY, NO_SPACE, BAD_OFFSET, PATTERN = range(0, 48, 8)   # offsets in struct switches
 PATTERN_SIZE = 64
 
 
@@ -46,10 +46,18 @@ class Switches:
     def delay_syncs(self, milliseconds):
         self.write(SYNC_DELAY, struct.pack("q", milliseconds))
 
-    def fill_disk(self, pattern=""):
-        """Writes to the files whose path contains `pattern`, such as ".seg", fail with ENOSPC."""
+    def select_files(self, pattern):
         kit.check(len(pattern) < PATTERN_SIZE, f"the pattern {pattern} is too long")
         self.write(PATTERN, pattern.encode().ljust(PATTERN_SIZE, b"\0"))
+
+    def damage_below_cache(self, pattern, offset):
+        """Reads with O_DIRECT get a wrong byte at this offset of the matching files, until the node writes that byte."""
+        self.select_files(pattern)
+        self.write(BAD_OFFSET, struct.pack("q", offset))
+
+    def fill_disk(self, pattern=""):
+        """Writes to the files whose path contains `pattern`, such as ".seg", fail with ENOSPC."""
+        self.select_files(pattern)
         self.write(NO_SPACE, struct.pack("q", 1))
 
     def free_disk(self):

@@ -8,10 +8,11 @@ import pathlib
 import struct
 import subprocess
 
+import faults
 import kit
 from http_api import Api
 from test_ctl import BIN, Tools
-from test_damaged_files import FILES, SMALL, check_nobody_stopped, damage, fill, messages, pass_through, read_all
+from test_damaged_files import FILES, SMALL, check_nobody_stopped, containing, damage, fill, messages, pass_through, read_all
 from test_disk import flip_bit
 from test_page import PICTURES, TOUR
 
@@ -56,6 +57,24 @@ def test_follower_is_repaired_without_a_reader():
                          and integrity(node)["damaged_files"] == 0, 60)
         kit.check("found no damage" in ctl(cluster, node, "scrub"), "the result of a pass after the repairs")
         check_nobody_stopped(cluster)
+
+
+def test_damage_below_the_page_cache():
+    """A stream's files are damaged on the disk while the page cache has good copies, which the node writes again"""
+    with faults.cluster(nodes=1, settings=FAST) as cluster:
+        node = cluster.nodes[0]
+        try:
+            os.close(os.open(node.dir / "data/identity", os.O_RDONLY | os.O_DIRECT))
+        except OSError:
+            raise kit.Skip("the file system does not support O_DIRECT") from None
+        fill(cluster, "stream", messages(10))
+        kit.wait_for("the stream's file", lambda: containing(node, FILES["stream"], b"message 00009"))
+        for pattern, offset in ((".data", 70000), (".index", 70), (".index", 1)):
+            faults.of(node).damage_below_cache(pattern, offset)
+            ctl(cluster, node, "scrub", code=FOUND_DAMAGE)
+            kit.wait_for("the repair", lambda: is_healthy(node), 60)
+            ctl(cluster, node, "scrub")
+        kit.check_equal(read_all(node, "stream", 10), messages(10), "the stream")
 
 
 def test_no_false_alarms_under_load():
