@@ -107,6 +107,8 @@ def test_wrong_values():
         ({"metrics.serviceMonitor.enabled": True}, "need metrics.enabled"),
         ({"persistentVolumeClaimRetentionPolicy": {"enabled": True, "whenScaled": "Delete"}, "terminationGracePeriodSeconds": 120},
          "terminationGracePeriodSeconds must be at least 86400"),
+        ({"persistentVolumeClaimRetentionPolicy": {"enabled": True, "whenScaled": "Delete"}, "replicaCount": 0},
+         "would delete all messages"),
     ]:
         message = refusal(render, nested(settings))
         kit.check(expected in message, f"{settings}: {message}")

@@ -182,10 +182,11 @@ metrics.serviceMonitor and metrics.prometheusRule need metrics.enabled.
 {{- $secret := include "warren.installedSecret" (list . $name) | fromYaml -}}
 {{- $password := get $secret "rabbitmq-password" | b64dec -}}
 {{- $cookie := get $secret "rabbitmq-erlang-cookie" | b64dec -}}
-{{- if and (include "warren.scalingDeletesData" .) (lt (int $v.replicaCount) (int (dig "spec" "replicas" 0 $set))) -}}
+{{- if include "warren.scalingDeletesData" . -}}
+{{- $size := int (dig "spec" "replicas" 0 $set) -}}
 {{- if eq (int $v.replicaCount) 0 }}
 replicaCount 0 would delete all messages, because a scale-down deletes the volumes: retain the volumes, or uninstall the release.
-{{- else if lt (int (dig "status" "readyReplicas" 0 $set)) (int $set.spec.replicas) }}
+{{- else if and (lt (int $v.replicaCount) $size) (lt (int (dig "status" "readyReplicas" 0 $set)) $size) }}
 A scale-down deletes the volumes, and a pod that is not ready may be unable to move its replicas first: wait until all pods are ready, or retain the volumes.
 {{- end -}}
 {{- end -}}
