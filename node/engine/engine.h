@@ -123,7 +123,7 @@ struct repair_status {
     uint32_t damaged_files;      /* segments and stream segments */
     bool awaits_rebuild;         /* It still runs, and waits for its leader's permit. */
     bool is_rebuilding;          /* It is closed, and takes no part in its group. */
-    bool lacks_source;           /* It needs a rebuild, and the last attempt has found no peer to copy from. */
+    bool lacks_source;           /* It needs a rebuild, and has no peer or has just found none to copy from. */
     struct repair_counts counts; /* since the node started */
     struct group_lost lost;
 };

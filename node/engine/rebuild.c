@@ -197,6 +197,10 @@ void engine_repair_status(const struct engine *e, uint32_t group, struct repair_
     status->damaged_files = store_damaged_files(e->groups[group].store);
     status->awaits_rebuild = group_awaits_rebuild(g);
     status->lost = *group_lost(g);
+    if (!status->awaits_rebuild) return;
+    struct group_status raft;
+    group_status(g, &raft);
+    status->lacks_source |= raft.member_count == 1;
 }
 
 void rebuild_log_lost(struct engine *e, uint32_t group)

@@ -113,8 +113,10 @@ void shard_add_repairs(const struct shard *s, struct shard_repairs *sum)
     for (uint32_t group = 0; group < s->settings->placement.group_count; group++) {
         struct repair_status status;
         engine_repair_status(s->engine, group, &status);
-        sum->running += status.awaits_rebuild || status.is_rebuilding || (status.damaged_files && !status.lost.total);
-        sum->without_good_copy += status.lost.total > 0;
+        bool is_repairing =
+            status.awaits_rebuild || status.is_rebuilding || (status.damaged_files && !status.lost.total);
+        sum->running += is_repairing && !status.lacks_source;
+        sum->without_good_copy += status.lost.total || status.lacks_source;
         sum->completed += status.counts.files + status.counts.rebuilds;
         sum->failed += status.counts.failures;
     }

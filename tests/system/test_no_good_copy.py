@@ -10,6 +10,7 @@ from test_damaged_files import FILES, SMALL, STREAM, check_nobody_stopped, damag
 from test_disk import flip_bit
 from test_http_tags import make_user
 from test_queue_care import wait_for_level
+from test_repair import LONG_QUEUE, damage_page_indexes
 from test_stream_protocol import read, settings
 
 PATH = "/cluster/damaged-messages"
@@ -352,6 +353,23 @@ def test_command_permissions_and_audit():
         kit.check_equal(receive(blocked, 3), BODIES[2:], "the other messages")
         entry, = kit.wait_for("the audit entry", lambda: Api(node).get("/cluster/audit?action=damaged.messages.discarded"))
         kit.check("orders" in str(entry) and item["id"] in str(entry), f"the audit entry: {entry}")
+
+
+def test_only_replica_has_a_damaged_index():
+    """A single node reports that it has no good copy instead of a running repair, and recovers when the file is restored"""
+    with started(1) as (cluster, connection):
+        node, bodies = cluster.nodes[0], kit.numbered(LONG_QUEUE)
+        kit.declare(connection, "orders")
+        kit.publish(connection, "orders", bodies)
+        checkpoint(cluster, connection)
+        damage_page_indexes(node)
+        Tools(cluster).run("warrenctl", "scrub", code=65)
+        kit.wait_for("the replica is listed", lambda: [item["state"] for item in Api(node).get(PATH)["replicas"]] == ["no_good_copy"])
+        kit.wait_for("the metric", lambda: kit.metric(node, "warren_repairs_without_good_copy") == 1)
+        kit.check_equal(kit.metric(node, "warren_repairs_running"), 0, "running repairs")
+        damage_page_indexes(node)  # This flips the bits back.
+        check_damage_ends(cluster, 0)
+        check_queue_has(cluster, "orders", bodies)
 
 
 @kit.limit(180)

@@ -15,14 +15,19 @@ export function integrityTroubles({name, integrity}, href) {
     if (!integrity) return [];
     const {damaged_files: damaged, differing_replicas: differing, repairs, scrub} = integrity;
     return [
-        repairs.without_good_copy && ["bad", `Node ${name} has damaged data of which no replica has a good copy. Its log names the queues.`],
-        differing && ["bad", `Node ${name} has ${plural(differing, "replica")} whose state differs from the other replicas.`],
-        damaged && ["bad", `Node ${name} has ${plural(damaged, "damaged file")}.`],
-        repairs.running && ["warn", `Node ${name} is repairing ${plural(repairs.running, "replica")}.`],
-        scrub.overdue && ["warn", `Node ${name} has not completed a scrubbing pass for ${duration(scrub.age_ms)}.`],
-    ]
-        .filter(Boolean)
-        .map(([level, text]) => ({level, text, href}));
+        repairs.without_good_copy &&
+            [
+                "bad",
+                `Node ${
+                    name} has damaged data of which no replica has a good copy. warrenctl list_damaged_messages has the details.`
+            ],
+        differing &&
+            [ "bad", `Node ${name} has ${plural(differing, "replica")} whose state differs from the other replicas.` ],
+        damaged && [ "bad", `Node ${name} has ${plural(damaged, "damaged file")}.` ],
+        repairs.running && [ "warn", `Node ${name} is repairing ${plural(repairs.running, "replica")}.` ],
+        scrub.overdue && [ "warn", `Node ${name} has not completed a scrubbing pass for ${duration(scrub.age_ms)}.` ],
+    ].filter(Boolean)
+        .map(([ level, text ]) => ({level, text, href}));
 }
 
 /** For the table of nodes. */
