@@ -19,7 +19,7 @@ void leaders_set(struct broker *b, uint32_t group, uint8_t node, uint64_t term)
 {
     const struct leader *before = &b->leaders[group];
     uint64_t lost_ms = node ? 0 : before->node ? b->now_ms : before->lost_ms;
-    bool outage_ends = node && before->lost_ms && !broker_group_is_led(b, group);
+    bool outage_ends = node && !broker_group_is_led(b, group);
     uint64_t outage_ended_ms = outage_ends ? b->now_ms : before->outage_ended_ms;
     if (term != before->term) reach_led_anew(b, group); /* not when a link to the same leader is back */
     b->leaders[group] =

@@ -1,5 +1,5 @@
 /* Keeps a queue from expiring, and a half message from being abandoned, because this node has shut its clients out.
- * A half message is also kept while the queue for its status checks is unavailable.
+ * A half message is also kept while its status checks cannot be routed, or their queue is unavailable.
  *
  * The leader treats such a period as a freeze of its process: it marks the entry in which the time would run out. The
  * machine then restarts the x-expires periods and repeats the last status checks (node/queue/topology_sync.h). */
@@ -18,17 +18,21 @@ static uint64_t in_machine_time(const struct broker *b, uint64_t machine_ms, uin
     return moment_ms && ago_ms < machine_ms ? machine_ms - ago_ms : 0;
 }
 
+/* Returns the later of `since_ms` and the last moment at which the group was unavailable. */
+static uint64_t available_since(const struct broker *b, uint32_t group, uint64_t since_ms)
+{
+    const struct leader *l = &b->leaders[group];
+    uint64_t available_ms = l->node ? l->outage_ended_ms : b->now_ms;
+    return available_ms > since_ms ? available_ms : since_ms;
+}
+
 static uint64_t answerable_since(const void *arg, struct slice vhost, struct slice check_queue)
 {
     const struct host *h = arg;
     const struct broker *b = h->broker;
     const struct queue_record *q = check_queue.data ? topology_queue(b->params.topology, vhost, check_queue) : NULL;
-    uint64_t since_ms = b->publishes_blocked_ms;
-    if (q && q->group < b->params.group_count) {
-        const struct leader *l = &b->leaders[q->group];
-        uint64_t available_ms = l->node ? l->outage_ended_ms : b->now_ms;
-        if (available_ms > since_ms) since_ms = available_ms;
-    }
+    uint64_t since_ms = available_since(b, 0, b->publishes_blocked_ms); /* Routing needs the meta group. */
+    if (q && q->group < b->params.group_count) since_ms = available_since(b, q->group, since_ms);
     return in_machine_time(b, group_machine_ms_at(h->group, b->now_ms), since_ms);
 }
 

@@ -357,14 +357,15 @@ bool queue_machine_abandons_half(const struct queue_machine *m, uint64_t now_ms,
     return abandons(&m->halves, 0, now_ms, since, arg);
 }
 
-/* If the time is over, the last status check has expired in its queue too, so it is sent again. */
+/* The last status check expires in its queue when the half message is due, so a longer wait alone would leave nothing
+ * to answer. Below feature level 7, the check is sent again only if that time is already over. */
 void halves_restart_last_checks(struct queue_machine *m)
 {
     struct halves *all = &m->halves;
     for (size_t i = 0; i < all->count; i++) {
         struct half *h = all->heap[i];
         if (h->asked < h->checks) continue;
-        if (h->asked && h->due_ms <= m->now_ms) h->asked--;
+        if (h->asked && (m->defers_leases || h->due_ms <= m->now_ms)) h->asked--;
         else h->due_ms = timer_end_ms(m, h->check_after_ms);
     }
     heap_build(&half_order, all->heap, all->count);

@@ -161,6 +161,21 @@ def test_an_unavailable_check_queue_abandons_no_half_message():
             kit.check_equal(kit.bodies_of(kit.consume(connection, "orders", 1)), [b"order"], "the committed message")
 
 
+def test_an_unavailable_meta_group_abandons_no_half_message():
+    """Status checks cannot be routed while the meta group has no majority, so the transaction stays open"""
+    with kit.cluster(settings={"cluster.groups": 1, "cluster.replicas": 1}) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "checks")
+        member, = kit.queue_facts(cluster.nodes[0], "checks")["members"]
+        kept, = (node for node in cluster.nodes if node.get_json("/api/overview")["node"] == member)
+        checks = {"x-half-check-queue": "checks", "x-half-check-after": 4000, "x-half-checks": 1}
+        with kit.connected(kept) as connection:
+            kit.publish(connection, "checks", [b"order"], headers={"x-half-message": "1", **checks})
+            kit.kill(*kit.others(cluster, kept))
+        time.sleep(10)    # The transaction would otherwise be abandoned after 8 s.
+        kit.check_equal(len(kept.get_json("/api/half-messages")), 1, "open transactions")
+
+
 def test_an_acked_key_can_be_published_again_at_once():
     """With x-message-deduplication, an ack frees its key before the next publish on another channel, whatever the prefetch"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as consumer, kit.connected(cluster.nodes[0]) as producer:

@@ -1,6 +1,7 @@
 /* Half messages: kept until their transaction is over, which it is once. */
 #include "node/queue/half.h"
-#include "tests/unit/node/queue/bench.h"
+#include "node/queue/topology_sync.h"
+#include "tests/unit/node/queue/accounting.h"
 
 /* What one message says; the rest is as in most of these tests. */
 struct wish {
@@ -125,6 +126,28 @@ static void who_says_nothing_is_asked_and_then_given_up(void **state)
     hears(b, "dead 3 q0 given-up n");
 }
 
+/* A new leader suspends the group in the same way. */
+static void the_last_check_is_repeated_after_a_suspension(void **state)
+{
+    struct bench *b = *state;
+    command_sync_encode(begin_system(b), &(struct command_sync){.resume = true, .repair = true});
+    end_system(b);
+    keep(b, "t", "m");
+    pass(b, 100);
+    pass(b, 100);
+    pass(b, 50);
+    command_sync_encode(begin_system(b), &(struct command_sync){.suspend = true});
+    end_system(b);
+    restart(b);
+    pass(b, 50);
+    assert_int_equal(b->effects.count, 1);
+    assert_int_equal(b->effects.items[0].a, half_question(2, 100));
+    pass(b, 99);
+    assert_int_equal(queue_machine_halves(b->queues), 1);
+    pass(b, 1);
+    assert_int_equal(queue_machine_halves(b->queues), 0);
+}
+
 static void its_sender_may_hear_what_became_of_it(void **state)
 {
     struct bench *b = *state;
@@ -229,6 +252,7 @@ int main(void)
         BENCH_TEST(a_rollback_stays_one_and_leaves_nothing),
         BENCH_TEST(an_id_belongs_to_its_user_and_to_one_message),
         BENCH_TEST(who_says_nothing_is_asked_and_then_given_up),
+        BENCH_TEST(the_last_check_is_repeated_after_a_suspension),
         BENCH_TEST(its_sender_may_hear_what_became_of_it),
         BENCH_TEST(all_of_it_outlives_a_restart),
         BENCH_TEST(a_committed_one_that_was_refused_is_tried_again),
