@@ -23,6 +23,7 @@ struct applicant {
     struct applicant_params params;
     uint64_t began_ms, waits_since_ms;
     uint64_t running_since_ms; /* A member with this name has been running since then; 0: it is not. */
+    uint64_t doubted_ms;       /* when another founder last answered in any other way than "empty" */
     bool is_impostor, commits;
     uint64_t founders; /* bits */
     uint8_t own_number;
@@ -51,7 +52,7 @@ struct applicant *applicant_create(const struct applicant_params *params, uint64
     struct applicant *a = mem_zalloc(sizeof *a);
     a->params = *params;
     a->params.joins_only |= params->request.has_run;
-    a->began_ms = a->waits_since_ms = now_ms;
+    a->began_ms = a->waits_since_ms = a->doubted_ms = now_ms;
     for (unsigned node = 1; params->founders && node < MEMBERS_MAX; node++) {
         if (!params->founders[node]) continue;
         a->founders |= UINT64_C(1) << node;
@@ -195,16 +196,15 @@ static enum applicant_decision found_with(struct applicant *a, const struct rost
     return APPLICANT_FOUND;
 }
 
-/* A founder that answers in any other way than "empty" may have data. */
-static bool has_given_up_on_founders(const struct applicant *a, uint64_t now_ms)
+/* A founder that answers in any other way than "empty" may have data, so the timeout begins again. */
+static bool has_given_up_on_founders(struct applicant *a, uint64_t now_ms)
 {
-    if (!a->params.founders_timeout_ms || now_ms < a->began_ms + a->params.founders_timeout_ms) return false;
     for (unsigned i = 0; i < a->asked_count; i++) {
         const struct contact *c = &a->contacts[i];
         bool is_other_founder = c->founder && c->founder != a->own_number;
-        if (is_other_founder && c->verdict != ADMISSION_EMPTY && c->failure != ERR_NOT_FOUND) return false;
+        if (is_other_founder && c->verdict != ADMISSION_EMPTY && c->failure != ERR_NOT_FOUND) a->doubted_ms = now_ms;
     }
-    return true;
+    return a->params.founders_timeout_ms && now_ms >= a->doubted_ms + a->params.founders_timeout_ms;
 }
 
 /* Nodes that founded a cluster while one of them was away cannot be told from nodes that have lost their disks while the

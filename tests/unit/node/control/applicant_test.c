@@ -125,7 +125,11 @@ static void a_timeout_lets_a_majority_found_only_beside_an_unreachable_founder(v
     assert_int_equal(round_of(1), APPLICANT_WAIT);
     start_with(3, (struct applicant_params){.request = {.node = 3, .has_run = true}, .founders = founders});
     assert_waits(1);
+    assert_int_equal(round_of(1), APPLICANT_WAIT);
     stop(3);
+    now_ms += 29999; /* The timeout counts from its last answer. */
+    assert_int_equal(round_of(1), APPLICANT_WAIT);
+    now_ms += 1;
     assert_int_equal(round_of(1), APPLICANT_ASK_AGAIN);
     assert_int_equal(round_of(1), APPLICANT_FOUND);
 }
