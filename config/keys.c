@@ -519,9 +519,9 @@ const struct key keys[] = {
      "milliseconds. The connections to a silent node are closed after 5 seconds. The unacknowledged messages of a "
      "failed node's clients are requeued."},
     {"cluster.founders_timeout_ms", KEY_INTEGER, AT(cluster_founders_timeout_ms), "30000", 0, 31536000000,
-     "How long an empty node with a node.id waits for unreachable founders before a majority of them may found a "
-     "cluster, in milliseconds. With 0, or without node.id, it always waits for all. Set it to 0 once the cluster "
-     "exists."},
+     "How long an empty node with a node.id or peer discovery waits for unreachable founders before a majority of "
+     "them may found a cluster, in milliseconds. With 0 it always waits for all, as other nodes do. Set it to 0 once "
+     "the cluster exists."},
     {"cluster.replace_failed_after_ms", KEY_INTEGER, AT(cluster_replace_failed_after_ms), "0", 0, 31536000000,
      "How long a node must be down before the cluster rebuilds its replicas on the other nodes and removes it, in "
      "milliseconds. 0 means never. Other values must be at least cluster.node_timeout_ms. Set the same value on all "

@@ -17,6 +17,7 @@ node.name = warren@$(WARREN_POD)
 cluster.name = $(WARREN_CLUSTER_NAME)
 cluster.secret_file = /etc/warren/secrets/cluster-secret
 cluster.rejoin_after_removal = true
+cluster.founders_timeout_ms = 0
 cluster_formation.peer_discovery_backend = k8s
 cluster_formation.k8s.hostname_suffix = .{{ include "warren.headless" . }}.{{ include "warren.domain" . }}
 cluster_formation.port = {{ int $v.containerPorts.dist }}
