@@ -44,6 +44,9 @@ void config_lone_node_listen(struct config *c)
     if ((c->wants_cluster_tls && !*c->cluster_ssl.certfile) || !has_secret(c)) return;
     config_join_address(c->cluster_listen, c->formation_interface, port);
     c->cluster_listen_is_implicit = true;
+    /* The node may be a member that has lost its disk, unless rabbitmq-server has just created its secret. */
+    const char *new_cookie = getenv("WARREN_NEW_COOKIE");
+    c->expects_peers |= !new_cookie || strcmp(new_cookie, c->cluster_secret_file) != 0;
     /* As in RabbitMQ, the others find this node by the host in its name, which outlasts a container's address. */
     const char *at = strchr(c->node_name, '@');
     if (at && at[1] && !*c->cluster_advertised_address)

@@ -16,7 +16,7 @@ from . import layout, local_nodes, target
 from .outcome import CONFIGURATION, OK, SOFTWARE, USAGE, Failure
 
 HA = pathlib.Path(__file__).resolve().parent.parent
-DETACH_WAIT, POLL_INTERVAL = 5.0, 0.02      # seconds
+DETACH_WAIT, POLL_INTERVAL = 7.5, 0.02      # seconds; an empty node first listens for a cluster for 2.5 of them
 COOKIE_BYTES = 20
 HELP = """\
 usage: rabbitmq-server [-detached] [-APPLICATION KEY VALUE ...]
@@ -95,6 +95,7 @@ def create_cookie(settings: dict[str, str]) -> None:
             file.write(secrets.token_hex(COOKIE_BYTES).upper())
             file.flush()
             os.fsync(file.fileno())
+        os.environ["WARREN_NEW_COOKIE"] = f"{home}/.erlang.cookie"      # No cluster knows it, so the node need not listen for one.
 
 
 def open_output(data_dir: str) -> int:

@@ -190,7 +190,7 @@ def test_members_leave_by_reset():
 
 @kit.limit(300)
 def test_forgotten_nodes_join_again():
-    """A node that was forgotten after stop_app, or while it was down, or that lost its disk, joins again under its name"""
+    """A node that was forgotten after stop_app, or while it was down, joins again under its name"""
     with hosts(3) as (first, second, third):
         form(first, second, third)
         first.publish("orders")
@@ -211,13 +211,31 @@ def test_forgotten_nodes_join_again():
         check("reset first" in second.run(f"rabbitmqctl join_cluster {first.name}", 69), "join_cluster of a forgotten node")
         second.run(DANCE.format(third.name))
         check_equal(second.members(), [first.name, second.name, third.name], "the members")
-        second.run("warrenctl await_settled")
+        second.check_has("orders")
 
-        first.kill()
+
+@kit.limit(300)
+def test_a_node_that_lost_its_disk_rejoins():
+    """A node without peers in its configuration rejoins by itself when the members dial it, and with join_cluster when they do not"""
+    with hosts(3) as (first, second, third):
+        form(first, second, third)
+        first.publish("orders")
+        names = [first.name, second.name, third.name]
+        third.kill()
+        shutil.rmtree(third.data)
+        third.start()
+        third.run("rabbitmqctl await_startup; warrenctl await_settled")
+        check_equal(third.members(), names, "the members after the loss of a disk")
+
+        for host in (first, second, third):
+            host.kill()
         shutil.rmtree(first.data)
-        first.start()
-        first.run(f"rabbitmqctl await_startup; rabbitmqctl join_cluster {second.name}")
-        check_equal(first.members(), [first.name, second.name, third.name], "the members after the loss of a disk")
+        for host in (first, second, third):
+            host.start()
+        second.run("rabbitmqctl await_startup")
+        check_equal(first.members(), [first.name], "the members of a node that nobody has dialled")
+        first.run(f"rabbitmqctl join_cluster {second.name}")
+        check_equal(first.members(), names, "the members after join_cluster")
         first.check_has("orders")
 
 
