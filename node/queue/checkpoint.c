@@ -322,7 +322,7 @@ bool queue_machine_outruns_checkpoint(const struct queue_machine *m)
 
 static uint8_t state_version(const struct queue_machine *m)
 {
-    if (m->defers_leases) return MACHINE_VERSION_REPAIR;
+    if (m->at_repair_level) return MACHINE_VERSION_REPAIR;
     if (m->links) return MACHINE_VERSION_LINKS;
     return m->accounting ? MACHINE_VERSION_ACCOUNTING : MACHINE_VERSION;
 }

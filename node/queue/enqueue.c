@@ -12,7 +12,7 @@ static uint64_t expiry(struct queue_machine *m, struct queue *q, uint64_t ttl_ms
     if (ttl_ms < ttl) ttl = ttl_ms;
     if (ttl == UINT64_MAX) return 0;
     uint64_t start_ms = timer_start_ms(m, ttl);
-    if (m->defers_leases && start_ms > m->now_ms && q->settings.expires_ms >= 0) lease_start(q, start_ms);
+    if (m->at_repair_level && start_ms > m->now_ms && q->settings.expires_ms >= 0) lease_start(q, start_ms);
     return ttl >= UINT64_MAX - start_ms ? 0 : start_ms + ttl;
 }
 
@@ -66,7 +66,7 @@ static void note_marks(struct queue_machine *m, struct queue *q, const struct co
     if (!keyed && !marks->producer.data) return;
     if (!q->dedup) q->dedup = dedup_create();
     uint64_t place = dedup_place(level, number);
-    struct dedup_time time = {m->now_ms, &m->clock, m->defers_leases};
+    struct dedup_time time = {m->now_ms, &m->clock, m->at_repair_level};
     if (!(c->flags & ENQUEUE_JUDGED)) dedup_note(q->dedup, &q->settings, marks, windowed, place, time);
     else if (keyed && q->settings.deduplicates) dedup_hold(q->dedup, marks->key, place);
 }
@@ -76,7 +76,7 @@ static bool is_duplicate(const struct queue_machine *m, const struct queue *q, c
 {
     if (!q->dedup || (c->flags & (ENQUEUE_MARKED | ENQUEUE_JUDGED)) != ENQUEUE_MARKED) return false;
     return dedup_knows(q->dedup, &q->settings, &c->marks, windowed, m->now_ms,
-                       m->defers_leases ? m->clock.pending_ms : 0);
+                       m->at_repair_level ? m->clock.pending_ms : 0);
 }
 
 static void note_group(const struct queue *q, struct level *l, uint64_t number, const struct stored *content)

@@ -311,14 +311,18 @@ uint64_t halves_time(const struct halves *all)
 static void ask(struct queue_machine *m, struct half *h, struct effects *effects)
 {
     struct slice user, vhost, id;
-    h->asked++;
-    h->asked_ms = m->now_ms;
     h->due_ms = timer_end_ms(m, h->check_after_ms);
     settle_place(&m->halves, h);
+    /* Checks are repeated while they cannot be delivered. One that exceeds the bound is put off, and does not count. */
+    bool is_put_off = m->at_repair_level && m->halves.checks_pending >= bound_or(m->bounds.half_open, HALF_OPEN_MAX);
+    if (is_put_off && h->names.check_queue.data) return;
+    h->asked++;
+    h->asked_ms = m->now_ms;
     if (!h->names.check_queue.data) return; /* the time passes all the same */
     struct dead_letter_record *d = mem_zalloc(sizeof *d);
     half_key_read(h->names.key, &user, &vhost, &id);
     d->reason = DEAD_QUESTION;
+    m->halves.checks_pending++;
     d->owner = h->letter->owner;
     d->target = half_question(h->asked, h->check_after_ms);
     d->content = dead_letter_copy(m, &h->letter->content);
@@ -365,7 +369,7 @@ void halves_restart_last_checks(struct queue_machine *m)
     for (size_t i = 0; i < all->count; i++) {
         struct half *h = all->heap[i];
         if (h->asked < h->checks) continue;
-        if (h->asked && (m->defers_leases || h->due_ms <= m->now_ms)) h->asked--;
+        if (h->asked && (m->at_repair_level || h->due_ms <= m->now_ms)) h->asked--;
         else h->due_ms = timer_end_ms(m, h->check_after_ms);
     }
     heap_build(&half_order, all->heap, all->count);

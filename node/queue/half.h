@@ -31,6 +31,7 @@ struct halves {
     struct half **heap; /* the same, the next one that is due on top */
     size_t count, capacity;
     uint64_t serial;       /* of the newest */
+    uint64_t checks_pending; /* status checks that their queues have not taken yet; derived after a restore */
     struct recall settled; /* enum half_outcome in the lowest byte, the ID of the vhost above it */
 };
 
@@ -55,6 +56,7 @@ bool halves_empty(const struct halves *all); /* there has never been one, so a m
 struct checkpoint;
 void halves_encode(struct queue_machine *m, struct checkpoint *c);
 void halves_restore(struct queue_machine *m, struct reader *r);
+uint64_t halves_count_pending_checks(const struct queue_machine *m);
 uint64_t halves_digest(const struct halves *all, struct fiber *f); /* whatever the heap's order */
 bool halves_check(const struct queue_machine *m, struct err *err);
 

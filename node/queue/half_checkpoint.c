@@ -113,9 +113,21 @@ uint64_t halves_digest(const struct halves *all, struct fiber *f)
     return sum;
 }
 
+uint64_t halves_count_pending_checks(const struct queue_machine *m)
+{
+    uint64_t count = 0;
+    LIST_FOR(&m->dead, link) count += LIST_ITEM(link, struct dead_letter_record, link)->reason == DEAD_QUESTION;
+    LIST_FOR(&m->outbox.routed, link)
+        count += LIST_ITEM(link, struct dead_letter_record, link)->reason == DEAD_QUESTION;
+    for (size_t i = 0; i < m->postponed_count; i++) count += m->postponed[i]->reason == DEAD_QUESTION;
+    return count;
+}
+
 bool halves_check(const struct queue_machine *m, struct err *err)
 {
     const struct halves *all = &m->halves;
+    if (all->checks_pending != halves_count_pending_checks(m))
+        return err_set(err, ERR_INVALID, "the count of pending status checks is wrong"), false;
     if (all->open.count != all->count)
         return err_set(err, ERR_INVALID, "%llu half messages are open, but %llu have a timer",
                        (unsigned long long)all->open.count, (unsigned long long)all->count),

@@ -228,7 +228,7 @@ struct queue_machine {
     /* From feature level 5 on (accounting_state.c) */
     bool accounting;
     bool links; /* The group has reached feature level 6, which implies `accounting`. */
-    bool defers_leases;      /* It has reached feature level 7, which implies `links`. See expiry() in enqueue.c. */
+    bool at_repair_level;    /* It has reached feature level 7, which implies `links`. */
     uint64_t term;           /* of the last entry */
     uint64_t topology_index; /* the newest that the group has acted on */
     uint64_t legacy_number;  /* dead_number when the group reached level 5 */

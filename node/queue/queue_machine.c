@@ -153,7 +153,7 @@ void machine_clear(struct queue_machine *m, bool release)
     tombstones_clear(&m->tombstones);
     former_routes_clear(m);
     m->ledger = (struct ledger_counts){0};
-    m->accounting = m->links = m->defers_leases = false;
+    m->accounting = m->links = m->at_repair_level = false;
     m->clock = (struct machine_clock){0};
     m->term = m->topology_index = m->legacy_number = 0;
     if (!release) store_forget_counts(m->store);

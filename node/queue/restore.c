@@ -379,7 +379,7 @@ int machine_restore(void *self, struct slice manifest, struct err *err)
         return (int)err_set(err, ERR_VERSION, "queue checkpoint: this version of Warren does not support its format");
     m->accounting = version >= MACHINE_VERSION_ACCOUNTING;
     m->links = version >= MACHINE_VERSION_LINKS;
-    m->defers_leases = version >= MACHINE_VERSION_REPAIR;
+    m->at_repair_level = version >= MACHINE_VERSION_REPAIR;
     m->now_ms = reader_le64(&r);
     m->dead_number = reader_le64(&r);
     if (!port_table_decode(&m->ports, &r)) reader_fail(&r);
@@ -394,6 +394,7 @@ int machine_restore(void *self, struct slice manifest, struct err *err)
     for (uint64_t n = reader_varint(&r); n && !r.failed; n--) restore_history(m, &r);
     restore_sections(m, &r);
     ledger_derive_accepted(m);
+    m->halves.checks_pending = halves_count_pending_checks(m);
     struct err unsound;
     bool sound = !r.failed && !reader_left(&r) && machine_check(m, &unsound);
     if (sound) groups_find_held(m, NULL);

@@ -110,7 +110,7 @@ void sync_apply(struct queue_machine *m, const struct command *command, struct e
     c.resume = flags & SYNC_RESUME;
     if (r.failed || reader_left(&r)) return;
     if (flags & (SYNC_LINKS | SYNC_REPAIR)) machine_begin_links(m);
-    if (flags & SYNC_REPAIR) m->defers_leases = true;
+    if (flags & SYNC_REPAIR) m->at_repair_level = true;
     if (flags & SYNC_SUSPEND) sync_suspend(m);
     if (flags & SYNC_REWIND) rewind_to(m, c.topology_index);
     if (c.topology_index < m->topology_index) return;

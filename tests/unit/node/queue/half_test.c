@@ -148,6 +148,23 @@ static void the_last_check_is_repeated_after_a_suspension(void **state)
     assert_int_equal(queue_machine_halves(b->queues), 0);
 }
 
+static void checks_that_cannot_be_delivered_are_bounded(void **state)
+{
+    struct bench *b = *state;
+    queue_machine_set_bounds(b->queues, &(struct queue_bounds){.half_open = 1});
+    command_sync_encode(begin_system(b), &(struct command_sync){.resume = true, .repair = true});
+    end_system(b);
+    keep(b, "t", "m");
+    pass(b, 100);
+    assert_int_equal(b->effects.count, 1);
+    for (int i = 0; i < 10; i++) {
+        pass(b, 100);
+        assert_int_equal(b->effects.count, 0);
+    }
+    restart(b);
+    assert_int_equal(queue_machine_halves(b->queues), 1);
+}
+
 static void its_sender_may_hear_what_became_of_it(void **state)
 {
     struct bench *b = *state;
@@ -253,6 +270,7 @@ int main(void)
         BENCH_TEST(an_id_belongs_to_its_user_and_to_one_message),
         BENCH_TEST(who_says_nothing_is_asked_and_then_given_up),
         BENCH_TEST(the_last_check_is_repeated_after_a_suspension),
+        BENCH_TEST(checks_that_cannot_be_delivered_are_bounded),
         BENCH_TEST(its_sender_may_hear_what_became_of_it),
         BENCH_TEST(all_of_it_outlives_a_restart),
         BENCH_TEST(a_committed_one_that_was_refused_is_tried_again),
