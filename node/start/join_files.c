@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fnmatch.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
@@ -11,7 +10,7 @@
 #include "base/mem.h"
 #include "replication/sys/checked_file.h"
 
-enum { PATH_SIZE = 1024, OPEN_DIRECTORIES_MAX = 8, DAMAGED_NUMBER_MAX = 999999999 };
+enum { PATH_SIZE = 1024, DAMAGED_NUMBER_MAX = 999999999 };
 
 static const char damaged_prefix[] = "damaged-";
 
@@ -102,7 +101,7 @@ unsigned damaged_next_number(const char *data_dir)
     return highest + 1;
 }
 
-/* Only these are moved, because old copies are deleted in the end, and the directory may hold the operator's files. */
+/* Only these are moved, because the directory may hold the operator's files. */
 static bool is_node_data(const char *name)
 {
     static const char *const patterns[] = {"identity", "epoch",   "members",   "floors",  "removed", "shards",
@@ -117,12 +116,6 @@ static void collect_name(void *arg, const char *name)
     buf_put(arg, name, strlen(name) + 1);
 }
 
-static int delete_entry(const char *path, const struct stat *status, int type, struct FTW *position)
-{
-    (void)status, (void)type, (void)position;
-    return remove(path);
-}
-
 int damaged_move_aside(const char *data_dir, unsigned number, struct err *err)
 {
     struct fs *fs = fs_posix();
@@ -130,14 +123,6 @@ int damaged_move_aside(const char *data_dir, unsigned number, struct err *err)
     char aside[PATH_SIZE];
     snprintf(aside, sizeof aside, "%s/%s%u", data_dir, damaged_prefix, number);
     int code = fs->list(fs, data_dir, collect_name, &names, err);
-    /* A copy that cannot be deleted costs only disk space. Deleting comes first because the disk may be full. */
-    for (size_t at = 0; !code && at < names.size; at += strlen((const char *)names.data + at) + 1) {
-        const char *name = (const char *)names.data + at;
-        char path[PATH_SIZE];
-        snprintf(path, sizeof path, "%s/%s", data_dir, name);
-        if (damaged_number(name) && damaged_number(name) + DAMAGED_COPIES_KEPT <= number)
-            nftw(path, delete_entry, OPEN_DIRECTORIES_MAX, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
-    }
     if (!code) code = fs_make_folder(fs, aside, err);
     for (size_t at = 0; !code && at < names.size; at += strlen((const char *)names.data + at) + 1) {
         const char *name = (const char *)names.data + at;

@@ -7,8 +7,6 @@
 #include "base/err.h"
 #include "router/members.h"
 
-enum { DAMAGED_COPIES_KEPT = 2 };
-
 /* The file `joining` */
 struct joining {
     uint8_t data_id[MEMBER_DATA_ID_SIZE];
@@ -30,8 +28,8 @@ int data_dir_delete(const char *data_dir, const char *name, struct err *err);
 
 /* Returns the next number for `damaged-N`. */
 unsigned damaged_next_number(const char *data_dir);
-/* Moves the node's data to `damaged-N`, and deletes all but the newest DAMAGED_COPIES_KEPT of these directories. It can
- * be repeated after a crash. */
+/* Moves the node's data to `damaged-N`, where it stays: it may hold the last good copy of a message. The call
+ * can be repeated after a crash. */
 int damaged_move_aside(const char *data_dir, unsigned number, struct err *err);
 
 #endif

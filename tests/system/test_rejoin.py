@@ -210,7 +210,7 @@ def test_the_only_replica_of_a_queue_holds_the_replacement_up() -> None:
         kit.wait_for("the data has moved", lambda: "node data_moved_aside" in kit.read_log(victim), PATIENCE)
         cluster.wait_ready(PATIENCE)
         kit.check((data(victim) / "damaged-3" / path).read_bytes() == content, "the damaged log was not kept")
-        kit.check_equal(sorted(path.name for path in data(victim).glob("damaged-*")), ["damaged-2", "damaged-3"], "the copies")
+        kit.check_equal(len(list(data(victim).glob("damaged-*"))), 3, "the copies that are kept")
         check_messages(victim)
 
 
