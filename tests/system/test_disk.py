@@ -61,8 +61,8 @@ def wait_end(node, timeout=kit.PATIENCE):
     kit.check(node.process.wait_gone(timeout), f"{node.name} still runs")
 
 
-def test_flipped_bit_in_the_log_refuses():
-    """A flipped bit in the middle of the log: the node refuses to start, names file and offset; the cluster goes on"""
+def test_flipped_bit_in_the_log_is_named():
+    """A flipped bit in the middle of the log: the node names file and offset, and rejoins as a new member"""
     with kit.cluster() as cluster:
         node = cluster.nodes[1]
         fill(cluster, "flip", written_by=node)
@@ -70,11 +70,10 @@ def test_flipped_bit_in_the_log_refuses():
         path = log_file(node)
         flip_bit(path, written_end(path) // 2)
         before = len(kit.read_log(node))
-        node.start()
-        wait_end(node)
+        kit.start(cluster, node, timeout=90)
         words = kit.read_log(node)[before:]
-        print(words.strip())
         kit.check(path.name in words and "offset" in words, f"the line does not name file and offset: {words}")
+        kit.check("node admitted" in words, "the node has not become a new member")
         check_goes_on(cluster, node, "flip")
         with kit.connected(cluster.nodes[0]) as connection:
             events = kit.consume(connection, "flip", COUNT + 1)
