@@ -7,6 +7,9 @@
 
 enum { REASON_SIZE = TOPOLOGY_NAME_MAX + ERR_TEXT_SIZE + 160 };
 
+/* Why a cluster is the one to join, from the weakest reason to the strongest. Several clusters can have the same secret. */
+enum claim { CLAIM_HEARSAY, CLAIM_CONTACT, CLAIM_MEMBERSHIP, CLAIM_ORDER };
+
 struct contact {
     char address[TOPOLOGY_NAME_MAX + 1];
     uint8_t founder;  /* its number in the list of founders, or 0 */
@@ -14,7 +17,9 @@ struct contact {
     bool is_learned;  /* It is dropped when nobody answers there, unless `has_cluster` is set. */
     /* of this round */
     int failure;
-    uint8_t verdict; /* 0 without a reply */
+    uint8_t verdict;  /* 0 without a reply */
+    uint64_t cluster; /* 0 unless a member at LEVEL_OF_REPAIR has replied */
+    enum claim claim;
     uint8_t data_id[MEMBER_DATA_ID_SIZE];
     char reason[ERR_TEXT_SIZE];
 };
@@ -25,6 +30,8 @@ struct applicant {
     uint64_t running_since_ms; /* A member with this name has been running since then; 0: it is not. */
     uint64_t doubted_ms;       /* when another founder last answered in any other way than "empty" */
     bool is_impostor, commits;
+    uint64_t cluster; /* the one to join, or 0 */
+    enum claim claim;
     uint64_t founders; /* bits */
     uint8_t own_number;
     struct contact contacts[APPLICANT_CONTACTS_MAX];
@@ -53,6 +60,8 @@ struct applicant *applicant_create(const struct applicant_params *params, uint64
     a->params = *params;
     a->params.joins_only |= params->request.has_run;
     a->began_ms = a->waits_since_ms = a->doubted_ms = now_ms;
+    a->cluster = params->cluster;
+    a->claim = params->cluster ? CLAIM_MEMBERSHIP : CLAIM_HEARSAY;
     for (unsigned node = 1; params->founders && node < MEMBERS_MAX; node++) {
         if (!params->founders[node]) continue;
         a->founders |= UINT64_C(1) << node;
@@ -108,21 +117,38 @@ unsigned applicant_begin_round(struct applicant *a, uint64_t now_ms, struct buf 
     if (a->own_number) r.node = a->own_number;
     r.waited_ms = waited_ms < UINT32_MAX ? (uint32_t)waited_ms : UINT32_MAX;
     admission_request_encode(&r, request);
+    unsigned kept = 0;
     a->asked_count = 0;
     for (unsigned i = 0; i < a->contact_count; i++) {
         struct contact c = a->contacts[i];
         if (c.is_learned && c.failure && !c.has_cluster) continue;
+        /* Any cluster would admit a node that commits. The contacts that are asked come first. */
+        bool is_asked = !a->commits || !a->cluster || c.cluster == a->cluster;
+        unsigned at = is_asked ? a->asked_count++ : kept;
+        memmove(&a->contacts[at + 1], &a->contacts[at], (kept++ - at) * sizeof c);
         c.failure = c.verdict = 0;
-        a->contacts[a->asked_count++] = c;
+        c.cluster = 0;
+        a->contacts[at] = c;
     }
-    a->contact_count = a->asked_count;
+    a->contact_count = kept;
     a->assigns_ids = false;
     return a->asked_count;
 }
 
-static void take_member_reply(struct applicant *a, const struct contact *c)
+static enum claim claim_of(const struct applicant *a, const struct contact *c, const struct roster *roster)
+{
+    const char *own = a->params.own_address;
+    if (a->params.ordered_address && !strcmp(c->address, a->params.ordered_address)) return CLAIM_ORDER;
+    for (unsigned node = 1; own && *own && node < MEMBERS_MAX; node++)
+        if (!strcmp(roster->of[node].address, own)) return CLAIM_MEMBERSHIP;
+    return c->is_learned ? CLAIM_HEARSAY : CLAIM_CONTACT;
+}
+
+static void take_member_reply(struct applicant *a, struct contact *c)
 {
     struct admission_reply *reply = &a->reply;
+    c->cluster = reply->roster.cluster;
+    c->claim = claim_of(a, c, &reply->roster);
     struct roster_entry *sender = &reply->roster.of[reply->sender];
     if (!*sender->address) roster_set_address(sender, c->address);
     a->assigns_ids |= reply->roster.cluster != 0;
@@ -259,6 +285,27 @@ static void assume_first_place(struct applicant *a, uint64_t now_ms)
 
 /* --- joining --- */
 
+/* A member's address can lead to another cluster, for example to a node that has lost its disk and started alone. */
+static void choose_cluster(struct applicant *a)
+{
+    bool has_answered = false;
+    for (unsigned i = 0; i < a->asked_count; i++) has_answered |= a->cluster && a->contacts[i].cluster == a->cluster;
+    for (unsigned i = 0; i < a->asked_count; i++) {
+        const struct contact *c = &a->contacts[i];
+        if (!c->cluster || c->claim < a->claim || (c->claim == a->claim && has_answered)) continue;
+        if (a->cluster && c->claim == CLAIM_HEARSAY) continue;
+        a->cluster = c->cluster;
+        a->claim = c->claim;
+        has_answered = true;
+    }
+    for (unsigned i = 0; i < a->asked_count; i++) {
+        struct contact *c = &a->contacts[i];
+        if (!c->cluster || c->cluster == a->cluster) continue;
+        c->verdict = ADMISSION_NO_MEMBER;
+        snprintf(c->reason, sizeof c->reason, "it belongs to another cluster");
+    }
+}
+
 /* A process that has seen the member running for a long time was started by mistake. It must not take over when the
  * member restarts later. */
 static enum applicant_decision wait_for_namesake(struct applicant *a, const struct contact *c, uint64_t now_ms)
@@ -301,6 +348,7 @@ enum applicant_decision applicant_decide(struct applicant *a, uint64_t now_ms)
     a->commits = false;
     if (a->grant.verdict) return a->grant.verdict == ADMISSION_GRANTED ? APPLICANT_JOIN : APPLICANT_FOUND;
     if (a->is_impostor) return APPLICANT_WAIT;
+    choose_cluster(a);
     if (find_verdict(a, ADMISSION_REMOVED)) return APPLICANT_NEW_DATA_ID;
     const struct contact *running = find_verdict(a, ADMISSION_RUNNING);
     if (running) return wait_for_namesake(a, running, now_ms);

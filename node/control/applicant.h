@@ -25,6 +25,9 @@ struct applicant_params {
     bool joins_only;                  /* It never founds a cluster. */
     bool is_new_cluster;              /* The operator vouches that no cluster exists yet. */
     uint64_t founders_timeout_ms;     /* Then a majority will do, if the other founders are unreachable. 0: never */
+    uint64_t cluster;                 /* the cluster that its data belongs to, or 0 */
+    const char *own_address;          /* borrowed; may be NULL */
+    const char *ordered_address;      /* borrowed; the member that it was told to join, or NULL */
 };
 
 enum applicant_decision {

@@ -34,13 +34,26 @@ static struct admission_request request_of(const struct node_settings *s, const 
     return request;
 }
 
+/* Returns 0 if that is unknown, or if the node was removed and so belongs to no cluster. */
+static uint64_t cluster_of_data(const struct node_settings *s)
+{
+    struct roster *roster = mem_alloc(sizeof *roster);
+    member_files_read_roster(s, roster, NULL);
+    uint64_t cluster = data_dir_has(s->data_dir, "removed") ? 0 : roster->cluster;
+    mem_free(roster);
+    return cluster;
+}
+
 static struct applicant *create_applicant(const struct join_params *p, const struct joining *joining, bool has_run)
 {
     const struct node_settings *s = p->settings;
     struct applicant_params params = {.request = request_of(s, joining),
                                       .founders = s->peers,
                                       .joins_only = s->join[0] || *joining->address,
-                                      .is_new_cluster = data_dir_has(s->data_dir, new_cluster)};
+                                      .is_new_cluster = data_dir_has(s->data_dir, new_cluster),
+                                      .cluster = has_run ? cluster_of_data(s) : 0,
+                                      .own_address = s->cluster_address,
+                                      .ordered_address = joining->address};
     params.request.has_run = has_run;
     if (s->configured_node) params.founders_timeout_ms = (uint64_t)p->config->cluster_founders_timeout_ms;
     struct applicant *a = applicant_create(&params, join_now_ms());

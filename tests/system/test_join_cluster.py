@@ -240,6 +240,26 @@ def test_a_node_that_lost_its_disk_rejoins():
 
 
 @kit.limit(300)
+def test_an_empty_node_does_not_join_another_empty_node():
+    """A node that has lost its disk waits for the survivor's cluster, although another such node has started alone"""
+    with hosts(3) as (first, second, third):
+        form(first, second, third)
+        for host in (first, second, third):
+            host.kill()
+        shutil.rmtree(first.data)
+        shutil.rmtree(third.data)
+        first.start()
+        first.run("rabbitmqctl await_startup")
+        second.start()
+        with open(third.root / "etc/rabbitmq/rabbitmq.conf", "a") as config:    # The survivor need not dial it in time.
+            config.write(f"cluster.listen = {third.address}:25672\ncluster.join = {second.address}:25672\n")
+        third.output.write_text("")
+        third.run("rabbitmq-server -detached")
+        kit.wait_for("the node waits", lambda: "it has no majority" in third.output.read_text(), 60)
+        check_equal(first.members(), [first.name], "the members of the node that started alone")
+
+
+@kit.limit(300)
 def test_crashes_between_the_steps():
     """A node that is killed after any step starts again, and the script can be repeated"""
     with hosts(2) as (first, second):

@@ -17,6 +17,9 @@ static struct place {
     struct applicant *applicant;
     uint8_t verdict;
     bool is_old;
+    uint64_t cluster;
+    const char *lists; /* the address of another member */
+    bool got_commit;
 } places[NODES + 1];
 static uint64_t now_ms;
 static uint8_t disks;
@@ -59,6 +62,10 @@ static void answer_as_member(uint8_t node, struct slice bytes, struct buf *out)
     has_committed |= request.commits;
     reply.verdict = places[node].verdict;
     reply.sender = node;
+    places[node].got_commit |= request.commits;
+    reply.roster.cluster = places[node].cluster;
+    reply.roster.of[NODES + 1].known = places[node].lists != NULL;
+    roster_set_address(&reply.roster.of[NODES + 1], places[node].lists ? places[node].lists : "");
     admission_reply_encode(&reply, out);
 }
 
@@ -195,6 +202,45 @@ static void only_a_joiner_with_an_id_of_its_own_joins_an_old_cluster(void **stat
     assert_int_equal(round_of(4), APPLICANT_AS_CONFIGURED);
 }
 
+static void a_cluster_at_a_members_address_is_not_joined(void **state)
+{
+    (void)state;
+    places[1] = (struct place){.verdict = ADMISSION_ELIGIBLE, .cluster = 11};
+    places[2] = (struct place){.verdict = ADMISSION_NOT_LEADER, .cluster = 21, .lists = "1:1"};
+    applicant_add_contact(start_with(4, (struct applicant_params){0}), "2:1", true);
+    assert_waits(4);
+    places[2].verdict = 0;
+    assert_waits(4);
+    places[2].verdict = ADMISSION_ELIGIBLE;
+    assert_int_equal(round_of(4), APPLICANT_ASK_AGAIN);
+    round_of(4);
+    assert_true(places[2].got_commit && !places[1].got_commit);
+}
+
+static void damaged_data_waits_for_its_own_cluster(void **state)
+{
+    (void)state;
+    places[1] = (struct place){.verdict = ADMISSION_ELIGIBLE, .cluster = 11};
+    applicant_add_contact(start_with(4, (struct applicant_params){.request.has_run = true, .cluster = 21}), "1:1",
+                          false);
+    assert_waits(4);
+}
+
+static void an_order_outranks_a_membership_which_outranks_a_contact(void **state)
+{
+    (void)state;
+    for (int is_ordered = 0; is_ordered < 2; is_ordered++) {
+        places[1] = (struct place){.verdict = ADMISSION_ELIGIBLE, .cluster = 11};
+        places[2] = (struct place){.verdict = ADMISSION_ELIGIBLE, .cluster = 21, .lists = "4:1"};
+        start_with(4, (struct applicant_params){
+                          .founders = founders, .own_address = "4:1", .ordered_address = is_ordered ? "1:1" : NULL});
+        assert_int_equal(round_of(4), APPLICANT_ASK_AGAIN);
+        round_of(4);
+        assert_int_equal(places[1].got_commit, is_ordered);
+        assert_int_equal(places[2].got_commit, !is_ordered);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -206,6 +252,9 @@ int main(void)
         cmocka_unit_test_teardown(founders_with_different_lists_wait, clear),
         cmocka_unit_test_teardown(a_namesake_gives_up_for_good, clear),
         cmocka_unit_test_teardown(only_a_joiner_with_an_id_of_its_own_joins_an_old_cluster, clear),
+        cmocka_unit_test_teardown(a_cluster_at_a_members_address_is_not_joined, clear),
+        cmocka_unit_test_teardown(damaged_data_waits_for_its_own_cluster, clear),
+        cmocka_unit_test_teardown(an_order_outranks_a_membership_which_outranks_a_contact, clear),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
