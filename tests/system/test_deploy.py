@@ -179,6 +179,13 @@ def test_cluster_files_name_what_exists():
             kit.check_equal(status, 200, f"{probe} of a node that serves")
 
 
+def test_deployments_wait_for_all_founders():
+    """No shipped configuration lets two nodes that have lost their disks found a second cluster"""
+    for name in ("warren.conf", "compose.yaml", "kubernetes/warren.yaml", "helm/warren/templates/_configuration.tpl",
+                 "ansible/roles/warren/templates/membership.conf.j2"):
+        kit.check(re.search(r"cluster\.founders_timeout_ms ?= ?0\b", (DEPLOY / name).read_text()), f"{name} keeps the timeout")
+
+
 def test_kubernetes_pods_are_restricted():
     """The StatefulSet's pods follow the rules of the restricted Pod Security Standard"""
     pod = (DEPLOY / "kubernetes" / "warren.yaml").read_text().partition("\n  template:\n")[2].partition("\n  volumeClaimTemplates:")[0]
