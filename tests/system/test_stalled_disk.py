@@ -13,6 +13,7 @@ STREAM = {"x-queue-type": "stream"}
 
 def wait_for_level(cluster):
     kit.wait_for("feature level 5", lambda: all(node.get_json("/api/cluster/members")["level"] >= 5 for node in cluster.nodes))
+    kit.wait_for_saved_members(cluster)     # A shard writes that file itself, and would hang in it.
 
 
 def leaders(node):

@@ -67,6 +67,7 @@ static void setup(struct bench *b)
     b->settings.zone = b->settings.tags = b->settings.placement_tag = "";
     b->settings.election_timeout_ms = 500;
     b->settings.heartbeat_ms = 100;
+    b->settings.scrub.rate = 1 << 20;
     b->settings.node_timeout_ms = 60000;
     b->settings.log_bytes_max = 1 << 26;
     b->settings.checkpoint_log_bytes = 1 << 24;

@@ -313,7 +313,7 @@ static void a_damaged_record_is_not_moved(void **state)
     assert_false(store_evacuating(b->store, last.segment));
     finish_well(b, "third");
     store_release(b->store, last);
-    assert_true(store_damage_is_obsolete(b->store));
+    assert_true(store_damage_wants_checkpoint(b->store));
     begin(b, 22);
     finish_well(b, "fourth");
     assert_int_equal(store_damaged_files(b->store), 0);
