@@ -252,6 +252,8 @@ int store_read_now(struct store *store, uint32_t segment, uint32_t offset, void 
     struct segment *s = segment_find(store, segment);
     uint8_t head[RECORD_HEADER_SIZE];
     size_t got = 0;
+    struct err own;
+    if (!err) err = &own; /* The mark needs the text. */
     store->figures.index_reads++;
     if (!s || offset < RECORD_HEADER_SIZE) return (int)err_set(err, ERR_CORRUPT, "segment %u does not exist", segment);
     int code = segment_open(store, s, err);

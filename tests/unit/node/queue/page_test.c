@@ -327,9 +327,12 @@ static void a_damaged_index_is_told_to_the_owner(void **state)
     put_out(s);
     struct page *p = level_page(&s->level, 0);
     assert_true(disk_flip(s->disk, disk_name(s->disk, "/g/seg", 0), p->index.offset + 100));
-    assert_null(level_slot(&s->level, 0, s->store));
-    assert_int_equal(s->failed.code, ERR_CORRUPT);
+    assert_false(page_try_in(p, s->store, &(struct err){0}));
     assert_true(p->paged_out);
+    assert_int_equal(s->failed.code, ERR_OK);
+    const struct slot *placeholder = level_slot(&s->level, 0, s->store);
+    assert_int_equal(s->failed.code, ERR_CORRUPT);
+    assert_int_equal(placeholder->content.where.segment, 0);
 }
 
 /* --- restore --- */
