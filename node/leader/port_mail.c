@@ -14,15 +14,22 @@ static uint16_t shard_of_port(struct broker *b, uint64_t id)
     return port_id_node(id) == PORT_NODE_GROUP ? shard_of_group(b, port_id_counter(id)) : port_shard(id);
 }
 
-static void take_effect(struct broker *b, const struct effect *e, uint32_t group)
+/* A port that is not synchronised may have missed refusals, and the leader can hold an APPLIED back until the connection
+ * works again. That would confirm the refused commands. A WELCOME repeats the refusals first, so only it counts then. */
+static bool may_skip_refusals(const struct port *p, const struct effect *e, const struct mail *m)
+{
+    return e->type == EFFECT_APPLIED && m->type != MAIL_WELCOME && !port_is_synced(p);
+}
+
+static void take_effect(struct broker *b, const struct effect *e, const struct mail *m)
 {
     if (e->type == EFFECT_FORWARDED) {
         uint32_t source = port_id_counter(e->port);
         if (source < b->params.group_count && b->hosts[source]) forward_effect(b->hosts[source], e);
         return;
     }
-    struct port *p = port_of_effect(b, e->port, group);
-    if (p) port_effect(p, e);
+    struct port *p = port_of_effect(b, e->port, m->group);
+    if (p && !may_skip_refusals(p, e, m)) port_effect(p, e);
 }
 
 /* What is left of the mail for another shard; made when the first thing for it is found. */
@@ -55,7 +62,7 @@ void broker_port_mail(struct broker *b, struct mail *m)
         struct effect *e = &m->effects.items[i];
         uint16_t shard = shard_of_port(b, e->port);
         if (shard == b->params.shard) {
-            take_effect(b, e, m->group);
+            take_effect(b, e, m);
         } else if (shard < b->params.shard_count) {
             mail_add_effect(part_for(others, shard, m), e);
         }
