@@ -130,7 +130,7 @@ bool page_try_in(struct page *p, struct store *store, struct err *err)
     return true;
 }
 
-/* The placeholders agree with the page's totals, so the machine's invariants hold. */
+/* The placeholders agree with the page's totals, so the machine's counts stay right. They have no content. */
 void page_in(struct page *p, struct store *store)
 {
     struct err err;

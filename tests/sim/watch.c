@@ -1,4 +1,5 @@
 /* The machines of a node's groups under watch: after each entry their invariants hold, and all replicas agree. */
+#include "replication/group/group_internal.h"
 #include "tests/sim/sim.h"
 
 static void tell_applied(const struct sim_group *g, const struct entry *e)
@@ -13,11 +14,19 @@ static void tell_applied(const struct sim_group *g, const struct entry *e)
                   (unsigned long long)stat.ready, (unsigned long long)stat.unacked, (unsigned long long)stat.delayed);
 }
 
+/* Such a replica has ended the entry with placeholders. It applies nothing more, and is rebuilt. */
+static bool has_lost_its_state(const struct sim_group *g)
+{
+    const struct group *group = node_group(g->node, g->id);
+    return group && group->damage.is_broken;
+}
+
 static void watched_apply(void *self, const struct entry *e, struct effects *effects)
 {
     struct sim_group *g = self;
     g->inner.ops->apply(g->inner.self, e, effects);
     struct err err;
+    if (has_lost_its_state(g)) return;
     tell_applied(g, e);
     if (!g->inner.ops->check(g->inner.self, &err))
         world_fail(g->node->w, "node %u group %u after entry %llu: %s", g->node->id, g->id,
