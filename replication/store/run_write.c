@@ -166,7 +166,7 @@ static void on_written(struct job *job)
         struct run *r = LIST_ITEM(runs->writing.next, struct run, dirty_link);
         list_remove(&r->dirty_link);
         take_written(r);
-        if (r->damaged) run_close_files(r); /* A repair may create them anew. */
+        if (r->damaged) run_close_files(r); /* A repair may create them again. */
         if (r->data) keep_open(r);
         if (r->filling.line_count) list_append(&runs->dirty, &r->dirty_link);
         run_release(r);

@@ -225,7 +225,7 @@ def test_message_sizes():
 
 
 def test_reset_of_a_node_that_is_alone():
-    """stop_app, reset, start_app: the node begins anew in the same process, its old data stays aside"""
+    """stop_app, reset, start_app: the node starts empty in the same process, its old data stays aside"""
     with kit.cluster(1, settings=SETTINGS) as cluster:
         tools, node = Tools(cluster), cluster.nodes[0]
         tools.ctl("add_vhost", "shop")

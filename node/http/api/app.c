@@ -155,8 +155,8 @@ static bool is_empty(struct http *h, struct answer *a)
     char reason[256];
     each_shard(h, count_messages, &holdings);
     snprintf(reason, sizeof reason,
-             "this node holds %llu messages, which joining a cluster would discard; consume or move them, or give "
-             "them up with warrenctl reset",
+             "this node holds %llu messages, which joining a cluster would discard; consume or move them, or discard "
+             "them with warrenctl reset",
              (unsigned long long)holdings.messages);
     if (holdings.messages) conflict(a, reason);
     else if (holdings.unknown || cluster_level(h) < LEVEL_OF_REPAIR) not_now(a, "this node is still starting");
