@@ -68,6 +68,9 @@ def test_replicas_repair_each_other():
                 damage(node, FILES["queue"], b"message %05d" % number)
         kit.check(read_all(cluster.nodes[0], "queue", len(bodies)) == bodies, "the messages are not those that were sent")
         for node in cluster.nodes:
+            node.change("POST", f"/api/nodes/{node.name}/scrub")  # The consumer has not read every damaged file.
+        for node in cluster.nodes:
+            kit.wait_for(f"{node.name} has no damaged message", lambda: not containing(node, FILES["queue"], b"}essage"), 60)
             wait_until_repaired(node)
         check_serves_its_own_copy(cluster, cluster.nodes[1], "queue", bodies)
 
