@@ -128,7 +128,7 @@ static int move_inside(const char *folder, struct err *err)
                         folder);
 }
 
-static bool is_being_moved(const char *folder)
+bool data_is_being_moved(const char *folder)
 {
     char pending[PATH_SIZE];
     snprintf(pending, sizeof pending, "%s/%s", folder, pending_name);
@@ -137,7 +137,7 @@ static bool is_being_moved(const char *folder)
 
 int data_finish_move(const char *folder, struct err *err)
 {
-    return is_being_moved(folder) ? move_inside(folder, err) : 0;
+    return data_is_being_moved(folder) ? move_inside(folder, err) : 0;
 }
 
 int data_move_aside(const char *folder, struct err *err)
@@ -148,7 +148,7 @@ int data_move_aside(const char *folder, struct err *err)
     while (length > 1 && folder[length - 1] == '/') length--;
     snprintf(to, sizeof to, "%.*s", length, folder);
     /* Renaming a link would leave the data in place, and put the new node's data on another disk. */
-    if ((lstat(to, &status) == 0 && S_ISLNK(status.st_mode)) || is_being_moved(folder)) return move_inside(folder, err);
+    if ((lstat(to, &status) == 0 && S_ISLNK(status.st_mode)) || data_is_being_moved(folder)) return move_inside(folder, err);
     for (unsigned n = 1; n < ASIDE_MAX; n++) {
         snprintf(to, sizeof to, "%.*s.aside-%u", length, folder, n);
         if (access(to, F_OK) == 0) continue;

@@ -3,6 +3,8 @@
 #ifndef WARREN_NODE_START_ASIDE_H
 #define WARREN_NODE_START_ASIDE_H
 
+#include <stdbool.h>
+
 #include "base/err.h"
 
 /* Moves what is in the folder to FOLDER.aside-1 (-2 ...); where the folder itself cannot be moved (a volume, a symbolic
@@ -12,6 +14,8 @@ int data_move_aside(const char *folder, struct err *err);
 
 /* Completes a data_move_aside() that a crash has interrupted, if there is one. */
 int data_finish_move(const char *folder, struct err *err);
+/* Returns whether there is such a move to finish. */
+bool data_is_being_moved(const char *folder);
 
 /* Refuses a folder that a node of RabbitMQ keeps its data in. Changes nothing. */
 int data_check_owner(const char *folder, struct err *err);

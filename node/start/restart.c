@@ -54,9 +54,9 @@ static bool has_configured_peers(const struct config *c)
 
 /* A node with configured peers looks for them as after the loss of its disk. Any other node must not wait for its former
  * peers, which may still list it. */
-static int reset(const struct config *c, struct err *err)
+static int reset(const struct config *c, bool has_begun, struct err *err)
 {
-    int code = data_move_aside(c->data_dir, err);
+    int code = has_begun ? data_finish_move(c->data_dir, err) : data_move_aside(c->data_dir, err);
     if (!code) code = fs_make_folders(fs_posix(), c->data_dir, err);
     return code || has_configured_peers(c) ? code : join_mark_new_cluster(c->data_dir, err);
 }
@@ -66,8 +66,7 @@ int restart_tidy(struct restart *r, const struct config *c, struct err *err)
     snprintf(r->scratch, sizeof r->scratch, "%s/blank-node", c->data_dir);
     int code = remove_scratch(r, err);
     bool has_left = has_file(c->data_dir, reset_file) && has_file(c->data_dir, "removed");
-    if (!code && has_left) code = reset(c, err);
-    else if (!code) code = data_finish_move(c->data_dir, err);
+    if (!code && (has_left || data_is_being_moved(c->data_dir))) code = reset(c, !has_left, err);
     if (r->mode == NODE_START_BLANK && has_file(c->data_dir, "identity")) r->mode = NODE_START_REMOVED;
     /* The script that has joined such a node expects to reset it with rabbitmqctl, which needs a process. */
     if (c->cluster_listen_is_implicit && !c->cluster_rejoin_after_removal && has_file(c->data_dir, "removed"))
@@ -110,7 +109,7 @@ int restart_change_data(struct restart *r, const struct config *c, struct err *e
     const struct node_restart *request = &r->request;
     int code = remove_scratch(r, err);
     if (code) return code;
-    if (!*request->join_address) return request->resets ? reset(c, err) : 0;
+    if (!*request->join_address) return request->resets ? reset(c, false, err) : 0;
     /* A crash between these steps leaves an empty node that has not joined, and the command can be repeated. */
     if (request->resets) code = data_move_aside(c->data_dir, err);
     if (!code) code = fs_make_folders(fs_posix(), c->data_dir, err);
