@@ -15,10 +15,10 @@ static const char *const founders[MEMBERS_MAX] = {NULL, "1:1", "2:1", "3:1"};
 /* What is at each address: an applicant, a member that gives `verdict`, an old version, or nothing. */
 static struct place {
     struct applicant *applicant;
-    uint8_t verdict;
-    bool is_old;
     uint64_t cluster;
     const char *lists; /* the address of another member */
+    uint8_t verdict;
+    bool is_old;
     bool got_commit;
 } places[NODES + 1];
 static uint64_t now_ms;
