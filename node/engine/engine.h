@@ -115,8 +115,6 @@ void engine_save_room(struct engine *e, bool save);
 bool engine_disk_hangs_any(const struct engine *e);
 /* How often the node's disk has stalled since the start. From any thread. */
 uint64_t engine_disk_stalls_any(const struct engine *e);
-/* Returns false while the disk is stalled, and for some seconds afterwards. Only for the shard's own thread. */
-bool engine_disk_is_trusted(const struct engine *e);
 
 /* The damage and the repairs of one Raft group's replica. */
 struct repair_status {

@@ -86,11 +86,6 @@ bool engine_disk_hangs_any(const struct engine *e)
     return atomic_load_explicit(&e->stall.stalled_ms, memory_order_relaxed) >= STALL_UNHEALTHY_FACTOR * timeout_ms(e);
 }
 
-bool engine_disk_is_trusted(const struct engine *e)
-{
-    return !e->stall.disk.suspect;
-}
-
 uint64_t engine_disk_stalls_any(const struct engine *e)
 {
     return atomic_load_explicit(&e->stall.count, memory_order_relaxed);

@@ -1,6 +1,7 @@
 /* The members, as the shard's links and leaderships follow them. The topology is each shard's own copy. */
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "node/control/admission.h"
 #include "node/shard/member_files.h"
 #include "node/shard/shard_internal.h"
@@ -56,6 +57,37 @@ static void tell_links(struct shard *s)
     link_know_data_ids(s->links, &ids);
 }
 
+struct roster_write {
+    struct job job;
+    struct shard *shard;
+    struct roster roster; /* a copy, because the shard's roster may change meanwhile */
+    int code;
+};
+
+static void write_roster(struct job *job)
+{
+    struct roster_write *w = LIST_ITEM(job, struct roster_write, job);
+    w->code = member_files_write_roster(w->shard->settings, &w->roster, NULL);
+}
+
+static void on_roster_written(struct job *job)
+{
+    struct roster_write *w = LIST_ITEM(job, struct roster_write, job);
+    if (w->code) w->shard->roster_is_unsaved = true;
+    w->shard->roster_write = NULL;
+    mem_free(w);
+}
+
+/* An executor writes the file, so that a disk that hangs does not stop the shard. A failure is retried. */
+static void save_roster(struct shard *s)
+{
+    struct roster_write *w = s->roster_write = mem_alloc(sizeof *w);
+    *w =
+        (struct roster_write){.job = {.run = write_roster, .done = on_roster_written}, .shard = s, .roster = s->roster};
+    s->roster_is_unsaved = false;
+    executor_submit(s->store_executor, &w->job);
+}
+
 static void update_roster(struct shard *s)
 {
     bool is_current = broker_topology_is_caught_up(shard_broker(s));
@@ -70,9 +102,7 @@ static void update_roster(struct shard *s)
         roster_set_address(m, link_peer_address(s->links, node));
         s->roster_is_unsaved |= *m->address != '\0';
     }
-    /* The write blocks the shard, so it waits for the end of a stall. A failure is retried. */
-    if (s->id == 0 && s->roster_is_unsaved && is_current && engine_disk_is_trusted(s->engine))
-        s->roster_is_unsaved = member_files_write_roster(s->settings, &s->roster, NULL) != 0;
+    if (s->id == 0 && s->roster_is_unsaved && is_current && !s->roster_write) save_roster(s);
 }
 
 /* The numbers in cluster.peers are those of the founders. Where a founder has been replaced, only its address is of use. */

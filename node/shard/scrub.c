@@ -45,6 +45,7 @@ static int rewrite_epoch(void *self, struct err *err)
 static int rewrite_members(void *self, struct err *err)
 {
     const struct shard *s = self;
+    if (s->roster_write) return (int)err_set(err, ERR_BUSY, "the members are being written");
     return member_files_write_roster(s->settings, &s->roster, err);
 }
 

@@ -135,6 +135,7 @@ struct shard {
     uint64_t join_again_ms[64]; /* by node that asks to be a member; shard 0 */
     struct roster roster;
     bool roster_is_unsaved;
+    struct roster_write *roster_write; /* shard 0; NULL unless an executor is writing the file `members` */
     struct inquiries *inquiries; /* shard 0; NULL until the first one comes */
     uint64_t inquiry_refused_ms; /* when a refusal was last logged */
     /* When the peer connection to a removed member is cut at the latest; 0 until its removal is seen. */

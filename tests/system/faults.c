@@ -18,19 +18,20 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/statvfs.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
 
-enum { POLL_US = 5000, PATTERN_SIZE = 64 };
+enum { POLL_US = 5000, PATTERN_SIZE = 64, THREAD_NAME_SIZE = 16 };
 
 /* The kinds of calls that can hang. faults.py has the same bits. */
 enum { SYNCS = 1, WRITES = 2, READS = 4, METADATA = 8 };
 
 struct switches {
     volatile int64_t clock_shift_s;
-    volatile int64_t hanging;       /* the kinds of calls that do not return */
+    volatile int64_t hanging;       /* the kinds of calls that do not return, for paths that contain `pattern` */
     volatile int64_t sync_delay_ms; /* added to every sync */
     volatile int64_t no_space;      /* writes to files whose path contains `pattern` fail with ENOSPC */
     volatile int64_t
@@ -69,9 +70,14 @@ static const char *path_of(int fd, char path[PATH_MAX])
     return path;
 }
 
+/* The line in the node's output shows whether a shard's own thread hangs, if a test fails. */
 static void hang_at_path(int kind, const char *path)
 {
-    while (switches->hanging & kind && is_affected(path)) usleep(POLL_US);
+    if (!(switches->hanging & kind) || !is_affected(path) || !strstr(path, switches->pattern)) return;
+    char thread[THREAD_NAME_SIZE] = "";
+    prctl(PR_GET_NAME, thread);
+    dprintf(STDERR_FILENO, "faults: thread %s hangs on %s\n", thread, path);
+    while (switches->hanging & kind) usleep(POLL_US);
 }
 
 static void hang(int kind, int fd)

@@ -39,8 +39,9 @@ class Switches:
         """Adds `seconds` to the node's wall clock; 0 corrects the clock."""
         self.write(CLOCK_SHIFT, struct.pack("q", seconds))
 
-    def hang(self, kinds):
-        """Calls of these kinds on the data directory do not return; 0 lets them continue."""
+    def hang(self, kinds, pattern=""):
+        """Calls of these kinds on the files whose path contains `pattern` do not return; 0 lets them continue."""
+        self.select_files(pattern)
         self.write(HANGING, struct.pack("q", kinds))
 
     def delay_syncs(self, milliseconds):

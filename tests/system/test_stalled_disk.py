@@ -13,7 +13,11 @@ STREAM = {"x-queue-type": "stream"}
 
 def wait_for_level(cluster):
     kit.wait_for("feature level 5", lambda: all(node.get_json("/api/cluster/members")["level"] >= 5 for node in cluster.nodes))
-    kit.wait_for_saved_members(cluster)     # A shard writes that file itself, and would hang in it.
+
+
+def wait_for_replica(node, queue):
+    """A shard creates a replica on its own thread, so a disk that begins to hang at that moment stops the shard."""
+    kit.wait_for(f"{node.name} has a replica of {queue}", lambda: kit.has_all(node, queue))
 
 
 def leaders(node):
@@ -43,6 +47,7 @@ def test_clients_continue_on_every_node():
             kit.declare(far, "stream", arguments=STREAM)
             reader.call(1, "basic.qos", prefetch_count=10)
             reader.call(1, "basic.consume", queue="stream")
+            wait_for_replica(victim, "stream")
             faults.of(victim).hang(faults.SYNCS | faults.WRITES | faults.READS)
             within_pause("the first declare and publish", lambda: declare_and_publish(near, "first"))
             within_pause("a publish to the stream", lambda: kit.publish(far, "stream", [b"read me"]))
@@ -85,6 +90,7 @@ def test_stream_readers_of_every_shard_continue():
         kit.declare(writer, "stream", arguments=STREAM)     # in group 2, on shard 0
         kit.publish(writer, "stream", [b"before"])
         victim = kit.others(cluster, cluster.leader("stream"))[0]
+        wait_for_replica(victim, "stream")
         with kit.connected(victim) as first, kit.connected(victim) as second:   # one on each shard
             for reader in (first, second):
                 reader.call(1, "basic.qos", prefetch_count=10)
@@ -96,6 +102,21 @@ def test_stream_readers_of_every_shard_continue():
             kit.publish(writer, "stream", [b"after"])
             for reader in (first, second):
                 kit.check_equal(within_pause("a delivery", lambda: reader.poll(kit.PATIENCE)).body, b"after", "body")
+
+
+def test_clients_continue_while_the_members_are_saved():
+    """A node serves its clients while the write of its file `members` hangs"""
+    with faults.cluster(settings=SETTINGS) as cluster:
+        victim = cluster.nodes[0]
+        victim.process.stop(kit.PATIENCE)
+        (victim.dir / "data" / "members").unlink(missing_ok=True)
+        faults.of(victim).hang(faults.SYNCS, "/members")
+        kit.start(cluster, victim)
+        kit.wait_for("the write hangs", lambda: "hangs on" in kit.read_log(victim))
+        with kit.connected(victim) as connection:
+            declare_and_publish(connection, "queue")
+        faults.of(victim).clear()
+        kit.wait_for_saved_members(cluster)
 
 
 def test_deliveries_from_segments_continue():
