@@ -11,7 +11,7 @@ enum {
 void port_settle(struct port *p, uint8_t outcome, uint64_t first, uint64_t last, uint32_t spare)
 {
     bool alone = !p->writer_open || p->patient;
-    if (!p->writer_open) p->settles_waiting = 0;
+    if (!p->writer_open) p->settles_waiting = p->acks_due_ms = 0;
     command_settle_encode(port_write(p), outcome, first, last);
     p->settles_waiting += last - first + 1;
     p->patient =
@@ -38,7 +38,11 @@ bool patience_takes(struct port *p)
 {
     struct ports *ports = p->broker->ports;
     if (!p->patient || !p->writer_open || p->state != PORT_SYNCED) return false;
-    if (list_empty(&ports->patient)) ports->patient_until_ms = p->broker->now_ms + PATIENCE_MS;
+    /* Every further ack brings the port here again, and must not postpone the first one. */
+    if (!p->acks_due_ms) p->acks_due_ms = p->broker->now_ms + PATIENCE_MS;
+    if (p->broker->now_ms >= p->acks_due_ms) return false;
+    if (list_empty(&ports->patient) || p->acks_due_ms < ports->patient_until_ms)
+        ports->patient_until_ms = p->acks_due_ms;
     list_remove(&p->dirty_link);
     list_append(&ports->patient, &p->dirty_link);
     return true;

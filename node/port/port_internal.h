@@ -77,6 +77,7 @@ struct port {
     uint64_t in_hand_bytes, received_bytes, received_bytes_told; /* of the contents of these */
     struct chunk_writer writer;
     uint64_t settles_waiting; /* ... of so many deliveries */
+    uint64_t acks_due_ms;     /* when the open chunk's deferred acks must be sent; 0: not deferred yet */
     struct log_batch *batch; /* NULL until used; while it is open its number is last_number */
     struct sent_chunk *sent; /* ring of chunks that are not wholly applied */
     size_t sent_head, sent_count, sent_capacity;

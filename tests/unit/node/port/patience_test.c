@@ -55,6 +55,25 @@ static void an_ack_waits_a_moment(void **state)
     end(p);
 }
 
+static void further_acks_do_not_postpone_the_first(void **state)
+{
+    (void)state;
+    struct bench b;
+    struct port *p = begin(&b);
+    for (uint64_t ms = 0; ms <= PATIENCE_MS; ms++) {
+        b.broker.now_ms = ms;
+        port_settle(p, SETTLE_ACK, ms + 1, ms + 1, 100);
+        patience_turn(&b.broker);
+        assert_int_equal(patience_takes(p), ms < PATIENCE_MS);
+        if (ms < PATIENCE_MS) assert_int_equal(ports_deadline_ms(&b.broker), PATIENCE_MS);
+    }
+    p->writer_open = p->patient = false; /* The chunk has been sent. */
+    port_settle(p, SETTLE_ACK, 99, 99, 100);
+    assert_true(patience_takes(p));
+    assert_int_equal(ports_deadline_ms(&b.broker), 2 * PATIENCE_MS);
+    end(p);
+}
+
 static void it_goes_with_the_next_command(void **state)
 {
     (void)state;
@@ -116,6 +135,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_ack_waits_a_moment),
+        cmocka_unit_test(further_acks_do_not_postpone_the_first),
         cmocka_unit_test(it_goes_with_the_next_command),
         cmocka_unit_test(near_its_deadline_it_goes_with_what_another_port_sends),
         cmocka_unit_test(some_do_not_wait),
