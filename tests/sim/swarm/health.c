@@ -34,8 +34,8 @@ static bool makes_progress(struct swarm *s, uint32_t group)
     struct group_status leader, replica;
     const struct sim_node *first = s->w->nodes[1];
     while (first->removed) first = s->w->nodes[first->id + 1];
-    if (!world_leader_of(s->w, group, &leader))
-        return !first->running || (group && !topology_group_is_there(node_topology(first), group));
+    uint8_t leader_node = world_leader_of(s->w, group, &leader);
+    if (!leader_node) return !first->running || (group && !topology_group_is_there(node_topology(first), group));
     bool progress = leader.term == s->term[group] && leader.applied_index >= s->last_index[group];
     for (uint8_t node = 1; node <= s->w->node_count && group == 0; node++) {
         if (s->w->nodes[node]->removed) continue;
@@ -44,7 +44,10 @@ static bool makes_progress(struct swarm *s, uint32_t group)
         progress &= replica.applied_index >= s->last_index[0];
     }
     s->term[group] = leader.term;
-    s->last_index[group] = leader.last_index;
+    /* A batch that waits for the leader's disk has no index yet. An acknowledgement in it does not count before it is
+     * committed (docs/concepts.md). */
+    bool has_batch = node_group(s->w->nodes[leader_node], group)->batch_count > 0;
+    s->last_index[group] = leader.last_index + has_batch;
     return progress;
 }
 
