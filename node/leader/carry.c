@@ -114,6 +114,8 @@ static void carry_one(struct host *h, struct effect *e)
         forward_effect(h, e);
         return;
     case EFFECT_QUEUE_UNUSED:
+        /* A later command may have taken the report back, even in the same entry (machine_begin_accounting()). */
+        if (queue_machine_keeps_queue(h->queues, e->queue)) return;
         if (!lease_renew_if_unwatched(h, e->queue)) doomed_delete(h, e->queue);
         return;
     case EFFECT_TOPOLOGY:

@@ -81,7 +81,7 @@ void host_leading(struct host *h, uint64_t term, bool leads)
     host_wake(h);
     h->configure_wanted = h->reconcile_wanted = true;
     h->registry_seen = 0;
-    h->leading_since_ms = h->broker->now_ms;
+    lease_begin_term(h);
     settings_start(h);
     h->reconcile_at_ms = h->broker->now_ms + BROKER_RECONCILE_MS;
     dead_letter_start(h);

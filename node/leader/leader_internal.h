@@ -62,6 +62,7 @@ struct host {
     bool leads;
     uint64_t term;
     uint64_t leading_since_ms;
+    bool lease_restart_due;      /* lease.c: the term began below feature level 5, so it restarted no lease */
     struct list waiting;         /* struct mail: chunks the group had no room for */
     struct backpressure backpressure;
     uint64_t large_port;         /* whose chunk goes in pieces ... */
@@ -209,6 +210,9 @@ bool settings_rest(const struct host *h); /* nor is there any to come, unless a 
 
 /* lease.c: returns true if the queue, which the machine has reported unused, gets a new lease and is not to be deleted */
 bool lease_renew_if_unwatched(struct host *h, uint64_t queue);
+void lease_begin_term(struct host *h);
+/* Call in each turn. Restarts all leases once, if feature level 5 has begun in this term. */
+void lease_restart_after_upgrade(struct host *h);
 
 /* forget.c: proposes COMMAND_FORGET for messages whose exchange or vhost is deleted; from feature level 5 on */
 void forget_deleted_owners(struct host *h);

@@ -49,7 +49,9 @@ void leaders_guard_leases(struct broker *b)
 {
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         struct host *h = b->hosts[group];
-        if (!h || !h->leads || !h->queues || !machine_is_accounting(h->queues) || !time_runs_out_unfairly(h)) continue;
+        if (!h || !h->leads || !h->queues) continue;
+        lease_restart_after_upgrade(h);
+        if (!machine_is_accounting(h->queues) || !time_runs_out_unfairly(h)) continue;
         group_note_freeze(h->group);
         h->resume_wanted = true;
         h->resume_ticket = 0;

@@ -300,6 +300,12 @@ void queue_machine_unused(struct queue_machine *m, struct effects *effects)
         if (m->order[i]->unused_told) tell_unused(effects, m->order[i]->id);
 }
 
+bool queue_machine_keeps_queue(const struct queue_machine *m, uint64_t queue)
+{
+    const struct queue *q = map_u64_get(&m->queues, queue);
+    return q && !q->unused_told;
+}
+
 void queue_machine_nodes(const struct queue_machine *m,
                          void (*each)(void *arg, uint8_t node, uint32_t epoch_min, uint32_t epoch_max), void *arg)
 {

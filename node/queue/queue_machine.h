@@ -90,6 +90,8 @@ bool queue_machine_abandons_half(const struct queue_machine *m, uint64_t now_ms,
 /* Repeats EFFECT_QUEUE_UNUSED for the queues that are still there (a new leader asks: the old one may have died
  * with it). */
 void queue_machine_unused(struct queue_machine *m, struct effects *effects);
+/* Returns true if the queue exists and is not waiting to be deleted as unused. */
+bool queue_machine_keeps_queue(const struct queue_machine *m, uint64_t queue);
 
 /* COMMAND_NODE_SILENT would take something from the node. */
 bool queue_machine_loses(struct queue_machine *m, const struct command_node_silent *silent);
