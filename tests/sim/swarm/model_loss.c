@@ -275,7 +275,10 @@ static bool may_be_trimmed(const struct search *s, struct place place, uint64_t 
         if (!is_stream && age_ms == NONE) return true;
         bool too_old = age_ms != NONE && model_due_ms(s->h, place.at_ms, age_ms) <= in_force_ms;
         bool too_large = is_stream && settings.max_bytes != NONE;
-        if (too_old || too_large) return !is_stream || !older_message_remains(s, place);
+        /* docs/use/retention.md: max-age removes messages "whether or not anyone has read them". That can happen in the
+         * middle of the last read, so an older message in that read proves nothing. */
+        if (too_old) return true;
+        if (too_large) return !older_message_remains(s, place);
     }
     return false;
 }
