@@ -1,6 +1,7 @@
 #include "node/port/pace.h"
 
 #include "node/port/port_internal.h"
+#include "node/queue/port_table.h"
 
 void pace_open(struct broker *b)
 {
@@ -17,8 +18,18 @@ void pace_close(struct broker *b)
     mem_free(b->ports->paces);
 }
 
+/* A chunk makes the group forget the refusals that lie PORT_REFUSED_KEPT commands before it. The port must have heard of
+ * those, or a WELCOME would confirm the refused publishes. */
+static bool is_too_far_ahead(const struct port *p)
+{
+    if (p->kind != PORT_OF_CHANNEL || !p->tag_count || !p->pace.count) return false;
+    uint64_t previous = p->sent[(p->sent_head + p->pace.count - 1) & (p->sent_capacity - 1)].last;
+    return previous > p->applied + PORT_REFUSED_KEPT;
+}
+
 static struct blob *next_chunk(const struct port *p)
 {
+    if (is_too_far_ahead(p)) return NULL;
     return p->pace.count < p->sent_count ? p->sent[(p->sent_head + p->pace.count) & (p->sent_capacity - 1)].blob : NULL;
 }
 
@@ -72,6 +83,13 @@ void pace_answered(struct port *p, uint32_t size)
     p->pace.count--;
     p->pace.posted[lane_of(size)] -= size;
     p->broker->ports->paces[p->pace.node].posted[lane_of(size)] -= size;
+}
+
+void pace_resume(struct port *p)
+{
+    if (p->state != PORT_SYNCED || !list_empty(&p->pace.link)) return;
+    const struct blob *chunk = next_chunk(p);
+    if (chunk) wait_behind(p, chunk);
 }
 
 void pace_forget(struct port *p)

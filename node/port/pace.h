@@ -41,6 +41,7 @@ void pace_open(struct broker *b);
 void pace_close(struct broker *b);
 void pace_post(struct port *p);                    /* what has not gone yet, as far as it may */
 void pace_answered(struct port *p, uint32_t size); /* the first of port.sent, of this size, is applied */
+void pace_resume(struct port *p);                  /* more is applied: a port that was too far ahead continues */
 void pace_forget(struct port *p);                  /* nothing that went counts: all of it goes again, or never */
 void pace_turn(struct broker *b);                  /* those that wait, as far as there is room now */
 bool pace_has_work(const struct broker *b);

@@ -49,6 +49,7 @@ void port_sent_applied(struct port *p, uint64_t number)
         count(p, -(int64_t)chunk->size);
         blob_unref(chunk);
     }
+    pace_resume(p);
     if (waited) reach_answered(p->broker, p->group, !p->sent_count);
 }
 

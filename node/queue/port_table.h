@@ -15,7 +15,7 @@
 
 enum {
     PORT_REFUSED_KEPT =
-        65536, /* numbers behind the newest whose refusal may still be asked for: a session's open publishes */
+        65536, /* numbers behind the newest whose refusal may still be asked for; node/port/pace.c stays within it */
     PORT_REFUSED_KEPT_OF_GROUP = 1024, /* a group takes up fewer dead letters at once */
     PORT_UNKNOWN_SIZE = 64
 };

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "node/port/port_internal.h"
+#include "node/queue/port_table.h"
 
 enum {
     NEAR = 1,
@@ -118,6 +119,28 @@ static void small_ones_do_not_wait_for_large_ones(void **state)
     assert_int_equal(b->posted_count, 3); /* one may begin while there is room */
     write_chunk(b, 1, SMALL);
     assert_int_equal(b->posted_count, 4);
+    teardown(b);
+}
+
+/* A transaction can have that many publishes. If the reply were lost, the next WELCOME would confirm a refused one. */
+static void no_chunk_makes_the_group_forget_an_unanswered_refusal(void **state)
+{
+    (void)state;
+    struct bench *b = setup(1);
+    struct port *p = b->ports[0];
+    write_chunk(b, 0, 1);
+    port_tag(p, 1);
+    p->last_number = PORT_REFUSED_KEPT - 1;
+    for (uint64_t tag = 2; tag <= 5; tag++) {
+        write_chunk(b, 0, 1);
+        port_tag(p, tag);
+    }
+    assert_int_equal(b->posted_count, 3); /* The third follows command PORT_REFUSED_KEPT. */
+    assert_false(pace_has_work(&b->broker));
+    answer(b, 0, 1);
+    assert_int_equal(b->posted_count, 4);
+    answer(b, 0, PORT_REFUSED_KEPT);
+    assert_int_equal(b->posted_count, 5);
     teardown(b);
 }
 
@@ -233,6 +256,7 @@ int main(void)
         cmocka_unit_test(no_more_is_on_its_way_than_the_bound),
         cmocka_unit_test(the_bound_is_shared_and_ports_take_turns),
         cmocka_unit_test(small_ones_do_not_wait_for_large_ones),
+        cmocka_unit_test(no_chunk_makes_the_group_forget_an_unanswered_refusal),
         cmocka_unit_test(what_goes_again_is_paced),
         cmocka_unit_test(clients_share_what_a_node_holds_for_them),
         cmocka_unit_test(clients_have_less_under_way_when_the_disk_has_little_room),
