@@ -77,7 +77,12 @@ void carry_effect(struct host *h, const struct effect *e)
     struct broker *b = h->broker;
     uint16_t shard = 0;
     uint8_t node = node_of(b, e->port, &shard);
-    if (!node || node >= BROKER_NODES_MAX) return; /* its sender asks again: dead_letter_tick() */
+    if (!node || node >= BROKER_NODES_MAX) { /* its sender asks again: dead_letter_tick() */
+        if (e->type == EFFECT_REFUSED) map_u64_set(&h->missed_refusals, e->port, h);
+        return;
+    }
+    /* It would confirm the refused command too. The port says hello when it hears nothing. */
+    if (e->type == EFFECT_APPLIED && h->missed_refusals.count && map_u64_get(&h->missed_refusals, e->port)) return;
     bool own = node == b->params.node;
     if (own && shard >= b->params.shard_count) return;
     if (own && shard == b->params.shard && !h->meta) {
@@ -159,6 +164,7 @@ void carry_welcome(struct host *h, uint64_t port, struct effects *effects)
     uint16_t shard = 0;
     uint8_t node = node_of(b, port, &shard);
     if (!node || node >= BROKER_NODES_MAX) return;
+    if (h->missed_refusals.count) map_u64_remove(&h->missed_refusals, port);
     struct mail *m = effects_mail(h, MAIL_WELCOME);
     m->port = port;
     uint64_t bytes = 0;

@@ -54,6 +54,7 @@ static void stop_leading(struct host *h)
     dead_letter_stop(h);
     doomed_abandon(h);
     committed_abandon(h);
+    map_u64_close(&h->missed_refusals);
     chunk_writer_close(&h->system);
 }
 

@@ -108,6 +108,7 @@ struct host {
     size_t dead_letter_count;
     uint64_t dead_letter_bytes; /* of their contents */
     struct port **dead_letter_ports; /* per target group */
+    struct map_u64 missed_refusals;  /* ports of groups to which a refusal could not be sent */
     struct reads reads;
 };
 

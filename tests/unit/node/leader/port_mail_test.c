@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -65,11 +66,46 @@ static void a_late_answer_does_not_confirm_a_command_whose_refusal_was_lost(void
     assert_string_equal(answers, "an");
 }
 
+static void note_effects(void *self, uint16_t shard, struct mail *m)
+{
+    (void)shard;
+    char *sent = self;
+    for (size_t i = 0; i < m->effects.count; i++)
+        sent[strlen(sent)] = m->effects.items[i].type == EFFECT_APPLIED ? 'a' : 'r';
+    mail_destroy(m);
+}
+
+/* The source's port stays synchronised if only the target's node has lost sight of the source's leader. */
+static void a_forwarding_group_gets_no_confirm_after_a_dropped_refusal(void **state)
+{
+    enum { SOURCE = 1 };
+    char sent[8] = "";
+    struct broker *b = *state;
+    struct broker_io io = {.self = sent, .post = note_effects};
+    struct mail *outboxes[4] = {0};
+    struct host h = {.broker = b, .outbox_shards = outboxes};
+    uint64_t port = port_id_of_group(SOURCE);
+    struct effect answers[] = {{.type = EFFECT_REFUSED, .port = port, .number = 1},
+                               {.type = EFFECT_APPLIED, .port = port, .number = 2}};
+    b->io = &io;
+    carry_effect(&h, &answers[0]);
+    b->leaders[SOURCE].node = b->params.node;
+    carry_effect(&h, &answers[1]);
+    carry_flush(&h);
+    assert_string_equal(sent, "");
+    carry_welcome(&h, port, &(struct effects){.items = answers, .count = 2});
+    carry_effect(&h, &answers[1]);
+    carry_flush(&h);
+    assert_string_equal(sent, "raa");
+    map_u64_close(&h.missed_refusals);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_late_answer_does_not_confirm_a_command_whose_refusal_was_lost, set_up,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(a_forwarding_group_gets_no_confirm_after_a_dropped_refusal, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
