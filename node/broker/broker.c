@@ -141,6 +141,7 @@ static void tick(struct broker *b)
     b->tick_at_ms = next_tick_ms(b);
     for (uint32_t g = 0; g < b->params.group_count; g++)
         if (b->hosts[g]) host_tick(b->hosts[g]);
+    leaders_report_stall(b);
     lives_tick(b);
     seed_tick(b);
     if (b->hosts[0]) meta_wait_tick(b->hosts[0]);

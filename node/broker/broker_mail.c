@@ -77,6 +77,9 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
     case MAIL_META_SILENT:
         if (from_sibling) leaders_suspend(b);
         break;
+    case MAIL_DISK_STALLED:
+        leaders_note_peer_stall(b);
+        break;
     case MAIL_EPOCH:
         if (from_sibling) broker_take_epoch(b, (uint32_t)m->a);
         break;

@@ -46,8 +46,15 @@ void leaders_suspend(struct broker *b);
 /* Call in each turn. Time in which clients may not connect does not count towards x-expires, and a status check of a
  * half message is not the last one unless they may also publish the answer. */
 void leaders_note_clients(struct broker *b, bool may_connect, bool may_publish, uint64_t now_ms);
-/* Acts on that. Call it before the groups' turn, which must have the same time as the broker's. */
+/* Call in each tick. While this node's disk is stalled, sends MAIL_DISK_STALLED to the leaders on other nodes. */
+void leaders_report_stall(struct broker *b);
+/* Takes note of such a mail. A status check is not the last one while any disk is stalled. */
+void leaders_note_peer_stall(struct broker *b);
+/* Acts on these notes. Call it before the groups' turn, which must have the same time as the broker's. */
 void leaders_guard_leases(struct broker *b);
+/* The guard sets this resume ticket during a stall. The entry that it marks may stay unapplied, and a new ticket in
+ * each turn would keep the meta group committing without a pause. */
+#define TICKET_WITHHELD UINT64_MAX
 /* The topology lost queues or exchanges: leaders look soon for what went with them. */
 void leaders_look_for_deleted(struct broker *b);
 

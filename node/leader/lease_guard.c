@@ -1,14 +1,40 @@
 /* Keeps a queue from expiring, and a half message from being abandoned, because this node has shut its clients out.
- * A half message is also kept while its status checks cannot be routed, or their queue is unavailable.
+ * A half message is also kept while its status checks cannot be routed, their queue is unavailable, or the disk of
+ * any node is stalled. A check and its answer may pass through every node, so it does not matter which disk that is.
  *
  * The leader treats such a period as a freeze of its process: it marks the entry in which the time would run out. The
  * machine then restarts the x-expires periods and repeats the last status checks (node/queue/topology_sync.h). */
 #include "node/leader/leader_internal.h"
+#include "router/members.h"
+
+enum { STALL_MAIL_VALID_MS = 3 * GROUP_IDLE_MS }; /* Even an idle node repeats its mail several times in this period. */
 
 void leaders_note_clients(struct broker *b, bool may_connect, bool may_publish, uint64_t now_ms)
 {
     if (!may_connect) b->connects_refused_ms = now_ms;
     if (!may_connect || !may_publish) b->publishes_blocked_ms = now_ms;
+}
+
+void leaders_report_stall(struct broker *b)
+{
+    if (!b->disk_stalled || topology_level(b->params.topology) < LEVEL_OF_REPAIR) return;
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
+        uint8_t leader = b->leaders[group].node;
+        if (shard_of_group(b, group) != b->params.shard || !leader || leader == b->params.node) continue;
+        struct mail *m = mail_create(MAIL_DISK_STALLED);
+        m->group = group;
+        broker_send_mail(b, leader, m);
+    }
+}
+
+void leaders_note_peer_stall(struct broker *b)
+{
+    b->peer_stalled_until_ms = b->now_ms + STALL_MAIL_VALID_MS;
+}
+
+static bool any_disk_is_stalled(const struct broker *b)
+{
+    return b->disk_stalled || b->now_ms < b->peer_stalled_until_ms;
 }
 
 /* Converts a past moment of the broker's clock to the machine's, which shows `machine_ms` now. 0 stands for never. */
@@ -41,20 +67,24 @@ static bool time_runs_out_unfairly(const struct host *h)
 {
     const struct broker *b = h->broker;
     uint64_t now_ms = group_machine_ms_at(h->group, b->now_ms);
+    /* During a stall, entries may pile up unapplied, so the machine does not show which check is the last one. */
+    if (any_disk_is_stalled(b) && queue_machine_half_is_due(h->queues, now_ms)) return true;
     return queue_machine_expires_queue(h->queues, now_ms, in_machine_time(b, now_ms, b->connects_refused_ms)) ||
            queue_machine_abandons_half(h->queues, now_ms, answerable_since, h);
 }
 
 void leaders_guard_leases(struct broker *b)
 {
+    if (any_disk_is_stalled(b)) b->publishes_blocked_ms = b->now_ms;
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         struct host *h = b->hosts[group];
         if (!h || !h->leads || !h->queues) continue;
+        if (h->resume_ticket == TICKET_WITHHELD) h->resume_ticket = 0;
         lease_restart_after_upgrade(h);
         if (!machine_is_accounting(h->queues) || !time_runs_out_unfairly(h)) continue;
         group_note_freeze(h->group);
         h->resume_wanted = true;
-        h->resume_ticket = 0;
+        h->resume_ticket = any_disk_is_stalled(b) ? TICKET_WITHHELD : 0;
         host_wake(h);
     }
 }

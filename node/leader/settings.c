@@ -94,7 +94,7 @@ void settings_sync(struct host *h, bool resume)
 /* Only a commit of the meta group proves the topology current: a node that believes it leads that group may be wrong. */
 static bool may_resume(struct host *h)
 {
-    if (!h->resume_wanted || !level_has_sync(h)) return false;
+    if (!h->resume_wanted || !level_has_sync(h) || h->resume_ticket == TICKET_WITHHELD) return false;
     if (!h->resume_ticket) h->resume_ticket = broker_topology_ticket(h->broker);
     return broker_topology_confirmed(h->broker, h->resume_ticket);
 }

@@ -52,6 +52,8 @@ enum mail_type {
     /* between nodes (node/broker/leader_search.c); older versions ignore both */
     MAIL_LEADER_QUERY, /* The sender knows no leader of the group. term: of the last leader that it knew. */
     MAIL_LEADER_REPLY, /* The sender reaches a leader of the group. a: that leader. */
+    /* to the leader of a queue group (node/leader/lease_guard.c); from level 7 on */
+    MAIL_DISK_STALLED, /* The sender's disk is stalled. */
 };
 #define READER_GONE UINT64_MAX /* the log is */
 

@@ -101,6 +101,7 @@ struct broker {
     uint64_t births_latest_ms;                 /* ... and no later, however many follow */
     uint64_t connects_refused_ms;              /* node/leader: when clients last could not connect; 0: never */
     uint64_t publishes_blocked_ms;             /* ... or could not publish */
+    uint64_t peer_stalled_until_ms;            /* node/leader: another node's disk counts as stalled until then */
     struct membership *membership;             /* node/control; NULL: no controller runs */
     struct reading reading[BROKER_NODES_MAX];  /* node/leader */
     bool seeding;                              /* node/control: what a new cluster starts with is on its way */

@@ -247,6 +247,8 @@ static uint8_t answer(struct queue_machine *m, struct slice key, uint8_t verb, s
         return settled ? (uint8_t)settled->value : HALF_UNKNOWN;
     }
     if (verb == HALF_WAIT) {
+        /* The last check is answered, but not with an outcome, so another one has to follow. */
+        if (m->at_repair_level && h->asked && h->asked >= h->checks) h->asked--;
         h->due_ms = timer_end_ms(m, h->check_after_ms);
         settle_place(&m->halves, h);
         return HALF_OPEN;
@@ -353,6 +355,11 @@ static bool abandons(const struct halves *all, size_t at, uint64_t now_ms, half_
     bool asked_before = h->asked && h->asked_ms && h->asked_ms < began_ms;
     if (h->asked >= h->checks && (asked_before || h->due_ms < began_ms + h->check_after_ms)) return true;
     return abandons(all, 2 * at + 1, now_ms, since, arg) || abandons(all, 2 * at + 2, now_ms, since, arg);
+}
+
+bool queue_machine_half_is_due(const struct queue_machine *m, uint64_t now_ms)
+{
+    return halves_time(&m->halves) <= now_ms;
 }
 
 bool queue_machine_abandons_half(const struct queue_machine *m, uint64_t now_ms, half_answerable_cb *since,

@@ -161,6 +161,29 @@ def test_an_unavailable_check_queue_abandons_no_half_message():
             kit.check_equal(kit.bodies_of(kit.consume(connection, "orders", 1)), [b"order"], "the committed message")
 
 
+def test_a_stalled_disk_abandons_no_half_message():
+    """While the disk of another node hangs, the last status check is repeated; after the stall, it runs out"""
+    with faults.cluster(settings={"cluster.groups": 1}) as cluster:
+        kit.wait_for("feature level 7", lambda: all(node.get_json("/api/cluster/members")["level"] >= 7 for node in cluster.nodes))
+        node, stalled = cluster.nodes[:2]
+        with kit.connected(node) as connection:
+            for queue in ("orders", "checks", "filler"):
+                kit.declare(connection, queue)
+            kit.wait_for("the replica exists", lambda: kit.has_all(stalled, "filler"))
+            faults.of(stalled).hang(faults.SYNCS)
+            kit.publish(connection, "filler", [b"A node notices a stall only when it writes."])
+            kit.wait_for("the node has handed over its groups", lambda: (
+                kit.metric(stalled, "warren_disk_stalled") and not kit.metric(stalled, "warren_groups_led")))
+            checks = {"x-half-check-queue": "checks", "x-half-check-after": 500, "x-half-checks": 1}
+            for transaction in ("committed", "abandoned"):
+                kit.publish(connection, "orders", [transaction.encode()], headers={"x-half-message": transaction, **checks})
+            kit.wait_for("each only check has expired three times", lambda: (removed(node, "checks", "expired") or 0) >= 6)
+            kit.publish(connection, "orders", [b""], headers={"x-half-commit": "committed"})
+            kit.check_equal(kit.bodies_of(kit.consume(connection, "orders", 1)), [b"committed"], "the committed message")
+        faults.of(stalled).clear()
+        kit.wait_for("the other transaction is abandoned", lambda: not node.get_json("/api/half-messages"))
+
+
 def test_an_unavailable_meta_group_abandons_no_half_message():
     """Status checks cannot be routed while the meta group has no majority, so the transaction stays open"""
     with kit.cluster(settings={"cluster.groups": 1, "cluster.replicas": 1}) as cluster:

@@ -148,6 +148,22 @@ static void the_last_check_is_repeated_after_a_suspension(void **state)
     assert_int_equal(queue_machine_halves(b->queues), 0);
 }
 
+static void the_last_check_is_repeated_after_a_wait(void **state)
+{
+    struct bench *b = *state;
+    command_sync_encode(begin_system(b), &(struct command_sync){.resume = true, .repair = true});
+    end_system(b);
+    keep(b, "t", "m");
+    pass(b, 100);
+    pass(b, 100);
+    finish(b, HALF_WAIT, "t");
+    pass(b, 100);
+    assert_int_equal(b->effects.count, 1);
+    assert_int_equal(b->effects.items[0].a, half_question(2, 100));
+    pass(b, 100);
+    assert_int_equal(queue_machine_halves(b->queues), 0);
+}
+
 static void checks_that_cannot_be_delivered_are_bounded(void **state)
 {
     struct bench *b = *state;
@@ -270,6 +286,7 @@ int main(void)
         BENCH_TEST(an_id_belongs_to_its_user_and_to_one_message),
         BENCH_TEST(who_says_nothing_is_asked_and_then_given_up),
         BENCH_TEST(the_last_check_is_repeated_after_a_suspension),
+        BENCH_TEST(the_last_check_is_repeated_after_a_wait),
         BENCH_TEST(checks_that_cannot_be_delivered_are_bounded),
         BENCH_TEST(its_sender_may_hear_what_became_of_it),
         BENCH_TEST(all_of_it_outlives_a_restart),
