@@ -331,11 +331,16 @@ uint8_t group_best_successor(const struct group *g)
     return best[0] ? best[0] : best[1];
 }
 
-int group_transfer_to(struct group *g, uint8_t node)
+int group_transfer_even_if_suspect(struct group *g, uint8_t node)
 {
-    if (!node || stall_peer_is_suspect(g, node) || !is_near(g, node)) return ERR_BUSY;
+    if (!node || !is_near(g, node)) return ERR_BUSY;
     if (flow_is_long(g, node)) return ERR_BUSY; /* nothing is accepted until the other one has it all */
     return core_transfer(g->core, node, g->now_ms);
+}
+
+int group_transfer_to(struct group *g, uint8_t node)
+{
+    return stall_peer_is_suspect(g, node) ? ERR_BUSY : group_transfer_even_if_suspect(g, node);
 }
 
 int group_transfer(struct group *g, uint8_t node, uint64_t now_ms)

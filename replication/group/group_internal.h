@@ -99,6 +99,7 @@ struct group_stall {
     uint64_t report_again_ms;         /* a follower sends no report before this ... */
     uint64_t report_term;             /* ... unless the term has changed */
     uint64_t suspect_until_ms[64];    /* per node: its last report is valid until then */
+    uint64_t stalled_until_ms[64];    /* the same, for its last report of a disk that had not recovered */
 };
 
 /* damage.c */
@@ -297,6 +298,8 @@ bool group_may_succeed(const struct group *g,
 bool group_peer_avoids_leading(const struct group *g, uint8_t node); /* It has damaged files, or its node drains. */
 uint8_t group_best_successor(const struct group *g);       /* 0: none */
 int group_transfer_to(struct group *g, uint8_t node);
+int group_transfer_even_if_suspect(struct group *g,
+                                   uint8_t node); /* The same, for a leader whose own disk is stalled. */
 
 /* compare.c */
 void compare_receive(struct group *g, uint8_t from, struct slice bytes);

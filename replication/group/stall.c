@@ -7,6 +7,7 @@ enum {
     REPORT_STALLED = 1, /* Flags in an optional second byte. A version that ignores them assumes a stall. */
     REPORT_DAMAGED = 2,
     REPORT_CLOSED = 4,           /* The replica is being rebuilt, and answers no Raft messages. */
+    REPORT_RECOVERED = 8,        /* With REPORT_STALLED: the disk responds again, but is still suspect. */
     REPORT_VALID_HEARTBEATS = 3, /* A follower repeats its report after each heartbeat, also after those when idle. */
 };
 
@@ -23,6 +24,7 @@ void stall_report(struct group *g, uint8_t leader)
     const struct group_disk *disk = g->params.disk;
     if (!disk || !disk->may_report) return;
     uint8_t flags = (disk->suspect ? REPORT_STALLED : 0) | (damage_is_here(g) ? REPORT_DAMAGED : 0);
+    if (disk->suspect && !disk->stalled) flags |= REPORT_RECOVERED;
     if (g->params.rebuilds) flags = REPORT_DAMAGED | REPORT_CLOSED;
     if (!flags || (g->now_ms < g->stall.report_again_ms && g->stall.report_term == core_term(g->core))) return;
     const uint8_t report[] = {STALL_REPORT_VERSION, flags};
@@ -41,6 +43,7 @@ void stall_receive(struct group *g, uint8_t from, struct slice bytes)
     uint8_t flags = bytes.size > 1 ? bytes.data[1] : REPORT_STALLED;
     uint64_t until_ms = g->now_ms + GROUP_IDLE_MS + (uint64_t)g->params.heartbeat_ms * REPORT_VALID_HEARTBEATS;
     if (flags & REPORT_STALLED) g->stall.suspect_until_ms[from & 63] = until_ms;
+    if (flags & REPORT_STALLED && !(flags & REPORT_RECOVERED)) g->stall.stalled_until_ms[from & 63] = until_ms;
     if (flags & REPORT_DAMAGED) g->damage.reported_until_ms[from & 63] = until_ms;
     if (flags & REPORT_CLOSED) rebuild_note_closed(g, from);
 }
@@ -52,9 +55,12 @@ bool stall_peer_is_suspect(const struct group *g, uint8_t node)
 
 /* --- the leader's handover --- */
 
+/* A disk that has recovered counts although it is still suspect. Otherwise a short stall on one node would keep clients
+ * waiting for a stalled leader on another. */
 static bool has_working_disk(const struct group *g, const struct group_member *member)
 {
-    return member->node != g->params.node && member->role == GROUP_VOTER && !stall_peer_is_suspect(g, member->node) &&
+    return member->node != g->params.node && member->role == GROUP_VOTER &&
+           g->now_ms >= g->stall.stalled_until_ms[member->node & 63] &&
            g->params.io->connected(g->params.io->self, member->node) &&
            core_match_index(g->core, member->node) >= g->stall.proof_index;
 }
@@ -68,6 +74,17 @@ static bool others_have_majority(const struct group *g)
         working += has_working_disk(g, &g->members[i]);
     }
     return working > voters / 2;
+}
+
+/* The first choice differs from group to group, and after a handover that failed. */
+static bool transfer_to_next(struct group *g, bool may_be_suspect)
+{
+    for (uint32_t tries = 0; tries < g->member_count; tries++) {
+        const struct group_member *member = election_line(g, g->stall.next_place++ % g->member_count);
+        if (!has_working_disk(g, member) || (!may_be_suspect && stall_peer_is_suspect(g, member->node))) continue;
+        if (group_transfer_even_if_suspect(g, member->node) == 0) return true;
+    }
+    return false;
 }
 
 /* The leader appends an empty entry and hands over only to a follower that has synced it while the leader's own disk
@@ -91,9 +108,5 @@ void stall_hand_over(struct group *g)
         s->proof_index = core_last_index(g->core);
         return;
     }
-    /* The first choice differs from group to group, and after a handover that failed. */
-    for (uint32_t tries = 0; tries < g->member_count; tries++) {
-        const struct group_member *member = election_line(g, s->next_place++ % g->member_count);
-        if (has_working_disk(g, member) && group_transfer_to(g, member->node) == 0) return;
-    }
+    if (!transfer_to_next(g, false)) transfer_to_next(g, true);
 }

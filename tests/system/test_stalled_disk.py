@@ -69,6 +69,21 @@ def test_clients_continue_on_every_node():
             kit.check_equal(kit.get(near, "first").body, b"new", "the first message")
 
 
+def test_one_disk_stalls_after_another():
+    """A leader hands over although the other nodes have only just recovered from stalls of their own"""
+    with faults.cluster(settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        wait_for_level(cluster)
+        declare_and_publish(connection, "queue")
+        for _ in range(3):
+            for node in cluster.nodes:
+                wait_for_replica(node, "queue")
+            victim = cluster.leader("queue")
+            faults.of(victim).hang(faults.SYNCS)
+            for _ in range(3):
+                within_pause("a publish", lambda: kit.publish(connection, "queue", [b"next"]))
+            faults.of(victim).clear()
+
+
 def test_declares_continue_after_a_long_history():
     """A new leader of the meta group feeds the stalled node, however many entries came before its term"""
     with faults.cluster(settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as connection:

@@ -27,11 +27,21 @@ static void peer_has(struct bench *b, uint8_t peer, uint64_t index)
     hang_for(b, 1);
 }
 
-static void peer_reports_stall(struct bench *b, uint8_t peer)
+static void peer_reports(struct bench *b, uint8_t peer, const char *bytes)
 {
-    struct blob *report = blob_copy("\1", 1);
+    struct blob *report = blob_copy(bytes, strlen(bytes));
     group_receive(b->group, peer, GROUP_MESSAGE_STALLED, report, 0, report->size, b->now_ms);
     blob_unref(report);
+}
+
+static void peer_reports_stall(struct bench *b, uint8_t peer)
+{
+    peer_reports(b, peer, "\1");
+}
+
+static void peer_reports_recovery(struct bench *b, uint8_t peer)
+{
+    peer_reports(b, peer, "\x01\x09");
 }
 
 static void lead_and_stall(struct bench *b)
@@ -50,6 +60,50 @@ static void a_stalled_leader_hands_over_to_a_follower_that_still_syncs(void **st
     assert_int_equal(b->handed_to, 0); /* Node 2 could not commit without this node. */
     peer_has(b, 3, status(b).last_index);
     assert_int_not_equal(b->handed_to, 0);
+}
+
+static void peers_sync_the_proof(struct bench *b)
+{
+    peer_has(b, 2, status(b).last_index);
+    peer_has(b, 3, status(b).last_index);
+}
+
+static void check_successor_when_recovered(struct bench *b, uint8_t recovered, uint8_t successor)
+{
+    lead_and_stall(b);
+    peer_reports_recovery(b, recovered);
+    peers_sync_the_proof(b);
+    assert_int_equal(b->handed_to, successor);
+}
+
+static void a_recovered_node_2_counts_but_is_not_the_first_choice(void **state)
+{
+    check_successor_when_recovered(*state, 2, 3);
+}
+
+static void a_recovered_node_3_counts_but_is_not_the_first_choice(void **state)
+{
+    check_successor_when_recovered(*state, 3, 2);
+}
+
+static void a_recovered_follower_takes_over_if_no_other_can(void **state)
+{
+    struct bench *b = *state;
+    lead_and_stall(b);
+    peer_reports_recovery(b, 2);
+    peer_reports_recovery(b, 3);
+    assert_int_equal(group_transfer(b->group, 2, b->now_ms), ERR_BUSY);
+    peers_sync_the_proof(b);
+    assert_int_not_equal(b->handed_to, 0);
+}
+
+static void a_stalled_follower_does_not_count(void **state)
+{
+    struct bench *b = *state;
+    lead_and_stall(b);
+    peer_reports_stall(b, 2);
+    peers_sync_the_proof(b);
+    assert_int_equal(b->handed_to, 0);
 }
 
 static void a_stalled_leader_stays_if_the_followers_do_not_sync_either(void **state)
@@ -126,6 +180,10 @@ int main(void)
 #define TEST(function) cmocka_unit_test_setup_teardown(function, set_up_with_disk, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(a_stalled_leader_hands_over_to_a_follower_that_still_syncs),
+        TEST(a_recovered_node_2_counts_but_is_not_the_first_choice),
+        TEST(a_recovered_node_3_counts_but_is_not_the_first_choice),
+        TEST(a_recovered_follower_takes_over_if_no_other_can),
+        TEST(a_stalled_follower_does_not_count),
         TEST(a_stalled_leader_stays_if_the_followers_do_not_sync_either),
         TEST(leadership_does_not_go_to_a_follower_that_reports_a_stall),
         TEST(a_stalled_follower_reports_it_and_does_not_stand_for_election),
