@@ -49,6 +49,9 @@ static bool has_configured_peers(const struct config *c)
 {
     for (int i = 0; i < CONFIG_LIST_MAX; i++)
         if (*c->cluster_peers[i]) return true;
+    /* A StatefulSet that began with one pod lists no founders, but it may have grown. */
+    for (int i = 0; i < CONFIG_OTHER_PODS_MAX; i++)
+        if (*c->other_pods[i]) return true;
     return *c->cluster_join || *c->formation_dns;
 }
 

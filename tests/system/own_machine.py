@@ -17,6 +17,7 @@ import kit
 
 BIN = kit.places.ROOT / "ha" / "bin"
 CLONE_NEWNET = 0x40000000
+CLONE_NEWNS = 0x20000
 SMALL_NODE = "shards = 1\ncluster.groups = 1\n"
 
 
@@ -50,6 +51,14 @@ class Machine:
     def start_node(self, *settings: str, program: Any = None, **options: Any) -> subprocess.Popen[bytes]:
         words = [word for setting in (*SMALL_NODE.splitlines(), *settings) for word in ("--set", setting)]
         return self.start(program or kit.binary(), *words, **options)
+
+    def add_host_names(self, addresses: dict[str, str]) -> None:
+        """Gives this test its own /etc/hosts, with these names added."""
+        if ctypes.CDLL(None).unshare(CLONE_NEWNS):
+            raise kit.Skip("this machine has no mount namespaces")
+        hosts = self.root / "hosts"
+        hosts.write_text("".join(f"{address} {name}\n" for name, address in addresses.items()) + pathlib.Path("/etc/hosts").read_text())
+        self.run(f"mount --make-rprivate /; mount --bind {hosts} /etc/hosts")
 
     def open_to_all(self) -> pathlib.Path:
         """Lets other users reach the temporary folder, and returns a copy of warrend that they can run."""

@@ -259,6 +259,23 @@ def test_an_empty_node_does_not_join_another_empty_node():
         check_equal(first.members(), [first.name], "the members of the node that started alone")
 
 
+@kit.limit(240)
+def test_the_first_pod_rejoins_after_a_reset():
+    """The only founder of a StatefulSet that has grown does not found a second cluster after reset and start_app"""
+    with hosts(2, started=False) as pods:
+        pods[0].here.add_host_names({f"pod-{number}.test": pod.address for number, pod in enumerate(pods)})
+        for number, pod in enumerate(pods):
+            with open(pod.root / "etc/rabbitmq/rabbitmq.conf", "a") as config:
+                config.write(f"node.name = rabbit@pod-{number}\ncluster_formation.peer_discovery_backend = k8s\n"
+                             "cluster_formation.k8s.hostname_suffix = .test\ncluster_formation.target_cluster_size_hint = 1\n")
+            pod.start()
+            pod.run("rabbitmqctl await_startup; warrenctl await_settled")
+        pods[0].publish("orders")
+        pods[0].run("rabbitmqctl stop_app; rabbitmqctl reset; rabbitmqctl start_app; rabbitmqctl await_startup")
+        check_equal(len(pods[0].members()), 2, "the members of the first pod's cluster")
+        pods[0].check_has("orders")
+
+
 @kit.limit(300)
 def test_crashes_between_the_steps():
     """A node that is killed after any step starts again, and the script can be repeated"""
