@@ -236,6 +236,13 @@ static bool waits_for_plan(struct topology *t, uint32_t group)
     return false;
 }
 
+bool broker_group_is_disused(const struct broker *b, uint32_t group)
+{
+    const struct topology *t = b->params.topology;
+    return !b->leaders[group].node && !topology_group_is_usual(t, group) && !topology_group_queues(t, group) &&
+           broker_topology_is_caught_up(b);
+}
+
 /* A spare group that was lost with a removed node, and whose queues have been deleted. Every node that could hold a
  * replica of it is here, so it will never have a leader again, and nothing should wait for it. */
 bool control_group_is_abandoned(struct broker *b, uint32_t group)

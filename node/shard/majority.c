@@ -45,7 +45,7 @@ static void look(struct shard *s, void *arg)
             up += shard_peer_connected(s, nodes[i]);
             member |= nodes[i] == c->node;
         }
-        if (!member) continue;
+        if (!member || broker_group_is_disused(shard_broker(s), group)) continue;
         c->critical += count > 1 && up < count / 2 + 2; /* one more than the majority is needed */
         /* Not by counting places: a recovered group has fewer members. */
         c->stuck += !broker_leader(shard_broker(s), group) || leads_a_minority(s, group);

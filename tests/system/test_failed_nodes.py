@@ -80,3 +80,21 @@ def test_a_replica_without_a_free_node_stays():
         cluster.wait_settled(60, wanted=[1, 2, 3, 4])
         cluster.node(4).start()
         kit.wait_for("node 4 receives replicas again", lambda: len(on_node_4()) > 1, 60)
+
+
+@kit.limit(240)
+def test_a_lost_group_without_queues_is_ignored():
+    """A node is replaced once the queues that needed it are deleted, and their lost Raft groups fail no check afterwards"""
+    with kit.cluster(nodes=4, settings={**REPLACING, "publish_timeout_ms": 5000}) as cluster:
+        cluster.wait_settled(60)
+        with kit.connected(cluster.node(1)) as connection:
+            kit.declare(connection, "pair", arguments={"x-queue-type": "quorum", "x-quorum-initial-group-size": 2})
+        pair = next(group["placement"] for group in placements(cluster) if group["spare"])
+        failed, survivor = map(cluster.node, pair)
+        kit.kill(failed)
+        wait_for_event(cluster, f"member not_replaced node={failed.number} name={failed.name} reason=\"a Raft group has no majority")
+        survivor.change("DELETE", "/api/queues/%2F/pair", timeout=60)
+        wait_for_event(cluster, f"member removed_after_failure node={failed.number}")
+        for check in "node-is-quorum-critical", "ready-to-serve-clients":
+            kit.wait_for(f"{check} passes", lambda: survivor.get(f"/api/health/checks/{check}", kit.PATIENCE)[0] == 200, 60)
+        kit.wait_for("the alert ends", lambda: not kit.metric(survivor, "warren_groups_without_leader"))

@@ -26,7 +26,7 @@ static void look_at_groups(struct shard *s, void *arg)
     g->stopping |= shard_stopping(s);
     for (uint32_t id = shard_id(s); id < settings->placement.group_count; id += settings->shard_count) {
         bool there = topology_group_is_there(broker_topology(shard_broker(s)), id);
-        if (!there || broker_leader(shard_broker(s), id)) continue;
+        if (!there || broker_leader(shard_broker(s), id) || broker_group_is_disused(shard_broker(s), id)) continue;
         if (!id) g->no_meta_leader = true;
         g->leaderless++;
         g->leaderless_bits[id / 64 & 15] |= UINT64_C(1) << (id & 63);

@@ -21,7 +21,8 @@ static void count_leaderless_groups(struct shard *s, void *arg)
     uint64_t *count = arg;
     struct broker *b = shard_broker(s);
     for (uint32_t group = 0; group < shard_settings(s)->placement.group_count; group++)
-        *count += topology_group_is_there(broker_topology(b), group) && !broker_group_is_led(b, group);
+        *count += topology_group_is_there(broker_topology(b), group) && !broker_group_is_led(b, group) &&
+                  !broker_group_is_disused(b, group);
 }
 
 bool scrape_safety(struct scrape *s, struct exposition *outer)

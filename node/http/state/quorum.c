@@ -44,6 +44,7 @@ static void look_at_shard(struct shard *s, void *arg)
                                                 .commit_index = status.commit_index,
                                                 .written_index = status.durable_index,
                                                 .target_index = status.commit_index};
+        if (broker_group_is_disused(shard_broker(s), id)) continue; /* Without voters, it is never behind. */
         for (uint32_t i = 0; i < status.member_count; i++)
             if (status.members[i].role == GROUP_VOTER) v->groups[id].voters |= bit_of(status.members[i].node);
     }
