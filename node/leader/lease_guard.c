@@ -67,8 +67,9 @@ static bool time_runs_out_unfairly(const struct host *h)
 {
     const struct broker *b = h->broker;
     uint64_t now_ms = group_machine_ms_at(h->group, b->now_ms);
-    /* During a stall, entries may pile up unapplied, so the machine does not show which check is the last one. */
-    if (any_disk_is_stalled(b) && queue_machine_half_is_due(h->queues, now_ms)) return true;
+    /* During a stall, entries may pile up unapplied. One of them may have sent the last check an interval ago.
+     * A mark suspends the group's queues, so marking every check could stop their TTLs and limits for the whole stall. */
+    if (any_disk_is_stalled(b) && queue_machine_half_is_overdue(h->queues, now_ms)) return true;
     return queue_machine_expires_queue(h->queues, now_ms, in_machine_time(b, now_ms, b->connects_refused_ms)) ||
            queue_machine_abandons_half(h->queues, now_ms, answerable_since, h);
 }

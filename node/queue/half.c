@@ -357,9 +357,16 @@ static bool abandons(const struct halves *all, size_t at, uint64_t now_ms, half_
     return abandons(all, 2 * at + 1, now_ms, since, arg) || abandons(all, 2 * at + 2, now_ms, since, arg);
 }
 
-bool queue_machine_half_is_due(const struct queue_machine *m, uint64_t now_ms)
+static bool is_overdue(const struct halves *all, size_t at, uint64_t now_ms)
 {
-    return halves_time(&m->halves) <= now_ms;
+    if (at >= all->count || all->heap[at]->due_ms > now_ms) return false;
+    if (all->heap[at]->due_ms + all->heap[at]->check_after_ms <= now_ms) return true;
+    return is_overdue(all, 2 * at + 1, now_ms) || is_overdue(all, 2 * at + 2, now_ms);
+}
+
+bool queue_machine_half_is_overdue(const struct queue_machine *m, uint64_t now_ms)
+{
+    return is_overdue(&m->halves, 0, now_ms);
 }
 
 bool queue_machine_abandons_half(const struct queue_machine *m, uint64_t now_ms, half_answerable_cb *since,

@@ -82,8 +82,8 @@ void queue_machine_owners(const struct queue_machine *m, queue_owner_cb *each, v
 
 /* Returns true if an entry at `now_ms` would end the x-expires period of a queue last used before `began_ms`. */
 bool queue_machine_expires_queue(const struct queue_machine *m, uint64_t now_ms, uint64_t began_ms);
-/* Returns true if an entry at `now_ms` would send a status check or abandon a half message. */
-bool queue_machine_half_is_due(const struct queue_machine *m, uint64_t now_ms);
+/* Returns true if a half message has been due for a whole interval between its status checks at `now_ms`. */
+bool queue_machine_half_is_overdue(const struct queue_machine *m, uint64_t now_ms);
 /* Returns the time since which clients can answer status checks. `check_queue` has no data if none is set. */
 typedef uint64_t half_answerable_cb(const void *arg, struct slice vhost, struct slice check_queue);
 /* Returns true if an entry at `now_ms` would abandon a half message whose last check is from before that time. */

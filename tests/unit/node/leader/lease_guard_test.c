@@ -111,18 +111,28 @@ static void entries_that_pile_up_in_a_stall_use_up_no_check(void **state)
 {
     struct guarded *g = *state;
     g->broker.disk_stalled = true;
-    assert_false(marks_after(g, INTERVAL_MS - 1));
+    assert_false(marks_after(g, 2 * INTERVAL_MS - 1));
     assert_true(marks_after(g, 1));
     assert_true(marks_after(g, INTERVAL_MS));
+}
+
+static void a_check_that_falls_due_in_a_stall_suspends_no_queue(void **state)
+{
+    struct guarded *g = *state;
+    g->broker.disk_stalled = true;
+    assert_false(marks_after(g, INTERVAL_MS));
+    assert_false(g->host.resume_wanted);
 }
 
 static void the_meta_group_is_asked_to_confirm_only_after_the_stall(void **state)
 {
     struct guarded *g = *state;
+    send_last_check(g);
     g->broker.disk_stalled = true;
     assert_true(marks_after(g, INTERVAL_MS));
     assert_true(g->host.resume_ticket == TICKET_WITHHELD);
     g->broker.disk_stalled = false;
+    pass(g->bench, INTERVAL_MS); /* An entry ends the transaction, so nothing is due any more. */
     assert_false(marks_after(g, 1));
     assert_true(g->host.resume_wanted);
     assert_int_equal(g->host.resume_ticket, 0);
@@ -135,6 +145,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_local_stall_that_has_ended_repeats_the_last_check, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_stall_on_another_node_repeats_the_last_check, set_up, tear_down),
         cmocka_unit_test_setup_teardown(entries_that_pile_up_in_a_stall_use_up_no_check, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_check_that_falls_due_in_a_stall_suspends_no_queue, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_meta_group_is_asked_to_confirm_only_after_the_stall, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
