@@ -53,6 +53,8 @@ struct failed_nodes {
 bool reports_have_majority_without(struct broker *b, const struct report *reports, uint8_t node);
 /* Updates `f`, and removes a failed node that holds no replicas. `reports` is indexed by group. Call it before each plan. */
 void failed_nodes_check(struct broker *b, struct failed_nodes *f, const struct report *reports);
+/* Resets the state when this node does not lead the meta group. */
+void failed_nodes_forget(struct broker *b, struct failed_nodes *f);
 /* Returns the bit of the node whose replica of `group` should move to another node now, or 0. */
 uint64_t failed_nodes_to_vacate(const struct broker *b, const struct failed_nodes *f, uint32_t group);
 

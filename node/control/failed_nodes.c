@@ -183,6 +183,14 @@ void failed_nodes_check(struct broker *b, struct failed_nodes *f, const struct r
     }
 }
 
+/* A removal often moves the meta group's leadership before the next check could log it. */
+void failed_nodes_forget(struct broker *b, struct failed_nodes *f)
+{
+    for (unsigned node = 1; f->removing && node < MEMBERS_MAX; node++)
+        if (topology_member(b->params.topology, node)->state == MEMBER_GONE) note_removal(b, f, node);
+    *f = (struct failed_nodes){0};
+}
+
 uint64_t failed_nodes_to_vacate(const struct broker *b, const struct failed_nodes *f, uint32_t group)
 {
     uint64_t failed = f->vacated & placed_nodes(topology_placed(b->params.topology, group));

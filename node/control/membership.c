@@ -395,10 +395,11 @@ static void look_at_level(struct broker *b)
                      (told && topology_level(t) && topology_level_of_members(t) <= topology_level(t));
 }
 
-static void not_in_control(struct membership *m)
+static void not_in_control(struct broker *b)
 {
+    struct membership *m = b->membership;
     wanted_forget(m->wanted);
-    m->failed = (struct failed_nodes){0};
+    failed_nodes_forget(b, &m->failed);
     m->settled = false;
 }
 
@@ -412,7 +413,7 @@ void membership_tick(struct broker *b)
     if (b->params.shard) return;
     if (b->hosts[0]) tell_self(b);
     if (control_is_here(b)) control(b);
-    else not_in_control(m);
+    else not_in_control(b);
     look_at_level(b);
 }
 
