@@ -94,7 +94,8 @@ def test_a_lost_group_without_queues_is_ignored():
         kit.kill(failed)
         wait_for_event(cluster, f"member not_replaced node={failed.number} name={failed.name} reason=\"a Raft group has no majority")
         survivor.change("DELETE", "/api/queues/%2F/pair", timeout=60)
-        wait_for_event(cluster, f"member removed_after_failure node={failed.number}")
+        kit.wait_for("the node is removed", lambda: failed.number not in member_ids(survivor), 90)
         for check in "node-is-quorum-critical", "ready-to-serve-clients":
             kit.wait_for(f"{check} passes", lambda: survivor.get(f"/api/health/checks/{check}", kit.PATIENCE)[0] == 200, 60)
-        kit.wait_for("the alert ends", lambda: not kit.metric(survivor, "warren_groups_without_leader"))
+        kit.wait_for("only the node with a replica of the group raises the alert", lambda: all(
+            kit.metric(node, "warren_groups_without_leader") == (node is survivor) for node in kit.others(cluster, failed)))

@@ -215,6 +215,24 @@ def test_the_only_replica_of_a_queue_holds_the_replacement_up() -> None:
 
 
 @kit.limit(240)
+def test_an_empty_group_of_two_survives_a_lost_disk() -> None:
+    """The Raft group of a deleted queue with two replicas grows, so that a lost disk leaves no replica without a leader"""
+    with kit.cluster(settings=SETTINGS) as cluster:
+        wait_until_whole(cluster)
+        first = cluster.nodes[0]
+        fill(first, "pair", arguments={"x-quorum-initial-group-size": 2})
+        victim = cluster.leader("pair")
+        witness = kit.others(cluster, victim)[0]
+        first.change("DELETE", "/api/queues/%2F/pair")
+        kit.wait_for("the group grows", lambda: all(len(group["placement"]) == 3 for group in first.get_json("/api/cluster/groups")))
+        cluster.wait_settled(PATIENCE)
+        wipe(victim)
+        victim.start()
+        wait_until_whole(cluster)
+        kit.wait_for("every group has a leader", lambda: all(group["leader"] for group in witness.get_json("/api/cluster/groups")))
+
+
+@kit.limit(240)
 def test_a_namesake_does_not_replace_a_running_member() -> None:
     """A second process under a member's name waits; a node with a name of its own gets an ID without asking for one"""
     with kit.cluster(settings=SETTINGS) as cluster:

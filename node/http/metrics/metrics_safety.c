@@ -16,13 +16,15 @@ static void put_certificate(void *arg, const char *protocol, const char *address
     buf_close(&labels);
 }
 
+/* A replica of a disused group counts, because it keeps this node's log from being trimmed. */
 static void count_leaderless_groups(struct shard *s, void *arg)
 {
     uint64_t *count = arg;
     struct broker *b = shard_broker(s);
-    for (uint32_t group = 0; group < shard_settings(s)->placement.group_count; group++)
+    const struct node_settings *settings = shard_settings(s);
+    for (uint32_t group = shard_id(s); group < settings->placement.group_count; group += settings->shard_count)
         *count += topology_group_is_there(broker_topology(b), group) && !broker_group_is_led(b, group) &&
-                  !broker_group_is_disused(b, group);
+                  (broker_group(b, group) || !broker_group_is_disused(b, group));
 }
 
 bool scrape_safety(struct scrape *s, struct exposition *outer)
@@ -35,7 +37,7 @@ bool scrape_safety(struct scrape *s, struct exposition *outer)
     members_close(&members);
     expose(&own, "members", "gauge", "Number of cluster members", members_count(s->http));
     expose(&own, "members_up", "gauge", "Number of cluster members that this node can reach, including itself", up);
-    shard_call_any(node_shard(s->http->params.node, 0), count_leaderless_groups, &leaderless);
+    each_shard(s->http, count_leaderless_groups, &leaderless);
     expose(&own, "groups_without_leader", "gauge", "Number of Raft groups for which this node knows no leader",
            leaderless);
     expose_head(&own, "certificate_not_after_seconds", "gauge",
