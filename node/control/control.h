@@ -47,7 +47,8 @@ bool broker_level_is_known(const struct broker *b);
 /* The topology names this process: it holds all that the cluster had decided before this node was (re)started. */
 bool broker_topology_is_caught_up(const struct broker *b);
 /* Returns true for a spare group that has neither queues nor a known leader. It may have been lost with a node, and then
- * stays like that for ever, so checks that protect the availability of queues must ignore it. */
+ * stays like that for ever, so checks that protect the availability of queues must ignore it. It can still hold
+ * forwarded messages, so nothing may be removed automatically on the strength of this. */
 bool broker_group_is_disused(const struct broker *b, uint32_t group);
 
 #endif

@@ -18,7 +18,9 @@ enum obstacle { OBSTACLE_NONE, OBSTACLE_NODES, OBSTACLE_MAJORITY, OBSTACLE_TARGE
 
 static const char *const obstacles[] = {
     [OBSTACLE_NODES] = "too few nodes are running; add a node",
-    [OBSTACLE_MAJORITY] = "a Raft group has no majority without this node; start the missing nodes",
+    [OBSTACLE_MAJORITY] =
+        "a Raft group has no majority without this node; start the missing nodes, or remove this node "
+        "with warrenctl forget_cluster_node",
     [OBSTACLE_TARGET] = "no running node is free to take one of its replicas; add a node",
 };
 
@@ -65,10 +67,11 @@ static bool has_majority_without(const struct broker *b, const struct report *r,
     return connected > voters / 2;
 }
 
+/* A group without queues counts too, because it may still hold the dead letters of a deleted queue. */
 bool reports_have_majority_without(struct broker *b, const struct report *reports, uint8_t node)
 {
     for (uint32_t group = 0; group < b->params.group_count; group++) {
-        if (!topology_group_is_there(b->params.topology, group) || broker_group_is_disused(b, group)) continue;
+        if (!topology_group_is_there(b->params.topology, group) || control_group_is_abandoned(b, group)) continue;
         if (!has_majority_without(b, &reports[group], node)) return false;
     }
     return true;
@@ -105,7 +108,7 @@ static bool holds_nothing(struct broker *b, const struct report *reports, uint8_
     const struct topology *t = b->params.topology;
     bool holds = false;
     for (uint32_t group = 1; group < b->params.group_count; group++) {
-        if (!topology_group_is_there(t, group) || broker_group_is_disused(b, group)) continue;
+        if (!topology_group_is_there(t, group) || control_group_is_abandoned(b, group)) continue;
         bool placed = placed_nodes(topology_placed(t, group)) & bit(node);
         if (placed && !has_free_node(b, group)) *obstacle = OBSTACLE_TARGET;
         holds |= placed || reports[group].changing || is_in_report(&reports[group], node);

@@ -84,7 +84,7 @@ def test_a_replica_without_a_free_node_stays():
 
 @kit.limit(240)
 def test_a_lost_group_without_queues_is_ignored():
-    """A node is replaced once the queues that needed it are deleted, and their lost Raft groups fail no check afterwards"""
+    """A node can be removed once the queues that needed it are deleted, and their lost Raft groups fail no check afterwards"""
     with kit.cluster(nodes=4, settings={**REPLACING, "publish_timeout_ms": 5000}) as cluster:
         cluster.wait_settled(60)
         with kit.connected(cluster.node(1)) as connection:
@@ -94,8 +94,32 @@ def test_a_lost_group_without_queues_is_ignored():
         kit.kill(failed)
         wait_for_event(cluster, f"member not_replaced node={failed.number} name={failed.name} reason=\"a Raft group has no majority")
         survivor.change("DELETE", "/api/queues/%2F/pair", timeout=60)
+        survivor.change("DELETE", f"/api/cluster/members/{failed.number}", timeout=60)
         kit.wait_for("the node is removed", lambda: failed.number not in member_ids(survivor), 90)
         for check in "node-is-quorum-critical", "ready-to-serve-clients":
             kit.wait_for(f"{check} passes", lambda: survivor.get(f"/api/health/checks/{check}", kit.PATIENCE)[0] == 200, 60)
         kit.wait_for("only the node with a replica of the group raises the alert", lambda: all(
             kit.metric(node, "warren_groups_without_leader") == (node is survivor) for node in kit.others(cluster, failed)))
+
+
+@kit.limit(240)
+def test_dead_letters_of_a_deleted_queue_stop_the_replacement():
+    """A node that has the only copy of pending dead letters stays a member, and forwards them when it returns"""
+    limited = {"x-queue-type": "quorum", "x-overflow": "reject-publish"}
+    with kit.cluster(nodes=4, settings=REPLACING) as cluster:
+        cluster.wait_settled(60)
+        with kit.connected(cluster.node(1)) as connection:
+            kit.declare(connection, "target", arguments={**limited, "x-max-length": 5})
+            kit.declare(connection, "source", arguments={
+                **limited, "x-quorum-initial-group-size": 1, "x-message-ttl": 1, "x-dead-letter-exchange": "",
+                "x-dead-letter-routing-key": "target", "x-dead-letter-strategy": "at-least-once"})
+            kit.publish(connection, "source", kit.numbered(20))
+            kit.wait_for("all messages have expired",
+                         lambda: not connection.call(1, "queue.declare", queue="source", passive=True).fields["message_count"])
+            failed = cluster.leader("source")
+            connection.call(1, "queue.delete", queue="source")
+        kit.kill(failed)
+        wait_for_event(cluster, f"member not_replaced node={failed.number} name={failed.name} reason=\"a Raft group has no majority")
+        kit.start(cluster, failed)
+        with kit.connected(failed) as connection:
+            kit.check_equal(kit.bodies_of(kit.consume(connection, "target", 20, timeout=60)), kit.numbered(20), "the dead letters")
