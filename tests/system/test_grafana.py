@@ -19,7 +19,7 @@ def test_every_figure_of_the_dashboard_exists():
     with kit.cluster() as cluster, kit.connected(cluster.nodes[0]) as connection:
         kit.declare(connection, "q")
         kit.publish(connection, "q", kit.numbered(10))
-        status, body = cluster.nodes[0].get("/metrics")
+        status, body = cluster.leader("q").get("/metrics")  # Some figures are served only for the groups that a node leads.
         kit.check_equal(status, 200, "/metrics")
         served = set(re.findall(r"^([a-z_]+)", body.decode(), re.MULTILINE))
         drawn = {(title, name) for title, expression in expressions() for name in re.findall(r"\b((?:rabbitmq|warren)_[a-z_]+)\b(?!=|\s*[,)]\s*(?:rabbitmq_node|rabbitmq_identity))", expression)}
