@@ -57,8 +57,8 @@ uint32_t forward_bytes_max(const struct host *h);
 /* forward_route.c */
 void forward_route_turn(struct host *h);
 /* Builds the route to one lane from the details that forward_route_turn() gave it. `route` borrows from `details`. Its
- * queue must be in the topology. */
-void forward_route_of_lane(const struct host *h, uint64_t target, uint32_t group, struct slice details,
+ * queue must be in the topology. Returns true if the message was routed as an at-least-once dead letter. */
+bool forward_route_of_lane(const struct host *h, uint64_t target, uint32_t group, struct slice details,
                            struct route *route);
 
 /* forward_send.c */

@@ -5,11 +5,16 @@
 #include "node/leader/forward_message.h"
 #include "node/leader/leader_internal.h"
 #include "node/queue/forward_command.h"
+#include "router/members.h"
+
+enum { DETAILS_WAITS = 1 };
 
 /* --- destinations --- */
 
-/* A queue behind a deduplicating exchange has that exchange's window as its details; any other queue has none. */
-static void put_queue(struct buf *destinations, const struct route *route, const struct route_target *target)
+/* A queue's details are the window of the deduplicating exchange that it is behind, if any, and then one byte if the
+ * message `waits` while the queue is full. A window is longer than one byte. */
+static void put_queue(struct buf *destinations, const struct route *route, const struct route_target *target,
+                      bool waits)
 {
     struct buf details = {0};
     if (target->windowed) {
@@ -17,6 +22,7 @@ static void put_queue(struct buf *destinations, const struct route *route, const
         buf_put_varint(&details, route->window.size);
         buf_put_varint(&details, route->window.ttl_ms);
     }
+    if (waits) buf_put_u8(&details, DETAILS_WAITS);
     forward_destination_put(destinations,
                             &(struct forward_destination){target->queue, target->group, buf_slice(&details)});
     buf_close(&details);
@@ -43,15 +49,20 @@ static int by_queue(const void *a, const void *b)
     return x->queue < y->queue ? -1 : x->queue > y->queue;
 }
 
-static void put_destinations(struct buf *destinations, const struct host *h, struct route *route)
+/* A dead letter's strategy is recorded with its targets. Otherwise, a policy that names other targets and `at-most-once`
+ * would make the former targets discard the dead letters that are waiting for them. */
+static void put_destinations(struct buf *destinations, const struct host *h, const struct forward_message *m,
+                             struct route *route)
 {
+    bool waits = m->record->code < DEAD_DUE && m->death.at_least_once &&
+                 topology_level(h->broker->params.topology) >= LEVEL_OF_REPAIR;
     if (route->count > 1) qsort(route->targets, route->count, sizeof *route->targets, by_queue);
-    for (size_t i = 0; i < route->count; i++) put_queue(destinations, route, &route->targets[i]);
+    for (size_t i = 0; i < route->count; i++) put_queue(destinations, route, &route->targets[i], waits);
     for (uint32_t group = 1; route->store_count && group < h->broker->params.group_count; group++)
         put_exchanges(destinations, route, group);
 }
 
-void forward_route_of_lane(const struct host *h, uint64_t target, uint32_t group, struct slice details,
+bool forward_route_of_lane(const struct host *h, uint64_t target, uint32_t group, struct slice details,
                            struct route *route)
 {
     struct reader r = reader_of(details);
@@ -66,16 +77,18 @@ void forward_route_of_lane(const struct host *h, uint64_t target, uint32_t group
                                                                        .exchange = store.exchange,
                                                                        .owner = store.owner};
         }
-        return;
+        return false;
     }
     const struct queue_record *queue = topology_queue_by_id(h->broker->params.topology, target);
     CHECK(queue);
     route_add_queue(route, queue);
-    if (!details.size) return;
-    route->targets[0].windowed = true;
-    route->window.exchange = reader_counted(&r);
-    route->window.size = reader_varint(&r);
-    route->window.ttl_ms = reader_varint(&r);
+    if (details.size > 1) {
+        route->targets[0].windowed = true;
+        route->window.exchange = reader_counted(&r);
+        route->window.size = reader_varint(&r);
+        route->window.ttl_ms = reader_varint(&r);
+    }
+    return reader_left(&r) && reader_u8(&r) == DETAILS_WAITS;
 }
 
 /* --- decisions --- */
@@ -102,7 +115,7 @@ static bool decide(struct host *h, const struct effect *record, struct slice con
     struct command_route c = {.topology_index = topology_index(h->broker->params.topology), .number = record->number};
     forward_message_open(&message, h, record, content);
     enum forward_way way = forward_message_route(&message, h, &route, &reason);
-    if (way == FORWARD_WAY_FOUND) put_destinations(&destinations, h, &route);
+    if (way == FORWARD_WAY_FOUND) put_destinations(&destinations, h, &message, &route);
     c.verdict = way == FORWARD_WAY_FOUND ? VERDICT_SEND : way == FORWARD_WAY_LATER ? VERDICT_RETRY : VERDICT_DISCARD;
     c.value = way == FORWARD_WAY_LATER ? forward_retry_ms(h) : way == FORWARD_WAY_NONE ? reason : 0;
     c.destinations = buf_slice(&destinations);

@@ -206,7 +206,7 @@ static void add_message(struct host *h, const struct sending_lane *lane, const s
     forward_message_open(&message, h, record, content);
     forward_message_publish(&message, &publish);
     if (!publish.marks && (lane->target & FORWARD_TO_EXCHANGES)) publish.marks = &message.death.marks;
-    forward_route_of_lane(h, lane->target, lane->group, details, &route);
+    if (forward_route_of_lane(h, lane->target, lane->group, details, &route)) publish.flags |= ENQUEUE_WHOLE;
     batch->number = record->number;
     unsigned shares = publish_shares(&route, &publish, false, add_share, batch);
     CHECK(shares == 1);

@@ -327,6 +327,37 @@ def test_a_history_is_no_route_for_dead_letters():
         kit.check_equal(sorted(kit.bodies_of(kit.consume(connection, "failed", 5))), kit.numbered(5), "the dead letters")
 
 
+def test_waiting_dead_letters_keep_their_strategy():
+    """Dead letters that wait for a full target reach it, although a new policy names another target and at-most-once"""
+    with kit.cluster(nodes=1, settings={"cluster.groups": 1}) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        api = Api(cluster.nodes[0])
+
+        def send_dead_letters_to(queue, strategy, status):
+            api.put("/policies/%2F/work", {"pattern": "^work$", "definition": {
+                "dead-letter-exchange": "", "dead-letter-routing-key": queue, "dead-letter-strategy": strategy}}, status)
+
+        send_dead_letters_to("full", "at-least-once", 201)
+        kit.declare(connection, "full", arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+        kit.declare(connection, "other")
+        kit.declare(connection, "work", arguments={"x-message-ttl": 1})
+        kit.publish(connection, "work", kit.numbered(5))
+        kit.wait_for("four dead letters wait", lambda: api.get("/queues/%2F/work").get("messages_dlx") == 4)
+        # A group routes its dead letters in order, so this one arrives after the others were routed.
+        kit.declare(connection, "marker", arguments={"x-message-ttl": 1, **dead_letters_to("other")})
+        kit.publish(connection, "marker", [b"marker"])
+        wait_for_messages(connection, "other", 1)
+        send_dead_letters_to("other", "at-most-once", 204)
+
+        def follows_new_policy():
+            kit.publish(connection, "work", [b"later"])
+            return ready(connection, "other") > 1
+
+        kit.wait_for("the new policy is in force", follows_new_policy)
+        for body in kit.numbered(5):
+            wait_for_messages(connection, "full", 1)
+            kit.check_equal(kit.get(connection, "full").body, body, "the next dead letter")
+
+
 def test_a_second_attempt_is_no_cycle():
     """A dead letter that is moved or replayed to the start of a chain of dead-letter queues passes through the chain again"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
