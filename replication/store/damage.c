@@ -40,6 +40,7 @@ uint64_t store_damaged_dead_bytes(const struct store *store)
     return bytes;
 }
 
+/* A stream segment that a transfer has made obsolete, or that was dropped during one, stays until a checkpoint ends. */
 bool store_damage_wants_checkpoint(const struct store *store)
 {
     const struct segment *s;
@@ -47,7 +48,7 @@ bool store_damage_wants_checkpoint(const struct store *store)
     for (size_t at = 0; store->damage.files && (s = map_u64_next(&store->segments, &at, NULL));)
         if (s->damaged && s->current && (!s->live || s->damaged == FILE_PATCHED)) return true;
     for (size_t at = 0; store->damage.files && (r = map_u64_next(&store->runs.by_number, &at, NULL));)
-        if (r->damaged > FILE_DAMAGED && r->live) return true;
+        if (r->live ? r->damaged > FILE_DAMAGED : r->damaged && !r->users) return true;
     return false;
 }
 

@@ -32,7 +32,7 @@ uint32_t store_damaged_files(const struct store *store);
 /* Returns the bytes in damaged segments that no message needs and that a checkpoint cannot free. */
 uint64_t store_damaged_dead_bytes(const struct store *store);
 
-/* Returns whether the next checkpoint will end the mark of a file that is patched, or has no messages left. */
+/* Returns whether the next checkpoint will end the mark of a file that is patched or no longer needed. */
 bool store_damage_wants_checkpoint(const struct store *store);
 
 /* Reports that the state machine could not read a part of its state, and no longer matches the other replicas. From then

@@ -90,9 +90,15 @@ void segment_remove_file(struct store *store, const struct segment *s)
     executor_submit(store->params.executor, &r->job);
 }
 
+/* No transfer reuses a damaged segment, so it is not kept for one. */
+static bool segment_is_needed(const struct segment *s)
+{
+    return s->live || s->current || s->writing || s->users || (s->spare && !s->damaged);
+}
+
 void segment_drop_if_unused(struct store *store, struct segment *s)
 {
-    if (s->live || s->current || s->writing || s->users || s->spare || store->counts_closed) return;
+    if (segment_is_needed(s) || store->counts_closed) return;
     struct segment name = {.key = s->key, .id = s->id};
     segment_forget(store, s); /* which closes the file first: who closes it last frees its blocks */
     segment_remove_file(store, &name);
@@ -105,7 +111,7 @@ void segments_drop_unused(struct store *store)
         size_t at = 0, before = store->segments.count;
         struct segment *s;
         while ((s = map_u64_next(&store->segments, &at, NULL))) {
-            if (s->live || s->current || s->writing || s->users || s->spare) continue;
+            if (segment_is_needed(s)) continue;
             segment_drop_if_unused(store, s);
             break;
         }

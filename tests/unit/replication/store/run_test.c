@@ -570,6 +570,30 @@ static void only_what_is_missing_of_a_run_is_sent(void **state)
     bench_destroy(to);
 }
 
+static void a_damaged_run_that_a_transfer_replaces_calls_for_a_checkpoint(void **state)
+{
+    struct run_bench *r = *state;
+    struct run_bench from = {.b = bench_create()};
+    struct err err;
+    uint64_t kept;
+    append(r, 3, 100);
+    checkpoint(r, 1);
+    assert_true(disk_flip(r->b->files.disk, BENCH_FOLDER "/run-0000000000000007.data", 9));
+    run_fetch(r->run, &(struct run_want){0, 0, 1000}, on_piece, r);
+    run_reads(r->b);
+    assert_int_equal(store_damaged_files(r->b->store), 1);
+    assert_false(store_damage_wants_checkpoint(r->b->store));
+
+    checkpoint(&from, 10); /* It names no run. */
+    carry(&from, r->b, 100, &kept, &err);
+    run_drop(r->run);
+    assert_true(store_damage_wants_checkpoint(r->b->store));
+    checkpoint(r, 11);
+    assert_int_equal(store_damaged_files(r->b->store), 0);
+    assert_false(store_damage_wants_checkpoint(r->b->store));
+    bench_destroy(from.b);
+}
+
 static void a_transfer_that_broke_off_goes_on_where_it_was(void **state)
 {
     struct run_bench *r = *state;
@@ -809,6 +833,7 @@ int main(void)
         T(a_run_that_could_not_be_synced_ends_the_store),
         cmocka_unit_test(a_crash_at_any_operation_leaves_what_the_manifest_says),
         T(only_what_is_missing_of_a_run_is_sent),
+        T(a_damaged_run_that_a_transfer_replaces_calls_for_a_checkpoint),
         T(a_transfer_that_broke_off_goes_on_where_it_was),
         T(a_run_that_is_dropped_meanwhile_ends_the_transfer),
         T(a_dropped_run_reaches_who_has_none_of_it),

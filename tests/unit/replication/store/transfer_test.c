@@ -422,6 +422,29 @@ static void kept_segments_are_deleted_if_no_transfer_follows(void **state)
     assert_int_equal(store_disk_bytes(p->to->store), 0);
 }
 
+static void a_damaged_segment_is_not_kept_for_the_next_transfer(void **state)
+{
+    struct pair *p = *state;
+    interrupt_a_transfer(p);
+    open_sink(p);
+    carry_all(p);
+    finish_transfer(p);
+    install(p);
+    open_sink(p); /* This transfer finds all segments here, and is interrupted. */
+    transfer_sink_close(p->sink);
+    p->sink = NULL;
+    assert_true(disk_flip(p->to->files.disk, BENCH_FOLDER "/seg-00000003-00000001.seg", p->where[0].offset));
+    fetch(p->to, p->where[0]);
+    assert_int_equal(store_damaged_files(p->to->store), 1);
+
+    store_forget_counts(p->to->store);
+    begin(p->to, 200);
+    finish_well(p->to, "no messages");
+    run_jobs(p->to);
+    assert_int_equal(store_damaged_files(p->to->store), 0);
+    assert_int_equal(count_segments(p->to), 2);
+}
+
 static void the_manifest_itself_is_a_range_too(void **state)
 {
     struct pair *p = *state;
@@ -519,6 +542,7 @@ int main(void)
         TRANSFER_TEST(segments_that_are_there_are_not_fetched_again),
         TRANSFER_TEST(an_interrupted_transfer_keeps_its_complete_segments),
         TRANSFER_TEST(kept_segments_are_deleted_if_no_transfer_follows),
+        TRANSFER_TEST(a_damaged_segment_is_not_kept_for_the_next_transfer),
         TRANSFER_TEST(a_store_without_a_checkpoint_has_nothing_to_send),
         TRANSFER_TEST(everything_comes_over_and_survives_a_restart),
         TRANSFER_TEST(after_an_installation_checkpoints_go_on),
