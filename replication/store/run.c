@@ -59,6 +59,7 @@ struct run *run_restore(struct store *store, uint64_t number)
     if (!r || !r->current || r->live) return NULL;
     r->live = true;
     store->live += r->size;
+    store->disk += r->size;
     return r;
 }
 
@@ -284,7 +285,10 @@ void runs_forget_live(struct store *store)
 {
     size_t at = 0;
     struct run *r;
-    while ((r = map_u64_next(&store->runs.by_number, &at, NULL))) r->live = false;
+    while ((r = map_u64_next(&store->runs.by_number, &at, NULL))) {
+        if (r->live) store->disk -= r->size;
+        r->live = false;
+    }
 }
 
 void runs_close(struct store *store)

@@ -295,7 +295,6 @@ static int read_manifest(struct store *store, struct err *err)
     }
     for (uint32_t i = 0; i < store->manifest.run_count; i++) {
         struct manifest_run named = manifest_run(&store->manifest, i);
-        store->disk += named.size;
         code = run_check_files(map_u64_get(&store->runs.by_number, named.number), err);
         if (code) return code;
     }

@@ -558,6 +558,7 @@ static void only_what_is_missing_of_a_run_is_sent(void **state)
     settle(to, 21);
     assert_ptr_equal(run_restore(to->store, 7), other.run);
     assert_int_equal(run_written(other.run), r->next);
+    assert_int_equal(store_disk_bytes(to->store), run_size(other.run));
     reads_all(&other, r->next);
     other.next = r->next;
     append(&other, 3, 30); /* and it goes on from there */
@@ -565,6 +566,7 @@ static void only_what_is_missing_of_a_run_is_sent(void **state)
     reads_all(&other, r->next + 3);
     bench_reopen(to);
     other.run = run_restore(to->store, 7);
+    assert_int_equal(store_disk_bytes(to->store), run_size(other.run));
     reads_all(&other, r->next);
     blob_unref(other.piece.blob);
     bench_destroy(to);
