@@ -8,8 +8,6 @@
 #include "node/control/control_internal.h"
 #include "node/logger/logger.h"
 
-enum { LOST_GROUP_AFTER_MS = 30000 /* far longer than an election */ };
-
 struct answer {
     struct broker *b;
     const struct topology *t;

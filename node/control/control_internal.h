@@ -9,6 +9,7 @@
 #include "router/members.h"
 
 enum { MEMBERSHIP_REPORT_OLD_MS = 5000 };
+enum { LOST_GROUP_AFTER_MS = 30000 /* far longer than an election */ };
 
 /* What a group's leader last told the meta group's leader. */
 struct report {

@@ -18,6 +18,7 @@ enum group_order { ORDER_ADD, ORDER_PROMOTE, ORDER_REMOVE, ORDER_HAND_OVER };
 struct membership {
     const struct membership_params *params;
     uint64_t next_ms, seed_ms, tell_ms, plan_ms, level_ms, assume_ms;
+    uint64_t incomplete_ms;  /* when a member was last seen disconnected, or this node did not lead the meta group */
     uint64_t level_until_ms; /* 0: no leader is known yet */
     bool level_known;        /* broker_level_is_known() */
     struct report *reports;  /* by group; shard 0 */
@@ -243,20 +244,33 @@ bool broker_group_is_disused(const struct broker *b, uint32_t group)
            broker_topology_is_caught_up(b);
 }
 
+static bool all_members_are_connected(const struct broker *b)
+{
+    uint64_t connected = control_connected_nodes(b);
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
+        uint8_t state = topology_member(b->params.topology, node)->state;
+        if (state != MEMBER_UNKNOWN && state != MEMBER_GONE && !(connected >> node & 1)) return false;
+    }
+    return true;
+}
+
 /* A spare group that was lost with a removed node, and whose queues have been deleted. Every node that could hold a
- * replica of it is here, so it will never have a leader again, and nothing should wait for it. */
+ * replica of it is here, so nothing should wait for it. This is also true of a group without queues during an election. */
 bool control_group_is_abandoned(struct broker *b, uint32_t group)
 {
     const struct topology *t = b->params.topology;
     bool any_removed = false;
     if (b->leaders[group].node || topology_group_is_usual(t, group) || topology_group_queues(t, group)) return false;
-    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
-        uint8_t state = topology_member(t, node)->state;
-        bool here = node == b->params.node || b->io->connected(b->io->self, node);
-        if (state != MEMBER_UNKNOWN && state != MEMBER_GONE && !here) return false;
-        any_removed |= state == MEMBER_GONE;
-    }
-    return any_removed;
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++) any_removed |= topology_member(t, node)->state == MEMBER_GONE;
+    return any_removed && all_members_are_connected(b);
+}
+
+/* Returns true if an abandoned group has had ample time to elect a leader with all members present. Until then, it may
+ * have the only copy of a deleted queue's dead letters on a node that has just restarted. */
+static bool stays_abandoned(struct broker *b, uint32_t group)
+{
+    return control_group_is_abandoned(b, group) && b->now_ms >= b->leaders[group].lost_ms + LOST_GROUP_AFTER_MS &&
+           b->now_ms >= b->membership->incomplete_ms + LOST_GROUP_AFTER_MS;
 }
 
 /* Returns true if the voters that remain without `node` have a connected majority. */
@@ -282,7 +296,7 @@ static void let_go(struct broker *b)
         if (topology_member(b->params.topology, node)->state != MEMBER_LEAVING) continue;
         bool holds = false;
         for (uint32_t g = 1; g < b->params.group_count && !holds; g++) {
-            if (!topology_group_is_there(b->params.topology, g) || control_group_is_abandoned(b, g)) continue;
+            if (!topology_group_is_there(b->params.topology, g) || stays_abandoned(b, g)) continue;
             const struct report *r = &b->membership->reports[g];
             bool fresh = report_is_fresh(b, r);
             holds = !fresh || find_member(r, node) >= 0 || is_placed(topology_placed(b->params.topology, g), node);
@@ -412,6 +426,7 @@ void membership_tick(struct broker *b)
         if (b->hosts[g] && host_leads(b->hosts[g])) report(b, g);
     if (b->params.shard) return;
     if (b->hosts[0]) tell_self(b);
+    if (!control_is_here(b) || !all_members_are_connected(b)) m->incomplete_ms = b->now_ms;
     if (control_is_here(b)) control(b);
     else not_in_control(b);
     look_at_level(b);

@@ -1,5 +1,6 @@
 """cluster.replace_failed_after_ms: a node that stays down is replaced, but only where that is safe."""
 
+import faults
 import kit
 from test_membership import SETTINGS, Load, check_nothing_lost, placements
 
@@ -102,24 +103,54 @@ def test_a_lost_group_without_queues_is_ignored():
             kit.metric(node, "warren_groups_without_leader") == (node is survivor) for node in kit.others(cluster, failed)))
 
 
+def leave_dead_letters_pending(cluster, bodies):
+    """Deletes a queue with one replica whose dead letters do not fit into the queue `target`. Returns that replica's node."""
+    limited = {"x-queue-type": "quorum", "x-overflow": "reject-publish"}
+    with kit.connected(cluster.node(1)) as connection:
+        kit.declare(connection, "target", arguments={**limited, "x-max-length": 5})
+        kit.declare(connection, "source", arguments={
+            **limited, "x-quorum-initial-group-size": 1, "x-message-ttl": 1, "x-dead-letter-exchange": "",
+            "x-dead-letter-routing-key": "target", "x-dead-letter-strategy": "at-least-once"})
+        kit.publish(connection, "source", bodies)
+        kit.wait_for("all messages have expired",
+                     lambda: not connection.call(1, "queue.declare", queue="source", passive=True).fields["message_count"])
+        holder = cluster.leader("source")
+        connection.call(1, "queue.delete", queue="source")
+    return holder
+
+
 @kit.limit(240)
 def test_dead_letters_of_a_deleted_queue_stop_the_replacement():
     """A node that has the only copy of pending dead letters stays a member, and forwards them when it returns"""
-    limited = {"x-queue-type": "quorum", "x-overflow": "reject-publish"}
     with kit.cluster(nodes=4, settings=REPLACING) as cluster:
         cluster.wait_settled(60)
-        with kit.connected(cluster.node(1)) as connection:
-            kit.declare(connection, "target", arguments={**limited, "x-max-length": 5})
-            kit.declare(connection, "source", arguments={
-                **limited, "x-quorum-initial-group-size": 1, "x-message-ttl": 1, "x-dead-letter-exchange": "",
-                "x-dead-letter-routing-key": "target", "x-dead-letter-strategy": "at-least-once"})
-            kit.publish(connection, "source", kit.numbered(20))
-            kit.wait_for("all messages have expired",
-                         lambda: not connection.call(1, "queue.declare", queue="source", passive=True).fields["message_count"])
-            failed = cluster.leader("source")
-            connection.call(1, "queue.delete", queue="source")
+        failed = leave_dead_letters_pending(cluster, kit.numbered(20))
         kit.kill(failed)
         wait_for_event(cluster, f"member not_replaced node={failed.number} name={failed.name} reason=\"a Raft group has no majority")
         kit.start(cluster, failed)
         with kit.connected(failed) as connection:
             kit.check_equal(kit.bodies_of(kit.consume(connection, "target", 20, timeout=60)), kit.numbered(20), "the dead letters")
+
+
+@kit.limit(300)
+def test_a_leaving_node_that_restarts_hands_over_its_dead_letters():
+    """A Raft group without queues does not count as lost while its only replica is slow to elect itself"""
+    bodies = [body.ljust(200000) for body in kit.numbered(20)]
+    with faults.cluster(nodes=5, settings={**SETTINGS, "cluster.groups": 1, "cluster.transfer_rate": "500KiB"}) as cluster:
+        cluster.wait_settled(60)
+        # Only a cluster that has removed a node can have lost a group.
+        cluster.node(1).change("POST", "/api/cluster/members/5/leave", timeout=60)
+        cluster.wait_settled(90, wanted=[1, 2, 3, 4])
+        kit.wait_for("node 5 is removed", lambda: 5 not in member_ids(cluster.node(1)), 90)
+        leaving = leave_dead_letters_pending(cluster, bodies)
+        witness = kit.others(cluster, leaving)[0]
+        witness.change("POST", f"/api/cluster/members/{leaving.number}/leave", timeout=60)
+        kit.kill(leaving)
+        logged = len(kit.read_log(leaving))
+        faults.of(leaving).delay_syncs(250)
+        leaving.start()
+        kit.wait_for("the node leads the group again", lambda: "group leads group=2" in kit.read_log(leaving)[logged:], 90)
+        faults.of(leaving).clear()
+        kit.wait_for("the node exits", lambda: "node stopped" in kit.read_log(leaving)[logged:], 90)
+        with kit.connected(witness) as connection:
+            kit.check(set(kit.bodies_of(kit.consume(connection, "target", 20, timeout=60))) == set(bodies), "the dead letters differ")
