@@ -83,6 +83,11 @@ class Call:
         """From now on, another node of the cluster than the named one is asked; for what is about a node that is down."""
         self._api = target.connect({name: value for name, value in self.options.items() if name != "node"}, self.timeout)
 
+    def ask_named_node(self):
+        """Sends all further requests to the node that -n names, even if --url leads to another one."""
+        if self.wanted_node and self.options.get("url"):
+            self._api = one_node.pin(*self.located, self.open_api)
+
     def node_or_url(self):
         """The same for lines above a result, which must not fail because nobody answers."""
         try:

@@ -106,6 +106,7 @@ def scrub(call: Call) -> Report | Message:
          SECTION, OWN, banner=lambda call: f"Checking the stored data of node {call.node_or_url()} ...")
 def check_data_integrity(call: Call) -> Report:
     path = "/api/health/checks/data-integrity"
+    call.ask_named_node()
     good, answer = health(call, path)
     answer = call.api.get(path) if good else answer
     lines = integrity_lines(answer if "scrub" in answer else None)

@@ -223,6 +223,9 @@ def test_divergent_meta_replica_is_reported():
         for other in kit.others(cluster, node):
             kit.wait_for("the others report it", lambda: kit.metric(other, "warren_replica_mismatches_total") and is_healthy(other))
         kit.wait_for("another node leads the meta group", lambda: node.get("/health/leader")[0] == 503)
+        elsewhere = f"http://{cluster.nodes[1].host}:{cluster.nodes[1].http_port}"
+        said = ctl(cluster, node, "--url", elsewhere, "check_data_integrity", code=69)
+        kit.check(f"Node {node.name} failed the check" in said, f"through another node's URL, the command says {said}")
 
 
 @kit.limit(180)
