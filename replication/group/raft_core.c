@@ -95,6 +95,15 @@ int core_submit_change(struct raft_core *c, struct slice conf, uint64_t now_ms)
     return submit(c, ENTRY_CHANGE, conf, now_ms);
 }
 
+void core_learn_commit(struct raft_core *c, uint64_t index)
+{
+    CHECK(core_state(c) != CORE_LEADER);
+    CHECK(index <= c->raft.last_stored);
+    if (index <= c->raft.commit_index) return;
+    c->raft.commit_index = index;
+    c->out->commit(c->arg, index);
+}
+
 void core_persisted(struct raft_core *c, uint64_t index, uint64_t now_ms)
 {
     if (index <= c->raft.last_stored) return;

@@ -94,6 +94,9 @@ int core_submit(struct raft_core *c, uint8_t type, uint64_t now_ms);
 /* A new configuration as an entry of its own. ERR_NOT_LEADER; ERR_BUSY: another one is not committed, or a transfer of
  * leadership runs. */
 int core_submit_change(struct raft_core *c, struct slice conf, uint64_t now_ms);
+/* Advances the commit index without a leader. The caller knows that the stored entry at `index` is committed, and that
+ * this happened in the current term or earlier. The core must not lead. */
+void core_learn_commit(struct raft_core *c, uint64_t index);
 void core_persisted(struct raft_core *c, uint64_t index, uint64_t now_ms);
 void core_snapshot_persisted(struct raft_core *c, uint64_t index, uint64_t term, uint64_t conf_index, struct slice conf,
                              uint64_t now_ms);

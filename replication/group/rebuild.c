@@ -124,12 +124,27 @@ static bool is_member(const struct group *g, uint8_t node)
     return false;
 }
 
+/* A restarted replica knows no commit beyond its checkpoint, and there is no leader to tell it while a majority is closed.
+ * If its log has the entry that the closed replica knows to be committed, the logs match up to there. With an older term
+ * than the sender's, it could still accept a deposed leader that overwrites the entry. */
+static void learn_commit(struct group *g, uint64_t sender_term, uint64_t index, uint64_t term)
+{
+    if (core_state(g->core) == CORE_LEADER || core_installing(g->core) || core_term(g->core) < sender_term) return;
+    if (!term || index > core_last_stored(g->core) || log_entry_term(g->params.log, g->params.id, index) != term)
+        return;
+    core_learn_commit(g->core, index);
+}
+
 /* Any intact replica can be the source, so that a group without a leader recovers too. */
 void rebuild_serve(struct group *g, uint8_t from, struct reader *r)
 {
     uint64_t least_index = reader_varint(r);
+    uint64_t sender_term = reader_varint(r);
+    uint64_t committed_index = reader_varint(r);
+    uint64_t committed_term = reader_varint(r);
     if (r->failed || g->params.rebuilds || !is_member(g, from)) return;
     if (damage_is_here(g)) return;
+    learn_commit(g, sender_term, committed_index, committed_term);
     if (g->snapshot_index >= least_index) outgoing_offer_at_least(g, from, least_index);
     else if (g->applied >= least_index && g->now_ms >= g->checkpoint_again_ms) group_checkpoint(g);
 }
@@ -162,6 +177,21 @@ static uint8_t next_source(struct group *g)
             return d->source;
     }
     return 0;
+}
+
+/* Everything up to the replica's last checkpoint is committed. The request names the oldest such entry whose term is still
+ * known, because a peer that lags is most likely to have that one. */
+static void send_request(struct group *g, uint8_t source)
+{
+    struct log_group_state state;
+    log_group_state(g->params.log, g->params.id, &state);
+    bool trails = state.first_index < state.snapshot_index;
+    struct buf b = transfer_head(TRANSFER_REBUILD, 0);
+    buf_put_varint(&b, least_index(g));
+    buf_put_varint(&b, state.term > state.snapshot_term ? state.term : state.snapshot_term);
+    buf_put_varint(&b, trails ? state.first_index : state.snapshot_index);
+    buf_put_varint(&b, trails ? log_entry_term(g->params.log, g->params.id, state.first_index) : state.snapshot_term);
+    transfer_send(g, source, &b, NULL);
 }
 
 void rebuild_open(struct group *g)
@@ -205,9 +235,7 @@ void rebuild_fetch_turn(struct group *g)
     } else if (g->now_ms >= d->ask_at_ms) {
         uint8_t source = next_source(g);
         if (!source) return;
-        struct buf b = transfer_head(TRANSFER_REBUILD, 0);
-        buf_put_varint(&b, least_index(g));
-        transfer_send(g, source, &b, NULL);
+        send_request(g, source);
         d->ask_at_ms = g->now_ms + ASK_AGAIN_MS;
     }
 }

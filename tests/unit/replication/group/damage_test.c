@@ -152,6 +152,41 @@ static void no_permit_without_a_majority_or_an_intact_source(void **state)
     assert_false(gets_permit(b, 2));
 }
 
+/* Node 2 is closed, and needs a checkpoint that reaches `index`, which it knows to be committed. */
+static bool gets_offer(struct bench *b, uint64_t sender_term, uint64_t index, uint64_t term)
+{
+    struct buf request = transfer_head(TRANSFER_REBUILD, 0);
+    buf_put_varint(&request, index);
+    buf_put_varint(&request, sender_term);
+    buf_put_varint(&request, index);
+    buf_put_varint(&request, term);
+    b->transfer_type = 0;
+    for (int i = 0; i < 10 && !b->transfer_type; i++) {
+        receive(b, 2, GROUP_MESSAGE_TRANSFER, request.data, request.size);
+        turn(b);
+    }
+    buf_close(&request);
+    return b->transfer_type == TRANSFER_OFFER;
+}
+
+static void a_restarted_replica_is_a_source_without_a_leader(void **state)
+{
+    struct bench *b = *state;
+    assert_int_equal(group_change(b->group, GROUP_CHANGE_ADD, 4, b->now_ms), 0);
+    acknowledge(b, 2);
+    uint64_t term = status(b).term, index = status(b).last_index;
+    group_close(b->group);
+    assert_int_equal(group_open(&b->group, &b->params, b->now_ms, NULL), 0);
+
+    assert_false(gets_offer(b, term, index + 1, term)); /* It lacks the entry. */
+    assert_false(gets_offer(b, term, index, term - 1)); /* It has another entry there. */
+    assert_false(gets_offer(b, term + 1, index, term)); /* It has missed an election. */
+    assert_true(status(b).applied_index < index);
+    assert_true(gets_offer(b, term, index, term));
+    assert_int_equal(status(b).applied_index, index);
+    become_leader(b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -164,6 +199,7 @@ int main(void)
         TEST(a_closed_replica_is_not_up_to_date),
         TEST(one_follower_at_a_time_may_rebuild),
         TEST(no_permit_without_a_majority_or_an_intact_source),
+        TEST(a_restarted_replica_is_a_source_without_a_leader),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
