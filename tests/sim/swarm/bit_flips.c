@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "replication/group/snapshot_internal.h"
 #include "replication/store/store_internal.h"
 #include "tests/sim/swarm/swarm.h"
 
@@ -115,6 +116,31 @@ bool bit_flips_are_repaired(const struct sim_node *n)
         engine_repair_status(engine_of(n, group), group, &status);
         if (status.damaged_files || status.awaits_rebuild || status.is_rebuilding) return false;
         if (node_group(n, group) && !store_is_intact(engine_store(engine_of(n, group), group))) return false;
+    }
+    return true;
+}
+
+/* A restart needs the files that the manifest names, even if the running replica has no use for them any more. Files that
+ * are being written may be named next. */
+static bool store_survives_restart(const struct store *store)
+{
+    struct err err;
+    const struct segment *s;
+    const struct run *r;
+    if (store->running || store->in_doubt) return false;
+    for (size_t at = 0; (s = map_u64_next(&store->segments, &at, NULL));)
+        if (!s->live && (s->writing || segment_verify(store, s, &err))) return false;
+    for (size_t at = 0; (r = map_u64_next(&store->runs.by_number, &at, NULL));)
+        if (!r->live || r->retired || r->writing.line_count) return false;
+    return true;
+}
+
+bool bit_flips_are_gone(const struct sim_node *n)
+{
+    if (!bit_flips_are_repaired(n)) return false;
+    for (uint32_t group = 1; group < n->w->placement.group_count; group++) {
+        const struct group *g = node_group(n, group);
+        if (g && ((g->installs && g->installs->receiving) || !store_survives_restart(g->params.store))) return false;
     }
     return true;
 }

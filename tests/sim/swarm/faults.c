@@ -273,7 +273,7 @@ static void move_replica(struct faults *f, struct sim_node *n)
 static void flip_bits(struct faults *f, struct sim_node *n)
 {
     if (f->removes_replicas || !wipes_are_repaired(f->s->wipes)) return;
-    if (!f->damaged_node || bit_flips_are_repaired(f->w->nodes[f->damaged_node])) f->damaged_node = n->id;
+    if (!f->damaged_node || bit_flips_are_gone(f->w->nodes[f->damaged_node])) f->damaged_node = n->id;
     bit_flips_inject(f->s, f->w->nodes[f->damaged_node]);
 }
 
@@ -286,7 +286,7 @@ static void continue_wipe(struct faults *f)
     /* Otherwise nearly every wipe would hit the node that has just rejoined, and has no replicas yet. */
     if (!wipes_are_repaired(f->s->wipes) && !random_percent(f->s->random, 2)) return;
     if (!wipes_is_minority(f->s->wipes, n)) return;
-    if (f->damaged_node && f->damaged_node != n->id && !bit_flips_are_repaired(f->w->nodes[f->damaged_node])) return;
+    if (f->damaged_node && f->damaged_node != n->id && !bit_flips_are_gone(f->w->nodes[f->damaged_node])) return;
     record(f, FAULT_WIPE);
     wipes_inject(f->s->wipes, n);
     f->damaged_node = 0;

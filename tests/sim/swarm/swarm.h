@@ -91,6 +91,8 @@ bool mover_is_done(const struct mover_client *m);
 void bit_flips_inject(struct swarm *s, struct sim_node *n);
 /* Returns whether the node runs, reports no damage, and has only files that pass their checksums. */
 bool bit_flips_are_repaired(const struct sim_node *n);
+/* Returns whether the node is repaired and a restart would find no damage either. Only then may another node lose data. */
+bool bit_flips_are_gone(const struct sim_node *n);
 
 /* --- wipes.c --- */
 struct wipes *wipes_create(struct swarm *s);
