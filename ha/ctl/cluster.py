@@ -1,6 +1,6 @@
 """The cluster: who is in it, joining and leaving."""
 
-from . import facts
+from . import facts, one_node
 from .api import path_of
 from .commands import CTL, DIAGNOSTICS, command
 from .formatters import Message, Report
@@ -121,9 +121,31 @@ def has_stopped_app(call, number):
     return bool((call.api.find(path_of("nodes", member["name"])) or {}).get("listeners_suspended"))
 
 
-def has_left(call, number):
-    left = [member for member in members_of(call) or [] if member["id"] == number]
-    return not left, f"{left[0].get('replicas')} remaining" if left else ""
+def has_left(api, number):
+    found = api.get("/api/cluster/members")
+    left = [member for member in found["members"] if member["id"] == number]
+    if left:
+        return False, f"{left[0].get('replicas')} remaining"
+    return bool(found["members"] and found["leader"]), "the node does not know the current members"
+
+
+def witnesses_of(call, number):
+    """Returns (name, URL) for each place where another running member may answer."""
+    others = [member["name"] for member in members_of(call) if member["id"] != number and member["running"]]
+    return [(name, url) for name in others for url in one_node.management_urls(call.api, name)]
+
+
+def ask_witnesses(call, witnesses, number):
+    """Like has_left(), for a node that no longer answers. It may have left, but it may also have crashed."""
+    for name, url in witnesses:
+        try:
+            api = call.open_api(url)
+            if one_node.identify(api).name == name:
+                return has_left(api, number)[0], "the node does not answer, but is still a member"
+        except Failure:
+            continue
+    raise Failure(f"Warning: node {call.node} no longer answers, and no other node could confirm that it has left. Keep its data until "
+                  "warrenctl cluster_status on another node no longer lists it. If it is listed, start it again")
 
 
 @command("forget_cluster_node", "[--offline] [--force] <existing_cluster_member_node>",
@@ -138,7 +160,7 @@ def forget_cluster_node(call):
     path = path_of("cluster", "members", number)
     if has_stopped_app(call, number):
         call.api.post(f"{path}/leave")
-        call.wait(lambda: has_left(call, number), Progress("waiting for the replicas to move", call.quiet))
+        call.wait(lambda: has_left(call.api, number), Progress("waiting for the replicas to move", call.quiet))
         return
     try:
         call.api.delete(path + ("?force=true" if call.option("force") else ""))
@@ -152,9 +174,10 @@ def forget_cluster_node(call):
          default_timeout=MOVE_TIMEOUT, banner=lambda call: f"Removing node {call.node_or_url()} from the cluster ...",
          examples=[("leave_cluster -n warren@c", "the node stops when its replicas have moved; reset it before it joins again")])
 def leave_cluster(call):
-    """The node stops by itself at the end: nobody answers then, and that is what is waited for."""
+    """The node stops by itself soon after it has left, so the confirmation may have to come from another member."""
     number, name = number_of(call, call.node), call.node
     own = call.api.find("/api/this-node") or {}
+    witnesses = witnesses_of(call, number)
     call.api.post(path_of("cluster", "members", number, "leave"))
     if (own.get("name"), own.get("state")) == (name, "suspended"):
         from .service import stop_when_removed      # That module imports this one.
@@ -163,9 +186,9 @@ def leave_cluster(call):
 
     def question():
         try:
-            return has_left(call, number)
+            return has_left(call.api, number)
         except Unreachable:
-            return True, ""
+            return ask_witnesses(call, witnesses, number)
     call.wait(question, Progress("waiting for the replicas to move", call.quiet))
     return Message(f"Node {name} has left the cluster", "message")
 

@@ -56,7 +56,7 @@ def _member_host(api: Api, name: str) -> str:
     return next((str(one["address"]).rpartition(":")[0].strip("[]") for one in members if one["name"] == name), "")
 
 
-def _urls(api: Api, name: str) -> list[str]:
+def management_urls(api: Api, name: str) -> list[str]:
     """Returns where the node's management API may be, the most likely place first."""
     schemes = ("https",) if api.connection.scheme == "https" else ("http", "https")
     listeners = [one for one in api.get("/api/overview").get("listeners", []) if one.get("node") == name]
@@ -78,7 +78,7 @@ def reach(api: Api, name: str, open_api: typing.Callable[[str], Api]) -> Api:
     if only_node(api) == name:
         return api
     problems = []
-    for url in _urls(api, name):
+    for url in management_urls(api, name):
         direct = open_api(url)
         try:
             if only_node(direct) == name:

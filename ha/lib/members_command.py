@@ -7,6 +7,7 @@ from cluster_node import Problem
 
 READY_TIMEOUT = 60.0
 MOVE_TIMEOUT = 600.0
+REMOVAL_TIMEOUT = 30.0  # seconds for another node to learn that a node has left
 
 
 def join(options, say):
@@ -26,12 +27,18 @@ def leave(options, say):
     cluster = Cluster(options.dir)
     cluster.lock()
     node = cluster.node(options.node)
-    cluster.helper(node.number).change("POST", f"/api/cluster/members/{cluster.member_id(node)}/leave")
+    helper, member_id = cluster.helper(node.number), cluster.member_id(node)
+    helper.change("POST", f"/api/cluster/members/{member_id}/leave")
     say(f"{node.name} is leaving the cluster; its replicas are moving to other nodes")
     limit = time.monotonic() + MOVE_TIMEOUT
     while node.process.pid() is not None:
         if time.monotonic() > limit:
             raise Problem(f"{node.name} has not stopped after {MOVE_TIMEOUT:.0f} s; see ha/cluster logs {node.number}")
+        time.sleep(0.2)
+    limit = time.monotonic() + REMOVAL_TIMEOUT
+    while any(member["id"] == member_id for member in helper.get_json("/api/cluster/members")["members"]):
+        if time.monotonic() > limit:
+            raise Problem(f"{node.name} has stopped, but is still a member; start it with ha/cluster start {node.number}")
         time.sleep(0.2)
     say(f"{node.name} has left the cluster and stopped")
     cluster.remove_node(node.number)

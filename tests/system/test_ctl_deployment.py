@@ -3,11 +3,12 @@ docs/operate/scripting.md themselves are run by test_manual_reference.py."""
 
 import json
 import os
+import subprocess
 import tempfile
 
 import kit
 from kit import check, check_equal
-from test_ctl import Tools, client
+from test_ctl import BIN, Tools, client
 
 SETTINGS = {"cluster.groups": 4}
 MOVES = 60.0    # seconds that replicas may take to move
@@ -93,3 +94,23 @@ def maintain(tools, node):
         tools.ctl("-n", node.name, "await_startup", "-t", "1", code=75)     # it stays drained over the restart
         tools.run("rabbitmq-upgrade", "-n", node.name, "revive")
     tools.ctl("-n", node.name, "await_startup", "-t", "60")
+
+
+@kit.limit(240)
+def test_a_crash_does_not_count_as_leaving():
+    """leave_cluster does not succeed if the node crashes while it is still a member, and the node leaves after its restart"""
+    with kit.cluster(settings={"cluster.groups": 1}) as cluster:
+        cluster.wait_settled(MOVES)
+        witness, leaving, absent = cluster.nodes
+        kit.kill(absent)    # The node cannot finish leaving without this one.
+        kit.wait_for("a leader", lambda: leaving.get_json("/api/cluster/members")["leader"] in (witness.number, leaving.number), MOVES)
+        words = [BIN / "warrenctl", "--dir", cluster.dir, "-n", leaving.name, "leave_cluster", "-t", str(kit.seconds(15))]
+        with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as command:
+            check(any("waiting for the replicas" in line for line in command.stdout), "the command does not wait")
+            kit.kill(leaving)
+            said = command.stdout.read()
+        check_equal(command.returncode, 75, f"the exit code after {said}")
+        leaving.start()
+        absent.start()
+        kit.wait_for("the node has left", lambda: members(Tools(cluster), "-n", witness.name)["disk_nodes"] == [witness.name, absent.name],
+                     MOVES)
