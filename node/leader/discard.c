@@ -79,7 +79,6 @@ static enum discard_state check_replicas(const struct group_status *status, stru
     for (uint32_t i = 0; i < status->member_count; i++) {
         request->node = status->members[i].node;
         if (!status->online[i]) return DISCARD_REPLICA_DOWN;
-        if (status->members[i].role != GROUP_VOTER) return DISCARD_REPLICAS_CHANGE;
     }
     return status->changing ? DISCARD_REPLICAS_CHANGE : DISCARD_WAITS;
 }

@@ -48,6 +48,7 @@ struct repair {
     uint8_t awaited;                /* the node that was asked last; 0: it has answered */
     uint64_t timeout_ms;
     uint64_t declined; /* bit per node that was busy or behind */
+    uint64_t empty;    /* bit per node that has answered, but has applied nothing yet */
     unsigned asked_again;
     bool pauses;                           /* until timeout_ms, before it asks those again */
     uint64_t answered_at;                  /* the highest applied index among the answers */
@@ -222,7 +223,7 @@ static void next_batch(struct group *g, struct repair *p)
     p->stage = p->batch_count ? ASKING : NEXT_ITEMS;
     if (!p->batch_count) return;
     p->id = core_term(g->core) << 32 | (uint32_t)(g->params.seed + ++g->damage.requests);
-    p->asked = p->declined = p->answered_at = 0;
+    p->asked = p->declined = p->empty = p->answered_at = 0;
     p->asked_again = 0;
     p->awaited = 0;
     refresh_batch(g, p);
@@ -294,6 +295,7 @@ void repair_receive_copies(struct group *g, uint8_t from, uint64_t id, struct re
     /* A peer that is behind may have the last good copy, but its names may mean other messages. */
     bool is_behind = applied < p->listed_at;
     if (is_behind) p->declined |= UINT64_C(1) << (from & 63);
+    if (!applied) p->empty |= UINT64_C(1) << (from & 63);
     if (applied > p->answered_at) p->answered_at = applied;
     for (size_t i = 0; i < count; i++) {
         struct content_item *item = &batch_of(p)[i];
@@ -310,10 +312,13 @@ void repair_receive_copies(struct group *g, uint8_t from, uint64_t id, struct re
 
 /* --- writing them --- */
 
-static bool is_damaged_on_all_peers(const struct group *g, uint64_t damaged_on)
+/* An empty standby does not count. It has no copy, and the damage keeps it from ever getting one. */
+static bool is_damaged_on_all_peers(const struct group *g, const struct repair *p, uint64_t damaged_on)
 {
-    for (uint32_t i = 0; i < g->member_count; i++)
-        if (g->members[i].node != g->params.node && !(damaged_on >> (g->members[i].node & 63) & 1)) return false;
+    for (uint32_t i = 0; i < g->member_count; i++) {
+        uint64_t has_no_copy = damaged_on | (g->members[i].role == GROUP_STANDBY ? p->empty : 0);
+        if (g->members[i].node != g->params.node && !(has_no_copy >> (g->members[i].node & 63) & 1)) return false;
+    }
     return true;
 }
 
@@ -361,7 +366,7 @@ static void write_batch(struct group *g, struct repair *p)
     for (size_t i = 0; i < p->batch_count; i++) {
         if (!lacks_copy(&batch_of(p)[i])) continue;
         p->is_incomplete = true;
-        if (is_damaged_on_all_peers(g, p->damaged_on[i])) note_lost(&p->lost, &batch_of(p)[i]);
+        if (is_damaged_on_all_peers(g, p, p->damaged_on[i])) note_lost(&p->lost, &batch_of(p)[i]);
     }
     p->stage = WRITING;
     store_write_items(g->params.store, batch_of(p), p->batch_count, on_written, g);

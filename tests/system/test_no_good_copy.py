@@ -324,6 +324,28 @@ def test_a_possible_good_copy_is_kept():
         check_damage_ends(cluster, 0)
 
 
+@kit.limit(240)
+def test_damage_that_holds_up_a_leaving_node():
+    """A new replica that the damage keeps empty does not prevent the discard, and is filled afterwards"""
+    bodies = messages(60)   # They fill their first segments, so no checkpoint moves the damaged one.
+    with started(4) as (cluster, connection):
+        cluster.wait_settled(60)
+        kit.declare(connection, "orders")
+        kit.publish(connection, "orders", bodies)
+        pass_through(connection, 600)  # The log no longer begins with the first entry.
+        placement = cluster.nodes[0].get_json("/api/cluster/groups")[1]["placement"]
+        for number in placement:
+            damage(cluster.node(number), FILES["queue"], LOST)
+        leaving = next(number for number in placement if number in (2, 3))
+        cluster.nodes[0].change("POST", f"/api/cluster/members/{leaving}/leave")
+        kit.wait_for("the transfer fails", lambda: any("transfer_write_failed" in kit.read_log(node) for node in cluster.nodes), 60)
+        Tools(cluster).run("warrenctl", "scrub", "--all-nodes", "--no-wait")
+        discard(cluster, listed(cluster, "queued")[0])
+        kit.check(cluster.node(leaving).process.wait_gone(kit.seconds(90)), "the node has not left")
+        cluster.remove_node(leaving)
+        check_queue_has(cluster, "orders", bodies[:1] + bodies[2:])
+
+
 def test_restored_file_is_verified_again():
     """The discard does not trust the list: it verifies the message again"""
     with blocked_consumer(1) as (cluster, blocked, item):
