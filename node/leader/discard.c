@@ -74,11 +74,13 @@ static bool is_lost(const struct host *h, const struct content_range *range)
     return covered >= range->count;
 }
 
-static enum discard_state check_replicas(const struct group_status *status, struct discard_request *request)
+static enum discard_state check_replicas(struct host *h, const struct group_status *status,
+                                         struct discard_request *request)
 {
     for (uint32_t i = 0; i < status->member_count; i++) {
         request->node = status->members[i].node;
         if (!status->online[i]) return DISCARD_REPLICA_DOWN;
+        if (group_transfer_predates_damage(h->group, request->node)) return DISCARD_REPLICAS_CHANGE;
     }
     return status->changing ? DISCARD_REPLICAS_CHANGE : DISCARD_WAITS;
 }
@@ -87,7 +89,7 @@ static enum discard_state propose(struct host *h, struct discard_request *reques
 {
     struct group_status status;
     group_status(h->group, &status);
-    enum discard_state state = check_replicas(&status, request);
+    enum discard_state state = check_replicas(h, &status, request);
     if (state != DISCARD_WAITS) return state;
     if (!store_damaged_files(h->store)) return DISCARD_NOT_LOST;
     if (!is_verified) return DISCARD_WAITS;

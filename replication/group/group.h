@@ -235,6 +235,9 @@ bool group_awaits_rebuild(const struct group *g);
 const struct group_lost *group_lost(const struct group *g);
 /* Has the next repair pass begin without delay, if a file is damaged. Returns the number that this pass will have. */
 uint64_t group_verify_damage(struct group *g);
+/* Returns whether a snapshot transfer to `node` began before a damaged file was found here, and can still succeed. The node
+ * may then have received a good copy that it cannot serve yet. */
+bool group_transfer_predates_damage(struct group *g, uint8_t node);
 /* Membership, one server and one step at a time; the change is made when group_status() shows it as committed.
  *   ERR_NOT_LEADER
  *   ERR_BUSY      not now: another change or a handover is under way, the new configuration has no majority in touch, a

@@ -39,6 +39,9 @@ struct outgoing {
     uint32_t waiting_count;
     uint64_t counted, log_bytes; /* of entries behind `index`, up to this one */
     bool closing;
+
+    uint32_t damaged_files; /* of this replica, when the transfer began */
+    bool read_failed;
 };
 
 struct received {

@@ -1,5 +1,6 @@
 /* Checkpoints on their way out: the leader pins the files of one and sends the ranges that a replica asks for. */
 #include "replication/group/snapshot_internal.h"
+#include "replication/store/damage.h"
 
 static struct outgoing *outgoing_to(struct group *g, uint8_t node)
 {
@@ -31,6 +32,7 @@ static struct outgoing *outgoing_open(struct group *g, uint8_t node)
                                .index = m.index,
                                .term = m.term,
                                .counted = m.index,
+                               .damaged_files = store_damaged_files(g->params.store),
                                .used_ms = g->now_ms};
         note(g, 2, "transfer_offered node=%u index=%llu", node, (unsigned long long)m.index);
         return o;
@@ -58,6 +60,12 @@ void outgoing_offer_at_least(struct group *g, uint8_t node, uint64_t least_index
     snapshot_offer(g, node);
 }
 
+bool group_transfer_predates_damage(struct group *g, uint8_t node)
+{
+    const struct outgoing *o = g->installs ? outgoing_to(g, node) : NULL;
+    return o && !o->read_failed && o->damaged_files < store_damaged_files(g->params.store);
+}
+
 struct answer {
     struct group *group;
     uint8_t node;
@@ -73,7 +81,9 @@ static void say_gone(struct group *g, uint8_t node, uint64_t id)
 static void verify_own_file(struct group *g, const struct answer *a, struct transfer_range range)
 {
     struct outgoing *o = outgoing_to(g, a->node);
-    if (o && o->id == a->id) transfer_source_verify(o->source, range.segment);
+    if (!o || o->id != a->id) return;
+    o->read_failed = true;
+    transfer_source_verify(o->source, range.segment);
 }
 
 /* A file is missing although its run was not dropped. The next offer is a newer checkpoint, also in a group that is idle. */

@@ -6,7 +6,7 @@ import kit
 from http_api import Api
 from stream_client import Client
 from test_ctl import Tools
-from test_damaged_files import FILES, SMALL, STREAM, check_nobody_stopped, damage, damaged_files, messages, pass_through
+from test_damaged_files import FILES, SMALL, STREAM, check_nobody_stopped, containing, damage, damaged_files, messages, pass_through
 from test_disk import flip_bit
 from test_http_tags import make_user
 from test_queue_care import wait_for_level
@@ -344,6 +344,27 @@ def test_damage_that_holds_up_a_leaving_node():
         kit.check(cluster.node(leaving).process.wait_gone(kit.seconds(90)), "the node has not left")
         cluster.remove_node(leaving)
         check_queue_has(cluster, "orders", bodies[:1] + bodies[2:])
+
+
+@kit.limit(240)
+def test_a_transfer_may_have_the_good_copy():
+    """The discard is refused if a new replica has received the message before the damage occurred"""
+    bodies, alone = messages(200), {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}
+    with kit.cluster(nodes=2, settings={**SMALL, "cluster.transfer_rate": "20000"}) as cluster:
+        wait_for_level(cluster, 7)
+        with kit.connected(cluster.nodes[0]) as connection:
+            for queue in ("orders", "traffic"):
+                kit.declare(connection, queue, arguments=alone)
+            cluster.wait_settled(60)
+            kit.publish(connection, "orders", bodies)
+            pass_through(connection, 600)  # The log no longer begins with the first entry.
+        old = cluster.leader("orders")
+        new = next(node for node in cluster.nodes if node.number != old.number)
+        new.change("POST", f"/api/cluster/members/{old.number}/leave")
+        kit.wait_for("the message is copied", lambda: containing(new, FILES["queue"], b"message 00002"), 60)
+        damage(old, FILES["queue"], LOST)
+        Tools(cluster).run("warrenctl", "scrub", "--all-nodes", "--no-wait")
+        Api(new).delete(f"{PATH}/{listed(cluster, 'queued')[0]['id']}", expect=409)
 
 
 def test_restored_file_is_verified_again():
