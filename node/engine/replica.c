@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "node/queue/queue_machine.h"
 #include "replication/store/staged.h"
 #include "router/members.h"
 
@@ -172,6 +173,7 @@ static int open_store(struct engine *e, uint32_t id, struct err *err)
                                  .run_executor = e->params.run_executor,
                                  .directory = directory,
                                  .staged = is_stand_in(e, id),
+                                 .is_from_level_5 = queue_manifest_is_from_level_5,
                                  .failed = on_store_failed,
                                  .arg = e};
     return store_open(&e->groups[id].store, &store, err);

@@ -38,6 +38,8 @@ static inline uint32_t bound_or(uint32_t bound, uint32_t usual)
 struct queue_machine *queue_machine_create(uint32_t group, struct store *store);
 void queue_machine_destroy(struct queue_machine *m);
 struct machine queue_machine_as_machine(struct queue_machine *m);
+/* Returns whether the machine's part of a manifest was written at feature level 5 or higher (struct store_params). */
+bool queue_manifest_is_from_level_5(struct slice manifest);
 /* Call before the first entry or restore. */
 void queue_machine_set_bounds(struct queue_machine *m, const struct queue_bounds *bounds);
 const struct queue_bounds *queue_machine_bounds(const struct queue_machine *m);

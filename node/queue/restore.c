@@ -369,6 +369,11 @@ static void restore_sections(struct queue_machine *m, struct reader *r)
     }
 }
 
+bool queue_manifest_is_from_level_5(struct slice manifest)
+{
+    return manifest.size && manifest.data[0] >= MACHINE_VERSION_ACCOUNTING;
+}
+
 int machine_restore(void *self, struct slice manifest, struct err *err)
 {
     struct queue_machine *m = self;

@@ -9,6 +9,7 @@
 #include <uv.h>
 
 #include "base/mem.h"
+#include "node/queue/queue_machine.h"
 #include "node/shard/identity.h"
 #include "node/start/force.h"
 #include "replication/cluster/layout.h"
@@ -57,6 +58,7 @@ static int force_group(struct force *f, struct log *log, uint32_t id, uint64_t *
                                   .executor = f->executor,
                                   .read_executor = f->executor,
                                   .directory = directory,
+                                  .is_from_level_5 = queue_manifest_is_from_level_5,
                                   .failed = on_failed};
     int code = store_open(&store, &params, err);
     if (code) return code;

@@ -400,18 +400,21 @@ int run_sync(const struct store *store, uint64_t number, bool *lost, struct err 
 
 /* --- at start --- */
 
-/* A flag without its checksum was set by an older version, or by a flipped bit. The run's bytes tell which. */
+/* A flag without its checksum was set by a flipped bit, or by a version up to feature level 4. If the manifest is that
+ * old, only the run's bytes can tell which. */
 static int judge_flags(struct run *r, const char *path, const struct run_head *head, struct err *err)
 {
     if (!head->flags && !head->flags_check) return 0;
     if (head->flags != RUN_RETIRED || (head->flags_check && head->flags_check != run_retired_check(r->number)))
         return (int)err_set(err, ERR_CORRUPT, "%s: its header is damaged", path);
     struct manifest_run named = {r->number, r->queue, r->first, r->next, r->size, r->lines};
-    int code = head->flags_check ? ERR_NOT_FOUND : run_verify(r->store, &named, err);
+    const struct store_params *params = &r->store->params;
+    bool needs_checksum = params->is_from_level_5 && params->is_from_level_5(r->store->manifest.machine);
+    int code = head->flags_check ? ERR_NOT_FOUND : needs_checksum ? 0 : run_verify(r->store, &named, err);
     if (code && code != ERR_NOT_FOUND && code != ERR_CORRUPT) return code;
     r->retired = code != 0;
     /* Written in either case: only the cache may have had the flag. */
-    return write_flags(r->store->params.fs, path, r->number, r->retired, err);
+    return write_flags(params->fs, path, r->number, r->retired, err);
 }
 
 static int read_head(struct run *r, const char *path, struct file *index, struct err *err)

@@ -44,6 +44,9 @@ struct store_params {
     const char *directory;          /* of this group replica */
     uint64_t random;                /* another one at each opening: segments get their identities from it */
     bool staged;                    /* It only receives a checkpoint, beside the replica's own files (staged.h). */
+    /* Returns whether a manifest with this machine part was written from feature level 5 on. Every deletion flag of its
+     * stream segments then has a checksum. NULL: it may be older. */
+    bool (*is_from_level_5)(struct slice machine);
     /* A write has failed: this replica cannot go on, the node must stop. May be NULL. Unreadable data is reported through
      * damage.h instead. */
     void (*failed)(void *arg, const struct err *err);

@@ -752,10 +752,10 @@ static void a_transfer_outlives_the_files_of_a_run(void **state)
     bench_destroy(to);
 }
 
-static void a_flipped_flag_does_not_drop_a_run(void **state)
+/* Stores a run, closes the store, and sets the deletion flag without its checksum. */
+static void flip_deletion_flag(struct run_bench *r)
 {
     enum { FLAGS_AT = 32 };
-    struct run_bench *r = *state;
     struct file *index;
     struct fs *fs = disk_fs(r->b->files.disk);
     append(r, 3, 10);
@@ -764,9 +764,34 @@ static void a_flipped_flag_does_not_drop_a_run(void **state)
     assert_int_equal(fs->open(fs, BENCH_FOLDER "/run-0000000000000007.index", 0, &index, NULL), 0);
     assert_int_equal(fs->pwritev(index, &(struct iovec){"\1", 1}, 1, FLAGS_AT, NULL), 0);
     fs->close(index);
+}
+
+static void a_flipped_flag_does_not_drop_a_run(void **state)
+{
+    struct run_bench *r = *state;
+    flip_deletion_flag(r);
     bench_open(r->b);
     r->run = run_restore(r->b->store, 7);
     reads_all(r, r->next);
+}
+
+static bool always(struct slice machine)
+{
+    (void)machine;
+    return true;
+}
+
+static void a_flipped_flag_does_not_hide_other_damage(void **state)
+{
+    struct run_bench *r = *state;
+    flip_deletion_flag(r);
+    assert_true(disk_flip(r->b->files.disk, BENCH_FOLDER "/run-0000000000000007.data", 9));
+    r->b->is_from_level_5 = always;
+    bench_open(r->b);
+    r->run = run_restore(r->b->store, 7);
+    run_fetch(r->run, &(struct run_want){0, 0, 1000}, on_piece, r);
+    run_reads(r->b);
+    assert_int_equal(store_damaged_files(r->b->store), 1);
 }
 
 static void a_transfer_waits_until_older_files_of_the_same_name_are_gone(void **state)
@@ -817,6 +842,7 @@ int main(void)
         T(what_is_written_can_be_read),
         T(a_transfer_outlives_the_files_of_a_run),
         T(a_flipped_flag_does_not_drop_a_run),
+        T(a_flipped_flag_does_not_hide_other_damage),
         T(a_reader_does_not_wait_for_a_write),
         T(a_reader_begins_at_an_offset_or_a_time),
         T(a_time_is_found_with_few_looks),

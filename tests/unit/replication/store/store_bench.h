@@ -31,6 +31,8 @@ struct store_bench {
     struct err told;  /* by the store to its owner */
     unsigned fetched; /* callbacks of fetches */
     struct buf text;  /* of the last fetch */
+
+    bool (*is_from_level_5)(struct slice machine); /* for the next opening */
 };
 
 static inline void on_told(void *arg, const struct err *err)
@@ -45,6 +47,7 @@ static inline int bench_try_open(struct store_bench *b, struct err *err)
                                   .read_executor = b->reads,
                                   .run_executor = b->runs,
                                   .directory = BENCH_FOLDER,
+                                  .is_from_level_5 = b->is_from_level_5,
                                   .failed = on_told,
                                   .arg = b};
     int code = store_open(&b->store, &params, err);
