@@ -62,7 +62,7 @@ def wait_until_stored(count: int) -> str:
 
 
 UNVALUED_PUBLISHES = "for (let i = 0; i < 1000; i++) await publisher.send(Buffer.from(`test${i + 1}`))\n"
-# Steps of the client's tests that assume a fast server: the file, a text in it, and what replaces its first occurrence.
+# Steps of the client's tests that assume a fast server or good luck: the file, a text in it, and what replaces its first occurrence.
 RACES = [
     # A server filters whole batches, and merges publishes that arrive together. The test expects few messages without a filter
     # value, so they must be stored separately. They must also be stored before it subscribes, or there is nothing to filter out.
@@ -80,6 +80,8 @@ RACES = [
      "await client.closeConsumer(consumer1.extendedId)\n"),
     # The middle of the pause between two groups of messages leaves the most time to store the first group.
     ("e2e/superstream_consumer.test.ts", "(sleepingTime - 1000)", "sleepingTime / 2"),
+    # The test expects random keys to reach all three partitions. Nine keys miss one in 8 % of the runs.
+    ("e2e/superstream_publisher.test.ts", "i < noOfPartitions * 3;", "i < noOfPartitions * 30;"),
 ]
 
 
