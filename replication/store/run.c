@@ -400,17 +400,41 @@ int run_sync(const struct store *store, uint64_t number, bool *lost, struct err 
 
 /* --- at start --- */
 
+static int check_size(struct run *r, const char *path, struct file *file, uint64_t wanted, struct err *err)
+{
+    uint64_t size = 0;
+    int code = r->store->params.fs->size(file, &size, err);
+    if (code || size >= wanted) return code;
+    return (int)err_set(err, ERR_CORRUPT, "%s: the file has %" PRIu64 " bytes, but the manifest says %" PRIu64, path,
+                        size, wanted);
+}
+
+/* Fails with ERR_NOT_FOUND or ERR_CORRUPT if a file is missing, or shorter than the manifest says. */
+static int check_sizes(struct run *r, struct file *index, struct err *err)
+{
+    struct fs *fs = r->store->params.fs;
+    struct file *data;
+    char data_path[RUN_PATH_MAX], index_path[RUN_PATH_MAX];
+    run_paths(r->store, r->number, data_path, index_path);
+    int code = fs->open(fs, data_path, FS_READ_ONLY, &data, err);
+    if (code) return code;
+    code = check_size(r, data_path, data, r->size, err);
+    fs->close(data);
+    return code ? code : check_size(r, index_path, index, RUN_HEAD_SIZE + (uint64_t)r->lines * RUN_LINE_SIZE, err);
+}
+
 /* A flag without its checksum was set by a flipped bit, or by a version up to feature level 4. If the manifest is that
- * old, only the run's bytes can tell which. */
-static int judge_flags(struct run *r, const char *path, const struct run_head *head, struct err *err)
+ * old, the sizes of the files tell which, because a deletion truncates the data. Clearing a true flag is harmless
+ * while the files are complete: the log deletes the run again. */
+static int judge_flags(struct run *r, const char *path, struct file *index, const struct run_head *head,
+                       struct err *err)
 {
     if (!head->flags && !head->flags_check) return 0;
     if (head->flags != RUN_RETIRED || (head->flags_check && head->flags_check != run_retired_check(r->number)))
         return (int)err_set(err, ERR_CORRUPT, "%s: its header is damaged", path);
-    struct manifest_run named = {r->number, r->queue, r->first, r->next, r->size, r->lines};
     const struct store_params *params = &r->store->params;
     bool needs_checksum = params->is_from_level_5 && params->is_from_level_5(r->store->manifest.machine);
-    int code = head->flags_check ? ERR_NOT_FOUND : needs_checksum ? 0 : run_verify(r->store, &named, err);
+    int code = head->flags_check ? ERR_NOT_FOUND : needs_checksum ? 0 : check_sizes(r, index, err);
     if (code && code != ERR_NOT_FOUND && code != ERR_CORRUPT) return code;
     r->retired = code != 0;
     /* Written in either case: only the cache may have had the flag. */
@@ -431,33 +455,19 @@ static int read_head(struct run *r, const char *path, struct file *index, struct
         return (int)err_set(err, ERR_CORRUPT, /* A newer format would come with a newer manifest. */
                             "%s: its format version is %u, but this version of Warren reads format %d", path,
                             head.version, RUN_VERSION);
-    return judge_flags(r, path, &head, err);
-}
-
-static int check_size(struct run *r, const char *path, struct file *file, uint64_t wanted, struct err *err)
-{
-    uint64_t size = 0;
-    int code = r->store->params.fs->size(file, &size, err);
-    if (code || size >= wanted) return code;
-    return (int)err_set(err, ERR_CORRUPT, "%s: the file has %" PRIu64 " bytes, but the manifest says %" PRIu64, path,
-                        size, wanted);
+    return judge_flags(r, path, index, &head, err);
 }
 
 int run_check_files(struct run *r, struct err *err)
 {
     struct fs *fs = r->store->params.fs;
-    struct file *index = NULL, *data = NULL;
+    struct file *index = NULL;
     char data_path[RUN_PATH_MAX], index_path[RUN_PATH_MAX];
     run_paths(r->store, r->number, data_path, index_path);
     int code = fs->open(fs, index_path, FS_READ_ONLY, &index, err);
     if (code) return (int)err_wrap(err, "the manifest names a stream segment that cannot be opened");
     code = read_head(r, index_path, index, err);
-    if (!code && !r->retired) {
-        code = fs->open(fs, data_path, FS_READ_ONLY, &data, err);
-        if (!code) code = check_size(r, data_path, data, r->size, err);
-        if (!code) code = check_size(r, index_path, index, RUN_HEAD_SIZE + (uint64_t)r->lines * RUN_LINE_SIZE, err);
-        if (data) fs->close(data);
-    }
+    if (!code && !r->retired) code = check_sizes(r, index, err);
     fs->close(index);
     return code;
 }

@@ -752,18 +752,23 @@ static void a_transfer_outlives_the_files_of_a_run(void **state)
     bench_destroy(to);
 }
 
-/* Stores a run, closes the store, and sets the deletion flag without its checksum. */
-static void flip_deletion_flag(struct run_bench *r)
+static void set_deletion_flag(struct run_bench *r)
 {
     enum { FLAGS_AT = 32 };
     struct file *index;
     struct fs *fs = disk_fs(r->b->files.disk);
-    append(r, 3, 10);
-    checkpoint(r, 10);
-    bench_close(r->b);
     assert_int_equal(fs->open(fs, BENCH_FOLDER "/run-0000000000000007.index", 0, &index, NULL), 0);
     assert_int_equal(fs->pwritev(index, &(struct iovec){"\1", 1}, 1, FLAGS_AT, NULL), 0);
     fs->close(index);
+}
+
+/* Stores a run, closes the store, and sets the deletion flag without its checksum. */
+static void flip_deletion_flag(struct run_bench *r)
+{
+    append(r, 3, 10);
+    checkpoint(r, 10);
+    bench_close(r->b);
+    set_deletion_flag(r);
 }
 
 static void a_flipped_flag_does_not_drop_a_run(void **state)
@@ -786,12 +791,29 @@ static void a_flipped_flag_does_not_hide_other_damage(void **state)
     struct run_bench *r = *state;
     flip_deletion_flag(r);
     assert_true(disk_flip(r->b->files.disk, BENCH_FOLDER "/run-0000000000000007.data", 9));
-    r->b->is_from_level_5 = always;
     bench_open(r->b);
     r->run = run_restore(r->b->store, 7);
     run_fetch(r->run, &(struct run_want){0, 0, 1000}, on_piece, r);
     run_reads(r->b);
     assert_int_equal(store_damaged_files(r->b->store), 1);
+}
+
+static void a_deletion_without_a_checksum_needs_an_old_manifest(void **state)
+{
+    struct run_bench *r = *state;
+    struct fs *fs = disk_fs(r->b->files.disk);
+    struct file *data;
+    struct err err;
+    flip_deletion_flag(r);
+    assert_int_equal(fs->open(fs, BENCH_FOLDER "/run-0000000000000007.data", FS_TRUNCATE, &data, NULL), 0);
+    fs->close(data);
+    r->b->is_from_level_5 = always;
+    assert_int_equal(bench_try_open(r->b, &err), ERR_CORRUPT);
+    set_deletion_flag(r);
+    r->b->is_from_level_5 = NULL;
+    bench_open(r->b);
+    r->run = run_restore(r->b->store, 7);
+    assert_non_null(r->run);
 }
 
 static void a_transfer_waits_until_older_files_of_the_same_name_are_gone(void **state)
@@ -843,6 +865,7 @@ int main(void)
         T(a_transfer_outlives_the_files_of_a_run),
         T(a_flipped_flag_does_not_drop_a_run),
         T(a_flipped_flag_does_not_hide_other_damage),
+        T(a_deletion_without_a_checksum_needs_an_old_manifest),
         T(a_reader_does_not_wait_for_a_write),
         T(a_reader_begins_at_an_offset_or_a_time),
         T(a_time_is_found_with_few_looks),
