@@ -6,9 +6,10 @@
 #include "tests/sim/swarm/swarm.h"
 
 enum {
-    STOP_TIMEOUT_MS = 3000,  /* for handing leaderships over, as in node/shard */
-    AMBUSH_MS = 3000,        /* how long a fault waits for forwarding to be under way */
-    LONG_FAILURE_MS = 12000, /* often enough for the cluster to replace the node */
+    STOP_TIMEOUT_MS = 3000,        /* for handing leaderships over, as in node/shard */
+    REMOVED_VOTER_STAYS_MS = 5000, /* as in node/shard */
+    AMBUSH_MS = 3000,              /* how long a fault waits for forwarding to be under way */
+    LONG_FAILURE_MS = 12000,       /* often enough for the cluster to replace the node */
     CLOCK_ERROR_MS = 2 * 3600 * 1000,
     WRONG_CLOCK_MAX_MS = 4000,
     WRONG_CLOCKS_BUDGET_MS = 16000, /* decision 24: a clock that stays wrong for 20 s after an outage is believed */
@@ -20,6 +21,7 @@ struct node_faults {
     uint64_t clock_right_ms; /* when its wall clock is corrected; 0: it is right */
     uint64_t restart_ms;     /* when it is restarted, to see whether its checkpoint is sound; 0: never */
     uint64_t writes_work_ms; /* when its checkpoints can be written again; 0: they can */
+    uint64_t removed_ms;     /* when its removal from the cluster became known; 0: it is a member */
 };
 
 struct faults {
@@ -90,6 +92,15 @@ static void crash(struct faults *f, struct sim_node *n, enum death how)
         n->start_at_ms += random_below(f->s->random, LONG_FAILURE_MS);
 }
 
+/* As in node/shard, a removed node that is running stays for a while, until the meta group no longer needs its vote. */
+static bool stays_to_vote(struct faults *f, const struct sim_node *n)
+{
+    const struct group *meta = node_group(n, 0);
+    if (!f->nodes[n->id].removed_ms) f->nodes[n->id].removed_ms = f->w->now_ms;
+    return meta && group_has_voter(meta, n->member) &&
+           f->w->now_ms < f->nodes[n->id].removed_ms + REMOVED_VOTER_STAYS_MS;
+}
+
 /* Real nodes refuse the connections of a node that was removed. */
 static void stop_removed_nodes(struct faults *f)
 {
@@ -97,7 +108,9 @@ static void stop_removed_nodes(struct faults *f)
         FOR_NODES(n, f) {
             if (!witness->running || wipes_node_waits(f->s->wipes, n)) continue;
             const struct member *m = topology_member(node_topology(witness), n->member);
-            if (m->state != MEMBER_GONE || m->history.generation != n->generation) continue;
+            bool is_gone = m->state == MEMBER_GONE && m->history.generation == n->generation;
+            bool id_is_reused = f->nodes[n->id].removed_ms && m->history.generation > n->generation;
+            if (!id_is_reused && (!is_gone || stays_to_vote(f, n))) continue;
             world_say(f->w, "node %u was replaced", n->id);
             n->removed = true;
             if (n->running) record(f, FAULT_KILL);

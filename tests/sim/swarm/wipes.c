@@ -82,7 +82,8 @@ static bool keeps_majority_without(const struct wipes *wipes, const struct topol
     for (uint32_t i = 0; i < status.member_count; i++) {
         if (status.members[i].role != GROUP_VOTER) continue;
         voters++;
-        left += status.members[i].node != member && has_data(wipes, status.members[i].node);
+        uint8_t voter = status.members[i].node;
+        left += voter != member && has_data(wipes, voter) && topology_member(t, voter)->state != MEMBER_GONE;
     }
     return left > voters / 2;
 }
