@@ -68,6 +68,8 @@ def findings(first: Status, last: Status) -> list[str]:
         found.append(f"{plural(damaged, 'damaged file')} ({last['damaged_files']} not yet repaired)")
     if differing:
         found.append(f"{plural(differing, 'Raft group')} whose replicas differ")
+    if not damaged and any(status["repairs"]["running"] or status["repairs"]["without_good_copy"] for status in (first, last)):
+        found.append("a replica that is being repaired, which the pass may have skipped")
     return found
 
 

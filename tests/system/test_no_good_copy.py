@@ -434,3 +434,4 @@ def test_replica_without_a_source():
         kit.wait_for("the replicas are listed", states, 120, 0.5)
         rows = Tools(cluster).rows("list_damaged_replicas", name="warrenctl")
         kit.check_equal([(row["group"], row["vhost"], row["queue"]) for row in rows], [(1, "/", "traffic")] * 3, "the rows")
+        kit.check("no damage" not in Tools(cluster).run("warrenctl", "scrub", code=65), "scrub overlooks the closed replica")

@@ -54,7 +54,7 @@ def test_follower_is_repaired_without_a_reader():
             spoil()
             kit.wait_for("the damage is found", lambda: integrity(node)["scrub"]["found_files"] > before["scrub"]["found_files"])
             kit.wait_for("the repair", lambda: integrity(node)["repairs"]["completed"] > before["repairs"]["completed"]
-                         and integrity(node)["damaged_files"] == 0, 60)
+                         and integrity(node)["damaged_files"] == 0 and not integrity(node)["repairs"]["running"], 60)
         kit.check("found no damage" in ctl(cluster, node, "scrub"), "the result of a pass after the repairs")
         check_nobody_stopped(cluster)
 
