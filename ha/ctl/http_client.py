@@ -17,9 +17,10 @@ OTHER_PROTOCOLS = (     # how an answer begins that is not HTTP
     (b"\x15\x03", "this port requires TLS; use https:// in the URL"),
 )
 NO_ANSWER = "the connection was closed without a response; if this port requires TLS, use https:// in the URL"
+INTERRUPTED = "the TLS handshake was interrupted; if this port does not use TLS, use http:// in the URL"
 TLS_REFUSALS = {        # by OpenSSL's names
     "WRONG_VERSION_NUMBER": "this port does not use TLS; use http:// in the URL",
-    "UNEXPECTED_EOF_WHILE_READING": "the TLS handshake was interrupted; if this port does not use TLS, use http:// in the URL",
+    "UNEXPECTED_EOF_WHILE_READING": INTERRUPTED,
     "CERTIFICATE_VERIFY_FAILED": "the node's certificate could not be verified ({}); pass the CA certificate with --ca-file",
 }
 
@@ -98,7 +99,11 @@ class Connection:
         context = ssl.create_default_context(cafile=self.ca_file)
         if not self.verify:
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-        return context.wrap_socket(plain, server_hostname=self.host)
+        try:
+            return context.wrap_socket(plain, server_hostname=self.host)
+        except (ssl.SSLEOFError, ssl.SSLZeroReturnError, ConnectionError, TimeoutError):
+            # A plain HTTP server replies, closes or keeps waiting, depending on the random bytes of the handshake.
+            raise OSError(INTERRUPTED) from None
 
     def _attempt(self, method, path, headers, body, timeout):
         if self.socket is None:

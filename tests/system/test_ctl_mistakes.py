@@ -2,7 +2,9 @@
 
 import os
 import pathlib
+import socket
 import subprocess
+import threading
 
 import kit
 import places
@@ -33,6 +35,22 @@ def test_wrong_ports() -> None:
                             (f"https://{node.host}:{node.http_port}", "use http://"), (f"https://127.0.0.1:{secure}", "--ca-file")):
             said = warrenctl(url, "status", expect=UNREACHABLE)
             kit.check(wanted in said, f"{url}: {said}")
+
+
+def test_handshake_without_a_reply() -> None:
+    """A plain port may close the connection or stay silent after a TLS handshake, and the advice is the same"""
+    def serve(listener, reads, closes):
+        with listener.accept()[0] as connection:
+            if reads:
+                connection.recv(65536)
+            if not closes:
+                connection.recv(1)  # until the client gives up
+
+    for reads, closes in ((True, True), (False, True), (True, False)):
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            threading.Thread(target=serve, args=(listener, reads, closes), daemon=True).start()
+            said = warrenctl(f"https://127.0.0.1:{listener.getsockname()[1]}", "list_users", expect=UNREACHABLE)
+            kit.check("use http://" in said, f"reads={reads}, closes={closes}: {said}")
 
 
 def test_a_tag_without_rights() -> None:
