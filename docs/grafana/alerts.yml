@@ -72,7 +72,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: '{{ $labels.instance }} has damaged data of which no replica has a good copy'
-          description: 'Run warrenctl list_damaged_messages and list_damaged_replicas. See docs/operate/damaged-files.md#no-good-copy'
+          description: 'Run warrenctl list_damaged_messages and list_damaged_replicas. See docs/operate/no-good-copy.md'
       - alert: WarrenRepairStuck
         expr: warren_repairs_running > 0
         for: 15m

@@ -1,4 +1,4 @@
-"""Messages of which no replica has a good copy (docs/operate/damaged-files.md)."""
+"""Messages of which no replica has a good copy (docs/operate/no-good-copy.md)."""
 
 import sys
 import typing

@@ -143,7 +143,7 @@ tests:
       - {eval_time: 9m, alertname: WarrenNoGoodCopy}
       - eval_time: 11m
         alertname: WarrenNoGoodCopy
-        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a has damaged data of which no replica has a good copy', description: 'Run warrenctl list_damaged_messages and list_damaged_replicas. See docs/operate/damaged-files.md#no-good-copy'}}]
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a has damaged data of which no replica has a good copy', description: 'Run warrenctl list_damaged_messages and list_damaged_replicas. See docs/operate/no-good-copy.md'}}]
       - {eval_time: 24m, alertname: WarrenRepairStuck}
       - eval_time: 75m
         alertname: WarrenRepairStuck

@@ -1,0 +1,92 @@
+"""The procedures of docs/operate/no-good-copy.md for a rebuild whose only sources have a damaged message."""
+
+import contextlib
+import subprocess
+
+import kit
+from http_api import Api
+from test_ctl import Tools
+from test_damaged_files import FILES, SMALL, damage, fill, messages, pass_through
+from test_disk import flip_bit
+from test_no_good_copy import LOST, PATH, check_queue_has, discard
+from test_queue_care import wait_for_level
+from test_removals import force
+from test_repair import log_count
+
+BODIES = messages(60)  # They fill their first segments, so no checkpoint moves the damaged one.
+INTACT = BODIES[:1] + BODIES[2:]
+
+
+@contextlib.contextmanager
+def blocked_rebuild(peer_count):
+    """The first `peer_count` of three nodes have a damaged message, and the others have a damaged manifest."""
+    with kit.cluster(settings=SMALL) as cluster:
+        wait_for_level(cluster, 7)
+        fill(cluster, "queue", BODIES)
+        with kit.connected(cluster.nodes[0]) as connection:
+            pass_through(connection, 600)  # The log no longer begins with the first entry.
+        peers, waiting = cluster.nodes[:peer_count], cluster.nodes[peer_count:]
+        for node in cluster.nodes:
+            kit.wait_for(f"{node.name} has all entries", lambda: kit.has_all(node, "queue"))
+        kit.terminate(*waiting)
+        for node in peers:
+            damage(node, FILES["queue"], LOST)
+        for node in waiting:
+            flip_bit(node.dir / "data/groups/1/manifest", 30)
+            node.start()
+        for node in waiting:
+            kit.wait_for(f"{node.name} finds no source", lambda: log_count(node, "replica no_good_copy"), 120, 0.5)
+        yield cluster, peers, waiting
+
+
+def wait_for_listed_message(node):
+    item, = kit.wait_for("the message is listed", lambda: Api(node).get(PATH)["messages"], 90, 0.2)
+    return item
+
+
+def discard_lost_message(cluster):
+    Tools(cluster).run("warrenctl", "scrub", "--all-nodes", "--no-wait")
+    discard(cluster, wait_for_listed_message(cluster.nodes[0]))
+
+
+def check_all_replicas_have(cluster, bodies):
+    cluster.wait_settled(90)
+    kit.lead(cluster, "queue", cluster.nodes[2])
+    check_queue_has(cluster, "queue", bodies)
+
+
+@kit.limit(300)
+def test_restored_file_unblocks_the_rebuild():
+    """Nothing is deleted while the rebuild waits, and nothing is lost once the peer's file is restored"""
+    with blocked_rebuild(1) as (cluster, (peer,), waiting):
+        kit.terminate(peer)
+        damage(peer, FILES["queue"], b"}essage 00001")  # This flips the bit back.
+        peer.start()
+        for node in waiting:
+            kit.wait_for(f"{node.name} is rebuilt", lambda: log_count(node, "replica rebuilt"), 90, 0.5)
+        check_all_replicas_have(cluster, BODIES)
+
+
+@kit.limit(300)
+def test_waiting_node_is_removed():
+    """In a Raft group that keeps its majority, removing the waiting node costs only the damaged message"""
+    with blocked_rebuild(2) as (cluster, peers, (node,)):
+        kit.terminate(node)
+        kit.wait_for("the node counts as down", lambda: not any(
+            member["running"] for member in peers[0].get_json("/api/nodes") if member["name"] == node.name))
+        Tools(cluster).run("warrenctl", "forget_cluster_node", node.name)
+        discard_lost_message(cluster)
+        subprocess.run([cluster.binary, "--config", str(node.dir / "warren.conf"), "--reset-only"], capture_output=True, check=True)
+        kit.start(cluster, node, timeout=90)
+        check_all_replicas_have(cluster, INTACT)
+
+
+@kit.limit(300)
+def test_stopped_group_is_forced():
+    """Forcing a stopped Raft group on its only open replica costs only the damaged message"""
+    with blocked_rebuild(1) as (cluster, (peer,), waiting):
+        kit.terminate(*cluster.nodes)
+        force(cluster, peer, 1)
+        kit.start(cluster, peer, *waiting, timeout=90)
+        discard_lost_message(cluster)
+        check_all_replicas_have(cluster, INTACT)
