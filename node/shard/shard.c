@@ -3,6 +3,7 @@
 #include "node/shard/outside.h"
 #include "node/shard/shard_internal.h"
 
+#include "node/queue/queue_machine.h"
 #include "node/shard/audit.h"
 #include "replication/sys/socket.h"
 #include "router/members.h"
@@ -134,6 +135,21 @@ static void begin(struct shard *s, enum shard_phase phase, uint64_t ms)
     s->phase_until_ms = shard_now_ms(s) + ms;
 }
 
+uint64_t shard_held_messages(struct shard *s)
+{
+    uint64_t messages = 0;
+    if (s->phase == SHARD_CLOSED) return s->held_at_close;
+    for (uint32_t group = 1; group < s->settings->placement.group_count; group++) {
+        const struct queue_machine *machine = broker_queues(shard_broker(s), group);
+        struct ledger_counts ledger;
+        if (!machine) continue;
+        queue_machine_ledger(machine, &ledger);
+        messages += ledger.accepted;
+        for (int reason = 0; reason < REMOVAL_REASONS; reason++) messages -= ledger.removed[reason];
+    }
+    return messages;
+}
+
 void shard_phase_turn(struct shard *s)
 {
     bool late = shard_now_ms(s) >= s->phase_until_ms;
@@ -156,6 +172,7 @@ void shard_phase_turn(struct shard *s)
         break;
     case SHARD_CLOSING:
         if ((s->links && !s->links_closed) || s->further_open || !engine_idle(s->engine)) break;
+        s->held_at_close = shard_held_messages(s);
         engine_close(s->engine);
         close_handles(s);
         return;

@@ -137,6 +137,9 @@ enum alarm { ALARM_DISK = 1, ALARM_MEMORY = 2 };
 uint8_t shard_alarms(const struct shard *s, uint8_t node); /* of a node, as last heard */
 const char *alarm_reason(const struct shard *s);           /* NULL: publishers are free */
 struct broker *shard_broker(struct shard *s);
+/* Returns the number of messages of all kinds in the shard's replicas. After shard_join(), any thread gets the final
+ * number. */
+uint64_t shard_held_messages(struct shard *s);
 struct repair_status; /* node/engine/engine.h */
 void shard_repair_status(const struct shard *s, uint32_t group, struct repair_status *status);
 uint16_t shard_id(const struct shard *s);

@@ -112,6 +112,7 @@ struct shard {
 
     enum shard_phase phase;
     uint64_t phase_until_ms;
+    uint64_t held_at_close; /* see shard_held_messages() */
     atomic_bool stop_wanted;
     atomic_uint busy_permille;            /* busy.c */
     atomic_uint cut_off_from;             /* standing.c */

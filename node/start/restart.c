@@ -98,9 +98,26 @@ int restart_reset_after_leaving(const struct node_settings *s, struct err *err)
     return fs_write_file(fs_posix(), path, slice_str("this node is reset when it has left its cluster\n"), err);
 }
 
-bool restart_is_wanted(struct restart *r, const struct node *n)
+/* Links, HTTP requests and open connections can publish until the shards have stopped. */
+static void cancel_join_with_messages(struct node_restart *request, struct node *n)
 {
-    if (node_restart_requested(n, &r->request)) return true;
+    uint64_t messages = 0;
+    if (!*request->join_address || !request->resets) return;
+    for (uint16_t i = 0; i < node_settings(n)->shard_count; i++) messages += shard_held_messages(node_shard(n, i));
+    if (!messages) return;
+    logger_printf(node_settings(n)->logger, LOG_WARN, -1,
+                  "node join_cancelled messages=%llu action=\"messages arrived during the join, so the node restarts "
+                  "with its data; stop its shovels, federation links and publishers\"",
+                  (unsigned long long)messages);
+    *request = (struct node_restart){.mode = NODE_START_NORMAL};
+}
+
+bool restart_is_wanted(struct restart *r, struct node *n)
+{
+    if (node_restart_requested(n, &r->request)) {
+        cancel_join_with_messages(&r->request, n);
+        return true;
+    }
     if (!node_removed_any(n)) return false;
     /* A node that is removed after stop_app waits for the script's next command. restart_tidy() does the reset. */
     r->request = (struct node_restart){.mode = node_suspended_any(n) ? NODE_START_BLANK : NODE_START_NORMAL};

@@ -31,8 +31,9 @@ void restart_adjust_settings(const struct restart *r, struct node_settings *s);
 /* Stores that the node is to be reset once it has left its cluster. Any thread. */
 int restart_reset_after_leaving(const struct node_settings *s, struct err *err);
 
-/* Returns true if the stopped node is to be restarted, and keeps the request in `r`. */
-bool restart_is_wanted(struct restart *r, const struct node *n);
+/* Returns true if the stopped node is to be restarted, and keeps the request in `r`. A join becomes a plain restart if
+ * the node has received messages since it accepted the request. */
+bool restart_is_wanted(struct restart *r, struct node *n);
 
 /* Changes the data directory as the request says. */
 int restart_change_data(struct restart *r, const struct config *c, struct err *err);

@@ -358,3 +358,22 @@ def test_nodes_on_one_machine():
         here.run("rabbitmqctl -n bunny stop_app; rabbitmqctl -n bunny reset; rabbitmqctl -n bunny join_cluster hare@localhost; "
                  "rabbitmqctl -n bunny start_app; rabbitmqctl -n hare await_online_nodes 2")
         check("does not listen" in here.run("rabbitmqctl -n clash join_cluster hare@localhost", 69), "a node without a port for peers")
+
+
+@kit.limit(120)
+def test_messages_arrive_during_the_join():
+    """A message that is confirmed after the node has accepted the join cancels the join, and is kept"""
+    with hosts(2) as (first, second), kit.connected((second.address, 5672)) as connection:
+        kit.declare(connection, "orders")
+        publisher = kit.Publisher(connection)
+        second.run("rabbitmqctl suspend_listeners")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            joined = pool.submit(second.run, f"rabbitmqctl join_cluster {first.name} 2>&1 || echo exit code $?")
+            kit.wait_for("the join is accepted", lambda: "audit join" in second.output.read_text(), 60, 0.002)
+            with contextlib.suppress(Exception):  # On a busy machine, the node may close the connection first.
+                publisher.send("orders", b"late")
+                publisher.settle()
+        if publisher.confirmed:
+            check("exit code 69" in joined.result(), f"the join says {joined.result()}")
+            with kit.connected((second.address, 5672)) as again:
+                check_equal(kit.get(again, "orders").body, b"late", "the message")

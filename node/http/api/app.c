@@ -135,16 +135,12 @@ static void count_messages(struct shard *s, void *arg)
 {
     struct holdings *holdings = arg;
     struct broker *b = shard_broker(s);
+    holdings->messages += shard_held_messages(s);
     for (uint32_t group = 1; group < shard_settings(s)->placement.group_count; group++) {
-        const struct queue_machine *machine = broker_queues(b, group);
         struct group_status status;
-        struct ledger_counts ledger;
-        if (!machine) continue;
+        if (!broker_queues(b, group)) continue;
         group_status(broker_group(b, group), &status);
         holdings->unknown |= !status.leads || status.applied_index < status.last_index;
-        queue_machine_ledger(machine, &ledger);
-        holdings->messages += ledger.accepted;
-        for (int reason = 0; reason < REMOVAL_REASONS; reason++) holdings->messages -= ledger.removed[reason];
     }
 }
 
