@@ -185,6 +185,22 @@ uint32_t topology_group_for(const struct topology *t, const struct replica_wish 
     return best ? best : topology_emptiest_group(t, NULL, NULL); /* its group grows for it */
 }
 
+static bool is_unborn(const struct topology *t, uint32_t group)
+{
+    return group > t->group_count && !topology_placed(t, group)->count;
+}
+
+/* Returns whether other declares, if they are applied first, can make the topology choose a group that does not fit. */
+static bool may_choose_unfit(const struct topology *t, const struct replica_wish *wish, uint32_t chosen,
+                             bool (*fits)(void *arg, uint32_t group), void *arg)
+{
+    for (uint32_t g = 1; g <= last_group(t); g++) {
+        bool is_candidate = chosen <= t->group_count ? g <= t->group_count : is_of_class(t, g, wish) || is_empty(t, g);
+        if (is_candidate && !is_unborn(t, g) && !fits(arg, g)) return true;
+    }
+    return false;
+}
+
 uint32_t topology_group_instead(const struct topology *t, const struct queue_record *queue,
                                 bool (*fits)(void *arg, uint32_t group), void *arg)
 {
@@ -193,8 +209,8 @@ uint32_t topology_group_instead(const struct topology *t, const struct queue_rec
     bool founds;
     replica_wish_of_queue(t, queue, &wish);
     uint32_t usual = topology_group_for(t, &wish, 0, &founds);
-    bool unborn = usual > t->group_count && !topology_placed(t, usual)->count;
-    if (!usual || unborn || fits(arg, usual)) return 0;
+    if (!usual) return 0;
+    if (is_unborn(t, usual) || fits(arg, usual)) return may_choose_unfit(t, &wish, usual, fits, arg) ? usual : 0;
     if (usual <= t->group_count) return topology_emptiest_group(t, fits, arg);
     uint32_t best = emptiest_of_class(t, &wish, fits, arg, &count);
     if (!best) best = free_group(t, fits, arg);

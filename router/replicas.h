@@ -28,7 +28,9 @@ bool topology_wants_usual(const struct topology *t, const struct queue_record *q
  * class first. */
 uint32_t topology_group_for(const struct topology *t, const struct replica_wish *wish, uint32_t given, bool *founds);
 /* For `given`, when the group that a new queue would get does not fit: another of its class, one that nobody lives in,
- * at last a usual one. 0: it does, or none would. Of the queue vhost, name and arguments are looked at. */
+ * at last a usual one. If it fits but another candidate does not, this returns the group itself, because the topology
+ * chooses again when it applies the declare. Returns 0 if all candidates fit, or none does. Uses only the queue's vhost,
+ * name and arguments. */
 uint32_t topology_group_instead(const struct topology *t, const struct queue_record *queue,
                                 bool (*fits)(void *arg, uint32_t group), void *arg);
 

@@ -178,6 +178,7 @@ static void a_new_queue_avoids_groups_that_nobody_leads(void **state)
     struct slice one = number(&b, "x-quorum-initial-group-size", 1);
     assert_int_equal(group_instead(t, S(""), 0), 0);
     assert_int_equal(group_instead(t, S(""), 1 << 1), 2); /* the emptiest of the others */
+    assert_int_equal(group_instead(t, S(""), 1 << 2), 1); /* Group 2 is the emptiest after a concurrent declare. */
     assert_int_equal(group_instead(t, S(""), 0x1e), 0);   /* none would do */
     uint32_t first = declare(t, "first", one);
     assert_int_equal(group_instead(t, one, 1u << first), 0); /* it has not begun: somebody will lead it */
@@ -195,6 +196,8 @@ static void a_new_queue_avoids_groups_that_nobody_leads(void **state)
     assert_int_equal(topology_queue(t, S("/"), S("second"))->group, another);
     assert_int_equal(topology_class(t, another)->count, 1);
     assert_int_equal(group_instead(t, one, 1u << another), 0);
+    accepted(t, members_place_command(another, &place));
+    assert_int_equal(group_instead(t, one, 1u << another), first);
     assert_int_equal(group_instead(t, one, 1u << first), another);
     assert_int_equal(group_instead(t, one, 1u << first | 1u << another), first + 2);
     buf_close(&b);
