@@ -1,5 +1,6 @@
 """Taking a node out of service, and back: listeners, clients, leaders, the process. What costs a majority needs --force."""
 
+import contextlib
 import os
 import pathlib
 import time
@@ -196,6 +197,15 @@ def revive_if_drained(call):
         call.api.post(path_of("cluster", "members", number_of(call, call.node), "revive"))
 
 
+def is_back_in_service(call):
+    """A node that replaces its former self after `reset --force` inherits the drain of `stop_app`."""
+    is_ready, reason = call.is_ready()
+    with contextlib.suppress(Refused, Unreachable):     # The node is still restarting or joining.
+        if not is_ready and any(member["state"] == "draining" and member["name"] == call.node for member in members_of(call) or []):
+            revive_if_drained(call)
+    return is_ready, reason
+
+
 def own_connections(call):
     return [connection for connection in pages(call, "/api/connections", ("name", "node"))
             if connection["node"] == call.node]
@@ -224,7 +234,7 @@ def start_app(call):
     was_blank = node_state(call) in ("blank", "removed")
     call.api.post("/api/this-node/listeners/resume")
     if was_blank:
-        wait_for_restart(call, call.is_ready, Progress("waiting for the node", call.quiet))
+        wait_for_restart(call, lambda: is_back_in_service(call), Progress("waiting for the node", call.quiet))
         return
     revive_if_drained(call)
     call.wait(call.is_ready, Progress("waiting for the node", call.quiet))

@@ -14,6 +14,7 @@ import places
 from certificates import Authority
 from cluster import Cluster
 from cluster_node import Node
+from test_ctl import Tools
 from test_membership import QUEUES, Load, check_nothing_lost
 from test_releases import LAST_RELEASE, LAST_RELEASE_LEVEL, level_of, released_program
 
@@ -365,3 +366,37 @@ def test_many_replacements() -> None:
         check_messages(cluster.nodes[0])
         with kit.connected(cluster.nodes[0]) as connection:
             kit.check_equal(kit.bodies_of(kit.consume(connection, QUEUES[0], 80)), [b"%d" % turn for turn in range(80)], "the messages")
+
+
+@kit.limit(240)
+def test_new_queues_avoid_a_lost_group():
+    """An import puts no queue into the empty Raft group that was lost with a disk, although the others fill up meanwhile"""
+    alone = {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}
+    names = [f"queue{number}" for number in range(5)]  # The fifth gets a second Raft group.
+    with kit.cluster(settings=SETTINGS) as cluster:
+        cluster.wait_settled(PATIENCE)
+        with kit.connected(cluster.nodes[0]) as connection:
+            for name in names:
+                kit.declare(connection, name, arguments=alone)
+            cluster.wait_settled(PATIENCE)
+            holder = cluster.leader(names[-1])
+            for name in names:
+                connection.call(1, "queue.delete", queue=name)
+        wipe(holder)
+        kit.start(cluster, holder, timeout=PATIENCE)
+        cluster.wait_settled(PATIENCE)
+        queues = [{"name": name, "vhost": "/", "durable": True, "auto_delete": False, "arguments": alone} for name in names]
+        holder.change("POST", "/api/definitions", PATIENCE, {"queues": queues})
+        with kit.connected(holder) as connection:
+            for name in names:
+                kit.publish(connection, name, [b"message"])
+
+
+@kit.limit(240)
+def test_start_app_after_a_forced_reset():
+    """The new member does not stay drained by the stop_app of its former self"""
+    with kit.cluster(settings=SETTINGS) as cluster:
+        cluster.wait_settled(PATIENCE)
+        for arguments in (["stop_app"], ["reset", "--force"], ["start_app"]):
+            Tools(cluster).ctl("-n", cluster.nodes[2].name, *arguments, timeout=PATIENCE)
+        wait_until_whole(cluster)
