@@ -125,11 +125,25 @@ static uint32_t possible(const struct placement_plan *p, uint32_t group)
     return nodes ? nodes : 1;
 }
 
+/* If a group excludes every node that stays, its last replica goes to an excluded node. Otherwise its holder could never
+ * leave. Returns 0 if that is not the case. */
+static uint8_t last_resort(const struct placement_plan *p, uint32_t group, const struct group_placement *g)
+{
+    uint8_t best = 0;
+    if (g->count != 1 || p->eligible[g->nodes[0] & (NODES - 1)]) return 0;
+    for (uint8_t node = 1; node < NODES; node++) {
+        if (fits(p, group, node)) return 0;
+        if (p->eligible[node] && p->here[node] && (!best || load_of(p, node) < load_of(p, best))) best = node;
+    }
+    return best;
+}
+
 static bool replace_strangers(const struct placement_plan *p, uint32_t group, struct group_placement *to)
 {
     for (uint32_t i = to->count; i-- > 0;) {
         if (fits(p, group, to->nodes[i])) continue;
         uint8_t node = to->count > possible(p, group) ? 0 : best_for(p, group, to, i);
+        if (!node) node = last_resort(p, group, to);
         if (node) to->nodes[i] = node;
         else remove_at(to, i);
         return to->count > 0;

@@ -248,6 +248,28 @@ static void a_replica_that_must_not_be_there_is_not_replaced_when_fewer_are_want
     assert_int_equal(to.nodes[0], b.groups[1].nodes[1]);
 }
 
+static void the_last_replica_may_move_to_an_excluded_node(void **state)
+{
+    (void)state;
+    struct bench b;
+    found(&b, 3);
+    b.wants[1] = (struct group_want){.without = 1 << 1};
+    settle(&b);
+    leave(&b, 3);
+    b.plan.here[2] = false; /* Node 2 is only down. */
+    settle(&b);
+    assert_int_equal(b.groups[1].count, 1);
+    assert_int_equal(b.groups[1].nodes[0], 2);
+    leave(&b, 2);
+    settle(&b);
+    assert_int_equal(b.groups[1].count, 1);
+    assert_int_equal(b.groups[1].nodes[0], 1);
+    join(&b, 4);
+    settle(&b);
+    assert_int_equal(b.groups[1].count, 1);
+    assert_int_equal(b.groups[1].nodes[0], 4);
+}
+
 static void a_spare_group_begins_with_all_its_replicas(void **state)
 {
     (void)state;
@@ -335,6 +357,7 @@ int main(void)
         cmocka_unit_test(one_change_is_one_replica),
         cmocka_unit_test(replicas_go_where_they_are_pinned_and_stay),
         cmocka_unit_test(a_replica_that_must_not_be_there_is_not_replaced_when_fewer_are_wanted),
+        cmocka_unit_test(the_last_replica_may_move_to_an_excluded_node),
         cmocka_unit_test(a_spare_group_begins_with_all_its_replicas),
         cmocka_unit_test(a_group_can_have_zones_of_its_own),
         cmocka_unit_test(any_wishes_come_to_rest),
