@@ -87,6 +87,7 @@ struct host {
     bool settings_unsent;       /* some of it is in `system` */
     uint64_t settings_again_ms; /* when to walk once more; 0: it was done */
     struct map_u64 settings_proposed; /* queues whose settings were proposed since the last such walk */
+    uint64_t damaged_ms;              /* when it last led with a damaged file; 0: never */
     bool sync_wanted, resume_wanted;  /* COMMAND_SYNC is to follow the walk */
     uint64_t inherited_index;         /* the newest topology index that earlier leaders have used; 0 once it is reached */
     uint64_t inherited_queue;         /* the highest ID of a queue that they have created; 0 once it is reached */

@@ -1,10 +1,12 @@
 /* Keeps a queue from expiring, and a half message from being abandoned, because this node has shut its clients out.
  * A half message is also kept while its status checks cannot be routed, their queue is unavailable, or the disk of
  * any node is stalled. A check and its answer may pass through every node, so it does not matter which disk that is.
+ * The same applies while the leader has a damaged file, because checks are forwarded in order behind other messages.
  *
  * The leader treats such a period as a freeze of its process: it marks the entry in which the time would run out. The
  * machine then restarts the x-expires periods and repeats the last status checks (node/queue/topology_sync.h). */
 #include "node/leader/leader_internal.h"
+#include "replication/store/damage.h"
 #include "router/members.h"
 
 enum { STALL_MAIL_VALID_MS = 3 * GROUP_IDLE_MS }; /* Even an idle node repeats its mail several times in this period. */
@@ -58,6 +60,7 @@ static uint64_t answerable_since(const void *arg, struct slice vhost, struct sli
     const struct broker *b = h->broker;
     const struct queue_record *q = check_queue.data ? topology_queue(b->params.topology, vhost, check_queue) : NULL;
     uint64_t since_ms = available_since(b, 0, b->publishes_blocked_ms); /* Routing needs the meta group. */
+    if (h->damaged_ms > since_ms) since_ms = h->damaged_ms;
     if (q && q->group < b->params.group_count) since_ms = available_since(b, q->group, since_ms);
     return in_machine_time(b, group_machine_ms_at(h->group, b->now_ms), since_ms);
 }
@@ -80,6 +83,7 @@ void leaders_guard_leases(struct broker *b)
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         struct host *h = b->hosts[group];
         if (!h || !h->leads || !h->queues) continue;
+        if (store_damaged_files(h->store)) h->damaged_ms = b->now_ms;
         if (h->resume_ticket == TICKET_WITHHELD) h->resume_ticket = 0;
         lease_restart_after_upgrade(h);
         if (!machine_is_accounting(h->queues) || !time_runs_out_unfairly(h)) continue;

@@ -1,6 +1,7 @@
 """An operator lists the messages that are damaged on every replica, and discards exactly those."""
 
 import contextlib
+import time
 
 import kit
 from http_api import Api
@@ -435,3 +436,21 @@ def test_replica_without_a_source():
         rows = Tools(cluster).rows("list_damaged_replicas", name="warrenctl")
         kit.check_equal([(row["group"], row["vhost"], row["queue"]) for row in rows], [(1, "/", "traffic")] * 3, "the rows")
         kit.check("no damage" not in Tools(cluster).run("warrenctl", "scrub", code=65), "scrub overlooks the closed replica")
+
+
+def test_half_message_outlasts_blocked_status_checks():
+    """A half message is not abandoned while its status checks wait behind a damaged dead letter"""
+    with started(1) as (cluster, connection):
+        for queue in ("target", "checks", "orders"):
+            kit.declare(connection, queue)
+        kit.declare(connection, "source", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "target"})
+        kit.publish(connection, "source", BODIES)
+        damage_everywhere(cluster, connection, LOST)
+        Api(cluster.nodes[0]).put("/policies/%2F/empty", {"pattern": "^source$", "definition": {"max-length": 0}})
+        item, = listed(cluster, "forwarded")
+        kit.publish(connection, "orders", [b"half"], headers={
+            "x-half-message": "t", "x-half-check-after": 4000, "x-half-checks": 1, "x-half-check-queue": "checks"})
+        time.sleep(14)  # The checks would have run out after 8 s.
+        kit.publish(connection, "", [b""], headers={"x-half-commit": "t"})
+        discard(cluster, item)
+        check_queue_has(cluster, "orders", [b"half"])
