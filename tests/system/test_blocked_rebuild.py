@@ -1,4 +1,4 @@
-"""The procedures of docs/operate/no-good-copy.md for a rebuild whose only sources have a damaged message."""
+"""The procedures of docs/operate/no-good-copy.md for a replica that cannot be rebuilt."""
 
 import contextlib
 import subprocess
@@ -6,7 +6,7 @@ import subprocess
 import kit
 from http_api import Api
 from test_ctl import Tools
-from test_damaged_files import FILES, SMALL, damage, fill, messages, pass_through
+from test_damaged_files import FILES, SMALL, damage, fill, messages, pass_through, read_all
 from test_disk import flip_bit
 from test_no_good_copy import LOST, PATH, check_queue_has, discard
 from test_queue_care import wait_for_level
@@ -49,6 +49,18 @@ def discard_lost_message(cluster):
     discard(cluster, wait_for_listed_message(cluster.nodes[0]))
 
 
+def forget(cluster, node):
+    kit.terminate(node)
+    for other in kit.others(cluster, node):
+        kit.wait_for("the node counts as down", lambda: not any(
+            member["running"] for member in other.get_json("/api/nodes") if member["name"] == node.name))
+    Tools(cluster).run("warrenctl", "forget_cluster_node", node.name)
+
+
+def reset(cluster, node):
+    subprocess.run([cluster.binary, "--config", str(node.dir / "warren.conf"), "--reset-only"], capture_output=True, check=True)
+
+
 def check_all_replicas_have(cluster, bodies):
     cluster.wait_settled(90)
     kit.lead(cluster, "queue", cluster.nodes[2])
@@ -71,12 +83,9 @@ def test_restored_file_unblocks_the_rebuild():
 def test_waiting_node_is_removed():
     """In a Raft group that keeps its majority, removing the waiting node costs only the damaged message"""
     with blocked_rebuild(2) as (cluster, peers, (node,)):
-        kit.terminate(node)
-        kit.wait_for("the node counts as down", lambda: not any(
-            member["running"] for member in peers[0].get_json("/api/nodes") if member["name"] == node.name))
-        Tools(cluster).run("warrenctl", "forget_cluster_node", node.name)
+        forget(cluster, node)
         discard_lost_message(cluster)
-        subprocess.run([cluster.binary, "--config", str(node.dir / "warren.conf"), "--reset-only"], capture_output=True, check=True)
+        reset(cluster, node)
         kit.start(cluster, node, timeout=90)
         check_all_replicas_have(cluster, INTACT)
 
@@ -90,3 +99,42 @@ def test_stopped_group_is_forced():
         kit.start(cluster, peer, *waiting, timeout=90)
         discard_lost_message(cluster)
         check_all_replicas_have(cluster, INTACT)
+
+
+@kit.limit(400)
+def test_only_replica_is_given_up():
+    """A node gets rid of a replica without a source after it has handed over its other single-replica queues"""
+    alone = {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}
+    with kit.cluster(settings={**SMALL, "publish_timeout_ms": 8000}) as cluster:
+        wait_for_level(cluster, 7)
+        with kit.connected(cluster.nodes[0]) as connection:
+            for name in ("lost", "traffic"):
+                kit.declare(connection, name, arguments=alone)
+            kit.declare(connection, "kept", arguments={"x-queue-type": "stream", "x-initial-cluster-size": 1})
+            cluster.wait_settled(60)
+            node = kit.others(cluster, cluster.leader("lost"), cluster.leader("kept"))[0]
+            others, tools = kit.others(cluster, node), Tools(cluster)
+            for name in ("lost", "kept"):
+                tools.run("warrenctl", "add_member", name, node.name)
+            cluster.wait_settled(60)
+            for name in ("lost", "kept"):
+                holder, = set(kit.queue_facts(node, name)["members"]) - {node.name}
+                tools.run("warrenctl", "delete_member", name, holder)
+                cluster.wait_settled(60)
+            kit.publish(connection, "kept", BODIES)
+            pass_through(connection, 600)  # The log no longer begins with the first entry.
+        kept = kit.queue_facts(node, "kept")["group"]
+        manifest = node.dir / f"data/groups/{kit.queue_facts(node, 'lost')['group']}/manifest"
+        kit.terminate(node)
+        flip_bit(manifest, 30)
+        kit.start(cluster, node)
+        for name in ("lost", "traffic"):
+            Api(others[0]).delete(f"/queues/%2F/{name}")
+        tools.run("warrenctl", "-n", node.name, "leave_cluster", "--timeout", "5", code=75)
+        kit.wait_for("the stream has moved", lambda: f"replica removed group={kept}" in kit.read_log(node), 90)
+        forget(cluster, node)
+        reset(cluster, node)
+        kit.start(cluster, node, timeout=90)
+        cluster.wait_settled(90)
+        kit.check_equal(Api(node).get(PATH)["replicas"], [], "the damaged replicas")
+        kit.check(read_all(node, "kept", len(BODIES)) == BODIES, "the messages are not those that were sent")

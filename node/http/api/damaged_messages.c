@@ -1,5 +1,5 @@
 /* /api/cluster/damaged-messages: lists the messages of which no replica has a good copy, and discards them
- * (docs/operate/damaged-files.md). */
+ * (docs/operate/no-good-copy.md). */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
