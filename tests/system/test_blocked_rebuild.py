@@ -110,20 +110,20 @@ def test_only_replica_is_given_up():
         with kit.connected(cluster.nodes[0]) as connection:
             for name in ("lost", "traffic"):
                 kit.declare(connection, name, arguments=alone)
-            kit.declare(connection, "kept", arguments={"x-queue-type": "stream", "x-initial-cluster-size": 1})
+            kit.declare(connection, "stream", arguments={"x-queue-type": "stream", "x-initial-cluster-size": 1})
             cluster.wait_settled(60)
-            node = kit.others(cluster, cluster.leader("lost"), cluster.leader("kept"))[0]
+            node = kit.others(cluster, cluster.leader("lost"), cluster.leader("stream"))[0]
             others, tools = kit.others(cluster, node), Tools(cluster)
-            for name in ("lost", "kept"):
+            for name in ("lost", "stream"):
                 tools.run("warrenctl", "add_member", name, node.name)
             cluster.wait_settled(60)
-            for name in ("lost", "kept"):
+            for name in ("lost", "stream"):
                 holder, = set(kit.queue_facts(node, name)["members"]) - {node.name}
                 tools.run("warrenctl", "delete_member", name, holder)
                 cluster.wait_settled(60)
-            kit.publish(connection, "kept", BODIES)
+            kit.publish(connection, "stream", BODIES)
             pass_through(connection, 600)  # The log no longer begins with the first entry.
-        kept = kit.queue_facts(node, "kept")["group"]
+        stream_group = kit.queue_facts(node, "stream")["group"]
         manifest = node.dir / f"data/groups/{kit.queue_facts(node, 'lost')['group']}/manifest"
         kit.terminate(node)
         flip_bit(manifest, 30)
@@ -131,10 +131,10 @@ def test_only_replica_is_given_up():
         for name in ("lost", "traffic"):
             Api(others[0]).delete(f"/queues/%2F/{name}")
         tools.run("warrenctl", "-n", node.name, "leave_cluster", "--timeout", "5", code=75)
-        kit.wait_for("the stream has moved", lambda: f"replica removed group={kept}" in kit.read_log(node), 90)
+        kit.wait_for("the stream has moved", lambda: f"replica removed group={stream_group}" in kit.read_log(node), 90)
         forget(cluster, node)
         reset(cluster, node)
         kit.start(cluster, node, timeout=90)
         cluster.wait_settled(90)
         kit.check_equal(Api(node).get(PATH)["replicas"], [], "the damaged replicas")
-        kit.check(read_all(node, "kept", len(BODIES)) == BODIES, "the messages are not those that were sent")
+        kit.check(read_all(node, "stream", len(BODIES)) == BODIES, "the messages are not those that were sent")
