@@ -149,7 +149,7 @@ void queue_declare(struct topology *t, const struct topology_command *c, bool ch
     bool founds;
     replica_wish_of_queue(t, &wishes, &wish);
     r->created = true;
-    r->group = topology_group_for(t, &wish, c->group, &founds);
+    r->group = topology_group_for(t, &wish, c->group, c->avoided_spares, &founds);
     if (!change) return;
     if (founds) placed_classify(t, r->group, &wish);
     struct queue_record record = {.id = t->last_queue_id + 1,

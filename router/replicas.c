@@ -1,5 +1,6 @@
 #include "router/replicas.h"
 
+#include "base/check.h"
 #include "base/field_table.h"
 #include "router/members_internal.h"
 #include "router/policy.h"
@@ -169,36 +170,55 @@ bool topology_wants_usual(const struct topology *t, const struct queue_record *q
     return is_usual(t, &wish);
 }
 
-uint32_t topology_group_for(const struct topology *t, const struct replica_wish *wish, uint32_t given, bool *founds)
+static bool is_unborn(const struct topology *t, uint32_t group)
 {
+    return group > t->group_count && !topology_placed(t, group)->count;
+}
+
+uint64_t topology_avoided_spares(const struct topology *t, bool (*fits)(void *arg, uint32_t group), void *arg)
+{
+    uint64_t avoided = 0;
+    if (topology_level(t) < LEVEL_OF_REPAIR) return 0;
+    CHECK(t->spare_count <= 64);
+    for (uint32_t i = 0, g = t->group_count + 1; i < t->spare_count; i++, g++)
+        if (!is_unborn(t, g) && !fits(arg, g)) avoided |= UINT64_C(1) << i;
+    return avoided;
+}
+
+struct avoided_spares {
+    uint32_t first_group;
+    uint64_t bits;
+};
+
+static bool is_not_avoided(void *arg, uint32_t group)
+{
+    const struct avoided_spares *avoided = arg;
+    return !(avoided->bits >> (group - avoided->first_group) & 1);
+}
+
+uint32_t topology_group_for(const struct topology *t, const struct replica_wish *wish, uint32_t given,
+                            uint64_t avoided_spares, bool *founds)
+{
+    struct avoided_spares avoided = {t->group_count + 1, avoided_spares};
     uint32_t count;
     *founds = false;
     if (is_usual(t, wish)) return given && given <= t->group_count ? given : topology_emptiest_group(t, NULL, NULL);
     if (given && (given <= t->group_count || is_of_class(t, given, wish))) return given;
     *founds = is_empty(t, given);
     if (*founds) return given;
-    uint32_t best = emptiest_of_class(t, wish, NULL, NULL, &count);
+    uint32_t best = emptiest_of_class(t, wish, is_not_avoided, &avoided, &count);
     bool full = !best || (t->group_queues[best] >= CLASS_QUEUES && count < CLASS_GROUPS_MAX);
-    uint32_t another = full ? free_group(t, NULL, NULL) : 0;
+    uint32_t another = full ? free_group(t, is_not_avoided, &avoided) : 0;
     *founds = another != 0;
     if (another) return another;
     return best ? best : topology_emptiest_group(t, NULL, NULL); /* its group grows for it */
 }
 
-static bool is_unborn(const struct topology *t, uint32_t group)
+static bool all_usual_groups_fit(const struct topology *t, bool (*fits)(void *arg, uint32_t group), void *arg)
 {
-    return group > t->group_count && !topology_placed(t, group)->count;
-}
-
-/* Returns whether other declares, if they are applied first, can make the topology choose a group that does not fit. */
-static bool may_choose_unfit(const struct topology *t, const struct replica_wish *wish, uint32_t chosen,
-                             bool (*fits)(void *arg, uint32_t group), void *arg)
-{
-    for (uint32_t g = 1; g <= last_group(t); g++) {
-        bool is_candidate = chosen <= t->group_count ? g <= t->group_count : is_of_class(t, g, wish) || is_empty(t, g);
-        if (is_candidate && !is_unborn(t, g) && !fits(arg, g)) return true;
-    }
-    return false;
+    for (uint32_t g = 1; g <= t->group_count; g++)
+        if (!fits(arg, g)) return false;
+    return true;
 }
 
 uint32_t topology_group_instead(const struct topology *t, const struct queue_record *queue,
@@ -208,9 +228,10 @@ uint32_t topology_group_instead(const struct topology *t, const struct queue_rec
     uint32_t count;
     bool founds;
     replica_wish_of_queue(t, queue, &wish);
-    uint32_t usual = topology_group_for(t, &wish, 0, &founds);
-    if (!usual) return 0;
-    if (is_unborn(t, usual) || fits(arg, usual)) return may_choose_unfit(t, &wish, usual, fits, arg) ? usual : 0;
+    uint32_t usual = topology_group_for(t, &wish, 0, topology_avoided_spares(t, fits, arg), &founds);
+    if (!usual || is_unborn(t, usual)) return 0;
+    /* The topology chooses again when it applies the declare. By then, another group may be the emptiest. */
+    if (fits(arg, usual)) return usual <= t->group_count && !all_usual_groups_fit(t, fits, arg) ? usual : 0;
     if (usual <= t->group_count) return topology_emptiest_group(t, fits, arg);
     uint32_t best = emptiest_of_class(t, &wish, fits, arg, &count);
     if (!best) best = free_group(t, fits, arg);

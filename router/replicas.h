@@ -25,12 +25,15 @@ void replica_wish_add(struct replica_wish *all, const struct replica_wish *one);
 bool topology_wants_usual(const struct topology *t, const struct queue_record *queue);
 /* The group for a new queue that wants this. `given`: a group that the declarer asks for (0: none); it counts if it is
  * a usual one, of the wish's class, or a spare one where nobody lives. `founds`: the group has to become one of this
- * class first. */
-uint32_t topology_group_for(const struct topology *t, const struct replica_wish *wish, uint32_t given, bool *founds);
+ * class first. Unless one is given, the groups in `avoided_spares` are not chosen. */
+uint32_t topology_group_for(const struct topology *t, const struct replica_wish *wish, uint32_t given,
+                            uint64_t avoided_spares, bool *founds);
+/* Returns a bit for each spare group that exists and does not fit; bit 0 is the first spare group. Returns 0 below
+ * LEVEL_OF_REPAIR, because older versions ignore these bits when they apply a declare. */
+uint64_t topology_avoided_spares(const struct topology *t, bool (*fits)(void *arg, uint32_t group), void *arg);
 /* For `given`, when the group that a new queue would get does not fit: another of its class, one that nobody lives in,
- * at last a usual one. If it fits but another candidate does not, this returns the group itself, because the topology
- * chooses again when it applies the declare. Returns 0 if all candidates fit, or none does. Uses only the queue's vhost,
- * name and arguments. */
+ * at last a usual one. While any usual group does not fit, a usual group is always named. Returns 0 if the topology
+ * can choose with topology_avoided_spares(), or if no group fits. Uses only the queue's vhost, name and arguments. */
 uint32_t topology_group_instead(const struct topology *t, const struct queue_record *queue,
                                 bool (*fits)(void *arg, uint32_t group), void *arg);
 

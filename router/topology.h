@@ -77,7 +77,10 @@ struct topology_command {
     bool durable, exclusive, auto_delete, internal, if_unused, to_exchange;
     bool compares_labels;     /* QUEUE_DECLARE: of a queue that is there, arguments without effect count, too */
     uint64_t connection;      /* the caller, for exclusive queues; also the owner of a new one; OWNERS_GONE: the one */
-    uint64_t queue_id;        /* QUEUE_DELETE: 0 = by name */
+    union {
+        uint64_t queue_id;       /* QUEUE_DELETE: 0 = by name */
+        uint64_t avoided_spares; /* QUEUE_DECLARE: see topology_avoided_spares() */
+    };
     uint32_t group;           /* QUEUE_DECLARE: one that the declarer prefers; 0: none (topology_group_for()) */
     struct slice source;      /* bind; set, clear: the item's detail */
     struct slice routing_key; /* bind */

@@ -110,7 +110,8 @@ def check_membership(call: Call) -> None:
             raise
         return
     if is_alone:
-        raise Failure(f"the node restarted before it had joined {call.words[0]}; repeat the command")
+        raise Failure(f"the node restarted before it had joined {call.words[0]}. If its log has 'node join_cancelled', messages arrived "
+                      "meanwhile, and it has kept them. Otherwise repeat the command")
 
 
 def check_node_type(call: Call) -> None:

@@ -165,6 +165,8 @@ static enum rule_result plan_new(struct principal *p, const struct queue_request
     }
     if (result != RULE_DONE) return result;
     c->group = choose_group(p, c);
+    if (p->backend->led)
+        c->avoided_spares = topology_avoided_spares(access_topology(p), p->backend->led, p->backend->self);
     return declare_examine(p, c, &examined, refusal);
 }
 

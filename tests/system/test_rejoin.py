@@ -368,11 +368,9 @@ def test_many_replacements() -> None:
             kit.check_equal(kit.bodies_of(kit.consume(connection, QUEUES[0], 80)), [b"%d" % turn for turn in range(80)], "the messages")
 
 
-@kit.limit(240)
-def test_new_queues_avoid_a_lost_group():
-    """An import puts no queue into the empty Raft group that was lost with a disk, although the others fill up meanwhile"""
+def check_import_avoids_lost_group(count):
     alone = {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}
-    names = [f"queue{number}" for number in range(5)]  # The fifth gets a second Raft group.
+    names = [f"queue{number}" for number in range(count)]
     with kit.cluster(settings=SETTINGS) as cluster:
         cluster.wait_settled(PATIENCE)
         with kit.connected(cluster.nodes[0]) as connection:
@@ -386,10 +384,24 @@ def test_new_queues_avoid_a_lost_group():
         kit.start(cluster, holder, timeout=PATIENCE)
         cluster.wait_settled(PATIENCE)
         queues = [{"name": name, "vhost": "/", "durable": True, "auto_delete": False, "arguments": alone} for name in names]
+        # The stream takes the unused Raft group that the other queues would get.
+        queues.insert(0, {**queues[0], "name": "stream", "arguments": {"x-queue-type": "stream"}})
         holder.change("POST", "/api/definitions", PATIENCE, {"queues": queues})
         with kit.connected(holder) as connection:
             for name in names:
                 kit.publish(connection, name, [b"message"])
+
+
+@kit.limit(240)
+def test_import_avoids_a_lost_group():
+    """An import puts no queue into the empty Raft group that was lost with a disk, although the other one fills up meanwhile"""
+    check_import_avoids_lost_group(5)  # The fifth queue gets a second Raft group.
+
+
+@kit.limit(240)
+def test_import_replaces_a_lost_group():
+    """The same if the lost group was the only one of its kind"""
+    check_import_avoids_lost_group(2)
 
 
 @kit.limit(240)

@@ -196,8 +196,6 @@ static void a_new_queue_avoids_groups_that_nobody_leads(void **state)
     assert_int_equal(topology_queue(t, S("/"), S("second"))->group, another);
     assert_int_equal(topology_class(t, another)->count, 1);
     assert_int_equal(group_instead(t, one, 1u << another), 0);
-    accepted(t, members_place_command(another, &place));
-    assert_int_equal(group_instead(t, one, 1u << another), first);
     assert_int_equal(group_instead(t, one, 1u << first), another);
     assert_int_equal(group_instead(t, one, 1u << first | 1u << another), first + 2);
     buf_close(&b);
