@@ -150,6 +150,16 @@ static void tick(struct broker *b)
     membership_tick(b);
 }
 
+/* After a restart, nothing else tells a spare group that was lost from one that has yet to elect its first leader. */
+static void mark_old_spares(struct broker *b)
+{
+    const struct topology *t = b->params.topology;
+    if (b->has_marked_old_spares || !broker_topology_is_caught_up(b)) return;
+    b->has_marked_old_spares = true;
+    for (uint32_t group = 1; group < b->params.group_count; group++)
+        b->leaders[group].is_old_spare = !topology_group_is_usual(t, group) && topology_placed(t, group)->count;
+}
+
 void broker_turn(struct broker *b, uint64_t now_ms)
 {
     bool was_frozen = b->now_ms && now_ms - b->now_ms >= BROKER_FROZEN_MS;
@@ -158,6 +168,7 @@ void broker_turn(struct broker *b, uint64_t now_ms)
         ports_topology_left(b);
         leaders_suspend(b);
     }
+    mark_old_spares(b);
     meta_silence_turn(b);
     if (now_ms >= b->tick_at_ms) tick(b);
     census_turn(b);

@@ -22,8 +22,11 @@ void leaders_set(struct broker *b, uint32_t group, uint8_t node, uint64_t term)
     bool outage_ends = node && !broker_group_is_led(b, group);
     uint64_t outage_ended_ms = outage_ends ? b->now_ms : before->outage_ended_ms;
     if (term != before->term) reach_led_anew(b, group); /* not when a link to the same leader is back */
-    b->leaders[group] =
-        (struct leader){.node = node, .term = term, .lost_ms = lost_ms, .outage_ended_ms = outage_ended_ms};
+    b->leaders[group] = (struct leader){.node = node,
+                                        .term = term,
+                                        .lost_ms = lost_ms,
+                                        .outage_ended_ms = outage_ended_ms,
+                                        .is_old_spare = before->is_old_spare};
     if (shard_of_group(b, group) == b->params.shard) tell_siblings(b, group);
     if (group == 0) {
         if (node && !b->meta_first_led_ms) b->meta_first_led_ms = b->now_ms;

@@ -74,6 +74,7 @@ struct leader {
     uint64_t lost_ms; /* since when; 0: it is known, or never was */
     uint64_t outage_ended_ms;    /* when it got its first leader, or one after more than an election; 0: never */
     uint64_t elsewhere_until_ms; /* Until then, another node is known to reach a leader. */
+    bool is_old_spare;           /* a spare group that existed before this process had caught up with the topology */
 };
 
 struct broker {
@@ -89,6 +90,7 @@ struct broker {
     bool dead[BROKER_NODES_MAX];
     uint64_t meta_silent_ms; /* shard 0: the last deadline that the meta group's leader has missed */
     uint64_t meta_first_led_ms; /* when this node first knew a leader of the meta group; 0: not yet */
+    bool has_marked_old_spares; /* see leader.is_old_spare */
     /* Mail for a group that this node leads, on this shard; moves. */
     void (*take_for_group)(struct broker *b, struct mail *m);
 

@@ -446,7 +446,10 @@ static bool backend_led(void *self, uint32_t group)
 {
     struct broker *b = broker_of(self);
     if (b->leaders[group].node) return true;
-    if (topology_group_is_usual(b->params.topology, group) && has_removed_member(b->params.topology)) return false;
+    bool had_time = b->meta_first_led_ms && b->now_ms >= b->meta_first_led_ms + BROKER_FIRST_ELECTION_MS;
+    if (b->leaders[group].is_old_spare) return false;
+    if (topology_group_is_usual(b->params.topology, group) && (had_time || has_removed_member(b->params.topology)))
+        return false;
     const struct placed *p = topology_placed(b->params.topology, group);
     uint64_t founders = topology_founders(b->params.topology, group);
     bool kept = !p->count;

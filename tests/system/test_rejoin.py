@@ -405,6 +405,26 @@ def test_import_replaces_a_lost_group():
 
 
 @kit.limit(240)
+def test_restarted_node_avoids_a_lost_group():
+    """A node that has never seen a leader of a lost Raft group does not take that group for a new one"""
+    alone = {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}
+    with kit.cluster(settings={**SETTINGS, "publish_timeout_ms": 10000}) as cluster:
+        cluster.wait_settled(PATIENCE)
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "orders", arguments=alone)
+            cluster.wait_settled(PATIENCE)
+            holder = cluster.leader("orders")
+            connection.call(1, "queue.delete", queue="orders")
+        node = kit.others(cluster, holder)[0]
+        kit.terminate(node)
+        kit.kill(holder)
+        kit.start(cluster, node, timeout=PATIENCE)
+        with kit.connected(node) as connection:
+            kit.declare(connection, "orders", arguments=alone)
+            kit.publish(connection, "orders", [b"message"])
+
+
+@kit.limit(240)
 def test_start_app_after_a_forced_reset():
     """The new member does not stay drained by the stop_app of its former self"""
     with kit.cluster(settings=SETTINGS) as cluster:
