@@ -136,8 +136,23 @@ void broker_set_disk_stalled(struct broker *b, bool stalled)
     if (stalled) ports_read_again(b);
 }
 
+/* Only time tells a spare group that has yet to elect its first leader from one that was lost before this node heard of
+ * a leader. The groups that existed before this process caught up get no time. */
+static void set_spare_deadlines(struct broker *b)
+{
+    const struct topology *t = b->params.topology;
+    if (!broker_topology_is_caught_up(b)) return;
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
+        struct leader *l = &b->leaders[group];
+        if (l->first_leader_due_ms || topology_group_is_usual(t, group) || !topology_placed(t, group)->count) continue;
+        l->first_leader_due_ms = b->has_caught_up ? b->now_ms + BROKER_NEW_SPARE_MS : 1;
+    }
+    b->has_caught_up = true;
+}
+
 static void tick(struct broker *b)
 {
+    set_spare_deadlines(b);
     b->tick_at_ms = next_tick_ms(b);
     for (uint32_t g = 0; g < b->params.group_count; g++)
         if (b->hosts[g]) host_tick(b->hosts[g]);
@@ -150,16 +165,6 @@ static void tick(struct broker *b)
     membership_tick(b);
 }
 
-/* After a restart, nothing else tells a spare group that was lost from one that has yet to elect its first leader. */
-static void mark_old_spares(struct broker *b)
-{
-    const struct topology *t = b->params.topology;
-    if (b->has_marked_old_spares || !broker_topology_is_caught_up(b)) return;
-    b->has_marked_old_spares = true;
-    for (uint32_t group = 1; group < b->params.group_count; group++)
-        b->leaders[group].is_old_spare = !topology_group_is_usual(t, group) && topology_placed(t, group)->count;
-}
-
 void broker_turn(struct broker *b, uint64_t now_ms)
 {
     bool was_frozen = b->now_ms && now_ms - b->now_ms >= BROKER_FROZEN_MS;
@@ -168,7 +173,7 @@ void broker_turn(struct broker *b, uint64_t now_ms)
         ports_topology_left(b);
         leaders_suspend(b);
     }
-    mark_old_spares(b);
+    if (!b->has_caught_up) set_spare_deadlines(b);
     meta_silence_turn(b);
     if (now_ms >= b->tick_at_ms) tick(b);
     census_turn(b);

@@ -26,7 +26,7 @@ void leaders_set(struct broker *b, uint32_t group, uint8_t node, uint64_t term)
                                         .term = term,
                                         .lost_ms = lost_ms,
                                         .outage_ended_ms = outage_ended_ms,
-                                        .is_old_spare = before->is_old_spare};
+                                        .first_leader_due_ms = before->first_leader_due_ms};
     if (shard_of_group(b, group) == b->params.shard) tell_siblings(b, group);
     if (group == 0) {
         if (node && !b->meta_first_led_ms) b->meta_first_led_ms = b->now_ms;

@@ -20,6 +20,7 @@ enum {
     BROKER_SHARDS_MAX = 64,    /* a power of two: a port's counter has its shard in its low bits */
     BROKER_ELECTION_MS = 3000, /* a group whose leader was lost counts as led for so long: another one is elected */
     BROKER_FIRST_ELECTION_MS = 15000, /* how long a starting node waits for the queue groups after the meta group */
+    BROKER_NEW_SPARE_MS = 3000,       /* how long new queues may go to a new spare group that has no leader yet */
 };
 
 struct broker_io {
@@ -74,7 +75,7 @@ struct leader {
     uint64_t lost_ms; /* since when; 0: it is known, or never was */
     uint64_t outage_ended_ms;    /* when it got its first leader, or one after more than an election; 0: never */
     uint64_t elsewhere_until_ms; /* Until then, another node is known to reach a leader. */
-    bool is_old_spare;           /* a spare group that existed before this process had caught up with the topology */
+    uint64_t first_leader_due_ms; /* of a spare group: it is not taken for new after this; 0: not yet placed */
 };
 
 struct broker {
@@ -90,7 +91,7 @@ struct broker {
     bool dead[BROKER_NODES_MAX];
     uint64_t meta_silent_ms; /* shard 0: the last deadline that the meta group's leader has missed */
     uint64_t meta_first_led_ms; /* when this node first knew a leader of the meta group; 0: not yet */
-    bool has_marked_old_spares; /* see leader.is_old_spare */
+    bool has_caught_up;         /* with the topology, at any time since this process started */
     /* Mail for a group that this node leads, on this shard; moves. */
     void (*take_for_group)(struct broker *b, struct mail *m);
 

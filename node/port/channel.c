@@ -440,14 +440,15 @@ static bool has_removed_member(const struct topology *t)
     return false;
 }
 
-/* One that nobody has led yet is just beginning, unless all its places were given up. An ordinary group is given new
- * places even if it was lost with a removed member, and after a restart nothing tells it from one that is beginning. */
+/* One that nobody has led yet is just beginning, unless its time is over or all its places were given up.
+ * An ordinary group is given new places even if it was lost with a removed member, and after a restart nothing tells it
+ * from one that is beginning. */
 static bool backend_led(void *self, uint32_t group)
 {
     struct broker *b = broker_of(self);
     if (b->leaders[group].node) return true;
     bool had_time = b->meta_first_led_ms && b->now_ms >= b->meta_first_led_ms + BROKER_FIRST_ELECTION_MS;
-    if (b->leaders[group].is_old_spare) return false;
+    if (b->leaders[group].first_leader_due_ms && b->now_ms >= b->leaders[group].first_leader_due_ms) return false;
     if (topology_group_is_usual(b->params.topology, group) && (had_time || has_removed_member(b->params.topology)))
         return false;
     const struct placed *p = topology_placed(b->params.topology, group);

@@ -1,11 +1,13 @@
 """A node that has lost its data replaces its former self, and empty nodes never take a cluster over."""
 
+import concurrent.futures
 import contextlib
 import json
 import os
 import pathlib
 import re
 import shutil
+import signal
 import time
 from collections.abc import Iterator
 
@@ -13,7 +15,8 @@ import kit
 import places
 from certificates import Authority
 from cluster import Cluster
-from cluster_node import Node
+from cluster_node import Node, Problem
+from http_api import Api
 from test_ctl import Tools
 from test_membership import QUEUES, Load, check_nothing_lost
 from test_releases import LAST_RELEASE, LAST_RELEASE_LEVEL, level_of, released_program
@@ -422,6 +425,28 @@ def test_restarted_node_avoids_a_lost_group():
         with kit.connected(node) as connection:
             kit.declare(connection, "orders", arguments=alone)
             kit.publish(connection, "orders", [b"message"])
+
+
+@kit.limit(300)
+def test_group_that_never_had_a_leader_is_avoided():
+    """A Raft group that was founded on a hanging node does not count as new for ever"""
+    alone = {"durable": True, "auto_delete": False, "arguments": {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}}
+    names = [f"queue{number}" for number in range(9)]  # They need a Raft group on each node.
+    with kit.cluster(settings={**SETTINGS, "publish_timeout_ms": 10000}) as cluster:
+        cluster.wait_settled(PATIENCE)
+        meta_leader = cluster.nodes[0].get_json("/api/cluster/groups")[0]["leader"]
+        hanging = next(node for node in cluster.nodes if node.number != meta_leader)
+        node = kit.others(cluster, hanging)[0]
+        hanging.process.send(signal.SIGSTOP)
+        with contextlib.suppress(Problem):  # The import times out.
+            node.change("POST", "/api/definitions", PATIENCE, {"queues": [{"name": name, "vhost": "/", **alone} for name in names]})
+        kit.kill(hanging)
+        with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+            list(pool.map(lambda name: Api(node)("DELETE", f"/queues/%2F/{name}"), names))
+        with kit.connected(node) as connection:
+            for name in names:
+                kit.declare(connection, name, arguments=alone["arguments"])
+                kit.publish(connection, name, [b"message"])
 
 
 @kit.limit(240)
