@@ -110,4 +110,7 @@ enum rule_result declare_binding(struct principal *p, const struct binding *requ
 /* Checks the permissions for a binding between stripped names, whether or not its ends exist. */
 enum rule_result declare_check_binding(struct principal *p, const struct binding *binding, struct refusal *refusal);
 
+/* Completes the declare of a new queue, so that the queue gets a Raft group that has a leader. */
+void declare_place_queue(const struct principal *p, struct topology_command *command);
+
 #endif

@@ -86,6 +86,14 @@ static uint32_t choose_group(const struct principal *p, const struct topology_co
     return group || !backend->led ? group : topology_group_instead(t, &queue, backend->led, backend->self);
 }
 
+void declare_place_queue(const struct principal *p, struct topology_command *command)
+{
+    const struct backend *backend = p->backend;
+    command->group = choose_group(p, command);
+    if (backend->led)
+        command->avoided_spares = topology_avoided_spares(access_topology(p), backend->led, backend->self);
+}
+
 /* --- Declaring --- */
 
 /* A repeated request has to use the same generated name, because the HTTP auth backend was asked about that name. */
@@ -164,9 +172,7 @@ static enum rule_result plan_new(struct principal *p, const struct queue_request
         if (result == RULE_DONE) result = arguments_check_stream_sizes(c->arguments, refusal);
     }
     if (result != RULE_DONE) return result;
-    c->group = choose_group(p, c);
-    if (p->backend->led)
-        c->avoided_spares = topology_avoided_spares(access_topology(p), p->backend->led, p->backend->self);
+    declare_place_queue(p, c);
     return declare_examine(p, c, &examined, refusal);
 }
 

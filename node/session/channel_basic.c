@@ -125,6 +125,7 @@ static void consume_reply_to(struct channel *ch, const struct amqp_method *m)
         .auto_delete = true,
         .connection = s->principal.connection,
     };
+    declare_place_queue(&s->principal, &command);
     buf_clear(&ch->reply_queue);
     buf_put_slice(&ch->reply_queue, command.name);
     channel_question_open(ch, QUESTION_REPLY_QUEUE, command.name, consume->no_wait);

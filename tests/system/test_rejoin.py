@@ -450,6 +450,24 @@ def test_group_that_never_had_a_leader_is_avoided():
 
 
 @kit.limit(240)
+def test_reply_queues_avoid_a_lost_group():
+    """Direct reply-to works while an ordinary Raft group is lost, although that group is the emptiest"""
+    with kit.cluster(settings={"cluster.groups": 3, "cluster.replicas": 1}) as cluster:
+        cluster.wait_settled(PATIENCE)
+        kit.wait_for_preferred_leaders(cluster)
+        holder = cluster.node(cluster.nodes[0].get_json("/api/cluster/groups")[1]["leader"])
+        node = kit.others(cluster, holder)[0]
+        kit.kill(holder)
+
+        def only_group_1_is_lost() -> bool:
+            meta, lost, *_ = node.get_json("/api/cluster/groups")
+            return meta["leader"] not in (0, holder.number) and not lost["leader"]
+        kit.wait_for("the node notices the loss", only_group_1_is_lost, PATIENCE)
+        with kit.connected(node) as connection:
+            connection.call(1, "basic.consume", queue="amq.rabbitmq.reply-to", no_ack=True)
+
+
+@kit.limit(240)
 def test_start_app_after_a_forced_reset():
     """The new member does not stay drained by the stop_app of its former self"""
     with kit.cluster(settings=SETTINGS) as cluster:
