@@ -47,6 +47,7 @@ static int set_up(void **state)
     g->broker.now_ms = g->group.machine_ms = g->bench->now_ms;
     g->host =
         (struct host){.broker = &g->broker, .id = GROUP, .group = &g->group, .queues = g->bench->queues, .leads = true};
+    g->host.store = g->bench->store;
     list_init(&g->broker.awake);
     list_init(&g->host.awake_link);
     *state = g;
