@@ -1,0 +1,102 @@
+/* The cluster's part in disaster recovery: its role, and how far it has come in following, restoring or taking over
+ * (docs/internals/standby.md). A cluster that takes part is called a site.
+ *
+ * This state is part of the topology, so every shard sees it. The leader of the meta group decides each change
+ * (node/standby), and the leaders of the queue groups follow it.
+ *
+ * Pure. Thread: the topology's owner. */
+#ifndef WARREN_ROUTER_SITE_H
+#define WARREN_ROUTER_SITE_H
+
+#include "router/members.h"
+
+enum {
+    SITE_GROUPS_MAX = 1 + 1023 + 16, /* the meta group, cluster.groups and the spare groups */
+    SITE_SECRET_SIZE = 32,
+    SITE_PEERS_MAX = 2560, /* bytes of the other site's addresses */
+};
+
+/* The ID of the cut that ends a timeline in a switchover. */
+#define SITE_FINAL_CUT UINT64_MAX
+
+enum site_role {
+    SITE_ALONE,     /* The cluster has no standby. */
+    SITE_PRIMARY,   /* It serves clients, and a standby may follow it. */
+    SITE_DEMOTED,   /* It has stopped for a switchover, and waits until the standby has taken over. */
+    SITE_FENCED,    /* It was the primary, and has learnt that the other site was promoted. */
+    SITE_STANDBY,   /* It follows the primary. */
+    SITE_RESTORING, /* It is being filled from a backup. */
+    SITE_RESTORED,  /* It has the backup, and its queues stand still until the operator resumes them. */
+    SITE_ROLES
+};
+
+/* A base copy: one checkpoint of every Raft group, all at the same cut. */
+struct site_base {
+    uint64_t cut; /* 0: there is none */
+    uint32_t timeline;
+    uint64_t wall_ms; /* the source's wall time at the cut */
+    uint64_t spares;  /* the spare groups that it includes; bit 0 is the first one */
+    uint32_t group_count;           /* including the meta group and all possible spare groups */
+    uint8_t nodes[SITE_GROUPS_MAX]; /* by group: the source's node that holds the checkpoint; 0 if it is not included */
+};
+
+struct site {
+    uint64_t step; /* Each change increases it by one. The steps below are earlier values of it. */
+    uint8_t role;
+    uint64_t home_id; /* what peer connections know this cluster by, once its identity may be replaced; or 0 */
+
+    /* --- the pair --- */
+    uint64_t pair;          /* a random number that both sites have; 0 for none */
+    uint8_t side;           /* 0 or 1. A site starts only timelines with this remainder, so no two sites start the same. */
+    uint32_t timeline;      /* of the data. Each promotion starts a higher one. */
+    uint32_t peer_timeline; /* the highest that the other site has reported */
+    uint16_t peer_level;    /* the feature level that all nodes of the other site support; 0 if there is none */
+    bool has_standby;       /* The other site may be promoted. */
+    bool awaits_confirmation; /* All nodes have restarted, so that may have happened meanwhile. */
+    uint8_t secret[SITE_SECRET_SIZE];
+    char peers[SITE_PEERS_MAX + 1]; /* HOST:PORT of the other site's nodes, separated by commas */
+
+    /* --- following and restoring --- */
+    bool has_state;         /* It has a consistent state, so it can be promoted. */
+    uint64_t spares;        /* the spare groups that the source has */
+    struct site_base offer; /* the base copy that is being fetched */
+    uint8_t gateway;        /* the node through which a backup is read */
+    uint64_t base_step;     /* at which the site began to follow from its present base */
+    bool base_is_own;       /* That base is its own state at a switchover. Otherwise it is the following base copy. */
+    uint64_t base_cut, base_spares;
+    uint64_t released_cut, released_wall_ms; /* The queue groups apply their staged entries up to this cut. */
+
+    /* --- promotion --- */
+    uint64_t promoted_step;
+    uint32_t continues_timeline; /* The site took over all of that timeline in a switchover; otherwise 0. */
+    bool skips_downtime;         /* The time since the cut does not count towards TTLs and delays. */
+    bool is_opening;             /* The queue groups are being promoted. */
+    uint32_t floors[MEMBERS_MAX]; /* by node: its epochs below this one ended when the site last stopped serving */
+};
+
+const struct site *topology_site(const struct topology *t); /* never NULL; all zero until it is first used */
+
+/* Returns whether the queue groups may accept commands in this role. */
+bool site_runs_queues(const struct site *site);
+/* Returns whether the topology has the cluster's definitions in this role. Otherwise a copy of it has them. */
+bool site_owns_definitions(const struct site *site);
+/* Returns NULL if this incarnation of `node` may serve clients and run shovels and federation links. Otherwise returns
+ * the reason as a constant sentence without a full stop, which names the remedy. */
+const char *site_refuses_clients(const struct topology *t, uint8_t node, uint32_t epoch);
+/* Returns the name for the HTTP API and the log, such as "standby". */
+const char *site_role_name(uint8_t role);
+
+void site_base_encode(const struct site_base *base, struct buf *out);
+void site_base_decode(struct site_base *base, struct reader *r); /* fails `r` if the bytes are malformed */
+void site_encode(const struct site *site, struct buf *out);
+void site_decode(struct site *site, struct reader *r); /* fails `r` if the bytes are malformed */
+
+/* Returns the command that replaces the state with `encoded`, which it borrows. Only the meta group's state machine
+ * applies it (node/standby/machine_meta.c), because the copy of the topology changes with it. */
+struct topology_command site_command(struct slice encoded);
+
+/* Gives `t`, which has the definitions of another cluster, the members, placement, incarnations and site of `local`.
+ * Deletes the exclusive queues, whose connections have ended. */
+void topology_take_over(struct topology *t, const struct topology *local, uint64_t index);
+
+#endif
