@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/version.h"
+#include "node/backup/tool.h"
 #include "router/members.h"
 
 static const char help[] =
@@ -31,6 +32,12 @@ static const char help[] =
     "                      the only member of each Raft group that it has a replica of, and exit.\n"
     "                      Data that only the other replicas had is lost.\n"
     "  --groups 3,7        limit --force-lost-majority to these Raft groups\n"
+    "\n"
+    "Backups (these need no configuration; read docs/reference/backup-tools.md):\n"
+    "  --verify-backup FOLDER\n"
+    "                      check that the backup is complete and undamaged, print the result as\n"
+    "                      JSON, and exit\n"
+    "  --index FILE        read the backup's index from FILE instead of FOLDER/backup.json\n"
     "\n"
     "Other options:\n"
     "  --version           print the version, commit and feature level, and exit\n"
@@ -95,13 +102,20 @@ static int read_config(struct config *c, const struct words *files, const struct
 
 int options_read(int argc, char **argv, struct options *o)
 {
-    static const struct option names[] = {
-        {"config", required_argument, NULL, 'c'}, {"set", required_argument, NULL, 's'},
-        {"check-config", no_argument, NULL, 'k'}, {"print-keys", no_argument, NULL, 'p'},
-        {"reset", no_argument, NULL, 'r'},        {"reset-only", no_argument, NULL, 'o'},
-        {"force-lost-majority", required_argument, NULL, 'f'},
-        {"groups", required_argument, NULL, 'g'}, {"version", no_argument, NULL, 'v'},
-        {"help", no_argument, NULL, 'h'},         {0}};
+    static const struct option names[] = {{"config", required_argument, NULL, 'c'},
+                                          {"set", required_argument, NULL, 's'},
+                                          {"check-config", no_argument, NULL, 'k'},
+                                          {"print-keys", no_argument, NULL, 'p'},
+                                          {"reset", no_argument, NULL, 'r'},
+                                          {"reset-only", no_argument, NULL, 'o'},
+                                          {"force-lost-majority", required_argument, NULL, 'f'},
+                                          {"groups", required_argument, NULL, 'g'},
+                                          {"version", no_argument, NULL, 'v'},
+                                          {"verify-backup", required_argument, NULL, 'V'},
+                                          {"index", required_argument, NULL, 'I'},
+                                          {"help", no_argument, NULL, 'h'},
+                                          {0}};
+    struct backup_options backup = {0};
     struct words files = {0}, sets = {0};
     int option;
     config_defaults(&o->config);
@@ -133,6 +147,12 @@ int options_read(int argc, char **argv, struct options *o)
         case 'o':
             o->reset = o->reset_only = true;
             break;
+        case 'V':
+            backup.verify = optarg;
+            break;
+        case 'I':
+            backup.index = optarg;
+            break;
         case 'v':
             printf("warrend %s (commit %s, level %d)\n", warren_version, warren_commit, LEVEL_NOW);
             return 0;
@@ -144,5 +164,7 @@ int options_read(int argc, char **argv, struct options *o)
         }
     }
     if (optind < argc) return usage("unexpected argument; warrend accepts only options");
+    if (backup.verify) return backup_tool_run(&backup);
+    if (backup.index) return usage("--index requires --verify-backup");
     return read_config(&o->config, &files, &sets);
 }

@@ -1,0 +1,69 @@
+"""Proves without a cluster that a backup is complete and undamaged. warrend does the work (node/backup)."""
+
+import datetime
+import json
+import os
+import subprocess
+import typing
+
+from . import escape, server
+from .formatters import Report
+from .integrity_text import size
+from .outcome import CONFIGURATION, DATA, OK, SOFTWARE, USAGE, Failure
+
+Path = str | os.PathLike[str]
+Summary = dict[str, typing.Any]
+
+
+def start_warrend(arguments: list[str], output: int | typing.BinaryIO = subprocess.PIPE) -> "subprocess.Popen[bytes]":
+    """Starts warrend as a tool. Its standard error is a pipe, to which it writes at most a few lines."""
+    program = server.program()
+    try:
+        return subprocess.Popen([program, *arguments], stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.PIPE)
+    except OSError as error:
+        raise Failure(f"cannot run {program}: {error.strerror}; set WARREN_BINARY to the path of warrend", CONFIGURATION) from None
+
+
+def warrend_failure(exit_code: int, complaint: bytes) -> Failure:
+    """Returns the Failure for a run of warrend that did not succeed."""
+    text = complaint.decode(errors="replace").strip().removeprefix("warrend: ")
+    if exit_code == USAGE:
+        return Failure(f"{server.program()} is too old to read backups; install the same version as warrenctl", CONFIGURATION)
+    return Failure(text or f"warrend ended with status {exit_code}", DATA if exit_code == DATA else SOFTWARE)
+
+
+def verify(folder: Path, index: Path | None = None) -> Summary:
+    """Returns the summary of an intact backup. Otherwise raises a Failure that names every damaged file, and has warrend's report
+    as its data. `index` is the path of another index than the folder's own."""
+    with start_warrend([f"--verify-backup={os.fspath(folder)}", *([f"--index={os.fspath(index)}"] if index else [])]) as warrend:
+        try:
+            output, complaint = warrend.communicate()
+        except BaseException:
+            warrend.kill()
+            raise
+    if warrend.returncode not in (OK, DATA):
+        raise warrend_failure(warrend.returncode, complaint)
+    report: Summary = json.loads(output)
+    if report["ok"]:
+        return report
+    problems = "".join(f"\n  {escape.line(problem['path'])}: {escape.line(problem['problem'])}" for problem in report["problems"])
+    verdict = "needs a newer version of Warren" if report["needs_newer_version"] else "is damaged or incomplete"
+    raise Failure(f"the backup in {os.fspath(folder)} {verdict}:{problems}", DATA, data=report)
+
+
+def time_of(summary: Summary) -> str:
+    """Returns the moment whose state the backup has."""
+    return datetime.datetime.fromtimestamp(summary["taken_at_ms"] // 1000, datetime.timezone.utc).strftime("%Y-%m-%d %H:%M:%S UTC")
+
+
+def report(folder: Path) -> Report:
+    """The result of `warrenctl backup verify FOLDER`."""
+    summary = verify(folder)
+    messages = summary["messages"]
+    kinds = ", ".join(f"{count} {kind}" for kind, count in messages.items() if count and kind != "total")
+    return Report("\n".join([f"The backup in {os.fspath(folder)} is complete and undamaged.",
+                             f"Cluster:  {escape.line(str(summary['cluster_name']))}",
+                             f"Taken at: {time_of(summary)}",
+                             f"Size:     {size(summary['bytes'])} in {summary['files']} files",
+                             f"Queues:   {len(summary['queues'])}",
+                             f"Messages: {messages['total']}" + (f" ({kinds})" if kinds else "")]), summary)

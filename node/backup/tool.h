@@ -1,0 +1,14 @@
+/* The options of warrend that read a backup instead of running a node (docs/reference/backup-tools.md). */
+#ifndef WARREN_NODE_BACKUP_TOOL_H
+#define WARREN_NODE_BACKUP_TOOL_H
+
+/* The values of the options; NULL if one is not given. */
+struct backup_options {
+    const char *verify; /* the folder */
+    const char *index;
+};
+
+/* Does what the options say, writes the result to standard output, and returns the exit code. */
+int backup_tool_run(const struct backup_options *options);
+
+#endif
