@@ -94,6 +94,11 @@ bool entry_time_ms(const struct entry *e, uint64_t *time_ms)
     return true;
 }
 
+bool entry_stops_clock(const struct entry *e)
+{
+    return has_header(e) && entry_version(e) == ENTRY_VERSION_SITE && part_slice(e->parts[0]).data[2] & 1;
+}
+
 struct entry_wall entry_wall(const struct entry *e)
 {
     struct entry_wall wall = {0};

@@ -14,7 +14,13 @@
 
 enum entry_type { ENTRY_COMMAND = 1, ENTRY_BARRIER = 2, ENTRY_CHANGE = 3 }; /* Raft's own numbers; only COMMAND has a header */
 
-enum { ENTRY_VERSION = 1, ENTRY_VERSION_PIECE = 2, ENTRY_HEADER_SIZE = 16, ENTRY_PART_COUNT_MAX = 1024 };
+enum {
+    ENTRY_VERSION = 1,
+    ENTRY_VERSION_PIECE = 2,
+    ENTRY_VERSION_SITE = 3,
+    ENTRY_HEADER_SIZE = 16,
+    ENTRY_PART_COUNT_MAX = 1024
+};
 
 struct entry {
     atomic_uint references;
@@ -59,6 +65,13 @@ uint8_t entry_version(const struct entry *e); /* of a command entry with a whole
 bool entry_time_ms(const struct entry *e, uint64_t *time_ms); /* of any version known; false: it is no command, or damaged */
 int entry_cursor_init(struct entry_cursor *c, const struct entry *e);
 bool entry_cursor_next(struct entry_cursor *c, struct part *chunk);
+
+/* An entry of node/standby has no chunks and no time:
+ *
+ *     u8 version (3) | u8 kind | u8 1: the group's clock stops | u8[13] zero | payload
+ *
+ * Returns true if `e` is one that stops the clock. The next leader then continues from its machine's time. */
+bool entry_stops_clock(const struct entry *e);
 
 /* A large chunk goes in several entries, a piece in each (replication/group/pieces.c):
  *

@@ -58,6 +58,10 @@ struct machine_ops {
     /* Clients may wait at a follower for what it applies, as those of a stream do. NULL: none do. */
     bool (*has_readers)(void *machine);
 
+    /* Returns false if a manifest's machine part belongs to another history, whose stream segments differ from this
+     * replica's although they have the same numbers. NULL: there is only one history. */
+    bool (*shares_history)(void *machine, struct slice manifest);
+
     /* For repairs; NULL if the machine stores no contents. list_contents() fills the empty `items` with the next struct
      * content_item that lie in `segment`, and advances `cursor`, which starts zeroed. find_contents() looks items without
      * bytes up by name, and sets `exists`, `where` and, for those in memory, `bytes`. It ignores stream batches. */

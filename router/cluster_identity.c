@@ -4,7 +4,7 @@
 
 #include "base/hash.h"
 #include "router/json.h"
-#include "router/members.h"
+#include "router/site.h"
 #include "router/topology_internal.h"
 
 #define IDENTITY_ITEM INTERNAL_STATE_PREFIX "cluster.identity"
@@ -36,6 +36,14 @@ void cluster_identity_read(const struct topology *t, const char *configured_name
     json_decref(stored);
     json_decref(name);
     json_decref(link_name);
+}
+
+uint64_t cluster_home_id(const struct topology *t)
+{
+    struct cluster_identity identity;
+    if (t->site->home_id) return t->site->home_id;
+    cluster_identity_read(t, "", &identity);
+    return hash_slice(slice_str(identity.id)) | 1;
 }
 
 void registry_cluster_name(const struct topology *t, const char *configured, char to[REGISTRY_CLUSTER_NAME_SIZE])

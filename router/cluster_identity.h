@@ -1,7 +1,8 @@
 /* What tells this cluster from every other one, whatever their names are.
  *
  * Every replica derives the identity when the cluster reaches LEVEL_OF_LINKS, from the random IDs of the members'
- * data directories. It is internal state (router/internal_state.h) and never changes. Links use it for the names of their
+ * data directories. It is internal state (router/internal_state.h), and moves with the data in a promotion or a restore.
+ * Links use it for the names of their
  * queues at other brokers, for deduplication keys, and to recognise messages that have been here before.
  *
  * Pure. Thread: the topology's owner. */
@@ -31,6 +32,10 @@ struct cluster_identity {
 /* Fills `identity`. The cluster's name is the global parameter cluster_name if that is set, and else follows from
  * `configured_name`. Names are cut to their space. */
 void cluster_identity_read(const struct topology *t, const char *configured_name, struct cluster_identity *identity);
+
+/* Returns the nonzero number by which peer connections recognise this cluster. Unlike the identity, it stays the same
+ * when the cluster takes over another cluster's state (router/site.h). */
+uint64_t cluster_home_id(const struct topology *t);
 
 /* Creates the identity. Called while the command that raises the feature level is applied, before the level changes. */
 void cluster_identity_create(struct topology *t);

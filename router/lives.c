@@ -67,6 +67,7 @@ static void settle(struct topology *t)
 {
     if (any(t, true) || !any(t, false)) return;
     remove_transient(t);
+    site_note_restart(t);
     all_carry(t);
 }
 

@@ -24,7 +24,7 @@ enum {
  * cluster works at the lowest level of its members and never goes back; what is newer is proposed only at
  * topology_level() (decision 0011). */
 #ifndef WARREN_LEVEL /* the test of rolling upgrades builds a program of the next level */
-#define WARREN_LEVEL 7
+#define WARREN_LEVEL 8
 #endif
 enum { LEVEL_NOW = WARREN_LEVEL };
 enum { LEVEL_OF_PAUSES = 3, LEVEL_OF_MESSAGE_GROUPS = 3, LEVEL_OF_LOGS = 3,
@@ -36,6 +36,8 @@ enum { LEVEL_OF_ACCOUNTING = 5 };
 enum { LEVEL_OF_LINKS = 6 };
 /* Node IDs that the cluster assigns, repair from peers, and all else that commit 90600d8 does not understand. */
 enum { LEVEL_OF_REPAIR = 7 };
+/* Cuts, online backups and the standby cluster. */
+enum { LEVEL_OF_STANDBY = 8 };
 enum member_state { MEMBER_UNKNOWN, MEMBER_IN, MEMBER_DRAINING, MEMBER_LEAVING, MEMBER_GONE };
 
 /* What is known of the successive holders of a node ID. All zero below LEVEL_OF_REPAIR. */

@@ -63,12 +63,14 @@ struct site {
     uint8_t gateway;        /* the node through which a backup is read */
     uint64_t base_step;     /* at which the site began to follow from its present base */
     bool base_is_own;       /* That base is its own state at a switchover. Otherwise it is the following base copy. */
+    uint32_t base_timeline;
     uint64_t base_cut, base_spares;
     uint64_t released_cut, released_wall_ms; /* The queue groups apply their staged entries up to this cut. */
 
     /* --- promotion --- */
     uint64_t promoted_step;
     uint32_t continues_timeline; /* The site took over all of that timeline in a switchover; otherwise 0. */
+    uint32_t forked_timeline;    /* The site took over part of that timeline in a failover; otherwise 0. */
     bool skips_downtime;         /* The time since the cut does not count towards TTLs and delays. */
     bool is_opening;             /* The queue groups are being promoted. */
     uint32_t floors[MEMBERS_MAX]; /* by node: its epochs below this one ended when the site last stopped serving */

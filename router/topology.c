@@ -1,4 +1,5 @@
 /* The topology's life, lookups and walks. */
+#include "router/site.h"
 #include "router/topology_internal.h"
 
 #include "base/check.h"
@@ -79,6 +80,7 @@ struct topology *topology_create_with_spare(uint32_t group_count, uint32_t spare
     list_init(&t->owned);
     t->registry_version = t->policy_version = 1;
     t->policies = policies_create();
+    t->site = mem_zalloc(sizeof *t->site);
     t->members = members_create(t->group_count + spare_count);
     vhost_create_predeclared(t, slice_str("/"));
     registry_put(t, &(struct registry_item){.name = slice_str("/"), .value = slice_str("{}")});
@@ -108,6 +110,7 @@ void topology_destroy(struct topology *t)
     topology_clear(t);
     policies_destroy(t->policies);
     members_destroy(t->members);
+    mem_free(t->site);
     mem_free(t->group_queues);
     mem_free(t->pending);
     mem_free(t);
@@ -118,6 +121,7 @@ void topology_destroy(struct topology *t)
 static void carry_out(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     *r = (struct topology_result){0};
+    if (!site_permits(t, c, r)) return;
     switch (c->type) {
     case TOPOLOGY_EXCHANGE_DECLARE:
         exchange_declare(t, c, change, r);
@@ -157,6 +161,9 @@ static void carry_out(struct topology *t, const struct topology_command *c, bool
         break;
     case TOPOLOGY_PAUSE:
         queue_pause(t, c, change, r);
+        break;
+    case TOPOLOGY_SITE:
+        site_change(t, c, change, r);
         break;
     default:
         refuse(r, 540, "NOT_IMPLEMENTED - unknown topology change");

@@ -3,9 +3,9 @@
 #include "base/fiber.h"
 #include "base/hash.h"
 #include "router/exchange_type.h"
-#include "router/members.h"
+#include "router/site.h"
 
-enum { VERSION = 6, COST_RECORD = 400 /* ns, for the fiber */ };
+enum { VERSION = 6, VERSION_WITH_SITE = 7, COST_RECORD = 400 /* ns, for the fiber */ };
 enum {
     FLAG_DURABLE = 1,
     FLAG_EXCLUSIVE = 2,
@@ -69,7 +69,8 @@ void topology_encode_slowly(const struct topology *t, struct buf *b, struct fibe
 {
     uint64_t cursor = 0;
     void *record;
-    buf_put_u8(b, VERSION);
+    buf_put_u8(b, t->site->step ? VERSION_WITH_SITE : VERSION);
+    if (t->site->step) site_encode(t->site, b);
     buf_put_le64(b, t->index);
     buf_put_le64(b, t->last_queue_id);
     buf_put_varint(b, t->vhost_order.live);
@@ -217,10 +218,12 @@ static void link_owned(struct topology *t)
 int topology_restore(struct topology *t, struct slice bytes, struct err *err)
 {
     struct reader r = reader_of(bytes);
-    if (reader_u8(&r) != VERSION)
+    uint8_t version = reader_u8(&r);
+    if (version != VERSION && version != VERSION_WITH_SITE)
         return (int)err_set(err, ERR_VERSION, "topology: this version of Warren does not support the stored format");
     struct topology *fresh = topology_create_with_spare(t->group_count, t->spare_count);
     topology_clear(fresh);
+    if (version == VERSION_WITH_SITE) site_decode(fresh->site, &r);
     bool ok = restore_all(fresh, &r);
     if (ok && topology_level(fresh) > LEVEL_NOW) {
         uint16_t level = topology_level(fresh);

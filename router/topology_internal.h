@@ -124,6 +124,7 @@ struct topology {
     struct policies *policies; /* decoded; policy.c */
     bool seeded;
     struct members *members;
+    struct site *site;
     uint64_t era; /* grows when there is a newcomer, and was none */
     struct life lives[LIVES_MAX];
     struct exchange_record **pending; /* route.c: found by the walk under way, not visited yet; kept for the next one */
@@ -144,6 +145,12 @@ void members_destroy(struct members *m);
 void members_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r);
 void members_encode(const struct topology *t, struct buf *b);
 bool members_restore(struct topology *t, struct reader *r);
+
+/* site.c */
+/* Returns false, and fills `r`, if the cluster's role forbids the command. */
+bool site_permits(const struct topology *t, const struct topology_command *c, struct topology_result *r);
+void site_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r);
+void site_note_restart(struct topology *t); /* All nodes have been down at the same time. */
 
 /* lives.c */
 void life_seen(struct topology *t, const struct topology_command *c, bool change);

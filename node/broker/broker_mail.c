@@ -83,6 +83,10 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
     case MAIL_EPOCH:
         if (from_sibling) broker_take_epoch(b, (uint32_t)m->a);
         break;
+    case MAIL_STANDBY:
+        if (!b->take_for_standby) break;
+        b->take_for_standby(b->standby, m);
+        return;
     case MAIL_GROUP_REPORT:
     case MAIL_GROUP_ORDER:
         membership_mail(b, m, from_sibling);

@@ -53,6 +53,7 @@ static void note_change(struct broker *b, struct slice bytes)
     const struct queue_record *declared = !whole && command.type == TOPOLOGY_QUEUE_DECLARE
                                               ? topology_queue(b->params.topology, command.vhost, command.name)
                                               : NULL;
+    if (whole || command.type == TOPOLOGY_SITE) hosts_review_gates(b);
     if (declared) leaders_note_birth(b, declared);
     if (whole) {
         ports_topology_left(b);

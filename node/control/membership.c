@@ -6,6 +6,7 @@
  *
  * Replicas are removed when all that are wanted are voters, so their number does not fall on the way. */
 #include "node/control/control_internal.h"
+#include "router/site.h"
 
 enum {
     MEMBERSHIP_EVERY_MS = 500,
@@ -336,6 +337,8 @@ static void raise_level(struct broker *b)
 {
     struct membership *m = b->membership;
     uint16_t level = topology_level_of_members(b->params.topology);
+    uint16_t peer_level = topology_site(b->params.topology)->peer_level; /* The other site counts like a member. */
+    if (peer_level && peer_level < level) level = peer_level;
     bool founding = !level && !topology_level(b->params.topology);
     if (founding && b->now_ms >= m->assume_ms && assume_level_of_absent_founders(b))
         m->assume_ms = b->now_ms + MEMBERSHIP_AGAIN_MS;

@@ -2,7 +2,6 @@
 
 #include <ctype.h>
 
-#include "base/hash.h"
 #include "router/cluster_identity.h"
 
 bool roster_has_data_id(const struct roster_entry *entry)
@@ -48,11 +47,7 @@ static bool update_entry(struct roster_entry *entry, const struct member *m, boo
 bool roster_update(struct roster *roster, const struct topology *t, bool is_current)
 {
     bool changed = !roster->cluster && topology_level(t) >= LEVEL_OF_REPAIR;
-    if (changed) {
-        struct cluster_identity identity;
-        cluster_identity_read(t, "", &identity);
-        roster->cluster = hash_slice(slice_str(identity.id)) | 1;
-    }
+    if (changed) roster->cluster = cluster_home_id(t);
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
         changed |= update_entry(&roster->of[node], topology_member(t, (uint8_t)node), is_current);
     return changed;

@@ -81,6 +81,41 @@ static int open_log(struct engine *e, struct err *err)
     return reached_open(&e->reached, e->params.fs, e->params.store_executor, directory, e->log, err);
 }
 
+static void send_to_site(void *self, uint32_t connection, struct part message)
+{
+    struct engine *e = self;
+    if (e->io->send_to_site) e->io->send_to_site(e->io->self, connection, message);
+}
+
+static void on_adopts(void *self, uint32_t group)
+{
+    adopt_begin(self, group);
+}
+
+static void on_applied_source(void *self, uint32_t group, uint32_t timeline, const struct entry *entry)
+{
+    struct engine *e = self;
+    if (e->io->applied_source) e->io->applied_source(e->io->self, group, timeline, entry);
+}
+
+static void open_standby(struct engine *e)
+{
+    struct standby_params params = {
+        .broker = e->broker,
+        .log = e->log,
+        .fs = e->params.fs,
+        .write_executor = e->params.store_executor,
+        .read_executor = e->params.read_executor,
+        .data_dir = e->params.data_dir,
+        .spare_count = e->params.placement->spare_count,
+        .saves_space = &e->saves_room,
+        .wal_bytes = e->params.standby_wal_bytes,
+        .staged_bytes = e->params.standby_staged_bytes,
+        .io = {e, send_to_site, on_adopts, on_applied_source},
+    };
+    e->standby = standby_create(&params);
+}
+
 int engine_open(struct engine *e, struct err *err)
 {
     const struct placement *placement = e->params.placement;
@@ -111,6 +146,7 @@ int engine_open(struct engine *e, struct err *err)
     };
     e->broker = broker_create(&params);
     int code = open_log(e, err);
+    if (!code) open_standby(e);
     if (!code) code = replicas_open(e, err);
     if (!code) scrub_open(e);
     return code;
@@ -120,6 +156,7 @@ bool engine_idle(const struct engine *e)
 {
     for (uint32_t id = 0; id < e->params.placement->group_count; id++)
         if (e->groups[id].group && (!group_idle(e->groups[id].group) || !store_idle(e->groups[id].store))) return false;
+    if (e->standby && !standby_idle(e->standby)) return false;
     return !e->removals && !e->stall.probing && log_idle(e->log) && reached_idle(&e->reached) && scrub_idle(e);
 }
 
@@ -134,8 +171,10 @@ bool engine_hurry(struct engine *e)
 void engine_close(struct engine *e)
 {
     scrub_close(e);
+    if (e->standby) standby_leave_broker(e->standby);
     broker_destroy(e->broker);
     for (uint32_t id = 0; id < e->params.placement->group_count; id++) replica_close(e, id);
+    if (e->standby) standby_destroy(e->standby);
     reached_close(&e->reached);
     log_close(e->log);
     bulk_memory_close(&e->bulk_memory);
@@ -157,6 +196,11 @@ void engine_destroy(struct engine *e)
 struct broker *engine_broker(const struct engine *e)
 {
     return e->broker;
+}
+
+struct standby *engine_standby(const struct engine *e)
+{
+    return e->standby;
 }
 
 struct topology *engine_topology(const struct engine *e)

@@ -18,6 +18,7 @@
 #include "replication/sys/fs.h"
 
 struct engine;
+struct standby; /* node/standby/standby.h */
 
 enum {
     ENGINE_RING_CAPACITY = 4096, /* mails on their way between two shards; beyond, the sender stops reading sockets */
@@ -51,6 +52,10 @@ struct engine_io {
     /* What a frame of this way has to wait for: its large frames, and small ones from before the link came to `position`. */
     uint64_t (*queued_before)(void *self, uint8_t node, uint64_t way, uint64_t position);
     uint64_t (*position)(void *self, uint8_t node, uint32_t group);
+    /* --- the other site (node/standby/standby.h); both may be NULL --- */
+    void (*send_to_site)(void *self, uint32_t connection, struct part message); /* on shard 0; borrows */
+    /* For the simulator: a standby's queue machine has applied this entry of the primary. */
+    void (*applied_source)(void *self, uint32_t group, uint32_t timeline, const struct entry *entry);
     /* --- the node --- */
     struct engine *(*sibling)(void *self, uint16_t shard); /* NULL while the node opens its shards */
     void (*wake)(void *self, uint16_t shard);              /* a sibling: it has got mail */
@@ -91,6 +96,7 @@ struct engine_params {
     uint64_t disconnected_timeout_ms;
     uint64_t log_file_size, log_bytes_max, log_cache_size, checkpoint_log_bytes, transfer_rate;
     struct scrub_params scrub;
+    uint64_t standby_wal_bytes, standby_staged_bytes; /* as in standby_params */
     uint32_t idle_after_ms; /* without a write to the log (idle.c); 0: as usual */
     uint64_t work_per_turn; /* ns by estimate, that all groups together spend on checkpoints; 0: as usual */
 };
@@ -148,6 +154,7 @@ void engine_coming(struct engine *e, uint8_t node, uint8_t type, struct slice be
 
 /* --- small answers --- */
 struct broker *engine_broker(const struct engine *e);
+struct standby *engine_standby(const struct engine *e);
 struct topology *engine_topology(const struct engine *e);
 struct group *engine_group(const struct engine *e,
                            uint32_t group); /* NULL: it is not here, leaves or is being rebuilt */

@@ -7,6 +7,7 @@
 #include "node/engine/disk_watch.h"
 #include "node/engine/engine.h"
 #include "node/logger/logger.h"
+#include "node/standby/standby_shard.h"
 #include "replication/cluster/layout.h"
 #include "replication/cluster/reached.h"
 #include "replication/cluster/replicas.h"
@@ -34,6 +35,10 @@ enum rebuild_stage {
     REBUILD_STAND_IN_STOPPED,
     REBUILD_SWAPPING, /* a job runs */
     REBUILD_CLOSED,   /* The replica is opened next. */
+    /* adopt.c has the same steps without a stand-in. */
+    ADOPTION_STOPPED,
+    ADOPTION_SWAPPING,
+    ADOPTION_CLOSED,
 };
 struct engine_rebuild {
     enum rebuild_stage stage;
@@ -42,6 +47,7 @@ struct engine_rebuild {
     uint64_t lacks_source_until_ms; /* An attempt has found no source, and the next one ends before this time. */
     uint64_t durable_at; /* The replica is not opened before the log is durable up to here ... */
     uint64_t again_ms;   /* ... or before this time. */
+    uint64_t adopted_index, adopted_term; /* of the manifest that adopt.c has written; 0: none */
     struct repair_counts counts;
 };
 
@@ -65,6 +71,7 @@ struct engine {
 
     struct topology *topology;
     struct broker *broker;
+    struct standby *standby; /* NULL until the log is open */
     struct broker_io broker_io;
     struct group_io group_io;
     struct log *log;
@@ -156,7 +163,12 @@ void rebuild_broken(struct engine *e, uint32_t group, const struct err *err);  /
 void rebuild_reopen(struct engine *e, uint32_t group);                         /* group_io.reopen */
 void rebuild_cancel(struct engine *e, uint32_t group);                         /* The replica was dropped. */
 void rebuild_log_lost(struct engine *e, uint32_t group);                       /* group_io.no_good_copy */
+void rebuild_set_stage(struct engine *e, uint32_t group, enum rebuild_stage stage);
 void rebuilds_turn(struct engine *e);
+
+/* adopt.c */
+void adopt_begin(struct engine *e, uint32_t group); /* standby_io.adopts */
+void adoptions_turn(struct engine *e);
 
 /* removal.c */
 void removal_begin(struct engine *e, uint32_t group, const char *directory); /* of a closed replica that is listed as dropped */

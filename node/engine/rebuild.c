@@ -38,7 +38,7 @@ bool rebuild_can_repair(const struct engine *e, uint32_t group, int code)
     return group && has_peers(e) && (code == ERR_CORRUPT || code == ERR_NOT_FOUND);
 }
 
-static void set_stage(struct engine *e, uint32_t group, enum rebuild_stage stage)
+void rebuild_set_stage(struct engine *e, uint32_t group, enum rebuild_stage stage)
 {
     struct engine_rebuild *r = &e->rebuilds[group];
     e->rebuilding += (stage != REBUILD_NONE) - (r->stage != REBUILD_NONE);
@@ -52,13 +52,13 @@ static void retry_later(struct engine *e, uint32_t group, const struct err *err)
                 err->text);
     e->rebuilds[group].counts.failures++;
     e->rebuilds[group].again_ms = e->now_ms + RETRY_MS;
-    set_stage(e, group, REBUILD_CLOSED);
+    rebuild_set_stage(e, group, REBUILD_CLOSED);
 }
 
 static void open_stand_in(struct engine *e, uint32_t group)
 {
     struct err err;
-    set_stage(e, group, REBUILD_FETCHING);
+    rebuild_set_stage(e, group, REBUILD_FETCHING);
     if (replica_open_stand_in(e, group, &err)) retry_later(e, group, &err);
 }
 
@@ -81,14 +81,14 @@ void rebuild_broken(struct engine *e, uint32_t group, const struct err *err)
 void rebuild_reopen(struct engine *e, uint32_t group)
 {
     bool is_stand_in = e->rebuilds[group].stage == REBUILD_FETCHING;
-    set_stage(e, group, is_stand_in ? REBUILD_STAND_IN_STOPPED : REBUILD_STOPPED);
+    rebuild_set_stage(e, group, is_stand_in ? REBUILD_STAND_IN_STOPPED : REBUILD_STOPPED);
     e->io->turn_soon(e->io->self);
 }
 
 void rebuild_cancel(struct engine *e, uint32_t group)
 {
     CHECK(e->rebuilds[group].stage != REBUILD_SWAPPING);
-    set_stage(e, group, REBUILD_NONE);
+    rebuild_set_stage(e, group, REBUILD_NONE);
 }
 
 /* --- the steps --- */
@@ -119,7 +119,7 @@ static void on_swapped(struct job *job)
     e->removals--;
     e->rebuilds[s->group].has_new_files = s->replaced;
     if (s->err.code) retry_later(e, s->group, &s->err);
-    else set_stage(e, s->group, REBUILD_CLOSED);
+    else rebuild_set_stage(e, s->group, REBUILD_CLOSED);
     e->io->turn_soon(e->io->self);
     mem_free(s);
 }
@@ -130,7 +130,7 @@ static void swap_files(struct engine *e, uint32_t group)
     *s = (struct swap){.job = {.run = run_swap, .done = on_swapped}, .engine = e, .group = group};
     replica_directory(e, group, s->directory, sizeof s->directory);
     replica_close(e, group);
-    set_stage(e, group, REBUILD_SWAPPING);
+    rebuild_set_stage(e, group, REBUILD_SWAPPING);
     e->removals++;
     executor_submit(e->params.store_executor, &s->job);
 }
@@ -154,7 +154,7 @@ static void open_again(struct engine *e, uint32_t group)
         replica_fail(e, &err);
         return;
     }
-    set_stage(e, group, REBUILD_NONE);
+    rebuild_set_stage(e, group, REBUILD_NONE);
     r->awaits_source = !r->has_new_files;
     int code = replica_open_stored(e, group, &err);
     r->awaits_source = false;
@@ -190,7 +190,7 @@ void engine_repair_status(const struct engine *e, uint32_t group, struct repair_
 {
     const struct engine_rebuild *r = &e->rebuilds[group];
     const struct group *g = engine_group(e, group);
-    *status = (struct repair_status){.counts = r->counts, .is_rebuilding = r->stage != REBUILD_NONE};
+    *status = (struct repair_status){.counts = r->counts, .is_rebuilding = r->stage && r->stage < ADOPTION_STOPPED};
     status->lacks_source =
         e->now_ms < r->lacks_source_until_ms && (g ? group_awaits_rebuild(g) : status->is_rebuilding);
     if (!g) return;

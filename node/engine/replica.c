@@ -129,7 +129,6 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
         .floor = e->replicas[id].floor,
         .log = e->log,
         .store = g->store,
-        .machine = id ? queue_machine_as_machine(g->queues) : meta_machine_as_machine(g->meta),
         .effects = &g->effects,
         .io = &e->group_io,
         .election_timeout_ms = e->params.election_timeout_ms,
@@ -153,11 +152,14 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
         params.member_count = e->replicas[id].founders ? replica_founders(&e->replicas[id], params.members)
                                                        : placement_members(e->params.placement, id, params.members);
     e->io->random_bytes(e->io->self, &params.seed, sizeof params.seed);
+    standby_wrap(e->standby, g->queues, g->meta, &params);
     if (e->io->opens) e->io->opens(e->io->self, &params);
     int code = group_open(&g->group, &params, e->io->now_ms(e->io->self), err);
     if (code) e->rests_until_ms[id] = UINT64_MAX;
-    else if (!params.rebuilds) broker_add_group(e->broker, g->group, g->store, g->queues, g->meta, &g->effects);
-    return code;
+    if (code || params.rebuilds) return code;
+    broker_add_group(e->broker, g->group, g->store, g->queues, g->meta, &g->effects);
+    standby_attach(e->standby, g->group, g->store);
+    return 0;
 }
 
 static int open_store(struct engine *e, uint32_t id, struct err *err)
@@ -204,9 +206,11 @@ static int open_at_start(struct engine *e, uint32_t id, struct err *err)
     return code ? code : forget_rests(e, id, err);
 }
 
-static void close_parts(struct engine_group *g)
+static void close_parts(struct engine *e, uint32_t id)
 {
+    struct engine_group *g = &e->groups[id];
     if (g->store) store_close_counts(g->store);
+    standby_detach(e->standby, id);
     if (g->queues) queue_machine_destroy(g->queues);
     if (g->meta) meta_machine_destroy(g->meta);
     if (g->queues || g->meta) effects_close(&g->effects);
@@ -220,7 +224,7 @@ int replica_open_stored(struct engine *e, uint32_t id, struct err *err)
     replica_directory(e, id, directory, sizeof directory);
     int code = staged_recover(e->params.fs, directory, err);
     if (!code) code = open_at_start(e, id, err);
-    if (code) close_parts(&e->groups[id]);
+    if (code) close_parts(e, id);
     return code;
 }
 
@@ -229,7 +233,7 @@ int replica_open_stand_in(struct engine *e, uint32_t id, struct err *err)
     CHECK(is_stand_in(e, id));
     int code = open_store(e, id, err);
     if (!code) code = open_group(e, id, err);
-    if (code) close_parts(&e->groups[id]);
+    if (code) close_parts(e, id);
     return code;
 }
 
@@ -364,7 +368,7 @@ void replica_close(struct engine *e, uint32_t id)
     group_close(g->group);
     e->rests_until_ms[id] = UINT64_MAX;
     e->leaving -= g->leaving;
-    close_parts(g);
+    close_parts(e, id);
 }
 
 /* Another program wrote it, of a level that the cluster has not agreed on, or this one was put back. */

@@ -114,12 +114,13 @@ static void rounds(struct engine *e, uint64_t clock)
 {
     for (int round = 0; round < TURN_ROUNDS_MAX; round++) {
         broker_turn(e->broker, e->now_ms);
+        standby_turn(e->standby);
         step_ended(e);
         groups_turn(e, clock);
         step_ended(e);
         e->io->sessions(e->io->self);
         step_ended(e);
-        if (!broker_has_work(e->broker)) break;
+        if (!engine_has_work(e)) break;
     }
 }
 
@@ -152,6 +153,7 @@ void engine_turn(struct engine *e)
     replicas_found(e);
     if (e->leaving && stall_disk_responds(e)) replicas_turn(e);
     rebuilds_turn(e);
+    adoptions_turn(e);
     scrub_turn(e);
     bulk_memory_turn(&e->bulk_memory, e->now_ms);
     if (e->now_ms >= e->log_retry_at_ms) {
@@ -165,7 +167,7 @@ void engine_turn(struct engine *e)
 
 bool engine_has_work(const struct engine *e)
 {
-    return broker_has_work(e->broker);
+    return broker_has_work(e->broker) || standby_has_work(e->standby);
 }
 
 uint64_t engine_deadline_ms(const struct engine *e)
@@ -176,6 +178,7 @@ uint64_t engine_deadline_ms(const struct engine *e)
     if (bulk_memory_deadline_ms(&e->bulk_memory) < at) at = bulk_memory_deadline_ms(&e->bulk_memory);
     if (disk_watch_deadline_ms(&e->stall.watch) < at) at = disk_watch_deadline_ms(&e->stall.watch);
     if (scrub_deadline_ms(e) < at) at = scrub_deadline_ms(e);
+    if (standby_deadline_ms(e->standby) < at) at = standby_deadline_ms(e->standby);
     if (broker_deadline_ms(e->broker) < at) at = broker_deadline_ms(e->broker);
     for (uint32_t g = 0, count = e->params.placement->group_count; g < count; g++) {
         uint64_t group_at = rests(e, g) ? e->rests_until_ms[g] : group_deadline_ms(e->groups[g].group);
@@ -199,6 +202,7 @@ uint64_t engine_look_at_clock(struct engine *e)
 void engine_stop(struct engine *e)
 {
     e->stopping = true;
+    standby_stop(e->standby);
     e->lead_check_at_ms = 0;
 }
 

@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "router/members.h"
 #include "router/policy.h"
+#include "router/site.h"
 
 enum { HOST_LEVEL_PIECES = 3 /* of the cluster: a large chunk may go in several entries */ };
 
@@ -73,10 +74,35 @@ void host_close(struct host *h)
     mem_free(h);
 }
 
-void host_leading(struct host *h, uint64_t term, bool leads)
+static bool gate_is_open(const struct host *h)
 {
+    const struct site *site = topology_site(h->broker->params.topology);
+    if (!h->gate) return true;
+    if (h->gate->frozen || !site_runs_queues(site)) return false;
+    return h->gate->is_untouched || h->gate->promoted_step == site->promoted_step;
+}
+
+void host_set_gate(struct host *h, const struct host_gate *gate)
+{
+    h->gate = gate;
+}
+
+void hosts_review_gates(struct broker *b)
+{
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
+        struct host *h = b->hosts[group];
+        if (!h || h->leads == (h->is_elected && gate_is_open(h))) continue;
+        h->has_led = false;
+        host_leading(h, h->term, h->is_elected);
+    }
+}
+
+void host_leading(struct host *h, uint64_t term, bool is_elected)
+{
+    bool leads = is_elected && gate_is_open(h);
     if (h->leads) stop_leading(h);
     h->term = term;
+    h->is_elected = is_elected;
     h->leads = leads;
     if (!leads) return;
     host_wake(h);
@@ -319,8 +345,10 @@ uint64_t hosts_deadline_ms(const struct broker *b)
 
 void host_applied(struct host *h)
 {
-    backpressure_look(h);
-    carry_effects(h, h->effects);
+    if (h->leads) {
+        backpressure_look(h);
+        carry_effects(h, h->effects);
+    }
     effects_clear(h->effects);
 }
 
@@ -328,7 +356,7 @@ void host_applied(struct host *h)
 
 bool host_leads(const struct host *h)
 {
-    return h->leads;
+    return h->is_elected;
 }
 
 uint64_t host_term(const struct host *h)

@@ -27,7 +27,18 @@ void host_node_changed(struct host *h); /* one came, or is lost */
 uint64_t hosts_deadline_ms(const struct broker *b);
 bool hosts_have_work(const struct broker *b);
 
-bool host_leads(const struct host *h);
+/* What a queue group's state machine knows of its cluster's role (node/standby). */
+struct host_gate {
+    bool frozen;            /* It ignores ordinary entries. */
+    bool is_untouched;      /* It was never frozen, so it needs no promotion. */
+    uint64_t promoted_step; /* as in struct site */
+};
+/* The leader of a group that must not serve stays passive: it proposes nothing and carries out no effects. `gate` is
+ * borrowed for the lifetime of the host. */
+void host_set_gate(struct host *h, const struct host_gate *gate);
+void hosts_review_gates(struct broker *b); /* Call it when a gate or the site may have changed. */
+
+bool host_leads(const struct host *h); /* also if it is passive */
 uint64_t host_term(const struct host *h);
 struct group *host_group(const struct host *h);
 struct queue_machine *host_queues(const struct host *h);

@@ -59,7 +59,9 @@ struct host {
     struct list awake_link;  /* struct broker.awake */
     struct effects *effects; /* filled by the machine's apply */
     struct effects answers;  /* filled by a hello */
-    bool leads;
+    const struct host_gate *gate; /* NULL: always open */
+    bool is_elected;
+    bool leads; /* It is elected and not passive. */
     uint64_t term;
     uint64_t leading_since_ms;
     bool lease_restart_due;      /* lease.c: the term began below feature level 5, so it restarted no lease */

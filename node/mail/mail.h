@@ -54,6 +54,8 @@ enum mail_type {
     MAIL_LEADER_REPLY, /* The sender reaches a leader of the group. a: that leader. */
     /* to the leader of a queue group (node/leader/lease_guard.c); from level 7 on */
     MAIL_DISK_STALLED, /* The sender's disk is stalled. */
+    /* to any shard of any node (node/standby/message.c); from level 8 on */
+    MAIL_STANDBY, /* a: the destination, b: the sender, port: its way on a peer connection; part: the message */
 };
 #define READER_GONE UINT64_MAX /* the log is */
 

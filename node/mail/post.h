@@ -95,6 +95,9 @@ struct broker {
     /* Mail for a group that this node leads, on this shard; moves. */
     void (*take_for_group)(struct broker *b, struct mail *m);
 
+    void (*take_for_standby)(void *standby, struct mail *m); /* MAIL_STANDBY; moves. NULL: it is dropped. */
+    void *standby;
+
     struct ports *ports;                       /* node/port */
     struct host **hosts;                       /* node/leader: per group, NULL when not on this shard */
     struct list awake;                         /* node/leader: hosts that have something to do, or soon may */

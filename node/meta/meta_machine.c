@@ -6,13 +6,15 @@
 #include "node/queue/port_id.h"
 #include "node/queue/port_table.h"
 #include "router/lives.h"
+#include "router/site.h"
 
-enum { VERSION = 1 };
+enum { VERSION = 1, VERSION_WITH_OFFSET = 2 };
 
 struct meta_machine {
     struct topology *topology;
     struct port_table ports;
-    uint64_t index; /* of the entry being applied */
+    uint64_t index;  /* the topology index of the entry being applied */
+    uint64_t offset; /* from Raft indexes to topology indexes */
     void (*applied)(void *arg, uint64_t index, struct slice command);
     void (*entry_applied)(void *arg); /* may be NULL */
     void *arg;
@@ -47,7 +49,7 @@ static void apply_topology(struct meta_machine *m, struct port_base *port, const
         port_table_meet(&m->ports, "a topology change of type", command->payload.data[1]);
         return;
     }
-    if (!topology_command_decode(command->payload, &c)) {
+    if (!topology_command_decode(command->payload, &c) || c.type == TOPOLOGY_SITE) {
         if (port) port_table_reply(port, command->number, REPLY_INVALID, 0, 0, (struct slice){0}, effects);
         return;
     }
@@ -136,7 +138,7 @@ static void apply(void *self, const struct entry *entry, struct effects *effects
     struct meta_machine *m = self;
     struct entry_cursor cursor;
     struct part chunk;
-    m->index = entry->index;
+    m->index = entry->index + m->offset;
     if (!port_table_entry(&m->ports, &cursor, entry)) return;
     while (entry_cursor_next(&cursor, &chunk)) port_table_apply(&m->ports, chunk, effects);
     if (m->entry_applied) m->entry_applied(m->arg);
@@ -145,7 +147,8 @@ static void apply(void *self, const struct entry *entry, struct effects *effects
 static void encode(struct meta_machine *m, void (*put_port)(const struct port_base *, struct buf *), struct buf *b,
                    struct fiber *f)
 {
-    buf_put_u8(b, VERSION);
+    buf_put_u8(b, m->offset ? VERSION_WITH_OFFSET : VERSION);
+    if (m->offset) buf_put_le64(b, m->offset);
     port_table_encode(&m->ports, b);
     buf_put_varint(b, m->ports.ports.count);
     LIST_FOR(&m->ports.order, link) put_port(LIST_ITEM(link, struct port_base, link), b);
@@ -189,9 +192,11 @@ static int restore(void *self, struct slice manifest, struct err *err)
     port_table_close(&m->ports);
     port_table_init(&m->ports, &port_ops, m);
     struct reader r = reader_of(manifest);
-    if (reader_u8(&r) != VERSION)
+    uint8_t version = reader_u8(&r);
+    if (version != VERSION && version != VERSION_WITH_OFFSET)
         return (int)err_set(err, ERR_VERSION,
                             "meta group checkpoint: this version of Warren does not support its format");
+    m->offset = version == VERSION_WITH_OFFSET ? reader_le64(&r) : 0;
     if (!restore_ports(m, &r)) return (int)err_set(err, ERR_FORMAT, "meta group checkpoint: the port table is damaged");
     struct slice topology = reader_counted(&r);
     if (r.failed) return (int)err_set(err, ERR_FORMAT, "meta group checkpoint: the data is truncated");
@@ -266,4 +271,50 @@ void meta_machine_nodes(const struct meta_machine *m,
 {
     port_table_nodes(&m->ports, each, arg);
     topology_lives(m->topology, visit_life, &(struct walk){each, arg});
+}
+
+/* --- for a standby cluster --- */
+
+void meta_machine_encode(struct meta_machine *m, struct buf *out, struct fiber *f)
+{
+    encode(m, port_base_encode, out, f);
+}
+
+uint64_t meta_machine_offset(const struct meta_machine *m)
+{
+    return m->offset;
+}
+
+uint32_t meta_machine_floor(const struct meta_machine *m, uint8_t node)
+{
+    return m->ports.floor[node];
+}
+
+void meta_machine_change_site(struct meta_machine *m, uint64_t raft_index, struct slice site)
+{
+    struct topology_command c = site_command(site);
+    struct topology_result result;
+    struct buf bytes = {0};
+    m->index = raft_index + m->offset;
+    topology_command_encode(&bytes, &c);
+    change(m, &c, buf_slice(&bytes), &result);
+    CHECK(!result.reply_code);
+    buf_close(&bytes);
+    if (m->entry_applied) m->entry_applied(m->arg);
+}
+
+void meta_machine_take_over(struct meta_machine *m, struct meta_machine *local, uint64_t raft_index, uint64_t offset)
+{
+    struct buf ports = {0};
+    port_table_encode(&local->ports, &ports);
+    buf_put_varint(&ports, local->ports.ports.count);
+    LIST_FOR(&local->ports.order, link) port_base_encode(LIST_ITEM(link, struct port_base, link), &ports);
+    port_table_close(&m->ports);
+    port_table_init(&m->ports, &port_ops, m);
+    struct reader r = reader_of(buf_slice(&ports));
+    bool restored = restore_ports(m, &r);
+    CHECK(restored);
+    buf_close(&ports);
+    m->offset = offset;
+    topology_take_over(m->topology, local->topology, raft_index + offset);
 }

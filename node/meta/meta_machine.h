@@ -26,6 +26,20 @@ void meta_machine_hello(struct meta_machine *m, uint64_t port, bool known, uint6
 void meta_machine_nodes(const struct meta_machine *m,
                         void (*each)(void *arg, uint8_t node, uint32_t epoch_min, uint32_t epoch_max), void *arg);
 
+/* --- for a standby cluster (node/standby) --- */
+
+/* Appends the state as a checkpoint has it. `f` may be NULL. */
+void meta_machine_encode(struct meta_machine *m, struct buf *out, struct fiber *f);
+/* Returns what is added to a Raft index to give a topology index. Queue groups remember the topology indexes of the
+ * cluster whose state they have taken over, so these must continue to grow after a promotion. */
+uint64_t meta_machine_offset(const struct meta_machine *m);
+/* Returns the lowest epoch of `node` whose ports are accepted. */
+uint32_t meta_machine_floor(const struct meta_machine *m, uint8_t node);
+/* Applies site_command() for the entry `raft_index`. `site` must be well-formed, and have the next step. */
+void meta_machine_change_site(struct meta_machine *m, uint64_t raft_index, struct slice site);
+/* Gives `m`, which has another cluster's definitions, the ports of `local` and all that topology_take_over() takes. */
+void meta_machine_take_over(struct meta_machine *m, struct meta_machine *local, uint64_t raft_index, uint64_t offset);
+
 /* A reply to COMMAND_TOPOLOGY: code REPLY_OK, a = queue id, b = group << 1 | created; or REPLY_REFUSED, a = AMQP's reply
  * code and the text. */
 

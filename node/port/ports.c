@@ -1,6 +1,7 @@
 /* The room's life and turn, and what happens to all ports and connections of a shard at once. */
 #include "node/port/port_internal.h"
 #include "node/port/read_counts.h"
+#include "router/site.h"
 
 void ports_open(struct broker *b)
 {
@@ -115,6 +116,10 @@ void ports_topology_left(struct broker *b)
 void broker_take_epoch(struct broker *b, uint32_t epoch)
 {
     if (epoch <= b->epoch) return;
+    bool has_ended = b->epoch < topology_site(b->params.topology)->floors[b->params.node];
+    const char *reason = has_ended
+                             ? "CONNECTION_FORCED - this cluster is no longer the primary; reconnect"
+                             : "CONNECTION_FORCED - this node was cut off from the cluster for too long; reconnect";
     b->epoch = epoch;
     if (b->ports->meta) {
         struct port *old = b->ports->meta;
@@ -127,8 +132,7 @@ void broker_take_epoch(struct broker *b, uint32_t epoch)
     }
     LIST_FOR(&b->ports->connections, link) {
         struct broker_connection *c = LIST_ITEM(link, struct broker_connection, link);
-        session_close(c->session, 320,
-                      "CONNECTION_FORCED - this node was cut off from the cluster for too long; reconnect", b->now_ms);
+        session_close(c->session, 320, reason, b->now_ms);
         if (c->touched) c->touched(c->touched_arg);
     }
 }

@@ -366,4 +366,8 @@ void machine_checkpoint(void *self, struct checkpoint *c)
         buf_put_u8(b, SECTION_ACCOUNTING);
         accounting_encode(m, c);
     }
+    if (m->fork.forwarding_until_ms) {
+        buf_put_u8(b, SECTION_FORK);
+        fork_encode(m, b);
+    }
 }

@@ -62,7 +62,7 @@ void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t 
     if (q->upgraded && item->number >= q->levels[item->level]->upgrade_next) e->number |= DELIVER_PLACE_AFTER_UPGRADE;
     e->consumer = item->consumer;
     e->queue = item->queue;
-    e->redelivered = slot->redelivered;
+    e->redelivered = slot->redelivered || item->number < q->levels[item->level]->redelivered_below;
     e->code = q->dedup && recall_count(&q->dedup->held) ? DELIVER_ACK_AT_ONCE : 0;
     e->a = q->ready;
     e->b = slot->delivery_count;

@@ -154,6 +154,7 @@ uint64_t machine_digest_slowly(void *self, struct fiber *f)
     digest_histories(&b, m);
     buf_put_le64(&b, halves_digest(&m->halves, f));
     accounting_digest(m, &b, f);
+    if (m->fork.forwarding_until_ms) fork_encode(m, &b);
     uint64_t value = hash_slice(buf_slice(&b));
     buf_close(&b);
     return value;

@@ -314,6 +314,7 @@ bool enqueue_forwarded(struct queue_machine *m, struct queue *q, const struct co
         return true;
     }
     bool windowed = is_windowed(&c, 0);
+    fork_note_forwarded(m, q, level_of(q, &c));
     if (waits_while_full(q, &c) && !would_take(m, q, &c, content.body, windowed))
         return put_if_empty(m, q, &c, &content, effects);
     uint64_t accepted = q->ledger.accepted;

@@ -16,6 +16,7 @@
 #include "node/queue/outbox.h"
 #include "node/queue/page.h"
 #include "node/queue/port_table.h"
+#include "node/queue/promotion.h"
 #include "node/queue/queue_machine.h"
 #include "node/queue/tombstone.h"
 #include "node/queue/topology_sync.h"
@@ -74,6 +75,7 @@ struct queue {
     struct ledger_counts ledger;
     struct inbox inbox;
     uint64_t topology_index; /* that the settings come from */
+    uint64_t fork_offset;    /* the next offset of its stream at the last fork (promotion.h) */
     bool upgraded;           /* It existed when the group reached feature level 6. */
     bool suspended;          /* the settings may be outdated (topology_sync.h) */
 };
@@ -185,6 +187,12 @@ struct pending_content {
     struct location after;
 };
 
+/* promotion.c */
+struct fork {
+    struct fork_marks marks;
+    uint64_t forwarding_until_ms; /* Forwarded messages count as redelivered until then. 0: there was no fork. */
+};
+
 struct queue_machine {
     uint32_t group;
     struct store *store;
@@ -237,7 +245,14 @@ struct queue_machine {
     struct tombstones tombstones;
     struct map_u64 former_routes;  /* by queue */
     struct recall delay_producers; /* the highest sequence of each producer of delayed messages */
+    struct fork fork;
 };
+
+/* promotion.c */
+/* Call it before a forwarded message joins a priority of `q`. The old primary may have forwarded and delivered it too. */
+void fork_note_forwarded(struct queue_machine *m, struct queue *q, uint8_t level);
+void fork_encode(const struct queue_machine *m, struct buf *b);
+void fork_restore(struct queue_machine *m, struct reader *r);
 
 /* ledger.c */
 /* Counts messages that are confirmed to their sender but never stored. */

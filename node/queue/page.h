@@ -78,6 +78,8 @@ struct level {
     uint64_t front;      /* no ready message has a lower number */
     uint64_t ready;
     uint64_t upgrade_next; /* `next` when the group reached feature level 6 */
+    uint64_t fork_next;    /* `next` at the last fork (promotion.h) */
+    uint64_t redelivered_below; /* Another cluster may have delivered the messages with lower numbers. */
     uint64_t scanned;     /* message groups have looked at all below it; 0 in other queues ... */
     uint64_t passed;      /* ... and of that so many are ready */
     struct page **expiry; /* heap of the pages in which something ready expires */

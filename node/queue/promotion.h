@@ -6,13 +6,14 @@
 #define WARREN_NODE_QUEUE_PROMOTION_H
 
 #include "node/queue/queue_machine.h"
-#include "router/members.h"
+
+enum { PROMOTION_NODES_MAX = 64 };
 
 struct promotion {
     bool is_fork;        /* The other cluster may have gone on, and delivered messages that are still queued here. */
     bool skips_downtime; /* The time between the last entry and `wall_ms` does not count. */
     uint64_t wall_ms;
-    uint32_t floors[MEMBERS_MAX]; /* by node of this cluster: the lowest epoch whose ports are accepted */
+    uint32_t floors[PROMOTION_NODES_MAX]; /* by node of this cluster: the lowest epoch whose ports are accepted */
 };
 
 /* Closes the ports of the other cluster's nodes, and requeues their messages without counting a failed delivery. */
@@ -20,8 +21,9 @@ void queue_machine_promote(struct queue_machine *m, const struct promotion *p);
 
 /* Returns true if the group has neither queues nor messages, and never had a stream segment. */
 bool queue_machine_is_pristine(const struct queue_machine *m);
-/* Returns to the state before the first entry. The group must be pristine, or about to be restored. */
-void queue_machine_reset(struct queue_machine *m);
+/* Returns to the state before the first entry. The group must be pristine, unless this stands for the restore of an empty
+ * checkpoint. */
+void queue_machine_reset(struct queue_machine *m, bool is_restore);
 
 /* The numbers that the group had given out at its last fork. Whatever the old primary holds beyond them, it took after
  * the fork. All are 0 if there was none. */

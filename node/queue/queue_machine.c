@@ -72,6 +72,7 @@ static void advance_time(struct queue_machine *m, const struct entry *entry, uin
     bool was_after_outage = m->clock.after_outage;
     struct entry_wall wall = entry_wall(entry);
     uint64_t downtime_ms = machine_clock_take(&m->clock, m->now_ms, wall);
+    if (m->now_ms < m->fork.forwarding_until_ms) m->fork.forwarding_until_ms += downtime_ms;
     m->now_ms += downtime_ms;
     if (wall.after_freeze) sync_suspend(m);
     if (downtime_ms) leases_restart(m);
@@ -155,6 +156,7 @@ void machine_clear(struct queue_machine *m, bool release)
     m->ledger = (struct ledger_counts){0};
     m->accounting = m->links = m->at_repair_level = false;
     m->clock = (struct machine_clock){0};
+    m->fork = (struct fork){0};
     m->term = m->topology_index = m->legacy_number = 0;
     if (!release) store_forget_counts(m->store);
     m->timer_count = 0;

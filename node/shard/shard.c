@@ -211,6 +211,11 @@ void shard_call_any(struct shard *s, void (*call)(struct shard *s, void *arg), v
 
 /* --- small answers --- */
 
+struct standby *shard_standby(struct shard *s)
+{
+    return engine_standby(s->engine);
+}
+
 struct broker *shard_broker(struct shard *s)
 {
     return engine_broker(s->engine);

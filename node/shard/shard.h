@@ -137,6 +137,8 @@ enum alarm { ALARM_DISK = 1, ALARM_MEMORY = 2 };
 uint8_t shard_alarms(const struct shard *s, uint8_t node); /* of a node, as last heard */
 const char *alarm_reason(const struct shard *s);           /* NULL: publishers are free */
 struct broker *shard_broker(struct shard *s);
+struct standby; /* node/standby/standby.h */
+struct standby *shard_standby(struct shard *s);
 /* Returns the number of messages of all kinds in the shard's replicas. After shard_join(), any thread gets the final
  * number. */
 uint64_t shard_held_messages(struct shard *s);

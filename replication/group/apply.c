@@ -41,7 +41,7 @@ static void apply_command(struct group *g, const struct entry *e)
     const struct machine *m = &g->params.machine;
     struct effects *effects = g->leading ? g->params.effects : NULL;
     m->ops->apply(m->self, e, effects);
-    if (g->damage.is_broken) return;
+    if (g->damage.is_broken || g->dropped) return;
     const char *unknown = m->ops->unknown ? m->ops->unknown(m->self) : NULL;
     if (unknown) {
         stop_at_unknown(g, e, unknown);
@@ -74,9 +74,9 @@ static bool waits_for_disk(const struct group *g)
     return stall_is_stalled(g) && g->params.commits_ride && core_state(g->core) != CORE_LEADER;
 }
 
-static bool waits_for_digest(struct group *g)
+static bool machine_is_held(struct group *g)
 {
-    g->apply_waits = !g->dropped && !g->damage.is_broken && compare_holds_machine(g);
+    g->apply_waits = !g->dropped && !g->damage.is_broken && (cut_holds_machine(g) || compare_holds_machine(g));
     return g->apply_waits;
 }
 
@@ -86,7 +86,7 @@ void apply_committed(struct group *g)
     g->apply_waits = false;
     if (g->fiber) return; /* the machine stands still */
     if (waits_for_disk(g) || g->damage.held_until_ms) return;
-    while (!waits_for_digest(g) && g->applied < g->commit && g->applied < core_last_index(g->core) &&
+    while (!machine_is_held(g) && g->applied < g->commit && g->applied < core_last_index(g->core) &&
            !core_installing(g->core)) {
         if (g->dropped || g->damage.is_broken) return;
         if (g->applied_bytes >= GROUP_APPLY_BYTES_PER_TURN || runs_behind(g->params.store) || waits_for_checkpoint(g)) {

@@ -24,6 +24,7 @@ void batch_drop(struct group *g)
     for (uint32_t i = 1; i < g->batch_count; i++) blob_unref(g->batch[i].blob);
     g->batch_count = 0;
     g->batch_bytes = 0;
+    g->cut.paused_until_ms = 0;
     pieces_drop(g);
 }
 
@@ -69,6 +70,7 @@ static bool may_be_due(const struct group *g)
 
 uint64_t batch_deadline_ms(const struct group *g)
 {
+    if (g->leading && g->now_ms < g->cut.paused_until_ms) return g->cut.paused_until_ms;
     if (!may_be_due(g)) return UINT64_MAX;
     uint64_t at = g->params.machine.ops->deadline_ms(g->params.machine.self);
     if (at != UINT64_MAX) at = at > g->machine_ms ? g->turn_ms + (at - g->machine_ms) : g->turn_ms;
@@ -89,6 +91,7 @@ static void seal(struct group *g)
 void batch_seal(struct group *g)
 {
     if (!g->leading || core_transferring(g->core) || !may_submit(g)) return;
+    if (g->now_ms < g->cut.paused_until_ms) return;
     bool idle = !g->write_count;
     if (g->batch_count ? worth_it(g) : may_be_due(g) && timer_due(g)) seal(g);
     if (idle) pieces_seal(g);

@@ -41,12 +41,20 @@ uint64_t catch_up_bytes(const struct group *g, bool urgent)
 
 /* Where the log may end for those who are on their way back: not if that is too far. A replica that is left behind so gets
  * another checkpoint, of which it has most. */
-static uint64_t keep_for_others(const struct group *g, uint64_t from, uint64_t first_index)
+static uint64_t keep_if_near(const struct group *g, uint64_t from, uint64_t wanted)
 {
-    uint64_t wanted = wanted_from(g, first_index), bytes = 0, at = from;
+    uint64_t bytes = 0, at = from;
     while (at > wanted && from - at < GROUP_CATCH_UP_ENTRIES && bytes < catch_up_bytes(g, g->urgent))
         bytes += log_entry_size(g->params.log, g->params.id, --at);
     return at <= wanted && at < from ? at : from;
+}
+
+static uint64_t keep_for_others(const struct group *g, uint64_t from, uint64_t first_index)
+{
+    uint64_t for_replicas = keep_if_near(g, from, wanted_from(g, first_index));
+    bool has_standby = g->cut.keep_index && g->cut.keep_index >= first_index;
+    uint64_t for_standby = has_standby ? keep_if_near(g, from, g->cut.keep_index) : from;
+    return for_standby < for_replicas ? for_standby : for_replicas;
 }
 
 static uint64_t keep_from(const struct group *g, uint64_t index)
@@ -129,6 +137,7 @@ static void begin(struct group *g, void (*run)(struct fiber *f, void *arg), bool
 static void on_checkpoint(void *arg, const struct err *err)
 {
     struct group *g = arg;
+    cut_checkpoint_ended(g, !err);
     if (!err) {
         begin(g, settle, true);
         return;

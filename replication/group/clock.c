@@ -20,6 +20,7 @@ static bool uses_wall_clock(const struct group *g)
 void clock_entry(struct group *g, const struct entry *e)
 {
     struct group_clock *c = &g->clock;
+    if (entry_stops_clock(e)) c->runs = false;
     if (!entry_time_ms(e, &c->last_ms)) return;
     c->at_ms = g->now_ms;
     c->runs = true;
@@ -57,6 +58,7 @@ static bool wall_clock_has_news(const struct group *g)
 
 uint64_t clock_deadline_ms(const struct group *g)
 {
+    if (g->params.frozen && *g->params.frozen) return UINT64_MAX;
     if (wall_clock_has_news(g)) return g->turn_ms;
     return g->clock.tell_at_ms ? g->clock.tell_at_ms : UINT64_MAX;
 }

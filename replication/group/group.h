@@ -135,6 +135,7 @@ struct group_params {
     bool rebuilds; /* It is a stand-in on a staged store, which only fetches a checkpoint (rebuild.c). */
     bool awaits_source;                  /* No peer could rebuild it, so it first offers them its copies (rebuild.c). */
     struct repair_counts *repair_counts; /* NULL: damage is only reported */
+    const bool *frozen; /* The machine ignores ordinary entries, so none is written for the time. NULL: never */
     const bool *stopping;                /* Repairs pause. NULL: never */
     struct group_floor floor;
     struct log *log;

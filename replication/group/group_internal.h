@@ -145,6 +145,15 @@ struct group_compare {
     uint64_t awaited_until_ms, first_at_ms;
 };
 
+/* cut.c */
+struct group_cut {
+    uint64_t paused_until_ms, large_chunks_from_ms;
+    uint64_t keep_index;
+    bool awaits_checkpoint; /* It must begin before the next entry is applied. */
+    void (*checkpoint_done)(void *arg, bool durable);
+    void *checkpoint_arg;
+};
+
 struct group {
     struct group_params params;
     struct raft_core *core;
@@ -203,6 +212,7 @@ struct group {
     struct group_stall stall;
     struct group_damage damage;
     struct group_compare compare;
+    struct group_cut cut;
     struct group_figures figures;
     uint64_t proposed_ms[GROUP_ENTRIES_IN_FLIGHT_MAX]; /* by index: when our own entries were */
 
@@ -306,6 +316,10 @@ void compare_receive(struct group *g, uint8_t from, struct slice bytes);
 /* Call it before each entry is applied, and after the last. True: a digest is being computed; call it again next turn. */
 bool compare_holds_machine(struct group *g);
 void compare_release_machine(struct group *g); /* Call it before the machine is restored or closed. */
+
+/* cut.c */
+bool cut_holds_machine(struct group *g); /* Call it before each entry is applied, and after the last. */
+void cut_checkpoint_ended(struct group *g, bool durable);
 
 /* rest.c */
 void rest_begin(struct group *g); /* at the end of a turn, if there is nothing left to do */

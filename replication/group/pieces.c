@@ -44,6 +44,7 @@ int pieces_begin(struct group *g, struct part chunk)
         g->large.throttle = (struct throttle){0};
         return ERR_BUSY;
     }
+    if (g->now_ms < g->cut.large_chunks_from_ms) return ERR_BUSY;
     g->large = (struct large){.chunk = chunk, .throttle = {g->params.foreground}};
     return 0;
 }

@@ -1,6 +1,7 @@
 /* A checkpoint on its way in: fetched range by range, made durable beside the replica's own files, then told to the core. */
 #include "base/check.h"
 #include "replication/group/repair_internal.h"
+#include "replication/store/manifest.h"
 
 static void say_done(struct group *g, uint8_t to, uint64_t id)
 {
@@ -129,10 +130,26 @@ static void write_next(struct group *g)
     buf_close(&r.bytes);
 }
 
+/* A transfer reuses the stream segments that are here, which is wrong after a standby has adopted a base copy. */
+static bool needs_empty_store(struct group *g)
+{
+    const struct machine *machine = &g->params.machine;
+    struct manifest m;
+    if (!machine->ops->shares_history || !store_has_runs(g->params.store) || g->params.rebuilds) return false;
+    if (manifest_decode(buf_slice(&installs(g)->in.manifest), &m, NULL)) return false;
+    return !machine->ops->shares_history(machine->self, m.machine);
+}
+
 static void open_sink(struct group *g)
 {
     struct incoming *in = &installs(g)->in;
     struct err err;
+    if (needs_empty_store(g)) {
+        err_set(&err, ERR_REFUSED, "the replica has missed a base copy of the standby cluster");
+        rebuild_break(g, &err);
+        incoming_close(g);
+        return;
+    }
     if (transfer_sink_open(&in->sink, g->params.store, buf_slice(&in->manifest), &err)) {
         note(g, 0, "transfer_manifest_damaged from=%u error=\"%s\"", in->node, err.text);
         incoming_close(g);

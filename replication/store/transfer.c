@@ -13,6 +13,7 @@ struct transfer_source {
     struct manifest head; /* what it says */
     struct segment **pinned;
     uint32_t pinned_count;
+    bool keeps_runs;
     size_t reads;
 };
 
@@ -43,6 +44,20 @@ struct transfer_source *transfer_source_open(struct store *store)
         s->pinned[s->pinned_count++] = segment;
     }
     return s;
+}
+
+static struct run *named_run(const struct transfer_source *s, uint32_t place)
+{
+    struct run *r = map_u64_get(&s->store->runs.by_number, manifest_run(&s->head, place).number);
+    CHECK(r);
+    return r;
+}
+
+void transfer_source_keep_runs(struct transfer_source *s)
+{
+    CHECK(!s->keeps_runs);
+    s->keeps_runs = true;
+    for (uint32_t i = 0; i < s->head.run_count; i++) named_run(s, i)->users++;
 }
 
 struct slice transfer_source_manifest(const struct transfer_source *s)
@@ -167,6 +182,7 @@ void transfer_source_close(struct transfer_source *s)
         s->pinned[i]->users--;
         segment_drop_if_unused(s->store, s->pinned[i]);
     }
+    for (uint32_t i = 0; s->keeps_runs && i < s->head.run_count; i++) run_release(named_run(s, i));
     mem_free(s->pinned);
     buf_close(&s->manifest);
     mem_free(s);
@@ -548,6 +564,11 @@ void transfer_sink_close(struct transfer_sink *sink)
     buf_close(&sink->bytes);
     mem_free(sink->files);
     mem_free(sink);
+}
+
+bool store_has_runs(const struct store *store)
+{
+    return store->runs.by_number.count > 0;
 }
 
 void store_installing(const struct store *store, struct store_manifest *manifest)

@@ -23,6 +23,9 @@ struct transfer_range {
 
 /* NULL: there is no manifest. Its segments stay until the close; runs of log queues do not. */
 struct transfer_source *transfer_source_open(struct store *store);
+/* Keeps the stream segments until the close too. Call it before the machine can have dropped one: from the callback of the
+ * checkpoint that named them. */
+void transfer_source_keep_runs(struct transfer_source *s);
 struct slice transfer_source_manifest(const struct transfer_source *s);
 /* `done` runs later, once, with a reference to the bytes, or NULL and why. ERR_NOT_FOUND: that run was dropped
  * meanwhile, and the range is to be sent without bytes. */
@@ -62,6 +65,8 @@ bool transfer_sink_in_doubt(const struct transfer_sink *sink);
 /* The sink must be idle. If it was neither finished nor failed, its complete segments stay for STORE_SPARE_SHRINKS calls of
  * store_shrink(), so that the next transfer need not fetch them. Everything else that was not finished is deleted. */
 void transfer_sink_close(struct transfer_sink *sink);
+
+bool store_has_runs(const struct store *store); /* which a transfer would reuse */
 
 /* What that manifest says, before store_install(). */
 void store_installing(const struct store *store, struct store_manifest *manifest);

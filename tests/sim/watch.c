@@ -117,6 +117,12 @@ static void watched_find(void *self, struct content_item *items, size_t count)
     g->inner.ops->find_contents(g->inner.self, items, count);
 }
 
+static bool watched_shares_history(void *self, struct slice manifest)
+{
+    struct sim_group *g = self;
+    return !g->inner.ops->shares_history || g->inner.ops->shares_history(g->inner.self, manifest);
+}
+
 static const struct machine_ops watched = {.apply = watched_apply,
                                            .checkpoint = watched_checkpoint,
                                            .checkpoint_done = watched_checkpoint_done,
@@ -129,6 +135,7 @@ static const struct machine_ops watched = {.apply = watched_apply,
                                            .time_ms = watched_time,
                                            .uses_wall_clock = watched_uses_wall_clock,
                                            .small_bytes = watched_small_bytes,
+                                           .shares_history = watched_shares_history,
                                            .list_contents = watched_list,
                                            .find_contents = watched_find};
 

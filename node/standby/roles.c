@@ -1,0 +1,148 @@
+/* The changes of a site's role that need no operator. */
+#include "node/standby/coordinator.h"
+#include "router/cluster_identity.h"
+#include "router/lives.h"
+
+enum { OPENING_MAX_MS = 3000 }; /* Then clients are served, even if some group has no leader. */
+
+static void raise_floor(void *arg, uint8_t node, uint32_t epoch)
+{
+    struct site *next = arg;
+    if (next->floors[node] <= epoch) next->floors[node] = epoch + 1;
+}
+
+void role_stop_serving(const struct coordinator *c, struct site *next, enum site_role role)
+{
+    const struct topology *t = c->standby->broker->params.topology;
+    CHECK(site_runs_queues(next));
+    next->role = (uint8_t)role;
+    next->home_id = cluster_home_id(t);
+    next->is_opening = next->awaits_confirmation = next->has_state = false;
+    next->released_wall_ms = standby_wall_ms(c->standby);
+    next->spares = 0;
+    topology_lives(t, raise_floor, next);
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
+        uint32_t floor = meta_machine_floor(c->meta->machine.meta, node);
+        if (next->floors[node] < floor) next->floors[node] = floor;
+    }
+}
+
+void role_start_serving(struct site *next, enum site_role role)
+{
+    next->role = (uint8_t)role;
+    next->promoted_step = next->step;
+    next->is_opening = true;
+    next->has_state = next->awaits_confirmation = next->skips_downtime = false;
+    next->continues_timeline = next->forked_timeline = 0;
+    next->offer = (struct site_base){0};
+    next->gateway = 0;
+}
+
+uint32_t role_next_timeline(const struct site *site)
+{
+    uint32_t highest = site->timeline > site->peer_timeline ? site->timeline : site->peer_timeline;
+    return highest + (highest % 2 == site->side ? 2 : 1);
+}
+
+/* After a failover the other site is no standby, and cannot be promoted before it has become one. */
+void role_promote(struct site *next)
+{
+    bool has_everything = next->role == SITE_STANDBY && next->released_cut == SITE_FINAL_CUT;
+    uint32_t timeline = next->timeline;
+    role_start_serving(next, SITE_PRIMARY);
+    next->timeline = role_next_timeline(next);
+    next->continues_timeline = has_everything ? timeline : 0;
+    next->forked_timeline = has_everything ? 0 : timeline;
+    next->has_standby = has_everything;
+    if (!has_everything) next->peer_level = 0;
+}
+
+/* --- what the other site's state calls for --- */
+
+static void become_standby_of_successor(struct site *next, const struct standby_peer *peer)
+{
+    next->role = SITE_STANDBY;
+    next->has_standby = false;
+    next->has_state = next->base_is_own = true;
+    next->timeline = next->base_timeline = peer->timeline;
+    next->base_step = next->step;
+    next->base_cut = next->base_spares = next->released_cut = 0;
+    next->spares = peer->spares;
+}
+
+static bool yield_to_successor(struct coordinator *c, struct site *next)
+{
+    const struct standby_peer *peer = &c->peer;
+    if (peer->timeline <= next->timeline || peer->role == SITE_STANDBY) return false;
+    next->peer_timeline = peer->timeline;
+    if (next->role == SITE_DEMOTED && peer->continues_timeline == next->timeline) {
+        become_standby_of_successor(next, peer);
+        return true;
+    }
+    if (next->role == SITE_PRIMARY) role_stop_serving(c, next, SITE_FENCED);
+    next->role = SITE_FENCED;
+    next->has_standby = false;
+    next->peer_level = 0;
+    return true;
+}
+
+/* Only a message from after this leader's election shows that the standby was not promoted during an outage. */
+static bool note_standby(struct coordinator *c, struct site *next)
+{
+    const struct standby_peer *peer = &c->peer;
+    if (peer->role != SITE_STANDBY) return false;
+    bool changes = !next->has_standby || next->awaits_confirmation || next->peer_level != peer->members_level;
+    next->has_standby = true;
+    next->awaits_confirmation = false;
+    next->peer_level = peer->members_level;
+    return changes;
+}
+
+static bool note_primary(struct coordinator *c, struct site *next)
+{
+    const struct standby_peer *peer = &c->peer;
+    if (coordinator_check_primary(c, peer)) return false;
+    bool has_everything = next->has_state && next->released_cut == SITE_FINAL_CUT;
+    if (has_everything && peer->role == SITE_DEMOTED && peer->timeline == next->timeline) {
+        role_promote(next);
+        return true;
+    }
+    bool changes = next->peer_level != peer->members_level || next->peer_timeline < peer->timeline ||
+                   (peer->spares & ~next->spares);
+    next->peer_level = peer->members_level;
+    next->spares |= peer->spares;
+    if (next->peer_timeline < peer->timeline) next->peer_timeline = peer->timeline;
+    return changes;
+}
+
+bool role_follow_peer(struct coordinator *c, struct site *next)
+{
+    if (!next->pair || !coordinator_hears_peer(c)) return false;
+    if (next->role == SITE_STANDBY) return note_primary(c, next);
+    if (next->role != SITE_PRIMARY && next->role != SITE_DEMOTED) return false;
+    return yield_to_successor(c, next) || note_standby(c, next);
+}
+
+/* --- the end of a promotion --- */
+
+static bool all_groups_run(const struct coordinator *c, const struct site *site)
+{
+    const struct broker *b = c->standby->broker;
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
+        const struct group_view *g = &c->groups[group];
+        bool runs = coordinator_has_report(c, group) && !(g->flags & REPORT_FROZEN) &&
+                    (g->promoted_step == site->promoted_step || g->flags & REPORT_UNTOUCHED);
+        if (!runs && topology_group_is_there(b->params.topology, group)) return false;
+    }
+    return true;
+}
+
+bool role_finish_opening(struct coordinator *c, struct site *next)
+{
+    uint64_t now_ms = now_of(c->standby);
+    if (!next->is_opening) c->opening_since_ms = 0;
+    else if (!c->opening_since_ms) c->opening_since_ms = now_ms;
+    if (!next->is_opening || (!all_groups_run(c, next) && now_ms < c->opening_since_ms + OPENING_MAX_MS)) return false;
+    next->is_opening = false;
+    return true;
+}

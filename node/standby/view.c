@@ -1,0 +1,99 @@
+/* What every node knows about the pair, for its status and its metrics. The coordinator sends ages instead of times, so
+ * each node measures with its own monotonic clock, and the ages grow when nothing more arrives. */
+#include "node/standby/standby_internal.h"
+
+enum { FLAG_FRESH_KNOWN = 1, FLAG_NO_STATE = 2, FLAG_HEARD = 4 };
+
+/* What was heard in another role does not apply any more. */
+static uint64_t view_key(const struct site *site)
+{
+    return site->promoted_step << 8 | site->role;
+}
+
+void view_turn(struct standby *s)
+{
+    if (s->view.key == view_key(site_of(s)) && s->view_since_ms) return;
+    s->view = (struct view){.key = view_key(site_of(s))};
+    s->view_since_ms = now_of(s);
+}
+
+static uint64_t age_ms(const struct standby *s, int64_t time_ms)
+{
+    return (int64_t)now_of(s) > time_ms ? (uint64_t)((int64_t)now_of(s) - time_ms) : 0;
+}
+
+void view_send(struct standby *s)
+{
+    const struct broker *b = s->broker;
+    const struct view *v = &s->view;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        if (node == b->params.node || !b->io->connected(b->io->self, (uint8_t)node)) continue;
+        struct draft draft = message_begin(MESSAGE_VIEW, 0, v->key, true);
+        buf_put_u8(&draft.bytes, (v->is_fresh_known ? FLAG_FRESH_KNOWN : 0) | (v->has_no_state ? FLAG_NO_STATE : 0) |
+                                     (v->has_heard ? FLAG_HEARD : 0));
+        buf_put_varint(&draft.bytes, age_ms(s, v->fresh_ms));
+        buf_put_varint(&draft.bytes, age_ms(s, v->heard_ms));
+        buf_put_u8(&draft.bytes, v->peer_role);
+        buf_put_u8(&draft.bytes, v->problem);
+        buf_put_varint(&draft.bytes, v->copied_bytes);
+        buf_put_varint(&draft.bytes, v->copy_bytes);
+        message_send(s, (struct address){.node = (uint8_t)node, .first_shard = true}, &draft);
+    }
+}
+
+void view_receive(struct standby *s, const struct message *m)
+{
+    struct reader r = reader_of(part_slice(m->body));
+    uint8_t flags = reader_u8(&r);
+    struct view v = {m->token, flags & FLAG_FRESH_KNOWN, flags & FLAG_NO_STATE, .has_heard = flags & FLAG_HEARD};
+    v.fresh_ms = (int64_t)(now_of(s) - reader_varint(&r));
+    v.heard_ms = (int64_t)(now_of(s) - reader_varint(&r));
+    v.peer_role = reader_u8(&r);
+    v.problem = reader_u8(&r);
+    v.copied_bytes = reader_varint(&r);
+    v.copy_bytes = reader_varint(&r);
+    if (!r.failed && v.key == s->view.key && v.problem < STANDBY_PROBLEMS && !s->coordinator) s->view = v;
+}
+
+/* After a restart of all nodes, only the wall clocks of the two sites can tell a standby how old its state is, and a
+ * primary knows only that its standby has not been heard since. */
+static uint64_t rpo_ms(const struct standby *s)
+{
+    const struct site *site = site_of(s);
+    const struct view *v = &s->view;
+    bool is_source = (site->role == SITE_PRIMARY || site->role == SITE_DEMOTED) && site->has_standby;
+    if (is_source ? v->has_no_state : site->role != SITE_STANDBY || !site->has_state) return UINT64_MAX;
+    if (v->is_fresh_known) return age_ms(s, v->fresh_ms);
+    uint64_t since_ms = age_ms(s, (int64_t)s->view_since_ms), wall_ms = standby_wall_ms(s);
+    uint64_t by_wall_ms = !is_source && wall_ms > site->released_wall_ms ? wall_ms - site->released_wall_ms : 0;
+    return by_wall_ms > since_ms ? by_wall_ms : since_ms;
+}
+
+void standby_status(const struct standby *s, struct standby_status *status)
+{
+    const struct view *v = &s->view;
+    *status = (struct standby_status){.rpo_ms = rpo_ms(s),
+                                      .silent_ms = v->has_heard ? age_ms(s, v->heard_ms) : UINT64_MAX,
+                                      .peer_role = v->peer_role,
+                                      .problem = v->problem,
+                                      .copied_bytes = v->copied_bytes,
+                                      .copy_bytes = v->copy_bytes};
+}
+
+const char *standby_problem_text(uint8_t problem)
+{
+    static const char *const texts[STANDBY_PROBLEMS] = {
+        [STANDBY_FINE] = "there is no problem",
+        [STANDBY_OTHER_PAIR] = "the other site belongs to another pair of sites; check the addresses, or run warrenctl "
+                               "standby follow --discard on the standby",
+        [STANDBY_NO_PRIMARY] = "the standby's peer is not a primary; check the addresses, or promote one site with "
+                               "warrenctl standby failover",
+        [STANDBY_DIVERGED] =
+            "the primary lacks data that the standby has; run warrenctl standby failover on the standby "
+            "to keep that data, or warrenctl standby follow --discard to give it up",
+        [STANDBY_INCOMPATIBLE] =
+            "the sites differ in cluster.groups, or one does not support the other's feature level; "
+            "install the same version of Warren on both",
+    };
+    return problem < STANDBY_PROBLEMS ? texts[problem] : "the problem is unknown to this version";
+}
