@@ -98,6 +98,21 @@ class Api:
             return escape.marked(json.loads(answer)) if answer.strip() else None
         raise Refused(status, self._reason(status, answer, method, path), method, path)
 
+    def post_for_bytes(self, path, body):
+        """Returns the undecoded body of a success; raises Refused otherwise."""
+        status, answer = self.exchange("POST", path, body)
+        if status != 200:
+            raise Refused(status, self._reason(status, answer, "POST", path), "POST", path)
+        return answer
+
+    def duplicate(self):
+        """Returns an API for the same node and user with a connection of its own, for another thread."""
+        old = self.connection
+        other = Api(self.url, self.username, self.password, self.timeout)
+        other.connection = Connection(old.scheme, old.host, old.port, old.ca_file, old.verify, old.owner)
+        other.deadline = self.deadline
+        return other
+
     def _reason(self, status, answer, method, path):
         try:
             decoded = json.loads(answer)

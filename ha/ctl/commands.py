@@ -48,6 +48,8 @@ FAMILIES = {
     "runtime": (
         "close_all_connections close_all_user_connections close_connection force_gc list_node_auth_attempt_stats "
         "reset_node_auth_attempt_metrics reset_stats_db"),
+    "backup": "backup",
+    "restore": "restore",
     "definitions": "export_definitions import_definitions",
     "crypto": "decode decrypt_conf_value encode encrypt_conf_value list_ciphers list_hashes",
     "flags": (

@@ -15,6 +15,7 @@
 #include "node/http/server/lobby.h"
 #include "node/http/server/server.h"
 #include "node/http/state/peers.h"
+#include "node/http/state/restore_inbox.h"
 #include "node/http/stats/history.h"
 #include "node/http/stats/stats.h"
 
@@ -31,6 +32,7 @@ int http_open(struct http **out, const struct http_params *params, struct err *e
     h->lobby = lobby_create(HTTP_CONNECTIONS_MAX, server_send_away);
     h->closer = closer_open();
     snprintf(h->address, sizeof h->address, "%s", *params->address ? params->address : params->tls.address);
+    h->restore_inbox = restore_inbox_open(params->node);
     h->telemetry = telemetry_open();
     h->history = history_open(h);
     h->sampler = sampler_open(h); /* before requests come */
@@ -80,6 +82,7 @@ void http_close(struct http *h)
     if (h->metrics_https) https_close(h->metrics_https);
     if (h->boot) boot_close(h->boot);
     peers_close(h->peers);
+    restore_inbox_close(h->restore_inbox);
     sampler_close(h->sampler);
     history_close(h->history);
     telemetry_close(h->telemetry);

@@ -253,6 +253,19 @@ const struct route_entry route_table[] = {
     {"/api/reset", TAG_ADMINISTRATOR, DELETE = api_reset, AUDITED(DELETE, "statistics.reset", NULL)},
     {"/api/reset/{}", TAG_ADMINISTRATOR, DELETE = api_reset, AUDITED(DELETE, "statistics.reset", "name")},
 
+    /* --- Backup and restore --- */
+    {"/api/backup/begin", TAG_ADMINISTRATOR, POST = api_backup_begin, AUDITED(POST, "backup.started", NULL)},
+    {"/api/backup/read", TAG_ADMINISTRATOR, POST = api_backup_read},
+    {"/api/backup/keep", TAG_ADMINISTRATOR, POST = api_backup_keep},
+    {"/api/backup/end", TAG_ADMINISTRATOR, POST = api_backup_end, AUDITED(POST, "backup.ended", NULL)},
+    {"/api/restore", TAG_ADMINISTRATOR, GET = api_restore_get},
+    {"/api/restore/start", TAG_ADMINISTRATOR, POST = api_restore_start,
+     AUDITED(POST, "restore.started", "cluster_id", "cut", "taken_at_ms")},
+    {"/api/restore/exchange", TAG_ADMINISTRATOR, .binary_body = true, POST = api_restore_exchange},
+    {"/api/restore/resume", TAG_ADMINISTRATOR, POST = api_restore_resume,
+     AUDITED(POST, "restore.resumed", "count_downtime")},
+    {"/api/restore/cancel", TAG_ADMINISTRATOR, POST = api_restore_cancel, AUDITED(POST, "restore.cancelled", NULL)},
+
     /* --- Logins, feature flags --- */
     {"/api/login", TAG_NONE, POST = api_login},
     {"/api/auth", TAG_NONE, GET = api_auth_get},

@@ -101,7 +101,7 @@ static long long body_max(const struct request *r)
 static void parse_body(struct request *r)
 {
     struct err err;
-    if (!r->bytes.size) r->body = json_object();
+    if (!r->bytes.size || r->entry->binary_body) r->body = json_object();
     else if (r->bytes.data[0] != '-') r->body = json_of_file(&r->bytes, &err);
 }
 

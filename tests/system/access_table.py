@@ -202,4 +202,8 @@ TABLE = [
         DELETE /api/queues/quorum/{v}/none/replicas/delete /api/queues/quorum/replicas/on/none/shrink /api/topic-permissions/{v}/none/none
         /api/cluster/members/none /api/reset /api/reset/none /api/auth/attempts/none /api/auth/attempts/none/source
         /api/global-parameters/drill-report%20none /api/cluster/damaged-messages/none"""),
+    *routes(ADMINISTRATORS, """
+        GET /api/restore
+        POST /api/backup/begin /api/backup/read /api/backup/keep /api/backup/end
+        /api/restore/start /api/restore/exchange /api/restore/resume /api/restore/cancel"""),
 ]

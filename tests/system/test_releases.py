@@ -61,7 +61,7 @@ def opened(archive: pathlib.Path) -> Iterator[Node]:
 
 
 def kept_archives() -> list[pathlib.Path]:
-    archives = sorted((ROOT / "tests" / "releases").glob("*.tar.xz"))
+    archives = sorted(path for path in (ROOT / "tests" / "releases").glob("*.tar.xz") if not path.name.startswith("backup-"))
     kit.check(bool(archives), "no folder is kept")
     return archives
 

@@ -48,6 +48,8 @@ request_handler api_check_alarms, api_check_local_alarms, api_check_port, api_ch
     api_check_connection_limit, api_check_cluster_size, api_check_metadata, api_check_metadata_with_data,
     api_check_leaderless_queues, api_check_node, api_aliveness_test;
 request_handler api_drills_list, api_drill_post;
+request_handler api_backup_begin, api_backup_read, api_backup_keep, api_backup_end;
+request_handler api_restore_get, api_restore_start, api_restore_exchange, api_restore_resume, api_restore_cancel;
 request_handler api_damaged_messages_list, api_damaged_messages_discard;
 request_handler api_members_list, api_groups_list, api_member_drain, api_member_revive, api_member_leave,
     api_member_forget;

@@ -36,6 +36,16 @@ bool body_bool(const struct request *r, const char *name, bool otherwise, bool *
     return true;
 }
 
+bool body_number(const struct request *r, const char *name, uint64_t min, uint64_t max, uint64_t *out, struct answer *a)
+{
+    const json_t *value = json_object_get(r->body, name);
+    json_int_t number = json_is_integer(value) ? json_integer_value(value) : -1;
+    *out = (uint64_t)number;
+    if (number >= 0 && *out >= min && *out <= max) return true;
+    answer_bad(a, "'%s' must be a number from %llu to %llu", name, (unsigned long long)min, (unsigned long long)max);
+    return false;
+}
+
 bool body_table(const struct request *r, const char *name, struct buf *table, struct answer *a)
 {
     if (table_of_json(table, json_object_get(r->body, name))) return true;

@@ -99,6 +99,9 @@ void request_free(struct request *r);
 bool body_requires(const struct request *r, const char *const *names, struct answer *a);
 /* false or true, or the words; else 400 and false. */
 bool body_bool(const struct request *r, const char *name, bool otherwise, bool *out, struct answer *a);
+/* Reads a required integer from `min` to `max`. Otherwise answers 400 and returns false. */
+bool body_number(const struct request *r, const char *name, uint64_t min, uint64_t max, uint64_t *out,
+                 struct answer *a);
 /* The table in "arguments", appended. */
 bool body_table(const struct request *r, const char *name, struct buf *table, struct answer *a);
 struct slice body_text(const struct request *r, const char *name, const char *otherwise);

@@ -27,6 +27,7 @@ struct https;
 struct json_t;
 struct lobby;
 struct peers;
+struct restore_inbox;
 struct sampler;
 struct telemetry;
 
@@ -89,6 +90,7 @@ struct http {
     struct boot *boot;   /* NULL: no definitions to load */
     atomic_bool loading; /* it is still at it: clients would miss their queues */
     struct history *history; /* what charts mark */
+    struct restore_inbox *restore_inbox;
     struct sampler *sampler;
     struct telemetry *telemetry;              /* what scrapes cost */
     _Atomic(const struct http_links *) links; /* NULL: not told yet */

@@ -1,0 +1,147 @@
+"""`warrenctl backup`: copies a running cluster into a folder (docs/operate/backup.md)."""
+
+import errno
+import pathlib
+import time
+
+from . import backup_check, backup_folder, backup_verify
+from .backup_copy import Copier
+from .backup_folder import Folder, Index
+from .backup_source import BaseCopy, Incomplete
+from .call import Call
+from .commands import OWN, command
+from .formatters import Report
+from .integrity_text import plural, size
+from .outcome import DATA, TEMPORARY, BadUsage, Failure, Refused, TimedOut, Unreachable
+from .progress import Progress
+
+BASE_COPIES_MAX = 8     # that one run begins
+CHECKS_MAX = 3          # that may find damage before the run fails
+SILENCE_MAX = 60.0      # seconds for which the node may be away, once it has replied
+RETRY_INTERVAL = 0.5    # seconds
+PASSING_STATUSES = (410, 500, 503)      # the base copy is gone, a file of it is unreadable, a node has not replied
+
+
+class Backup:
+    """One run. It begins a new base copy if the current one is lost or damaged, and keeps what it has copied."""
+
+    def __init__(self, call: Call, folder: Folder) -> None:
+        self.api, self.folder = call.api, folder
+        self.silent = call.quiet or call.formatter == "json"
+        self.base_copies = self.copied_bytes = 0
+        self.damaged: set[str] = set()      # files that had to be copied again
+
+    def _begin(self, progress: Progress) -> BaseCopy:
+        """A node that has replied before may be restarting, and gets some time to come back."""
+        limit = time.monotonic() + SILENCE_MAX
+        while True:
+            try:
+                return BaseCopy(self.api)
+            except (Unreachable, Refused) as error:
+                if not self.base_copies or time.monotonic() > limit or (isinstance(error, Refused) and error.status not in (401, 503)):
+                    raise
+                progress.show(f"waiting for the node ({error.text})")
+                time.sleep(RETRY_INTERVAL)
+
+    def _copy_from(self, base: BaseCopy, progress: Progress) -> Index:
+        copier = Copier(base, self.folder, progress)
+        try:
+            self.folder.claim(base.facts["cluster_id"])
+            return copier.run()
+        finally:
+            base.close()
+            self.copied_bytes += copier.copied_bytes
+            self.damaged.update(copier.rotten)
+
+    def _copy(self, progress: Progress) -> Index:
+        while True:
+            base = self._begin(progress)
+            self.base_copies += 1
+            try:
+                return self._copy_from(base, progress)
+            except (Unreachable, TimedOut, Refused, Incomplete) as error:
+                if isinstance(error, Refused) and error.status not in PASSING_STATUSES:
+                    raise
+                if self.base_copies >= BASE_COPIES_MAX:
+                    raise Failure(f"the backup was interrupted {self.base_copies} times, last because of this: {error.text}. Check the "
+                                  f"nodes' logs, and repeat the command to continue. {previous(self.folder)}", TEMPORARY) from None
+                progress.show(f"beginning again ({error.text})")
+
+    def run(self) -> tuple[Index, backup_check.Result]:
+        """Replaces the folder's backup, unless the new one is damaged."""
+        for _ in range(CHECKS_MAX):
+            progress = Progress("backing up", self.silent)
+            try:
+                index = self._copy(progress)
+            finally:
+                progress.end()
+            check = backup_check.run(self.folder.path, index, self.folder.propose(index), self.silent)
+            if not check.damage:
+                self.folder.commit(index)
+                return index, check
+            self.damaged.update(path for path in check.damage if "/manifest-" not in path)
+            self.folder.withdraw(check.damage)
+        raise Failure("\n".join([
+            f"the cluster has sent damaged data {CHECKS_MAX} times:", *check.lines(),
+            f"Run 'warrenctl scrub --all-nodes' to repair it, and repeat the backup. {previous(self.folder)}"]), DATA)
+
+
+def previous(folder: Folder) -> str:
+    if folder.index is None:
+        return "The folder has no complete backup yet."
+    return f"The folder still has the backup from {backup_folder.time_of(folder.index)}."
+
+
+def report(path: pathlib.Path, backup: Backup, index: Index, check: backup_check.Result) -> Report:
+    summary = backup_folder.summary(index)
+    lines = [f"{path} has the backup of cluster '{index['cluster_name']}' from {backup_folder.time_of(index)}.",
+             f"It has {size(summary['bytes'])} in {plural(summary['files'], 'file')}, and this run has copied {size(backup.copied_bytes)}."]
+    if backup.damaged:
+        lines.append(f"Damaged files that were replaced: {', '.join(sorted(backup.damaged))}")
+    lines.append(f"Warning: the records were not verified ({check.limitation}). Run 'warrenctl backup verify' on a "
+                 "machine that has the cluster's version of warrend." if check.limitation else "All records were verified.")
+    return Report("\n".join(lines), {"result": "ok", **summary, "copied_bytes": backup.copied_bytes, "base_copies": backup.base_copies,
+                                     "replaced_files": sorted(backup.damaged), "verified": not check.limitation})
+
+
+def take(call: Call, path: pathlib.Path) -> Report:
+    if call.option("timeout"):
+        call.api.deadline = time.monotonic() + call.timeout
+    folder = None
+    try:
+        backup_folder.prepare(path)
+        with backup_folder.locked(path, writes=True):
+            folder = Folder(path)
+            backup = Backup(call, folder)
+            return report(path, backup, *backup.run())
+    except OSError as error:
+        remedy = " Free some space, and repeat the command to continue." if error.errno in (errno.ENOSPC, errno.EDQUOT) else ""
+        raise Failure(f"cannot write the backup to {error.filename or path}: {error.strerror}.{remedy} "
+                      f"{previous(folder) if folder else ''}".rstrip()) from None
+
+
+def verify(path: pathlib.Path) -> Report:
+    with backup_folder.reading(path):
+        return backup_verify.report(path)
+
+
+def check_arguments(call: Call) -> None:
+    if call.words[0] == "verify" and len(call.words) == 1:
+        raise BadUsage("'backup verify' needs the backup's folder.")
+    if call.words[0] != "verify" and len(call.words) == 2:
+        raise BadUsage("too many arguments.")
+
+
+@command("backup", "<folder> | verify <folder>",
+         "Copies the running cluster, with its messages, into a folder at one consistent point", "Operations", OWN, words=(1, 2),
+         banner=lambda call: f"{'Verifying the backup in' if len(call.words) == 2 else 'Backing up the cluster to'} {call.words[-1]} ...",
+         check=check_arguments,
+         details=[("<folder>", "a new or empty folder, or one with an earlier backup of this cluster, which is then updated"),
+                  ("verify", "check that a backup is complete and undamaged. This needs warrend, but no cluster"),
+                  ("--timeout <timeout>", "stop after so many seconds; the next run continues. By default there is no limit")],
+         examples=[("backup /backup/warren", "take a backup, or copy what is new since the last one"),
+                   ("backup verify /backup/warren", "check it later")])
+def backup(call: Call) -> Report:
+    if call.words[0] == "verify":
+        return verify(pathlib.Path(call.words[1]))
+    return take(call, pathlib.Path(call.words[0]))

@@ -1,0 +1,199 @@
+"""`warrenctl restore`: fills a new cluster from a backup folder (docs/operate/backup.md)."""
+
+import base64
+import collections
+import os
+import pathlib
+import struct
+import time
+import typing
+
+from . import backup_check, backup_folder
+from .api import Api
+from .backup_folder import Index
+from .call import Call
+from .commands import OWN, command
+from .formatters import Report
+from .integrity_text import size
+from .outcome import CONFIGURATION, DATA, TEMPORARY, BadUsage, Failure, Refused, TimedOut, Unreachable
+from .progress import Progress
+
+BATCH_SIZE = 2 << 20    # bytes of one request
+RETRY_INTERVAL = 0.2    # seconds
+LAG_MAX = 5.0           # seconds for which a node may report an outdated state, or not know its users yet
+SILENCE_MAX = 60.0      # seconds without a reply from the node
+STALL_MAX = 300.0       # seconds in which the cluster neither asks for data nor reports progress
+START_KEYS = ("cluster_id", "cut", *backup_folder.NUMBERS)
+SUPPLY_HEAD = struct.Struct("<QI")      # the file's size, and the number of bytes that follow
+RESUME = "warrenctl restore resume"     # Only a restored cluster names this command as the reason why it is not ready.
+NEW_USERS = "The cluster now has the users of the backup, so log in as one of its administrators."
+REPEAT = "Repeat this command to continue the restore, or run 'warrenctl restore cancel'"
+
+State = dict[str, typing.Any]
+
+
+def is_restored(api: Api) -> bool:
+    """Asks without credentials, which stop working at the moment when the backup's users replace the cluster's."""
+    try:
+        return RESUME.encode() in api.exchange("GET", "/health/ready")[1]
+    except (Unreachable, TimedOut):
+        return False
+
+
+def request(call: Call, method: str, path: str, body: State | None = None) -> State:
+    try:
+        return dict(call.api.call(method, path, body))
+    except Refused as refused:
+        if refused.status == 401 and is_restored(call.api):
+            raise Failure(f"{refused.text}\nThis cluster has been restored from a backup. {NEW_USERS}") from None
+        raise
+
+
+class Transfer:
+    """Sends the ranges that the cluster asks for, until it has the whole backup."""
+
+    def __init__(self, call: Call, folder: pathlib.Path, index: Index) -> None:
+        self.api, self.folder, self.index = call.api, folder, index
+        self.files = backup_folder.files_of(index)
+        self.wanted: collections.deque[State] = collections.deque()
+        self.progress = Progress("restoring", call.quiet or call.formatter == "json")
+        self.batch_size = BATCH_SIZE
+
+    def start(self) -> State:
+        state = dict(self.api.post("/api/restore/start", {key: self.index[key] for key in START_KEYS}))
+        self.batch_size = min(BATCH_SIZE, state["body_max"])
+        return state
+
+    def _supply(self, wanted: State) -> list[bytes]:
+        file = self.files.get((wanted["group"], wanted["file"]))
+        if file is None:
+            raise Failure(f"the backup lacks file {wanted['file']} of Raft group {wanted['group']}; run 'warrenctl restore "
+                          "cancel', and restore another backup", DATA)
+        count = max(0, min(wanted["size"], file.size - wanted["offset"]))
+        descriptor = os.open(self.folder / file.path, os.O_RDONLY)
+        try:
+            data = os.pread(descriptor, count, wanted["offset"])
+        finally:
+            os.close(descriptor)
+        if len(data) < count:
+            raise Failure(f"{self.folder / file.path} has become shorter during the restore. {REPEAT}", DATA)
+        return [base64.b64decode(wanted["ticket"]), SUPPLY_HEAD.pack(file.size, count), data]
+
+    def _batch(self) -> bytes:
+        parts: list[bytes] = []
+        total = 0
+        while self.wanted:
+            first = self.wanted[0]
+            most = first["size"] + len(first["ticket"]) + SUPPLY_HEAD.size
+            if most > self.batch_size:
+                raise Failure(f"a restore needs requests of {most} bytes; raise management.http.max_body_size on the node. "
+                              f"{REPEAT}", CONFIGURATION)
+            if total + most > self.batch_size:
+                break
+            parts += self._supply(self.wanted.popleft())
+            total += most
+        return b"".join(parts)
+
+    def _exchange(self) -> State:
+        state = dict(self.api.call("POST", "/api/restore/exchange", self._batch(), {"Content-Type": "application/octet-stream"}))
+        self.wanted.extend(wanted for wanted in state["wanted"] if wanted["cut"] == self.index["cut"])
+        return state
+
+    def run(self, state: State) -> bool:
+        """Continues from the result of start(). Returns whether the credentials are still valid at the end."""
+        heard = agreed = advanced = time.monotonic()
+        while state["role"] != "restored" or state["cut"] != self.index["cut"]:
+            copied = state["copied_bytes"]
+            try:
+                state = self._exchange()
+                heard = time.monotonic()
+                if state["role"] == "restoring" and state["cut"] == self.index["cut"] and state["is_gateway"]:
+                    agreed = heard
+                elif state["role"] != "restored" and heard - agreed > LAG_MAX:
+                    raise Failure("the restore was cancelled, or another 'warrenctl restore' has taken it over")
+            except (Unreachable, TimedOut, Refused) as error:
+                if is_restored(self.api):
+                    return not (isinstance(error, Refused) and error.status == 401)
+                self._wait_after(error, heard)
+                agreed = time.monotonic()
+                continue
+            if state["wanted"] or state["copied_bytes"] != copied:
+                advanced = heard
+            elif heard - advanced > STALL_MAX:
+                raise Failure(f"the restore has made no progress for {STALL_MAX:.0f} s. Check that all nodes are running and have "
+                              f"free disk space, and read their logs. {REPEAT}", TEMPORARY)
+            total = max(state["copy_bytes"], 1)
+            self.progress.show(f"{size(state['copied_bytes'])} of {size(total)}, {min(100, 100 * state['copied_bytes'] // total)} %")
+        return True
+
+    def _wait_after(self, error: Failure, heard: float) -> None:
+        """Gives a node that restarts the time to come back. The replicas then ask again for what they lack."""
+        now = time.monotonic()
+        if isinstance(error, Refused) and error.status not in (401, 503) or (self.api.deadline and now >= self.api.deadline):
+            raise error
+        if now - heard > SILENCE_MAX:
+            raise Failure(f"the node has not taken part in the restore for {SILENCE_MAX:.0f} s ({error.text}). {REPEAT}", TEMPORARY)
+        self.wanted.clear()
+        self.progress.show(f"waiting for the node ({error.text})")
+        time.sleep(RETRY_INTERVAL)
+
+
+def restore_cluster(call: Call, folder: pathlib.Path) -> Report:
+    index = backup_folder.read_index(folder)
+    if index is None:
+        raise Failure(f"{folder} has no complete backup: {backup_folder.INDEX} is missing", DATA)
+    request(call, "GET", "/api/restore")     # A wrong address or password is reported before the long check.
+    check = backup_check.run(folder, index, None, call.quiet or call.formatter == "json")
+    if check.damage:
+        raise Failure("\n".join([f"the backup in {folder} is damaged, and the cluster was not changed:", *check.lines()]), DATA)
+    call.api.connection.close()     # The node may have closed it meanwhile.
+    transfer = Transfer(call, folder, index)
+    try:
+        is_logged_in = transfer.run(transfer.start())
+    finally:
+        transfer.progress.end()
+    summary = backup_folder.summary(index)
+    lines = [f"Restored the backup of cluster '{index['cluster_name']}' from {backup_folder.time_of(index)} ({size(summary['bytes'])}).",
+             *([] if is_logged_in else [NEW_USERS]),
+             f"Clients are refused, shovels and federation links are off, and nothing expires until you run '{RESUME}'."]
+    return Report("\n".join(lines), {"result": "ok", "role": "restored", "credentials_valid": is_logged_in, **summary})
+
+
+def resume(call: Call) -> Report:
+    counts = bool(call.option("count-downtime"))
+    state = request(call, "POST", "/api/restore/resume", {"count_downtime": counts})
+    return Report("The cluster serves clients.", {"result": "ok", "role": state["role"]})
+
+
+def cancel(call: Call) -> Report:
+    state = request(call, "POST", "/api/restore/cancel", {})
+    return Report("No restore is in progress any more.", {"result": "ok", "role": state["role"]})
+
+
+def check_arguments(call: Call) -> None:
+    if call.option("count-downtime") and call.words[0] != "resume":
+        raise BadUsage("--count-downtime belongs to 'restore resume'.")
+
+
+def banner(call: Call) -> str:
+    return {"resume": "Resuming the restored cluster ...", "cancel": "Cancelling the restore ..."}.get(
+        call.words[0], f"Restoring the backup in {call.words[0]} ...")
+
+
+@command("restore", "<folder> | resume [--count-downtime] | cancel",
+         "Fills a new cluster from a backup", "Operations", OWN, words=(1, 1), switches={"count-downtime": bool},
+         banner=banner, check=check_arguments,
+         details=[("<folder>", "a backup that 'warrenctl backup' has written. Repeat the command to continue after an interruption"),
+                  ("resume", "let the restored cluster serve clients, start its links, and expire messages"),
+                  ("--count-downtime", "count the time since the backup towards TTLs, delays and retention"),
+                  ("cancel", "give up an unfinished restore"),
+                  ("--timeout <timeout>", "stop after so many seconds. By default there is no limit")],
+         examples=[("restore /backup/warren", "fill a new, empty cluster"), ("restore resume", "open the restored cluster to clients")])
+def restore(call: Call) -> Report:
+    if call.option("timeout"):
+        call.api.deadline = time.monotonic() + call.timeout
+    if call.words[0] in ("resume", "cancel"):
+        return resume(call) if call.words[0] == "resume" else cancel(call)
+    folder = pathlib.Path(call.words[0])
+    with backup_folder.reading(folder):
+        return restore_cluster(call, folder)

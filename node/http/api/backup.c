@@ -1,0 +1,242 @@
+/* /api/backup: takes a base copy of the cluster and reads its files (docs/reference/http-api.md).
+ *
+ * The node keeps nothing between requests. The client names the base copy in each one, so any node can answer. */
+#include <microhttpd.h>
+
+#include "base/reader.h"
+#include "node/http/api/handlers.h"
+#include "node/http/request/base64.h"
+#include "node/http/request/json_amqp.h"
+#include "node/http/state/completion.h"
+#include "node/http/state/shards.h"
+#include "node/standby/standby.h"
+#include "router/cluster_identity.h"
+
+enum {
+    BACKUP_READ_PARTS = 16, /* reads that one request has open at once */
+    BACKUP_READ_MAX = BACKUP_READ_PARTS * STANDBY_READ_MAX,
+    BACKUP_BEGIN_TIMEOUT_S = 180, /* of the HTTP connection; standby_backup_begin() ends earlier */
+};
+
+static void answer_failure(struct answer *a, const struct err *failure)
+{
+    if (failure->code == ERR_NOT_FOUND) answer_error(a, 410, "gone", failure->text);
+    else if (failure->code == ERR_REFUSED) answer_error(a, 409, "conflict", failure->text);
+    else if (failure->code == ERR_BUSY || failure->code == ERR_CLOSED)
+        answer_error(a, 503, "service_unavailable", failure->text);
+    else answer_error(a, 500, "unreadable", failure->text);
+}
+
+static void answer_stopping(struct answer *a)
+{
+    answer_error(a, 503, "service_unavailable", "the node is stopping; repeat the request on another node");
+}
+
+/* --- beginning --- */
+
+struct beginning {
+    struct completion completion;
+    const char *configured_name;
+    struct err failure;
+    struct site_base base;
+    struct cluster_identity identity;
+    uint16_t level;
+};
+
+static void begun(void *arg, const struct site_base *base, const struct err *failure)
+{
+    struct beginning *b = arg;
+    if (base) b->base = *base;
+    else b->failure = *failure;
+    completion_signal(&b->completion);
+}
+
+static void begin(struct shard *s, void *arg)
+{
+    standby_backup_begin(shard_standby(s), begun, arg);
+}
+
+static void identify(struct shard *s, void *arg)
+{
+    struct beginning *b = arg;
+    const struct topology *t = broker_topology(shard_broker(s));
+    cluster_identity_read(t, b->configured_name, &b->identity);
+    b->level = topology_level(t);
+}
+
+static json_t *beginning_json(const struct beginning *b)
+{
+    struct buf encoded = {0}, text = {0};
+    json_t *o = json_object(), *groups = json_array();
+    site_base_encode(&b->base, &encoded);
+    base64_encode(&text, buf_slice(&encoded));
+    json_put(o, "base", json_slice(buf_slice(&text)));
+    json_put(o, "cluster_id", json_string(b->identity.id));
+    json_put(o, "cluster_name", json_slice(slice_str(b->identity.name)));
+    json_put(o, "cut", json_sprintf("%llu", (unsigned long long)b->base.cut));
+    json_put(o, "timeline", json_number(b->base.timeline));
+    json_put(o, "taken_at_ms", json_number(b->base.wall_ms));
+    json_put(o, "level", json_number(b->level));
+    json_put(o, "group_count", json_number(b->base.group_count));
+    json_put(o, "spares", json_number(b->base.spares));
+    for (uint32_t group = 0; group < b->base.group_count; group++)
+        if (b->base.nodes[group]) json_array_append_new(groups, json_number(group));
+    json_put(o, "groups", groups);
+    json_put(o, "read_max", json_number(BACKUP_READ_MAX));
+    json_put(o, "expires_ms", json_number(STANDBY_PIN_MS));
+    buf_close(&encoded);
+    buf_close(&text);
+    return o;
+}
+
+void api_backup_begin(struct request *r, struct answer *a)
+{
+    struct shard *shard = node_shard(r->http->params.node, 0);
+    struct beginning *b = completion_create(sizeof *b, 1, NULL);
+    b->configured_name = r->http->params.cluster_name;
+    MHD_set_connection_option(r->connection, MHD_CONNECTION_OPTION_TIMEOUT, (unsigned)BACKUP_BEGIN_TIMEOUT_S);
+    shard_call_any(shard, begin, b);
+    if (!completion_wait(&b->completion, r->http)) {
+        answer_stopping(a);
+    } else if (b->failure.code) {
+        answer_failure(a, &b->failure);
+    } else {
+        shard_call_any(shard, identify, b);
+        answer_json(a, beginning_json(b));
+    }
+    completion_release(&b->completion);
+}
+
+/* --- keeping and ending --- */
+
+/* Reads the member "base" of the request. Returns false if it has answered. */
+static bool base_of(struct request *r, struct site_base *base, struct answer *a)
+{
+    struct buf encoded = {0};
+    bool good = base64_decode(&encoded, body_text(r, "base", ""));
+    struct reader reader = reader_of(buf_slice(&encoded));
+    *base = (struct site_base){0};
+    site_base_decode(base, &reader);
+    good = good && !reader.failed && !reader_left(&reader) && base->cut &&
+           base->group_count == node_settings(r->http->params.node)->placement.group_count;
+    buf_close(&encoded);
+    if (!good) answer_bad(a, "'base' must be the value that POST /api/backup/begin has returned");
+    return good;
+}
+
+static void keep(struct shard *s, void *base)
+{
+    standby_backup_keep(shard_standby(s), base);
+}
+
+static void end(struct shard *s, void *base)
+{
+    standby_backup_end(shard_standby(s), base);
+}
+
+static void call_with_base(struct request *r, void (*call)(struct shard *s, void *base), struct answer *a)
+{
+    struct site_base base;
+    if (!base_of(r, &base, a)) return;
+    shard_call_any(node_shard(r->http->params.node, 0), call, &base);
+    answer_empty(a, 204);
+}
+
+void api_backup_keep(struct request *r, struct answer *a)
+{
+    call_with_base(r, keep, a);
+}
+
+void api_backup_end(struct request *r, struct answer *a)
+{
+    call_with_base(r, end, a);
+}
+
+/* --- reading --- */
+
+struct range_read {
+    struct completion completion;
+    struct site_base base;
+    unsigned count;
+    struct read_part {
+        struct range_read *reading;
+        struct standby_range range;
+        struct part bytes; /* holds a reference */
+        uint64_t file_size;
+        struct err failure;
+    } parts[BACKUP_READ_PARTS];
+};
+
+static void reading_close(void *results)
+{
+    struct range_read *reading = results;
+    for (unsigned i = 0; i < reading->count; i++) blob_unref(reading->parts[i].bytes.blob);
+}
+
+static void part_read(void *arg, struct part bytes, uint64_t file_size, const struct err *failure)
+{
+    struct read_part *part = arg;
+    if (failure) {
+        part->failure = *failure;
+    } else {
+        if (bytes.blob) blob_ref(bytes.blob);
+        part->bytes = bytes;
+        part->file_size = file_size;
+    }
+    completion_signal(&part->reading->completion);
+}
+
+static void read_parts(struct shard *s, void *arg)
+{
+    struct range_read *reading = arg;
+    for (unsigned i = 0; i < reading->count; i++)
+        standby_backup_read(shard_standby(s), &reading->base, reading->parts[i].range, part_read, &reading->parts[i]);
+}
+
+/* The body is the size of the file, followed by the bytes up to the first part that is short. */
+static void answer_parts(const struct range_read *reading, struct answer *a)
+{
+    size_t size = 0;
+    unsigned used = 0;
+    while (used < reading->count) {
+        const struct read_part *part = &reading->parts[used++];
+        if (part->failure.code) {
+            answer_failure(a, &part->failure);
+            return;
+        }
+        size += part->bytes.size;
+        if (part->bytes.size < part->range.size) break;
+    }
+    a->content_type = "application/octet-stream";
+    buf_reserve(&a->body, sizeof(uint64_t) + size);
+    buf_put_le64(&a->body, reading->parts[0].file_size);
+    for (unsigned i = 0; i < used; i++) buf_put_slice(&a->body, part_slice(reading->parts[i].bytes));
+}
+
+void api_backup_read(struct request *r, struct answer *a)
+{
+    struct site_base base;
+    uint64_t group, file, offset, size;
+    if (!base_of(r, &base, a) || !body_number(r, "group", 0, base.group_count - 1, &group, a) ||
+        !body_number(r, "file", 0, UINT32_MAX, &file, a) || !body_number(r, "offset", 0, INT64_MAX, &offset, a) ||
+        !body_number(r, "size", 1, BACKUP_READ_MAX, &size, a))
+        return;
+    if (!base.nodes[group]) {
+        answer_bad(a, "the base copy does not include Raft group %llu", (unsigned long long)group);
+        return;
+    }
+    unsigned count = (unsigned)((size + STANDBY_READ_MAX - 1) / STANDBY_READ_MAX);
+    struct range_read *reading = completion_create(sizeof *reading, count, reading_close);
+    reading->base = base;
+    reading->count = count;
+    for (unsigned i = 0; i < count; i++) {
+        uint64_t at = (uint64_t)i * STANDBY_READ_MAX;
+        uint32_t part_size = (uint32_t)(size - at < STANDBY_READ_MAX ? size - at : STANDBY_READ_MAX);
+        reading->parts[i].reading = reading;
+        reading->parts[i].range = (struct standby_range){(uint32_t)group, (uint32_t)file, offset + at, part_size};
+    }
+    shard_call_any(node_shard(r->http->params.node, 0), read_parts, reading);
+    if (completion_wait(&reading->completion, r->http)) answer_parts(reading, a);
+    else answer_stopping(a);
+    completion_release(&reading->completion);
+}

@@ -1,0 +1,276 @@
+/* /api/restore: fills a new cluster from a backup that the client holds (docs/reference/http-api.md).
+ *
+ * The replicas ask this node for the ranges that they need. The client collects these requests with
+ * /api/restore/exchange, and sends the bytes with its next call. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "base/reader.h"
+#include "node/http/api/families.h"
+#include "node/http/api/handlers.h"
+#include "node/http/request/base64.h"
+#include "node/http/request/json_amqp.h"
+#include "node/http/state/completion.h"
+#include "node/http/state/peers.h"
+#include "node/http/state/restore_inbox.h"
+#include "node/http/state/shards.h"
+
+enum {
+    EXCHANGE_WANTED_MAX = 256, /* ranges in one reply */
+    EXCHANGE_WAIT_MS = 100,    /* for the first of them; it is also how late the client learns of the end */
+    EMPTY_CHECKS = 10,         /* A follower may still hold messages that its leader has deleted. */
+    EMPTY_CHECK_INTERVAL_MS = 100,
+};
+
+/* --- the state --- */
+
+struct progress {
+    uint8_t role;
+    bool is_gateway;
+    uint64_t cut; /* of the backup that is being restored, or has been */
+    struct standby_status status;
+};
+
+static void read_progress(struct shard *s, void *arg)
+{
+    struct progress *p = arg;
+    const struct site *site = topology_site(broker_topology(shard_broker(s)));
+    p->role = site->role;
+    p->is_gateway = site->gateway == shard_settings(s)->node;
+    p->cut = site->offer.cut ? site->offer.cut : site->base_cut;
+    standby_status(shard_standby(s), &p->status);
+}
+
+static struct progress progress_of(struct http *h)
+{
+    struct progress p = {0};
+    shard_call_any(node_shard(h->params.node, 0), read_progress, &p);
+    return p;
+}
+
+static json_t *cut_json(uint64_t cut)
+{
+    return json_sprintf("%llu", (unsigned long long)cut);
+}
+
+static json_t *progress_json(struct http *h)
+{
+    struct progress p = progress_of(h);
+    json_t *o = json_object();
+    json_put(o, "role", json_string(site_role_name(p.role)));
+    json_put(o, "cut", cut_json(p.cut));
+    json_put(o, "is_gateway", json_boolean(p.is_gateway));
+    json_put(o, "copied_bytes", json_number(p.status.copied_bytes));
+    json_put(o, "copy_bytes", json_number(p.status.copy_bytes));
+    json_put(o, "body_max", json_number((uint64_t)h->params.management->body_max));
+    return o;
+}
+
+void api_restore_get(struct request *r, struct answer *a)
+{
+    answer_json(a, progress_json(r->http));
+}
+
+/* --- commands --- */
+
+struct order {
+    struct completion completion;
+    struct standby_request request;
+    struct err failure;
+};
+
+static void order_done(void *arg, const struct err *failure)
+{
+    struct order *o = arg;
+    if (failure) o->failure = *failure;
+    completion_signal(&o->completion);
+}
+
+static void order_submit(struct shard *s, void *arg)
+{
+    struct order *o = arg;
+    standby_request(shard_standby(s), &o->request, order_done, o);
+}
+
+static void carry_out(struct request *r, const struct standby_request *request, struct answer *a)
+{
+    struct order *o = completion_create(sizeof *o, 1, NULL);
+    o->request = *request;
+    shard_call_any(node_shard(r->http->params.node, 0), order_submit, o);
+    if (!completion_wait(&o->completion, r->http))
+        answer_error(a, 503, "service_unavailable", "the node is stopping; repeat the request on another node");
+    else if (o->failure.code == ERR_REFUSED) answer_error(a, 409, "conflict", o->failure.text);
+    else if (o->failure.code) answer_error(a, 503, "service_unavailable", o->failure.text);
+    else answer_json(a, progress_json(r->http));
+    completion_release(&o->completion);
+}
+
+static void add_held_messages(struct shard *s, void *sum)
+{
+    *(uint64_t *)sum += shard_held_messages(s);
+}
+
+json_t *held_messages_here(struct http *h)
+{
+    uint64_t sum = 0;
+    each_shard(h, add_held_messages, &sum);
+    return json_number(sum);
+}
+
+static bool holds_messages_now(struct http *h)
+{
+    json_t *counts = peers_ask(h->peers, "held messages");
+    json_array_append_new(counts, held_messages_here(h));
+    bool holds = false;
+    for (size_t i = 0; i < json_array_size(counts); i++) holds |= json_integer_value(json_array_get(counts, i)) > 0;
+    json_decref(counts);
+    return holds;
+}
+
+/* Half messages and delayed messages need no queue, so the topology does not show them. */
+static bool holds_messages(struct http *h)
+{
+    for (unsigned i = 1; holds_messages_now(h); i++) {
+        if (i == EMPTY_CHECKS) return true;
+        nanosleep(&(struct timespec){.tv_nsec = EMPTY_CHECK_INTERVAL_MS * 1000000L}, NULL);
+    }
+    return false;
+}
+
+static bool cut_of(struct request *r, uint64_t *cut, struct answer *a)
+{
+    const char *text = json_string_value(json_object_get(r->body, "cut"));
+    errno = 0;
+    *cut = text && !text[strspn(text, "0123456789")] ? strtoull(text, NULL, 10) : 0;
+    if (*cut && !errno) return true;
+    answer_bad(a, "'cut' must be the decimal string from the backup's index");
+    return false;
+}
+
+void api_restore_start(struct request *r, struct answer *a)
+{
+    struct standby_request request = {.action = STANDBY_RESTORE};
+    uint64_t timeline, level, group_count;
+    if (!cut_of(r, &request.base.cut, a) || !body_number(r, "timeline", 0, UINT32_MAX, &timeline, a) ||
+        !body_number(r, "taken_at_ms", 0, INT64_MAX, &request.base.wall_ms, a) ||
+        !body_number(r, "level", 1, UINT16_MAX, &level, a) ||
+        !body_number(r, "group_count", 1, SITE_GROUPS_MAX, &group_count, a) ||
+        !body_number(r, "spares", 0, UINT16_MAX, &request.base.spares, a))
+        return;
+    request.base.timeline = (uint32_t)timeline;
+    request.base.group_count = (uint32_t)group_count;
+    request.level = (uint16_t)level;
+    if (progress_of(r->http).role == SITE_ALONE && holds_messages(r->http))
+        answer_error(a, 409, "conflict",
+                     "the cluster is not empty: it holds queued, delayed or half messages, which a restore would "
+                     "delete; restore into a new cluster");
+    else carry_out(r, &request, a);
+}
+
+void api_restore_resume(struct request *r, struct answer *a)
+{
+    struct standby_request request = {.action = STANDBY_RESUME};
+    if (body_bool(r, "count_downtime", false, &request.counts_downtime, a)) carry_out(r, &request, a);
+}
+
+/* STANDBY_DISABLE also ends a pair of sites, which this route must never do. */
+void api_restore_cancel(struct request *r, struct answer *a)
+{
+    uint8_t role = progress_of(r->http).role;
+    if (role == SITE_RESTORING) carry_out(r, &(struct standby_request){.action = STANDBY_DISABLE}, a);
+    else if (role == SITE_ALONE) answer_json(a, progress_json(r->http));
+    else if (role == SITE_RESTORED)
+        answer_error(
+            a, 409, "conflict",
+            "the restore is complete and cannot be cancelled; run 'warrenctl restore resume', or reset the nodes");
+    else answer_error(a, 409, "conflict", "no restore is in progress: the cluster is a site of a standby pair");
+}
+
+/* --- the exchange of ranges --- */
+
+/* A ticket is a replica's request, which the client returns unchanged with the bytes. */
+static void ticket_encode(const struct standby_wanted *w, struct buf *out)
+{
+    buf_put_le64(out, w->cut);
+    buf_put_le64(out, w->token);
+    buf_put_u8(out, w->node);
+    buf_put_le32(out, w->range.group);
+    buf_put_le32(out, w->range.file);
+    buf_put_le64(out, w->range.offset);
+    buf_put_le32(out, w->range.size);
+}
+
+struct supply {
+    struct standby_wanted wanted;
+    uint64_t file_size;
+    struct slice bytes;
+};
+
+static bool supply_decode(struct reader *r, uint32_t group_count, struct supply *s)
+{
+    struct standby_wanted *w = &s->wanted;
+    w->cut = reader_le64(r);
+    w->token = reader_le64(r);
+    w->node = reader_u8(r);
+    w->range.group = reader_le32(r);
+    w->range.file = reader_le32(r);
+    w->range.offset = reader_le64(r);
+    w->range.size = reader_le32(r);
+    s->file_size = reader_le64(r);
+    s->bytes = reader_bytes(r, reader_le32(r));
+    return !r->failed && w->node && w->node < MEMBERS_MAX && w->range.group < group_count &&
+           w->range.size <= STANDBY_READ_MAX && s->bytes.size <= w->range.size;
+}
+
+static bool supplies_are_valid(struct slice body, uint32_t group_count)
+{
+    struct supply supply;
+    for (struct reader r = reader_of(body); reader_left(&r);)
+        if (!supply_decode(&r, group_count, &supply)) return false;
+    return true;
+}
+
+static void supply_all(struct shard *s, void *body)
+{
+    struct supply supply;
+    struct reader r = reader_of(buf_slice(body));
+    while (reader_left(&r) && supply_decode(&r, shard_settings(s)->placement.group_count, &supply))
+        standby_restore_supply(shard_standby(s), &supply.wanted, supply.bytes, supply.file_size);
+}
+
+static json_t *wanted_json(const struct standby_wanted *w)
+{
+    struct buf ticket = {0}, text = {0};
+    json_t *o = json_object();
+    ticket_encode(w, &ticket);
+    base64_encode(&text, buf_slice(&ticket));
+    json_put(o, "ticket", json_slice(buf_slice(&text)));
+    json_put(o, "cut", cut_json(w->cut));
+    json_put(o, "group", json_number(w->range.group));
+    json_put(o, "file", json_number(w->range.file));
+    json_put(o, "offset", json_number(w->range.offset));
+    json_put(o, "size", json_number(w->range.size));
+    buf_close(&ticket);
+    buf_close(&text);
+    return o;
+}
+
+void api_restore_exchange(struct request *r, struct answer *a)
+{
+    struct http *h = r->http;
+    if (!supplies_are_valid(buf_slice(&r->bytes), node_settings(h->params.node)->placement.group_count)) {
+        answer_bad(a, "the body must be a sequence of tickets, each with the file's size and the bytes of its range");
+        return;
+    }
+    if (r->bytes.size) shard_call_any(node_shard(h->params.node, 0), supply_all, &r->bytes);
+
+    /* A client that sends bytes may have more to send, so only an empty request waits. */
+    struct standby_wanted wanted[EXCHANGE_WANTED_MAX];
+    size_t count =
+        restore_inbox_take(h->restore_inbox, wanted, EXCHANGE_WANTED_MAX, r->bytes.size ? 0 : EXCHANGE_WAIT_MS);
+    json_t *o = progress_json(h), *list = json_array();
+    for (size_t i = 0; i < count; i++) json_array_append_new(list, wanted_json(&wanted[i]));
+    json_put(o, "wanted", list);
+    answer_json(a, o);
+}
