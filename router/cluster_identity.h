@@ -1,7 +1,8 @@
 /* What tells this cluster from every other one, whatever their names are.
  *
  * Every replica derives the identity when the cluster reaches LEVEL_OF_LINKS, from the random IDs of the members'
- * data directories. It is internal state (router/internal_state.h), and moves with the data in a promotion or a restore.
+ * data directories. It is internal state (router/internal_state.h), and moves with the data in a promotion or a
+ * restore.
  * Links use it for the names of their
  * queues at other brokers, for deduplication keys, and to recognise messages that have been here before.
  *

@@ -31,7 +31,7 @@ static void retry_later(struct engine *e, uint32_t group, const struct err *err)
 static void run_adoption(struct job *job)
 {
     struct adoption_job *a = LIST_ITEM(job, struct adoption_job, job);
-    standby_adoption_run(a->adoption, a->directory, &a->err);
+    a->err.code = standby_adoption_run(a->adoption, a->directory, &a->err);
 }
 
 static void on_adopted(struct job *job)

@@ -11,6 +11,7 @@
 #include "node/shard/descriptors.h"
 #include "node/shard/member_files.h"
 #include "node/shard/shard_internal.h"
+#include "router/site.h"
 
 /* The remaining members may need a removed node's vote to drop it from the meta group. They cut its links after 5 s. */
 enum { REMOVED_VOTER_STAYS_MS = 5000 };
@@ -400,10 +401,12 @@ void node_epoch_gone(struct shard *s, uint32_t epoch)
                       err.text);
         logger_exit(n->settings.logger, 74);
     }
-    logger_printf(n->settings.logger, LOG_WARN, s->id,
-                  "node given_up_by_cluster epoch=%u new_epoch=%u action=\"the cluster declared this node failed; its "
-                  "client connections are closed and clients must reconnect\"",
-                  epoch, epoch + 1);
+    /* A site that stops serving ends all epochs, and logs its new role instead. */
+    if (epoch >= topology_site(engine_broker(s->engine)->params.topology)->floors[n->settings.node])
+        logger_printf(n->settings.logger, LOG_WARN, s->id,
+                      "node given_up_by_cluster epoch=%u new_epoch=%u action=\"the cluster declared this node failed; "
+                      "its client connections are closed and clients must reconnect\"",
+                      epoch, epoch + 1);
     engine_take_epoch(s->engine, epoch + 1);
     for (uint16_t i = 0; i < n->settings.shard_count; i++) {
         if (i == s->id) continue;

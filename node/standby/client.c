@@ -76,7 +76,7 @@ bool client_turn(struct standby *s)
     return !list_empty(&s->calls);
 }
 
-void requests_close(struct standby *s)
+void client_fail_all(struct standby *s)
 {
     struct err err;
     err_set(&err, ERR_CLOSED, "the node is stopping");

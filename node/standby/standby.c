@@ -49,7 +49,7 @@ bool standby_idle(const struct standby *s)
 void standby_leave_broker(struct standby *s)
 {
     s->is_stopping = true;
-    requests_close(s);
+    client_fail_all(s);
     coordinator_close(s);
     s->broker->take_for_standby = NULL;
     s->broker = NULL;

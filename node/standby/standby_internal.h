@@ -240,7 +240,7 @@ void view_receive(struct standby *s, const struct message *m);
 bool client_turn(struct standby *s);                             /* Returns whether calls are open. */
 bool client_receive(struct standby *s, const struct message *m); /* false: it answers no call */
 void client_want(struct standby *s, const struct message *m);
-void requests_close(struct standby *s);
+void client_fail_all(struct standby *s);
 void request_encode(const struct standby_request *request, struct buf *out);
 bool request_decode(struct standby_request *request, struct part body);
 
