@@ -174,6 +174,8 @@ struct config {
     double disk_free_relative, memory_relative; /* of the machine's memory; disk: 0: disk_free_limit counts */
     bool disk_free_limit_is_default;            /* Neither key sets a limit. config_check() fills this in. */
     int64_t wal_file_size, wal_size, wal_cache_size, checkpoint_log_bytes;
+    char standby_listen[CONFIG_TEXT_MAX];
+    int64_t standby_wal_size;
     int64_t scrub_interval_ms, scrub_rate, scrub_compare_interval_ms;
     int64_t heartbeat, frame_max, channel_max, max_message_size, handshake_timeout_ms, publish_timeout_ms;
     int64_t consumer_timeout_ms, consumer_disconnected_timeout_ms;

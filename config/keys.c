@@ -541,6 +541,14 @@ const struct key keys[] = {
      "A tag of the cluster, for example cluster_tags.region = eu. Tags appear in `/api/overview`.",
      .example = "cluster_tags.NAME = eu-west"},
 
+    {"standby.listen", KEY_ADDRESS, AT(standby_listen), "25673", 0, 0,
+     "The `host:port` or port on which this node accepts connections from the other site. The port is open only while "
+     "the cluster is paired by `warrenctl standby enable` or `follow`.",
+     .section = "Standby cluster"},
+    {"standby.wal_size", KEY_INTEGER, AT(standby_wal_size), "1GiB", 1 << 20, INT64_C(1) << 40,
+     "How much of the write-ahead log each shard of a primary keeps for a standby that is behind, in bytes. A standby "
+     "that falls further behind takes a new base copy."},
+
     {"disk_free_limit.absolute", KEY_INTEGER, AT(disk_free_limit), "100MiB", 0, INT64_C(1) << 50,
      "The free disk space threshold for data_dir, in bytes. Below it, the disk alarm blocks publishers on all nodes. 0 "
      "disables the alarm. If this key is not set, the threshold is at least one WAL file per shard.",

@@ -9,6 +9,11 @@ from .outcome import Failure, Refused, TimedOut, Unreachable
 POLL_INTERVAL = 0.2     # seconds between two questions of a command that waits
 
 
+def is_healthy(status: int, body: bytes) -> bool:
+    """Judges a reply of /health/ready or /health/serving. It names the site's role if only that keeps clients out."""
+    return status == 200 or (status == 503 and b'"site_role":' in body)
+
+
 class Call:
     def __init__(self, command, tool, words, options):
         self.command, self.tool, self.words, self.options = command, tool, words, options
@@ -107,7 +112,7 @@ class Call:
         return self.api.find(path_of("users", user)) is not None
 
     def is_ready(self):
-        """(True, "") when the node serves clients, else (False, why)."""
+        """(True, "") when the node serves clients, or would if its site were the primary. Otherwise (False, why)."""
         for path in ("/health/ready", "/api/health/checks/ready-to-serve-clients", "/api/overview"):
             try:
                 status, body = self.api.exchange("GET", path)
@@ -115,7 +120,7 @@ class Call:
                 return False, error.text
             if status not in (404, 405):
                 why = body.decode(errors="replace").strip() or f"status {status}"
-                return status == 200, "" if status == 200 else why
+                return (True, "") if is_healthy(status, body) else (False, why)
         return False, f"{self.api.url} is not a node's management API"
 
     def wait_for_start(self, question, progress=None):

@@ -8,6 +8,7 @@ from .integrity_text import integrity_summary
 from .nodes import in_sections
 from .outcome import Failure, Refused, Unreachable
 from .progress import Progress
+from .standby_text import status_lines
 
 SECTION = "Cluster"
 MOVE_TIMEOUT = 600.0
@@ -24,6 +25,7 @@ def cluster_data(call):
                "rabbitmq_name": overview.get("product_name", "RabbitMQ"),
                "rabbitmq_version": overview.get("rabbitmq_version", "")}
     listeners, states = facts.listeners_of(call), states_of(call)
+    site = call.api.find("/api/standby")
     return {"alarms": [{"node": node["name"], "resource": resource, "type": "resource_limit"}
                        for node in running for resource in facts.alarms_of(node)],
             "cluster_name": overview.get("cluster_name", ""),
@@ -38,6 +40,7 @@ def cluster_data(call):
             "integrity": {node["name"]: node.get("integrity") for node in running},
             "ram_nodes": [],
             "running_nodes": sorted(node["name"] for node in running),
+            **({"standby": site} if site and site["role"] != "alone" else {}),
             "versions": {node["name"]: {**version, "program": facts.program_of(node)} for node in running}}
 
 
@@ -53,6 +56,7 @@ def cluster_status(call):
         ("Basics", [f"Cluster name: {data['cluster_name']}",
                     f"Total CPU cores available cluster-wide: {sum(data['cpu_cores'].values())}"]),
         ("Cluster Tags", tag_lines(data["cluster_tags"])),
+        *([("Standby", status_lines(data["standby"]))] if "standby" in data else []),
         ("Disk Nodes", data["disk_nodes"]), ("Running Nodes", data["running_nodes"]),
         ("Versions", [f"{node}: {of['rabbitmq_name']} {of['rabbitmq_version']} on Erlang {of['erlang_version']}, {of['program']}"
                       for node, of in data["versions"].items()]),

@@ -4,7 +4,7 @@ import time
 import typing
 
 from . import local_nodes, node_names
-from .call import Call
+from .call import Call, is_healthy
 from .commands import command
 from .formatters import Message
 from .outcome import SOFTWARE, BadUsage, Failure, Refused
@@ -98,7 +98,7 @@ def request_join(call: Call, name: str, address: str) -> bool:
 def has_joined(call: Call) -> tuple[bool, str]:
     """This needs no login, because the node now has the cluster's users."""
     status, body = call.api.exchange("GET", "/health/serving")
-    return status == 200, body.decode(errors="replace")
+    return is_healthy(status, body), body.decode(errors="replace")
 
 
 def check_membership(call: Call) -> None:

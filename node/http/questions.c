@@ -53,6 +53,7 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "replicas")) return quorum_replicas_here(h);
     if (slice_is(word, "integrity")) return integrity_of_question(h, rest, false);
     if (slice_is(word, "start scrub")) return integrity_of_question(h, rest, true);
+    if (slice_is(word, "standby")) return standby_here(h);
     if (slice_is(word, "moves")) return moves_here(h);
     if (slice_is(word, "links")) return links_here(h);
     if (slice_is(word, "move messages")) {

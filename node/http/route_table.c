@@ -11,6 +11,8 @@
 #define GUARD .guard
 #define FIGURES .figures = true
 #define READS_REPLICAS .reads_replicas = true
+#define USES_QUEUES(method) .uses_queues = 1 << HTTP_##method
+#define CHANGES_QUEUES .uses_queues = (1 << HTTP_PUT | 1 << HTTP_DELETE)
 
 #define GET .handlers[HTTP_GET]
 #define PUT .handlers[HTTP_PUT]
@@ -65,7 +67,8 @@ const struct route_entry route_table[] = {
     {"/api/exchanges/{}", TAG_MANAGEMENT, GET = api_exchanges_list},
     {"/api/exchanges/{}/{}", TAG_MANAGEMENT, GUARD = guard_exchange, GET = api_exchange_get, PUT = api_exchange_put,
      DELETE = api_exchange_delete},
-    {"/api/exchanges/{}/{}/publish", TAG_MANAGEMENT, GUARD = guard_exchange_write, POST = api_exchange_publish},
+    {"/api/exchanges/{}/{}/publish", TAG_MANAGEMENT, GUARD = guard_exchange_write, USES_QUEUES(POST),
+     POST = api_exchange_publish},
     {"/api/exchanges/{}/{}/route", TAG_MANAGEMENT, POST = api_exchange_route},
     {"/api/exchanges/{}/{}/bindings/source", TAG_MANAGEMENT, GET = api_exchange_bindings_source},
     {"/api/exchanges/{}/{}/bindings/destination", TAG_MANAGEMENT, GET = api_exchange_bindings_destination},
@@ -83,12 +86,15 @@ const struct route_entry route_table[] = {
     {"/api/queues/quorum/replicas/on/{}/shrink", TAG_ADMINISTRATOR, DELETE = api_replicas_shrink,
      AUDITED(DELETE, "member.replicas.shrunk", "name")},
     {"/api/queues/{}", TAG_MANAGEMENT, READS_REPLICAS, GET = api_queues_list},
-    {"/api/queues/{}/{}", TAG_MANAGEMENT, GUARD = guard_queue, READS_REPLICAS, GET = api_queue_get, PUT = api_queue_put,
-     DELETE = api_queue_delete},
+    {"/api/queues/{}/{}", TAG_MANAGEMENT, GUARD = guard_queue, READS_REPLICAS, CHANGES_QUEUES, GET = api_queue_get,
+     PUT = api_queue_put, DELETE = api_queue_delete},
     {"/api/queues/{}/{}/bindings", TAG_MANAGEMENT, GET = api_queue_bindings},
-    {"/api/queues/{}/{}/contents", TAG_MANAGEMENT, GUARD = guard_queue_read, DELETE = api_queue_purge},
-    {"/api/queues/{}/{}/get", TAG_MANAGEMENT, GUARD = guard_queue_read, POST = api_queue_messages_get},
-    {"/api/queues/{}/{}/actions", TAG_MANAGEMENT, GUARD = guard_queue_action, POST = api_queue_actions},
+    {"/api/queues/{}/{}/contents", TAG_MANAGEMENT, GUARD = guard_queue_read, USES_QUEUES(DELETE),
+     DELETE = api_queue_purge},
+    {"/api/queues/{}/{}/get", TAG_MANAGEMENT, GUARD = guard_queue_read, USES_QUEUES(POST),
+     POST = api_queue_messages_get},
+    {"/api/queues/{}/{}/actions", TAG_MANAGEMENT, GUARD = guard_queue_action, USES_QUEUES(POST),
+     POST = api_queue_actions},
     {"/api/bindings", TAG_MANAGEMENT, GET = api_bindings_list},
     {"/api/bindings/{}", TAG_MANAGEMENT, GET = api_bindings_list},
     {"/api/bindings/{}/e/{}/{}/{}", TAG_MANAGEMENT, GUARD = guard_binding, GET = api_bindings_between_list,
@@ -109,10 +115,10 @@ const struct route_entry route_table[] = {
     {"/api/stream/publishers/{}/{}", TAG_MANAGEMENT, FIGURES, GET = api_stream_publishers_of_stream},
     {"/api/stream/consumers", TAG_MANAGEMENT, FIGURES, READS_REPLICAS, GET = api_stream_consumers_list},
     {"/api/stream/consumers/{}", TAG_MANAGEMENT, FIGURES, READS_REPLICAS, GET = api_stream_consumers_list},
-    {"/api/stream/super-streams/{}/{}", TAG_MANAGEMENT, GUARD = guard_exchange, PUT = api_super_stream_put,
-     DELETE = api_super_stream_delete},
+    {"/api/stream/super-streams/{}/{}", TAG_MANAGEMENT, GUARD = guard_exchange, CHANGES_QUEUES,
+     PUT = api_super_stream_put, DELETE = api_super_stream_delete},
     {"/api/stream/{}/{}/tracking", TAG_MANAGEMENT, GUARD = guard_tracking, GET = api_stream_tracking_get},
-    {"/api/stream/{}/{}/tracking/offsets/{}", TAG_ADMINISTRATOR, GUARD = guard_queue_read_write,
+    {"/api/stream/{}/{}/tracking/offsets/{}", TAG_ADMINISTRATOR, GUARD = guard_queue_read_write, USES_QUEUES(PUT),
      PUT = api_stream_offset_put,
      AUDITED(PUT, "stream.offset.set", "vhost", "name", "reference", "offset")}, /* of our own */
 
@@ -173,7 +179,7 @@ const struct route_entry route_table[] = {
      DELETE = api_global_parameter_delete},
 
     /* --- Health checks --- */
-    {"/api/aliveness-test/{}", TAG_MANAGEMENT, GET = api_aliveness_test},
+    {"/api/aliveness-test/{}", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_aliveness_test},
     {"/api/healthchecks/node", TAG_MONITORING, GET = api_check_node},
     {"/api/healthchecks/node/{}", TAG_MONITORING, GET = api_check_node},
     {"/api/health/checks/alarms", TAG_MANAGEMENT, GET = api_check_alarms},
@@ -226,7 +232,7 @@ const struct route_entry route_table[] = {
     {"/api/cluster/drills", TAG_POLICYMAKER, OR_READ_BY = TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR,
      GET = api_drills_list, POST = api_drill_post},
     {"/api/cluster/damaged-messages", TAG_MONITORING, GET = api_damaged_messages_list},
-    {"/api/cluster/damaged-messages/{}", TAG_ADMINISTRATOR, DELETE = api_damaged_messages_discard},
+    {"/api/cluster/damaged-messages/{}", TAG_ADMINISTRATOR, USES_QUEUES(DELETE), DELETE = api_damaged_messages_discard},
     {"/api/cluster/groups", TAG_MONITORING, GET = api_groups_list},
     {"/api/cluster/members/{}", TAG_ADMINISTRATOR, DELETE = api_member_forget,
      AUDITED(DELETE, "member.forgotten", "name")},
@@ -265,6 +271,18 @@ const struct route_entry route_table[] = {
     {"/api/restore/resume", TAG_ADMINISTRATOR, POST = api_restore_resume,
      AUDITED(POST, "restore.resumed", "count_downtime")},
     {"/api/restore/cancel", TAG_ADMINISTRATOR, POST = api_restore_cancel, AUDITED(POST, "restore.cancelled", NULL)},
+
+    /* --- The standby cluster --- */
+    {"/api/standby", TAG_MONITORING, GET = api_standby_get},
+    {"/api/standby/enable", TAG_ADMINISTRATOR, POST = api_standby_enable, AUDITED(POST, "standby.enabled", "peers")},
+    {"/api/standby/follow", TAG_ADMINISTRATOR, POST = api_standby_follow,
+     AUDITED(POST, "standby.followed", "peers", "discard")},
+    {"/api/standby/switchover", TAG_ADMINISTRATOR, POST = api_standby_switchover,
+     AUDITED(POST, "standby.switchover", NULL)},
+    {"/api/standby/failover", TAG_ADMINISTRATOR, POST = api_standby_failover,
+     AUDITED(POST, "standby.failover", "discard")},
+    {"/api/standby/confirm", TAG_ADMINISTRATOR, POST = api_standby_confirm, AUDITED(POST, "standby.confirmed", NULL)},
+    {"/api/standby/disable", TAG_ADMINISTRATOR, POST = api_standby_disable, AUDITED(POST, "standby.disabled", NULL)},
 
     /* --- Logins, feature flags --- */
     {"/api/login", TAG_NONE, POST = api_login},

@@ -14,6 +14,7 @@
 #include "node/http/state/audit.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/read_barrier.h"
+#include "node/http/state/site.h"
 #include "node/http/stats/stats.h"
 #include "router/json.h"
 
@@ -136,9 +137,16 @@ static bool would_be_lost(const struct request *r, const struct route_entry *e)
            strncmp(e->pattern, own, sizeof own - 1) != 0;
 }
 
+/* The queues of a standby accept no commands, so the request would only wait for its timeout. */
+static const char *refusal_by_site(const struct request *r, const struct route_entry *e)
+{
+    return e->uses_queues & 1u << r->method ? site_refusal(r->http) : NULL;
+}
+
 static void call(struct request *r, const struct route_entry *e, struct answer *a)
 {
     request_handler *handler = r->method < HTTP_METHODS ? e->handlers[r->method] : NULL;
+    const char *refusal;
     r->wanted = tag_of(r, e);
     if (!handler) {
         a->status = 405;
@@ -151,6 +159,8 @@ static void call(struct request *r, const struct route_entry *e, struct answer *
     } else if (would_be_lost(r, e)) {
         answer_error(a, 503, "service_unavailable",
                      "this node has been reset or removed; run warrenctl start_app first");
+    } else if ((refusal = refusal_by_site(r, e))) {
+        answer_error(a, 503, "service_unavailable", refusal);
     } else if (r->too_large) {
         answer_bad(a, "the body has more than %lld bytes", body_max(r));
     } else if (parse_body(r), !json_is_object(r->body) && handler != api_login && handler != api_definitions_post &&

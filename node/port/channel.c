@@ -427,6 +427,11 @@ static bool backend_topology_predates_start(void *self)
     return topology_life(b->params.topology, b->params.node, b->epoch) == LIFE_UNKNOWN;
 }
 
+static const char *backend_refuses_clients(void *self)
+{
+    return broker_refuses_clients(broker_of(self));
+}
+
 static bool backend_leads(void *self, uint32_t group)
 {
     struct broker *b = broker_of(self);
@@ -508,6 +513,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .refresh = backend_refresh,
         .topology_is_fresh = backend_topology_is_fresh,
         .topology_predates_start = backend_topology_predates_start,
+        .refuses_clients = backend_refuses_clients,
         .leads = backend_leads,
         .led = backend_led,
         .append = backend_append,

@@ -53,6 +53,8 @@ void broker_outside_learn(struct broker *b, const uint8_t key[AUTH_OUTSIDE_KEY_S
                           struct slice tags, uint64_t keep_ms);
 void broker_outside_answered(struct broker *b, uint64_t id);
 enum auth_word broker_outside_find(const struct broker *b, struct slice question, struct slice *tags);
+/* Returns site_refuses_clients() for this node's present incarnation. */
+const char *broker_refuses_clients(const struct broker *b);
 /* A node that leads groups and leaves this shard's ports without answers; 0: none. */
 uint8_t broker_cut_off_from(const struct broker *b);
 /* The port by which a channel talks to a group: what the group's consumers are known by. 0: none. */

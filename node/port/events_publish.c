@@ -2,6 +2,7 @@
 #include "node/port/port_internal.h"
 #include "node/port/publish.h"
 #include "router/members.h"
+#include "router/site.h"
 
 void broker_events_start(struct broker *b, const struct event_settings *settings)
 {
@@ -30,6 +31,7 @@ void events_topology_changed(struct broker *b)
     struct event_settings *settings = &b->ports->events.settings;
     const struct topology *t = b->params.topology;
     if (!settings->declares_exchange || !registry_is_seeded(t) || topology_level(t) < LEVEL_OF_ACCOUNTING) return;
+    if (!site_runs_queues(topology_site(t))) return;
     struct topology_command command = events_exchange_command(settings->vhost, true);
     if (!topology_has_vhost(t, command.vhost)) return;
     settings->declares_exchange = false;
@@ -87,5 +89,6 @@ void broker_events_publish(struct broker *b, const struct audit_event *e, const 
 bool events_are_published(const struct broker *b)
 {
     const char *vhost = b->ports->events.settings.vhost;
-    return vhost && topology_exchange(b->params.topology, slice_str(vhost), slice_str(AUDIT_EXCHANGE));
+    return vhost && topology_exchange(b->params.topology, slice_str(vhost), slice_str(AUDIT_EXCHANGE)) &&
+           !broker_refuses_clients(b);
 }

@@ -111,6 +111,11 @@ void ports_topology_left(struct broker *b)
     b->ports->topology_era++;
 }
 
+const char *broker_refuses_clients(const struct broker *b)
+{
+    return site_refuses_clients(b->params.topology, b->params.node, b->epoch);
+}
+
 /* The cluster gave this node up under its old epoch: what its clients held was given to others. Their connections
  * close, so that no late ack counts; they come back under the new epoch. */
 void broker_take_epoch(struct broker *b, uint32_t epoch)

@@ -148,6 +148,8 @@ struct backend {
     bool (*topology_is_fresh)(void *self);
     /* True while the topology does not name this process yet, so it may be as old as the last checkpoint. NULL: never. */
     bool (*topology_predates_start)(void *self);
+    /* Returns the constant reason why clients are refused in the site's role (router/site.h), or NULL. May be NULL. */
+    const char *(*refuses_clients)(void *self);
     /* As far as this shard knows, this node leads the group. */
     bool (*leads)(void *self, uint32_t group);
     /* The same of any node. NULL: all groups are led. */

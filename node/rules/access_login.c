@@ -141,11 +141,20 @@ static uint32_t count_attempt(const struct principal *p, struct slice user, bool
     return p->backend->logged_in(p->backend->self, access_host_of(p->peer), user, succeeded);
 }
 
+static bool is_refused_by_site(const struct principal *p, struct refusal *refusal)
+{
+    const char *reason = p->backend->refuses_clients ? p->backend->refuses_clients(p->backend->self) : NULL;
+    if (reason) rule_refuse(refusal, REFUSED_BY_SITE, "%s", reason);
+    return reason != NULL;
+}
+
 enum rule_result access_login(struct principal *p, const struct credentials *credentials, uint32_t *delay_ms,
                               struct refusal *refusal)
 {
     *delay_ms = 0;
     if (access_waits_after_start(p)) return RULE_WAIT;
+    /* A standby does not know the primary's users, and many clients give up for good after a failed login. */
+    if (is_refused_by_site(p, refusal)) return RULE_REFUSED;
     enum rule_result result = access_authenticate(p, credentials, refusal);
     if (result == RULE_DONE) count_attempt(p, access_user(p), true);
     if (result == RULE_REFUSED) *delay_ms = count_attempt(p, credentials->user, false);
@@ -236,6 +245,7 @@ static enum rule_result check_connection_limits(const struct principal *p, struc
 
 enum rule_result access_open_connection(struct principal *p, struct slice vhost, struct refusal *refusal)
 {
+    if (is_refused_by_site(p, refusal)) return RULE_REFUSED;
     enum rule_result result = access_check_vhost(p, vhost, refusal);
     if (result == RULE_DONE) result = check_connection_limits(p, vhost, refusal);
     if (result != RULE_DONE) return result;

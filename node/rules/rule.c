@@ -6,6 +6,8 @@
 static const char *prefix_of(uint16_t code)
 {
     switch (code) {
+    case REFUSED_BY_SITE:
+        return "CONNECTION_FORCED - ";
     case REFUSED_ACCESS:
         return "ACCESS_REFUSED - ";
     case REFUSED_NOT_FOUND:

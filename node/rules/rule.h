@@ -15,6 +15,7 @@ enum rule_result {
 
 /* The numbers are RabbitMQ's reply codes, which the topology also uses for the commands that it refuses. */
 enum refusal_code {
+    REFUSED_BY_SITE = 320, /* The cluster serves no clients in its present role, such as that of a standby. */
     REFUSED_ACCESS = 403,
     REFUSED_NOT_FOUND = 404,
     REFUSED_LOCKED = 405,

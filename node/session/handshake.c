@@ -131,6 +131,10 @@ void session_handshake_upgrade_link(struct amqp_session *s)
 static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_connection_open *open)
 {
     struct refusal refusal;
+    if (s->site_refusal) {
+        session_fail(s, AMQP_CONNECTION_FORCED, "%s", s->site_refusal);
+        return RULE_REFUSED;
+    }
     s->offers_links = s->link_id && has_link_extension(s);
     /* A node that has just started may not know the feature level yet. */
     if (s->link_id && !s->offers_links && access_when_current(&s->principal, RULE_DONE) == RULE_WAIT) return RULE_WAIT;

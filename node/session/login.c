@@ -53,6 +53,13 @@ static enum rule_result log_in(struct amqp_session *s, const struct credentials 
     enum rule_result result = access_login(&s->principal, credentials, &delay_ms, &refusal);
     if (result == RULE_DONE) send_tune(s);
     if (result != RULE_REFUSED) return result;
+    if (refusal.code == REFUSED_BY_SITE) {
+        /* Clients take a close before connection.tune for a wrong password, so connection.open gets the refusal. */
+        s->site_refusal = s->backend->refuses_clients(s->backend->self);
+        CHECK(s->site_refusal);
+        send_tune(s);
+        return result;
+    }
     s->refuse_at_ms = s->now_ms + delay_ms;
     if (!delay_ms) session_login_refuse(s);
     return result;

@@ -70,6 +70,7 @@ struct amqp_session {
     uint64_t sent_ms;
     uint64_t close_deadline_ms;
     uint64_t refuse_at_ms;     /* START: the login failed, and is told so then; 0: it did not */
+    const char *site_refusal;  /* TUNE and OPEN: nobody has logged in, and connection.open fails for this reason */
     uint64_t publish_check_ms; /* when the oldest publishes are looked at next */
     uint32_t secrets;          /* update-secret methods that were accepted */
     struct buf output; /* where everything is put ... */

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "router/members.h"
+#include "router/site.h"
 
 unsigned agent_weight(unsigned busy_permille)
 {
@@ -33,6 +34,11 @@ static void describe(struct node *n, char line[AGENT_LINE_MAX])
     }
     if (!node_serving_any(n)) {
         snprintf(line, AGENT_LINE_MAX, "down#joining the cluster\n");
+        return;
+    }
+    if (broker_refuses_clients(b)) {
+        snprintf(line, AGENT_LINE_MAX, "down#this site (%s) does not serve clients\n",
+                 site_role_name(topology_site(broker_topology(b))->role));
         return;
     }
     if (shard_drains(node_shard(n, 0)) || node_suspended_any(n)) {

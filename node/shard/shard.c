@@ -5,6 +5,7 @@
 
 #include "node/queue/queue_machine.h"
 #include "node/shard/audit.h"
+#include "node/shard/site.h"
 #include "replication/sys/socket.h"
 #include "router/members.h"
 
@@ -67,6 +68,7 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
         .log_cache_size = settings->log_cache_size,
         .checkpoint_log_bytes = settings->checkpoint_log_bytes,
         .transfer_rate = settings->transfer_rate,
+        .standby_wal_bytes = settings->standby_wal_bytes,
         .scrub = shard_scrub_open(s),
     });
     int code = engine_open(s->engine, err);
@@ -168,6 +170,7 @@ void shard_phase_turn(struct shard *s)
         net_linger_close(&s->linger);
         begin(s, SHARD_CLOSING, 0);
         membership_close_inquiries(s);
+        shard_site_close(s);
         lines_close(s);
         break;
     case SHARD_CLOSING:

@@ -82,6 +82,8 @@ struct node_settings {
     bool disk_free_limit_is_default;        /* The configuration sets no limit, so the node may raise it. */
     uint64_t memory_total;                  /* of the machine */
     uint64_t log_file_size, log_bytes_max, log_cache_size, checkpoint_log_bytes, transfer_rate;
+    const char *standby_listen;
+    uint64_t standby_wal_bytes;
     struct scrub_params scrub;                                /* only the intervals and the rate */
     bool throttles; /* bulk work makes way for small messages */
     const struct net_entrance *entrances;                     /* by AMQP listener */

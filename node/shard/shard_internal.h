@@ -86,6 +86,7 @@ struct shard {
     char *formation;                        /* scrub.c, shard 0: the text of that file; NULL: there is none */
     struct links *links; /* the line of this shard's number, with every node */
     struct links *further[LINK_SHARDS_MAX]; /* lines.c: by line / shard_count; [0] is NULL */
+    struct site_link *site_link;            /* site.c: shard 0, once the cluster has been paired; otherwise NULL */
     unsigned further_open;
     uint32_t epoch; /* as links tell */
 

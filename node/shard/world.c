@@ -1,6 +1,7 @@
 /* What an engine needs of the world: clocks, links, siblings, sockets (struct engine_io). */
 #include "node/shard/outside.h"
 #include "node/shard/shard_internal.h"
+#include "node/shard/site.h"
 
 #include <sys/random.h>
 #include <time.h>
@@ -169,6 +170,7 @@ static void io_begin(void *self)
 {
     struct shard *s = self;
     outside_take(s);
+    shard_site_receive(s);
     alarm_look(s);
     if (shard_now_ms(s) >= s->connections_at_ms) connections_look(s);
 }
@@ -192,6 +194,7 @@ static void io_write(void *self)
     struct shard *s = self;
     if (s->links && !s->links_closed) lines_flush(s);
     connections_write(s);
+    shard_site_follow(s);
 }
 
 void shard_world(struct shard *s, struct engine_io *io)
@@ -210,6 +213,7 @@ void shard_world(struct shard *s, struct engine_io *io)
         .queued_bytes = io_queued_bytes,
         .queued_before = io_queued_before,
         .position = io_position,
+        .send_to_site = shard_site_send,
         .sibling = io_sibling,
         .wake = io_wake,
         .turn_soon = io_turn_soon,

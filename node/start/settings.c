@@ -135,6 +135,8 @@ void settings_fill(struct node_settings *s, const struct config *c)
         .log_cache_size = (uint64_t)c->wal_cache_size,
         .checkpoint_log_bytes = (uint64_t)c->checkpoint_log_bytes,
         .transfer_rate = (uint64_t)c->cluster_transfer_rate,
+        .standby_listen = c->standby_listen,
+        .standby_wal_bytes = (uint64_t)c->standby_wal_size,
         .scrub = {.interval_ms = (uint64_t)c->scrub_interval_ms,
                   .compare_interval_ms = (uint64_t)c->scrub_compare_interval_ms,
                   .rate = (uint64_t)c->scrub_rate},

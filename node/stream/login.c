@@ -44,12 +44,25 @@ static void fail_login(struct stream_session *s, const struct stream_frame *f, u
     if (!delay_ms) stream_login_refuse(s);
 }
 
+/* A response has no text, so a Close follows with the reason. */
+static void refuse_for_site(struct stream_session *s, const struct stream_frame *f, const char *why)
+{
+    stream_answer(s, f, STREAM_INTERNAL_ERROR);
+    stream_send(s, &(struct stream_frame){
+                       .key = STREAM_CLOSE, .correlation = 1, .code = STREAM_INTERNAL_ERROR, .text = slice_str(why)});
+    stream_keep_waiting(s, why);
+}
+
 static bool log_in(struct stream_session *s, const struct stream_frame *f, const struct credentials *credentials)
 {
     struct refusal refusal;
     uint32_t delay_ms;
     enum rule_result result = access_login(&s->principal, credentials, &delay_ms, &refusal);
     if (result == RULE_WAIT) return stream_wait(s);
+    if (result == RULE_REFUSED && refusal.code == REFUSED_BY_SITE) {
+        refuse_for_site(s, f, refusal_reason(&refusal));
+        return true;
+    }
     if (result == RULE_REFUSED) {
         fail_login(s, f, delay_ms, &refusal);
         return true;

@@ -17,6 +17,7 @@ struct tls_context {
     atomic_uint references; /* its owner's and one of each tls */
     struct tls_settings settings;
     BIO_METHOD *method;
+    uint8_t psk[32];          /* tls_psk.c: the pre-shared key, whose identity is settings.key */
     pthread_mutex_t lock;     /* guards what follows: a reload may come from another thread than handshakes */
     struct tls_loaded loaded; /* in force */
     uint64_t stamp;           /* of the files that were read, or tried, last */

@@ -17,7 +17,7 @@ LEVELS = {"0": "ERROR", "1": "WARN", "2": "INFO", "3": "DEBUG"}
 # Each way of logging an event, with the format that results from the call's own.
 CALLS = (
     (rf'\blogger_printf\([^,";]+,{LEVEL},[^,";]+,\s*{FORMAT}', "{}"),
-    (rf'\b(?:engine|broker|link_peer)_note\([^,";]+,{LEVEL},\s*{FORMAT}', "{}"),
+    (rf'\b(?:engine|broker|link_peer|site_link)_note\([^,";]+,{LEVEL},\s*{FORMAT}', "{}"),
     (rf"\bnote\(g,{LEVEL},\s*{FORMAT}", "group=G {}"),
     (rf"\b(?:this_node_)?audit\(r,\s*{FORMAT}", "audit {} by= source="),
     # A line that is formatted first and logged later is recognised by its shape.
@@ -75,7 +75,7 @@ def in_code(root: pathlib.Path) -> dict[str, Event]:
         bare = re.sub(r'\\".*?\\"', "''", text)
         for name in expand(root, re.split(r" \w+=", bare)[0]):
             event = events.setdefault(name, Event())
-            event.levels |= set(re.findall(r"\b(?:LOG|LINK)_([A-Z]+)", level) or LEVELS.get(level.strip(), "").split())
+            event.levels |= set(re.findall(r"\b(?:LOG|LINK|SITE_NOTE)_([A-Z]+)", level) or LEVELS.get(level.strip(), "").split())
             event.fields |= set(re.findall(r" (\w+)=", bare))
             event.has_optional_fields |= "''%s" in bare
     return events

@@ -186,7 +186,7 @@ TABLE = [
         /api/federation-links/{v}/state/down /api/federation-downstreams /api/federation-downstreams/{v} /api/cluster/members
         /api/cluster/events /api/cluster/event-exchange /api/cluster/groups /api/this-node/log/levels /api/this-node/limits
         /api/this-node/plugins /api/auth/attempts/none /api/auth/attempts/none/source /api/nodes/none/scrub
-        /api/health/checks/data-integrity /api/cluster/damaged-messages"""),
+        /api/health/checks/data-integrity /api/cluster/damaged-messages /api/standby"""),
     *routes(ADMINISTRATORS, """
         GET /api/nodes/none/log /api/definitions /api/vhosts/{v}/permissions /api/vhosts/{v}/topic-permissions /api/users
         /api/users/without-permissions /api/users/none/permissions /api/users/none/topic-permissions /api/auth/hash_password/x
@@ -199,6 +199,7 @@ TABLE = [
         /api/definitions /api/cluster/definitions/check /api/vhosts/{v}/start/none /api/users/bulk-delete /api/cluster/members/none/drain
         /api/cluster/members/none/revive /api/cluster/members/none/leave /api/this-node/log/rotate /api/this-node/listeners/none
         /api/this-node/reset /api/this-node/join /api/rebalance/queues /api/nodes/none/scrub
+        /api/standby/enable /api/standby/follow /api/standby/switchover /api/standby/failover /api/standby/confirm /api/standby/disable
         DELETE /api/queues/quorum/{v}/none/replicas/delete /api/queues/quorum/replicas/on/none/shrink /api/topic-permissions/{v}/none/none
         /api/cluster/members/none /api/reset /api/reset/none /api/auth/attempts/none /api/auth/attempts/none/source
         /api/global-parameters/drill-report%20none /api/cluster/damaged-messages/none"""),

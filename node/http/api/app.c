@@ -10,6 +10,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/shards.h"
 #include "router/members.h"
+#include "router/site.h"
 
 static const char still_serving[] = "the node is still serving clients; run warrenctl stop_app first";
 static const char was_removed[] =
@@ -129,6 +130,7 @@ void api_node_reset(struct request *r, struct answer *a)
 struct holdings {
     uint64_t messages;
     bool unknown; /* A group has not applied its log yet. */
+    uint8_t role;
 };
 
 static void count_messages(struct shard *s, void *arg)
@@ -136,6 +138,7 @@ static void count_messages(struct shard *s, void *arg)
     struct holdings *holdings = arg;
     struct broker *b = shard_broker(s);
     holdings->messages += shard_held_messages(s);
+    if (shard_id(s) == 0) holdings->role = topology_site(broker_topology(b))->role;
     for (uint32_t group = 1; group < shard_settings(s)->placement.group_count; group++) {
         struct group_status status;
         if (!broker_queues(b, group)) continue;
@@ -154,7 +157,12 @@ static bool is_empty(struct http *h, struct answer *a)
              "this node holds %llu messages, which joining a cluster would discard; consume or move them, or discard "
              "them with warrenctl reset",
              (unsigned long long)holdings.messages);
-    if (holdings.messages) conflict(a, reason);
+    if (holdings.role != SITE_ALONE)
+        snprintf(reason, sizeof reason,
+                 "this node's cluster has the role %s (see warrenctl standby status), and joining another cluster "
+                 "would discard its state; to do that, run warrenctl reset first",
+                 site_role_name(holdings.role));
+    if (holdings.messages || holdings.role != SITE_ALONE) conflict(a, reason);
     else if (holdings.unknown || cluster_level(h) < LEVEL_OF_REPAIR) not_now(a, "this node is still starting");
     else return true;
     return false;

@@ -10,6 +10,7 @@
 #include "node/http/state/queue_facts.h"
 #include "node/http/state/quorum.h"
 #include "node/http/state/shards.h"
+#include "node/http/state/site.h"
 #include "node/http/stats/stats.h"
 #include "router/members.h"
 
@@ -82,11 +83,13 @@ void api_check_in_service(struct request *r, struct answer *a)
 
 void api_check_ready(struct request *r, struct answer *a)
 {
+    const char *refusal = site_refusal(r->http);
     struct groups g;
     look(r, &g);
     if (g.stopping || node_stopping_any(r->http->params.node))
         check_failed_because(a, NULL, "this node is shutting down");
     else if (g.leaderless) check_failed_because(a, NULL, "some Raft groups have no known leader");
+    else if (refusal) check_failed_because(a, NULL, refusal);
     else check_passed(a);
 }
 

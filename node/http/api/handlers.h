@@ -47,6 +47,8 @@ request_handler api_check_alarms, api_check_local_alarms, api_check_port, api_ch
     api_check_vhosts, api_check_quorum_critical, api_check_mirror_critical, api_check_in_service, api_check_ready,
     api_check_connection_limit, api_check_cluster_size, api_check_metadata, api_check_metadata_with_data,
     api_check_leaderless_queues, api_check_node, api_aliveness_test;
+request_handler api_standby_get, api_standby_enable, api_standby_follow, api_standby_switchover, api_standby_failover,
+    api_standby_confirm, api_standby_disable;
 request_handler api_drills_list, api_drill_post;
 request_handler api_backup_begin, api_backup_read, api_backup_keep, api_backup_end;
 request_handler api_restore_get, api_restore_start, api_restore_exchange, api_restore_resume, api_restore_cancel;

@@ -7,6 +7,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "router/members.h"
+#include "router/site.h"
 
 enum { HEALTH_REASON_MAX = 512 };
 
@@ -17,6 +18,9 @@ struct health {
     bool stopping, drains;
     bool level_open; /* the cluster does not use yet what its members can do */
     bool behind;     /* what is known of drains, for one, may be of a time before the node was started */
+    const char *site_refusal; /* why the site serves no clients in its role, or NULL */
+    uint8_t role;
+    bool is_site_closed;             /* That reason lasts, unlike those of a node that is starting or being promoted. */
     char refusal[HEALTH_REASON_MAX]; /* a member does not take this node: that explains the rest; empty: none says so */
 };
 
@@ -38,6 +42,12 @@ static void look(struct shard *s, void *arg)
     if (shard_id(s) == 0) health->meta_leader = broker_leader(b, 0) == settings->node;
     if (shard_id(s) == 0) health->level_open = !broker_level_is_known(b);
     if (shard_id(s) == 0) learn_refusal(s, health);
+    if (!health->site_refusal) {
+        const struct site *site = topology_site(broker_topology(b));
+        health->site_refusal = broker_refuses_clients(b);
+        health->role = site->role;
+        health->is_site_closed = !site_runs_queues(site) || site->awaits_confirmation;
+    }
     uint32_t group;
     if (broker_misses_leader(b, &group)) health->ready = false, health->leaderless = group;
 }
@@ -62,6 +72,7 @@ static const char *not_serving(const struct http *h, const struct health *health
         return text;
     }
     if (health->behind) return "this node is catching up with topology changes";
+    if (health->site_refusal && !health->is_site_closed) return health->site_refusal;
     uint8_t silent = node_cut_off_from_any(h->params.node);
     if (silent)
         snprintf(text, 128, "node %u is not responding, and it leads queues that this node's clients use", silent);
@@ -77,7 +88,15 @@ static const char *not_ready(const struct http *h, const struct health *health, 
     if (node_disk_hangs_any(h->params.node)) return "this node's disk is not responding";
     const char *reason = not_serving(h, health, text);
     if (!reason && health->level_open) reason = "feature level negotiation is in progress";
-    return reason || !atomic_load(&h->loading) ? reason : "the configured definitions are still being imported";
+    if (reason || health->site_refusal) return reason; /* The import waits until the site serves. */
+    return atomic_load(&h->loading) ? "the configured definitions are still being imported" : NULL;
+}
+
+/* `site_role` tells tools that nothing is wrong with the node itself. */
+static void say_for_clients(struct answer *a, const struct health *health, const char *reason)
+{
+    if (reason || !health->site_refusal) say(a, reason);
+    else check_failed_because(a, json_pack("{s:s}", "site_role", site_role_name(health->role)), health->site_refusal);
 }
 
 void login_refused(struct http *h, struct answer *a)
@@ -106,8 +125,9 @@ void api_health_get(struct request *r, struct answer *a)
         return;
     }
     each_shard(h, look, &health);
-    if (slice_is(check, "ready")) say(a, not_ready(h, &health, text));
-    else if (slice_is(check, "serving")) say(a, not_serving(h, &health, text));
+    if (slice_is(check, "ready")) say_for_clients(a, &health, not_ready(h, &health, text));
+    else if (slice_is(check, "serving")) say_for_clients(a, &health, not_serving(h, &health, text));
+    else if (slice_is(check, "member")) say(a, not_ready(h, &health, text));
     else if (slice_is(check, "leader")) say(a, health.meta_leader ? NULL : "another node leads the meta group");
     else answer_not_found(a);
 }

@@ -16,6 +16,7 @@
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
+#include "router/site.h"
 
 enum {
     LOOK_MS = 200,
@@ -40,6 +41,7 @@ struct boot {
 
 struct readiness {
     bool ready;
+    bool is_foreign; /* The definitions come from another cluster or from a backup, or must stay as they are. */
 };
 
 static void look(struct shard *s, void *arg)
@@ -48,13 +50,18 @@ static void look(struct shard *s, void *arg)
     r->ready &= broker_ready(shard_broker(s)) && registry_is_seeded(broker_topology(shard_broker(s)));
     /* Streams and some policy keys are refused until the feature level has been negotiated. */
     if (shard_id(s) == 0) r->ready &= broker_level_is_known(shard_broker(s));
+    uint8_t role = topology_site(broker_topology(shard_broker(s)))->role;
+    /* After a restart, the topology may still show a role that the site has left. */
+    r->ready &= role == SITE_ALONE || broker_topology_is_caught_up(shard_broker(s));
+    if (role != SITE_ALONE && role != SITE_PRIMARY) r->is_foreign = true;
+    else r->ready &= !broker_refuses_clients(shard_broker(s));
 }
 
-static bool is_ready(struct http *h)
+static struct readiness readiness_of(struct http *h)
 {
     struct readiness r = {true};
     each_shard(h, look, &r);
-    return r.ready;
+    return r;
 }
 
 /* --- who does it --- */
@@ -182,12 +189,23 @@ static void pause_a_little(void)
     nanosleep(&(struct timespec){0, LOOK_MS * 1000000L}, NULL);
 }
 
+/* Returns false if there is nothing to import, because the node stops or the site has no definitions of its own. */
+static bool wait_until_ready(struct boot *b)
+{
+    struct readiness r = {0};
+    while (!atomic_load(&b->stopping) && !(r = readiness_of(b->http)).ready) pause_a_little();
+    if (!r.ready || !r.is_foreign) return r.ready;
+    logger_printf(node_settings(b->http->params.node)->logger, LOG_INFO, -1,
+                  "definitions skipped reason=\"this site does not serve clients; see warrenctl standby status\"");
+    for (size_t i = 0; i < b->count; i++) atomic_store(&b->list[i].done, true);
+    return false;
+}
+
 static void load_all(struct boot *b)
 {
     unsigned silence = 0;
-    while (!atomic_load(&b->stopping) && !is_ready(b->http)) pause_a_little();
-    if (!atomic_load(&b->stopping) && is_unchanged(b)) return;
-    while (!atomic_load(&b->stopping) && !(is_ready(b->http) && advance(b, &silence))) pause_a_little();
+    if (!wait_until_ready(b) || is_unchanged(b)) return;
+    while (wait_until_ready(b) && !advance(b, &silence)) pause_a_little();
     remember(b);
 }
 

@@ -8,6 +8,7 @@
 #include "node/links/runner/static_shovels.h"
 #include "replication/sys/loop.h"
 #include "router/members.h"
+#include "router/site.h"
 
 /* --- nodes and plan --- */
 
@@ -16,6 +17,8 @@ struct around {
     uint64_t nodes;
     uint32_t members;
     bool stopping;
+    bool is_site_closed; /* No node of the site runs links. */
+    bool is_unsure; /* The site is paired, and its role may have changed while this node was down. */
     bool founding; /* the feature level, and with it the identity, is about to be decided */
 };
 
@@ -59,7 +62,15 @@ static void see_around(struct shard *s, void *arg)
     for (uint32_t i = 0; i < a->members; i++)
         if (shard_peer_connected(s, members[i])) a->nodes |= 1ull << members[i];
     see_replicas(r, s);
-    if (registry_version(t) == r->registry_version && topology_version(t) == r->topology_version) return;
+    bool was_refused = r->is_refused;
+    r->is_refused = broker_refuses_clients(shard_broker(s)) != NULL;
+    const struct site *site = topology_site(t);
+    a->is_site_closed = !site_runs_queues(site) || site->is_opening || site->awaits_confirmation;
+    a->is_unsure = site->pair && !r->worker_count && !broker_topology_is_caught_up(shard_broker(s));
+    if (r->is_refused) return;
+    /* A promotion replaces the topology, and its versions with it. */
+    if (!was_refused && registry_version(t) == r->registry_version && topology_version(t) == r->topology_version)
+        return;
     r->registry_version = registry_version(t);
     r->topology_version = topology_version(t);
     make_plans(r, t);
@@ -106,7 +117,9 @@ static uint64_t usable_nodes(struct runner *r)
     struct around a = {.runner = r};
     shard_call_any(node_shard(r->node, 0), see_around, &a);
     bool majority = (unsigned)__builtin_popcountll(a.nodes) > a.members / 2;
-    r->may_save = majority;
+    r->may_save = majority && !r->is_refused;
+    if (a.is_site_closed) r->closed_at_ms = loop_now_ms(r->worker_host.loop);
+    if (r->is_refused || a.is_unsure) return 0;
     return majority && !a.stopping && !r->stopping && !a.founding ? a.nodes : 0;
 }
 

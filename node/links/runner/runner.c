@@ -105,6 +105,14 @@ static bool is_ours(const struct runner *r, const struct plan_item *item, uint64
     return plan_owner(item, nodes & item->nodes) == r->settings->node;
 }
 
+/* No node of a site that has just been promoted runs a link, so there is no former owner to wait for. Only static
+ * shovels wait one round, in which the nodes record who has them. */
+static uint64_t settle_ms(const struct runner *r, const struct plan_item *item, uint64_t since_ms)
+{
+    if (!r->closed_at_ms || since_ms > r->closed_at_ms + RUNNER_SETTLE_MS) return RUNNER_SETTLE_MS;
+    return item->kind == PLAN_STATIC_SHOVEL ? RUNNER_STANDBY_MS : 0;
+}
+
 /* True once this node has been the owner for long enough. */
 static bool has_settled(struct runner *r, const struct plan_item *item, uint64_t now_ms)
 {
@@ -112,11 +120,11 @@ static bool has_settled(struct runner *r, const struct plan_item *item, uint64_t
     for (size_t i = 0; i < r->candidate_count; i++) {
         if (r->candidates[i].key != key) continue;
         r->candidates[i].seen = true;
-        return now_ms >= r->candidates[i].since_ms + RUNNER_SETTLE_MS;
+        return now_ms >= r->candidates[i].since_ms + settle_ms(r, item, r->candidates[i].since_ms);
     }
     r->candidates = mem_grow(r->candidates, &r->candidate_capacity, r->candidate_count + 1, sizeof *r->candidates);
     r->candidates[r->candidate_count++] = (struct candidate){key, now_ms, true};
-    return false;
+    return !settle_ms(r, item, now_ms);
 }
 
 static void forget_candidates(struct runner *r)
@@ -284,16 +292,17 @@ static void on_look(void *self)
     start_missing(r, &r->dynamic, nodes, now_ms);
     forget_candidates(r);
     look_at_owners(r);
-    cleanups_record_sources(r);
+    if (!r->is_refused) cleanups_record_sources(r);
     look_for_bindings(r);
     queue_watch_update(r);
     carry_out_restarts(r);
-    delete_done(r);
+    if (!r->is_refused) delete_done(r);
     progress_save_one(r);
     cleanups_turn(r, nodes);
     publish_status(r);
     bool idle = !r->worker_count && !r->candidate_count && !r->cleanup_count;
-    loop_timer_start(r->timer, idle ? moment_after(now_ms, RUNNER_IDLE_MS) - now_ms : RUNNER_LOOK_MS, 0);
+    uint64_t delay_ms = idle ? moment_after(now_ms, RUNNER_IDLE_MS) - now_ms : RUNNER_LOOK_MS;
+    loop_timer_start(r->timer, r->is_refused ? RUNNER_STANDBY_MS : delay_ms, 0);
 }
 
 int runner_check_config(const struct config *config, struct err *err)

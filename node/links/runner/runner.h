@@ -21,6 +21,7 @@ enum {
     RUNNER_LOOK_MS = 250,    /* how often parameters and nodes are looked at */
     RUNNER_IDLE_MS = 1000,   /* ... while there is no link */
     RUNNER_SETTLE_MS = 1500, /* how long a node must be the owner before it starts a link */
+    RUNNER_STANDBY_MS = 100, /* between two checks while the site refuses clients */
 };
 
 /* Are the static shovels sound? ERR_INVALID, and what is wrong with one. */

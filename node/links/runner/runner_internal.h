@@ -50,6 +50,8 @@ struct runner {
     size_t save_count;
     bool save_timer_runs, save_requested, may_save;
     size_t next_saver;
+    bool is_refused;       /* This node runs no links because of the site's state. */
+    uint64_t closed_at_ms; /* when that was last so on all nodes; 0: never */
     bool stopping; /* runner_drain() has begun. */
     struct worker **workers;
     size_t worker_count, worker_capacity;

@@ -1,0 +1,27 @@
+/* How a request reads and changes the cluster's part in disaster recovery (node/standby/standby.h).
+ *
+ * Thread: any that is no shard's. */
+#ifndef WARREN_NODE_HTTP_STATE_SITE_H
+#define WARREN_NODE_HTTP_STATE_SITE_H
+
+#include "node/http/request/service.h"
+#include "node/site_link/site_link.h"
+#include "node/standby/standby.h"
+
+struct site_view {
+    struct site site;
+    struct standby_status status;
+    struct site_link_status link; /* of this node */
+    const char *refusal;          /* as site_refusal() */
+};
+void site_view_read(struct http *h, struct site_view *view);
+
+/* Returns the constant reason why this node refuses clients in the site's present role, or NULL. */
+const char *site_refusal(struct http *h);
+/* Returns the number of messages of all kinds in this node's replicas. */
+uint64_t site_held_messages(struct http *h);
+
+/* Runs the command and waits for it. Fails as standby_request() does, and with ERR_CLOSED when the node stops. */
+int site_submit(struct http *h, const struct standby_request *request, struct err *err);
+
+#endif

@@ -1,0 +1,53 @@
+// room: node_site_link
+/* What another site may send: however the bytes are split, the same messages come out, and they encode to those bytes.
+ * The same input also serves as a greeting and as a list of peers. */
+#include "node/site_link/framing.h"
+#include "node/site_link/peers.h"
+
+/* Encodes the messages of `input` again, reading `step` bytes at a time. Returns false if one is too large. */
+static bool reencode(struct slice input, size_t step, struct buf *out)
+{
+    struct site_framing framing = {0};
+    enum site_frame frame = SITE_FRAME_MORE;
+    for (size_t at = 0; at < input.size && frame == SITE_FRAME_MORE; at += step) {
+        struct slice piece = slice_of(input.data + at, input.size - at < step ? input.size - at : step);
+        struct blob *message;
+        while ((frame = site_framing_take(&framing, &piece, &message)) == SITE_FRAME_MESSAGE) {
+            CHECK(message->size > 0);
+            site_frame_head_encode(out, message->size);
+            buf_put(out, message->data, message->size);
+            blob_unref(message);
+        }
+        CHECK(frame == SITE_FRAME_TOO_LARGE || !piece.size);
+    }
+    site_framing_close(&framing);
+    return frame == SITE_FRAME_MORE;
+}
+
+static void check_peers(struct slice input)
+{
+    struct site_peers peers;
+    char text[SITE_PEERS_MAX + 1], again[SITE_PEERS_MAX + 1];
+    if (site_peers_parse(input, &peers, NULL)) return;
+    site_peers_format(&peers, text);
+    CHECK(site_peers_parse(slice_str(text), &peers, NULL) == 0);
+    site_peers_format(&peers, again);
+    CHECK(!strcmp(text, again));
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct slice input = slice_of(data, size);
+    struct buf whole = {0}, split = {0}, greeting = {0};
+    CHECK(reencode(input, size, &whole) == reencode(input, 1 + size % 7, &split));
+    CHECK(slice_equal(buf_slice(&whole), buf_slice(&split)));
+    CHECK(whole.size <= size);
+    site_greeting_encode(&greeting);
+    bool greets = size >= greeting.size && !memcmp(data, greeting.data, greeting.size);
+    CHECK(greets == (site_greeting_check(input) == SITE_GREETING_VALID));
+    check_peers(input);
+    buf_close(&whole);
+    buf_close(&split);
+    buf_close(&greeting);
+    return 0;
+}

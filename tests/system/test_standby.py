@@ -1,0 +1,356 @@
+"""A primary and its standby cluster, operated with warrenctl standby."""
+
+import contextlib
+import json
+import pathlib
+import signal
+import socket
+import subprocess
+import sys
+from collections.abc import Iterator
+from typing import Any
+
+import kit
+import amqp
+import places
+from http_api import Api
+from kit import check, check_equal
+from ports import free_base_port
+from stream_client import OK, QUERY_OFFSET, Client, text
+from test_links import wait_state
+
+DATA, UNAVAILABLE, USAGE = 65, 69, 64
+STANDBY_PORT, AGENT_PORT, STREAM_PORT = 0, 10000, 20000     # above a base port of the site's own
+
+
+class Site:
+    def __init__(self, made: Any, base: int) -> None:
+        self.made, self.nodes, self.base = made, made.nodes, base
+        self.first = made.nodes[0]
+        self.api = Api(self.first)
+        self.peers = ",".join(f"127.0.0.1:{base + node.number}" for node in made.nodes)
+        self.secret: pathlib.Path = made.dir / "standby.secret"
+
+    def ctl(self, *words: Any, code: int = 0) -> str:
+        done = subprocess.run([sys.executable, places.ROOT / "ha/bin/warrenctl", "--url", f"http://127.0.0.1:{self.first.http_port}",
+                               "--timeout", str(kit.PATIENCE * kit.busyness()), *words], stdin=subprocess.DEVNULL, capture_output=True,
+                              text=True, check=False)
+        check_equal(done.returncode, code, f"warrenctl {' '.join(map(str, words))} ({done.stdout} {done.stderr})")
+        return done.stdout + done.stderr
+
+    def refuses(self, reason: str, *words: Any, code: int = UNAVAILABLE) -> None:
+        role = self.status()["role"]
+        said = self.ctl("standby", *words, code=code)
+        check(reason in said, f"'{reason}' is not in: {said}")
+        check_equal(self.status()["role"], role, "the role after a refusal")
+
+    def status(self) -> dict[str, Any]:
+        return dict(self.first.get_json("/api/standby"))
+
+    def wait(self, **wanted: Any) -> None:
+        def has_it() -> bool:
+            status = self.status()
+            if not wanted.items() <= status.items():
+                raise kit.Problem(str(status))
+            return True
+        kit.wait_for(f"a status with {wanted}", has_it)
+
+    def start(self) -> None:
+        for node in self.nodes:
+            node.start()
+
+    def wait_healthy(self, name: str = "ready") -> None:
+        for node in self.nodes:
+            kit.wait_for(f"/health/{name} of {node.name}", lambda: node.get(f"/health/{name}")[0] == 200)
+
+    def agent(self) -> str:
+        with socket.create_connection(("127.0.0.1", self.base + AGENT_PORT + 1), kit.PATIENCE) as connection:
+            return connection.recv(1024).decode()
+
+
+@contextlib.contextmanager
+def prepared_site(nodes: int, **settings: Any) -> Iterator[Site]:
+    base = free_base_port()
+    ports = {key: f"127.0.0.1:{(base + offset) // 10}{{node}}" for key, offset in (
+        ("standby.listen", STANDBY_PORT), ("agent.tcp", AGENT_PORT), ("stream.listeners.tcp.default", STREAM_PORT))}
+    with places.prepared_cluster(nodes, binary=kit.binary(), settings={"cluster.groups": 2, **ports, **settings}) as made:
+        with kit.explained(made):
+            yield Site(made, base)
+
+
+@contextlib.contextmanager
+def two_sites(first: int = 1, second: int = 1, **settings: Any) -> Iterator[tuple[Site, Site]]:
+    with prepared_site(first, **settings) as a, prepared_site(second, **settings) as b:
+        a.start()
+        b.start()
+        a.wait_healthy()
+        b.wait_healthy()
+        yield a, b
+
+
+def pair(a: Site, b: Site) -> None:
+    a.ctl("standby", "enable", "--peer", b.peers, "--secret-file", a.secret)
+    b.ctl("standby", "follow", "--peer", a.peers, "--secret-file", a.secret)
+    a.wait(has_standby=True)
+
+
+def wait_caught_up(primary: Site, standby: Site) -> None:
+    """A change of the definitions follows the earlier messages, so a cut from after it has them all."""
+    before = standby.status()["state_time_ms"]
+    for attempt in range(2):
+        primary.api.put("/global-parameters/marker", {"value": f"{before}.{attempt}"}, expect=None)
+        before = kit.wait_for("a newer cut", lambda: (now := standby.status()["state_time_ms"]) != before and now)
+
+
+def drain(site: Site, queue: str) -> list[Any]:
+    with kit.connected(site.first) as connection:
+        return list(iter(lambda: kit.get(connection, queue), None))
+
+
+def check_refuses_clients(site: Site, role: str) -> None:
+    reason = site.status()["refusal"]
+    try:
+        kit.connect(site.first, user="only-on-the-primary").close()
+        check(False, f"a {role} site accepts an AMQP client")
+    except amqp.LOSSES as error:
+        check("320" in str(error) and reason[:100] in str(error), f"the refusal of AMQP: {error}")
+    try:
+        Client("127.0.0.1", site.base + STREAM_PORT + 1).close()
+        check(False, f"a {role} site accepts a stream client")
+    except AssertionError as error:
+        check("answered with 15" in str(error), f"the refusal of the stream protocol: {error}")
+    site.wait_healthy("member")
+    for name in ("ready", "serving"):
+        status, body = site.first.get(f"/health/{name}")
+        check_equal((status, json.loads(body)), (503, {"status": "failed", "reason": reason, "site_role": role}), name)
+    check(site.agent().startswith("down#"), "the agent's reply")
+    for method, path in (("POST", "/exchanges/%2F/amq.default/publish"), ("POST", "/queues/%2F/q/get"), ("PUT", "/queues/%2F/q"),
+                         ("DELETE", "/queues/%2F/q"), ("DELETE", "/queues/%2F/q/contents"), ("POST", "/queues/%2F/q/actions"),
+                         ("DELETE", "/cluster/damaged-messages/1"), ("GET", "/aliveness-test/%2F"),
+                         ("GET", "/health/checks/ready-to-serve-clients")):
+        check_equal(site.api(method, path, expect=503).json["reason"], reason, f"{method} {path}")
+
+
+def fill_with_every_kind(site: Site) -> None:
+    site.api.put("/users/shop", {"password": "secret", "tags": "management"})
+    with kit.connected(site.first) as c:
+        kit.declare(c, "plain")
+        kit.declare(c, "dead")
+        kit.declare(c, "ranked", arguments={"x-max-priority": 5})
+        kit.declare(c, "short", arguments={"x-max-length": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+        kit.declare(c, "unique", arguments={"x-message-deduplication": True})
+        kit.declare(c, "events", arguments={"x-queue-type": "stream"})
+        kit.declare(c, "halves")
+        c.call(1, "exchange.declare", exchange="later", type="x-delayed-message", durable=True, arguments={"x-delayed-type": "fanout"})
+        c.call(1, "queue.bind", queue="plain", exchange="later", routing_key="")
+        kit.publish(c, "plain", [*kit.numbered(2000), b"L" * (3 << 20)])
+        kit.publish(c, "ranked", [b"low"], priority=1)
+        kit.publish(c, "ranked", [b"high"], priority=5)
+        kit.publish(c, "short", [b"dropped", b"kept"])
+        kit.publish(c, "unique", [b"original"], headers={"x-deduplication-header": "key"})
+        kit.publish(c, "events", kit.numbered(100))
+        kit.publish(c, "halves", [b"half"], headers={"x-half-message": "t1"})
+        publisher = kit.Publisher(c)
+        publisher.send("", b"delayed", "later", headers={"x-delay": 3_600_000})
+        publisher.settle()
+    with contextlib.closing(Client("127.0.0.1", site.base + STREAM_PORT + 1)) as client:
+        client.store_offset("events", "reader", 41)
+        kit.wait_for("the stored offset", lambda: client.ask(QUERY_OFFSET, text("reader") + text("events"), None) == bytes([OK]))
+
+
+def check_every_kind(site: Site) -> None:
+    Api(site.first, "shop", "secret").get("/whoami")
+    with kit.connected(site.first) as c:
+        check_equal(kit.bodies_of(kit.consume(c, "plain", 2001)), [*kit.numbered(2000), b"L" * (3 << 20)], "the backlog")
+        kit.publish(c, "", [b""], headers={"x-half-commit": "t1"})
+        check_equal(kit.bodies_of(kit.consume(c, "halves", 1)), [b"half"], "the half message")
+        publisher = kit.Publisher(c)
+        publisher.send("unique", b"duplicate", headers={"x-deduplication-header": "key"})
+        publisher.settle()
+    for queue, bodies in (("ranked", [b"high", b"low"]), ("dead", [b"dropped"]), ("short", [b"kept"]), ("unique", [b"original"])):
+        check_equal(kit.bodies_of(drain(site, queue)), bodies, queue)
+    kit.wait_for("the delayed message", lambda: site.api.get("/exchanges/%2F/later")["messages_delayed"] == 1)
+    with contextlib.closing(Client("127.0.0.1", site.base + STREAM_PORT + 1)) as client:
+        check_equal(client.stored_offset("events", "reader"), 41, "the stored offset")
+        client.subscribe(1, "events", 99)
+        check_equal(client.messages()[-1].offset, 99, "the stream's last offset")
+
+
+def test_switchover_and_back() -> None:
+    """One node follows three with a backlog of every kind; two switchovers keep messages and acks, and need no new copy"""
+    with two_sites(3, 1, shards=2) as (a, b):
+        fill_with_every_kind(a)
+        pair(a, b)
+        check_refuses_clients(b, "standby")
+        for command in ("await_startup", "check_running", "list_queues"):
+            b.ctl(command)
+        check("Role: standby" in b.ctl("cluster_status"), "the role in cluster_status")
+        client = kit.connect(a.first)
+        kit.declare(client, "acked")
+        kit.publish(client, "acked", [b"done", b"held", b"waiting"])
+        kit.get(client, "acked")
+        kit.get(client, "acked", no_ack=False)
+        a.ctl("standby", "switchover")
+        try:
+            client.poll(kit.PATIENCE)
+            check(False, "a client of the former primary stays connected")
+        except amqp.LOSSES as error:
+            check("320" in str(error), f"the end of the client: {error}")
+        check("already the standby" in a.ctl("standby", "switchover"), "a repeated switchover")
+        check_refuses_clients(a, "standby")
+        b.wait_healthy()
+        check(b.agent().startswith("up"), "the agent's reply on the new primary")
+        check_every_kind(b)
+        check_equal([(one.body, one.fields["redelivered"]) for one in drain(b, "acked")], [(b"held", True), (b"waiting", False)], "acked")
+        with kit.connected(b.first) as connection:
+            kit.publish(connection, "acked", [b"from b"])
+        a.ctl("await_online_quorum_plus_one")       # a rolling restart of the standby
+        kit.terminate(a.nodes[1])
+        a.nodes[1].start()
+        a.wait_healthy("member")
+        check_equal(a.status()["copy_bytes"], 0, "bytes of a base copy")
+        b.ctl("standby", "switchover")
+        a.wait_healthy()
+        check_equal((kit.bodies_of(drain(a, "acked")), drain(a, "plain")), ([b"from b"], []), "the queues after the way back")
+        check("standby.switchover" in str(a.api.get("/cluster/audit")), "the audit trail")
+
+
+def test_failover_fencing_and_failback() -> None:
+    """Three nodes take over from one that hangs; it is fenced when it returns, follows again, and becomes the primary"""
+    with two_sites(1, 3) as (a, b):
+        pair(a, b)
+        with kit.connected(a.first) as connection:
+            kit.declare(connection, "q")
+            kit.publish(connection, "q", kit.numbered(3))
+            kit.get(connection, "q")
+        wait_caught_up(a, b)
+        b.refuses("STILL RUNNING", "failover")
+        a.first.process.send(signal.SIGSTOP)
+        kit.wait_for("the RPO grows", lambda: b.status()["rpo_ms"] > 1000)
+        check("Age of the standby's state" in b.ctl("standby", "failover", "--yes"), "the age is shown")
+        b.wait_healthy()
+        check_equal([(one.body, one.fields["redelivered"]) for one in drain(b, "q")], [(b"m1", True), (b"m2", True)], "the messages")
+        with kit.connected(b.first) as connection:
+            kit.publish(connection, "q", [b"new"])
+        a.first.process.send(signal.SIGCONT)
+        a.wait(role="fenced")
+        check_refuses_clients(a, "fenced")
+        a.refuses("discard", "follow")
+        a.ctl("standby", "follow", "--discard")
+        b.wait(has_standby=True, peer_role="standby")
+        b.ctl("standby", "switchover")
+        a.wait_healthy()
+        check_equal([(one.body, one.fields["redelivered"]) for one in drain(a, "q")], [(b"new", False)], "the messages after the failback")
+
+
+def test_restart_awaits_confirmation() -> None:
+    """A restarted primary serves when it hears its standby, or when the operator confirms"""
+    with two_sites() as (a, b):
+        pair(a, b)
+        kit.kill(a.first, b.first)
+        a.start()
+        a.wait(awaits_confirmation=True)
+        check_refuses_clients(a, "primary")
+        b.start()
+        a.wait_healthy()
+        kit.terminate(a.first, b.first)
+        a.start()
+        a.wait(awaits_confirmation=True)
+        a.ctl("standby", "confirm")
+        a.wait_healthy()
+        a.refuses("no standby is connected", "switchover")
+        a.ctl("standby", "disable")
+        a.wait(role="alone", peers=[])
+        kit.wait_for("the port is closed", lambda: socket.socket().connect_ex(("127.0.0.1", a.base + 1)))
+
+
+def test_mistakes_change_nothing() -> None:
+    """Wrong secrets, addresses, numbers of groups and users, a taken port, and a target that is not empty"""
+    with prepared_site(1, **{"cluster.groups": 3}) as other, two_sites() as (a, b):
+        other.start()
+        follow = ["follow", "--peer", a.peers, "--secret-file", a.secret]
+        a.refuses("--peer and --secret-file are required", "enable", code=USAGE)
+        a.refuses("invalid", "enable", "--peer", "amqp://b", "--secret-file", a.secret)
+        b.refuses("cannot read the secret file", *follow, code=DATA)
+        b.secret.write_text("a secret that the primary does not have")
+        b.refuses("cannot reach", *follow[:-1], b.secret)
+        with socket.create_server(("127.0.0.1", a.base + 1)):
+            said = a.ctl("standby", "enable", "--peer", b.peers, "--secret-file", a.secret, code=UNAVAILABLE)
+            check("standby.listen" in said and "in use" in said, f"a port that is taken: {said}")
+        a.wait(role="primary", listen_problem=None)
+        check_equal(a.secret.stat().st_mode & 0o777, 0o600, "the mode of the secret file")
+        b.refuses("different secret", *follow[:-1], b.secret)
+        b.refuses("different secret", "enable", *follow[1:-1], b.secret)
+        check_equal(kit.read_log(a.first).count("standby peer_refused"), 1, "log lines about wrong secrets")
+        for port in (a.first.amqp_port, a.first.http_port, a.first.link_port):
+            b.refuses("not the standby port", "follow", "--peer", f"127.0.0.1:{port}", "--secret-file", a.secret)
+        other.wait_healthy()
+        other.refuses("cluster.groups", *follow)
+
+        b.api.put("/queues/%2F/q")
+        b.refuses("empty", *follow)
+        b.api.delete("/queues/%2F/q")
+        b.api.put("/exchanges/%2F/later", {"type": "x-delayed-message", "durable": True, "arguments": {"x-delayed-type": "direct"}})
+        with kit.connected(b.first) as connection:
+            publisher = kit.Publisher(connection)
+            publisher.send("", b"delayed", "later", headers={"x-delay": 3_600_000})
+            publisher.settle()
+        b.refuses("delayed or half messages", *follow)
+        b.api.delete("/exchanges/%2F/later")
+        kit.wait_for("the delayed message is deleted", lambda: b.api("POST", "/standby/follow", {
+            "peers": [a.peers], "secret": b.secret.read_text()}).status == 502)
+        b.secret.write_bytes(b"\xef\xbb\xbf" + a.secret.read_bytes().strip() + b" \r\n")
+        b.ctl("standby", *follow[:-1], b.secret)
+
+        b.api.put("/users/watcher", {"password": "secret", "tags": "monitoring"})
+        watcher = Api(b.first, "watcher", "secret")
+        watcher.post("/standby/failover", expect=401)
+        shown = str([watcher.get("/standby"), b.api.get("/cluster/audit"), b.api.get("/definitions"), kit.read_log(b.first)])
+        check(a.secret.read_text().strip() not in shown, "the secret is shown")
+
+
+def test_links_follow_the_primary_role() -> None:
+    """Shovels, federation and the definitions file are off on the standby, and nothing is removed at the remote broker"""
+    with kit.cluster(nodes=1, settings={"cluster.groups": 1}) as third, kit.connected(third.nodes[0]) as remote:
+        uri = f"amqp://127.0.0.1:{third.nodes[0].amqp_port}"
+        static = {f"shovel.fixed.{key}": value for key, value in {"src-uri": uri, "src-queue": "in", "dest-uri": uri,
+                                                                  "dest-queue": "out"}.items()}
+        for queue in ("in", "out"):
+            kit.declare(remote, queue)
+        with two_sites(**static) as (a, b):
+            a.api.put("/queues/%2F/q")
+            a.api.post("/bindings/%2F/e/amq.topic/q/q", {"routing_key": "k"}, expect=201)
+            a.api.put("/parameters/shovel/%2F/pull", {"value": {"src-uri": uri, "src-exchange": "amq.direct", "src-exchange-key": "k",
+                                                                "dest-uri": "amqp://", "dest-queue": "q"}})
+            a.api.put("/parameters/federation-upstream/%2F/up", {"value": {"uri": uri}})
+            a.api.put("/policies/%2F/up", {"pattern": "^amq.topic$", "definition": {"federation-upstream": "up"}})
+            a.api.put("/cluster/event-exchange", expect=None)
+            pair(a, b)
+
+            def remote_queues() -> list[str]:
+                return sorted(queue["name"] for queue in Api(third.nodes[0]).get("/queues"))
+
+            def check_links(primary: Site, standby: Site) -> None:
+                for name in ("pull", "fixed"):
+                    wait_state(primary.api, name, "running")
+                kit.wait_for("federation", lambda: [link["status"] for link in primary.api.get("/federation-links")] == ["running"])
+                kit.wait_for("no links on the standby", lambda: not standby.api.get("/shovels") + standby.api.get("/federation-links"))
+                kit.wait_for("one consumer for each link", lambda: len(Api(third.nodes[0]).get("/consumers")) == 3)
+                for exchange in ("amq.direct", "amq.topic"):
+                    kit.publish(remote, "k", [exchange.encode()], exchange=exchange)
+                    with kit.connected(primary.first) as connection:
+                        check_equal(kit.bodies_of(kit.consume(connection, "q", 1)), [exchange.encode()], "the message")
+
+            check_links(a, b)
+            before = remote_queues()
+            definitions = b.made.dir / "definitions.json"
+            definitions.write_text(json.dumps({"queues": [{"name": "imported", "vhost": "/", "durable": True}]}))
+            b.made.settings["load_definitions"] = definitions
+            kit.terminate(b.first)
+            b.start()
+            kit.wait_for("the import is skipped", lambda: "definitions skipped" in kit.read_log(b.first))
+            a.wait(peer_role="standby")
+            a.ctl("standby", "switchover")
+            check_links(b, a)
+            check_equal(remote_queues(), before, "the queues at the remote broker")
+            check("queue.deleted" not in str(Api(third.nodes[0]).get("/cluster/audit")), "a queue at the remote broker was deleted")
