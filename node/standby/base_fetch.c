@@ -146,6 +146,7 @@ static struct standby_group *group_of(struct job *job)
     return LIST_ITEM(job, struct standby_group, base.job);
 }
 
+/* `run` stores its result in `err.code`, because a function that succeeds may leave an error that it has handled there. */
 static void submit(struct standby_group *g, void (*run)(struct job *), void (*done)(struct job *))
 {
     struct base_fetch *f = &g->base;
@@ -189,7 +190,8 @@ static void go_to_incomplete_file(struct base_fetch *f)
 static void run_prepare(struct job *job)
 {
     struct base_fetch *f = &group_of(job)->base;
-    base_folder_prepare(&f->folder, f->id.timeline, &f->manifest, buf_slice(&f->donors), f->present, &f->err);
+    f->err.code =
+        base_folder_prepare(&f->folder, f->id.timeline, &f->manifest, buf_slice(&f->donors), f->present, &f->err);
 }
 
 static void on_prepared(struct job *job)
@@ -206,11 +208,10 @@ static void run_write(struct job *job)
     struct base_fetch *f = &group_of(job)->base;
     uint32_t end = f->present[f->place];
     for (uint32_t i = 0; i < f->writing_count; i++) end += f->parts[i].size;
-    if (base_folder_write(&f->folder, &f->manifest, f->place, f->present[f->place], f->parts, f->writing_count,
-                          &f->err))
-        return;
-    if (end == base_file_at(&f->manifest, f->place).size)
-        base_folder_finish_file(&f->folder, f->id.timeline, &f->manifest, f->place, &f->err);
+    f->err.code = base_folder_write(&f->folder, &f->manifest, f->place, f->present[f->place], f->parts,
+                                    f->writing_count, &f->err);
+    if (!f->err.code && end == base_file_at(&f->manifest, f->place).size)
+        f->err.code = base_folder_finish_file(&f->folder, f->id.timeline, &f->manifest, f->place, &f->err);
 }
 
 /* Tells the source, so that it can repair its file. A stream segment is damaged in its index or in its data. */
@@ -235,7 +236,7 @@ static void on_written(struct job *job)
 static void run_commit(struct job *job)
 {
     struct base_fetch *f = &group_of(job)->base;
-    base_folder_commit(&f->folder, f->id, buf_slice(&f->bytes), &f->err);
+    f->err.code = base_folder_commit(&f->folder, f->id, buf_slice(&f->bytes), &f->err);
 }
 
 static void on_committed(struct job *job)
@@ -249,7 +250,7 @@ static void on_committed(struct job *job)
 static void run_clear(struct job *job)
 {
     struct base_fetch *f = &group_of(job)->base;
-    base_folder_clear(&f->folder, &f->err);
+    f->err.code = base_folder_clear(&f->folder, &f->err);
 }
 
 static void on_cleared(struct job *job)
