@@ -99,8 +99,8 @@ class Transfer:
         self.wanted.extend(wanted for wanted in state["wanted"] if wanted["cut"] == self.index["cut"])
         return state
 
-    def run(self, state: State) -> bool:
-        """Continues from the result of start(). Returns whether the credentials are still valid at the end."""
+    def run(self, state: State) -> None:
+        """Continues from the result of start()."""
         heard = agreed = advanced = time.monotonic()
         while state["role"] != "restored" or state["cut"] != self.index["cut"]:
             copied = state["copied_bytes"]
@@ -113,7 +113,7 @@ class Transfer:
                     raise Failure("the restore was cancelled, or another 'warrenctl restore' has taken it over")
             except (Unreachable, TimedOut, Refused) as error:
                 if is_restored(self.api):
-                    return not (isinstance(error, Refused) and error.status == 401)
+                    return
                 self._wait_after(error, heard)
                 agreed = time.monotonic()
                 continue
@@ -124,7 +124,6 @@ class Transfer:
                               f"free disk space, and read their logs. {REPEAT}", TEMPORARY)
             total = max(state["copy_bytes"], 1)
             self.progress.show(f"{size(state['copied_bytes'])} of {size(total)}, {min(100, 100 * state['copied_bytes'] // total)} %")
-        return True
 
     def _wait_after(self, error: Failure, heard: float) -> None:
         """Gives a node that restarts the time to come back. The replicas then ask again for what they lack."""
@@ -149,14 +148,14 @@ def restore_cluster(call: Call, folder: pathlib.Path) -> Report:
     call.api.connection.close()     # The node may have closed it meanwhile.
     transfer = Transfer(call, folder, index)
     try:
-        is_logged_in = transfer.run(transfer.start())
+        transfer.run(transfer.start())
     finally:
         transfer.progress.end()
     summary = backup_folder.summary(index)
     lines = [f"Restored the backup of cluster '{index['cluster_name']}' from {backup_folder.time_of(index)} ({size(summary['bytes'])}).",
-             *([] if is_logged_in else [NEW_USERS]),
+             NEW_USERS,
              f"Clients are refused, shovels and federation links are off, and nothing expires until you run '{RESUME}'."]
-    return Report("\n".join(lines), {"result": "ok", "role": "restored", "credentials_valid": is_logged_in, **summary})
+    return Report("\n".join(lines), {"result": "ok", "role": "restored", **summary})
 
 
 def resume(call: Call) -> Report:

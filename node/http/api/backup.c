@@ -119,6 +119,7 @@ static bool base_of(struct request *r, struct site_base *base, struct answer *a)
     site_base_decode(base, &reader);
     good = good && !reader.failed && !reader_left(&reader) && base->cut &&
            base->group_count == node_settings(r->http->params.node)->placement.group_count;
+    for (uint32_t group = 0; good && group < base->group_count; group++) good = base->nodes[group] < MEMBERS_MAX;
     buf_close(&encoded);
     if (!good) answer_bad(a, "'base' must be the value that POST /api/backup/begin has returned");
     return good;
