@@ -81,7 +81,7 @@ class Api:
             all_headers["Authorization"] = f"Basic {secret}"
         data = None
         if body is not None:
-            data = body if isinstance(body, bytes) else json.dumps(body).encode()
+            data = body if isinstance(body, (bytes, memoryview)) else json.dumps(body).encode()
             all_headers["Content-Type"] = "application/json"
         status, _, answer = self.connection.request(method, path, {**all_headers, **(headers or {})}, data, timeout)
         if status == 401 and self.find_socket:
@@ -102,7 +102,7 @@ class Api:
         """Returns the undecoded body of a success; raises Refused otherwise."""
         status, answer = self.exchange("POST", path, body)
         if status != 200:
-            raise Refused(status, self._reason(status, answer, "POST", path), "POST", path)
+            raise Refused(status, self._reason(status, bytes(answer), "POST", path), "POST", path)
         return answer
 
     def duplicate(self):

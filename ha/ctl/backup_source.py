@@ -39,9 +39,11 @@ class BaseCopy:
             self._api.post("/api/backup/keep", self._name)
 
     def read(self, group: int, file: int, offset: int, end: int | None) -> typing.Iterator[memoryview]:
-        """Yields the bytes of a file from `offset` to `end`, or to the file's end if `end` is None."""
+        """Yields the bytes of a file from `offset` to `end`, or to the file's end if `end` is None. Each block overwrites
+        the previous one."""
         if not hasattr(self._local, "api"):
             self._local.api = self._api.duplicate()
+            self._local.api.connection.buffer = memoryview(bytearray(SIZE_FIELD + READ_SIZE))
             self._opened.append(self._local.api)
         while end is None or offset < end:
             size = min(READ_SIZE, self.facts["read_max"], READ_SIZE if end is None else end - offset)

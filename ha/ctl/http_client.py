@@ -45,6 +45,7 @@ class Connection:
         self.scheme, self.host, self.port = scheme, host, port
         self.ca_file, self.verify = ca_file, verify
         self.socket, self.rest = None, b""
+        self.buffer = None      # a memoryview. A body that fits is returned as a part of it, valid until the next request.
 
     def request(self, method, path, headers, body, timeout):
         """Gives (status, headers with small names, body). Raises Unreachable or TimedOut."""
@@ -116,7 +117,8 @@ class Connection:
         head = ("\r\n".join(lines) + "\r\n\r\n").encode()
         self.socket.settimeout(timeout)
         try:
-            self.socket.sendall(head + (body or b""))
+            for part in (head, body) if len(body or b"") > READ_SIZE else (head + (body or b""),):
+                self.socket.sendall(part)
             return self._read_response(method)
         except TimeoutError:
             self.close()
@@ -145,7 +147,8 @@ class Connection:
         if headers.get("transfer-encoding", "").lower() == "chunked":
             return self._read_chunks()
         if "content-length" in headers:
-            return self._take(int(headers["content-length"]))
+            size = int(headers["content-length"])
+            return self._fill(self.buffer[:size]) if self.buffer and len(self.rest) < size <= len(self.buffer) else self._take(size)
         parts = [self.rest]
         while parts[-1] or len(parts) == 1:
             parts.append(self.socket.recv(READ_SIZE))
@@ -177,6 +180,17 @@ class Connection:
         all_of_it = b"".join(parts)
         self.rest = all_of_it[size:]
         return all_of_it[:size]
+
+    def _fill(self, view):
+        have = len(self.rest)
+        view[:have] = self.rest
+        while have < len(view):
+            count = self.socket.recv_into(view[have:])
+            if not count:
+                raise EOFError("the connection was closed before the response was complete")
+            have += count
+        self.rest = b""
+        return view
 
     def _more(self):
         self.rest += self._receive()

@@ -57,42 +57,38 @@ class Transfer:
         self.files = backup_folder.files_of(index)
         self.wanted: collections.deque[State] = collections.deque()
         self.progress = Progress("restoring", call.quiet or call.formatter == "json")
-        self.batch_size = BATCH_SIZE
+        self.buffer = memoryview(bytearray(BATCH_SIZE))
 
     def start(self) -> State:
         state = dict(self.api.post("/api/restore/start", {key: self.index[key] for key in START_KEYS}))
-        self.batch_size = min(BATCH_SIZE, state["body_max"])
+        self.buffer = self.buffer[:state["body_max"]]
         return state
 
-    def _supply(self, wanted: State) -> list[bytes]:
+    def _supply(self, wanted: State, space: memoryview) -> int:
+        """Writes the answer to one request into `space`, and returns its size."""
         file = self.files.get((wanted["group"], wanted["file"]))
         if file is None:
             raise Failure(f"the backup lacks file {wanted['file']} of Raft group {wanted['group']}; run 'warrenctl restore "
                           "cancel', and restore another backup", DATA)
         count = max(0, min(wanted["size"], file.size - wanted["offset"]))
-        descriptor = os.open(self.folder / file.path, os.O_RDONLY)
-        try:
-            data = os.pread(descriptor, count, wanted["offset"])
-        finally:
-            os.close(descriptor)
-        if len(data) < count:
-            raise Failure(f"{self.folder / file.path} has become shorter during the restore. {REPEAT}", DATA)
-        return [base64.b64decode(wanted["ticket"]), SUPPLY_HEAD.pack(file.size, count), data]
+        head = base64.b64decode(wanted["ticket"]) + SUPPLY_HEAD.pack(file.size, count)
+        space[:len(head)] = head
+        with open(self.folder / file.path, "rb", buffering=0) as opened:
+            if os.preadv(opened.fileno(), [space[len(head):len(head) + count]], wanted["offset"]) < count:
+                raise Failure(f"{self.folder / file.path} has become shorter during the restore. {REPEAT}", DATA)
+        return len(head) + count
 
-    def _batch(self) -> bytes:
-        parts: list[bytes] = []
-        total = 0
+    def _batch(self) -> memoryview:
+        used = 0
         while self.wanted:
-            first = self.wanted[0]
-            most = first["size"] + len(first["ticket"]) + SUPPLY_HEAD.size
-            if most > self.batch_size:
+            most = self.wanted[0]["size"] + len(self.wanted[0]["ticket"]) + SUPPLY_HEAD.size
+            if most > len(self.buffer):
                 raise Failure(f"a restore needs requests of {most} bytes; raise management.http.max_body_size on the node. "
                               f"{REPEAT}", CONFIGURATION)
-            if total + most > self.batch_size:
+            if used + most > len(self.buffer):
                 break
-            parts += self._supply(self.wanted.popleft())
-            total += most
-        return b"".join(parts)
+            used += self._supply(self.wanted.popleft(), self.buffer[used:])
+        return self.buffer[:used]
 
     def _exchange(self) -> State:
         state = dict(self.api.call("POST", "/api/restore/exchange", self._batch(), {"Content-Type": "application/octet-stream"}))

@@ -18,13 +18,15 @@
 #include "node/shard/descriptors.h"
 #include "replication/sys/socket.h"
 
-static enum MHD_Result send_answer(const struct request *r, const struct answer *a)
+/* The response takes over the body's memory. */
+static enum MHD_Result send_answer(const struct request *r, struct answer *a)
 {
     struct MHD_Response *response =
         a->stream.self ? stream_response(&a->stream, stream_takes_gzip(request_header(r, "Accept-Encoding")))
-                       : MHD_create_response_from_buffer(a->body.size, a->body.data, MHD_RESPMEM_MUST_COPY);
+                       : MHD_create_response_from_buffer_with_free_callback(a->body.size, a->body.data, mem_free);
     if (!response) return MHD_NO;
     headers_add(r, a, response);
+    if (!a->stream.self) buf_init(&a->body);
     enum MHD_Result result = MHD_queue_response(r->connection, a->status, response);
     MHD_destroy_response(response);
     return result;
