@@ -2,6 +2,7 @@
 
 import base64
 import collections
+import json
 import os
 import pathlib
 import struct
@@ -25,7 +26,7 @@ SILENCE_MAX = 60.0      # seconds without a reply from the node
 STALL_MAX = 300.0       # seconds in which the cluster neither asks for data nor reports progress
 START_KEYS = ("cluster_id", "cut", *backup_folder.NUMBERS)
 SUPPLY_HEAD = struct.Struct("<QI")      # the file's size, and the number of bytes that follow
-RESUME = "warrenctl restore resume"     # Only a restored cluster names this command as the reason why it is not ready.
+RESUME = "warrenctl restore resume"
 NEW_USERS = "The cluster now has the users of the backup, so log in as one of its administrators."
 REPEAT = "Repeat this command to continue the restore, or run 'warrenctl restore cancel'"
 
@@ -35,8 +36,8 @@ State = dict[str, typing.Any]
 def is_restored(api: Api) -> bool:
     """Asks without credentials, which stop working at the moment when the backup's users replace the cluster's."""
     try:
-        return RESUME.encode() in api.exchange("GET", "/health/ready")[1]
-    except (Unreachable, TimedOut):
+        return bool(json.loads(api.exchange("GET", "/health/serving")[1]).get("site_role") == "restored")
+    except (Unreachable, TimedOut, ValueError):
         return False
 
 

@@ -67,8 +67,7 @@ json_t *damaged_messages_here(struct http *h);
 /* standby.c: a list with one item, which says whether this node listens for the other site and holds messages */
 json_t *standby_here(struct http *h);
 json_t *damaged_messages_discard_here(struct http *h, const json_t *question);
-json_t *halves_here(struct http *h); /* half messages of groups that this node leads */
-json_t *held_messages_here(struct http *h); /* the number of messages of all kinds in this node's replicas */
+json_t *halves_here(struct http *h);      /* half messages of groups that this node leads */
 json_t *downstreams_here(struct http *h); /* of other clusters, whose messages wait in queues led here */
 void link_restart_here(struct http *h, struct slice kind, struct slice vhost, struct slice name, struct slice upstream);
 bool connection_close_here(struct http *h, struct slice name, struct slice reason);

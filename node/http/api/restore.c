@@ -5,16 +5,14 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "base/mem.h"
 #include "base/reader.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/base64.h"
 #include "node/http/request/json_amqp.h"
-#include "node/http/state/completion.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/restore_inbox.h"
-#include "node/http/state/shards.h"
+#include "node/http/state/site.h"
 
 enum {
     EXCHANGE_WANTED_MAX = 256, /* ranges in one reply */
@@ -74,57 +72,22 @@ void api_restore_get(struct request *r, struct answer *a)
 
 /* --- commands --- */
 
-struct order {
-    struct completion completion;
-    struct standby_request request;
-    struct err failure;
-};
-
-static void order_done(void *arg, const struct err *failure)
-{
-    struct order *o = arg;
-    if (failure) o->failure = *failure;
-    completion_signal(&o->completion);
-}
-
-static void order_submit(struct shard *s, void *arg)
-{
-    struct order *o = arg;
-    standby_request(shard_standby(s), &o->request, order_done, o);
-}
-
 static void carry_out(struct request *r, const struct standby_request *request, struct answer *a)
 {
-    struct order *o = completion_create(sizeof *o, 1, NULL);
-    o->request = *request;
-    shard_call_any(node_shard(r->http->params.node, 0), order_submit, o);
-    if (!completion_wait(&o->completion, r->http))
-        answer_error(a, 503, "service_unavailable", "the node is stopping; repeat the request on another node");
-    else if (o->failure.code == ERR_REFUSED) answer_error(a, 409, "conflict", o->failure.text);
-    else if (o->failure.code) answer_error(a, 503, "service_unavailable", o->failure.text);
+    struct err err;
+    int code = site_submit(r->http, request, &err);
+    if (code == ERR_REFUSED) answer_error(a, 409, "conflict", err.text);
+    else if (code) answer_error(a, 503, "service_unavailable", err.text);
     else answer_json(a, progress_json(r->http));
-    completion_release(&o->completion);
-}
-
-static void add_held_messages(struct shard *s, void *sum)
-{
-    *(uint64_t *)sum += shard_held_messages(s);
-}
-
-json_t *held_messages_here(struct http *h)
-{
-    uint64_t sum = 0;
-    each_shard(h, add_held_messages, &sum);
-    return json_number(sum);
 }
 
 static bool holds_messages_now(struct http *h)
 {
-    json_t *counts = peers_ask(h->peers, "held messages");
-    json_array_append_new(counts, held_messages_here(h));
+    json_t *nodes = peers_list(h->peers, standby_here(h), "standby");
     bool holds = false;
-    for (size_t i = 0; i < json_array_size(counts); i++) holds |= json_integer_value(json_array_get(counts, i)) > 0;
-    json_decref(counts);
+    for (size_t i = 0; i < json_array_size(nodes); i++)
+        holds |= json_integer_value(json_object_get(json_array_get(nodes, i), "messages")) > 0;
+    json_decref(nodes);
     return holds;
 }
 
