@@ -19,7 +19,7 @@ foreach(source ${unit_tests})
         target_compile_options(${target} PRIVATE -O0)
     endif()
     target_link_libraries(${target} ${library} PkgConfig::CMOCKA)
-    if(room MATCHES "^(replication/|node/(queue|leader|engine)$)") # they write files: the simulator's disk can crash
+    if(room MATCHES "^(replication/|node/(queue|leader|engine|standby)$)") # they write files: the simulator's disk can crash
         target_link_libraries(${target} sim_disk)
     endif()
     if(room MATCHES "^node/links/") # clients against the real session, back to back
