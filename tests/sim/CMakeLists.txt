@@ -6,9 +6,16 @@ add_library(sim_cluster OBJECT world.c node.c shards.c data.c watch.c net.c clie
     swarm/command.c swarm/cluster.c swarm/plan.c swarm/faults.c swarm/bit_flips.c swarm/wipes.c swarm/health.c swarm/history.c)
 target_link_libraries(sim_cluster sim_disk node_stream node_engine replication_link node_session node_amqp node_meta node_queue replication_group replication_cluster router base)
 
-add_executable(warren-sim main.c swarm/run.c swarm/connection.c swarm/wire.c swarm/publisher.c swarm/consumer.c
+add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swarm/publisher.c swarm/consumer.c
     swarm/operator.c swarm/mover.c swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c)
-target_link_libraries(warren-sim sim_cluster)
+target_link_libraries(sim_swarm sim_cluster)
+
+add_executable(warren-sim main.c swarm/run.c)
+target_link_libraries(warren-sim sim_swarm sim_cluster)
+
+file(GLOB pair_sim_sources CONFIGURE_DEPENDS pair/*.c)
+add_executable(warren-pair-sim ${pair_sim_sources})
+target_link_libraries(warren-pair-sim sim_swarm sim_cluster)
 
 # The shipped links, without the node/shard that their library depends on: links/host.c takes its place.
 file(GLOB link_sim_sources CONFIGURE_DEPENDS links/*.c ${PROJECT_SOURCE_DIR}/node/links/runner/*.c)
@@ -25,8 +32,9 @@ add_test(NAME sim/wipes-1000 COMMAND warren-sim --swarm --seeds 6-6 --wipes 1000
 set_tests_properties(sim/wipes sim/wipes-1000 PROPERTIES LABELS sim TIMEOUT 900)
 add_test(NAME sim/links-short COMMAND warren-link-sim --seeds 1-40)
 add_test(NAME sim/links COMMAND warren-link-sim --seeds 41-100)
+add_test(NAME sim/pair COMMAND warren-pair-sim --seeds 1-25)
 add_test(NAME sim/reverts-apply COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/reverts --check)
-set_tests_properties(sim/swarm-short sim/swarm sim/links-short sim/links sim/reverts-apply PROPERTIES LABELS sim TIMEOUT 900)
+set_tests_properties(sim/swarm-short sim/swarm sim/links-short sim/links sim/pair sim/reverts-apply PROPERTIES LABELS sim TIMEOUT 900)
 
 add_test(NAME sim/seeds COMMAND warren-sim --seeds 1-250)
 set_tests_properties(sim/seeds PROPERTIES LABELS sim TIMEOUT 900)

@@ -5,6 +5,7 @@
 #include "replication/link/link.h"
 #include "router/lives.h"
 #include "router/members.h"
+#include "router/site.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/swarm/hooks.h"
 
@@ -13,7 +14,6 @@ enum {
     SLOW_SYNC_MS = 900,
     IDLE_AFTER_MS = 100,   /* so short that every pause of the clients has idle heartbeats */
     WORK_PER_TURN = 10000, /* ns: so little that states of a few messages take several turns to be taken down */
-    CLOCK_BASE_MS = 1700000000,
     CLOCK_JUMP_MS = 3600000,
     SETTLED_MS = 2500, /* after its start a node has heard the time from the others */
 };
@@ -28,6 +28,11 @@ bool node_serves(const struct sim_node *n)
     const struct group *meta = node_alive(n) ? node_group(n, 0) : NULL;
     return meta && group_has_voter(meta, n->member) &&
            topology_member(node_topology(n), n->member)->history.generation == n->generation;
+}
+
+bool node_site_serves(const struct sim_node *n)
+{
+    return node_alive(n) && !site_refuses_clients(node_topology(n), n->member, n->shards[0].epoch);
 }
 
 /* --- what an engine asks of the world --- */
@@ -46,7 +51,7 @@ static uint64_t io_now_ms(void *self)
 
 uint64_t node_clock_ms(const struct sim_node *n)
 {
-    return (uint64_t)((int64_t)(CLOCK_BASE_MS + n->w->now_ms) + n->clock_off_ms);
+    return (uint64_t)((int64_t)(SIM_CLOCK_BASE_MS + n->w->now_ms) + n->clock_off_ms);
 }
 
 static uint64_t io_clock_ms(void *self)
@@ -94,6 +99,18 @@ static void io_send(void *self, uint8_t to, uint64_t way, uint8_t type, struct s
     if (s->node->w->options.bugs.slow_heartbeats) way = 0; /* nothing passes anything */
     if (!s->node->ghost && !planted_skips(s, type, head, parts, part_count))
         net_send(s->node->w, shard_line_of_frame(s, to, type, head), s->node->id, to, way, type, head, parts, part_count);
+}
+
+static void io_send_to_site(void *self, uint32_t connection, struct part message)
+{
+    struct sim_node *n = ((struct sim_shard *)self)->node;
+    if (!n->ghost && n->w->site_hooks) n->w->site_hooks->send(n, connection, message);
+}
+
+static void io_applied_source(void *self, uint32_t group, uint32_t timeline, const struct entry *e)
+{
+    struct sim_node *n = ((struct sim_shard *)self)->node;
+    if (!n->ghost && n->w->site_hooks) n->w->site_hooks->applied_source(n, group, timeline, e);
 }
 
 static bool io_connected(void *self, uint8_t peer)
@@ -254,6 +271,8 @@ static void fill_io(struct sim_shard *s)
                                .fail = io_fail,
                                .no_room = io_no_room,
                                .send = io_send,
+                               .send_to_site = io_send_to_site,
+                               .applied_source = io_applied_source,
                                .connected = io_connected,
                                .reaches = io_reaches,
                                .peer_epoch = io_peer_epoch,

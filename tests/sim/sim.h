@@ -47,6 +47,7 @@ enum {
     SIM_LINK_SCALE = 16,
     SIM_LINK_QUEUE_MAX = 8 << 20, /* bytes that wait; one more and the link is cut */
     SIM_LINK_BYTES_A_MS = 4 << 10,
+    SIM_CLOCK_BASE_MS = 1700000000, /* what a correct wall clock shows at time 0 */
 };
 
 #define SIM_LOG_NAME "log%u"
@@ -137,6 +138,7 @@ struct sim_group {
     struct machine inner;
 };
 void watch_machine(struct sim_group *g, struct machine *machine); /* of a group that is about to open */
+bool node_has_lost_state(const struct sim_node *n, uint32_t group);
 
 /* --- node.c --- */
 enum { SIM_CHECKPOINT_EXECUTOR = 1, SIM_EXECUTORS = 5 }; /* of a shard: log, checkpoints, reads, runs, scrubbing */
@@ -204,6 +206,7 @@ void node_clock_jumps(struct sim_node *n); /* an hour, or back */
 uint64_t node_clock_ms(const struct sim_node *n);
 bool node_alive(const struct sim_node *n); /* runs and is not paused */
 bool node_serves(const struct sim_node *n); /* It runs, and would accept clients. */
+bool node_site_serves(const struct sim_node *n); /* It is alive, and its part in disaster recovery allows clients. */
 void node_up(struct sim_node *n, uint32_t line, uint8_t peer);
 void node_down(struct sim_node *n, uint32_t line, uint8_t peer, bool dead);
 void node_frame(struct sim_node *n, uint32_t line, uint8_t from, uint8_t type, struct blob *blob);
@@ -406,10 +409,18 @@ void fleeting_unsteady(struct world *w, uint8_t node);
 void fleeting_cut_off(struct world *w, uint8_t node);
 void fleeting_compare(struct world *w); /* at rest */
 
+/* --- pair/: what it hears from the nodes of its clusters --- */
+struct site_hooks {
+    void (*send)(struct sim_node *n, uint32_t connection, struct part message); /* to the other site */
+    void (*applied)(struct sim_node *n, uint32_t group, const struct entry *e); /* an entry of the node's own cluster */
+    void (*applied_source)(struct sim_node *n, uint32_t group, uint32_t timeline, const struct entry *e);
+};
+
 /* --- world.c --- */
 struct world {
     struct sim_options options;
     struct swarm *swarm; /* NULL without --swarm */
+    const struct site_hooks *site_hooks; /* NULL outside the pair simulator */
     char label[4];       /* begins each line of its trace, where a run has several worlds */
     struct random random;
     uint64_t now_ms;

@@ -15,9 +15,9 @@ static void tell_applied(const struct sim_group *g, const struct entry *e)
 }
 
 /* Such a replica has ended the entry with placeholders. It applies nothing more, and is rebuilt. */
-static bool has_lost_its_state(const struct sim_group *g)
+bool node_has_lost_state(const struct sim_node *n, uint32_t id)
 {
-    const struct group *group = node_group(g->node, g->id);
+    const struct group *group = node_group(n, id);
     return group && group->damage.is_broken;
 }
 
@@ -26,12 +26,13 @@ static void watched_apply(void *self, const struct entry *e, struct effects *eff
     struct sim_group *g = self;
     g->inner.ops->apply(g->inner.self, e, effects);
     struct err err;
-    if (has_lost_its_state(g)) return;
+    if (node_has_lost_state(g->node, g->id)) return;
     tell_applied(g, e);
     if (!g->inner.ops->check(g->inner.self, &err))
         world_fail(g->node->w, "node %u group %u after entry %llu: %s", g->node->id, g->id,
                    (unsigned long long)e->index, err.text);
     agreement_applied(g->node->w->agreement, g->node->id, g->id, e, g->inner.ops->digest(g->inner.self));
+    if (g->node->w->site_hooks) g->node->w->site_hooks->applied(g->node, g->id, e);
 }
 
 static void watched_checkpoint(void *self, struct checkpoint *c)

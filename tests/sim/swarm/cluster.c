@@ -11,6 +11,8 @@ void swarm_engine_params(const struct swarm *s, struct engine_params *params)
     params->checkpoint_log_bytes = b->checkpoint_bytes;
     params->idle_after_ms = b->idle_after_ms;
     params->disconnected_timeout_ms = b->disconnected_timeout_ms;
+    params->standby_wal_bytes = b->standby_wal_bytes;
+    params->standby_staged_bytes = b->standby_staged_bytes;
     params->queue_bounds = &s->queue_bounds;
     /* Several passes fit into a run. With the smaller steps, records and batches span more than one. */
     params->scrub.interval_ms = 1000 + s->plan.seed % 5 * 500;
@@ -59,6 +61,7 @@ static void create_cluster(struct swarm *s)
     for (uint8_t node = 1; node <= w->node_count; node++) {
         w->placement.nodes[node - 1] = node;
         w->nodes[node] = node_create(w, node);
+        w->nodes[node]->data_id[1] = plan->site;
         w->nodes[node]->level = (uint16_t)(LEVEL_NOW - plan->levels_behind);
         w->nodes[node]->upgrade_ms = NEVER;
         w->nodes[node]->replace_failed_after_ms = plan->replace_failed_after_ms;

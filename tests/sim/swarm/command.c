@@ -1,4 +1,5 @@
 /* warren-sim --swarm: runs each seed in a process of its own, so that a failed CHECK is reported with its seed. */
+#include <getopt.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
@@ -58,4 +59,43 @@ int swarm_command(const char *program, const struct sim_options *options, uint64
         break;
     }
     return code;
+}
+
+static int usage(const char *program, const char *problem)
+{
+    fprintf(stderr, "%s: %s\nTry: %s --help\n", program, problem, program);
+    return 2;
+}
+
+/* Reads a positive number that is followed by `end`. Returns what follows that character, or NULL. */
+static const char *read_number(const char *text, char end, uint64_t *number)
+{
+    char *rest;
+    if (!text || *text < '1' || *text > '9') return NULL;
+    *number = strtoull(text, &rest, 10);
+    return *rest == end ? rest + 1 : NULL;
+}
+
+int swarm_main(const char *program, const char *help, uint64_t run_ms, int argc, char **argv)
+{
+    static const struct option names[] = {
+        {"seeds", required_argument, NULL, 's'}, {"forever", no_argument, NULL, 'f'},
+        {"run", required_argument, NULL, 'r'},   {"keep-going", no_argument, NULL, 'k'},
+        {"help", no_argument, NULL, 'h'},        {0}};
+    struct sim_options options = {.swarm = true, .run_ms = run_ms};
+    uint64_t first = 1, last = 20;
+    bool forever = false, keep_going = false;
+    for (int option; (option = getopt_long(argc, argv, "vh", names, NULL)) != -1;) {
+        if (option == 's' && (!read_number(read_number(optarg, '-', &first), 0, &last) || last < first))
+            return usage(program, "--seeds needs a range such as 1-20");
+        if (option == 'r' && !read_number(optarg, 0, &options.run_ms)) return usage(program, "--run needs a positive number");
+        if (option == '?') return usage(program, "unknown option");
+        if (option == 'h') return fputs(help, stdout) < 0;
+        forever |= option == 'f';
+        keep_going |= option == 'k';
+        options.verbose += option == 'v';
+    }
+    if (optind < argc) return usage(program, "unexpected argument");
+    group_library_init();
+    return swarm_command(program, &options, first, forever ? UINT64_MAX : last, keep_going);
 }

@@ -1,5 +1,6 @@
 /* A consumer of one queue, or a reader of a stream or replay log. It comes and goes, so that backlogs build up. Each
- * subscription draws how it behaves: consume or poll, its prefetch, how long it holds messages, how it settles them. */
+ * subscription draws how it behaves: consume or poll, its prefetch, how long it holds messages, how it settles them.
+ * A relay publishes a copy of each message to another queue, and acks the message once the copy is confirmed. */
 #include "node/message/table.h"
 #include "tests/sim/swarm/connection.h"
 
@@ -28,6 +29,7 @@ struct consumer {
     enum mode mode;
     bool subscribed, polling;
     unsigned hold_ms, reject_percent, requeue_percent;
+    int64_t relay_target; /* a queue, or NONE */
     uint64_t poll_ms, heard_ms;
     struct held *held;
     size_t held_count, held_capacity;
@@ -71,7 +73,7 @@ static struct delivery *record_delivery(struct consumer *c, const struct receive
     d->connection = c->connection.number;
     d->subscription = c->subscription;
     if (c->mode >= READ_SOME) d->outcome = c->mode == READ_ALL ? READ_AT_END : READ;
-    if (c->mode == CONSUME_WITHOUT_ACKS) d->outcome = ACKED, d->settled_ms = d->at_ms;
+    if (c->mode == CONSUME_WITHOUT_ACKS) d->outcome = ACKED, d->settled_ms = d->at_ms, d->without_ack = true;
     world_say(c->s->w, "connection %u receives message %u from %s", d->connection, r->message->id,
               plan_queue_name(c->queue));
     return d;
@@ -147,6 +149,9 @@ static void draw_behaviour(struct consumer *c)
     c->reject_percent = s->plan.uses[USE_REJECTS] ? (unsigned)DRAW(s->random, 0, 20, 80) : 0;
     c->requeue_percent = (unsigned)DRAW(s->random, 0, 5, 40);
     c->leave_ms = swarm_soon_ms(s, (uint64_t)DRAW(s->random, 500, 3000, 20000));
+    c->relay_target = NONE;
+    if (s->phase == PHASE_LOAD && s->plan.relays && random_percent(s->random, 50))
+        c->relay_target = plan_draw_queue(&s->plan, queue_of(c)->vhost, s->random);
     if (s->phase == PHASE_LOAD) return;
     c->mode = c->number ? READ_ALL : CONSUME;
     c->hold_ms = c->reject_percent = c->requeue_percent = 0;
@@ -207,8 +212,9 @@ static void leave(struct consumer *c)
 
 /* --- settling --- */
 
-static enum outcome draw_outcome(struct consumer *c)
+static enum outcome draw_outcome(struct consumer *c, const struct delivery *d)
 {
+    if (d->relayed) return d->relayed->nacked || d->relayed->returned ? REQUEUED : ACKED;
     if (random_percent(c->s->random, c->reject_percent)) return REJECTED;
     return random_percent(c->s->random, c->requeue_percent) ? REQUEUED : ACKED;
 }
@@ -216,7 +222,7 @@ static enum outcome draw_outcome(struct consumer *c)
 static void settle(struct consumer *c, struct held held)
 {
     struct delivery *d = held.delivery;
-    enum outcome outcome = d ? draw_outcome(c) : ACKED;
+    enum outcome outcome = d ? draw_outcome(c, d) : ACKED;
     struct amqp_method m = amqp_method_of(outcome == ACKED ? AMQP_BASIC_ACK : AMQP_BASIC_NACK);
     if (outcome == ACKED) m.basic_ack.delivery_tag = held.tag;
     else m.basic_nack = (struct amqp_basic_nack){.delivery_tag = held.tag, .requeue = outcome == REQUEUED};
@@ -230,11 +236,24 @@ static void settle(struct consumer *c, struct held held)
     }
 }
 
+/* Publishes the copy if there is none yet. Returns true until the broker has answered. */
+static bool waits_for_relay(struct consumer *c, struct delivery *d)
+{
+    if (!d || c->relay_target == NONE || d->message->is_relayed) return false;
+    if (!d->relayed) {
+        d->relayed = history_add_message(&c->s->history);
+        d->relayed->key = (unsigned)c->relay_target;
+        d->relayed->mandatory = d->relayed->is_relayed = true;
+        connection_publish(&c->connection, d->relayed);
+    }
+    return d->relayed->confirmed_ms == NEVER && !d->relayed->nacked;
+}
+
 static void settle_due(struct consumer *c)
 {
     size_t kept = 0;
     for (size_t i = 0; i < c->held_count; i++)
-        if (c->held[i].due_ms <= swarm_now_ms(c->s)) settle(c, c->held[i]);
+        if (c->held[i].due_ms <= swarm_now_ms(c->s) && !waits_for_relay(c, c->held[i].delivery)) settle(c, c->held[i]);
         else c->held[kept++] = c->held[i];
     c->held_count = kept;
 }

@@ -10,7 +10,6 @@ enum {
     REMOVED_VOTER_STAYS_MS = 5000, /* as in node/shard */
     AMBUSH_MS = 3000,              /* how long a fault waits for forwarding to be under way */
     LONG_FAILURE_MS = 12000,       /* often enough for the cluster to replace the node */
-    CLOCK_ERROR_MS = 2 * 3600 * 1000,
     WRONG_CLOCK_MAX_MS = 4000,
     WRONG_CLOCKS_BUDGET_MS = 16000, /* decision 24: a clock that stays wrong for 20 s after an outage is believed */
 };
@@ -252,7 +251,7 @@ static void fail_sync(struct faults *f)
 static void set_clock_wrong(struct faults *f, struct sim_node *n)
 {
     if (f->nodes[n->id].clock_right_ms || f->wrong_clocks_ms + WRONG_CLOCK_MAX_MS > WRONG_CLOCKS_BUDGET_MS) return;
-    n->clock_off_ms = DRAW(f->s->random, CLOCK_ERROR_MS, CLOCK_ERROR_MS, -CLOCK_ERROR_MS);
+    n->clock_off_ms = DRAW(f->s->random, SWARM_CLOCK_ERROR_MS, SWARM_CLOCK_ERROR_MS, -SWARM_CLOCK_ERROR_MS);
     f->nodes[n->id].clock_right_ms = f->w->now_ms + 1 + random_below(f->s->random, WRONG_CLOCK_MAX_MS);
     world_say(f->w, "the clock of node %u is %" PRId64 " ms off until %" PRIu64, n->id, n->clock_off_ms,
               f->nodes[n->id].clock_right_ms);
@@ -442,13 +441,18 @@ void faults_tick(struct faults *f)
     continue_outage(f);
 }
 
+bool faults_clock_was_wrong(const struct faults *f)
+{
+    return f->wrong_clocks_ms != 0;
+}
+
 bool faults_outlast_clock_error(struct faults *f)
 {
-    if (!f->wrong_clocks_ms || f->clock_error_is_over) return false;
+    if (f->clock_error_is_over) return false;
     f->clock_error_is_over = true;
     f->wrong_clocks_ms = WRONG_CLOCKS_BUDGET_MS;
     record(f, FAULT_LONG_OUTAGE);
-    f->outage_ms = f->w->now_ms + 2 * (uint64_t)CLOCK_ERROR_MS; /* more than all downtime plus the largest error */
+    f->outage_ms = f->w->now_ms + 2 * (uint64_t)SWARM_CLOCK_ERROR_MS; /* more than all downtime plus the largest error */
     return true;
 }
 

@@ -122,6 +122,20 @@ bool health_read_has_failed(const struct swarm *s)
     return false;
 }
 
+const char *health_unfinished(const struct swarm *s)
+{
+    if (!wipes_are_repaired(s->wipes)) return "a wiped node does not get all its replicas back";
+    if (!s->history.healthy) return "the cluster does not become healthy";
+    if (s->phase == PHASE_SETUP) return NULL;
+    if (health_replica_lags(s)) return "a replica does not catch up";
+    if (health_read_has_failed(s)) return "a read fails again and again";
+    if (!faults_are_over(s->faults) || cluster_level(s) != LEVEL_NOW) return "the feature level does not rise";
+    for (uint8_t node = 1; s->plan.faults[FAULT_BIT_FLIP] && node <= s->w->node_count; node++)
+        if (node_alive(s->w->nodes[node]) && !bit_flips_are_repaired(s->w->nodes[node]))
+            return "a damaged replica is not repaired";
+    return NULL;
+}
+
 bool health_disk_is_behind(const struct swarm *s)
 {
     for (uint8_t node = 1; node <= s->w->node_count; node++) {

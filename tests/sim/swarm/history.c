@@ -46,7 +46,7 @@ struct message *history_add_message(struct history *h)
     h->messages[h->message_count++] = m;
     m->id = (uint32_t)h->message_count;
     m->ttl_ms = m->delay_ms = m->producer = m->half.check_queue = m->half.dead_letter_exchange = NONE;
-    m->sent_ms = m->confirmed_ms = m->half.sent_ms = m->half.acked_ms = NEVER;
+    m->sent_ms = m->confirmed_ms = m->half.sent_ms = m->half.acked_ms = m->flagged_from_ms = NEVER;
     return m;
 }
 

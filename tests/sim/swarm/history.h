@@ -49,13 +49,15 @@ struct delivery {
     struct message *message;
     unsigned queue, key;
     unsigned died_in; /* one bit for each queue in x-death since the last rejection */
-    bool has_died, redelivered;
+    bool has_died, redelivered, without_ack;
     unsigned returns; /* x-delivery-count */
     unsigned connection;
     const struct event *subscription;
     uint64_t sequence; /* counts the deliveries of the run */
     uint64_t at_ms, settled_ms;
     enum outcome outcome;
+    struct message *relayed; /* the copy that the consumer published before it settled; or NULL */
+    bool in_doubt;           /* A fork may have undone it, or its settlement (../pair/model.c). */
     bool explained; /* used by the model */
     struct delivery *next;
 };
@@ -71,6 +73,7 @@ struct message {
     uint32_t dedup_key; /* 0: none */
     int64_t producer;   /* with the ID as its sequence */
     bool mandatory;
+    bool is_relayed; /* It is the copy that a consumer has made of another message. */
 
     unsigned attempts, connection;  /* of the last attempt */
     uint64_t sent_ms, confirmed_ms; /* first attempt; NEVER without a confirm */
@@ -86,6 +89,7 @@ struct message {
     } half;
 
     struct delivery *deliveries; /* newest first */
+    uint64_t flagged_from_ms;    /* Another cluster had delivered it from its first queue by this time; or NEVER. */
 };
 
 struct healthy_period {

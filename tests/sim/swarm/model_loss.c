@@ -330,9 +330,13 @@ static bool leaves_queue(struct search *s, struct place place)
     return leaves_queue_entered_at(s, place, place.at_ms);
 }
 
+static bool copy_is_accounted_for(const struct history *h, const struct message *copy);
+
 static bool explain_delivery(struct search *s, const struct delivery *d)
 {
     const struct message *m = s->message;
+    /* If the ack of a relay has survived a fork, so has the copy that was confirmed before it. */
+    if (d->in_doubt && d->outcome == ACKED && d->relayed) return copy_is_accounted_for(s->h, d->relayed);
     if (d->outcome == ACKED || d->outcome > READ) return true;
     struct place place = {.queue = d->queue,
                           .key = d->key,
@@ -363,7 +367,7 @@ static const struct delivery *explain_deliveries(struct search *s)
             if (d->explained) continue;
             d->explained = explain_delivery(s, d);
             progress |= d->explained;
-            if (!d->explained && !unexplained) unexplained = d;
+            if (!d->explained && !d->in_doubt && !unexplained) unexplained = d;
         }
     }
     return unexplained;
@@ -372,6 +376,16 @@ static const struct delivery *explain_deliveries(struct search *s)
 static struct place place_of_publish(const struct message *m)
 {
     return (struct place){.queue = m->key, .key = m->key, .has_ttl = m->ttl_ms != NONE, .at_ms = m->sent_ms};
+}
+
+static bool copy_is_accounted_for(const struct history *h, const struct message *copy)
+{
+    struct search s = {.h = h, .message = copy, .vhost = h->plan->queues[copy->key].vhost};
+    explain_deliveries(&s);
+    s.tried_count = 0;
+    bool is_accounted_for = passes_exchange(&s, copy->exchange, PUBLISHED, place_of_publish(copy), NEVER);
+    mem_free(s.tried);
+    return is_accounted_for;
 }
 
 static bool is_promised(const struct message *m)

@@ -14,7 +14,7 @@ static bool came_by_move(const struct history *h, const struct delivery *d)
     if (history_at_old_level(h, m->sent_ms)) return false;
     /* Messages return to their source if the target is deleted. */
     if (history_has(h, EVENT_QUEUE_MISSING, d->queue, m->sent_ms, d->at_ms)) return false;
-    if (d->queue == m->key || d->has_died || d->redelivered) return false;
+    if (d->queue == m->key || d->has_died || d->redelivered || d->in_doubt) return false;
     for (unsigned queue = 0; queue < h->plan->queue_count; queue++) {
         if (history_has(h, EVENT_REPLAY, queue, m->sent_ms, d->at_ms)) return false;
         FOR_EVENTS(e, h, EVENT_MOVE, queue, m->sent_ms, d->at_ms) {

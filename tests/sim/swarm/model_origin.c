@@ -134,7 +134,7 @@ bool model_check_origins(const struct history *h, struct finding *finding)
         struct reach reach = {.h = h, .message = h->messages[i]};
         if (reach.message->deliveries) find_reach(&reach);
         for (const struct delivery *d = reach.message->deliveries; d; d = d->next)
-            if (!check_delivery(&reach, d, finding)) return false;
+            if (!d->in_doubt && !check_delivery(&reach, d, finding)) return false;
     }
     return true;
 }

@@ -145,5 +145,5 @@ void mover_tick(struct mover_client *m)
     if (!m->attempts_left) return;
     m->next_ms = swarm_soon_ms(s, RETRY_MS);
     for (uint8_t node = 1; node <= s->w->node_count && !m->event; node++)
-        if (node_alive(s->w->nodes[node])) begin_attempt(m, s->w->nodes[node]);
+        if (node_site_serves(s->w->nodes[node])) begin_attempt(m, s->w->nodes[node]);
 }

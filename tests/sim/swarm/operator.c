@@ -244,8 +244,8 @@ static void begin_request(struct vhost_operator *o, enum request request, unsign
 static void send_change(struct vhost_operator *o, const struct topology_command *command, bool absence_is_success)
 {
     struct sim_node *n = o->s->w->nodes[1 + random_below(o->s->random, o->s->w->node_count)];
-    for (uint8_t i = 1; i <= o->s->w->node_count && !node_alive(n); i++) n = o->s->w->nodes[i];
-    if (!node_alive(n)) {
+    for (uint8_t i = 1; i <= o->s->w->node_count && !node_site_serves(n); i++) n = o->s->w->nodes[i];
+    if (!node_site_serves(n)) {
         finish_request(o, false);
         return;
     }
@@ -544,6 +544,22 @@ void operator_tick(struct vhost_operator *o)
              swarm_now_ms(s) >= o->next_change_ms)
         change_something(o);
     connection_tick(&o->connection);
+}
+
+void operator_change_cluster(struct vhost_operator *o, bool is_fork)
+{
+    finish_request(o, false);
+    if (!is_fork) return;
+    need_repair(o, &o->vhost_repair, 0, true);
+    for (enum exchange_kind x = X_DIRECT; x < EXCHANGE_KINDS; x++)
+        if (plan_has_exchange(&o->s->plan, x)) need_repair(o, &o->exchanges[x], 0, true);
+    FOR_OWN_QUEUES(q, o) {
+        struct queue_state *state = &o->queues[q];
+        need_repair(o, &state->existence, 0, true);
+        need_repair(o, &state->policy_repair, 0, true);
+        need_repair(o, &state->pause_repair, 0, true);
+        state->used_ms = 0;
+    }
 }
 
 bool operator_is_done(const struct vhost_operator *o)

@@ -119,6 +119,7 @@ struct bounds_plan {
     uint64_t wal_file_bytes, wal_bytes, checkpoint_bytes;
     uint32_t piece_bytes, trailing_entries, idle_after_ms, disconnected_timeout_ms, publish_timeout_ms;
     uint32_t checkpoint_ms; /* a slow checkpoint meets more changes while it is under way */
+    uint64_t standby_wal_bytes, standby_staged_bytes;
     uint32_t table_size;    /* windows and tables of the queue machine */
 };
 
@@ -140,6 +141,8 @@ struct plan {
     unsigned publish_gap_ms, body_bytes, burst;
     unsigned operation_gap_ms, move_gap_ms, fault_gap_ms;
     bool only_lifts_policies; /* all policies are set before the load begins */
+    bool relays;              /* some consumers publish a copy to another queue, and ack after its confirm */
+    uint8_t site;             /* tells the nodes of several clusters apart */
     bool one_move_route;      /* all moves in a vhost have the same source and target */
     struct bounds_plan bounds;
 };

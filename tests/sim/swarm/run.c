@@ -1,11 +1,10 @@
 /* One swarm run: sets the cluster up, applies load and faults, drains every queue, and lets the model judge. */
 #include <inttypes.h>
 
-#include "node/protocol/session.h"
 #include "router/members.h"
-#include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/model.h"
+#include "tests/sim/swarm/swarm.h"
 
 enum {
     HEALTH_CHECK_MS = 100,
@@ -19,20 +18,13 @@ enum {
 
 void swarm_turn_end(struct swarm *s, const struct sim_shard *shard)
 {
-    LIST_FOR(&s->connections, link) {
-        struct connection *c = LIST_ITEM(link, struct connection, link);
-        if (c->node == shard->node->id && c->shard == shard->id) session_turn_end(c->session, swarm_now_ms(s));
-    }
+    clients_turn_end(s, shard);
 }
 
 void swarm_node_gone(struct swarm *s, uint8_t node)
 {
     history_note_health(&s->history, false);
-    for (unsigned v = 0; v < s->plan.vhosts; v++) mover_node_gone(s->movers[v], node);
-    LIST_FOR_SAFE(&s->connections, link) {
-        struct connection *c = LIST_ITEM(link, struct connection, link);
-        if (c->node == node) connection_node_gone(c);
-    }
+    clients_node_gone(s, node);
 }
 
 bool swarm_close_links(struct swarm *s, uint8_t node)
@@ -42,18 +34,6 @@ bool swarm_close_links(struct swarm *s, uint8_t node)
 }
 
 /* --- setting up --- */
-
-static void create_clients(struct swarm *s)
-{
-    const struct plan *plan = &s->plan;
-    for (unsigned v = 0; v < plan->vhosts; v++) {
-        s->operators[v] = operator_create(s, v);
-        s->movers[v] = mover_create(s, v);
-    }
-    for (unsigned p = 0; p < plan->publishers; p++) s->publishers[p] = publisher_create(s, p);
-    for (unsigned q = 0; q < plan->queue_count; q++)
-        for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) s->consumers[q][c] = consumer_create(s, q, c);
-}
 
 static void create_stream_clients(struct world *w)
 {
@@ -65,36 +45,17 @@ static void create_stream_clients(struct world *w)
 static void destroy(struct swarm *s)
 {
     struct world *w = s->w;
-    const struct plan *plan = &s->plan;
-    for (unsigned p = 0; p < plan->publishers; p++) publisher_destroy(s->publishers[p]);
-    for (unsigned q = 0; q < plan->queue_count; q++)
-        for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) consumer_destroy(s->consumers[q][c]);
     for (unsigned i = 0; i < w->log_client_count; i++) log_client_destroy(w->log_clients[i]);
     for (unsigned i = 0; i < SIM_LOGS && w->log_client_count; i++) log_book_destroy(w->log_books[i]);
     w->log_client_count = 0;
-    for (unsigned v = 0; v < plan->vhosts; v++) mover_destroy(s->movers[v]);
-    while (!list_empty(&s->connections)) connection_drop(LIST_ITEM(s->connections.next, struct connection, link));
+    clients_stop(s);
     for (uint8_t node = 1; node <= w->node_count; node++) node_destroy(w->nodes[node]);
-    for (unsigned v = 0; v < plan->vhosts; v++)
-        operator_destroy(s->operators[v]); /* a broker may call them until its end */
+    clients_destroy(s);
     cluster_close(s);
     mem_free(s);
 }
 
 /* --- running --- */
-
-static void tick_clients(struct swarm *s)
-{
-    const struct plan *plan = &s->plan;
-    for (unsigned v = 0; v < plan->vhosts; v++) {
-        operator_tick(s->operators[v]);
-        mover_tick(s->movers[v]);
-    }
-    for (unsigned p = 0; p < plan->publishers; p++) publisher_tick(s->publishers[p]);
-    for (unsigned q = 0; q < plan->queue_count; q++)
-        for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) consumer_tick(s->consumers[q][c]);
-    for (unsigned i = 0; i < s->w->log_client_count; i++) log_client_tick(s->w->log_clients[i]);
-}
 
 static void tick(struct swarm *s)
 {
@@ -103,39 +64,12 @@ static void tick(struct swarm *s)
     faults_tick(s->faults);
     if (w->failed) return;
     net_tick(w);
-    if (s->phase != PHASE_SETUP || cluster_level(s) + s->plan.levels_behind == LEVEL_NOW) tick_clients(s);
+    if (s->phase != PHASE_SETUP || cluster_level(s) + s->plan.levels_behind == LEVEL_NOW) clients_tick(s);
     for (uint8_t node = 1; node <= w->node_count && !w->failed; node++) node_tick(w->nodes[node]);
     if (w->now_ms % HEALTH_CHECK_MS) return;
     health_check(s);
     wipes_check_floors(s->wipes);
     if (cluster_level(s) == LEVEL_NOW) history_end_all(&s->history, EVENT_OLD_LEVEL, 0, NEVER, NULL);
-}
-
-/* Returns what the current phase is still waiting for, or NULL. */
-static const char *unfinished(const struct swarm *s)
-{
-    const struct plan *plan = &s->plan;
-    if (!wipes_are_repaired(s->wipes)) return "a wiped node does not get all its replicas back";
-    if (!s->history.healthy) return "the cluster does not become healthy";
-    for (unsigned v = 0; v < plan->vhosts; v++)
-        if (!operator_is_done(s->operators[v]) || !mover_is_done(s->movers[v]))
-            return "an operator's request does not succeed";
-    if (s->phase == PHASE_SETUP) return NULL;
-    if (health_replica_lags(s)) return "a replica does not catch up";
-    if (health_read_has_failed(s)) return "a read fails again and again";
-    if (!faults_are_over(s->faults) || cluster_level(s) != LEVEL_NOW) return "the feature level does not rise";
-    for (unsigned p = 0; p < plan->publishers; p++)
-        if (!publisher_is_done(s->publishers[p])) return "a publisher gets no confirm";
-    for (unsigned q = 0; q < plan->queue_count; q++)
-        for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++)
-            if (!consumer_is_done(s->consumers[q][c])) return "a consumer cannot subscribe or finish";
-    for (unsigned i = 0; i < s->w->log_client_count; i++)
-        if (!log_client_content(s->w->log_clients[i])) return "a client of the stream protocol does not finish";
-    if (health_backlog(s)) return "messages are never delivered or forwarded";
-    for (uint8_t node = 1; plan->faults[FAULT_BIT_FLIP] && node <= s->w->node_count; node++)
-        if (node_alive(s->w->nodes[node]) && !bit_flips_are_repaired(s->w->nodes[node]))
-            return "a damaged replica is not repaired";
-    return NULL;
 }
 
 /* A phase may take long, as long as deliveries show progress or a disk or a leader works off its queue. */
@@ -148,14 +82,16 @@ static void finish_phase(struct swarm *s, enum swarm_phase phase)
     for (uint64_t ms = 0, progress_ms = 0; !s->w->failed && quiet < QUIET_CHECKS; ms++) {
         tick(s);
         if (s->w->now_ms % HEALTH_CHECK_MS || s->w->failed) continue;
-        const char *reason = unfinished(s);
+        const char *reason = health_unfinished(s);
+        if (!reason) reason = clients_unfinished(s);
         quiet = reason ? 0 : quiet + 1;
         if (deliveries != s->history.delivery_count)
             deliveries = s->history.delivery_count, progress_ms = ms, quiet = 0;
         uint64_t waiting_before = waiting;
         waiting = health_waiting_chunks(s);
         if (health_disk_is_behind(s) || waiting < waiting_before) progress_ms = ms;
-        if (ms > progress_ms + STALL_MS && health_postponed(s) && faults_outlast_clock_error(s->faults))
+        if (ms > progress_ms + STALL_MS && health_postponed(s) && faults_clock_was_wrong(s->faults) &&
+            faults_outlast_clock_error(s->faults))
             progress_ms = ms;
         if (reason && (ms > progress_ms + STALL_MS || ms > DRAIN_MAX_MS)) world_fail(s->w, "%s", reason);
     }
@@ -209,7 +145,7 @@ static struct swarm *create(const struct sim_options *options)
     plan_draw(&s->plan, options->seed);
     if (options->wipes) plan_for_many_wipes(&s->plan);
     cluster_open(s, options);
-    create_clients(s);
+    clients_create(s);
     s->faults = faults_create(s);
     return s;
 }

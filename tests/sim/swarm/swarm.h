@@ -8,6 +8,8 @@
 #include "tests/sim/sim.h"
 #include "tests/sim/swarm/history.h"
 
+enum { SWARM_CLOCK_ERROR_MS = 2 * 3600 * 1000 }; /* by which a wrong wall clock is ahead or behind */
+
 enum swarm_phase {
     PHASE_SETUP, /* the operators create the topology */
     PHASE_LOAD,  /* traffic, changes and faults */
@@ -55,6 +57,18 @@ void cluster_open(struct swarm *s, const struct sim_options *options);
 void cluster_close(struct swarm *s);           /* the caller has destroyed the nodes */
 uint16_t cluster_level(const struct swarm *s); /* the lowest feature level of its nodes; 0 while one is down */
 
+/* --- clients.c --- */
+void clients_create(struct swarm *s);
+/* Call clients_stop() before the nodes are destroyed, and clients_destroy() afterwards, because a broker may call the
+ * operators until its end. */
+void clients_stop(struct swarm *s);
+void clients_destroy(struct swarm *s);
+void clients_tick(struct swarm *s);
+void clients_turn_end(struct swarm *s, const struct sim_shard *shard);
+void clients_node_gone(struct swarm *s, uint8_t node);
+/* Returns what the clients are still waiting for in the current phase, or NULL. */
+const char *clients_unfinished(const struct swarm *s);
+
 /* --- publisher.c --- */
 struct publisher *publisher_create(struct swarm *s, unsigned number);
 void publisher_destroy(struct publisher *p);
@@ -77,6 +91,9 @@ void operator_tick(struct vhost_operator *o);
 bool operator_is_done(const struct vhost_operator *o); /* the vhost is certainly as the operator wants it */
 /* The broker may have deleted the queue by itself since `from_ms`. The operator declares it again. */
 void operator_queue_may_be_gone(struct vhost_operator *o, unsigned queue, uint64_t from_ms);
+/* The clients move to another cluster, so the current request gets no reply. After a fork, that cluster may lack any
+ * earlier change, and the operator repeats all of them. */
+void operator_change_cluster(struct vhost_operator *o, bool is_fork);
 bool operator_keeps_for_replay(const struct vhost_operator *o, unsigned queue);
 
 /* --- mover.c: moves and replays --- */
@@ -116,12 +133,15 @@ void faults_tick(struct faults *f);
 void faults_inject(struct faults *f, enum fault fault);
 /* A wrong clock after an outage can lengthen a delay by the clock's error or by the downtime
  * (docs/internals/decisions/0024-two-clocks.md). Lets that much time pass in an outage with correct clocks. Returns
- * false if no clock was wrong in this run, or if the time has passed already. */
+ * false if the time has passed already. */
 bool faults_outlast_clock_error(struct faults *f);
+bool faults_clock_was_wrong(const struct faults *f); /* at any time in this run */
 bool faults_are_over(const struct faults *f);
 
 /* --- health.c: the only place that looks into the brokers --- */
 void health_check(struct swarm *s); /* notes in the history whether the cluster is healthy */
+/* Returns what the cluster still lacks to end the current phase, or NULL. */
+const char *health_unfinished(const struct swarm *s);
 /* Records how far each leader has applied its log. health_replica_lags() tells whether a replica is still behind that. */
 void health_mark_logs(struct swarm *s);
 bool health_replica_lags(const struct swarm *s);

@@ -1,0 +1,76 @@
+#include "tests/sim/pair/scenario.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+enum { LARGE_BODY_BYTES = 12000 };
+
+static void draw_site(struct scenario *s, unsigned site, struct random *random)
+{
+    struct plan *plan = &s->plans[site];
+    plan_draw(plan, random_u64(random) >> 32);
+    plan->site = (uint8_t)site;
+    plan->levels_behind = 0;                 /* A pair needs the current feature level. */
+    plan->uses[USE_STREAM_PROTOCOL] = false; /* The checks of those clients allow no fork. */
+    plan->bounds.standby_wal_bytes = (uint64_t)DRAW(random, 0, 0, 64 << 10, 256 << 10);
+    plan->bounds.standby_staged_bytes = (uint64_t)DRAW(random, 0, 0, 32 << 10, 256 << 10);
+    /* These decide what a queue's state machine does, so they must be the same wherever its entries are applied. */
+    plan->groups = s->plans[0].groups;
+    plan->bounds.table_size = s->plans[0].bounds.table_size;
+    if (random_percent(random, 20)) {
+        memset(plan->faults, 0, sizeof plan->faults);
+        plan->replace_failed_after_ms = plan->node_id_max = 0;
+    }
+}
+
+void scenario_draw(struct scenario *s, uint64_t seed)
+{
+    struct random random = {random_u64(&(struct random){seed})};
+    struct plan *load = &s->plans[0];
+    *s = (struct scenario){0};
+    for (unsigned site = 0; site < SITES; site++) draw_site(s, site, &random);
+    load->relays = random_percent(&random, 50);
+    if (!load->burst && random_percent(&random, 25)) {
+        load->body_bytes = LARGE_BODY_BYTES;
+        load->publish_gap_ms = 200;
+    }
+
+    s->operations[OPERATION_SWITCHOVER] = random_percent(&random, 65);
+    s->operations[OPERATION_FAILOVER] = random_percent(&random, 65);
+    s->operations[OPERATION_OUTAGE] = random_percent(&random, 40);
+    s->operations[OPERATION_RESTORE] = random_percent(&random, 25);
+    s->takes_backups = random_percent(&random, 30) || s->operations[OPERATION_RESTORE];
+    s->pairs_with_backlog = random_percent(&random, 40);
+    s->operation_gap_ms = (unsigned)DRAW(&random, 200, 1500, 4000);
+    s->latency_ms = (unsigned)DRAW(&random, 1, 10, 25, 100);
+    s->bytes_per_ms = (unsigned)DRAW(&random, 1000, 100000);
+    s->wan_fault_gap_ms = (unsigned)DRAW(&random, 0, 1500, 5000);
+}
+
+static void print_site(const struct plan *plan, FILE *out)
+{
+    fprintf(out,
+            "  site %c: nodes=%u replicas=%u shards=%u replace-failed-after=%u wal=%" PRIu64 " checkpoint=%" PRIu64
+            " piece=%u standby-wal=%" PRIu64 " staged=%" PRIu64 " faults:",
+            site_letter(plan->site), plan->nodes, plan->replicas, plan->shards, plan->replace_failed_after_ms,
+            plan->bounds.wal_bytes, plan->bounds.checkpoint_bytes, plan->bounds.piece_bytes,
+            plan->bounds.standby_wal_bytes, plan->bounds.standby_staged_bytes);
+    for (enum fault fault = 0; fault < FAULT_COUNT; fault++)
+        if (plan->faults[fault]) fprintf(out, " %s", plan_fault_name(fault));
+    fprintf(out, "\n");
+}
+
+void scenario_print(const struct scenario *s, FILE *out)
+{
+    static const char *const names[OPERATIONS] = {"switchover", "failover", "outage", "restore"};
+    plan_print(&s->plans[0], out);
+    for (unsigned site = 0; site < (s->operations[OPERATION_RESTORE] ? SITES : PAIRED_SITES); site++)
+        print_site(&s->plans[site], out);
+    fprintf(out, "  WAN: latency=%u bytes-per-ms=%u fault-gap=%u\n", s->latency_ms, s->bytes_per_ms,
+            s->wan_fault_gap_ms);
+    fprintf(out, "  operations: gap=%u%s%s%s", s->operation_gap_ms, s->pairs_with_backlog ? " pair-with-backlog" : "",
+            s->plans[0].relays ? " relays" : "", s->takes_backups ? " backup" : "");
+    for (enum operation operation = 0; operation < OPERATIONS; operation++)
+        if (s->operations[operation]) fprintf(out, " %s", names[operation]);
+    fprintf(out, "\n");
+}

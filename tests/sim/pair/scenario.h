@@ -1,0 +1,37 @@
+/* What one run of the pair simulator does. A scenario is a pure function of the seed. */
+#ifndef WARREN_TESTS_SIM_PAIR_SCENARIO_H
+#define WARREN_TESTS_SIM_PAIR_SCENARIO_H
+
+#include "tests/sim/swarm/plan.h"
+
+enum { PAIRED_SITES = 2, RESTORED_SITE = 2, SITES = 3 };
+
+enum operation {
+    OPERATION_SWITCHOVER,
+    OPERATION_FAILOVER, /* followed by a failback */
+    OPERATION_OUTAGE,   /* of the standby or of the WAN, often for longer than the primary's log reaches */
+    OPERATION_RESTORE,  /* The clients move to the restored cluster, so it is the last operation. */
+    OPERATIONS
+};
+
+struct scenario {
+    /* The clients use the queues and features of the first plan. The others add only a cluster and its faults. */
+    struct plan plans[SITES];
+    bool operations[OPERATIONS];
+    bool takes_backups;
+    bool pairs_with_backlog; /* The sites are paired under load, and not before it. */
+    unsigned operation_gap_ms;
+    unsigned latency_ms;       /* of the WAN, in one direction */
+    unsigned bytes_per_ms;     /* of each WAN connection */
+    unsigned wan_fault_gap_ms; /* 0: the WAN has no faults by chance */
+};
+
+void scenario_draw(struct scenario *s, uint64_t seed);
+void scenario_print(const struct scenario *s, FILE *out);
+
+static inline char site_letter(unsigned site)
+{
+    return (char)('A' + site);
+}
+
+#endif

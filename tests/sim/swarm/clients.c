@@ -1,0 +1,78 @@
+/* All clients of a run together. They use the cluster in `s->w`, which the pair simulator (../pair) changes. */
+#include "node/protocol/session.h"
+#include "tests/sim/swarm/connection.h"
+
+void clients_create(struct swarm *s)
+{
+    const struct plan *plan = &s->plan;
+    for (unsigned v = 0; v < plan->vhosts; v++) {
+        s->operators[v] = operator_create(s, v);
+        s->movers[v] = mover_create(s, v);
+    }
+    for (unsigned p = 0; p < plan->publishers; p++) s->publishers[p] = publisher_create(s, p);
+    for (unsigned q = 0; q < plan->queue_count; q++)
+        for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) s->consumers[q][c] = consumer_create(s, q, c);
+}
+
+void clients_stop(struct swarm *s)
+{
+    const struct plan *plan = &s->plan;
+    for (unsigned p = 0; p < plan->publishers; p++) publisher_destroy(s->publishers[p]);
+    for (unsigned q = 0; q < plan->queue_count; q++)
+        for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) consumer_destroy(s->consumers[q][c]);
+    for (unsigned v = 0; v < plan->vhosts; v++) mover_destroy(s->movers[v]);
+    while (!list_empty(&s->connections)) connection_drop(LIST_ITEM(s->connections.next, struct connection, link));
+}
+
+void clients_destroy(struct swarm *s)
+{
+    for (unsigned v = 0; v < s->plan.vhosts; v++) operator_destroy(s->operators[v]);
+}
+
+void clients_tick(struct swarm *s)
+{
+    const struct plan *plan = &s->plan;
+    for (unsigned v = 0; v < plan->vhosts; v++) {
+        operator_tick(s->operators[v]);
+        mover_tick(s->movers[v]);
+    }
+    for (unsigned p = 0; p < plan->publishers; p++) publisher_tick(s->publishers[p]);
+    for (unsigned q = 0; q < plan->queue_count; q++)
+        for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) consumer_tick(s->consumers[q][c]);
+    for (unsigned i = 0; i < s->w->log_client_count; i++) log_client_tick(s->w->log_clients[i]);
+}
+
+void clients_turn_end(struct swarm *s, const struct sim_shard *shard)
+{
+    LIST_FOR(&s->connections, link) {
+        struct connection *c = LIST_ITEM(link, struct connection, link);
+        if (c->node == shard->node->id && c->shard == shard->id) session_turn_end(c->session, swarm_now_ms(s));
+    }
+}
+
+void clients_node_gone(struct swarm *s, uint8_t node)
+{
+    for (unsigned v = 0; v < s->plan.vhosts; v++)
+        if (s->movers[v]) mover_node_gone(s->movers[v], node);
+    LIST_FOR_SAFE(&s->connections, link) {
+        struct connection *c = LIST_ITEM(link, struct connection, link);
+        if (c->node == node) connection_node_gone(c);
+    }
+}
+
+const char *clients_unfinished(const struct swarm *s)
+{
+    const struct plan *plan = &s->plan;
+    for (unsigned v = 0; v < plan->vhosts; v++)
+        if (!operator_is_done(s->operators[v]) || !mover_is_done(s->movers[v]))
+            return "an operator's request does not succeed";
+    if (s->phase == PHASE_SETUP) return NULL;
+    for (unsigned p = 0; p < plan->publishers; p++)
+        if (!publisher_is_done(s->publishers[p])) return "a publisher gets no confirm";
+    for (unsigned q = 0; q < plan->queue_count; q++)
+        for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++)
+            if (!consumer_is_done(s->consumers[q][c])) return "a consumer cannot subscribe or finish";
+    for (unsigned i = 0; i < s->w->log_client_count; i++)
+        if (!log_client_content(s->w->log_clients[i])) return "a client of the stream protocol does not finish";
+    return health_backlog(s) ? "messages are never delivered or forwarded" : NULL;
+}
