@@ -97,8 +97,7 @@ static void measure(struct coordinator *c, uint64_t sent_ms)
     if (site->role == SITE_STANDBY && c->peer.cut)
         release_add_sample(c, (struct base_id){c->peer.timeline, c->peer.cut}, (int64_t)(sent_ms - c->peer.cut_age_ms));
     if (site->role == SITE_STANDBY || c->peer.role != SITE_STANDBY) return;
-    s->view.has_no_state = c->peer.rpo_ms == UINT64_MAX;
-    s->view.is_fresh_known = !s->view.has_no_state;
+    s->view.is_fresh_known = c->peer.rpo_ms != UINT64_MAX;
     s->view.fresh_ms = (int64_t)(sent_ms - c->peer.rpo_ms);
 }
 

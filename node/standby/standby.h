@@ -93,7 +93,7 @@ enum standby_problem {
 
 struct standby_status {
     /* The age of the standby's state, on both sites. It grows while the other site is silent. UINT64_MAX: the standby
-     * has no state, or there is no standby. */
+     * has no state, or there is no standby, or the primary has not heard from it since all its nodes restarted. */
     uint64_t rpo_ms;
     uint64_t silent_ms; /* since the other site was last heard; UINT64_MAX: not since the meta group's last election */
     uint8_t peer_role;  /* valid unless silent_ms is UINT64_MAX */

@@ -120,7 +120,7 @@ struct standby_group {
 /* What the coordinator last said about the pair (view.c). Times are this node's. */
 struct view {
     uint64_t key; /* view_key() when it was heard */
-    bool is_fresh_known, has_no_state;
+    bool is_fresh_known;
     int64_t fresh_ms; /* The standby's state was the primary's current one then. */
     bool has_heard;
     int64_t heard_ms;

@@ -2,7 +2,7 @@
  * each node measures with its own monotonic clock, and the ages grow when nothing more arrives. */
 #include "node/standby/standby_internal.h"
 
-enum { FLAG_FRESH_KNOWN = 1, FLAG_NO_STATE = 2, FLAG_HEARD = 4 };
+enum { FLAG_FRESH_KNOWN = 1, FLAG_HEARD = 2 };
 
 /* What was heard in another role does not apply any more. */
 static uint64_t view_key(const struct site *site)
@@ -29,8 +29,7 @@ void view_send(struct standby *s)
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         if (node == b->params.node || !b->io->connected(b->io->self, (uint8_t)node)) continue;
         struct draft draft = message_begin(MESSAGE_VIEW, 0, v->key, true);
-        buf_put_u8(&draft.bytes, (v->is_fresh_known ? FLAG_FRESH_KNOWN : 0) | (v->has_no_state ? FLAG_NO_STATE : 0) |
-                                     (v->has_heard ? FLAG_HEARD : 0));
+        buf_put_u8(&draft.bytes, (v->is_fresh_known ? FLAG_FRESH_KNOWN : 0) | (v->has_heard ? FLAG_HEARD : 0));
         buf_put_varint(&draft.bytes, age_ms(s, v->fresh_ms));
         buf_put_varint(&draft.bytes, age_ms(s, v->heard_ms));
         buf_put_u8(&draft.bytes, v->peer_role);
@@ -45,7 +44,7 @@ void view_receive(struct standby *s, const struct message *m)
 {
     struct reader r = reader_of(part_slice(m->body));
     uint8_t flags = reader_u8(&r);
-    struct view v = {m->token, flags & FLAG_FRESH_KNOWN, flags & FLAG_NO_STATE, .has_heard = flags & FLAG_HEARD};
+    struct view v = {m->token, flags & FLAG_FRESH_KNOWN, .has_heard = flags & FLAG_HEARD};
     v.fresh_ms = (int64_t)(now_of(s) - reader_varint(&r));
     v.heard_ms = (int64_t)(now_of(s) - reader_varint(&r));
     v.peer_role = reader_u8(&r);
@@ -55,17 +54,17 @@ void view_receive(struct standby *s, const struct message *m)
     if (!r.failed && v.key == s->view.key && v.problem < STANDBY_PROBLEMS && !s->coordinator) s->view = v;
 }
 
-/* After a restart of all nodes, only the wall clocks of the two sites can tell a standby how old its state is, and a
- * primary knows only that its standby has not been heard since. */
+/* After a restart of all nodes, only the wall clocks of the two sites can tell a standby how old its state is. A primary
+ * cannot tell at all until its standby has said so. */
 static uint64_t rpo_ms(const struct standby *s)
 {
     const struct site *site = site_of(s);
     const struct view *v = &s->view;
     bool is_source = (site->role == SITE_PRIMARY || site->role == SITE_DEMOTED) && site->has_standby;
-    if (is_source ? v->has_no_state : site->role != SITE_STANDBY || !site->has_state) return UINT64_MAX;
+    if (is_source ? !v->is_fresh_known : site->role != SITE_STANDBY || !site->has_state) return UINT64_MAX;
     if (v->is_fresh_known) return age_ms(s, v->fresh_ms);
     uint64_t since_ms = age_ms(s, (int64_t)s->view_since_ms), wall_ms = standby_wall_ms(s);
-    uint64_t by_wall_ms = !is_source && wall_ms > site->released_wall_ms ? wall_ms - site->released_wall_ms : 0;
+    uint64_t by_wall_ms = wall_ms > site->released_wall_ms ? wall_ms - site->released_wall_ms : 0;
     return by_wall_ms > since_ms ? by_wall_ms : since_ms;
 }
 
