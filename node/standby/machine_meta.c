@@ -130,11 +130,11 @@ static bool merge_into_copy(struct site_machine *m, const struct take_over *t)
     return true;
 }
 
-static bool is_next_state(const struct site_machine *m, struct slice bytes, struct site *next)
+static bool is_next_state(const struct topology *t, struct slice bytes, struct site *next)
 {
     struct reader r = reader_of(bytes);
     site_decode(next, &r);
-    return !r.failed && !reader_left(&r) && next->step == topology_site(m->topology)->step + 1;
+    return !r.failed && !reader_left(&r) && next->step == topology_site(t)->step + 1;
 }
 
 static void take_over(struct site_machine *m, const struct entry *e, struct reader *r)
@@ -142,7 +142,7 @@ static void take_over(struct site_machine *m, const struct entry *e, struct read
     struct take_over t;
     struct site next;
     struct buf merged = {0};
-    if (!take_over_decode(&t, r) || t.index != e->index || !is_next_state(m, t.site, &next)) return;
+    if (!take_over_decode(&t, r) || t.index != e->index || !is_next_state(m->topology, t.site, &next)) return;
     if (!m->copy.machine || !site_owns_definitions(&next) || !merge_into_copy(m, &t)) return;
     meta_machine_encode(m->copy.machine, &merged, NULL);
     int code = m->inner.ops->restore(m->inner.self, buf_slice(&merged), NULL);
@@ -164,12 +164,15 @@ static void apply_source(void *arg, const struct entry *e)
     struct machine copy = meta_machine_as_machine(m->copy.machine);
     struct part payload;
     struct take_over t;
+    struct site next;
     uint8_t kind = site_entry_read(e, &payload);
     m->copy.index = e->index;
     if (!kind) copy.ops->apply(copy.self, e, NULL);
     if (kind != SITE_ENTRY_TAKE_OVER) return;
     struct reader r = reader_of(part_slice(payload));
-    if (take_over_decode(&t, &r)) merge_into_copy(m, &t);
+    if (!take_over_decode(&t, &r) || !merge_into_copy(m, &t)) return;
+    /* The copy needs the primary's role, because it would refuse all changes of definitions in the standby's. */
+    if (is_next_state(m->copy.topology, t.site, &next)) meta_machine_change_site(m->copy.machine, t.index, t.site);
 }
 
 static void add_base_part(struct site_machine *m, struct reader *r)
@@ -226,7 +229,7 @@ static void change_state(struct site_machine *m, const struct entry *e, struct r
     const struct site *now = topology_site(m->topology);
     struct slice bytes = reader_bytes(r, reader_left(r));
     struct site next;
-    if (!is_next_state(m, bytes, &next)) return;
+    if (!is_next_state(m->topology, bytes, &next)) return;
     CHECK(site_owns_definitions(now) == !m->copy.machine);
     if (m->copy.machine && site_owns_definitions(&next)) return;
     if (next.base_step == next.step && !begin_following(m, &next)) return;
