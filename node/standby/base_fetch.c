@@ -90,6 +90,8 @@ static void ask(struct standby_group *g)
         f->asked = f->received;
         f->asks_singly = true;
         if (f->timeout_ms < READ_TIMEOUT_MAX_MS) f->timeout_ms *= 2;
+        /* The node that keeps the checkpoint may have failed, and then nobody says that the base copy is gone. */
+        f->is_gone |= f->timeout_ms >= READ_TIMEOUT_MAX_MS;
     }
     if (!f->token) f->token = standby_token(g->standby);
     if (!f->timeout_ms) f->timeout_ms = READ_TIMEOUT_MS;
