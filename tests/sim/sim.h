@@ -36,13 +36,13 @@ enum {
     SIM_LOGS = 2,
     SIM_LOG_PUBLISHERS = 4,
     SIM_LOG_CLIENTS = SIM_LOG_PUBLISHERS + 6, /* the rest read */
-    SIM_PRIORITIES = 3, /* and values of a message group */
+    SIM_PRIORITIES = 3,                       /* and values of a message group */
     SIM_POLICIES_MAX = 200,
     SIM_SENT_CHUNKS = 1024, /* that a shard remembers, for a planted bug */
     SIM_LOG_FILE_SIZE = 96 << 10,
     SIM_CHECKPOINT_LOG_BYTES = 24 << 10,
     SIM_LINK_SILENCE_MS = 1000, /* a link that carries nothing for so long is given up */
-    SIM_WHOLE_MAX = 1 << 10,    /* a larger packet lets small ones pass, and those of other ways share the line with it */
+    SIM_WHOLE_MAX = 1 << 10, /* a larger packet lets small ones pass, and those of other ways share the line with it */
     /* With --pressure everything about links is so many times smaller than in the product, except messages. */
     SIM_LINK_SCALE = 16,
     SIM_LINK_QUEUE_MAX = 8 << 20, /* bytes that wait; one more and the link is cut */

@@ -85,10 +85,11 @@ static void note_state(struct checks *c, struct sim_site *s, const struct site *
     const struct site *last = &s->state;
     bool stays_standby = last->role == SITE_STANDBY && next->role == SITE_STANDBY;
     if (next->step <= last->step) return;
-    run_trace(r, "site %c: %s step=%" PRIu64 " timeline=%u has-state=%d offer=%" PRIu64 " base=%" PRIu64
-              " released=%" PRIu64 " opening=%d awaits=%d", site_letter(s->id), site_role_name(next->role), next->step,
-              next->timeline, next->has_state, next->offer.cut, next->base_cut, next->released_cut, next->is_opening,
-              next->awaits_confirmation);
+    run_trace(r,
+              "site %c: %s step=%" PRIu64 " timeline=%u has-state=%d offer=%" PRIu64 " base=%" PRIu64
+              " released=%" PRIu64 " opening=%d awaits=%d",
+              site_letter(s->id), site_role_name(next->role), next->step, next->timeline, next->has_state,
+              next->offer.cut, next->base_cut, next->released_cut, next->is_opening, next->awaits_confirmation);
     if (stays_standby && last->has_state && !next->has_state)
         run_fail(r, "site %c had a state, and can no longer be promoted", site_letter(s->id));
     if (stays_standby && next->offer.cut && can_follow_without_copy(s))

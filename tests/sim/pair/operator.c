@@ -358,7 +358,8 @@ void pair_operator_tick(struct pair_operator *o)
     if (o->due_ms == NEVER && r->clients.phase != PHASE_SETUP) o->due_ms = run_soon_ms(r, 2500);
     if (r->now_ms >= o->heal_ms) heal(o);
     if (o->step == STEP_REST && other->state.role != SITE_STANDBY)
-        run_fail(r, "site %c has become %s without a command", site_letter(other->id), site_role_name(other->state.role));
+        run_fail(r, "site %c has become %s without a command", site_letter(other->id),
+                 site_role_name(other->state.role));
     move_clients_when_ready(o);
     take_step(o);
     confirm_if_needed(o);
@@ -369,14 +370,10 @@ void pair_operator_tick(struct pair_operator *o)
 const char *pair_operator_unfinished(const struct pair_operator *o)
 {
     static const char *const reasons[STEPS] = {
-        [STEP_ENABLE] = "the command enable does not succeed",
-        [STEP_FOLLOW] = "the standby gets no base copy",
-        [STEP_SWITCHOVER] = "a switchover does not finish",
-        [STEP_LOSE_PRIMARY] = "a failover does not begin",
-        [STEP_FAILOVER] = "a failover does not finish",
-        [STEP_AWAIT_FENCING] = "the old primary is not fenced",
-        [STEP_FAIL_BACK] = "the old primary gets no base copy",
-        [STEP_RESTORE] = "a restore does not finish",
+        [STEP_ENABLE] = "the command enable does not succeed",  [STEP_FOLLOW] = "the standby gets no base copy",
+        [STEP_SWITCHOVER] = "a switchover does not finish",     [STEP_LOSE_PRIMARY] = "a failover does not begin",
+        [STEP_FAILOVER] = "a failover does not finish",         [STEP_AWAIT_FENCING] = "the old primary is not fenced",
+        [STEP_FAIL_BACK] = "the old primary gets no base copy", [STEP_RESTORE] = "a restore does not finish",
         [STEP_RESUME] = "a restored cluster does not resume",
     };
     if (o->due_ms == NEVER) return NULL;

@@ -135,7 +135,8 @@ static const char *unfinished(struct run *r, const struct sim_site **site)
     *site = NULL;
     if (reason) return reason;
     if (!backups_are_idle(r->backups)) return "a backup does not finish";
-    FOR_OPEN_SITES(s, r) {
+    FOR_OPEN_SITES(s, r)
+    {
         if (s->is_dead || !(reason = health_unfinished(&s->cluster))) continue;
         *site = s;
         return reason;
@@ -148,7 +149,7 @@ static const char *unfinished(struct run *r, const struct sim_site **site)
 static bool disk_is_behind(struct run *r)
 {
     FOR_OPEN_SITES(s, r)
-        if (health_disk_is_behind(&s->cluster)) return true;
+    if (health_disk_is_behind(&s->cluster)) return true;
     return false;
 }
 
@@ -156,7 +157,7 @@ static bool disk_is_behind(struct run *r)
 static bool outlast_clock_error(struct run *r)
 {
     FOR_OPEN_SITES(s, r)
-        if (faults_clock_was_wrong(s->cluster.faults)) return faults_outlast_clock_error(r->clients.faults);
+    if (faults_clock_was_wrong(s->cluster.faults)) return faults_outlast_clock_error(r->clients.faults);
     return false;
 }
 
@@ -227,10 +228,10 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
 
     bool passed = !r->failed;
     if (passed)
-        snprintf(text, text_size,
-                 "%u switchovers, %u failovers, %u base copies, %u backups, %u restores, %u messages confirmed, %u excused",
-                 r->switchovers, r->failovers, r->base_copies, r->backup_count, r->restores, tally.confirmed,
-                 tally.excused);
+        snprintf(
+            text, text_size,
+            "%u switchovers, %u failovers, %u base copies, %u backups, %u restores, %u messages confirmed, %u excused",
+            r->switchovers, r->failovers, r->base_copies, r->backup_count, r->restores, tally.confirmed, tally.excused);
     else snprintf(text, text_size, "%s", r->finding);
     if (!passed) print_finding(r, &finding);
     destroy(r);

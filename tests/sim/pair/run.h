@@ -11,7 +11,8 @@
 enum { CHECK_MS = 100 }; /* between two looks at the health and the RPO */
 
 struct sim_site {
-    struct swarm cluster; /* first, because the swarm's hooks get this pointer; `cluster.w` is NULL until it is opened */
+    struct swarm
+        cluster; /* first, because the swarm's hooks get this pointer; `cluster.w` is NULL until it is opened */
     struct run *run;
     unsigned id;
     bool is_dead;            /* No node starts until the operator revives the site. */
@@ -29,7 +30,7 @@ struct run {
     struct random random;
     uint64_t now_ms;
     struct sim_site sites[SITES];
-    struct swarm clients;     /* They have no cluster of their own, and use that of `serving`. */
+    struct swarm clients; /* They have no cluster of their own, and use that of `serving`. */
     struct sim_site *serving;
     struct wan *wan;
     struct pair_operator *pair_operator;

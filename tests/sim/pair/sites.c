@@ -5,8 +5,9 @@
 
 enum { OUTAGE_MAX_MS = 20000 }; /* under load; the other site runs meanwhile, so an hour would take too long */
 
-#define FOR_NODES(n, s) \
-    for (struct sim_node * (n) = (s)->cluster.w->nodes[1]; (n); (n) = (n)->id < (n)->w->node_count ? (n)->w->nodes[(n)->id + 1] : NULL)
+#define FOR_NODES(n, s)                                         \
+    for (struct sim_node * (n) = (s)->cluster.w->nodes[1]; (n); \
+         (n) = (n)->id < (n)->w->node_count ? (n)->w->nodes[(n)->id + 1] : NULL)
 
 void site_open(struct run *r, unsigned id)
 {
@@ -60,7 +61,8 @@ static void follow_outage(struct sim_site *s)
     struct world *w = s->cluster.w;
     uint64_t outage_ms = w->now_ms - r->now_ms;
     if (r->clients.phase == PHASE_DRAIN && outage_ms > OUTAGE_MAX_MS) {
-        FOR_OPEN_SITES(each, r) {
+        FOR_OPEN_SITES(each, r)
+        {
             cut_power(each);
             each->cluster.history.now_ms = each->cluster.w->now_ms = r->now_ms + outage_ms;
         }
@@ -68,7 +70,8 @@ static void follow_outage(struct sim_site *s)
         return;
     }
     s->cluster.history.now_ms = w->now_ms = r->now_ms;
-    if (outage_ms > OUTAGE_MAX_MS) FOR_NODES(n, s) n->start_at_ms -= outage_ms - OUTAGE_MAX_MS;
+    if (outage_ms > OUTAGE_MAX_MS)
+        FOR_NODES(n, s) n->start_at_ms -= outage_ms - OUTAGE_MAX_MS;
 }
 
 void site_tick(struct sim_site *s)

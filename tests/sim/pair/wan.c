@@ -96,7 +96,7 @@ void wan_destroy(struct wan *wan)
 void wan_node_gone(struct wan *wan, const struct sim_node *n)
 {
     FOR_CONNECTIONS(c, wan)
-        if (c->dialler == n || c->acceptor == n) close_connection(wan, c);
+    if (c->dialler == n || c->acceptor == n) close_connection(wan, c);
 }
 
 /* --- sending --- */
@@ -117,7 +117,8 @@ void wan_send(struct sim_node *n, uint32_t connection, struct part message)
     struct slice bytes = part_slice(message);
     if (bytes.size > STANDBY_MESSAGE_MAX) run_fail(wan->run, "a message to the other site has %zu bytes", bytes.size);
     if (connection == wan->probe_number) wan->has_probed = !standby_probe_decode(bytes, &wan->probed, NULL);
-    FOR_CONNECTIONS(c, wan) {
+    FOR_CONNECTIONS(c, wan)
+    {
         if (c->acceptor && c->dialler == n && connection == STANDBY_CONNECTION_DIALLED)
             enqueue(wan, &c->directions[OUTWARD], bytes);
         if (c->acceptor == n && connection == c->number) enqueue(wan, &c->directions[INWARD], bytes);
@@ -230,7 +231,7 @@ static void inject_fault(struct wan *wan)
     switch (random_below(&r->random, 4)) {
     case 0:
         FOR_CONNECTIONS(c, wan)
-            if (random_percent(&r->random, 50)) close_connection(wan, c);
+        if (random_percent(&r->random, 50)) close_connection(wan, c);
         break;
     case 1:
         wan_block(wan, site, until_ms);
@@ -251,7 +252,8 @@ void wan_tick(struct wan *wan)
     struct run *r = wan->run;
     if (r->scenario.wan_fault_gap_ms && r->clients.phase == PHASE_LOAD && r->now_ms >= wan->fault_ms) inject_fault(wan);
     if (!wan_is_healthy(wan)) wan->last_fault_ms = r->now_ms;
-    FOR_CONNECTIONS(c, wan) {
+    FOR_CONNECTIONS(c, wan)
+    {
         if (!c->acceptor) dial(wan, c);
         if (!c->acceptor) continue;
         carry(wan, c, OUTWARD);

@@ -88,7 +88,8 @@ int swarm_main(const char *program, const char *help, uint64_t run_ms, int argc,
     for (int option; (option = getopt_long(argc, argv, "vh", names, NULL)) != -1;) {
         if (option == 's' && (!read_number(read_number(optarg, '-', &first), 0, &last) || last < first))
             return usage(program, "--seeds needs a range such as 1-20");
-        if (option == 'r' && !read_number(optarg, 0, &options.run_ms)) return usage(program, "--run needs a positive number");
+        if (option == 'r' && !read_number(optarg, 0, &options.run_ms))
+            return usage(program, "--run needs a positive number");
         if (option == '?') return usage(program, "unknown option");
         if (option == 'h') return fputs(help, stdout) < 0;
         forever |= option == 'f';

@@ -452,7 +452,8 @@ bool faults_outlast_clock_error(struct faults *f)
     f->clock_error_is_over = true;
     f->wrong_clocks_ms = WRONG_CLOCKS_BUDGET_MS;
     record(f, FAULT_LONG_OUTAGE);
-    f->outage_ms = f->w->now_ms + 2 * (uint64_t)SWARM_CLOCK_ERROR_MS; /* more than all downtime plus the largest error */
+    f->outage_ms =
+        f->w->now_ms + 2 * (uint64_t)SWARM_CLOCK_ERROR_MS; /* more than all downtime plus the largest error */
     return true;
 }
 
