@@ -144,7 +144,8 @@ struct entry *pieces_join(struct group *g, struct entry *e)
 {
     struct joined *j = &g->joined;
     struct entry_piece piece;
-    if (e->term != j->term) pieces_forget(g);
+    /* A standby follows from the entry that promotes the group, and would lack the fragments before it. */
+    if (e->term != j->term || entry_stops_clock(e)) pieces_forget(g);
     if (!entry_piece_read(e, &piece)) return entry_ref(e);
     if (piece.first) {
         pieces_forget(g);
