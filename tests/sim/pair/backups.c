@@ -93,12 +93,12 @@ static void add_files_of_manifest(struct backups *b, uint32_t group, struct slic
     for (uint32_t i = 0; i < 2 * manifest.run_count; i++) add_file(&b->partial, group, STANDBY_STREAM_FILE + i);
 }
 
+/* The node that keeps a checkpoint may never answer again, so only the loss of the asking node keeps the base copy. */
 static void note_failure(struct backups *b, const struct err *failure)
 {
     run_trace(b->run, "backup: %s", failure->text);
     b->next_ms = run_soon_ms(b->run, RETRY_MS);
-    if (failure->code == ERR_BUSY || failure->code == ERR_CLOSED) return;
-    b->partial.base.cut = 0;
+    if (failure->code != ERR_CLOSED) b->partial.base.cut = 0;
 }
 
 static void on_base(void *arg, const struct site_base *base, const struct err *failure)
