@@ -1,12 +1,11 @@
 """Proves without a cluster that a backup is complete and undamaged. warrend does the work (node/backup)."""
 
-import datetime
 import json
 import os
 import subprocess
 import typing
 
-from . import escape, server
+from . import backup_folder, escape, server
 from .formatters import Report
 from .integrity_text import size
 from .outcome import CONFIGURATION, DATA, OK, SOFTWARE, USAGE, Failure
@@ -32,28 +31,29 @@ def warrend_failure(exit_code: int, complaint: bytes) -> Failure:
     return Failure(text or f"warrend ended with status {exit_code}", DATA if exit_code == DATA else SOFTWARE)
 
 
-def verify(folder: Path, index: Path | None = None) -> Summary:
-    """Returns the summary of an intact backup. Otherwise raises a Failure that names every damaged file, and has warrend's report
-    as its data. `index` is the path of another index than the folder's own."""
-    with start_warrend([f"--verify-backup={os.fspath(folder)}", *([f"--index={os.fspath(index)}"] if index else [])]) as warrend:
+def run_warrend(arguments: list[str], output: int | typing.BinaryIO = subprocess.PIPE, accepted: tuple[int, ...] = (OK,)) -> bytes:
+    """Runs warrend to its end, and returns what it has printed into a pipe. Raises a Failure for any other exit code."""
+    with start_warrend(arguments, output) as warrend:
         try:
-            output, complaint = warrend.communicate()
+            printed, complaint = warrend.communicate()
         except BaseException:
             warrend.kill()
             raise
-    if warrend.returncode not in (OK, DATA):
+    if warrend.returncode not in accepted:
         raise warrend_failure(warrend.returncode, complaint)
+    return printed or b""
+
+
+def verify(folder: Path, index: Path | None = None) -> Summary:
+    """Returns the summary of an intact backup. Otherwise raises a Failure that names every damaged file, and has warrend's report
+    as its data. `index` is the path of another index than the folder's own."""
+    output = run_warrend([f"--verify-backup={os.fspath(folder)}", *([f"--index={os.fspath(index)}"] if index else [])], accepted=(OK, DATA))
     report: Summary = json.loads(output)
     if report["ok"]:
         return report
     problems = "".join(f"\n  {escape.line(problem['path'])}: {escape.line(problem['problem'])}" for problem in report["problems"])
     verdict = "needs a newer version of Warren" if report["needs_newer_version"] else "is damaged or incomplete"
     raise Failure(f"the backup in {os.fspath(folder)} {verdict}:{problems}", DATA, data=report)
-
-
-def time_of(summary: Summary) -> str:
-    """Returns the moment whose state the backup has."""
-    return datetime.datetime.fromtimestamp(summary["taken_at_ms"] // 1000, datetime.timezone.utc).strftime("%Y-%m-%d %H:%M:%S UTC")
 
 
 def report(folder: Path) -> Report:
@@ -63,7 +63,7 @@ def report(folder: Path) -> Report:
     kinds = ", ".join(f"{count} {kind}" for kind, count in messages.items() if count and kind != "total")
     return Report("\n".join([f"The backup in {os.fspath(folder)} is complete and undamaged.",
                              f"Cluster:  {escape.line(str(summary['cluster_name']))}",
-                             f"Taken at: {time_of(summary)}",
+                             f"Taken at: {backup_folder.time_of(summary)}",
                              f"Size:     {size(summary['bytes'])} in {summary['files']} files",
                              f"Queues:   {len(summary['queues'])}",
                              f"Messages: {messages['total']}" + (f" ({kinds})" if kinds else "")]), summary)

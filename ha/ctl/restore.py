@@ -9,7 +9,7 @@ import struct
 import time
 import typing
 
-from . import backup_check, backup_folder
+from . import backup_check, backup_folder, restore_queue
 from .api import Api
 from .backup_folder import Index
 from .call import Call
@@ -169,6 +169,12 @@ def cancel(call: Call) -> Report:
 def check_arguments(call: Call) -> None:
     if call.option("count-downtime") and call.words[0] != "resume":
         raise BadUsage("--count-downtime belongs to 'restore resume'.")
+    if call.option("queue") is None and any(call.option(name) is not None for name in ("to", "append", "vhost")):
+        raise BadUsage("--to, --append and -p require --queue.")
+    if call.option("queue") is not None and call.words[0] in ("resume", "cancel"):
+        raise BadUsage("--queue requires the folder of a backup.")
+    if "" in (call.option("queue"), call.option("to")):
+        raise BadUsage("the name of a queue cannot be empty.")
 
 
 def banner(call: Call) -> str:
@@ -176,15 +182,20 @@ def banner(call: Call) -> str:
         call.words[0], f"Restoring the backup in {call.words[0]} ...")
 
 
-@command("restore", "<folder> | resume [--count-downtime] | cancel",
-         "Fills a new cluster from a backup", "Operations", OWN, words=(1, 1), switches={"count-downtime": bool},
+@command("restore", "<folder> [--queue <queue> [-p <vhost>] [--to <queue>] [--append]] | resume [--count-downtime] | cancel",
+         "Fills a new cluster from a backup, or restores one queue into a running cluster", "Operations", OWN, words=(1, 1),
+         switches={"count-downtime": bool, "queue": str, "to": str, "append": bool},
          banner=banner, check=check_arguments,
          details=[("<folder>", "a backup that 'warrenctl backup' has written. Repeat the command to continue after an interruption"),
+                  ("--queue <queue>", "publish only this queue's messages into a running cluster. A missing queue is declared"),
+                  ("--to <queue>", "publish them into a queue of another name"),
+                  ("--append", "accept a queue that already has messages"),
                   ("resume", "let the restored cluster serve clients, start its links, and expire messages"),
                   ("--count-downtime", "count the time since the backup towards TTLs, delays and retention"),
                   ("cancel", "give up an unfinished restore"),
                   ("--timeout <timeout>", "stop after so many seconds. By default there is no limit")],
-         examples=[("restore /backup/warren", "fill a new, empty cluster"), ("restore resume", "open the restored cluster to clients")])
+         examples=[("restore /backup/warren", "fill a new, empty cluster"), ("restore resume", "open the restored cluster to clients"),
+                   ("restore /backup/warren --queue orders --to orders.restored", "bring back the messages of one queue")])
 def restore(call: Call) -> Report:
     if call.option("timeout"):
         call.api.deadline = time.monotonic() + call.timeout
@@ -192,4 +203,4 @@ def restore(call: Call) -> Report:
         return resume(call) if call.words[0] == "resume" else cancel(call)
     folder = pathlib.Path(call.words[0])
     with backup_folder.reading(folder):
-        return restore_cluster(call, folder)
+        return restore_queue.restore(call, folder) if call.option("queue") else restore_cluster(call, folder)

@@ -7,6 +7,7 @@ import sys
 import time
 import typing
 
+from . import standby_export, standby_import
 from .call import POLL_INTERVAL, Call
 from .commands import OWN, command
 from .formatters import Report
@@ -241,7 +242,8 @@ class Subcommand(typing.NamedTuple):
     words: int = 0      # after its own name
 
 
-SWITCHES = {"peer": str, "secret-file": str, "discard": bool, "wait": bool, "yes": bool}
+SWITCHES = {"peer": str, "secret-file": str, "discard": bool, "wait": bool, "yes": bool,
+            "primary": str, "primary-username": str, "primary-password": str}
 SUBCOMMANDS = {
     "enable": Subcommand(enable, "make this cluster a primary. On a paired site, change the peers or the secret", ("peer", "secret-file")),
     "follow": Subcommand(follow, "make this empty or fenced cluster the standby, and wait for its base copy",
@@ -251,6 +253,9 @@ SUBCOMMANDS = {
     "failover": Subcommand(failover, "on the standby: take over with the state that it has", ("yes", "discard")),
     "confirm": Subcommand(confirm, "on a restarted primary that cannot reach its standby: declare that the standby was not promoted"),
     "disable": Subcommand(disable, "on the primary: end the pairing"),
+    "export": Subcommand(standby_export.run, "on a fenced site: write the messages that only it has into <file>",
+                         ("primary", "primary-username", "primary-password"), 1),
+    "import": Subcommand(standby_import.run, "on the primary: publish the messages in <file>", (), 1),
 }
 
 
@@ -265,7 +270,8 @@ def check_usage(call: Call) -> None:
             raise BadUsage(f"--{'no-wait' if switch == 'wait' else switch} does not apply to standby {name}.")
 
 
-@command("standby", f"<{' | '.join(SUBCOMMANDS)}> [--peer <host[:port],...>] [--secret-file <file>] [--discard] [--no-wait] [--yes]",
+@command("standby", f"<{' | '.join(SUBCOMMANDS)}> [<file>] [--peer <host[:port],...>] [--secret-file <file>] [--discard] "
+                    "[--no-wait] [--yes] [--primary <url>] [--primary-username <name>] [--primary-password <password>]",
          "Pairs this cluster with a standby cluster, shows their state, and switches between them", "Cluster", OWN, words=(1, None),
          switches=SWITCHES, check=check_usage, default_timeout=TIMEOUT,
          details=[*((name, subcommand.about) for name, subcommand in SUBCOMMANDS.items()),
@@ -273,9 +279,12 @@ def check_usage(call: Call) -> None:
                   ("--secret-file", "the secret that both sites share. enable creates the file if it is missing"),
                   ("--discard", "accept that data is given up: this site's with follow, and the other site's with failover"),
                   ("--no-wait", "follow returns before the base copy is complete"),
-                  ("--yes", "failover does not ask for confirmation")],
+                  ("--yes", "failover does not ask for confirmation"),
+                  ("--primary", "for export: the management URL of a node of the site that has taken over"),
+                  ("--primary-username, --primary-password", "the login there, if it is not the same as on this site")],
          examples=[("standby enable --peer b1,b2,b3 --secret-file standby.secret", "on the primary"),
                    ("standby follow --peer a1,a2,a3 --secret-file standby.secret", "on the new, empty cluster"),
-                   ("standby failover", "on the standby, after the loss of the primary. Its users become those of the primary")])
+                   ("standby failover", "on the standby, after the loss of the primary. Its users become those of the primary"),
+                   ("standby export lost.jsonl --primary http://b1:15672", "on the former primary, before it becomes the standby")])
 def standby(call: Call) -> Report:
     return SUBCOMMANDS[call.words[0]].run(call)

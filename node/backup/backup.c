@@ -79,7 +79,7 @@ static int restore_topology(struct topology *topology, struct slice state, struc
 int backup_load_topology(struct backup *b, struct err *err)
 {
     struct buf bytes = {0};
-    struct manifest manifest;
+    struct manifest manifest = {0};
     CHECK(!b->topology);
     struct topology *topology =
         topology_create_with_spare(b->index.group_count - 1 - PLACEMENT_SPARE_GROUPS, PLACEMENT_SPARE_GROUPS);
@@ -116,7 +116,7 @@ static int open_store(struct backup_replica *replica, uint32_t group, struct err
 int backup_replica_open(struct backup_replica *replica, const struct backup *b, uint32_t group, struct err *err)
 {
     struct buf bytes = {0};
-    struct manifest manifest;
+    struct manifest manifest = {0};
     struct store_manifest stored;
     CHECK(group > 0);
     *replica = (struct backup_replica){0};

@@ -4,9 +4,13 @@
 
 /* The values of the options; NULL if one is not given. */
 struct backup_options {
-    const char *verify; /* the folder */
+    const char *verify, *export; /* the folder */
     const char *index;
+    const char *vhost, *queue, *after_fork;
 };
+
+/* Returns NULL if the options fit together, or if none is given. Otherwise returns what is wrong. */
+const char *backup_options_check(const struct backup_options *options);
 
 /* Does what the options say, writes the result to standard output, and returns the exit code. */
 int backup_tool_run(const struct backup_options *options);

@@ -84,6 +84,7 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "stream readers")) return stream_readers_here(h);
     if (slice_is(word, "stream publishers")) return stream_publishers_here(h);
     if (slice_is(word, "half messages")) return halves_here(h);
+    if (slice_is(word, "fork marks")) return fork_marks_here(h);
     if (slice_is(word, "restart")) {
         struct slice kind = next_line(&rest), vhost = next_line(&rest), name = next_line(&rest);
         link_restart_here(h, kind, vhost, name, rest);

@@ -233,6 +233,8 @@ const struct route_entry route_table[] = {
      GET = api_drills_list, POST = api_drill_post},
     {"/api/cluster/damaged-messages", TAG_MONITORING, GET = api_damaged_messages_list},
     {"/api/cluster/damaged-messages/{}", TAG_ADMINISTRATOR, USES_QUEUES(DELETE), DELETE = api_damaged_messages_discard},
+    {"/api/cluster/messages/{}", TAG_ADMINISTRATOR, USES_QUEUES(POST), .binary_body = true, .carries_messages = true,
+     POST = api_messages_import},
     {"/api/cluster/groups", TAG_MONITORING, GET = api_groups_list},
     {"/api/cluster/members/{}", TAG_ADMINISTRATOR, DELETE = api_member_forget,
      AUDITED(DELETE, "member.forgotten", "name")},
@@ -274,6 +276,7 @@ const struct route_entry route_table[] = {
 
     /* --- The standby cluster --- */
     {"/api/standby", TAG_MONITORING, GET = api_standby_get},
+    {"/api/standby/fork", TAG_ADMINISTRATOR, GET = api_standby_fork_get},
     {"/api/standby/enable", TAG_ADMINISTRATOR, POST = api_standby_enable, AUDITED(POST, "standby.enabled", "peers")},
     {"/api/standby/follow", TAG_ADMINISTRATOR, POST = api_standby_follow,
      AUDITED(POST, "standby.followed", "peers", "discard")},

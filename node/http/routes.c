@@ -18,6 +18,8 @@
 #include "node/http/stats/stats.h"
 #include "router/json.h"
 
+enum { MESSAGE_TEXT_FACTOR = 3 /* An exported message can have its body twice, in base64. */ };
+
 static const char *const method_names[HTTP_METHODS] = {"GET", "PUT", "POST", "DELETE"};
 
 /* Compares segment by segment; captures point into `path`, still escaped. */
@@ -95,7 +97,8 @@ static void refuse(struct answer *a, enum http_tag wanted)
 
 static long long body_max(const struct request *r)
 {
-    return r->login == LOGIN_DONE ? r->http->params.management->body_max : HTTP_STRANGER_BODY_MAX;
+    return r->login == LOGIN_DONE ? r->http->params.management->body_max + (long long)r->body_allowance
+                                  : HTTP_STRANGER_BODY_MAX;
 }
 
 /* A form stays as it came: who wants one finds its parts. */
@@ -212,7 +215,10 @@ void routes_look(struct request *r, const char *method, const char *path)
 
 bool routes_know_caller(struct request *r)
 {
-    return r->entry && tag_of(r, r->entry) != TAG_NONE && caller_login(r);
+    if (!r->entry || tag_of(r, r->entry) == TAG_NONE || !caller_login(r)) return false;
+    if (r->entry->carries_messages && caller_has(r, tag_of(r, r->entry)))
+        r->body_allowance = MESSAGE_TEXT_FACTOR * node_settings(r->http->params.node)->session.message_size_max;
+    return true;
 }
 
 void routes_answer(struct request *r, const char *method, struct answer *a)

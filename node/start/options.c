@@ -37,6 +37,11 @@ static const char help[] =
     "  --verify-backup FOLDER\n"
     "                      check that the backup is complete and undamaged, print the result as\n"
     "                      JSON, and exit\n"
+    "  --export-backup FOLDER\n"
+    "                      print the backup's messages as JSON lines, and exit\n"
+    "  --queue NAME        export only this queue\n"
+    "  --vhost NAME        the vhost of that queue (default: /)\n"
+    "  --after-fork FILE   export only what came after the marks from GET /api/standby/fork\n"
     "  --index FILE        read the backup's index from FILE instead of FOLDER/backup.json\n"
     "\n"
     "Other options:\n"
@@ -113,6 +118,10 @@ int options_read(int argc, char **argv, struct options *o)
                                           {"version", no_argument, NULL, 'v'},
                                           {"verify-backup", required_argument, NULL, 'V'},
                                           {"index", required_argument, NULL, 'I'},
+                                          {"export-backup", required_argument, NULL, 'E'},
+                                          {"queue", required_argument, NULL, 'Q'},
+                                          {"vhost", required_argument, NULL, 'H'},
+                                          {"after-fork", required_argument, NULL, 'A'},
                                           {"help", no_argument, NULL, 'h'},
                                           {0}};
     struct backup_options backup = {0};
@@ -153,6 +162,18 @@ int options_read(int argc, char **argv, struct options *o)
         case 'I':
             backup.index = optarg;
             break;
+        case 'E':
+            backup.export = optarg;
+            break;
+        case 'Q':
+            backup.queue = optarg;
+            break;
+        case 'H':
+            backup.vhost = optarg;
+            break;
+        case 'A':
+            backup.after_fork = optarg;
+            break;
         case 'v':
             printf("warrend %s (commit %s, level %d)\n", warren_version, warren_commit, LEVEL_NOW);
             return 0;
@@ -164,7 +185,7 @@ int options_read(int argc, char **argv, struct options *o)
         }
     }
     if (optind < argc) return usage("unexpected argument; warrend accepts only options");
-    if (backup.verify) return backup_tool_run(&backup);
-    if (backup.index) return usage("--index requires --verify-backup");
+    if (backup_options_check(&backup)) return usage(backup_options_check(&backup));
+    if (backup.verify || backup.export) return backup_tool_run(&backup);
     return read_config(&o->config, &files, &sets);
 }

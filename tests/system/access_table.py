@@ -190,7 +190,7 @@ TABLE = [
     *routes(ADMINISTRATORS, """
         GET /api/nodes/none/log /api/definitions /api/vhosts/{v}/permissions /api/vhosts/{v}/topic-permissions /api/users
         /api/users/without-permissions /api/users/none/permissions /api/users/none/topic-permissions /api/auth/hash_password/x
-        /api/permissions /api/topic-permissions /api/cluster/audit /api/this-node/log /api/config/effective
+        /api/permissions /api/topic-permissions /api/cluster/audit /api/this-node/log /api/config/effective /api/standby/fork
         GET,PUT,DELETE /api/users/none /api/permissions/{v}/none /api/topic-permissions/{v}/none /api/operator-policies/{v}/none
         PUT,DELETE /api/vhosts/spare /api/vhost-limits/{v}/none /api/user-limits/none/none /api/cluster/event-exchange
         PUT /api/cluster-name /api/this-node/log/levels /api/this-node/limits /api/this-node/plugins /api/feature-flags/none/enable
@@ -198,7 +198,7 @@ TABLE = [
         POST /api/queues/quorum/{v}/none/replicas/add /api/queues/quorum/{v}/none/leader /api/queues/quorum/replicas/on/none/grow
         /api/definitions /api/cluster/definitions/check /api/vhosts/{v}/start/none /api/users/bulk-delete /api/cluster/members/none/drain
         /api/cluster/members/none/revive /api/cluster/members/none/leave /api/this-node/log/rotate /api/this-node/listeners/none
-        /api/this-node/reset /api/this-node/join /api/rebalance/queues /api/nodes/none/scrub
+        /api/this-node/reset /api/this-node/join /api/rebalance/queues /api/nodes/none/scrub /api/cluster/messages/{v}
         /api/standby/enable /api/standby/follow /api/standby/switchover /api/standby/failover /api/standby/confirm /api/standby/disable
         DELETE /api/queues/quorum/{v}/none/replicas/delete /api/queues/quorum/replicas/on/none/shrink /api/topic-permissions/{v}/none/none
         /api/cluster/members/none /api/reset /api/reset/none /api/auth/attempts/none /api/auth/attempts/none/source

@@ -68,6 +68,7 @@ json_t *damaged_messages_here(struct http *h);
 json_t *standby_here(struct http *h);
 json_t *damaged_messages_discard_here(struct http *h, const json_t *question);
 json_t *halves_here(struct http *h);      /* half messages of groups that this node leads */
+json_t *fork_marks_here(struct http *h);  /* of the Raft groups that this node leads */
 json_t *downstreams_here(struct http *h); /* of other clusters, whose messages wait in queues led here */
 void link_restart_here(struct http *h, struct slice kind, struct slice vhost, struct slice name, struct slice upstream);
 bool connection_close_here(struct http *h, struct slice name, struct slice reason);

@@ -53,6 +53,7 @@ request_handler api_drills_list, api_drill_post;
 request_handler api_backup_begin, api_backup_read, api_backup_keep, api_backup_end;
 request_handler api_restore_get, api_restore_start, api_restore_exchange, api_restore_resume, api_restore_cancel;
 request_handler api_damaged_messages_list, api_damaged_messages_discard;
+request_handler api_messages_import, api_standby_fork_get;
 request_handler api_members_list, api_groups_list, api_member_drain, api_member_revive, api_member_leave,
     api_member_forget;
 request_handler api_cluster_name_put, api_rebalance, api_reset, api_login, api_auth_get, api_auth_attempts,

@@ -53,6 +53,7 @@ struct request {
     struct view view;
     char address[48]; /* of the client, once request_actor() has looked it up */
     bool looked_at; /* routes_look() was called */
+    uint64_t body_allowance; /* bytes that the body may have beyond management.http.max_body_size */
     bool too_large;
     bool trusted;      /* it is the node's own: nobody asks for rights */
     bool local;        /* it came by the socket of this machine */

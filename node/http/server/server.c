@@ -37,7 +37,7 @@ static void take_body(struct request *r, const char *data, size_t size)
 {
     size_t whole = r->bytes.size + size;
     bool much = whole > HTTP_STRANGER_BODY_MAX && !r->http->routes->knows_caller(r);
-    r->too_large = r->too_large || much || whole > (uint64_t)r->http->params.management->body_max;
+    r->too_large = r->too_large || much || whole > (uint64_t)r->http->params.management->body_max + r->body_allowance;
     if (!r->too_large) buf_put(&r->bytes, data, size);
     else buf_close(&r->bytes);
 }

@@ -2,8 +2,10 @@
 
 #include <stdio.h>
 
+#include "base/list.h"
 #include "base/mem.h"
 #include "node/http/state/audit.h"
+#include "node/port/connections.h"
 #include "node/protocol/protocol.h"
 #include "node/shard/local_client.h"
 #include "replication/sys/wait.h"
@@ -102,6 +104,11 @@ static void advance(struct api_session *s)
     else if (!s->client.submitted) finish(s, result);
 }
 
+void api_client_exempt(struct api_client *c, unsigned exemptions)
+{
+    broker_connection_exempt(LIST_ITEM(c, struct api_session, client)->connection, exemptions);
+}
+
 static void on_reply(struct session *session, uint16_t channel, const struct backend_reply *reply)
 {
     struct api_session *s = own(session);
@@ -122,9 +129,8 @@ static void on_confirm(struct session *session, uint16_t channel, uint64_t tag, 
     struct confirm confirm;
     if (channel != CHANNEL || !s->running || !s->operation->confirm) return;
     confirms_reply(&s->client.publisher.confirms, tag, ok);
-    if (!publish_next_confirm(&s->client.publisher, &confirm)) return;
-    s->operation->confirm(s->arg, &confirm);
-    finish(s, RULE_DONE);
+    while (publish_next_confirm(&s->client.publisher, &confirm)) s->operation->confirm(s->arg, &confirm);
+    if (s->client.submitted && !confirms_outstanding(&s->client.publisher.confirms)) finish(s, RULE_DONE);
 }
 
 static void on_delivery(struct session *session, uint16_t channel, const struct session_delivery *delivery)

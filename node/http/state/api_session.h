@@ -18,10 +18,13 @@ struct api_client {
     struct principal principal;
     struct publisher publisher; /* Has the backend channel, once the vhost has been entered. */
     struct session_stats stats;
-    /* `start` sets this before it asks the broker something. The operation then ends with the broker's reply, confirm
-     * or piece; otherwise it ends when `start` returns. */
+    /* `start` sets this before it asks the broker something. The operation then ends with the broker's reply, last
+     * confirm or piece; otherwise it ends when `start` returns. */
     bool submitted;
 };
+
+/* Exempts the session's publishes from rules. `exemptions` has bits of enum publish_exemption. On the shard. */
+void api_client_exempt(struct api_client *c, unsigned exemptions);
 
 /* `arg` is that of api_session_start(). All functions but `start` may be NULL. */
 struct api_operation {

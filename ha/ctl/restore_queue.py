@@ -1,0 +1,119 @@
+"""`warrenctl restore FOLDER --queue NAME`: publishes one queue of a backup into a running cluster."""
+
+import json
+import pathlib
+import typing
+
+from . import backup_folder, backup_verify, escape, message_import
+from .call import Call
+from .formatters import Report
+from .integrity_text import plural
+from .message_import import Destination, Line
+from .outcome import DATA, TEMPORARY, Failure
+from .progress import Progress
+
+
+class QueueRestore:
+    def __init__(self, call: Call, folder: pathlib.Path) -> None:
+        self.call, self.folder, self.source = call, folder, str(call.option("queue"))
+        self.target = Destination(call.vhost, call.option("to", self.source))
+        self.name = escape.line(str(self.target.queue))
+        self.progress = Progress("restoring", call.quiet or call.formatter == "json")
+        self.total = self.stored = 0
+        self.is_declared = False
+        self.first_offset: int | None = None
+
+    def check_target(self) -> bool:
+        """Returns whether the target exists. Raises a Failure if it must not be filled."""
+        if not self.call.has_vhost():
+            raise Failure(f"the cluster has no vhost '{self.call.vhost}'; create it with warrenctl add_vhost", DATA)
+        queue = message_import.find_queue(self.call.api, self.target)
+        if queue is not None and not self.call.option("append") and queue.get("messages") != 0:
+            state = f"has {plural(queue['messages'], 'message')}" if "messages" in queue else "exists, and its length is not known"
+            raise Failure(f"queue '{self.name}' {state}. Restore into another queue with --to, or add --append", DATA)
+        return queue is not None
+
+    def verify(self) -> backup_verify.Summary:
+        summary = backup_verify.verify(self.folder)
+        self.call.api.connection.close()    # The node may have closed it meanwhile.
+        namesakes = {queue["vhost"]: queue["messages"] for queue in summary["queues"] if queue["name"] == self.source}
+        if self.call.vhost not in namesakes:
+            hint = f"it has one in vhost '{min(namesakes)}', which -p selects" if namesakes else \
+                f"'warrenctl backup verify {self.folder} --formatter json' lists its queues"
+            raise Failure(f"the backup has no queue '{self.source}' in vhost '{self.call.vhost}'; {hint}", DATA)
+        self.total = namesakes[self.call.vhost]
+        return summary
+
+    def _messages(self, export: typing.Iterable[bytes]) -> typing.Iterator[tuple[Line, int]]:
+        for text in export:
+            if not text.endswith(b"\n"):    # warrend has failed.
+                return
+            line = json.loads(text)
+            if line["type"] == "queue" and not self.check_target():
+                message_import.declare(self.call.api, self.target, line)
+                self.is_declared = True
+            elif line["type"] == "message":
+                if self.first_offset is None:
+                    self.first_offset = line.get("offset")
+                line["queue"] = self.target.queue
+                line.pop("queue_base64", None)
+                yield line, len(text)
+
+    def _failure(self, reason: str, code: int, unknown: int = 0) -> Failure:
+        doubt = f", and perhaps some of the next {unknown}" if unknown else ""
+        remedy = " Delete it before you repeat the command, or it will have them twice." if self.stored or unknown else ""
+        return Failure(f"the restore is incomplete: {reason}.\nQueue '{self.name}' has received the first {self.stored} of "
+                       f"{plural(self.total, 'message')}{doubt}.{remedy}", code)
+
+    def _publish(self, batch: list[Line]) -> None:
+        try:
+            failures = message_import.publish(self.call.api, batch)
+        except Failure as failure:
+            raise self._failure(failure.text, TEMPORARY, message_import.count_of(batch)) from None
+        self.stored += message_import.count_of(batch[:min(failures, default=len(batch))])
+        if failures:
+            raise self._failure(failures[min(failures)], DATA)
+        self.progress.count(self.stored, self.total)
+
+    def copy(self) -> None:
+        arguments = [f"--export-backup={self.folder}", f"--vhost={self.call.vhost}", f"--queue={self.source}"]
+        with backup_verify.start_warrend(arguments) as warrend:
+            assert warrend.stdout and warrend.stderr
+            try:
+                for batch in message_import.batches(self._messages(warrend.stdout)):
+                    self._publish(batch)
+            except BaseException:
+                warrend.kill()
+                raise
+            finally:
+                self.progress.end()
+            complaint = warrend.stderr.read()
+        if warrend.returncode:
+            failure = backup_verify.warrend_failure(warrend.returncode, complaint)
+            raise self._failure(failure.text, failure.code)
+        if self.stored != self.total:
+            raise self._failure("the backup has changed meanwhile", DATA)
+
+    def check_retention(self) -> None:
+        """A stream never refuses a message. It drops its oldest ones instead."""
+        queue = message_import.find_queue(self.call.api, self.target) or {}
+        if queue.get("type") == "stream" and queue.get("messages", self.total) < self.total:
+            raise Failure(f"all {self.total} messages were confirmed, but the retention of stream '{self.name}' keeps only the last "
+                          f"{queue['messages']}. To get all, declare a stream with higher limits, and restore into it with --to", DATA)
+
+
+def restore(call: Call, folder: pathlib.Path) -> Report:
+    """The caller holds the folder's lock."""
+    work = QueueRestore(call, folder)
+    message_import.check_serving(call.api)
+    work.check_target()     # Mistakes are reported before the long verification.
+    summary = work.verify()
+    work.copy()
+    work.check_retention()
+    lines = [f"Restored {plural(work.total, 'message')} from the backup of {backup_folder.time_of(summary)} into queue '{work.name}'."]
+    if work.is_declared:
+        lines.append("The queue was declared with its stored arguments. It has no bindings.")
+    if work.first_offset:
+        lines.append(f"The messages have new offsets. In the backup, the first had offset {work.first_offset}.")
+    return Report("\n".join(lines), {"result": "ok", "vhost": call.vhost, "queue": work.target.queue, "messages": work.total,
+                                     "declared": work.is_declared, "taken_at_ms": summary["taken_at_ms"]})

@@ -1,0 +1,70 @@
+"""`warrenctl standby export FILE --primary URL`: saves the messages that only a fenced site has."""
+
+import json
+import os
+import pathlib
+import tempfile
+import typing
+
+from . import backup, backup_folder, backup_verify, target
+from .call import Call
+from .formatters import Report
+from .integrity_text import plural
+from .outcome import DATA, BadUsage, Failure, Refused, TimedOut, Unreachable
+
+LAST_LINE_MAX = 256     # bytes
+
+Fork = dict[str, typing.Any]
+
+
+def fetch_fork(call: Call, timeline: int) -> Fork:
+    """Asks the new primary how far it had come when it took over."""
+    credentials = {key: call.option(f"primary-{key}") for key in ("username", "password") if call.option(f"primary-{key}") is not None}
+    api = target.open_api({**call.options, **credentials, "url": call.option("primary")}, call.option("primary"), call.timeout)
+    try:
+        return dict(api.get(f"/api/standby/fork?timeline={timeline}"))
+    except (Unreachable, TimedOut) as error:
+        raise Failure(f"the primary at {api.url} does not answer ({error.text}); check --primary", error.code) from None
+    except Refused as refused:
+        hint = ". For the primary, use --primary-username and --primary-password" if refused.status == 401 else ""
+        raise Failure(f"the primary at {api.url} has refused: {refused.text}{hint}") from None
+
+
+def write_export(call: Call, fork: Fork, timeline: int, scratch: pathlib.Path) -> int:
+    """Writes scratch/export, and returns the number of its messages."""
+    folder, marks = scratch / "backup", scratch / "fork.json"
+    backup.take(call, folder)
+    index = backup_folder.read_index(folder)
+    assert index
+    if index["cluster_id"] != fork["cluster_id"] or index["timeline"] != timeline:
+        raise Failure(f"the cluster at {call.option('primary')} did not take over from this site; check --primary", DATA)
+    marks.write_text(json.dumps(fork))
+    with open(scratch / "export", "x+b", opener=backup_folder.private) as file:
+        backup_verify.run_warrend([f"--export-backup={folder}", f"--after-fork={marks}"], file)
+        os.fsync(file.fileno())
+        file.seek(max(0, os.fstat(file.fileno()).st_size - LAST_LINE_MAX))
+        return int(json.loads(file.read().splitlines()[-1])["messages"])
+
+
+def run(call: Call) -> Report:
+    path = pathlib.Path(call.words[1])
+    if not call.option("primary"):
+        raise BadUsage("--primary is required: the management URL of a node of the site that has taken over.")
+    if os.path.lexists(path):
+        raise Failure(f"{path} exists; choose another file", DATA)
+    backup_verify.run_warrend(["--version"])    # A missing program is reported before the long copy.
+    status = call.api.get("/api/standby")
+    if status["role"] not in ("fenced", "demoted"):
+        raise Failure(f"this site's role is {status['role']}; run the command on the former primary, once it is fenced")
+    fork = fetch_fork(call, status["timeline"])
+    try:
+        with tempfile.TemporaryDirectory(prefix=f".{path.name}.", dir=path.parent) as scratch:
+            count = write_export(call, fork, status["timeline"], pathlib.Path(scratch))
+            os.rename(pathlib.Path(scratch) / "export", path)
+        backup_folder.sync_folder(path.parent)
+    except OSError as error:
+        raise Failure(f"cannot write {path}: {error.strerror}", DATA) from None
+    lines = [f"Exported {plural(count, 'message')} to {path}.",
+             *([f"To publish them, run on the primary: warrenctl standby import {path}"] if count else []),
+             "To make this site the standby, run: warrenctl standby follow --discard"]
+    return Report("\n".join(lines), {"result": "ok", "file": str(path), "messages": count})

@@ -1,0 +1,154 @@
+"""`warrenctl standby import FILE`: publishes a message export, and keeps what was not stored in FILE.remaining."""
+
+import codecs
+import collections
+import json
+import os
+import pathlib
+import typing
+
+from . import backup_folder, escape, message_import
+from .call import Call
+from .formatters import Report
+from .integrity_text import plural
+from .message_import import Destination, Line
+from .outcome import DATA, TEMPORARY, Failure, Refused
+from .progress import Progress
+
+REASONS_SHOWN = 10
+
+
+def _is_valid(line: typing.Any) -> bool:
+    if not isinstance(line, dict) or line.get("type") not in ("begin", "queue", "message", "end"):
+        return False
+    if line["type"] in ("begin", "end"):
+        return True
+    name = line.get("queue", line.get("to_exchange") if line["type"] == "message" else None)
+    return isinstance(line.get("vhost"), str) and isinstance(name, str) and isinstance(line.get("messages", 1), int)
+
+
+def read_lines(path: pathlib.Path) -> typing.Iterator[tuple[Line, int]]:
+    """Yields each line with its size. Takes the file as editors and shells save it."""
+    with open(path, "rb") as file:
+        is_utf16 = file.read(2) in (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
+    with open(path, encoding="utf-16" if is_utf16 else "utf-8-sig") as texts:
+        number = 0
+        try:
+            for number, text in enumerate(texts, 1):
+                if not text.strip():
+                    continue
+                if not _is_valid(line := json.loads(text)):
+                    raise ValueError()
+                message_import.body_of(line)
+                yield line, len(text)
+        except UnicodeError:
+            raise Failure(f"{path} is not a message export: it is not UTF-8 text", DATA) from None
+        except (ValueError, TypeError):
+            raise Failure(f"line {number} of {path} is not a line of a message export", DATA) from None
+
+
+class Import:
+    def __init__(self, call: Call, path: pathlib.Path) -> None:
+        self.call, self.path, self.remaining_path = call, path, pathlib.Path(f"{path}.remaining")
+        self.begin: Line = {}
+        self.queues: dict[Destination, Line] = {}
+        self.total = self.stored = self.unknown = 0
+        self.declared: list[Destination] = []
+        self.prepared: set[Destination] = set()
+        self.blocked: dict[Destination, str] = {}   # Later messages must not overtake one that has failed.
+        self.interruption: str | None = None        # after which nothing more is sent
+        self.reasons: collections.Counter[str] = collections.Counter()
+
+    def survey(self) -> None:
+        """Reads the whole file once, so that nothing is published from a damaged one."""
+        line: Line = {}
+        for line, _ in read_lines(self.path):
+            self.begin = self.begin or line
+            if self.begin["type"] != "begin":
+                raise Failure(f"{self.path} does not start with a line of type 'begin'; keep that line when you edit an export", DATA)
+            if line["type"] == "begin" and line.get("format") != message_import.FORMAT:
+                raise Failure(f"{self.path} has format {line.get('format')}; use a newer warrenctl", DATA)
+            if line["type"] == "queue":
+                self.queues[message_import.destination_of(line)] = line
+            elif line["type"] == "message":
+                self.total += message_import.count_of([line])
+        if line.get("type") != "end":
+            raise Failure(f"{self.path} is incomplete: its last line is not of type 'end'. Export the messages again", DATA)
+
+    def _prepare(self, destination: Destination) -> None:
+        self.prepared.add(destination)
+        try:
+            if destination in self.queues and message_import.find_queue(self.call.api, destination) is None:
+                message_import.declare(self.call.api, destination, self.queues[destination])
+                self.declared.append(destination)
+        except Refused as refused:
+            self.blocked[destination] = f"the queue cannot be declared: {refused.text}"
+
+    def _publish(self, batch: list[Line]) -> dict[int, str]:
+        """Returns, by position, why messages are not known to be stored."""
+        destination = message_import.destination_of(batch[0])
+        is_sent = False
+        try:
+            if not self.interruption and destination not in self.prepared:
+                self._prepare(destination)
+            if not self.interruption and destination not in self.blocked:
+                is_sent = True
+                failures = message_import.publish(self.call.api, batch)
+                if failures and destination.queue is not None:
+                    self.blocked[destination] = failures[min(failures)]
+                return failures
+        except (Failure, KeyboardInterrupt) as error:
+            self.interruption = f"the import was interrupted{f': {error.text}' if isinstance(error, Failure) else ''}"
+            self.unknown = message_import.count_of(batch) if is_sent else 0
+        return dict.fromkeys(range(len(batch)), self.interruption or self.blocked[destination])
+
+    def run(self, remaining: typing.TextIO) -> None:
+        def keep(line: Line) -> None:
+            remaining.write(json.dumps(line, separators=(",", ":")) + "\n")
+
+        progress = Progress("importing", self.call.quiet or self.call.formatter == "json")
+        for line in (self.begin, *self.queues.values()):
+            keep(line)
+        for batch in message_import.batches(item for item in read_lines(self.path) if item[0]["type"] == "message"):
+            vhost, queue = message_import.destination_of(batch[0])
+            failures = self._publish(batch)
+            place = "" if self.interruption else ("" if queue is None else f" for queue '{queue}'") + f" in vhost '{vhost}'"
+            for position, reason in sorted(failures.items()):
+                keep(batch[position])
+                self.reasons[f"{place}: {reason}"] += message_import.count_of([batch[position]])
+            self.stored += message_import.count_of(line for position, line in enumerate(batch) if position not in failures)
+            progress.count(self.stored, self.total)
+        progress.end()
+        keep({"type": "end", "messages": self.total - self.stored})
+        remaining.flush()
+        os.fsync(remaining.fileno())
+
+    def failure(self) -> Failure:
+        lines = [f"only {self.stored} of {plural(self.total, 'message')} were stored:",
+                 *(f"  {count}{escape.line(reason)}" for reason, count in self.reasons.most_common(REASONS_SHOWN)),
+                 *([f"  and {len(self.reasons) - REASONS_SHOWN} more reasons"] if len(self.reasons) > REASONS_SHOWN else []),
+                 f"The others are in {self.remaining_path}. Remove the cause, and import that file instead of this one."]
+        if self.unknown:
+            lines.append(f"Up to {self.unknown} of them may have been stored too, and would then arrive twice.")
+        return Failure("\n".join(lines), TEMPORARY if self.interruption else DATA)
+
+
+def run(call: Call) -> Report:
+    work = Import(call, pathlib.Path(call.words[1]))
+    try:
+        work.survey()
+        message_import.check_serving(call.api)
+        with open(work.remaining_path, "x", encoding="ascii", opener=backup_folder.private) as remaining:
+            work.run(remaining)
+        if work.stored != work.total:
+            raise work.failure()
+        work.remaining_path.unlink()
+    except FileExistsError:
+        raise Failure(f"{work.remaining_path} exists, so a part of this file has been imported before. Import that file instead, or "
+                      "delete it to publish all messages again", DATA) from None
+    except OSError as error:
+        raise Failure(f"{error.filename or work.remaining_path}: {error.strerror}. {plural(work.stored, 'message')} had been stored",
+                      DATA) from None
+    lines = [f"Imported {plural(work.stored, 'message')}.",
+             *(escape.line(f"Declared queue '{queue}' in vhost '{vhost}', without bindings.") for vhost, queue in work.declared)]
+    return Report("\n".join(lines), {"result": "ok", "messages": work.stored, "declared": [queue._asdict() for queue in work.declared]})

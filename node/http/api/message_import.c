@@ -1,0 +1,215 @@
+/* POST /api/cluster/messages/VHOST: takes messages in the form of an export (docs/reference/backup-tools.md). */
+#include <stdio.h>
+#include <time.h>
+
+#include "base/mem.h"
+#include "node/http/api/families.h"
+#include "node/http/api/handlers.h"
+#include "node/http/request/base64.h"
+#include "node/http/request/json_amqp.h"
+#include "node/http/request/json_properties.h"
+#include "node/http/state/caller.h"
+#include "node/http/state/message_import.h"
+#include "replication/store/run.h"
+#include "router/json.h"
+
+enum { IMPORT_MESSAGES_MAX = 4096, KEY_SIZE = 32 };
+
+/* Decodes the messages of one request. After a failure it has answered, and its functions do nothing. */
+struct decoder {
+    struct answer *answer;
+    bool has_failed;
+    size_t index; /* of the current message */
+    const json_t *line;
+    struct reader bodies; /* what follows the JSON in a binary request */
+    uint64_t now_ms;      /* wall time */
+    uint8_t **owned;      /* what the messages borrow */
+    size_t owned_count, owned_capacity;
+};
+
+static void fail(struct decoder *d, const char *key)
+{
+    if (!d->has_failed) answer_bad(d->answer, "message %zu: '%s' is missing or invalid", d->index + 1, key);
+    d->has_failed = true;
+}
+
+/* Takes over `bytes`. The data of the result is never NULL. */
+static struct slice keep(struct decoder *d, struct buf bytes)
+{
+    d->owned = mem_grow(d->owned, &d->owned_capacity, d->owned_count + 1, sizeof *d->owned);
+    d->owned[d->owned_count++] = bytes.data;
+    return bytes.size ? buf_slice(&bytes) : slice_str("");
+}
+
+/* The data of the result is NULL if the key is absent. */
+static struct slice read_base64(struct decoder *d, const char *key)
+{
+    const json_t *value = json_object_get(d->line, key);
+    struct buf bytes = {0};
+    if (!value) return (struct slice){0};
+    if (!json_is_string(value) || !base64_decode(&bytes, slice_json(value))) fail(d, key);
+    return keep(d, bytes);
+}
+
+/* The same for a name, whose exact bytes have precedence over its text. */
+static struct slice read_name(struct decoder *d, const char *key)
+{
+    char exact_key[KEY_SIZE];
+    const json_t *text = json_object_get(d->line, key);
+    snprintf(exact_key, sizeof exact_key, "%s_base64", key);
+    struct slice name = read_base64(d, exact_key);
+    if (!name.data) name = slice_json(text);
+    if (name.size > UINT8_MAX || (text && !json_is_string(text))) fail(d, key);
+    return name;
+}
+
+static struct slice read_properties(struct decoder *d)
+{
+    struct slice exact = read_base64(d, "properties_base64");
+    const json_t *object = json_object_get(d->line, "properties");
+    struct buf headers = {0}, encoded = {0};
+    struct amqp_properties_brief brief;
+    if (exact.data && amqp_properties_brief(exact, &brief)) fail(d, "properties_base64");
+    if (object && !json_is_object(object)) fail(d, "properties");
+    if (exact.data || d->has_failed) return exact;
+    d->has_failed = !properties_of_json(object, &headers, &encoded, d->answer);
+    buf_close(&headers);
+    return keep(d, encoded);
+}
+
+static struct slice read_body(struct decoder *d)
+{
+    const json_t *size = json_object_get(d->line, "body_size");
+    if (!size) return read_base64(d, "body_base64");
+    bool fits = json_is_integer(size) && (uint64_t)json_integer_value(size) <= reader_left(&d->bodies);
+    if (!fits) fail(d, "body_size");
+    return fits && json_integer_value(size) ? reader_bytes(&d->bodies, (size_t)json_integer_value(size))
+                                            : slice_str("");
+}
+
+static void read_content(struct decoder *d, struct content *content)
+{
+    struct amqp_value key;
+    content->exchange = read_name(d, "exchange");
+    content->routing_key = read_name(d, "routing_key");
+    content->properties = read_properties(d);
+    content->bcc = read_base64(d, "bcc_base64");
+    if (!content->exchange.data) content->exchange = slice_str("");
+    if (!content->routing_key.data) content->routing_key = slice_str("");
+    struct reader keys = reader_of(content->bcc);
+    while (amqp_array_next(&keys, &key)) continue;
+    if (keys.failed) fail(d, "bcc_base64");
+}
+
+static void read_entry(struct decoder *d, struct imported_message *m)
+{
+    struct slice filter = read_base64(d, "filter_base64");
+    struct reader r = reader_of(m->batch.entries);
+    struct run_entry entry;
+    if (!run_entry_next(&r, &entry) || reader_left(&r)) fail(d, "entry_base64");
+    m->batch_messages = entry.messages;
+    if (json_is_true(json_object_get(d->line, "has_original_properties"))) {
+        struct buf originals = {0};
+        buf_put_varint(&originals, 0);
+        buf_put_counted(&originals, m->content.properties);
+        m->batch.originals = keep(d, originals);
+    }
+    if (filter.data && filter.size != sizeof m->batch.filter) fail(d, "filter_base64");
+    if (!filter.data || d->has_failed) return;
+    memcpy(m->batch.filter, filter.data, sizeof m->batch.filter);
+    m->batch.flags = APPEND_VALUED | (json_is_true(json_object_get(d->line, "unfiltered")) ? APPEND_UNVALUED : 0);
+}
+
+/* A message that is overdue still passes through its exchange, which then marks its delay as over. */
+static uint64_t read_delay_ms(struct decoder *d)
+{
+    const json_t *due = json_object_get(d->line, "due_at_ms");
+    json_int_t due_ms = json_integer_value(due);
+    if (!json_is_integer(due) || due_ms > (json_int_t)d->now_ms + AMQP_DELAY_MS_MAX) fail(d, "due_at_ms");
+    return due_ms > (json_int_t)d->now_ms ? (uint64_t)due_ms - d->now_ms : 1;
+}
+
+static void read_message(struct decoder *d, struct imported_message *m)
+{
+    struct slice kind = slice_json(json_object_get(d->line, "kind"));
+    m->queue = read_name(d, "queue");
+    m->to_exchange = read_name(d, "to_exchange");
+    if (!m->queue.data == !m->to_exchange.data) fail(d, "queue");
+    m->content.body = read_body(d);
+    m->batch.entries = read_base64(d, "entry_base64");
+    if (m->content.body.data) read_content(d, &m->content);
+    else if (!m->batch.entries.data) fail(d, "body_base64");
+    if (m->batch.entries.data) read_entry(d, m);
+    if (slice_is(kind, "delayed")) m->delay_ms = read_delay_ms(d);
+    if (slice_is(kind, "half") && !(m->half_user = read_name(d, "user")).data) fail(d, "user");
+}
+
+static uint64_t wall_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+static json_t *outcome_json(const struct import_item *items, size_t count)
+{
+    json_t *failed = json_array();
+    for (size_t i = 0; i < count; i++)
+        if (items[i].failure)
+            json_array_append_new(failed, json_pack("{s:o, s:o}", "index", json_number(i), "reason",
+                                                    json_slice(slice_str(items[i].failure))));
+    return json_pack("{s:o, s:o}", "stored", json_number(count - json_array_size(failed)), "failed", failed);
+}
+
+static void import(struct request *r, struct import_item *items, size_t count, struct answer *a)
+{
+    struct api_session *s = api_session_open(r, r->captures[0]);
+    struct refusal why;
+    if (operation_import(s, items, count, &why)) answer_json(a, outcome_json(items, count));
+    else answer_refusal(a, &why);
+    api_session_close(s);
+}
+
+/* A binary request has one line of JSON, and then the bodies. Parsing them as JSON strings is five times slower. Returns
+ * NULL if the JSON is invalid. */
+static json_t *parse_request(const struct request *r, struct reader *bodies)
+{
+    const char *type = request_header(r, "Content-Type");
+    bool is_binary = type && !strcmp(type, "application/octet-stream");
+    const uint8_t *line_end = is_binary && r->bytes.size ? memchr(r->bytes.data, '\n', r->bytes.size) : NULL;
+    struct buf text = {0};
+    struct err err;
+    *bodies = reader_of(buf_slice(&r->bytes));
+    buf_put_slice(&text, reader_bytes(bodies, line_end ? (size_t)(line_end - r->bytes.data) + 1 : r->bytes.size));
+    json_t *request = json_of_file(&text, &err);
+    buf_close(&text);
+    return request;
+}
+
+static void decode_and_import(struct request *r, const json_t *lines, struct decoder *d)
+{
+    size_t count = json_array_size(lines);
+    struct import_item *items = mem_zalloc((count + 1) * sizeof *items);
+    for (; d->index < count && !d->has_failed; d->index++) {
+        d->line = json_array_get(lines, d->index);
+        read_message(d, &items[d->index].message);
+    }
+    if (!d->has_failed && reader_left(&d->bodies))
+        answer_bad(d->answer, "the request is longer than the sum of its messages' 'body_size'");
+    else if (!d->has_failed) import(r, items, count, d->answer);
+    for (size_t i = 0; i < count; i++) mem_free(items[i].failure);
+    for (size_t i = 0; i < d->owned_count; i++) mem_free(d->owned[i]);
+    mem_free(d->owned);
+    mem_free(items);
+}
+
+void api_messages_import(struct request *r, struct answer *a)
+{
+    struct decoder d = {.answer = a, .now_ms = wall_ms()};
+    if (!vhost_answer(r, r->captures[0], a)) return;
+    json_t *request = parse_request(r, &d.bodies);
+    const json_t *lines = json_object_get(request, "messages");
+    if (json_is_array(lines) && json_array_size(lines) <= IMPORT_MESSAGES_MAX) decode_and_import(r, lines, &d);
+    else answer_bad(a, "the request must be a JSON object with a list of at most %d 'messages'", IMPORT_MESSAGES_MAX);
+    json_decref(request);
+}

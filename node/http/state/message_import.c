@@ -1,0 +1,95 @@
+#include "node/http/state/message_import.h"
+
+#include "base/mem.h"
+#include "node/http/state/operations.h"
+#include "node/port/connections.h"
+#include "router/members.h"
+
+static const char queue_refused[] =
+    "the queue refused the message: it is at its length limit, is paused, or has been deleted";
+static const char half_refused[] = "the half message was refused: its transaction has ended or has another message, or "
+                                   "too many transactions are open";
+
+struct importing {
+    struct import_item *items;
+    size_t count, next;
+    struct import_item **sent; /* by tag, minus one */
+    size_t sent_count;
+    const char *queue_failure; /* of the first message for a queue that could not be sent */
+    uint64_t link_id;
+    bool is_ordered;
+};
+
+static void end_message(void *arg, const struct confirm *confirm)
+{
+    struct importing *i = arg;
+    CHECK(confirm->tag - 1 < i->sent_count);
+    struct import_item *item = i->sent[confirm->tag - 1];
+    if (confirm->outcome != CONFIRM_STORED)
+        item->failure = mem_strdup(item->message.half_user.data ? half_refused : queue_refused);
+}
+
+/* The ordered port of a link gives the guarantees that an import needs (node/queue/link_port.h). Half messages do not
+ * depend on each other, so they go without the order. */
+static void choose_order(struct api_client *c, struct importing *i, bool is_ordered)
+{
+    const struct backend *backend = c->principal.backend;
+    if (i->link_id && i->is_ordered == is_ordered) return;
+    while (!i->link_id) backend->random_bytes(backend->self, &i->link_id, sizeof i->link_id);
+    backend->link(backend->self, c->publisher.channel, i->link_id, is_ordered);
+    i->is_ordered = is_ordered;
+}
+
+static enum rule_result send_message(struct api_client *c, struct importing *i, struct import_item *item)
+{
+    const struct imported_message *m = &item->message;
+    struct refusal refusal;
+    if (m->queue.data && i->queue_failure) {
+        item->failure = mem_strdup(i->queue_failure);
+        return RULE_DONE;
+    }
+    choose_order(c, i, !m->half_user.data);
+    enum rule_result result = operation_check_frame(&c->principal, "properties", m->content.properties, &refusal);
+    if (result == RULE_DONE) result = publish_import(&c->publisher, m, shard_now_ms(c->shard), &refusal);
+    if (result == RULE_DONE) i->sent[i->sent_count++] = item;
+    if (result != RULE_REFUSED) return result;
+    item->failure = mem_strdup(refusal_reason(&refusal));
+    if (m->queue.data) i->queue_failure = item->failure;
+    return RULE_DONE;
+}
+
+static enum rule_result check_start(struct api_client *c, struct refusal *refusal)
+{
+    const char *alarm = alarm_reason(c->shard);
+    if (alarm) return rule_refuse(refusal, REFUSED_PRECONDITION, "publishers are blocked (%s)", alarm);
+    if (topology_level(access_topology(&c->principal)) >= LEVEL_OF_LINKS) return RULE_DONE;
+    rule_refuse(refusal, REFUSED_PRECONDITION, "importing messages requires feature level %d; upgrade all nodes first",
+                LEVEL_OF_LINKS);
+    return access_when_current(&c->principal, RULE_REFUSED);
+}
+
+/* After RULE_WAIT, this continues with the message that had to wait. */
+static enum rule_result start_import(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    struct importing *i = arg;
+    struct confirm confirm;
+    enum rule_result result = i->next ? RULE_DONE : check_start(c, refusal);
+    if (result != RULE_DONE) return result;
+    api_client_exempt(c, EXEMPT_FROM_SEQUENCES | EXEMPT_FROM_KEYS | EXEMPT_FROM_DROP_HEAD);
+    for (; i->next < i->count; i->next++)
+        if (send_message(c, i, &i->items[i->next]) == RULE_WAIT) return RULE_WAIT;
+    while (publish_next_confirm(&c->publisher, &confirm)) end_message(i, &confirm);
+    c->submitted = confirms_outstanding(&c->publisher.confirms) > 0;
+    return RULE_DONE;
+}
+
+bool operation_import(struct api_session *s, struct import_item *items, size_t count, struct refusal *refusal)
+{
+    static const struct api_operation operation = {.start = start_import, .confirm = end_message};
+    struct importing i = {
+        .items = items, .count = count, .sent = mem_alloc((count + 1) * sizeof(struct import_item *))};
+    bool is_done = api_session_run(s, &operation, &i, refusal);
+    mem_free(i.sent);
+    if (!is_done && i.sent_count) refusal->code = REFUSED_OUTCOME_UNKNOWN;
+    return is_done;
+}

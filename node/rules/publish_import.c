@@ -1,0 +1,112 @@
+#include "node/rules/publish_import.h"
+
+#include "node/rules/declare.h"
+#include "node/rules/publish_internal.h"
+
+struct import {
+    struct publisher *publisher;
+    const struct imported_message *message;
+    struct amqp_properties_brief brief;
+    struct publish_request request;
+    struct publish_plan plan;
+    struct route route;
+};
+
+static enum rule_result check_content(struct import *i, struct refusal *refusal)
+{
+    struct principal *p = i->publisher->principal;
+    const struct content *content = &i->message->content;
+    struct publish *publish = &i->plan.message.publish;
+    if (!content->properties.size)
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "only a stream can take a compressed batch of messages");
+    if (amqp_properties_brief(content->properties, &i->brief))
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "cannot decode the properties of the message");
+    i->brief.flags &= (uint16_t)~AMQP_HAS_USER_ID;
+    i->request = (struct publish_request){.exchange = i->message->to_exchange,
+                                          .routing_key = content->routing_key,
+                                          .properties = content->properties,
+                                          .body = content->body,
+                                          .brief = &i->brief};
+    *publish = (struct publish){.vhost = access_vhost(p),
+                                .content = *content,
+                                .flags = i->brief.delivery_mode == AMQP_DELIVERY_PERSISTENT ? ENQUEUE_PERSISTENT : 0,
+                                .priority = i->brief.priority,
+                                .ttl_ms = UINT64_MAX};
+    bool is_marked = amqp_marks_find(i->brief.headers, &i->plan.marks);
+    if (i->message->delay_ms) i->plan.marks.delay_ms = i->message->delay_ms;
+    if (i->plan.marks.delay_ms > AMQP_DELAY_MS_MAX) i->plan.marks.delay_ms = 0; /* as for a dead letter */
+    if (is_marked || i->message->delay_ms) publish->marks = &i->plan.marks;
+    enum rule_result result = publish_check_size(p, content->body.size, refusal);
+    return result == RULE_DONE ? publish_check_properties(p, &i->request, &publish->ttl_ms, refusal) : result;
+}
+
+static enum rule_result route_by_exchange(struct import *i, struct refusal *refusal)
+{
+    struct principal *p = i->publisher->principal;
+    const struct imported_message *m = i->message;
+    struct route_query query = {.vhost = access_vhost(p),
+                                .exchange = m->to_exchange,
+                                .routing_key = m->content.routing_key,
+                                .headers = i->brief.headers,
+                                .properties = m->content.properties,
+                                .further = {publish_copy_keys(i->brief.headers, "CC"), m->content.bcc},
+                                .delayed = i->plan.marks.delay_ms > 0,
+                                .no_store = i->plan.marks.no_store};
+    enum rule_result result = RULE_DONE;
+    if (access_has_topic_permissions(p, m->to_exchange))
+        result = publish_check_keys(p, m->to_exchange, &i->request, refusal);
+    if (result == RULE_DONE) result = access_when_current(p, RULE_DONE); /* A store cannot tell that it is deleted. */
+    if (result != RULE_DONE) return result;
+    p->backend->random_bytes(p->backend->self, &query.random, sizeof query.random);
+    if (!route_find(access_topology(p), &query, &i->route))
+        return declare_refuse_missing(p, RESOURCE_EXCHANGE, m->to_exchange, refusal);
+    if (m->half_user.data || !route_goes_nowhere(&i->route)) return RULE_DONE;
+    return rule_refuse(refusal, REFUSED_NOT_FOUND, "exchange '%.*s' in vhost '%.*s' has no route for the message",
+                       SLICE_ARG(m->to_exchange), SLICE_ARG(p->vhost));
+}
+
+/* The transaction stays its user's, so that the application can still end it. */
+static enum rule_result route_to_transaction(struct import *i, struct refusal *refusal)
+{
+    struct principal *p = i->publisher->principal;
+    enum rule_result result = publish_half_check(p, &i->request, &i->plan.half, refusal);
+    if (result != RULE_DONE) return result;
+    if (i->plan.half.verb != AMQP_HALF_KEEP)
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "the half message lacks the header x-half-message");
+    publish_half_route(p, &i->request, &i->plan);
+    i->plan.half_command.user = i->message->half_user;
+    return RULE_DONE;
+}
+
+static enum rule_result send_content(struct publisher *publisher, const struct imported_message *message,
+                                     const struct queue_record *queue, uint64_t now_ms, struct refusal *refusal)
+{
+    struct import i = {.publisher = publisher, .message = message};
+    i.plan.message.route = &i.route;
+    if (queue) route_add_queue(&i.route, queue);
+    enum rule_result result = check_content(&i, refusal);
+    if (result == RULE_DONE && !queue) result = route_by_exchange(&i, refusal);
+    if (result == RULE_DONE && !queue && message->half_user.data) result = route_to_transaction(&i, refusal);
+    if (result == RULE_DONE) publish_send(publisher, &i.plan.message, now_ms);
+    route_close(&i.route);
+    return result;
+}
+
+enum rule_result publish_import(struct publisher *publisher, const struct imported_message *message, uint64_t now_ms,
+                                struct refusal *refusal)
+{
+    struct principal *p = publisher->principal;
+    const struct queue_record *queue = NULL;
+    struct slice exchange = message->queue.data ? slice_str("") : message->to_exchange;
+    enum rule_result result = access_check(p, AUTH_WRITE, RESOURCE_EXCHANGE, exchange, refusal);
+    if (result == RULE_DONE && message->queue.data)
+        result = declare_find_queue(p, message->queue, QUEUE_USE_INSPECT, &queue, refusal);
+    if (result != RULE_DONE) return result;
+    if (!queue || !queue->is_log || !message->batch.entries.size)
+        return send_content(publisher, message, queue, now_ms, refusal);
+    struct command_append batch = message->batch;
+    batch.queue = queue->id;
+    result = publish_check_size(p, batch.entries.size, refusal);
+    if (result == RULE_DONE) publish_append(publisher, queue->group, &batch, message->batch_messages, now_ms);
+    return result;
+}

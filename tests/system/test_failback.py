@@ -1,0 +1,92 @@
+"""Failback: the messages that only a fenced site has are exported, and imported into the new primary."""
+
+from __future__ import annotations
+
+import json
+import os
+from typing import Any
+
+import kit
+from test_backup_tools import DATA, HOUR_MS, STREAM, USAGE, body_of, declare_delayed_exchange, depth, messages_of
+from test_standby import Site, drain, pair, two_sites, wait_caught_up
+
+
+def publish_every_kind(connection: Any, label: str) -> None:
+    """Each body is the label and the message's kind."""
+    def body(kind: str) -> list[bytes]:
+        return [f"{label} {kind}".encode()]
+
+    kit.publish(connection, "orders", body("low"))
+    kit.publish(connection, "orders", body("high"), priority=3)
+    kit.publish(connection, "events", body("stream"))
+    kit.publish(connection, "", body("delayed"), "later", headers={"x-delay": HOUR_MS})
+    kit.publish(connection, "orders", body("half"), headers={"x-half-message": label})
+    kit.publish(connection, "dying", body("dead"))
+    connection.send(1, "basic.reject", delivery_tag=kit.get(connection, "dying", no_ack=False).fields["delivery_tag"])
+    kit.check_equal(kit.get(connection, "dying"), None, "the queue after the rejection")
+
+
+def fork(a: Site, b: Site) -> None:
+    """Site B takes over while site A is down. A has gone on before that, and is fenced when it returns."""
+    with kit.connected(a.first) as connection:
+        kit.declare(connection, "orders", arguments={"x-max-priority": 3})
+        kit.declare(connection, "events", arguments=STREAM)
+        kit.declare(connection, "dying", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "full",
+                                                    "x-dead-letter-strategy": "at-least-once"})
+        kit.declare(connection, "full", arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
+        declare_delayed_exchange(connection, "orders")
+        publish_every_kind(connection, "before")
+        wait_caught_up(a, b)
+        kit.terminate(*b.nodes)
+        publish_every_kind(connection, "lost")
+        kit.declare(connection, "only-a")
+        kit.publish(connection, "only-a", [b"acked", b"lost new"])
+        kit.get(connection, "only-a")
+    kit.terminate(*a.nodes)
+    b.start()
+    b.wait_healthy("member")
+    b.ctl("standby", "failover", "--yes")
+    b.wait_healthy()
+    with kit.connected(b.first) as connection:
+        kit.declare(connection, "only-b")   # It gets the ID that "only-a" has on the other site.
+        kit.publish(connection, "only-b", kit.numbered(3))
+        publish_every_kind(connection, "after")
+    a.start()
+    a.wait(role="fenced")
+
+
+def test_export_and_import() -> None:
+    """A fenced site exports exactly the messages that it took after the fork, and the new primary imports them."""
+    os.environ["WARREN_BINARY"] = str(kit.binary())
+    with two_sites(1, 3) as (a, b):
+        path, primary = a.made.dir / "lost.jsonl", f"http://127.0.0.1:{b.first.http_port}"
+        pair(a, b)
+        a.api("GET", "/standby/fork", expect=409)
+        a.refuses("once it is fenced", "export", path, "--primary", primary)
+        fork(a, b)
+        b.api("GET", "/standby/fork?timeline=7", expect=409)
+        a.refuses("--primary is required", "export", path, code=USAGE)
+        a.refuses("has not taken over", "export", path, "--primary", f"http://127.0.0.1:{a.first.http_port}")
+        a.refuses("--primary-username", "export", path, "--primary", primary, "--primary-password", "wrong")
+
+        before = set(path.parent.iterdir())
+        said = a.ctl("standby", "export", path, "--primary", primary)
+        kit.check_equal((set(path.parent.iterdir()) - before, path.stat().st_mode & 0o777), ({path}, 0o600), "the new files")
+        lines = messages_of([json.loads(text) for text in path.read_text().splitlines()])
+        kit.check_equal(sorted((body_of(line), line["kind"], line.get("queue", line.get("to_exchange"))) for line in lines), [
+            (b"lost dead", "forwarded", "full"), (b"lost delayed", "delayed", "later"), (b"lost half", "half", ""),
+            (b"lost high", "queued", "orders"), (b"lost low", "queued", "orders"), (b"lost new", "queued", "only-a"),
+            (b"lost stream", "stream", "events")], "the exported messages")
+        kit.check("Exported 7 messages" in said, said)
+        a.refuses("exists", "export", path, "--primary", primary, code=DATA)
+        a.refuses("nothing was published", "import", path)
+
+        said = b.ctl("standby", "import", path, code=DATA)
+        kit.check("only 6 of 7" in said and "1 for queue 'full'" in said, said)
+        kit.check_equal(kit.bodies_of(drain(b, "orders")),
+                        [f"{label} {kind}".encode() for kind in ("high", "low") for label in ("before", "after", "lost")], "the orders")
+        kit.check_equal((kit.bodies_of(drain(b, "only-a")), depth(b.first, "events")), ([b"lost new"], 3), "the other queues")
+        kit.check_equal(sorted(half["id"] for half in b.api.get("/half-messages")), ["after", "before", "lost"], "the transactions")
+
+        kit.terminate(*b.nodes[1:])
+        kit.wait_for("the marks are refused without all leaders", lambda: b.api("GET", "/standby/fork").status == 503)
