@@ -8,7 +8,7 @@ from .integrity_text import integrity_summary
 from .nodes import in_sections
 from .outcome import Failure, Refused, Unreachable
 from .progress import Progress
-from .standby_text import status_lines
+from .standby_text import as_data, status_lines
 
 SECTION = "Cluster"
 MOVE_TIMEOUT = 600.0
@@ -71,7 +71,7 @@ def cluster_status(call):
         ("Listeners", [f"Node: {node}, i{facts.listener_line(listener)[1:]}"
                        for node, there in data["listeners"].items() for listener in there] or ["(none)"]),
         ("Feature flags", flags or ["(none)"])]
-    return Report(in_sections(sections), data)
+    return Report(in_sections(sections), {**data, "standby": as_data(data["standby"])} if "standby" in data else data)
 
 
 def tag_lines(tags):

@@ -14,7 +14,7 @@ from .formatters import Report
 from .joining import post_with_retries
 from .outcome import DATA, TEMPORARY, BadUsage, Failure, Refused, TimedOut, Unreachable
 from .progress import Progress
-from .standby_text import age_lines, copy_progress, is_heard, status_lines
+from .standby_text import age_lines, as_data, copy_progress, is_heard, status_lines
 
 PATH = "/api/standby"
 TIMEOUT = 120.0
@@ -30,7 +30,7 @@ Status = dict[str, typing.Any]
 
 
 def report(status: Status, *lines: str) -> Report:
-    return Report("\n".join(lines), status)
+    return Report("\n".join(lines), as_data(status))
 
 
 def say(text: str) -> None:

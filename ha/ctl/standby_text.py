@@ -3,9 +3,18 @@
 import time
 import typing
 
-HEARD_MS = 5000     # A site that has been silent for longer counts as not responding.
+from .values import NULL
+
+HEARD_MS = 2000     # A site that has been silent for longer counts as not responding.
 
 Status = dict[str, typing.Any]
+
+
+def as_data(value: typing.Any) -> typing.Any:
+    """Keeps the API's nulls, which --formatter json would print as empty strings."""
+    if isinstance(value, dict):
+        return {key: as_data(item) for key, item in value.items()}
+    return [as_data(item) for item in value] if isinstance(value, list) else NULL if value is None else value
 
 
 def duration(ms: int) -> str:

@@ -90,8 +90,13 @@ def _quoted(text):
 
 # JSON
 
+NULL = Atom("null")     # JSON's null, for Warren's own commands
+
+
 def plain(value):
     """What json.dumps() may have."""
+    if value is NULL:
+        return None
     if value is None:
         return ""
     if isinstance(value, Arguments):

@@ -5,9 +5,11 @@
 #include "node/http/api/families.h"
 #include "node/http/api/streams.h"
 #include "node/http/definitions/boot.h"
+#include "node/http/request/json_amqp.h"
 #include "node/http/request/view.h"
 #include "node/http/routes.h"
 #include "node/http/state/quorum.h"
+#include "node/http/state/site.h"
 #include "node/http/stats/exchange_stats.h"
 #include "node/http/stats/flows.h"
 #include "node/http/stats/history.h"
@@ -54,6 +56,7 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "integrity")) return integrity_of_question(h, rest, false);
     if (slice_is(word, "start scrub")) return integrity_of_question(h, rest, true);
     if (slice_is(word, "standby")) return standby_here(h);
+    if (slice_is(word, "held messages")) return json_number(site_held_messages(h));
     if (slice_is(word, "moves")) return moves_here(h);
     if (slice_is(word, "links")) return links_here(h);
     if (slice_is(word, "move messages")) {

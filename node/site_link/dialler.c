@@ -21,7 +21,9 @@ static void set_failure(struct site_link *l, const struct err *failure)
 
 static void on_opened(void *self)
 {
-    set_failure(self, &(struct err){0});
+    struct site_link *l = self;
+    l->dialler.reported = SITE_UNREACHABLE;
+    set_failure(l, &(struct err){0});
 }
 
 static void on_received(void *self, struct blob *message)
@@ -41,7 +43,12 @@ static void on_ended(void *self, enum site_failure failure, const char *detail)
     const char *address = d->peers.addresses[d->at];
     struct err why;
     site_failure_explain(&why, failure, address, detail);
-    set_failure(l, &why);
+    /* One peer that is down must not hide that the others have a different secret. */
+    if (failure >= d->reported || d->at == d->reported_at) {
+        d->reported = failure;
+        d->reported_at = d->at;
+        set_failure(l, &why);
+    }
     if (d->is_announced)
         site_link_note(l, SITE_NOTE_WARN, "standby disconnected peer=\"%s\" reason=\"%s\"", address, detail);
     else if (site_link_may_note(l, &d->noted_ms[failure]))

@@ -25,8 +25,8 @@ void site_failure_explain(struct err *err, enum site_failure failure, const char
     switch (failure) {
     case SITE_UNREACHABLE:
         err_set(err, ERR_CLOSED,
-                "cannot reach the other site at %s: %s; a site listens on standby.listen only after warrenctl standby "
-                "enable or follow, so check that, the address and the firewall",
+                "cannot reach the other site at %s: %s; check the address, the firewall, and that the site is running "
+                "and has been paired by warrenctl standby enable or follow",
                 address, detail);
         break;
     case SITE_NOT_A_SITE:

@@ -37,7 +37,7 @@ void site_link_take(struct site_link *l, site_message_cb each, void *arg);
 struct site_link_status {
     bool listens;
     struct err listen_failure; /* code 0: none */
-    struct err dial_failure;   /* why the last attempt has failed; code 0 while a dialled connection is open */
+    struct err dial_failure;   /* why it cannot connect; code 0 while a dialled connection is open */
 };
 void site_link_status(struct site_link *l, struct site_link_status *status);
 

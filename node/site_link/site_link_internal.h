@@ -27,6 +27,8 @@ struct site_dialler {
     struct site_connection *connection;
     struct loop_timer *timer;
     bool is_announced; /* The log says that the connection is open. */
+    enum site_failure reported; /* the failure in the status */
+    unsigned reported_at;       /* and its peer */
     uint64_t noted_ms[SITE_WRONG_SECRET + 1];
 };
 

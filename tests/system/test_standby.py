@@ -261,6 +261,7 @@ def test_restart_awaits_confirmation() -> None:
         a.refuses("no standby is connected", "switchover")
         a.ctl("standby", "disable")
         a.wait(role="alone", peers=[])
+        check_equal(json.loads(a.ctl("standby", "status", "--formatter", "json"))["rpo_ms"], None, "the RPO in JSON")
         kit.wait_for("the port is closed", lambda: socket.socket().connect_ex(("127.0.0.1", a.base + 1)))
 
 
@@ -301,6 +302,12 @@ def test_mistakes_change_nothing() -> None:
             "peers": [a.peers], "secret": b.secret.read_text()}).status == 502)
         b.secret.write_bytes(b"\xef\xbb\xbf" + a.secret.read_bytes().strip() + b" \r\n")
         b.ctl("standby", *follow[:-1], b.secret)
+        b.made.dir.joinpath("secret").write_text(a.made.dir.joinpath("secret").read_text())
+        kit.terminate(b.first)
+        b.start()
+        b.wait_healthy("member")
+        said = b.ctl("join_cluster", f"127.0.0.1:{a.first.link_port}", code=UNAVAILABLE)
+        check("role standby" in said, f"a standby without messages joins another cluster: {said}")
 
         b.api.put("/users/watcher", {"password": "secret", "tags": "monitoring"})
         watcher = Api(b.first, "watcher", "secret")

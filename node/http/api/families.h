@@ -64,7 +64,7 @@ json_t *audit_here(struct http *h);  /* this node's audit trail, oldest first */
 bool event_exchange_exists(struct http *h);
 /* This node's part of the list of damaged messages, and one step of a discard. The step is NULL for a bad question. */
 json_t *damaged_messages_here(struct http *h);
-/* standby.c: a list with one item, which says whether this node listens for the other site and holds messages */
+/* standby.c: a list with one item, which says whether this node listens for the other site */
 json_t *standby_here(struct http *h);
 json_t *damaged_messages_discard_here(struct http *h, const json_t *question);
 json_t *halves_here(struct http *h);      /* half messages of groups that this node leads */

@@ -10,15 +10,12 @@
 #include "node/http/api/handlers.h"
 #include "node/http/request/base64.h"
 #include "node/http/request/json_amqp.h"
-#include "node/http/state/peers.h"
 #include "node/http/state/restore_inbox.h"
 #include "node/http/state/site.h"
 
 enum {
     EXCHANGE_WANTED_MAX = 256, /* ranges in one reply */
     EXCHANGE_WAIT_MS = 100,    /* for the first of them; it is also how late the client learns of the end */
-    EMPTY_CHECKS = 10,         /* A follower may still hold messages that its leader has deleted. */
-    EMPTY_CHECK_INTERVAL_MS = 100,
 };
 
 /* --- the state --- */
@@ -74,31 +71,7 @@ void api_restore_get(struct request *r, struct answer *a)
 
 static void carry_out(struct request *r, const struct standby_request *request, struct answer *a)
 {
-    struct err err;
-    int code = site_submit(r->http, request, &err);
-    if (code == ERR_REFUSED) answer_error(a, 409, "conflict", err.text);
-    else if (code) answer_error(a, 503, "service_unavailable", err.text);
-    else answer_json(a, progress_json(r->http));
-}
-
-static bool holds_messages_now(struct http *h)
-{
-    json_t *nodes = peers_list(h->peers, standby_here(h), "standby");
-    bool holds = false;
-    for (size_t i = 0; i < json_array_size(nodes); i++)
-        holds |= json_integer_value(json_object_get(json_array_get(nodes, i), "messages")) > 0;
-    json_decref(nodes);
-    return holds;
-}
-
-/* Half messages and delayed messages need no queue, so the topology does not show them. */
-static bool holds_messages(struct http *h)
-{
-    for (unsigned i = 1; holds_messages_now(h); i++) {
-        if (i == EMPTY_CHECKS) return true;
-        nanosleep(&(struct timespec){.tv_nsec = EMPTY_CHECK_INTERVAL_MS * 1000000L}, NULL);
-    }
-    return false;
+    if (site_submit(r->http, request, a)) answer_json(a, progress_json(r->http));
 }
 
 static bool cut_of(struct request *r, uint64_t *cut, struct answer *a)
@@ -124,7 +97,7 @@ void api_restore_start(struct request *r, struct answer *a)
     request.base.timeline = (uint32_t)timeline;
     request.base.group_count = (uint32_t)group_count;
     request.level = (uint16_t)level;
-    if (progress_of(r->http).role == SITE_ALONE && holds_messages(r->http))
+    if (progress_of(r->http).role == SITE_ALONE && site_holds_messages(r->http))
         answer_error(a, 409, "conflict",
                      "the cluster is not empty: it holds queued, delayed or half messages, which a restore would "
                      "delete; restore into a new cluster");

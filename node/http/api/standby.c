@@ -75,31 +75,19 @@ void api_standby_get(struct request *r, struct answer *a)
     answer_json(a, status_json(r->http));
 }
 
-/* --- what every node knows for itself --- */
+/* --- the nodes' listeners --- */
 
 json_t *standby_here(struct http *h)
 {
     struct site_view v;
     site_view_read(h, &v);
-    return json_pack("[{s:s, s:b, s:o, s:o}]", "node", node_settings(h->params.node)->name, "listens", v.link.listens,
-                     "listen_problem", text_or_null(v.link.listen_failure.text), "messages",
-                     json_number(site_held_messages(h)));
+    return json_pack("[{s:s, s:b, s:o}]", "node", node_settings(h->params.node)->name, "listens", v.link.listens,
+                     "listen_problem", text_or_null(v.link.listen_failure.text));
 }
 
 static json_t *ask_all_nodes(struct http *h)
 {
     return peers_list(h->peers, standby_here(h), "standby");
-}
-
-/* Delayed and half messages are in no queue, so the topology does not show them. */
-static bool holds_messages(struct http *h)
-{
-    json_t *nodes = ask_all_nodes(h);
-    bool holds = false;
-    for (size_t i = 0; i < json_array_size(nodes); i++)
-        holds |= json_integer_value(json_object_get(json_array_get(nodes, i), "messages")) > 0;
-    json_decref(nodes);
-    return holds;
 }
 
 static bool have_tried_to_listen(const json_t *nodes)
@@ -122,21 +110,10 @@ static json_t *listeners_json(struct http *h)
         json_decref(nodes);
         nodes = ask_all_nodes(h);
     }
-    for (size_t i = 0; i < json_array_size(nodes); i++) json_object_del(json_array_get(nodes, i), "messages");
     return nodes;
 }
 
 /* --- commands --- */
-
-/* Returns false, and replies, if the command has failed. */
-static bool submit(struct request *r, const struct standby_request *request, struct answer *a)
-{
-    struct err err;
-    int code = site_submit(r->http, request, &err);
-    if (code == ERR_REFUSED) answer_error(a, 409, "conflict", err.text);
-    else if (code) answer_error(a, 503, "service_unavailable", err.text);
-    return !code;
-}
 
 static bool read_peers(const struct request *r, const struct site *site, struct site_peers *peers, struct answer *a)
 {
@@ -213,7 +190,7 @@ static void pair(struct request *r, uint8_t action, struct answer *a)
         !read_secret(r, &v.site, request.secret, a))
         return;
     site_peers_format(&peers, request.peers);
-    if (action == STANDBY_FOLLOW && v.site.role == SITE_ALONE && holds_messages(r->http)) {
+    if (action == STANDBY_FOLLOW && v.site.role == SITE_ALONE && site_holds_messages(r->http)) {
         answer_error(a, 409, "conflict",
                      "this cluster is not empty: it holds queued, delayed or half messages; only an empty cluster can "
                      "become a standby");
@@ -224,7 +201,7 @@ static void pair(struct request *r, uint8_t action, struct answer *a)
         answer_error(a, 502, "bad_gateway", why.text);
         return;
     }
-    if (!submit(r, &request, a)) return;
+    if (!site_submit(r->http, &request, a)) return;
     json_t *status = status_json(r->http);
     json_put(status, "listeners", listeners_json(r->http));
     json_put(status, "probe_problem", text_or_null(is_known || failure == SITE_UNREACHABLE ? NULL : why.text));
@@ -234,7 +211,7 @@ static void pair(struct request *r, uint8_t action, struct answer *a)
 static void command(struct request *r, uint8_t action, struct answer *a)
 {
     struct standby_request request = {.action = action};
-    if (body_bool(r, "discard", false, &request.discards, a) && submit(r, &request, a))
+    if (body_bool(r, "discard", false, &request.discards, a) && site_submit(r->http, &request, a))
         answer_json(a, status_json(r->http));
 }
 

@@ -1,11 +1,16 @@
 #include "node/http/state/site.h"
 
-#include "base/mem.h"
+#include <time.h>
+
+#include "node/http/state/completion.h"
+#include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/shard/site.h"
-#include "replication/sys/wait.h"
 
-enum { STOP_CHECK_MS = 100 };
+enum {
+    EMPTY_CHECKS = 10, /* A follower may still hold messages that its leader has deleted. */
+    EMPTY_CHECK_INTERVAL_MS = 100,
+};
 
 static void read_view(struct shard *s, void *arg)
 {
@@ -45,61 +50,55 @@ uint64_t site_held_messages(struct http *h)
     return messages;
 }
 
-/* The request's thread stops waiting when the node stops, so whichever of the two threads is last frees it. */
+static bool holds_messages_now(struct http *h)
+{
+    json_t *counts = peers_ask(h->peers, "held messages");
+    bool holds = site_held_messages(h) > 0;
+    for (size_t i = 0; i < json_array_size(counts); i++) holds |= json_integer_value(json_array_get(counts, i)) > 0;
+    json_decref(counts);
+    return holds;
+}
+
+bool site_holds_messages(struct http *h)
+{
+    for (unsigned i = 1; holds_messages_now(h); i++) {
+        if (i == EMPTY_CHECKS) return true;
+        nanosleep(&(struct timespec){.tv_nsec = EMPTY_CHECK_INTERVAL_MS * 1000000L}, NULL);
+    }
+    return false;
+}
+
 struct submission {
-    const struct standby_request *request; /* only during begin() */
-    pthread_mutex_t lock;
-    pthread_cond_t answered;
-    bool is_done, is_abandoned;
+    struct completion completion;
+    struct standby_request request;
     struct err failure;
 };
-
-static void destroy(struct submission *sub)
-{
-    pthread_cond_destroy(&sub->answered);
-    pthread_mutex_destroy(&sub->lock);
-    mem_free(sub);
-}
 
 static void on_done(void *arg, const struct err *failure)
 {
     struct submission *sub = arg;
-    pthread_mutex_lock(&sub->lock);
-    bool is_abandoned = sub->is_abandoned;
-    sub->is_done = true;
     if (failure) sub->failure = *failure;
-    pthread_cond_signal(&sub->answered);
-    pthread_mutex_unlock(&sub->lock);
-    if (is_abandoned) destroy(sub);
+    completion_signal(&sub->completion);
 }
 
 /* A turn follows every call of a shard. */
 static void begin(struct shard *s, void *arg)
 {
     struct submission *sub = arg;
-    standby_request(shard_standby(s), sub->request, on_done, sub);
+    standby_request(shard_standby(s), &sub->request, on_done, sub);
 }
 
-int site_submit(struct http *h, const struct standby_request *request, struct err *err)
+bool site_submit(struct http *h, const struct standby_request *request, struct answer *a)
 {
-    struct submission *sub = mem_zalloc(sizeof *sub);
-    sub->request = request;
-    pthread_mutex_init(&sub->lock, NULL);
-    wait_init(&sub->answered);
+    struct submission *sub = completion_create(sizeof *sub, 1, NULL);
+    bool is_done = false;
+    sub->request = *request;
     shard_call_any(node_shard(h->params.node, 0), begin, sub);
-    pthread_mutex_lock(&sub->lock);
-    while (!sub->is_done && !atomic_load(&h->closing)) {
-        struct timespec until = wait_end(STOP_CHECK_MS);
-        pthread_cond_timedwait(&sub->answered, &sub->lock, &until);
-    }
-    bool is_done = sub->is_done;
-    sub->is_abandoned = !is_done;
-    *err = sub->failure;
-    pthread_mutex_unlock(&sub->lock);
-    if (!is_done)
-        return (int)err_set(err, ERR_CLOSED,
-                            "this node is shutting down, and the command may still take effect; repeat it on another "
-                            "node");
-    destroy(sub);
-    return (int)err->code;
+    if (!completion_wait(&sub->completion, h))
+        answer_error(a, 503, "service_unavailable", "the node is stopping; repeat the request on another node");
+    else if (sub->failure.code == ERR_REFUSED) answer_error(a, 409, "conflict", sub->failure.text);
+    else if (sub->failure.code) answer_error(a, 503, "service_unavailable", sub->failure.text);
+    else is_done = true;
+    completion_release(&sub->completion);
+    return is_done;
 }

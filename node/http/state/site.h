@@ -4,7 +4,7 @@
 #ifndef WARREN_NODE_HTTP_STATE_SITE_H
 #define WARREN_NODE_HTTP_STATE_SITE_H
 
-#include "node/http/request/service.h"
+#include "node/http/request/request.h"
 #include "node/site_link/site_link.h"
 #include "node/standby/standby.h"
 
@@ -20,8 +20,11 @@ void site_view_read(struct http *h, struct site_view *view);
 const char *site_refusal(struct http *h);
 /* Returns the number of messages of all kinds in this node's replicas. */
 uint64_t site_held_messages(struct http *h);
+/* Returns true if any connected node holds messages. Half messages and delayed messages need no queue, so the topology
+ * does not show them. */
+bool site_holds_messages(struct http *h);
 
-/* Runs the command and waits for it. Fails as standby_request() does, and with ERR_CLOSED when the node stops. */
-int site_submit(struct http *h, const struct standby_request *request, struct err *err);
+/* Runs the command and waits for it. If it fails, replies with 409 or 503 and returns false. */
+bool site_submit(struct http *h, const struct standby_request *request, struct answer *a);
 
 #endif
