@@ -23,6 +23,7 @@ struct standing {
     bool informed;    /* The node knows a leader of the meta group, and its list of members is current. */
     bool leaving;     /* The node has already begun to leave. */
     bool member_down; /* Another member is not connected. */
+    uint8_t role;     /* enum site_role */
 };
 
 static void look_at_standing(struct shard *s, void *arg)
@@ -44,6 +45,7 @@ static void look_at_standing(struct shard *s, void *arg)
     standing->informed = broker_leader(b, 0) && broker_topology_is_caught_up(b);
     standing->removed |= standing->informed && topology_member(broker_topology(b), self)->state == MEMBER_GONE;
     standing->leaving = topology_member(broker_topology(b), self)->state == MEMBER_LEAVING;
+    standing->role = topology_site(broker_topology(b))->role;
 }
 
 static struct standing standing_of(struct http *h)
@@ -130,7 +132,6 @@ void api_node_reset(struct request *r, struct answer *a)
 struct holdings {
     uint64_t messages;
     bool unknown; /* A group has not applied its log yet. */
-    uint8_t role;
 };
 
 static void count_messages(struct shard *s, void *arg)
@@ -138,7 +139,6 @@ static void count_messages(struct shard *s, void *arg)
     struct holdings *holdings = arg;
     struct broker *b = shard_broker(s);
     holdings->messages += shard_held_messages(s);
-    if (shard_id(s) == 0) holdings->role = topology_site(broker_topology(b))->role;
     for (uint32_t group = 1; group < shard_settings(s)->placement.group_count; group++) {
         struct group_status status;
         if (!broker_queues(b, group)) continue;
@@ -157,12 +157,7 @@ static bool is_empty(struct http *h, struct answer *a)
              "this node holds %llu messages, which joining a cluster would discard; consume or move them, or discard "
              "them with warrenctl reset",
              (unsigned long long)holdings.messages);
-    if (holdings.role != SITE_ALONE)
-        snprintf(reason, sizeof reason,
-                 "this node's cluster has the role %s (see warrenctl standby status), and joining another cluster "
-                 "would discard its state; to do that, run warrenctl reset first",
-                 site_role_name(holdings.role));
-    if (holdings.messages || holdings.role != SITE_ALONE) conflict(a, reason);
+    if (holdings.messages) conflict(a, reason);
     else if (holdings.unknown || cluster_level(h) < LEVEL_OF_REPAIR) not_now(a, "this node is still starting");
     else return true;
     return false;
@@ -207,6 +202,17 @@ static void join_again(struct request *r, const struct standing *standing, struc
     }
 }
 
+/* A standby or a restored cluster may have definitions, or messages that no count shows yet. */
+static void refuse_site(uint8_t role, struct answer *a)
+{
+    char reason[256];
+    snprintf(reason, sizeof reason,
+             "this node's cluster has the role %s (see warrenctl standby status), and joining another cluster would "
+             "discard its state; to do that, run warrenctl reset first",
+             site_role_name(role));
+    conflict(a, reason);
+}
+
 static bool is_address(struct slice text)
 {
     static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:[]%";
@@ -230,6 +236,8 @@ void api_node_join(struct request *r, struct answer *a)
         conflict(a, was_removed);
     } else if (standing.has_others) {
         join_again(r, &standing, a);
+    } else if (standing.role != SITE_ALONE) {
+        refuse_site(standing.role, a);
     } else if (is_welcome(r->http, request.join_address, a) && (node_is_blank(n) || is_empty(r->http, a))) {
         if (!node_suspended_any(n)) conflict(a, still_serving);
         else if (standing_of(r->http).has_others) not_now(a, "another node has just joined this node");
