@@ -6,7 +6,7 @@ import time
 import typing
 
 from .api import Api
-from .outcome import Failure
+from .outcome import Failure, Unreachable
 
 BEGIN_TIMEOUT = 150.0   # seconds; the node gives up after 120
 READ_TIMEOUT = 40.0     # seconds; the node gives up after 20
@@ -38,6 +38,13 @@ class BaseCopy:
             self._kept = time.monotonic()
             self._api.post("/api/backup/keep", self._name)
 
+    def _post_read(self, body: dict[str, typing.Any]) -> memoryview:
+        """The node closes a connection that is idle, as it is while a thread syncs a file or checks an earlier copy."""
+        try:
+            return memoryview(self._local.api.post_for_bytes("/api/backup/read", body))
+        except Unreachable:
+            return memoryview(self._local.api.post_for_bytes("/api/backup/read", body))
+
     def read(self, group: int, file: int, offset: int, end: int | None) -> typing.Iterator[memoryview]:
         """Yields the bytes of a file from `offset` to `end`, or to the file's end if `end` is None. Each block overwrites
         the previous one."""
@@ -48,7 +55,7 @@ class BaseCopy:
         while end is None or offset < end:
             size = min(READ_SIZE, self.facts["read_max"], READ_SIZE if end is None else end - offset)
             body = {**self._name, "group": group, "file": file, "offset": offset, "size": size}
-            reply = memoryview(self._local.api.post_for_bytes("/api/backup/read", body))
+            reply = self._post_read(body)
             end = int.from_bytes(reply[:SIZE_FIELD], "little") if end is None else end
             if len(reply) <= SIZE_FIELD:
                 raise Incomplete(f"file {file} of Raft group {group} ends after {offset} of {end} bytes")

@@ -71,7 +71,7 @@ class Transfer:
         if file is None:
             raise Failure(f"the backup lacks file {wanted['file']} of Raft group {wanted['group']}; run 'warrenctl restore "
                           "cancel', and restore another backup", DATA)
-        count = max(0, min(wanted["size"], file.size - wanted["offset"]))
+        count: int = max(0, min(wanted["size"], file.size - wanted["offset"]))
         head = base64.b64decode(wanted["ticket"]) + SUPPLY_HEAD.pack(file.size, count)
         space[:len(head)] = head
         with open(self.folder / file.path, "rb", buffering=0) as opened:
@@ -104,9 +104,10 @@ class Transfer:
             try:
                 state = self._exchange()
                 heard = time.monotonic()
-                if state["role"] == "restoring" and state["cut"] == self.index["cut"] and state["is_gateway"]:
+                is_running = state["role"] == "restoring" and state["is_gateway"]
+                if state["cut"] == self.index["cut"] and (is_running or state["role"] == "restored"):
                     agreed = heard
-                elif state["role"] != "restored" and heard - agreed > LAG_MAX:
+                elif heard - agreed > LAG_MAX:
                     raise Failure("the restore was cancelled, or another 'warrenctl restore' has taken it over")
             except (Unreachable, TimedOut, Refused) as error:
                 if is_restored(self.api):

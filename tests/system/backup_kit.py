@@ -8,6 +8,7 @@ import select
 import socket
 import subprocess
 import threading
+import time
 import typing
 
 import kit
@@ -88,7 +89,9 @@ def indexed(folder: pathlib.Path, suffix: str = "") -> list[pathlib.Path]:
 class Relay:
     """Forwards connections to a node's HTTP API. It pauses when `is_due` returns true for the bytes that have passed."""
 
-    def __init__(self, node: Node, is_due: typing.Callable[[int], bool]) -> None:
+    def __init__(self, node: Node, is_due: typing.Callable[[int], bool] = lambda _: False, latency_s: float = 0) -> None:
+        self.latency_s = latency_s
+        self.drops = False      # The connections that were paused are closed when they are released.
         self.address, self.is_due, self.bytes = (node.host, node.http_port), is_due, 0
         self.paused, self.released = threading.Event(), threading.Event()
         self.listener = socket.create_server(("127.0.0.1", 0))
@@ -106,6 +109,9 @@ class Relay:
                 if not self.released.is_set() and self.is_due(self.bytes):
                     self.paused.set()
                     self.released.wait()
+                    if self.drops:
+                        return
+                time.sleep(self.latency_s)
                 (server if source is client else client).sendall(data)
 
     def wait_for_pause(self) -> None:

@@ -113,10 +113,6 @@ def test_kept_backups() -> None:
             backup_contents.check(target.nodes[0])
 
 
-def has_all_data(node: Node) -> bool:
-    return len(list((node.dir / "data").glob("incoming/*/manifest*"))) == SMALL["cluster.groups"]
-
-
 def test_paused_until_resume() -> None:
     """A restored cluster has the backup's users, and neither expires nor shovels messages until it is resumed"""
     ttl_s = kit.seconds(3) * kit.busyness()
@@ -134,10 +130,8 @@ def test_paused_until_resume() -> None:
 
         node = paused.nodes[0]
         Api(node).put("/users/keeper", {"password": "keys", "tags": "administrator"})
-        relay = Relay(node, lambda _: has_all_data(node))     # The next request comes when the user is gone.
+        relay = Relay(node, latency_s=0.15)     # The user is then usually deleted between two requests.
         restoring = backup_kit.start(relay.port, "restore", folder, **keeper)
-        kit.wait_for("the end of the restore", lambda: role(node) == "restored")
-        relay.released.set()
         kit.check("has the users of the backup" in backup_kit.finish(restoring), "the notice about the users")
         refused(node, UNAVAILABLE, "has the users of the backup", "restore", "resume", **keeper)
         ctl(node, "restore", folder)
@@ -239,6 +233,18 @@ def test_interrupted_backup() -> None:
         relay.released.set()
         result = json.loads(backup_kit.finish(running))
         kit.check(result["base_copies"] > 1 and result["verified"] and result["bytes"] > 130 * MESSAGE_SIZE, f"the result: {result}")
+
+
+def test_closed_connections() -> None:
+    """A backup keeps its base copy when a connection of it is closed"""
+    with backup_kit.cluster(1, SMALL) as source:
+        fill(source.nodes[0], "queue", messages(20, MESSAGE_SIZE))
+        relay = Relay(source.nodes[0], lambda passed: passed > 10 * MESSAGE_SIZE)
+        running = backup_kit.start(relay.port, "backup", source.dir / "backup", "--formatter", "json")
+        relay.wait_for_pause()
+        relay.drops = True
+        relay.released.set()
+        kit.check_equal(json.loads(backup_kit.finish(running))["base_copies"], 1, "the base copies that it has begun")
 
 
 def test_damaged_source() -> None:
