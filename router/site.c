@@ -78,7 +78,9 @@ bool site_permits(const struct topology *t, const struct topology_command *c, st
     if (site_runs_queues(t->site) || is_about_nodes) return true;
     if (role == SITE_RESTORED && c->type != TOPOLOGY_QUEUE_DECLARE) return true;
     if (role == SITE_STANDBY && changes_an_account(c)) return true;
-    refuse(r, 406, "PRECONDITION_FAILED - %s", role_refusal(role));
+    /* A client whose request has met the change of role must reconnect like all others, and not give up. */
+    if (role == SITE_DEMOTED || role == SITE_FENCED) refuse(r, 320, "CONNECTION_FORCED - %s", role_refusal(role));
+    else refuse(r, 406, "PRECONDITION_FAILED - %s", role_refusal(role));
     return false;
 }
 
