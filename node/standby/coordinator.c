@@ -131,7 +131,6 @@ static void send_status(struct coordinator *c)
     if (site->role == SITE_ALONE || (now_of(s) < c->status_at_ms && key == c->told_role)) return;
     c->status_at_ms = now_of(s) + STATUS_EVERY_MS;
     c->told_role = key;
-    view_send(s);
     if (!site->pair) return;
     struct draft draft = message_begin(MESSAGE_STATUS, 0, now_of(s), true);
     describe(c, &draft.bytes);
@@ -185,6 +184,9 @@ void coordinator_receive(struct standby *s, const struct message *m)
         return;
     case MESSAGE_REPORT:
         take_report(c, m);
+        return;
+    case MESSAGE_VIEW:
+        view_answer(s, m);
         return;
     case MESSAGE_REQUEST:
         if (c->request.token && c->request.token != m->token) return; /* It is repeated later. */

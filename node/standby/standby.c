@@ -238,7 +238,7 @@ static void deliver(struct standby *s, const struct message *m)
                      m->type == MESSAGE_READ_REPLY;
     if (client_receive(s, m)) return;
     if (for_group && s->groups[m->group]) deliver_to_group(s->groups[m->group], m);
-    else if (m->type == MESSAGE_VIEW) view_receive(s, m);
+    else if (m->type == MESSAGE_VIEW_REPLY) view_receive(s, m);
     else if (!for_group) coordinator_receive(s, m);
 }
 

@@ -148,6 +148,7 @@ struct standby {
     uint8_t noted_role;
     struct view view;
     uint64_t view_since_ms; /* when view_key() last changed */
+    uint64_t view_ask_at_ms;
     struct list calls;      /* client.c */
     void (*wanted)(void *arg, const struct standby_wanted *w);
     void *wanted_arg;
@@ -233,7 +234,7 @@ void coordinator_close(struct standby *s);
 
 /* view.c */
 void view_turn(struct standby *s);
-void view_send(struct standby *s); /* the coordinator's, to the other nodes */
+void view_answer(struct standby *s, const struct message *request); /* on the coordinator */
 void view_receive(struct standby *s, const struct message *m);
 
 /* client.c */

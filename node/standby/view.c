@@ -1,5 +1,6 @@
-/* What every node knows about the pair, for its status and its metrics. The coordinator sends ages instead of times, so
- * each node measures with its own monotonic clock, and the ages grow when nothing more arrives. */
+/* What every node knows about the pair, for its status and its metrics. Each node asks the coordinator, which answers
+ * with ages. The node counts them from its request, by its own monotonic clock, so a late reply cannot make them too
+ * small, and they grow when nothing more arrives. */
 #include "node/standby/standby_internal.h"
 
 enum { FLAG_FRESH_KNOWN = 1, FLAG_HEARD = 2 };
@@ -12,9 +13,14 @@ static uint64_t view_key(const struct site *site)
 
 void view_turn(struct standby *s)
 {
-    if (s->view.key == view_key(site_of(s)) && s->view_since_ms) return;
-    s->view = (struct view){.key = view_key(site_of(s))};
-    s->view_since_ms = now_of(s);
+    if (s->view.key != view_key(site_of(s)) || !s->view_since_ms) {
+        s->view = (struct view){.key = view_key(site_of(s))};
+        s->view_since_ms = s->view_ask_at_ms = now_of(s);
+    }
+    if (s->coordinator || site_of(s)->role == SITE_ALONE || now_of(s) < s->view_ask_at_ms) return;
+    s->view_ask_at_ms = now_of(s) + STATUS_EVERY_MS;
+    struct draft draft = message_begin(MESSAGE_VIEW, 0, now_of(s), true);
+    message_send(s, ADDRESS_OF_COORDINATOR, &draft);
 }
 
 static uint64_t age_ms(const struct standby *s, int64_t time_ms)
@@ -22,36 +28,35 @@ static uint64_t age_ms(const struct standby *s, int64_t time_ms)
     return (int64_t)now_of(s) > time_ms ? (uint64_t)((int64_t)now_of(s) - time_ms) : 0;
 }
 
-void view_send(struct standby *s)
+void view_answer(struct standby *s, const struct message *request)
 {
-    const struct broker *b = s->broker;
     const struct view *v = &s->view;
-    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
-        if (node == b->params.node || !b->io->connected(b->io->self, (uint8_t)node)) continue;
-        struct draft draft = message_begin(MESSAGE_VIEW, 0, v->key, true);
-        buf_put_u8(&draft.bytes, (v->is_fresh_known ? FLAG_FRESH_KNOWN : 0) | (v->has_heard ? FLAG_HEARD : 0));
-        buf_put_varint(&draft.bytes, age_ms(s, v->fresh_ms));
-        buf_put_varint(&draft.bytes, age_ms(s, v->heard_ms));
-        buf_put_u8(&draft.bytes, v->peer_role);
-        buf_put_u8(&draft.bytes, v->problem);
-        buf_put_varint(&draft.bytes, v->copied_bytes);
-        buf_put_varint(&draft.bytes, v->copy_bytes);
-        message_send(s, (struct address){.node = (uint8_t)node, .first_shard = true}, &draft);
-    }
+    struct draft draft = message_begin_reply(request);
+    buf_put_varint(&draft.bytes, v->key);
+    buf_put_u8(&draft.bytes, (v->is_fresh_known ? FLAG_FRESH_KNOWN : 0) | (v->has_heard ? FLAG_HEARD : 0));
+    buf_put_varint(&draft.bytes, age_ms(s, v->fresh_ms));
+    buf_put_varint(&draft.bytes, age_ms(s, v->heard_ms));
+    buf_put_u8(&draft.bytes, v->peer_role);
+    buf_put_u8(&draft.bytes, v->problem);
+    buf_put_varint(&draft.bytes, v->copied_bytes);
+    buf_put_varint(&draft.bytes, v->copy_bytes);
+    message_send(s, request->from, &draft);
 }
 
 void view_receive(struct standby *s, const struct message *m)
 {
     struct reader r = reader_of(part_slice(m->body));
+    uint64_t asked_ms = m->token, key = reader_varint(&r);
     uint8_t flags = reader_u8(&r);
-    struct view v = {m->token, flags & FLAG_FRESH_KNOWN, .has_heard = flags & FLAG_HEARD};
-    v.fresh_ms = (int64_t)(now_of(s) - reader_varint(&r));
-    v.heard_ms = (int64_t)(now_of(s) - reader_varint(&r));
+    struct view v = {key, flags & FLAG_FRESH_KNOWN, .has_heard = flags & FLAG_HEARD};
+    v.fresh_ms = (int64_t)(asked_ms - reader_varint(&r));
+    v.heard_ms = (int64_t)(asked_ms - reader_varint(&r));
     v.peer_role = reader_u8(&r);
     v.problem = reader_u8(&r);
     v.copied_bytes = reader_varint(&r);
     v.copy_bytes = reader_varint(&r);
-    if (!r.failed && v.key == s->view.key && v.problem < STANDBY_PROBLEMS && !s->coordinator) s->view = v;
+    if (r.failed || asked_ms > now_of(s) || v.problem >= STANDBY_PROBLEMS) return;
+    if (v.key == s->view.key && !s->coordinator) s->view = v;
 }
 
 /* After a restart of all nodes, only the wall clocks of the two sites can tell a standby how old its state is. A primary
