@@ -14,11 +14,12 @@ from .formatters import Report
 from .joining import post_with_retries
 from .outcome import DATA, TEMPORARY, BadUsage, Failure, Refused, TimedOut, Unreachable
 from .progress import Progress
-from .standby_text import age_lines, as_data, copy_progress, is_heard, status_lines
+from .standby_text import age_lines, as_data, copy_progress, duration, is_heard, status_lines
 
 PATH = "/api/standby"
 TIMEOUT = 120.0
 COPY_TIMEOUT = 86400.0      # seconds for the base copy, unless --timeout is given
+CAUGHT_UP_MS = 10000        # follow waits until the RPO is below this
 SWITCHOVER_POLL = 0.05
 STATUS_DELAY = 1.0          # seconds that a primary may need to learn that its standby is complete
 SECRET_MIN = 16
@@ -143,10 +144,12 @@ def enable(call: Call) -> Report:
 
 
 def pending_copy(status: Status) -> str | None:
+    if status["role"] == "primary":
+        return None
     if status["role"] != "standby":
         raise Failure(f"this site's role has changed to {status['role']} meanwhile")
     if status["has_state"] and not status["copying"] and not status["problem"] and status["rpo_ms"] is not None:
-        return None
+        return None if status["rpo_ms"] < CAUGHT_UP_MS else f"this site is {duration(status['rpo_ms'])} behind"
     progress = copy_progress(status) if status["copying"] else "waiting for the primary"
     return str(status["problem"] or status["connection_problem"] or progress)
 
@@ -157,6 +160,8 @@ def follow(call: Call) -> Report:
     if not call.option("wait", True):
         return report(status, "This cluster is now a standby. Follow its base copy with warrenctl standby status.")
     status = wait(call, "copying the primary", call.option("timeout") or COPY_TIMEOUT, pending_copy)
+    if status["role"] == "primary":     # The other site was waiting for a standby to complete its switchover.
+        return report(status, "This cluster has copied the other site, and has since become the primary.", LOGIN_NOTE)
     return report(status, "This cluster is now a standby, and follows the primary.", *age_lines(status))
 
 
