@@ -3,8 +3,7 @@
 #include "node/standby/standby_internal.h"
 
 enum {
-    FETCH_TIMEOUT_MS = 1500, /* longer than the primary lets a fetch wait; doubled while fetches stay unanswered */
-    FETCH_TIMEOUT_MAX_MS = 48000,
+    FETCH_TIMEOUT_MS = 1500, /* longer than the primary lets a fetch wait */
     FETCH_LATER_MS = 50,
     STAGED_MAX_FACTOR = 16, /* A group gives up at so many times standby_params.staged_bytes without a cut. */
 };
@@ -146,13 +145,14 @@ static void fetch(struct standby_group *g)
         f->status = FETCH_NEEDS_BASE;
         return;
     }
-    /* A repeated request keeps its token, because a large reply may still be on its way over a slow line. */
-    f->timeout_ms = f->token ? 2 * f->timeout_ms : FETCH_TIMEOUT_MS;
-    if (f->timeout_ms > FETCH_TIMEOUT_MAX_MS) f->timeout_ms = FETCH_TIMEOUT_MAX_MS;
-    if (!f->token) f->token = standby_token(s);
-    f->fetch_again_ms = now_of(s) + f->timeout_ms;
     struct fetch_request request = {site->pair, g->machine.timeline, stage->index, stage->term, site->base_is_own};
-    fetch_request_send(s, g->id, f->token, &request);
+    /* A large reply may still be on its way over a slow network, so an unanswered fetch is followed by probes only. Replies
+     * arrive in order: if a probe is answered first, the fetch was lost. */
+    request.is_probe = f->probe_token != 0;
+    if (!f->token) f->token = standby_token(s);
+    fetch_request_send(s, g->id, request.is_probe ? f->probe_token : f->token, &request);
+    if (!f->probe_token) f->probe_token = standby_token(s);
+    f->fetch_again_ms = now_of(s) + FETCH_TIMEOUT_MS;
 }
 
 static void take_reply(struct standby_group *g, struct part body)
@@ -162,7 +162,7 @@ static void take_reply(struct standby_group *g, struct part body)
     uint8_t status = reader_u8(&r);
     struct part batch = part_rest(body, &r);
     if (r.failed || status > FETCH_LATER) return;
-    f->token = 0;
+    f->token = f->probe_token = 0;
     f->fetch_again_ms = now_of(g->standby) + (status == FETCH_DONE    ? 0
                                               : status == FETCH_LATER ? FETCH_LATER_MS
                                                                       : REPEAT_MS);
@@ -180,7 +180,9 @@ void follow_receive(struct standby_group *g, const struct message *m)
 {
     struct follow *f = &g->follow;
     if (m->type == MESSAGE_FETCH_ON && m->token == g->machine.stage.last_cut) f->may_exceed = true;
-    if (m->type == MESSAGE_FETCH_REPLY && f->token && m->token == f->token) take_reply(g, m->body);
+    if (m->type != MESSAGE_FETCH_REPLY || !m->token) return;
+    if (m->token == f->token) take_reply(g, m->body);
+    else if (m->token == f->probe_token) f->probe_token = f->fetch_again_ms = 0;
 }
 
 /* --- reports --- */

@@ -51,7 +51,7 @@ struct waiting_fetch {
 struct follow {
     uint64_t term, base_step; /* to which the rest belongs */
     uint64_t proposed_index;  /* of its last site entry */
-    uint64_t token, fetch_again_ms, timeout_ms;
+    uint64_t token, probe_token, fetch_again_ms;
     struct part batch; /* that was fetched and is not proposed yet; holds a reference */
     bool may_exceed;   /* The coordinator needs one more batch, however much is staged. */
     uint8_t status;    /* enum fetch_status */
