@@ -73,7 +73,8 @@ static bool can_follow_without_copy(const struct sim_site *s)
 {
     const struct run *r = s->run;
     const struct sim_site *primary = site_peer(s);
-    return s->state.base_is_own && !primary->cluster.plan.bounds.standby_wal_bytes &&
+    return s->state.base_is_own && s->state.timeline == primary->state.timeline &&
+           !primary->cluster.plan.bounds.standby_wal_bytes &&
            !history_count_faults(&primary->cluster.history, primary->promoted_ms, NEVER) &&
            !history_count_faults(&s->cluster.history, primary->promoted_ms, NEVER) &&
            wan_last_fault_ms(r->wan) < primary->promoted_ms;
@@ -83,7 +84,7 @@ static void note_state(struct checks *c, struct sim_site *s, const struct site *
 {
     struct run *r = c->run;
     const struct site *last = &s->state;
-    bool stays_standby = last->role == SITE_STANDBY && next->role == SITE_STANDBY;
+    bool stays_standby = last->role == SITE_STANDBY && next->role == SITE_STANDBY && last->pair == next->pair;
     if (next->step <= last->step) return;
     run_trace(r,
               "site %c: %s step=%" PRIu64 " timeline=%u has-state=%d offer=%" PRIu64 " base=%" PRIu64
@@ -288,6 +289,7 @@ void checks_tick(struct checks *c)
     const struct sim_site *standby = site_peer(r->serving);
     if (r->serving->state.role != SITE_PRIMARY || standby->state.role != SITE_STANDBY) return;
     note_wrong_clocks(c, standby);
+    if (standby->state.pair != r->serving->state.pair) return;
     if (r->now_ms % CHECK_MS) return;
     uint64_t missing_ms = first_missing_ms(c, standby);
     for (unsigned site = 0; site < PAIRED_SITES; site++)

@@ -15,12 +15,14 @@ enum {
 };
 
 enum step {
+    STEP_DISABLE,
     STEP_ENABLE,
     STEP_FOLLOW,
     STEP_REST, /* until the next operation */
     STEP_SWITCHOVER,
     STEP_LOSE_PRIMARY,
     STEP_FAILOVER,
+    STEP_TAKE_BACK, /* The standby is lost in a switchover, and the demoted site is promoted again. */
     STEP_AWAIT_FENCING,
     STEP_FAIL_BACK,
     STEP_RESTORE,
@@ -41,7 +43,7 @@ struct pair_operator {
     struct run *run;
     enum step step;
     uint64_t due_ms;        /* when a step that only waits is over */
-    uint64_t disaster_ms;   /* when the primary is lost in the middle of a switchover; or NEVER */
+    uint64_t disaster_ms;   /* when a site is lost in the middle of a switchover; or NEVER */
     uint64_t heal_ms;       /* when a dead site and a cut WAN come back; or NEVER */
     struct sim_site *from;  /* the site that the current operation takes the clients from */
     struct sim_site *to;    /* and the one that it takes them to */
@@ -56,6 +58,7 @@ struct pair_operator *pair_operator_create(struct run *r)
 {
     struct pair_operator *o = mem_zalloc(sizeof *o);
     o->run = r;
+    o->step = STEP_ENABLE;
     o->command.o = o->confirmation.o = o;
     o->disaster_ms = o->heal_ms = o->due_ms = NEVER;
     return o;
@@ -81,7 +84,7 @@ static void on_done(void *arg, const struct err *failure)
     struct run *r = c->o->run;
     run_trace(r, "operator: %s: %s", action_name(c->action), failure ? failure->text : "done");
     if (!c->is_open) run_fail(r, "the command %s is answered twice", action_name(c->action));
-    if (failure && failure->code == ERR_REFUSED && c->action == STANDBY_FAILOVER)
+    if (failure && failure->code == ERR_REFUSED && c->o->step == STEP_FAILOVER && c->action == STANDBY_FAILOVER)
         run_fail(r, "a standby that had a state refuses the failover: %s", failure->text);
     c->is_open = false;
     c->has_succeeded |= !failure;
@@ -110,6 +113,7 @@ static void repeat(struct repeated_command *c, struct sim_site *s, enum standby_
     struct sim_node *n = node_for(c, s);
     struct standby_request request = {.action = action, .counts_downtime = c->o->counts_downtime};
     if (!n) return;
+    request.discards = c->o->step == STEP_TAKE_BACK;
     if (action == STANDBY_ENABLE) {
         memset(request.secret, 's', sizeof request.secret);
         snprintf(request.peers, sizeof request.peers, "site-%c:25673", site_letter(site_peer(s)->id));
@@ -117,13 +121,14 @@ static void repeat(struct repeated_command *c, struct sim_site *s, enum standby_
     send_request(c, n, &request);
 }
 
-static void repeat_follow(struct pair_operator *o, bool discards)
+static void repeat_follow(struct pair_operator *o)
 {
     struct run *r = o->run;
     const struct standby_peer *peer = wan_probed(r->wan);
     struct sim_node *n = node_for(&o->command, site_peer(r->serving)), *primary = n ? site_draw_node(r->serving) : NULL;
     if (!primary) return;
-    if (peer) {
+    if (peer && peer->pair == r->serving->state.pair) {
+        bool discards = site_of(n)->state.timeline != 0;
         struct standby_request request = {.action = STANDBY_FOLLOW, .discards = discards, .peer = *peer};
         memset(request.secret, 's', sizeof request.secret);
         snprintf(request.peers, sizeof request.peers, "site-%c:25673", site_letter(r->serving->id));
@@ -160,6 +165,7 @@ static void enter(struct pair_operator *o, enum step step, uint64_t mean_wait_ms
     o->due_ms = run_soon_ms(o->run, mean_wait_ms);
     o->command.has_succeeded = false;
     o->command.next_ms = 0;
+    wan_forget_probe(o->run->wan);
 }
 
 static void rest(struct pair_operator *o)
@@ -201,6 +207,14 @@ static void lose_primary(struct pair_operator *o)
     enter(o, STEP_LOSE_PRIMARY, (uint64_t)DRAW(&r->random, 0, 300, 1500));
 }
 
+static void lose_standby(struct pair_operator *o)
+{
+    site_kill(o->to);
+    o->to = NULL;
+    o->disaster_ms = NEVER;
+    enter(o, STEP_TAKE_BACK, 0);
+}
+
 static void begin_outage(struct pair_operator *o)
 {
     struct run *r = o->run;
@@ -226,6 +240,7 @@ static void begin_operation(struct pair_operator *o)
     struct sim_site *standby = site_peer(r->serving);
     enum operation operation = (enum operation)random_below(&r->random, OPERATIONS);
     if (!r->scenario.operations[operation] || o->heal_ms != NEVER) return;
+    if (operation == OPERATION_PAIR_AGAIN) enter(o, STEP_DISABLE, 0);
     if (operation == OPERATION_OUTAGE) begin_outage(o);
     if (operation == OPERATION_RESTORE && random_percent(&r->random, 50)) begin_restore(o);
     if (operation > OPERATION_FAILOVER || standby->state.role != SITE_STANDBY || !standby->state.has_state) return;
@@ -275,8 +290,10 @@ static void move_clients_when_ready(struct pair_operator *o)
 static void switch_over(struct pair_operator *o)
 {
     struct run *r = o->run;
+    bool may_lose_standby = r->serving->state.role == SITE_DEMOTED && !o->command.is_open;
     if (o->command.is_open && r->serving == o->to) return;
-    if (r->now_ms >= o->disaster_ms && !is_promoted(o)) lose_primary(o);
+    if (r->now_ms >= o->disaster_ms && may_lose_standby && random_percent(&r->random, 50)) lose_standby(o);
+    else if (r->now_ms >= o->disaster_ms && !is_promoted(o)) lose_primary(o);
     else if (r->serving == o->to && o->from->state.role == SITE_STANDBY) rest(o);
     else repeat(&o->command, o->from, STANDBY_SWITCHOVER);
 }
@@ -298,19 +315,35 @@ static bool has_succeeded(const struct pair_operator *o)
     return o->command.has_succeeded && !o->command.is_open;
 }
 
+static void take_back(struct pair_operator *o)
+{
+    struct run *r = o->run;
+    if (!has_succeeded(o) || o->command.action != STANDBY_FAILOVER || r->serving->state.role != SITE_PRIMARY) {
+        repeat(&o->command, r->serving, STANDBY_FAILOVER);
+        return;
+    }
+    o->heal_ms = run_soon_ms(r, 1000);
+    enter(o, STEP_AWAIT_FENCING, 0);
+}
+
 static void take_step(struct pair_operator *o)
 {
     struct run *r = o->run;
+    const struct site *other = &site_peer(r->serving)->state;
     bool is_due = r->now_ms >= o->due_ms, has_load = r->clients.phase == PHASE_LOAD;
     switch (o->step) {
+    case STEP_DISABLE:
+        if (has_succeeded(o)) enter(o, STEP_ENABLE, 500);
+        else repeat(&o->command, r->serving, STANDBY_DISABLE);
+        break;
     case STEP_ENABLE:
         if (has_succeeded(o)) enter(o, STEP_FOLLOW, 0);
         else if (is_due) repeat(&o->command, r->serving, STANDBY_ENABLE);
         break;
     case STEP_FOLLOW:
     case STEP_FAIL_BACK:
-        if (!has_succeeded(o)) repeat_follow(o, o->step == STEP_FAIL_BACK);
-        else if (site_peer(r->serving)->state.has_state) rest(o);
+        if (!has_succeeded(o)) repeat_follow(o);
+        else if (other->has_state) rest(o);
         break;
     case STEP_REST:
         if (has_load && (is_due || (is_copying_again(o) && !random_below(&r->random, 300)))) begin_operation(o);
@@ -324,10 +357,13 @@ static void take_step(struct pair_operator *o)
     case STEP_FAILOVER:
         fail_over(o);
         break;
+    case STEP_TAKE_BACK:
+        take_back(o);
+        break;
     case STEP_AWAIT_FENCING:
         if (o->heal_ms != NEVER) break;
-        if (o->from->state.role == SITE_STANDBY && o->to->state.continues_timeline) rest(o);
-        else if (o->from->state.role == SITE_FENCED && is_due) enter(o, STEP_FAIL_BACK, 0);
+        if (other->role == SITE_STANDBY && other->timeline == r->serving->state.timeline) rest(o);
+        else if (other->role == SITE_FENCED && is_due) enter(o, STEP_FAIL_BACK, 0);
         break;
     case STEP_RESTORE:
         if (o->to->state.role != SITE_RESTORED) repeat_restore(o);
@@ -370,9 +406,11 @@ void pair_operator_tick(struct pair_operator *o)
 const char *pair_operator_unfinished(const struct pair_operator *o)
 {
     static const char *const reasons[STEPS] = {
+        [STEP_DISABLE] = "the command disable does not succeed",
         [STEP_ENABLE] = "the command enable does not succeed",  [STEP_FOLLOW] = "the standby gets no base copy",
         [STEP_SWITCHOVER] = "a switchover does not finish",     [STEP_LOSE_PRIMARY] = "a failover does not begin",
-        [STEP_FAILOVER] = "a failover does not finish",         [STEP_AWAIT_FENCING] = "the old primary is not fenced",
+        [STEP_FAILOVER] = "a failover does not finish",         [STEP_TAKE_BACK] = "a demoted site is not promoted again",
+        [STEP_AWAIT_FENCING] = "the other site neither follows nor is fenced",
         [STEP_FAIL_BACK] = "the old primary gets no base copy", [STEP_RESTORE] = "a restore does not finish",
         [STEP_RESUME] = "a restored cluster does not resume",
     };

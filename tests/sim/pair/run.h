@@ -97,6 +97,7 @@ uint64_t wan_last_fault_ms(const struct wan *wan);           /* when the last on
 uint64_t wan_heard_ms(const struct wan *wan, unsigned from); /* when a message of that site last arrived */
 /* Asks a node to describe its site, as warrenctl does before it follows. wan_probed() returns the answer, or NULL. */
 void wan_probe(struct wan *wan, struct sim_node *n);
+void wan_forget_probe(struct wan *wan);
 const struct standby_peer *wan_probed(const struct wan *wan);
 
 /* --- operator.c --- */

@@ -39,6 +39,7 @@ void scenario_draw(struct scenario *s, uint64_t seed)
     s->operations[OPERATION_FAILOVER] = random_percent(&random, 65);
     s->operations[OPERATION_OUTAGE] = random_percent(&random, 40);
     s->operations[OPERATION_RESTORE] = random_percent(&random, 25);
+    s->operations[OPERATION_PAIR_AGAIN] = random_percent(&random, 15);
     s->takes_backups = random_percent(&random, 30) || s->operations[OPERATION_RESTORE];
     s->pairs_with_backlog = random_percent(&random, 40);
     s->operation_gap_ms = (unsigned)DRAW(&random, 200, 1500, 4000);
@@ -62,7 +63,7 @@ static void print_site(const struct plan *plan, FILE *out)
 
 void scenario_print(const struct scenario *s, FILE *out)
 {
-    static const char *const names[OPERATIONS] = {"switchover", "failover", "outage", "restore"};
+    static const char *const names[OPERATIONS] = {"switchover", "failover", "outage", "pair-again", "restore"};
     plan_print(&s->plans[0], out);
     for (unsigned site = 0; site < (s->operations[OPERATION_RESTORE] ? SITES : PAIRED_SITES); site++)
         print_site(&s->plans[site], out);

@@ -148,6 +148,12 @@ void wan_probe(struct wan *wan, struct sim_node *n)
     buf_close(&probe);
 }
 
+void wan_forget_probe(struct wan *wan)
+{
+    wan->has_probed = false;
+    wan->probe_number = 0;
+}
+
 const struct standby_peer *wan_probed(const struct wan *wan)
 {
     return wan->has_probed ? &wan->probed : NULL;
