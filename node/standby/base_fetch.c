@@ -373,7 +373,9 @@ static bool may_change_folder(const struct standby_group *g)
         f->stage == BASE_COMPLETE && base_id_equal(f->id, (struct base_id){site->base_timeline, site->base_cut});
     if (f->is_busy || f->reads || g->adoption.index || !broker_topology_is_caught_up(g->standby->broker)) return false;
     if (!g->id || !is_adopted_base) return true;
-    return g->group ? !follow_adoption_is_due(g) : !g->is_wrapped && !f->awaits_reopening;
+    /* A replica that has just been opened may stand before its first freeze, with the adoption still in its log. */
+    bool is_past_adoption = g->machine.base_step >= site->base_step || g->machine.gate.promoted_step >= site->base_step;
+    return g->group ? is_past_adoption : !g->is_wrapped && !f->awaits_reopening;
 }
 
 void base_fetch_turn(struct standby_group *g)

@@ -12,7 +12,7 @@ enum step { STEP_NONE, STEP_FREEZE, STEP_ADOPT, STEP_RELEASE, STEP_PROMOTE };
 
 /* --- the next step --- */
 
-bool follow_adoption_is_due(const struct standby_group *g)
+static bool adoption_is_due(const struct standby_group *g)
 {
     const struct site *site = site_of(g->standby);
     const struct site_machine *m = &g->machine;
@@ -35,7 +35,7 @@ static enum step next_step(const struct standby_group *g)
     const struct site_machine *m = &g->machine;
     if (!g->id) return STEP_NONE; /* The meta group takes each step with the decision. */
     if (m->gate.is_untouched) return site_runs_queues(site) ? STEP_NONE : STEP_FREEZE;
-    if (follow_adoption_is_due(g)) return STEP_ADOPT;
+    if (adoption_is_due(g)) return STEP_ADOPT;
     if (release_is_due(g)) return STEP_RELEASE;
     bool is_promoted = site->promoted_step > site->base_step && site->promoted_step > m->base_step;
     if (is_promoted && site->promoted_step > m->gate.promoted_step) return STEP_PROMOTE;

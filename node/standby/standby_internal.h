@@ -207,7 +207,6 @@ void ship_request(struct standby_group *g, const struct message *m);
 void ship_turn(struct standby_group *g);
 
 /* follow.c */
-bool follow_adoption_is_due(const struct standby_group *g);
 bool follow_is_settled(const struct standby_group *g); /* The group has done all that the site's state asks of it. */
 void follow_turn(struct standby_group *g);
 void follow_receive(struct standby_group *g, const struct message *m);
