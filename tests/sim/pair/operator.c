@@ -407,11 +407,15 @@ const char *pair_operator_unfinished(const struct pair_operator *o)
 {
     static const char *const reasons[STEPS] = {
         [STEP_DISABLE] = "the command disable does not succeed",
-        [STEP_ENABLE] = "the command enable does not succeed",  [STEP_FOLLOW] = "the standby gets no base copy",
-        [STEP_SWITCHOVER] = "a switchover does not finish",     [STEP_LOSE_PRIMARY] = "a failover does not begin",
-        [STEP_FAILOVER] = "a failover does not finish",         [STEP_TAKE_BACK] = "a demoted site is not promoted again",
+        [STEP_ENABLE] = "the command enable does not succeed",
+        [STEP_FOLLOW] = "the standby gets no base copy",
+        [STEP_SWITCHOVER] = "a switchover does not finish",
+        [STEP_LOSE_PRIMARY] = "a failover does not begin",
+        [STEP_FAILOVER] = "a failover does not finish",
+        [STEP_TAKE_BACK] = "a demoted site is not promoted again",
         [STEP_AWAIT_FENCING] = "the other site neither follows nor is fenced",
-        [STEP_FAIL_BACK] = "the old primary gets no base copy", [STEP_RESTORE] = "a restore does not finish",
+        [STEP_FAIL_BACK] = "the old primary gets no base copy",
+        [STEP_RESTORE] = "a restore does not finish",
         [STEP_RESUME] = "a restored cluster does not resume",
     };
     if (o->due_ms == NEVER) return NULL;

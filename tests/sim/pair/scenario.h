@@ -8,10 +8,10 @@ enum { PAIRED_SITES = 2, RESTORED_SITE = 2, SITES = 3 };
 
 enum operation {
     OPERATION_SWITCHOVER,
-    OPERATION_FAILOVER, /* followed by a failback */
-    OPERATION_OUTAGE,   /* of the standby or of the WAN, often for longer than the primary's log reaches */
+    OPERATION_FAILOVER,   /* followed by a failback */
+    OPERATION_OUTAGE,     /* of the standby or of the WAN, often for longer than the primary's log reaches */
     OPERATION_PAIR_AGAIN, /* disable, enable, and follow with discards */
-    OPERATION_RESTORE,  /* The clients move to the restored cluster, so it is the last operation. */
+    OPERATION_RESTORE,    /* The clients move to the restored cluster, so it is the last operation. */
     OPERATIONS
 };
 
