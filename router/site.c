@@ -96,12 +96,14 @@ static void remove_queues(struct topology *t, bool exclusive_only)
         if (q->base.exclusive || !exclusive_only) queue_remove(t, q);
 }
 
-/* The planner founds a spare group as soon as it has a class. */
+/* The planner founds a spare group as soon as it has a class. Every cut waits for the group, so it has the usual number of
+ * replicas whatever its queues ask for. A promotion brings back the primary's class. */
 static void classify_spares(struct topology *t)
 {
     for (uint32_t i = 0; i < t->spare_count; i++) {
         uint32_t group = t->group_count + 1 + i;
-        if ((t->site->spares >> i & 1) && !t->members->groups[group].classed)
+        const struct placed_group *g = &t->members->groups[group];
+        if (g->classed ? g->class.count != REPLICAS_USUAL || g->class.nodes : t->site->spares >> i & 1)
             placed_classify(t, group, &(struct replica_wish){.count = REPLICAS_USUAL});
     }
 }
@@ -216,6 +218,7 @@ void site_encode(const struct site *site, struct buf *out)
                         (site->skips_downtime ? FLAG_SKIPS_DOWNTIME : 0) | (site->is_opening ? FLAG_IS_OPENING : 0));
     buf_put_le64(out, site->home_id);
     buf_put_le64(out, site->pair);
+    buf_put_le64(out, site->partner);
     buf_put_u8(out, site->side);
     buf_put_le32(out, site->timeline);
     buf_put_le32(out, site->peer_timeline);
@@ -265,6 +268,7 @@ void site_decode(struct site *site, struct reader *r)
     decode_flags(site, r);
     site->home_id = reader_le64(r);
     site->pair = reader_le64(r);
+    site->partner = reader_le64(r);
     site->side = reader_u8(r);
     site->timeline = reader_le32(r);
     site->peer_timeline = reader_le32(r);

@@ -47,6 +47,7 @@ struct site {
 
     /* --- the pair --- */
     uint64_t pair;          /* a random number that both sites have; 0 for none */
+    uint64_t partner;       /* the home_id of the other site; 0 until a primary has found its standby */
     uint8_t side;           /* 0 or 1. A site starts only timelines with this remainder, so no two sites start the same. */
     uint32_t timeline;      /* of the data. Each promotion starts a higher one. */
     uint32_t peer_timeline; /* the highest that the other site has reported */

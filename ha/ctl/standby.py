@@ -194,7 +194,7 @@ def switchover(call: Call) -> Report:
 
 
 def failover_warning(status: Status) -> list[str]:
-    if status["role"] != "standby":
+    if status["role"] != "standby" or not status["has_state"]:
         return [f"This site is {status['role']}. If it serves again, whatever the other site has accepted since it took over is lost."]
     if is_heard(status) and status["peer_role"] == "primary":
         primary = ("The primary is STILL RUNNING, and will be fenced. To lose nothing, run warrenctl standby switchover on the primary "
@@ -216,17 +216,19 @@ def failover(call: Call) -> Report:
     before = fetch(call)
     if before["role"] == "primary" and before["serving"]:
         return report(before, "This site is already the primary.")
-    is_possible = before["has_state"] if before["role"] == "standby" else before["role"] in ("demoted", "fenced") and call.option("discard")
+    follows = before["role"] == "standby" and before["has_state"]
+    has_own_data = before["role"] in ("demoted", "fenced", "standby") and before["timeline"]
+    is_possible = follows or has_own_data and call.option("discard")
     if is_possible:     # Otherwise the node says what is missing.
         if not (call.quiet and call.option("yes")):
             say("\n".join(failover_warning(before)))
         if not call.option("yes") and not ask("Make this site the primary?"):
             raise Failure("nothing was done")
-    elif before["role"] == "standby":
+    elif before["role"] == "standby" and not has_own_data:
         raise Failure("this standby has no complete base copy yet, so it cannot be promoted; see warrenctl standby status")
     status = post(call, "failover")
     return report({**status, "failover_rpo_ms": before["rpo_ms"]}, f"This site is now the primary, on timeline {status['timeline']}.",
-                  *([LOGIN_NOTE] if before["role"] == "standby" else []))
+                  *([LOGIN_NOTE] if follows else []))
 
 
 def confirm(call: Call) -> Report:

@@ -119,7 +119,7 @@ void base_adopt_turn(struct coordinator *c)
         if (!wish->token) wish->token = standby_token(s);
         wish->ask_at_ms = now_of(s) + REPEAT_MS;
         struct draft draft = message_begin(MESSAGE_BASE, 0, wish->token, true);
-        buf_put_le64(&draft.bytes, site->pair);
+        buf_put_le64(&draft.bytes, site->home_id);
         message_send(s, address_in_other_site(s, 0, true), &draft);
     }
 }

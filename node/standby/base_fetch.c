@@ -333,7 +333,7 @@ bool base_fetch_receive_probe(struct standby_group *g, const struct message *m)
 static void probe(struct standby_group *g)
 {
     struct base_fetch *f = &g->base;
-    struct fetch_request request = {site_of(g->standby)->pair, f->id.timeline, f->manifest.index, f->manifest.term,
+    struct fetch_request request = {site_of(g->standby)->home_id, f->id.timeline, f->manifest.index, f->manifest.term,
                                     .is_probe = true};
     if (!f->probe_token) f->probe_token = standby_token(g->standby);
     fetch_request_send(g->standby, g->id, f->probe_token, &request);

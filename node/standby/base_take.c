@@ -85,9 +85,9 @@ static void take_request(struct coordinator *c, const struct message *m)
     const struct site *site = site_of(c->standby);
     struct base_order *order = &c->order;
     struct reader r = reader_of(part_slice(m->body));
-    uint64_t pair = reader_le64(&r), now_ms = now_of(c->standby);
+    uint64_t site_id = reader_le64(&r), now_ms = now_of(c->standby);
     bool is_for_standby = m->from.gateway != 0;
-    if (r.failed || !m->token || (is_for_standby && (pair != site->pair || !site->has_standby))) return;
+    if (r.failed || !m->token || (is_for_standby && (site_id != site->partner || !site->has_standby))) return;
     if (!topology_level(c->standby->broker->params.topology)) return;
     for (unsigned i = 0; i < BASE_RESULTS_MAX; i++) {
         if (c->results[i].token != m->token) continue;

@@ -178,7 +178,7 @@ void standby_backup_begin(struct standby *s, standby_base_cb done, void *arg)
 {
     struct call *c = call_begin(s, MESSAGE_BASE, ADDRESS_OF_COORDINATOR, arg);
     c->based = done;
-    buf_put_le64(&c->body, 0); /* no pair */
+    buf_put_le64(&c->body, 0); /* no standby */
 }
 
 void standby_backup_keep(struct standby *s, const struct site_base *base)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "node/standby/coordinator.h"
+#include "router/cluster_identity.h"
 #include "router/lives.h"
 #include "router/registry.h"
 
@@ -99,7 +100,7 @@ static enum verdict take_connection(struct judgement *j)
 
 static void unpair(struct site *next)
 {
-    next->pair = 0;
+    next->pair = next->partner = 0;
     next->peer_level = 0;
     next->peer_timeline = 0;
     next->has_standby = next->awaits_confirmation = false;
@@ -117,8 +118,10 @@ static enum verdict enable(struct judgement *j)
     take_connection(j);
     next->role = SITE_PRIMARY;
     next->pair = standby_random(j->coordinator->standby) | 1;
+    next->home_id = cluster_home_id(broker_of(j)->params.topology);
     next->side = 1;
-    next->timeline = role_next_timeline(next);
+    next->timeline = role_next_timeline(next, 0);
+    j->coordinator->rival_timeline = 0;
     next->continues_timeline = next->forked_timeline = 0;
     return CHANGES;
 }
@@ -133,6 +136,10 @@ static enum verdict check_primary(struct judgement *j)
     if (problem == STANDBY_NO_PRIMARY)
         return refuse(j, "the other site's role is '%s', so it cannot be followed; follow the primary",
                       site_role_name(peer->role));
+    if (peer->role == SITE_DEMOTED && peer->partner != j->next->home_id)
+        return refuse(j,
+                      "the other site is switching over to another standby; if that one is lost, run warrenctl standby "
+                      "failover --discard on the other site first");
     if (peer->group_count != group_count)
         return refuse(
             j, "the primary has cluster.groups = %u, but this cluster has %u; create it anew with the primary's value",
@@ -155,7 +162,8 @@ static enum verdict follow(struct judgement *j)
     if (check_primary(j) == REFUSED) return REFUSED;
     bool has_diverged =
         next->has_state && (peer->timeline < next->timeline || release_has_status(j->coordinator, FETCH_DIVERGED));
-    if (next->role == SITE_STANDBY && next->pair == peer->pair && !has_diverged) return take_connection(j);
+    if (next->role == SITE_STANDBY && next->pair == peer->pair && next->partner == peer->id && !has_diverged)
+        return take_connection(j);
     if (next->role == SITE_ALONE) {
         if (!has_secret(j->request) || !*j->request->peers)
             return refuse(j, "the addresses of the primary's nodes and the secret are required");
@@ -167,7 +175,9 @@ static enum verdict follow(struct judgement *j)
     }
     take_connection(j);
     next->role = SITE_STANDBY;
+    if (next->pair != peer->pair) j->coordinator->rival_timeline = 0;
     next->pair = peer->pair;
+    next->partner = peer->id;
     next->side = !peer->side;
     next->peer_timeline = peer->timeline;
     next->peer_level = peer->members_level;
@@ -233,14 +243,16 @@ static enum verdict fail_over(struct judgement *j)
         return refuse(j, "this site is the primary already, and waits for warrenctl standby confirm");
     if (next->role == SITE_PRIMARY) return done_when_open(j);
     if (!next->pair) return refuse_role(j, "a standby");
-    if (next->role == SITE_STANDBY && !next->has_state)
+    if (next->role == SITE_STANDBY && !next->timeline)
         return refuse(j, "this standby has no complete copy of the primary yet, so it cannot be promoted");
-    if (next->role != SITE_STANDBY && !j->request->discards)
+    /* After follow --discard, a site keeps its own data until it adopts the base copy. */
+    if ((next->role != SITE_STANDBY || !next->has_state) && !j->request->discards)
         return refuse(j, "the other site may have been promoted, and would be fenced together with all that it has "
                          "accepted since; add --discard if that site is lost");
     if (coordinator_hears_peer(j->coordinator) && j->coordinator->peer.timeline > next->peer_timeline)
         next->peer_timeline = j->coordinator->peer.timeline;
-    role_promote(next);
+    if (j->coordinator->rival_timeline > next->peer_timeline) next->peer_timeline = j->coordinator->rival_timeline;
+    role_promote(j->coordinator, next);
     return CHANGES;
 }
 

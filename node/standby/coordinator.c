@@ -3,6 +3,8 @@
 
 #include "router/lives.h"
 
+enum { PROBLEM_AFTER_MS = 10000 }; /* longer than an election, or than a primary takes to accept a new standby */
+
 /* --- lifecycle --- */
 
 static void coordinator_open(struct standby *s, uint64_t term)
@@ -11,7 +13,7 @@ static void coordinator_open(struct standby *s, uint64_t term)
     c->standby = s;
     c->meta = s->groups[0];
     c->term = term;
-    c->since_ms = now_of(s);
+    c->since_ms = c->chosen_ms = c->led_ms = now_of(s);
     c->groups = mem_zalloc(s->group_count * sizeof *c->groups);
 }
 
@@ -36,10 +38,15 @@ void coordinator_reply(struct coordinator *c, const struct message *request, con
 
 /* --- the other site --- */
 
+static bool is_partner(const struct site *site, const struct standby_peer *peer)
+{
+    return peer->pair == site->pair && peer->id == site->partner;
+}
+
 bool coordinator_hears_peer(const struct coordinator *c)
 {
     return c->peer_heard_ms && now_of(c->standby) < c->peer_heard_ms + PEER_VALID_MS &&
-           c->peer.pair == site_of(c->standby)->pair;
+           is_partner(site_of(c->standby), &c->peer);
 }
 
 uint8_t coordinator_check_primary(const struct coordinator *c, const struct standby_peer *peer)
@@ -56,9 +63,13 @@ static uint8_t find_problem(const struct coordinator *c)
     const struct site *site = site_of(c->standby);
     if (!site->pair || !c->peer_heard_ms) return STANDBY_FINE;
     if (c->peer.pair != site->pair) return STANDBY_OTHER_PAIR;
+    if (c->peer.id != site->partner) return STANDBY_FINE;
     if (site->role != SITE_STANDBY) return c->peer.role == SITE_STANDBY ? c->peer.problem : STANDBY_FINE;
     uint8_t problem = coordinator_check_primary(c, &c->peer);
-    if (problem || !site->has_state) return problem;
+    if (problem) return problem;
+    if (now_of(c->standby) >= c->chosen_ms + PROBLEM_AFTER_MS) return STANDBY_NOT_CHOSEN;
+    if (now_of(c->standby) >= c->led_ms + PROBLEM_AFTER_MS) return STANDBY_LEADERLESS;
+    if (!site->has_state) return STANDBY_FINE;
     return c->peer.timeline < site->timeline || release_has_status(c, FETCH_DIVERGED) ? STANDBY_DIVERGED : STANDBY_FINE;
 }
 
@@ -72,6 +83,8 @@ static void describe(const struct coordinator *c, struct buf *out)
     struct standby_peer self = {.role = site->role,
                                 .side = site->side,
                                 .pair = site->pair,
+                                .id = site->home_id,
+                                .partner = site->partner,
                                 .timeline = site->timeline,
                                 .continues_timeline = site->continues_timeline,
                                 .level = topology_level(t),
@@ -101,6 +114,14 @@ static void measure(struct coordinator *c, uint64_t sent_ms)
     s->view.fresh_ms = (int64_t)(sent_ms - c->peer.rpo_ms);
 }
 
+static void note_other_site(struct coordinator *c, const struct standby_peer *peer, bool is_reply)
+{
+    if (peer->role != SITE_STANDBY && peer->timeline > c->rival_timeline) c->rival_timeline = peer->timeline;
+    if (peer->role != SITE_STANDBY || !is_reply || peer->partner != site_of(c->standby)->home_id) return;
+    c->candidate = *peer;
+    c->candidate_ms = now_of(c->standby);
+}
+
 /* Messages of both directions can overtake each other, and a timeline never decreases within a pair's primary. */
 static void take_status(struct coordinator *c, const struct message *m)
 {
@@ -108,10 +129,14 @@ static void take_status(struct coordinator *c, const struct message *m)
     struct reader r = reader_of(part_slice(m->body));
     struct standby_peer peer;
     peer_decode(&peer, &r);
-    bool is_outdated = coordinator_hears_peer(c) && peer.pair == c->peer.pair && peer.timeline < c->peer.timeline;
-    if (!r.failed && !is_outdated) {
+    const struct site *site = site_of(s);
+    bool is_outdated = coordinator_hears_peer(c) && (peer.pair != site->pair || peer.timeline < c->peer.timeline);
+    if (!r.failed && peer.pair == site->pair && peer.id != site->partner) {
+        note_other_site(c, &peer, m->type == MESSAGE_STATUS_REPLY);
+    } else if (!r.failed && !is_outdated) {
         c->peer = peer;
         c->peer_heard_ms = now_of(s);
+        if (m->type == MESSAGE_STATUS_REPLY && is_partner(site, &peer)) c->peer_replied_ms = now_of(s);
         if (m->type == MESSAGE_STATUS_REPLY) measure(c, m->token);
         s->view.has_heard = true;
         s->view.heard_ms = (int64_t)now_of(s);
@@ -248,6 +273,10 @@ static void decide(struct coordinator *c, const struct group_status *status)
 static void note_changes(struct coordinator *c)
 {
     struct standby *s = c->standby;
+    const struct site *site = site_of(s);
+    bool may_have_problem = site->role == SITE_STANDBY && c->peer_heard_ms && is_partner(site, &c->peer);
+    if (!may_have_problem || c->peer.partner == site->home_id) c->chosen_ms = now_of(s);
+    if (!may_have_problem || standby_groups_are_led(s, site->spares & c->peer.spares)) c->led_ms = now_of(s);
     uint8_t problem = find_problem(c);
     if (problem && problem != s->view.problem)
         broker_note(s->broker, LOG_ERROR, "standby cannot_follow reason=\"%s\"", standby_problem_text(problem));

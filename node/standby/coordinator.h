@@ -77,6 +77,12 @@ struct coordinator {
 
     struct standby_peer peer;
     uint64_t peer_heard_ms; /* 0: never */
+    uint64_t peer_replied_ms; /* when the partner last answered at the addresses in site.peers */
+    /* Other sites of the pair, such as a replaced standby or an old primary. */
+    struct standby_peer candidate; /* a standby that answers at those addresses */
+    uint64_t candidate_ms;
+    uint32_t rival_timeline;    /* the highest that one of them has started */
+    uint64_t chosen_ms, led_ms; /* of a standby: when it was last its primary's partner, and all groups had leaders */
     uint64_t status_at_ms, told_role;
     uint64_t opening_since_ms, fetch_on_at_ms;
     struct sample samples[SAMPLES_MAX];
@@ -94,7 +100,7 @@ struct coordinator {
 };
 
 /* coordinator.c */
-bool coordinator_hears_peer(const struct coordinator *c); /* of its own pair, a moment ago */
+bool coordinator_hears_peer(const struct coordinator *c); /* its partner, a moment ago */
 /* Returns the problem that keeps a standby from following `peer`, or STANDBY_FINE. */
 uint8_t coordinator_check_primary(const struct coordinator *c, const struct standby_peer *peer);
 bool coordinator_has_report(const struct coordinator *c, uint32_t group); /* a recent one */
@@ -104,9 +110,9 @@ void coordinator_reply(struct coordinator *c, const struct message *request, con
 
 /* roles.c. Those that take `next` change it, and those that return a bool say whether they did. */
 void role_stop_serving(const struct coordinator *c, struct site *next, enum site_role role);
-void role_promote(struct site *next);
+void role_promote(const struct coordinator *c, struct site *next);
 void role_start_serving(struct site *next, enum site_role role);
-uint32_t role_next_timeline(const struct site *site);
+uint32_t role_next_timeline(const struct site *site, uint32_t above);
 bool role_follow_peer(struct coordinator *c, struct site *next);
 bool role_finish_opening(struct coordinator *c, struct site *next);
 

@@ -113,13 +113,6 @@ void cut_receive(struct coordinator *c, const struct message *m)
 
 /* --- the beginning --- */
 
-static bool all_groups_are_led(const struct coordinator *c, uint64_t spares)
-{
-    for (uint32_t group = 1; group < group_count(c); group++)
-        if (standby_set_has(c->standby, spares, group) && !broker_leader(c->standby->broker, group)) return false;
-    return true;
-}
-
 static uint64_t pause_ms(const struct cut *cut)
 {
     return 2 * cut->timeout_ms + CUT_TIMEOUT_MIN_MS;
@@ -159,7 +152,7 @@ void cut_turn(struct coordinator *c, bool may_begin)
     if (cut->stage == CUT_IDLE) {
         if (!follows_regularly(c)) cut->current = 0;
         if (!is_wanted(c) || now_of(s) < cut->next_ms) return;
-        if (!may_begin || !all_groups_are_led(c, standby_existing_spares(s, s->broker->params.topology))) {
+        if (!may_begin || !standby_groups_are_led(s, standby_existing_spares(s, s->broker->params.topology))) {
             cut->next_ms = now_of(s) + CUT_TIMEOUT_MIN_MS;
             return;
         }

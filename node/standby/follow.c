@@ -145,7 +145,7 @@ static void fetch(struct standby_group *g)
         f->status = FETCH_NEEDS_BASE;
         return;
     }
-    struct fetch_request request = {site->pair, g->machine.timeline, stage->index, stage->term, site->base_is_own};
+    struct fetch_request request = {site->home_id, g->machine.timeline, stage->index, stage->term, site->base_is_own};
     /* A large reply may still be on its way over a slow network, so an unanswered fetch is followed by probes only. Replies
      * arrive in order: if a probe is answered first, the fetch was lost. */
     request.is_probe = f->probe_token != 0;

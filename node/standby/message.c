@@ -142,6 +142,8 @@ void peer_encode(const struct standby_peer *peer, struct buf *out)
     buf_put_u8(out, peer->role);
     buf_put_u8(out, peer->side);
     buf_put_le64(out, peer->pair);
+    buf_put_le64(out, peer->id);
+    buf_put_le64(out, peer->partner);
     buf_put_le32(out, peer->timeline);
     buf_put_le32(out, peer->continues_timeline);
     buf_put_le16(out, peer->level);
@@ -159,6 +161,8 @@ void peer_decode(struct standby_peer *peer, struct reader *r)
     peer->role = reader_u8(r);
     peer->side = reader_u8(r);
     peer->pair = reader_le64(r);
+    peer->id = reader_le64(r);
+    peer->partner = reader_le64(r);
     peer->timeline = reader_le32(r);
     peer->continues_timeline = reader_le32(r);
     peer->level = reader_le16(r);
@@ -258,7 +262,7 @@ void read_tell_holders(struct standby *s, struct address via, const struct site_
 void fetch_request_send(struct standby *s, uint32_t group, uint64_t token, const struct fetch_request *request)
 {
     struct draft draft = message_begin(MESSAGE_FETCH, group, token, false);
-    buf_put_le64(&draft.bytes, request->pair);
+    buf_put_le64(&draft.bytes, request->site_id);
     buf_put_le32(&draft.bytes, request->timeline);
     buf_put_le64(&draft.bytes, request->index);
     buf_put_le64(&draft.bytes, request->term);
@@ -270,7 +274,7 @@ void fetch_request_send(struct standby *s, uint32_t group, uint64_t token, const
 bool fetch_request_decode(struct fetch_request *request, struct part body)
 {
     struct reader r = reader_of(part_slice(body));
-    request->pair = reader_le64(&r);
+    request->site_id = reader_le64(&r);
     request->timeline = reader_le32(&r);
     request->index = reader_le64(&r);
     request->term = reader_le64(&r);

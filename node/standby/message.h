@@ -102,7 +102,7 @@ bool read_reply_decode(struct read_reply *reply, struct part body);
 void read_tell_holders(struct standby *s, struct address via, const struct site_base *base, uint8_t operation);
 
 struct fetch_request {
-    uint64_t pair;
+    uint64_t site_id; /* the standby's site.home_id */
     uint32_t timeline;
     uint64_t index, term; /* of the last entry that the standby has */
     bool from_own_state;  /* If `index` is 0, it has the state with which the timeline began. Otherwise it is empty. */

@@ -5,6 +5,9 @@
 
 enum { OPENING_MAX_MS = 3000 }; /* Then clients are served, even if some group has no leader. */
 
+#define TIMELINE_EPOCH_S UINT64_C(1767225600) /* 2026-01-01 */
+#define TIMELINE_BY_CLOCK_MAX UINT32_C(0xff000000)
+
 static void raise_floor(void *arg, uint8_t node, uint32_t epoch)
 {
     struct site *next = arg;
@@ -38,19 +41,28 @@ void role_start_serving(struct site *next, enum site_role role)
     next->gateway = 0;
 }
 
-uint32_t role_next_timeline(const struct site *site)
+uint32_t role_next_timeline(const struct site *site, uint32_t above)
 {
     uint32_t highest = site->timeline > site->peer_timeline ? site->timeline : site->peer_timeline;
+    if (highest < above) highest = above;
     return highest + (highest % 2 == site->side ? 2 : 1);
 }
 
-/* After a failover the other site is no standby, and cannot be promoted before it has become one. */
-void role_promote(struct site *next)
+/* A failover cannot know whether the other site was promoted too. The clock makes the later of the two win. */
+static uint32_t timeline_by_clock(const struct coordinator *c)
 {
-    bool has_everything = next->role == SITE_STANDBY && next->released_cut == SITE_FINAL_CUT;
+    uint64_t wall_s = standby_wall_ms(c->standby) / 1000;
+    uint64_t timeline = wall_s > TIMELINE_EPOCH_S ? 2 * (wall_s - TIMELINE_EPOCH_S) : 0;
+    return timeline < TIMELINE_BY_CLOCK_MAX ? (uint32_t)timeline : 0;
+}
+
+/* After a failover the other site is no standby, and cannot be promoted before it has become one. */
+void role_promote(const struct coordinator *c, struct site *next)
+{
+    bool has_everything = next->role == SITE_STANDBY && next->has_state && next->released_cut == SITE_FINAL_CUT;
     uint32_t timeline = next->timeline;
     role_start_serving(next, SITE_PRIMARY);
-    next->timeline = role_next_timeline(next);
+    next->timeline = role_next_timeline(next, has_everything ? 0 : timeline_by_clock(c));
     next->continues_timeline = has_everything ? timeline : 0;
     next->forked_timeline = has_everything ? 0 : timeline;
     next->has_standby = has_everything;
@@ -70,6 +82,15 @@ static void become_standby_of_successor(struct site *next, const struct standby_
     next->spares = peer->spares;
 }
 
+static void fence(const struct coordinator *c, struct site *next, uint32_t timeline)
+{
+    if (next->role == SITE_PRIMARY) role_stop_serving(c, next, SITE_FENCED);
+    next->role = SITE_FENCED;
+    next->peer_timeline = timeline;
+    next->has_standby = false;
+    next->peer_level = 0;
+}
+
 static bool yield_to_successor(struct coordinator *c, struct site *next)
 {
     const struct standby_peer *peer = &c->peer;
@@ -77,12 +98,22 @@ static bool yield_to_successor(struct coordinator *c, struct site *next)
     next->peer_timeline = peer->timeline;
     if (next->role == SITE_DEMOTED && peer->continues_timeline == next->timeline) {
         become_standby_of_successor(next, peer);
-        return true;
+    } else {
+        fence(c, next, peer->timeline);
     }
-    if (next->role == SITE_PRIMARY) role_stop_serving(c, next, SITE_FENCED);
-    next->role = SITE_FENCED;
-    next->has_standby = false;
-    next->peer_level = 0;
+    return true;
+}
+
+/* Only the partner gets entries, so only one site can take over in a switchover. The partner is the standby that answers at
+ * the addresses which the operator gave. A primary that awaits confirmation keeps waiting for the previous one. */
+static bool choose_partner(const struct coordinator *c, struct site *next)
+{
+    uint64_t now_ms = now_of(c->standby), replied_ms = c->peer_replied_ms ? c->peer_replied_ms : c->since_ms;
+    bool has_candidate =
+        c->candidate.pair == next->pair && c->candidate.id != next->partner && now_ms < c->candidate_ms + REPEAT_MS;
+    if (!has_candidate || next->role != SITE_PRIMARY || next->awaits_confirmation) return false;
+    if (next->partner && now_ms < replied_ms + PEER_VALID_MS) return false;
+    next->partner = c->candidate.id;
     return true;
 }
 
@@ -103,8 +134,9 @@ static bool note_primary(struct coordinator *c, struct site *next)
     const struct standby_peer *peer = &c->peer;
     if (coordinator_check_primary(c, peer)) return false;
     bool has_everything = next->has_state && next->released_cut == SITE_FINAL_CUT;
-    if (has_everything && peer->role == SITE_DEMOTED && peer->timeline == next->timeline) {
-        role_promote(next);
+    if (has_everything && peer->role == SITE_DEMOTED && peer->timeline == next->timeline &&
+        peer->partner == next->home_id) {
+        role_promote(c, next);
         return true;
     }
     bool changes = next->peer_level != peer->members_level || next->peer_timeline < peer->timeline ||
@@ -117,10 +149,15 @@ static bool note_primary(struct coordinator *c, struct site *next)
 
 bool role_follow_peer(struct coordinator *c, struct site *next)
 {
-    if (!next->pair || !coordinator_hears_peer(c)) return false;
-    if (next->role == SITE_STANDBY) return note_primary(c, next);
+    if (!next->pair) return false;
+    if (next->role == SITE_STANDBY) return coordinator_hears_peer(c) && note_primary(c, next);
     if (next->role != SITE_PRIMARY && next->role != SITE_DEMOTED) return false;
-    return yield_to_successor(c, next) || note_standby(c, next);
+    if (c->rival_timeline > next->timeline) {
+        fence(c, next, c->rival_timeline);
+        return true;
+    }
+    if (coordinator_hears_peer(c) && (yield_to_successor(c, next) || note_standby(c, next))) return true;
+    return choose_partner(c, next);
 }
 
 /* --- the end of a promotion --- */

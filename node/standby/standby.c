@@ -181,6 +181,13 @@ uint64_t standby_existing_spares(const struct standby *s, const struct topology 
     return spares;
 }
 
+bool standby_groups_are_led(const struct standby *s, uint64_t spares)
+{
+    for (uint32_t group = 1; group < s->group_count; group++)
+        if (standby_set_has(s, spares, group) && !broker_leader(s->broker, group)) return false;
+    return true;
+}
+
 bool standby_leads(const struct standby_group *g, struct group_status *status)
 {
     if (!g->group) return false;
@@ -277,7 +284,7 @@ static void note_role(struct standby *s)
     const struct site *site = site_of(s);
     if (s->broker->params.shard || site->role == s->noted_role || !s->broker->has_caught_up) return;
     s->noted_role = site->role;
-    broker_note(s->broker, site->role == SITE_FENCED ? LOG_ERROR : LOG_INFO, "standby role role=%s timeline=%u",
+    broker_note(s->broker, site->role == SITE_FENCED ? LOG_ERROR : LOG_INFO, "standby role_changed role=%s timeline=%u",
                 site_role_name(site->role), site->timeline);
 }
 

@@ -33,6 +33,7 @@ struct standby_peer {
     uint8_t role; /* enum site_role */
     uint8_t side;
     uint64_t pair;
+    uint64_t id, partner; /* its site.home_id and site.partner */
     uint32_t timeline, continues_timeline;
     uint16_t level;         /* of the cluster */
     uint16_t members_level; /* that all its nodes support */
@@ -88,6 +89,8 @@ enum standby_problem {
     STANDBY_NO_PRIMARY,   /* The other site is not a primary. */
     STANDBY_DIVERGED,     /* The primary lacks data that the standby has. */
     STANDBY_INCOMPATIBLE, /* The feature levels or the numbers of Raft groups do not match. */
+    STANDBY_NOT_CHOSEN,   /* The primary has another standby, or cannot connect to this one. */
+    STANDBY_LEADERLESS,   /* A Raft group of the standby has no leader. */
     STANDBY_PROBLEMS
 };
 

@@ -182,6 +182,8 @@ uint64_t standby_token(struct standby *s); /* never 0, and never the same twice 
 bool standby_set_has(const struct standby *s, uint64_t spares, uint32_t group);
 /* Returns the spare groups of `t` that a cut must include. */
 uint64_t standby_existing_spares(const struct standby *s, const struct topology *t);
+/* Returns whether this shard knows a leader of every ordinary group, and of each of `spares`. */
+bool standby_groups_are_led(const struct standby *s, uint64_t spares);
 /* Returns whether this node leads the group, and fills `status` if it has a replica. */
 bool standby_leads(const struct standby_group *g, struct group_status *status);
 /* Proposes a site entry and closes `entry`. Returns its index, or 0 if it cannot be proposed now. */

@@ -98,6 +98,11 @@ const char *standby_problem_text(uint8_t problem)
         [STANDBY_INCOMPATIBLE] =
             "the sites differ in cluster.groups, or one does not support the other's feature level; "
             "install the same version of Warren on both",
+        [STANDBY_NOT_CHOSEN] =
+            "the primary has not accepted this site as its standby; check that its --peer option names "
+            "this site, that it can connect to it, and that it does not await confirmation",
+        [STANDBY_LEADERLESS] = "a Raft group of the standby has no leader; start the standby's nodes, or replace the "
+                               "standby with a new cluster if the group is lost",
     };
     return problem < STANDBY_PROBLEMS ? texts[problem] : "the problem is unknown to this version";
 }

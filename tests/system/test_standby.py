@@ -245,6 +245,64 @@ def test_failover_fencing_and_failback() -> None:
         check_equal([(one.body, one.fields["redelivered"]) for one in drain(a, "q")], [(b"new", False)], "the messages after the failback")
 
 
+def test_replaced_standby() -> None:
+    """A standby that still runs after it was replaced gets no entries, and does not take over in a switchover"""
+    with two_sites() as (a, b), prepared_site(1) as c:
+        c.start()
+        c.wait_healthy()
+        pair(a, b)
+        pair(a, c)
+        with kit.connected(a.first) as connection:
+            kit.declare(connection, "q")
+            kit.publish(connection, "q", [b"after"])
+        a.ctl("standby", "switchover")
+        c.wait_healthy()
+        check_equal([one.body for one in drain(c, "q")], [b"after"], "the messages")
+        check_equal(b.status()["role"], "standby", "the role of the replaced standby")
+        b.api("GET", "/definitions", expect=409)
+
+
+def test_failback_given_up() -> None:
+    """A site that gives up its failback serves its own data again, and fences the site that was promoted before"""
+    with two_sites() as (a, b):
+        pair(a, b)
+        kit.kill(b.first)
+        with kit.connected(a.first) as connection:
+            kit.declare(connection, "q")
+            kit.publish(connection, "q", [b"only here"])
+        kit.kill(a.first)
+        b.start()
+        b.wait(role="standby")
+        b.ctl("standby", "failover", "--yes")
+        a.start()
+        a.wait(role="fenced")
+        check(b.status()["timeline"] > 1000, "a failover's timeline comes from the clock")
+        b.ctl("standby", "disable")     # With a wrong address, the primary accepts no standby and sends no base copy.
+        b.ctl("standby", "enable", "--peer", f"127.0.0.1:{b.base + 9}", "--secret-file", a.secret)
+        a.ctl("standby", "follow", "--discard", "--no-wait")
+        a.refuses("--discard", "failover", "--yes")
+        a.ctl("standby", "failover", "--yes", "--discard")
+        b.wait(role="fenced")
+        check_equal([one.body for one in drain(a, "q")], [b"only here"], "the messages")
+
+
+def test_single_replica_queue() -> None:
+    """A standby keeps the usual number of replicas of a queue that asks for one, so it follows without that node"""
+    with two_sites(3, 1) as (a, b):
+        a.api.put("/queues/%2F/one", {"durable": True, "arguments": {"x-quorum-initial-group-size": 1}})
+        holder = a.made.leader("one")
+        pair(a, b)
+        a.ctl("standby", "switchover")
+        kit.wait_for("three replicas", lambda: all(len(one["placement"]) == 3 for one in a.first.get_json("/api/cluster/groups")))
+        a.made.wait_settled(kit.PATIENCE * kit.busyness())
+        kit.kill(holder)
+        a.first = next(node for node in a.nodes if node is not holder)
+        b.wait_healthy()
+        with kit.connected(b.first) as connection:
+            kit.publish(connection, "one", [b"m"])
+        wait_caught_up(b, a)
+
+
 def test_restart_awaits_confirmation() -> None:
     """A restarted primary serves when it hears its standby, or when the operator confirms"""
     with two_sites() as (a, b):
@@ -310,7 +368,7 @@ def test_mistakes_change_nothing() -> None:
         b.api.put("/users/watcher", {"password": "secret", "tags": "monitoring"})
         watcher = Api(b.first, "watcher", "secret")
         watcher.post("/standby/failover", expect=401)
-        shown = str([watcher.get("/standby"), b.api.get("/cluster/audit"), b.api.get("/definitions"), kit.read_log(b.first)])
+        shown = str([watcher.get("/standby"), b.api.get("/cluster/audit"), a.api.get("/definitions"), kit.read_log(b.first)])
         check(a.secret.read_text().strip() not in shown, "the secret is shown")
 
 

@@ -10,6 +10,7 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/shards.h"
+#include "node/http/state/site.h"
 #include "router/link_owner.h"
 
 static bool is_systems(struct slice name)
@@ -235,6 +236,10 @@ json_t *definitions_of_all(struct http *h)
 void api_definitions_get(struct request *r, struct answer *a)
 {
     struct slice vhost = r->captures[0];
-    if (!vhost.data) answer_json(a, definitions_of_all(r->http));
+    struct site_view view;
+    site_view_read(r->http, &view);
+    /* The site's own topology is outdated then, and an export of it would look valid. */
+    if (!site_owns_definitions(&view.site)) answer_error(a, 409, "conflict", view.refusal);
+    else if (!vhost.data) answer_json(a, definitions_of_all(r->http));
     else if (vhost_answer(r, vhost, a)) answer_json(a, definitions_of_vhost(r->http, vhost));
 }

@@ -31,8 +31,7 @@ struct group_log {
 struct checks {
     struct run *run;
     struct group_log logs[SITES][SIM_GROUPS];
-    struct sim_site **writers; /* by timeline */
-    size_t writer_count, writer_capacity;
+    struct map_u64 writers;  /* struct sim_site, by timeline */
     uint64_t wrong_clock_ms; /* when the standby last had a wrong wall time */
 };
 
@@ -47,7 +46,7 @@ void checks_destroy(struct checks *c)
 {
     for (unsigned site = 0; site < SITES; site++)
         for (uint32_t group = 0; group < SIM_GROUPS; group++) mem_free(c->logs[site][group].records);
-    mem_free(c->writers);
+    map_u64_close(&c->writers);
     mem_free(c);
 }
 
@@ -62,10 +61,9 @@ static struct record *record_at(struct group_log *log, uint64_t index)
 
 static void note_writer(struct checks *c, struct sim_site *s, uint32_t timeline)
 {
-    c->writers = mem_grow(c->writers, &c->writer_capacity, timeline + 1, sizeof(struct sim_site *));
-    while (c->writer_count <= timeline) c->writers[c->writer_count++] = NULL;
-    if (c->writers[timeline] && c->writers[timeline] != s) run_fail(c->run, "both sites write timeline %u", timeline);
-    c->writers[timeline] = s;
+    const struct sim_site *writer = map_u64_get(&c->writers, timeline);
+    if (writer && writer != s) run_fail(c->run, "both sites write timeline %u", timeline);
+    map_u64_set(&c->writers, timeline, s);
 }
 
 /* The old primary has everything, and the new one keeps all its log unless a fault or a small bound prevents that. */
