@@ -98,6 +98,7 @@ static void note_state(struct checks *c, struct sim_site *s, const struct site *
     if (next->role == SITE_PRIMARY) note_writer(c, s, next->timeline);
     if (next->promoted_step != last->promoted_step) s->promoted_ms = r->now_ms;
     r->base_copies += stays_standby && next->base_step != last->base_step;
+    if (next->role != last->role || next->base_step != last->base_step) site_may_ambush(s);
     s->state = *next;
     if (next->role == SITE_STANDBY) s->followed = *next;
 }

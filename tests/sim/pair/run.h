@@ -20,6 +20,7 @@ struct sim_site {
     struct site followed;    /* the last such state in which it was a standby */
     uint64_t promoted_ms;    /* when it was last promoted */
     uint64_t left_ms;        /* when the clients last left it */
+    uint64_t ambush_ms; /* when a fault follows its last change; 0: none does */
     struct publisher *stray; /* It stays with a primary that the other clients have left in a failover; or NULL. */
     const struct event *copied_event; /* the last event of its history that the clients' history has seen */
 };
@@ -74,6 +75,8 @@ void site_open(struct run *r, unsigned id);
 void site_close(struct sim_site *s);
 void site_tick(struct sim_site *s);
 void site_kill(struct sim_site *s); /* cuts the power of all its nodes, and sets `is_dead` */
+/* The site has just changed its role or its base copy. Sometimes a fault follows at once. */
+void site_may_ambush(struct sim_site *s);
 /* Draws one of its nodes. Returns NULL if that node cannot take a command now. */
 struct sim_node *site_draw_node(struct sim_site *s);
 unsigned site_count_serving(const struct sim_site *s); /* nodes that accept clients */

@@ -46,6 +46,7 @@ void scenario_draw(struct scenario *s, uint64_t seed)
     s->latency_ms = (unsigned)DRAW(&random, 1, 10, 25, 100);
     s->bytes_per_ms = (unsigned)DRAW(&random, 1000, 100000);
     s->wan_fault_gap_ms = (unsigned)DRAW(&random, 0, 1500, 5000);
+    s->ambush_percent = (unsigned)DRAW(&random, 0, 15, 50);
 }
 
 static void print_site(const struct plan *plan, FILE *out)
@@ -69,7 +70,7 @@ void scenario_print(const struct scenario *s, FILE *out)
         print_site(&s->plans[site], out);
     fprintf(out, "  WAN: latency=%u bytes-per-ms=%u fault-gap=%u\n", s->latency_ms, s->bytes_per_ms,
             s->wan_fault_gap_ms);
-    fprintf(out, "  operations: gap=%u%s%s%s", s->operation_gap_ms, s->pairs_with_backlog ? " pair-with-backlog" : "",
+    fprintf(out, "  operations: gap=%u ambushes=%u%%%s%s%s", s->operation_gap_ms, s->ambush_percent, s->pairs_with_backlog ? " pair-with-backlog" : "",
             s->plans[0].relays ? " relays" : "", s->takes_backups ? " backup" : "");
     for (enum operation operation = 0; operation < OPERATIONS; operation++)
         if (s->operations[operation]) fprintf(out, " %s", names[operation]);

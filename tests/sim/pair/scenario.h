@@ -21,6 +21,7 @@ struct scenario {
     bool operations[OPERATIONS];
     bool takes_backups;
     bool pairs_with_backlog; /* The sites are paired under load, and not before it. */
+    unsigned ambush_percent; /* of the changes of role or base copy, which a fault follows at once */
     unsigned operation_gap_ms;
     unsigned latency_ms;       /* of the WAN, in one direction */
     unsigned bytes_per_ms;     /* of each WAN connection */

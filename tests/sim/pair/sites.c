@@ -74,12 +74,28 @@ static void follow_outage(struct sim_site *s)
         FOR_NODES(n, s) n->start_at_ms -= outage_ms - OUTAGE_MAX_MS;
 }
 
+void site_may_ambush(struct sim_site *s)
+{
+    struct run *r = s->run;
+    if (random_percent(&r->random, r->scenario.ambush_percent))
+        s->ambush_ms = run_soon_ms(r, (uint64_t)DRAW(&r->random, 2, 10, 40));
+}
+
+static void ambush(struct sim_site *s)
+{
+    struct run *r = s->run;
+    int64_t fault = DRAW(&r->random, FAULT_KILL, FAULT_POWER_CUT, FAULT_POWER_CUT, FAULT_FAILED_SYNC, FAULT_PARTITION);
+    s->ambush_ms = 0;
+    if (!s->is_dead && r->clients.phase == PHASE_LOAD) faults_inject(s->cluster.faults, (enum fault)fault);
+}
+
 void site_tick(struct sim_site *s)
 {
     struct run *r = s->run;
     struct world *w = s->cluster.w;
     s->cluster.history.now_ms = w->now_ms = r->now_ms;
     s->cluster.phase = r->clients.phase;
+    if (s->ambush_ms && r->now_ms >= s->ambush_ms) ambush(s);
     if (!s->is_dead) faults_tick(s->cluster.faults);
     if (w->now_ms > r->now_ms) follow_outage(s);
     if (!w->failed) net_tick(w);
