@@ -20,7 +20,7 @@ struct sim_site {
     struct site followed;    /* the last such state in which it was a standby */
     uint64_t promoted_ms;    /* when it was last promoted */
     uint64_t left_ms;        /* when the clients last left it */
-    uint64_t ambush_ms; /* when a fault follows its last change; 0: none does */
+    uint64_t ambush_ms;      /* when a fault follows its last change; 0: none does */
     struct publisher *stray; /* It stays with a primary that the other clients have left in a failover; or NULL. */
     const struct event *copied_event; /* the last event of its history that the clients' history has seen */
 };

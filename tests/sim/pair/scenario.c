@@ -70,8 +70,9 @@ void scenario_print(const struct scenario *s, FILE *out)
         print_site(&s->plans[site], out);
     fprintf(out, "  WAN: latency=%u bytes-per-ms=%u fault-gap=%u\n", s->latency_ms, s->bytes_per_ms,
             s->wan_fault_gap_ms);
-    fprintf(out, "  operations: gap=%u ambushes=%u%%%s%s%s", s->operation_gap_ms, s->ambush_percent, s->pairs_with_backlog ? " pair-with-backlog" : "",
-            s->plans[0].relays ? " relays" : "", s->takes_backups ? " backup" : "");
+    fprintf(out, "  operations: gap=%u ambushes=%u%%%s%s%s", s->operation_gap_ms, s->ambush_percent,
+            s->pairs_with_backlog ? " pair-with-backlog" : "", s->plans[0].relays ? " relays" : "",
+            s->takes_backups ? " backup" : "");
     for (enum operation operation = 0; operation < OPERATIONS; operation++)
         if (s->operations[operation]) fprintf(out, " %s", names[operation]);
     fprintf(out, "\n");
