@@ -58,6 +58,7 @@ bool events_are_published(const struct broker *b);
 
 /* Declares the event exchange if the settings ask for it. Call after every topology update. */
 void events_topology_changed(struct broker *b);
+void events_close_old_ports(struct broker *b); /* after the node has taken a new epoch */
 
 /* Reports a login attempt. */
 void events_login(struct broker_connection *c, struct slice user, bool succeeded);

@@ -38,6 +38,16 @@ void events_topology_changed(struct broker *b)
     question_housekeeping(b, &command); /* even if this copy has the exchange: the copy may be behind */
 }
 
+void events_close_old_ports(struct broker *b)
+{
+    struct port **ports = b->ports->events.ports;
+    for (uint32_t group = 0; ports && group < b->params.group_count; group++) {
+        if (!ports[group] || port_id_epoch(ports[group]->id) == b->epoch) continue;
+        port_close(ports[group]);
+        ports[group] = NULL;
+    }
+}
+
 /* The cluster closes the ports of an epoch that it has given up. */
 static struct port *port_to(struct broker *b, uint32_t group)
 {

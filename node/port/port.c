@@ -5,6 +5,7 @@
 #include "node/port/port_internal.h"
 #include "node/queue/port_table.h"
 #include "router/members.h"
+#include "router/site.h"
 
 enum { TAG_CAPACITY_MIN = 16 };
 
@@ -102,12 +103,36 @@ void port_free(struct port *p)
 
 static void write_close(struct port *p);
 
+/* The site has stopped serving since the port was opened. No leader answers it any more, and a promotion closes it. */
+static bool has_outlived_its_site(const struct port *p)
+{
+    const struct broker *b = p->broker;
+    uint32_t epoch = port_id_epoch(p->id);
+    return p->kind == PORT_OF_CHANNEL && epoch < b->epoch &&
+           epoch < topology_site(b->params.topology)->floors[b->params.node];
+}
+
+void closing_ports_free_outlived(struct broker *b)
+{
+    struct list outlived; /* Freeing one port can close or free others. */
+    list_init(&outlived);
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
+        LIST_FOR(&b->ports->of_group[group], link) {
+            struct port *p = LIST_ITEM(link, struct port, group_link);
+            if (!p->closing || !has_outlived_its_site(p)) continue;
+            list_remove(&p->closing_link);
+            list_append(&outlived, &p->closing_link);
+        }
+    }
+    while (!list_empty(&outlived)) port_free(LIST_ITEM(outlived.next, struct port, closing_link));
+}
+
 void port_close(struct port *p)
 {
     drop_tags(p);
     LIST_FOR_SAFE(&p->questions, link)
     question_forget(LIST_ITEM(link, struct question, port_link));
-    if (p->last_number == 0) { /* the group has never heard of it */
+    if (p->last_number == 0 || has_outlived_its_site(p)) { /* the group has never heard of it, or will not answer */
         port_free(p);
         return;
     }

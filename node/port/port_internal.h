@@ -98,6 +98,8 @@ enum { PORT_COUNTER_MAX = UINT32_MAX / BROKER_SHARDS_MAX }; /* of a shard; then 
 struct port *port_open(struct broker *b, uint32_t group, uint8_t kind);
 /* COMMAND_CLOSE, after what is under way, if the group knows the port; frees when that is applied. */
 void port_close(struct port *p);
+/* Frees the closing ports from before the site stopped serving. Left alone, they would make their leaders look silent. */
+void closing_ports_free_outlived(struct broker *b);
 void closing_ports_tick(struct broker *b); /* Those that hear nothing ask the leader again. */
 /* The writer to append one command to; counts it and marks the port dirty. Its number is port->last_number
  * afterwards. */

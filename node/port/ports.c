@@ -140,6 +140,8 @@ void broker_take_epoch(struct broker *b, uint32_t epoch)
         session_close(c->session, 320, reason, b->now_ms);
         if (c->touched) c->touched(c->touched_arg);
     }
+    events_close_old_ports(b);
+    closing_ports_free_outlived(b);
 }
 
 /* Connections of users and vhosts that are gone end. */
