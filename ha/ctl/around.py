@@ -24,16 +24,19 @@ def check_mode(call):
         raise BadUsage(f"unknown mode '{call.option('mode')}'; use balance or warren")
 
 
-@command("haproxy-config", "[--mode <balance | warren>] [--listen <host:port>] [--listen-http <host:port>]",
+@command("haproxy-config", "[--mode <balance | warren>] [--listen <host:port>] [--listen-http <host:port>] [--other-site <hosts>]",
          "Prints an HAProxy configuration for the nodes of the cluster", "Cluster", OWN,
-         switches={"mode": str, "listen": str, "listen-http": str}, check=check_mode,
+         switches={"mode": str, "listen": str, "listen-http": str, "other-site": str}, check=check_mode,
          details=[("--mode balance", "send each new connection to the node with the fewest connections (default)"),
                   ("--mode warren", "send all connections to one node, and keep the other nodes on standby"),
                   ("--listen <host:port>", "address for AMQP clients (default: *:5672, or *:5671 if the nodes accept only TLS)"),
-                  ("--listen-http <host:port>", "address for the management page and HTTP API (default: none)")],
+                  ("--listen-http <host:port>", "address for the management page and HTTP API (default: none)"),
+                  ("--other-site <hosts>", "the nodes of the other site of a primary and standby pair, separated by commas, each as "
+                                           "[NAME=]HOST[:AMQP_PORT:HTTP_PORT] (default ports: those of this site)")],
          examples=[("haproxy-config > haproxy.cfg && haproxy -c -f haproxy.cfg",
                     "write the configuration and validate it; ha/haproxy/README.md explains each line"),
-                   ("haproxy-config --mode warren --listen 10.0.0.9:5672", "use active/standby mode, and listen on one address only")])
+                   ("haproxy-config --mode warren --listen 10.0.0.9:5672", "use active/standby mode, and listen on one address only"),
+                   ("haproxy-config --other-site 10.1.0.1,10.1.0.2,10.1.0.3", "send clients to whichever site is the primary")])
 def haproxy_config(call):
     amqp, http, nodes = ports_of(call)
     words = [str(HA / "haproxy" / "generate"), "--mode", call.option("mode", "balance"),
@@ -42,6 +45,11 @@ def haproxy_config(call):
         words += ["--listen-http", call.option("listen-http")]
     for node, ports in sorted(nodes.items()):
         words += ["--node", f"{node}={ports['host']}:{ports[amqp]}:{ports[http]}"]
+    usual = nodes[min(nodes)]
+    for number, entry in enumerate(filter(None, map(str.strip, call.option("other-site", "").split(","))), 1):
+        name, _, address = entry.rpartition("=")
+        ports = "" if ":" in address.rpartition("]")[2] else f":{usual[amqp]}:{usual[http]}"
+        words += ["--standby-node", f"{name or f'other-site-{number}'}={address}{ports}"]
     done = subprocess.run(words, capture_output=True, text=True, check=False)
     if done.returncode:
         raise Failure(done.stderr.strip() or done.stdout.strip())
@@ -104,7 +112,10 @@ def upgrade(call):
     leader = call.api.get("/api/cluster/members").get("leader")
     order = sorted(members, key=lambda member: (member["id"] == leader, member["id"]))
     lines = ["Before the upgrade:", "  rabbitmqctl export_definitions definitions.json",
-             "  read docs/operate/upgrade.md of the new version; run mixed versions only for the duration of the upgrade", ""]
+             "  read docs/operate/upgrade.md of the new version; run mixed versions only for the duration of the upgrade"]
+    if (call.api.find("/api/standby") or {}).get("role") == "primary":
+        lines += ["  upgrade all nodes of the standby first; this site is the primary"]
+    lines += [""]
     for number, member in enumerate(order, 1):
         last = " (leader of the meta group, so it is upgraded last)" if member["id"] == leader and len(order) > 1 else ""
         lines += [f"{number}. {member['name']}{last}:",

@@ -20,6 +20,7 @@ struct health {
     bool behind;     /* what is known of drains, for one, may be of a time before the node was started */
     const char *site_refusal; /* why the site serves no clients in its role, or NULL */
     uint8_t role;
+    uint32_t timeline;               /* the lowest that a shard knows */
     bool is_site_closed;             /* That reason lasts, unlike those of a node that is starting or being promoted. */
     char refusal[HEALTH_REASON_MAX]; /* a member does not take this node: that explains the rest; empty: none says so */
 };
@@ -48,6 +49,8 @@ static void look(struct shard *s, void *arg)
         health->role = site->role;
         health->is_site_closed = !site_runs_queues(site) || site->awaits_confirmation;
     }
+    uint32_t timeline = topology_site(broker_topology(b))->timeline;
+    if (shard_id(s) == 0 || timeline < health->timeline) health->timeline = timeline;
     uint32_t group;
     if (broker_misses_leader(b, &group)) health->ready = false, health->leaderless = group;
 }
@@ -125,6 +128,8 @@ void api_health_get(struct request *r, struct answer *a)
         return;
     }
     each_shard(h, look, &health);
+    a->has_timeline = true;
+    a->timeline = health.timeline;
     if (slice_is(check, "ready")) say_for_clients(a, &health, not_ready(h, &health, text));
     else if (slice_is(check, "serving")) say_for_clients(a, &health, not_serving(h, &health, text));
     else if (slice_is(check, "member")) say(a, not_ready(h, &health, text));

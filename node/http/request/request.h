@@ -67,6 +67,9 @@ struct answer {
     const char *allow; /* 405 and OPTIONS: the methods */
     bool challenge;    /* 401: say how to log in */
     bool page;         /* a file of the page: it may load nothing from elsewhere */
+    bool
+        has_timeline; /* a health check: it names the site's timeline, so that a load balancer can tell two primaries apart */
+    uint32_t timeline;
     char *location;    /* owned */
     struct buf body;
     struct stream_source stream; /* .self not NULL: instead of the body */

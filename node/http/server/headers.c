@@ -38,6 +38,13 @@ static void add_cors(const struct request *r, const struct answer *a, struct MHD
     MHD_add_response_header(response, "Access-Control-Max-Age", age);
 }
 
+static void add_timeline(struct MHD_Response *response, uint32_t timeline)
+{
+    char text[12];
+    snprintf(text, sizeof text, "%u", timeline);
+    MHD_add_response_header(response, "Warren-Timeline", text);
+}
+
 void headers_add(const struct request *r, const struct answer *a, struct MHD_Response *response)
 {
     const struct config_management *m = r->http->params.management;
@@ -52,6 +59,7 @@ void headers_add(const struct request *r, const struct answer *a, struct MHD_Res
         MHD_add_response_header(response, "Referrer-Policy", "no-referrer");
     }
     if (a->location) MHD_add_response_header(response, "Location", a->location);
+    if (a->has_timeline) add_timeline(response, a->timeline);
     if (a->allow) MHD_add_response_header(response, "Allow", a->allow);
     if (a->challenge) MHD_add_response_header(response, "WWW-Authenticate", "Basic realm=\"Warren Management\"");
     if (*m->cors_origins[1]) add_cors(r, a, response);
