@@ -7,6 +7,7 @@ import time
 
 CHUNK = 65536
 PATIENCE = 0.002  # how late a byte may leave
+IDLE_WAIT = 0.5
 
 
 class Pipe:
@@ -16,11 +17,17 @@ class Pipe:
         self.cable, self.source, self.target = cable, source, target
         threading.Thread(target=self.run, daemon=True).start()
 
+    def wait(self, waiting):
+        """How long to wait for more bytes. An idle connection must not take processor time from the nodes."""
+        if not waiting:
+            return IDLE_WAIT
+        return PATIENCE if self.cable.held else max(waiting[0][0] - time.monotonic(), 0)
+
     def run(self):
         waiting = []  # (when it may go, bytes)
         try:
             while True:
-                if select.select([self.source], [], [], PATIENCE)[0]:
+                if select.select([self.source], [], [], self.wait(waiting))[0]:
                     data = self.source.recv(CHUNK)
                     if not data:
                         break
@@ -39,11 +46,11 @@ class Pipe:
 class Cable:
     """Forwards 127.0.0.1:port to one of `targets` [(host, port)], the first that answers."""
 
-    def __init__(self, targets):
+    def __init__(self, targets, port=0):
         self.targets = targets
         self.delay, self.held, self.refusing = 0.0, False, False
         self.lock, self.sockets = threading.Lock(), []
-        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.listener = socket.create_server(("127.0.0.1", port))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self.accept, daemon=True).start()
 

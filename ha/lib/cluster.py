@@ -26,6 +26,18 @@ from program import DEFAULT_BINARY, ROOT
 STOP_TIMEOUT = 20.0
 
 
+def run_haproxy(process, config, arguments):
+    """Starts HAProxy with what ha/haproxy/generate makes of `arguments`, unless it runs with that already; True when it did."""
+    text = subprocess.run([str(ROOT / "ha/haproxy/generate"), *arguments], check=True, capture_output=True, text=True).stdout
+    if process.pid() is not None:
+        if config.exists() and config.read_text() == text:
+            return False
+        process.stop(5)
+    config.write_text(text)
+    process.start(["haproxy", "-db", "-f", str(config)])
+    return True
+
+
 class Cluster:
     def __init__(self, directory):
         """Reads an existing cluster; raises Problem when there is none."""
@@ -177,8 +189,10 @@ class Cluster:
                     raise Problem(f"{who} cannot listen on {host}:{port}: {error.strerror}; "
                                   "stop the process that uses the port, or choose another --base-port") from None
 
-    def wait_ready(self, timeout, numbers=None, progress=None):
-        """Waits until the named nodes (all by default) serve. A node whose process ended raises Problem at once."""
+    def wait_ready(self, timeout, numbers=None, progress=None, check=None):
+        """Waits until the named nodes (all by default) serve. A node whose process ended raises Problem at once. In a site of a
+        pair, which may be the standby, they only have to be working members, unless `check` names another health check."""
+        check = check or ("member" if "standby.listen" in self.settings else "ready")
         waiting = {number: "" for number in numbers or [node.number for node in self.nodes]}
         limit = time.monotonic() + timeout
         while waiting:
@@ -186,7 +200,7 @@ class Cluster:
                 node = self.node(number)
                 if node.process.pid() is None:
                     raise Problem(f"{node.name} has exited; its last output was:\n{node.process.last_output()}")
-                ready, waiting[number] = node.health(timeout=1.0)
+                ready, waiting[number] = node.health(timeout=1.0, check=check)
                 if ready:
                     del waiting[number]
                     if progress:
@@ -199,22 +213,14 @@ class Cluster:
 
     def start_haproxy(self):
         """Starts HAProxy unless it runs with the same configuration; True when it did."""
-        argv = [str(ROOT / "ha/haproxy/generate"), "--mode", self.mode, "--listen", f"127.0.0.1:{self.base_port}",
+        argv = ["--mode", self.mode, "--listen", f"127.0.0.1:{self.base_port}",
                 "--listen-http", f"127.0.0.1:{self.base_port + HTTP_OFFSET}"]
         for node in self.nodes:
             argv += ["--node", f"node{node.number}={node.host}:{node.amqp_port}:{node.http_port}"]
         if self.haproxy_stream_port():
             argv += ["--listen-stream", f"127.0.0.1:{self.haproxy_stream_port()}"]
             argv += [word for node in self.nodes for word in ("--stream-port", str(node.stream_port))]
-        config = self.dir / "haproxy.cfg"
-        text = subprocess.run(argv, check=True, capture_output=True, text=True).stdout
-        if self.haproxy.pid() is not None:
-            if config.exists() and config.read_text() == text:
-                return False
-            self.haproxy.stop(5)
-        config.write_text(text)
-        self.haproxy.start(["haproxy", "-db", "-f", str(config)])
-        return True
+        return run_haproxy(self.haproxy, self.dir / "haproxy.cfg", argv)
 
     def wait_haproxy(self, timeout):
         """Waits until a client gets through to a node; a broker greets after the protocol header."""

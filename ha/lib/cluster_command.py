@@ -14,10 +14,12 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import amqp
 import check_amqp
 import members_command
+import pair_command
 import sites_command
 import two_sites as sites
 from cluster import Cluster
 from cluster_node import HTTP_OFFSET, Problem
+from pair import Pair, is_pair
 from program import DEFAULT_BINARY, build_node, settings_of
 
 READY_TIMEOUT = 60.0
@@ -56,6 +58,13 @@ directions. The ports of site 2 are 100 higher.
 
   ha/cluster up --sites 2          start and federate both clusters, and send a test message in each direction
   ha/cluster kill 1 --site 2       run a command on one site; without --site, status and down apply to both
+
+To try disaster recovery, use --standby. Site 1 starts as the primary and site 2 as its standby, in the same directories and on
+the same ports as above. One HAProxy on the ports of site 1 sends clients to whichever site is the primary. Node I of a site
+listens for the other site on its base port + 20050 + I.
+
+  ha/cluster up --standby --standby-nodes 1 --wan-ms 50      a standby of one node, with 50 ms between the sites
+  ha/cluster down --site 1         stop one site; start it again with ha/cluster up --site 1
 """
 
 NEXT_STEPS = """
@@ -95,6 +104,9 @@ def parse_arguments():
     up.add_argument("--sites", type=int, choices=(1, 2), help="number of sites; 2 starts two federated clusters")
     up.add_argument("--federate", metavar="REGEX", help="pattern of the exchanges to federate between the sites (default " +
                     sites.DEFAULT_PATTERN + ")")
+    up.add_argument("--standby", action="store_true", help="also start a standby cluster, behind the same HAProxy")
+    up.add_argument("--standby-nodes", type=int, metavar="NODES", help="number of nodes of the standby (default: as --nodes)")
+    up.add_argument("--wan-ms", type=float, metavar="MS", help="emulated round-trip time between the primary and the standby (default 0)")
 
     down = verbs.add_parser("down", parents=[common], help="stop all nodes and HAProxy")
     down.add_argument("--wipe", action="store_true", help="also delete the cluster's directory, with all data")
@@ -164,6 +176,8 @@ def start_up(options, settings):
 
 
 def up(options):
+    if options.standby_nodes is not None or options.wan_ms is not None:
+        raise Problem("--standby-nodes and --wan-ms require --standby")
     if options.sites == 2:
         if (pathlib.Path(options.dir) / "cluster.json").exists():
             raise Problem(f"{options.dir} already contains a single cluster; choose another --dir for two sites")
@@ -195,10 +209,12 @@ def print_status(cluster):
     print(f"\n{'':<10}{'pid':>8}  {'state':<22}{'AMQP':<18}{'HTTP':<18}{'link':<18}{'memory':>9}")
     for row in status_rows(cluster):
         state = row["state"] if row["state"] != "up" else "ready" if row["ready"] else "up, not ready"
+        is_site_closed = '"site_role":' in row["reason"]      # The node is healthy, but its site serves no clients.
+        state = "up, takes no clients" if is_site_closed else state
         address = [f"{row['host']}:{row[port]}" for port in ("amqp", "http", "link")]
         print(f"node {row['node']:<5}{row['pid'] or '-':>8}  {state:<22}{address[0]:<18}{address[1]:<18}{address[2]:<18}"
               f"{row['resident_mib']:>5.0f} MiB")
-        if row["reason"] and not row["ready"]:
+        if row["reason"] and not row["ready"] and not is_site_closed:
             print(f"          {row['reason'].splitlines()[0]}")
     if cluster.with_haproxy:
         pid = cluster.haproxy.pid()
@@ -252,6 +268,29 @@ def of_sites(options):
     return both[options.verb]
 
 
+def act_on_pair(options):
+    """Runs a subcommand on a primary and its standby, or with --site on one of them."""
+    if options.verb == "up":
+        pair = pair_command.up(options, say)
+        pair_command.print_status(pair, print_status)
+        pair_command.print_next_steps(options, pair)
+    elif options.verb == "down":
+        pair_command.down(options, say)
+    elif options.verb == "status" and not options.site:
+        if options.json:
+            print(pair_command.status_json(Pair(options.dir), status_of))
+        else:
+            pair_command.print_status(Pair(options.dir), print_status)
+    else:
+        site = options.site or (Pair(options.dir).wait_primary() if options.verb == "leader" else None)
+        if not site:
+            raise Problem(f"there are two sites in {options.dir}; select one with --site 1 or --site 2")
+        directory, options.dir = options.dir, str(sites.site_dir(options.dir, site))
+        act_on_cluster(options)
+        if options.verb in ("join", "leave", "forget"):
+            pair_command.follow_membership(directory)
+
+
 def down(options):
     cluster = Cluster(options.dir)
     cluster.lock()
@@ -293,17 +332,21 @@ def logs(options):
     subprocess.run(["tail", "-n", "200"] + (["-F"] if options.follow else []) + [str(node.process.output_file)], check=False)
 
 
+def act_on_cluster(options):
+    verbs = {"up": up, "down": down, "status": status, "leader": leader, "logs": logs}
+    if options.verb in members_command.VERBS:
+        members_command.VERBS[options.verb](options, say)
+    else:
+        verbs.get(options.verb, act_on_node)(options)
+
+
 def main():
     options = parse_arguments()
-    verbs = {"up": up, "down": down, "status": status, "leader": leader, "logs": logs}
     try:
-        of_both = of_sites(options)
-        if of_both:
-            of_both(options)
-        elif options.verb in members_command.VERBS:
-            members_command.VERBS[options.verb](options, say)
+        if is_pair(options.dir) or (options.verb == "up" and options.standby):
+            act_on_pair(options)
         else:
-            verbs.get(options.verb, act_on_node)(options)
+            (of_sites(options) or act_on_cluster)(options)
     except Problem as problem:
         print(f"cluster: {problem}", file=sys.stderr)
         return 1

@@ -8,6 +8,7 @@ import signal
 from processes import Process
 
 HTTP_OFFSET, LINK_OFFSET = 10000, 20000
+STANDBY_OFFSET = LINK_OFFSET + 50
 STREAM_OFFSET = 5552 - 5672
 HTTP_TIMEOUT = 10.0
 AUTHORIZATION = "Basic " + base64.b64encode(b"guest:guest").decode()
@@ -28,6 +29,7 @@ class Node:
         self.amqp_port = cluster.base_port + number
         self.http_port = cluster.base_port + HTTP_OFFSET + number
         self.link_port = cluster.base_port + LINK_OFFSET + number
+        self.standby_port = cluster.base_port + STANDBY_OFFSET + number
         self.dir = cluster.dir / f"node-{number}"
         self.process = Process(f"node {number}", self.dir / "pid", self.dir / "output.log")
 
@@ -40,9 +42,11 @@ class Node:
         return None
 
     def expand(self, value):
-        """{node} in a setting is the node's number, and {host} and {stream_port} are its default stream address."""
+        """{node} in a setting is the node's number, and {host} and {stream_port} are its default stream address.
+        {standby_port} is its port for the other site of a pair."""
         stream_port = self.cluster.base_port + STREAM_OFFSET + self.number
-        return str(value).replace("{node}", str(self.number)).replace("{host}", self.host).replace("{stream_port}", str(stream_port))
+        text = str(value).replace("{node}", str(self.number)).replace("{host}", self.host)
+        return text.replace("{stream_port}", str(stream_port)).replace("{standby_port}", str(self.standby_port))
 
     def write_config(self):
         (self.dir / "data").mkdir(parents=True, exist_ok=True)
@@ -106,10 +110,10 @@ class Node:
             raise Problem(f"{self.name}: {path} returned HTTP {status} {body[:200]!r}")
         return json.loads(body)
 
-    def health(self, timeout=HTTP_TIMEOUT):
-        """(True, "") when the node is ready to serve clients, else (False, its reason)."""
+    def health(self, timeout=HTTP_TIMEOUT, check="ready"):
+        """(True, "") when the node passes the health check, else (False, its reason)."""
         try:
-            status, body = self.get("/health/ready", timeout)
+            status, body = self.get(f"/health/{check}", timeout)
         except OSError as error:
             return False, str(error)
         return status == 200, "" if status == 200 else body.decode(errors="replace").strip()

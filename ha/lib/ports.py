@@ -36,15 +36,16 @@ def claim(base):
 _claims = []   # until this process ends
 
 
-def free_base_port():
-    """A base port P such that P to P+9 are free, with the same above the offsets for HTTP and links."""
+def free_base_port(blocks=(0,)):
+    """A base port P such that P to P+9 are free, with the same above the offsets for HTTP and links. That holds for P plus each
+    of `blocks`."""
     for _ in range(200):
         base = random.choice(BASE_PORTS)
-        holder = claim(base)
-        if not holder:
-            continue
-        if all(is_free(base + offset + at) for offset in (0, HTTP_OFFSET, LINK_OFFSET) for at in range(NODES_MAX + 1)):
-            _claims.append(holder)
+        holders = [claim(base + block) for block in blocks]
+        if all(holders) and all(is_free(base + block + offset + at) for block in blocks for offset in (0, HTTP_OFFSET, LINK_OFFSET)
+                                for at in range(NODES_MAX + 1)):
+            _claims.extend(holders)
             return base
-        holder.close()
+        for holder in filter(None, holders):
+            holder.close()
     raise OSError("cannot find a range of free ports for the cluster")

@@ -19,6 +19,7 @@ import drill_record
 import drill_rounds
 import random_drill
 import sites_drill
+import standby_drill
 from cluster_node import Problem
 from ctl.outcome import Failure
 from drill_cluster import breaks_disks, own_cluster, refuse_beside_a_service, running_cluster
@@ -104,6 +105,23 @@ With --sites 2, the drill federates two clusters in both directions and publishe
 For each site, the report shows lost messages (must be 0), duplicates without and with the redelivered flag, reordered messages, and
 the longest time from publish to arrival. Federation delivers at least once, so duplicates fail the drill only with --dedup.
 
+These faults start a primary and a standby cluster behind one HAProxy, with --wan-ms between the sites:
+
+  switchover        switch over to the standby and back, in each round; also works with the --dir of ha/cluster up --standby
+  lose-site         kill all nodes of the primary, fail over after --hold seconds, and make the old primary the standby
+  failback          cut the WAN link, fail over after --hold seconds while the old primary still serves, restore the link,
+                    make the old primary the standby, and switch back to it
+
+A switchover must keep all promises above. A failover may give up what happened after the recovery point that the standby
+advertised. Such messages must be in the old primary's export, and repeated deliveries must have the redelivered flag.
+
+  longest_pause_ms             longest time without a confirm in a switchover
+  longest_recovery_ms          longest time from a failover command until all publishers had confirms from the new primary
+  rpo_advertised_ms            age of the standby's state when it lost the primary, according to the standby
+  rpo_measured_ms              age, at that moment, of the oldest confirmed message that the standby did not have
+  only_in_export               confirmed, not delivered, and found in the old primary's export
+  repeated_after_failover      delivered again because a failover gave up the ack
+
 Exit codes: 0 all promises were kept; 1 a promise was broken; 2 the drill could not run, or could not cause or heal the fault.
 """
 
@@ -111,7 +129,7 @@ Exit codes: 0 all promises were kept; 1 a promise was broken; 2 the drill could 
 def make_parser():
     parser = argparse.ArgumentParser(prog="ha/drill", description=DESCRIPTION,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--fault", choices=(*FAULTS, "random", *OUTSIDE) + sites_drill.FAULTS, metavar="FAULT",
+    parser.add_argument("--fault", choices=(*FAULTS, "random", *OUTSIDE) + sites_drill.FAULTS + standby_drill.FAULTS, metavar="FAULT",
                         help="the fault to inject (default: kill-leader; cut-slow-kill for two sites; none for a deployed cluster)")
     parser.add_argument("--sites", type=int, choices=(1, 2), default=1, help="number of sites; 2 starts two federated clusters")
     parser.add_argument("--dedup", action="store_true", help="with --sites 2: enable x-message-deduplication, and fail on duplicates")
@@ -123,6 +141,9 @@ def make_parser():
     parser.add_argument("--size", type=int, default=128, help="message body size in bytes (default %(default)s)")
     parser.add_argument("--dir", help="directory of a cluster that ha/cluster started (default: start a temporary cluster)")
     parser.add_argument("--nodes", type=int, default=3, help="number of nodes in a temporary cluster (default %(default)s)")
+    parser.add_argument("--standby-nodes", type=int, metavar="NODES", help="number of nodes in a temporary standby (default: as --nodes)")
+    parser.add_argument("--wan-ms", type=float, metavar="MS",
+                        help=f"round-trip time between a temporary primary and its standby (default {standby_drill.WAN_MS:g})")
     parser.add_argument("--direct", action="store_true", help="connect clients directly to the nodes instead of through HAProxy")
     parser.add_argument("--binary", help="warrend binary for a temporary cluster (default: build it, or use the installed one)")
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="set a configuration key on all temporary nodes")
@@ -180,6 +201,8 @@ def parse_arguments():
 
 def kind_of(options):
     """The module that runs this drill."""
+    if options.fault in standby_drill.FAULTS:
+        return standby_drill
     return sites_drill if options.sites == 2 else random_drill if options.fault == "random" else drill_rounds
 
 
@@ -188,11 +211,15 @@ def check(parser, options):
     options.elsewhere = bool(options.url or options.address)
     if options.fault_command is not None:       # An empty one, from an unset variable, is refused below.
         options.fault = options.fault or "command"
-    faults = sites_drill.FAULTS if options.sites == 2 else (*FAULTS, "random", *OUTSIDE)
+    faults = sites_drill.FAULTS if options.sites == 2 else (*FAULTS, "random", *OUTSIDE, *standby_drill.FAULTS)
     options.fault = options.fault or (("haproxy" if options.haproxy else "none") if options.elsewhere else faults[0])
     if options.fault not in faults:
         parser.error(f"the fault {options.fault} is not available for {'two sites' if options.sites == 2 else 'one site'}; "
                      f"choose one of {', '.join(faults)}")
+    if options.fault in standby_drill.FAULTS:
+        standby_drill.check(options)
+    elif options.standby_nodes is not None or options.wan_ms is not None:
+        parser.error(f"--standby-nodes and --wan-ms require one of the faults {', '.join(standby_drill.FAULTS)}")
     if options.dedup and options.sites != 2:
         parser.error("--dedup requires --sites 2")
     if options.rounds < 1 or options.queues < 1 or options.rate <= 0:
@@ -272,6 +299,8 @@ def main():
             drill_record.read(options.compare)      # before an hour's work
         if kind is sites_drill:
             result, facts = sites_drill.run(options, say), {"sites": 2, "nodes": options.nodes}
+        elif kind is standby_drill:
+            result, facts = standby_drill.run(options, say)
         else:
             with place(options, say) as (cluster, namespaces):
                 facts = facts_of(cluster)
@@ -279,7 +308,7 @@ def main():
                 complete(result, kind, facts, options)
                 if options.share:
                     share(cluster, result)
-        if kind is sites_drill:
+        if kind in (sites_drill, standby_drill):
             complete(result, kind, facts, options)
     except (Problem, CannotBreak, Failure, OSError) as problem:
         print(f"drill: {problem}", file=sys.stderr)

@@ -92,6 +92,13 @@ def steps(report: Report) -> str:
     return "<h2>Rounds</h2>" + table(["Step", "Longest confirm pause (ms)", "Longest pause without a reconnect (ms)"], rows, (1, 2))
 
 
+def role_changes(report: Report) -> str:
+    """The switchovers and failovers of a drill with a standby."""
+    keys = ("what", "pause_ms", "recovery_ms", "rpo_measured_ms", "rpo_advertised_ms")
+    heads = ["Event", "Confirm pause (ms)", "Recovery time (ms)", "Measured RPO (ms)", "Advertised RPO (ms)"]
+    return "<h2>Role changes</h2>" + table(heads, [[one.get(key, "") for key in keys] for one in report["events"]], (1, 2, 3, 4))
+
+
 def compared(report: Report) -> str:
     """With an earlier drill; what got worse is marked."""
     rows = [[one["figure"], one["then"], one["now"], (f"<span class={'bad' if one['worse'] else 'good'}>{one['change']:+g}</span>"
@@ -124,6 +131,8 @@ def page(report: Report) -> str:
     parts.append(promised(report))
     if report.get("pauses"):
         parts.append(steps(report))
+    if report.get("events"):
+        parts.append(role_changes(report))
     if report.get("compared"):
         parts.append(compared(report))
     whole = html.escape(json.dumps(report, indent=1))

@@ -218,7 +218,8 @@ class Consumer(Actor):
 class Crowd:
     """Publishers and consumers that start and stop together; who inherits makes them."""
 
-    publishers, consumers = (), ()
+    publishers: list[Publisher]
+    consumers: list[Consumer]
 
     def start(self):
         for actor in self.consumers + self.publishers:
