@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Reads the list of servers that Ansible reads, too: an inventory in INI form with the groups [warren] and [haproxy]. Sourced by
-# ha/deploy/servers, whose `servers` and `proxies` it fills.
+# Reads the list of servers that Ansible reads, too: an inventory in INI form with the groups [warren], [warren_standby] and
+# [haproxy]. Sourced by ha/deploy/servers, whose `servers`, `site_of` and `proxies` it fills.
 
 declare -A setting=()   # by "SERVER KEY", "GROUP:vars KEY" and "defaults KEY"
 
@@ -23,9 +23,10 @@ read_server() {
     words=$(xargs printf '%s\n' <<<"${2%%[[:space:]]#*}" 2>/dev/null) || die "unclosed quote in the inventory: $2"
     name=${words%%$'\n'*}
     case $name in *[[*?]*) die "$name: host ranges and patterns are not supported; list each server on its own line" ;; esac
-    if [ "$1" = warren ]; then
-        case " ${servers[*]} " in *" $name "*) die "$name is listed twice in [warren]" ;; esac
+    if [ "$1" != haproxy ]; then
+        case " ${servers[*]} " in *" $name "*) die "$name is listed twice in [warren] and [warren_standby]" ;; esac
         servers+=("$name")
+        site_of["$name"]=$1
     else
         proxies+=("$name")
     fi
@@ -52,8 +53,8 @@ read_inventory() {
             "["*) section=${line#[} section=${section%%]*} ;;
             *)
                 case $section in
-                    warren | haproxy) read_server "$section" "$line" ;;
-                    warren:vars | haproxy:vars | all:vars)
+                    warren | warren_standby | haproxy) read_server "$section" "$line" ;;
+                    warren:vars | warren_standby:vars | haproxy:vars | all:vars)
                         setting["$section $(trimmed "${line%%=*}")"]=$(unquoted "$(trimmed "${line#*=}")")
                         ;;
                 esac
@@ -75,7 +76,7 @@ read_defaults() {
 # value SERVER KEY [OTHERWISE]: of the server itself, of its group, of all, or the default.
 value() {
     local place text=${3:-}
-    for place in "$1" warren:vars haproxy:vars all:vars defaults; do
+    for place in "$1" "${site_of["$1"]:-warren}:vars" haproxy:vars all:vars defaults; do
         if [ -n "${setting["$place $2"]+there}" ]; then
             text=${setting["$place $2"]}
             break

@@ -37,6 +37,7 @@ class Operator:
         self.inventory, self.rack = folder / "servers.ini", rack
         self.numbers = {name: number for number, name in enumerate(NAMES, 1)}
         self.package = package_file
+        self.standby = ""    # the server of the group [warren_standby]
         self.user, self.more = "root", list[str]()
         self.tls: ssl.SSLContext | None = None
 
@@ -54,6 +55,8 @@ class Operator:
     def write_inventory(self) -> None:
         lines = [f"{name} ansible_host={server.host} warren_id={self.numbers[name]}"
                  for name, server in zip(NAMES, self.rack.servers)]
+        if self.standby:
+            lines.insert(NAMES.index(self.standby), "[warren_standby]")
         self.inventory.write_text("\n".join([
             "[warren]", *lines, "", "[haproxy]", "a", "", "[all:vars]", f"warren_package={self.package}",
             f"warren_haproxy_listen=*:{PROXY_PORT}", f"ansible_user={self.user}", "warren_cluster_name=north", *self.more,
@@ -186,6 +189,49 @@ def live_by_script(folder: pathlib.Path, made: pathlib.Path, base: pathlib.Path)
         must(operator.script("save", "/var/backups/monday"), changes=True)
 
 
+@kit.long
+@kit.limit(1200)
+def test_life_of_a_pair() -> None:
+    """Both tools set up a pair, upgrade the site that is the standby first, and rebuild a lost site only after a failover"""
+    folder, made, base = machines()
+    with roots.rack(folder / "rack", base, len(NAMES)) as rack:
+        operator = Operator(folder, rack, made)
+        operator.standby, operator.numbers["c"] = "c", 1
+        first, _, second = rack.servers
+
+        def ctl(server: roots.Server, words: str) -> str:
+            done = rack.run(server, f"warrenctl {words}")
+            kit.check(done.returncode == 0, str(done))
+            return done.stdout
+
+        def started_first() -> roots.Server:
+            return min(rack.servers, key=lambda server: int(rack.run(server, "stat -c %Y /run/warren/warren.sock").stdout))
+
+        def check_messages() -> None:
+            def count() -> int:
+                with operator.client(first, PROXY_PORT) as connection:
+                    return int(kit.declare(connection, "kept", passive=True).fields["message_count"])
+            kit.check_equal(kit.wait_for("the queue through HAProxy", count), 20, "messages")
+
+        deploy(operator)
+        must(operator.role("up"), changes=False)
+        upgrade(operator, operator.role, with_version("0.9.8", made, folder))
+        kit.check(started_first() is second, "the role has not upgraded the standby first")
+        ctl(first, "standby switchover")
+        check_messages()
+        upgrade(operator, operator.script, with_version("0.9.9", made, folder))
+        kit.check(started_first() is first, "the script has not upgraded the standby first")
+        second.lose_disk()
+        rack.boot(second)
+        for tool in (operator.script, operator.role):
+            refused = tool("up")
+            kit.check(refused.code != 0 and "fail over to it first" in refused.text, refused.text[-3000:])
+        ctl(first, "standby failover --yes")
+        must(operator.script("up"), changes=True)
+        ctl(first, "standby switchover")
+        check_messages()
+
+
 def test_mistakes() -> None:
     """What people write wrong into the list of servers is named, before any server is touched"""
     listed = "a ansible_host=127.0.0.1 ansible_port={port} warren_id=1\n"
@@ -195,6 +241,8 @@ def test_mistakes() -> None:
             (listed + "a warren_id=2\n", "up", "a is listed twice", 64),
             (listed + "b warren_id=1\n", "up", "b: another server has warren_id=1", 64),
             (listed + "b ansible_host=127.0.0.1 warren_id=2\n", "up", "b: another server has the address", 64),
+            (listed + "[warren_standby]\na warren_id=1\n", "up", "a is listed twice", 64),
+            (listed + "[warren_standby]\nb ansible_host=127.0.0.1 warren_id=1\n", "up", "b: another server has the address", 64),
             (listed + "b\n", "up", "b: set warren_id to a node ID", 64),
             ("".join(f"s{at} warren_id={at}\n" for at in range(1, 11)), "up", "at most 9 servers", 64),
             (listed + "b[1:3]\n", "up", "on its own line", 64),

@@ -1,7 +1,7 @@
 ---
 # ansible-playbook -i servers.ini -e warren_dead=SERVER ha/deploy/ansible/replace.yml [--check]
 - name: Remove the failed server from the cluster
-  hosts: warren
+  hosts: ~warren(_standby)?$
   become: true
   gather_facts: false
   any_errors_fatal: true

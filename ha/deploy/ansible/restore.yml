@@ -1,7 +1,7 @@
 ---
 # ansible-playbook -i servers.ini -e warren_copy=FOLDER ha/deploy/ansible/restore.yml [--check]
 - name: Restore a backup on all servers
-  hosts: warren
+  hosts: ~warren(_standby)?$
   become: true
   gather_facts: false
   any_errors_fatal: true

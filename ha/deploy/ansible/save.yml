@@ -1,7 +1,7 @@
 ---
 # ansible-playbook -i servers.ini -e warren_copy=FOLDER ha/deploy/ansible/save.yml [--check]
 - name: Back up all servers (stops the cluster during the backup)
-  hosts: warren
+  hosts: ~warren(_standby)?$
   become: true
   gather_facts: false
   any_errors_fatal: true

@@ -1,7 +1,7 @@
 ---
 # ansible-playbook -i servers.ini ha/deploy/ansible/up.yml [--check]
 - name: Install and configure Warren
-  hosts: warren
+  hosts: ~warren(_standby)?$
   become: true
   gather_facts: false
   any_errors_fatal: true

@@ -50,12 +50,22 @@ members() {
         python3 -c 'import json, sys; print(*json.load(sys.stdin)["disk_nodes"])'
 }
 
+# The cluster's role in disaster recovery and the other site's addresses. A version without standby clusters prints nothing.
+site_facts() {
+    warrenctl --quiet standby status --formatter json 2>/dev/null | python3 -c '
+import json, sys
+site = json.load(sys.stdin)
+print("role=" + site["role"], "site_peers=" + ",".join(site["peers"] or []), sep="\n")' 2>/dev/null || true
+}
+
 # What the caller plans with, as NAME=VALUE.
 facts() {
     echo "version=$(installed_version)"
     echo "data_of=$(node_in "$data/identity")"
     echo "configured=$(node_in "$membership")"
+    printf '%s\n' role= site_peers=
     if runs; then
+        site_facts
         echo runs=yes
         echo "members=$(members || true)"
     else
@@ -64,8 +74,8 @@ facts() {
     fi
 }
 
-# The cluster's secret, for servers that have none yet.
-secret() { cat /etc/warren/secret 2>/dev/null || true; }
+# secret [FILE]: the cluster's secret or the pair's, for servers that have none yet.
+secret() { cat "/etc/warren/${1:-secret}" 2>/dev/null || true; }
 
 apt_install() {
     DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends -o Dpkg::Options::=--force-confold \
@@ -194,6 +204,21 @@ stop() {
     [ "$dry_run" = yes ] || $service stop warren
 }
 
+# pair enable PEERS OTHER_ROLE, pair follow PEERS: makes this site the primary or the standby of a new pair. A site that is
+# already paired only takes the addresses and the secret.
+pair() {
+    role=$(site_facts | sed -n 's/^role=//p') action=$1
+    case $1/${role:-alone}/${3:-} in
+        enable/alone/ | enable/alone/alone) what="make this site the primary of $2" ;;
+        enable/alone/*) fail "this site is not paired, but the other one has the role $3; fail over to the other site first" ;;
+        follow/alone/*) what="make this site the standby of $2" ;;
+        *) what="set the addresses of the other site to $2" action=enable ;;
+    esac
+    if change "$what"; then
+        warrenctl --quiet standby "$action" --peer "$2" --secret-file /etc/warren/standby-secret >/dev/null
+    fi
+}
+
 # forget NAME: gives a dead member up, on behalf of the whole cluster.
 forget() {
     case " $(members) " in
@@ -292,7 +317,7 @@ command -v apt-get >/dev/null || fail "deployment supports only Debian; for othe
 step=$1
 shift
 case $step in
-    facts | secret | put | start | restart | stop | forget | put_aside | save | has_copy | has_no_copy | restore | proxy | wait_until_ready | check_settings)
+    facts | secret | put | start | restart | stop | pair | forget | put_aside | save | has_copy | has_no_copy | restore | proxy | wait_until_ready | check_settings)
         "$step" "$@"
         ;;
     install) install_package "$@" ;;

@@ -3,7 +3,9 @@
 - name: Generate the HAProxy configuration
   ansible.builtin.command:
     argv: "{{ ['warrenctl', '--quiet', 'haproxy-config', '--listen', warren_haproxy_listen]
-      + (['--listen-http', warren_haproxy_listen_http] if warren_haproxy_listen_http else []) }}"
+      + (['--listen-http', warren_haproxy_listen_http] if warren_haproxy_listen_http else [])
+      + (['--other-site', warren_second_site | zip(warren_second_site | map('extract', hostvars, 'warren_address'))
+          | map('join', '=') | join(',')] if warren_is_pair else []) }}"
   register: warren_haproxy
   changed_when: false
   delegate_to: "{{ groups['warren'][0] }}"

@@ -8,13 +8,14 @@
 - name: Check the number of servers and their node IDs
   ansible.builtin.assert:
     that:
-      - ansible_play_hosts_all | length == groups['warren'] | length or warren_one_by_one | default(false)
-      - groups['warren'] | length <= 9
+      - ansible_play_hosts_all | length == warren_all | length or warren_one_by_one | default(false)
+      - warren_site | length <= 9
+      - warren_all | unique | length == warren_all | length
       - warren_id | int >= 1 and warren_id | int <= 63
-      - groups['warren'] | map('extract', hostvars, 'warren_id') | map('int') | unique | length == groups['warren'] | length
+      - warren_site | map('extract', hostvars, 'warren_id') | map('int') | unique | length == warren_site | length
     fail_msg: >-
-      The group [warren] must have 1 to 9 servers, and the play must include all of them (do not use --limit). Each server needs a
-      unique warren_id from 1 to 63. This is its node ID, which must never change.
+      The group [warren] must have 1 to 9 servers, and [warren_standby] at most 9 others. The play must include all of them (do not
+      use --limit). Each server needs a warren_id from 1 to 63 that is unique in its group. This is its node ID, which must never change.
     quiet: true
 
 - name: Read the state of the server

@@ -9,10 +9,12 @@
     fail_msg: "{{ inventory_hostname }}: {{ item.otherwise }}"
     quiet: true
   loop:
-    - good: "{{ groups['warren'] | map('extract', hostvars, 'warren_address') | unique | length == groups['warren'] | length }}"
+    - good: "{{ warren_all | map('extract', hostvars, 'warren_address') | unique | length == warren_all | length }}"
       otherwise: two servers have the same address
     - good: "{{ warren_founded | length > 0 or warren_password | length > 0 }}"
       otherwise: a new cluster needs a password for its first user; set WARREN_PASSWORD or warren_password
+    - good: "{{ warren_founded | length > 0 or not warren_other_has_data or warren_other_role in ['alone', 'primary'] }}"
+      otherwise: this site has no data, and the other site is not a running primary; start that site or fail over to it first
     - good: "{{ warren_password is not search(warren_unfit) }}"
       otherwise: the password of the first user must not contain ' or $(
     - good: "{{ warren_cluster_name | string is not search(warren_unfit) }}"
@@ -41,15 +43,15 @@
 - name: Select or generate the cluster secret
   ansible.builtin.set_fact:
     warren_secret: >-
-      {{ (warren_founded + groups['warren']) | map('extract', hostvars) | map(attribute='warren_secrets.stdout') | select | first
+      {{ (warren_founded + warren_site) | map('extract', hostvars) | map(attribute='warren_secrets.stdout') | select | first
       | default(lookup('password', '/dev/null', length=43, chars=['ascii_letters', 'digits'])) }}
-  run_once: true
+  when: inventory_hostname == warren_site[0]
   no_log: true
 
 - name: Write the cluster secret
   ansible.builtin.command:
     argv: "{{ warren_run + ['put', '0640', '/etc/warren/secret'] }}"
-    stdin: "{{ warren_code ~ warren_secret ~ '\n' }}"
+    stdin: "{{ warren_code ~ hostvars[warren_site[0]].warren_secret ~ '\n' }}"
     stdin_add_newline: false
   register: warren_told
   changed_when: warren_told.stdout is search('(changed|would). ')
@@ -146,4 +148,8 @@
   register: warren_told
   changed_when: false
   check_mode: false
-  run_once: true
+  when: inventory_hostname == warren_site[0]
+
+- name: Set up the standby
+  ansible.builtin.include_tasks: pair.yml
+  when: warren_is_pair

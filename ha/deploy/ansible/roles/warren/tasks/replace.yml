@@ -6,13 +6,13 @@
 - name: Select a running node
   ansible.builtin.set_fact:
     warren_survivor: >-
-      {{ groups['warren'] | difference([warren_dead]) | map('extract', hostvars) | selectattr('warren_there.runs', 'equalto', 'yes')
+      {{ warren_site | difference([warren_dead]) | map('extract', hostvars) | selectattr('warren_there.runs', 'equalto', 'yes')
       | map(attribute='inventory_hostname') | first | default('') }}
 
 - name: Check that another node is running and the failed node is not
   ansible.builtin.assert:
     that:
-      - warren_survivor | length > 0
+      - warren_survivor | length > 0 or warren_is_pair and warren_dead not in warren_site
       - inventory_hostname != warren_dead or warren_there.runs != 'yes' or warren_there.data_of == warren_id | string
     fail_msg: >-
       Cannot remove {{ warren_dead }}. Either it is still running (stop it first), or no other node is running

@@ -5,10 +5,23 @@ warren_run: >-
   {{ ['bash', '-c', 'eval "$(head -c ' ~ (warren_code | length) ~ ')"', 'on_server.sh']
   + (['--dry-run'] if warren_dry | default(false) else []) + ['--service', warren_service_command] }}
 
-warren_founded: "{{ groups['warren'] | map('extract', hostvars) | selectattr('warren_there.data_of') | map(attribute='inventory_hostname') }}"
+# The group [warren_standby] is the second site of a pair. `warren_site` has the servers of this server's own site.
+warren_second_site: "{{ groups['warren_standby'] | default([]) }}"
+warren_all: "{{ groups['warren'] + warren_second_site }}"
+warren_is_pair: "{{ warren_second_site | length > 0 }}"
+warren_site: "{{ warren_second_site if inventory_hostname in warren_second_site else groups['warren'] }}"
+warren_other_site: "{{ warren_all | reject('in', warren_site) }}"
+warren_other_role: "{{ warren_other_site | map('extract', hostvars, ['warren_there', 'role']) | select | first | default('') }}"
+warren_other_has_data: "{{ warren_other_site | map('extract', hostvars, ['warren_there', 'data_of']) | select | length > 0 }}"
+warren_other_addresses: "{{ warren_other_site | map('extract', hostvars, 'warren_address') | map('regex_replace', '$', ':25673') | join(',') }}"
+# The site that is the primary, or will be that of a new pair.
+warren_leading_site: >-
+  {{ warren_second_site if 'primary' in warren_second_site | map('extract', hostvars, ['warren_there', 'role']) else groups['warren'] }}
+
+warren_founded: "{{ warren_site | map('extract', hostvars) | selectattr('warren_there.data_of') | map(attribute='inventory_hostname') }}"
 warren_peers: "{{ warren_peer_lines | trim }}"
 warren_peer_lines: |-
-  {% for name in groups['warren'] %}
+  {% for name in warren_site %}
   cluster.peers.{{ hostvars[name].warren_id }} = {{ hostvars[name].warren_address }}:25672
   {% endfor %}
 # Up to two existing members that a new server contacts to join the cluster.
