@@ -146,3 +146,53 @@ groups:
         annotations:
           summary: 'Downstream cluster {{ $labels.downstream }} is disconnected and has a backlog from exchange {{ $labels.exchange }}'
           description: 'Check the federation link in the downstream cluster. Run warrenctl federation_status --downstreams in this cluster to see the backlog. See docs/operate/link-status.md'
+      - alert: WarrenStandbyBehind
+        expr: warren_standby_rpo_seconds > 30
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The standby of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind the primary'
+          description: 'A failover would lose this much. Run warrenctl standby status at both sites, and check the network between them. See docs/operate/disaster-recovery.md#monitor-the-pair'
+      - alert: WarrenStandbyMissing
+        expr: warren_site_info{role=~"primary|standby"} unless on (instance) warren_standby_rpo_seconds
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} knows of no standby that can be promoted'
+          description: 'Run warrenctl standby status at both sites. The standby has not been set up, cannot be reached, or is still taking its first base copy. See docs/operate/disaster-recovery.md#monitor-the-pair'
+      - alert: WarrenStandbyCannotFollow
+        expr: warren_standby_problem == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} reports that the standby cannot follow the primary'
+          description: 'Run warrenctl standby status for the cause and the remedy. See docs/operate/disaster-recovery.md#monitor-the-pair'
+      - alert: WarrenSiteFenced
+        expr: warren_site_info{role="fenced"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} belongs to a former primary, and the new primary has no standby'
+          description: 'Export the messages that only this site has, and make it the standby. See docs/operate/disaster-recovery.md#failback'
+      - alert: WarrenSwitchoverStuck
+        expr: warren_site_info{role="demoted"}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has stopped serving for a switchover that has not finished'
+          description: 'Check the standby and the network between the sites. See docs/operate/disaster-recovery.md#switchover'
+      - alert: WarrenPrimaryAwaitsConfirmation
+        expr: warren_site_awaiting_confirmation == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} refuses clients after a restart, because it has not heard from its standby'
+          description: 'Restore the connection to the standby. If you are sure that it was not promoted, run warrenctl standby confirm. See docs/operate/disaster-recovery.md#restart-of-the-primary'
+      # This rule needs a Prometheus that scrapes both sites.
+      - alert: WarrenTwoPrimaries
+        expr: count by (pair) (count by (pair, side) (warren_site_info{role="primary"})) > 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: 'Both sites of the pair {{ $labels.pair }} are primaries (split brain)'
+          description: 'Stop the site with the lower warren_site_timeline, or restore the network between the sites. See docs/operate/disaster-recovery.md#failover'

@@ -39,6 +39,7 @@ SECTIONS = (
     ("Messages and queues", "warren_", r"ledger |queues ledger_figures |raft scrape_own (queues|messages|dead_letters|timers)_"),
     ("Node and storage", "warren_", r"safety |raft (put_|scrape_own )"),
     ("Damage, repairs and scrubbing", "warren_", r"integrity "),
+    ("Disaster recovery", "warren_", r"standby "),
     ("Shovels and federation links", "warren_", r"links .* (link|downstream)_"),
     ("Memory breakdown", "rabbitmq_", r"node scrape_memory "),
     ("Node", "process_", r"node scrape_node "),
@@ -67,6 +68,7 @@ LABELS = (
     ("warren_queue_messages_.*", "vhost queue"),
     ("warren_replica_lag_entries", "node"),
     ("warren_shard_.*", "shard"),
+    ("warren_site_info", "role pair side"),
     ("warren_waits_total", "cause"),
 )
 

@@ -158,3 +158,52 @@ tests:
         exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'a has not completed a scrubbing pass for two intervals', description: 'Damage can stay hidden. Raise scrub.rate, or search the log for scrub waits. See docs/operate/scrubbing.md#monitoring'}}]
       - {eval_time: 80m, alertname: WarrenDamageFound}
       - {eval_time: 80m, alertname: WarrenReplicasDiffer}
+  - name: the standby c is cut off at 10 minutes and promoted at 20; at 30, the old primary (a and b) is fenced; z has no standby
+    interval: 1m
+    input_series:
+      - {series: 'warren_site_info{instance="a",role="primary",pair="p",side="0"}', values: '1x29 stale'}
+      - {series: 'warren_site_info{instance="b",role="primary",pair="p",side="0"}', values: '1x29 stale'}
+      - {series: 'warren_site_info{instance="a",role="fenced",pair="p",side="0"}', values: '_x30 1x10'}
+      - {series: 'warren_site_info{instance="c",role="standby",pair="p",side="1"}', values: '1x19 stale'}
+      - {series: 'warren_site_info{instance="c",role="primary",pair="p",side="1"}', values: '_x20 1x20'}
+      - {series: 'warren_site_info{instance="z",role="alone",pair="0",side="0"}', values: '1x40'}
+      - {series: 'warren_standby_rpo_seconds{instance="a"}', values: '0.3x9 60+60x19 stale'}
+      - {series: 'warren_standby_rpo_seconds{instance="b"}', values: '0.3x29 stale'}
+      - {series: 'warren_standby_rpo_seconds{instance="c"}', values: '0.3x19 stale'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: WarrenStandbyBehind}
+      - eval_time: 12m
+        alertname: WarrenStandbyBehind
+        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'The standby of a is 3m 0s behind the primary', description: 'A failover would lose this much. Run warrenctl standby status at both sites, and check the network between them. See docs/operate/disaster-recovery.md#monitor-the-pair'}}]
+      - {eval_time: 19m, alertname: WarrenTwoPrimaries}
+      - eval_time: 21m
+        alertname: WarrenTwoPrimaries
+        exp_alerts: [{exp_labels: {pair: p, severity: critical}, exp_annotations: {summary: 'Both sites of the pair p are primaries (split brain)', description: 'Stop the site with the lower warren_site_timeline, or restore the network between the sites. See docs/operate/disaster-recovery.md#failover'}}]
+      - {eval_time: 31m, alertname: WarrenTwoPrimaries}
+      - {eval_time: 29m, alertname: WarrenSiteFenced}
+      - eval_time: 32m
+        alertname: WarrenSiteFenced
+        exp_alerts: [{exp_labels: {instance: a, role: fenced, pair: p, side: "0", severity: warning}, exp_annotations: {summary: 'a belongs to a former primary, and the new primary has no standby', description: 'Export the messages that only this site has, and make it the standby. See docs/operate/disaster-recovery.md#failback'}}]
+      - {eval_time: 24m, alertname: WarrenStandbyMissing}
+      - eval_time: 26m
+        alertname: WarrenStandbyMissing
+        exp_alerts: [{exp_labels: {instance: c, role: primary, pair: p, side: "1", severity: warning}, exp_annotations: {summary: 'c knows of no standby that can be promoted', description: 'Run warrenctl standby status at both sites. The standby has not been set up, cannot be reached, or is still taking its first base copy. See docs/operate/disaster-recovery.md#monitor-the-pair'}}]
+  - name: a site that needs its operator
+    interval: 1m
+    input_series:
+      - {series: 'warren_site_info{instance="a",role="demoted",pair="p",side="0"}', values: '_x5 1x5'}
+      - {series: 'warren_site_awaiting_confirmation{instance="a"}', values: '0x4 1x5'}
+      - {series: 'warren_standby_problem{instance="a"}', values: '0x4 1x5'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: WarrenSwitchoverStuck}
+      - eval_time: 7m
+        alertname: WarrenSwitchoverStuck
+        exp_alerts: [{exp_labels: {instance: a, role: demoted, pair: p, side: "0", severity: critical}, exp_annotations: {summary: 'a has stopped serving for a switchover that has not finished', description: 'Check the standby and the network between the sites. See docs/operate/disaster-recovery.md#switchover'}}]
+      - {eval_time: 4m, alertname: WarrenPrimaryAwaitsConfirmation}
+      - eval_time: 7m
+        alertname: WarrenPrimaryAwaitsConfirmation
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a refuses clients after a restart, because it has not heard from its standby', description: 'Restore the connection to the standby. If you are sure that it was not promoted, run warrenctl standby confirm. See docs/operate/disaster-recovery.md#restart-of-the-primary'}}]
+      - {eval_time: 4m, alertname: WarrenStandbyCannotFollow}
+      - eval_time: 7m
+        alertname: WarrenStandbyCannotFollow
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a reports that the standby cannot follow the primary', description: 'Run warrenctl standby status for the cause and the remedy. See docs/operate/disaster-recovery.md#monitor-the-pair'}}]

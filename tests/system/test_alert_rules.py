@@ -11,6 +11,7 @@ import places
 from certificates import Authority
 from http_api import Api
 from ports import free_base_port
+from test_grafana import OF_A_PAIR
 
 RULES = places.ROOT / "docs" / "grafana" / "alerts.yml"
 CASES = places.ROOT / "tests" / "system" / "alerts.yml"
@@ -59,7 +60,7 @@ def test_their_figures_exist():
 
         def missing():
             served = {name for node in made.nodes for name in re.findall(r"^([a-z_]+)", node.get("/metrics")[1].decode(), re.MULTILINE)}
-            return wanted - served
+            return wanted - served - OF_A_PAIR
         kit.wait_for("all figures of the rules", lambda: not missing() or print(missing()), 60, 0.5)
         kit.check_equal([kit.metric(made.nodes[0], "warren_members"), kit.metric(made.nodes[0], "warren_members_up")], [3, 3], "members")
         kit.kill(made.nodes[2])

@@ -176,9 +176,13 @@ static struct scrape *begin(struct request *r, struct answer *a, enum scrape_kin
     scrape_churn, scrape_node, scrape_io, scrape_logins, scrape_queues, scrape_streams, scrape_exchanges, scrape_connections, \
         scrape_channels, scrape_raft, scrape_queue_ledgers
 
-static scrape_part *const whole[] = {scrape_identity, scrape_totals,    scrape_globals, scrape_refusals,  scrape_sizes,
-                                     FIGURES_OF_ALL,  scrape_links,     scrape_telemetry, scrape_own,    scrape_safety,
-                                     scrape_integrity, scrape_group_ledgers, NULL};
+static scrape_part *const whole[] = {scrape_identity,      scrape_totals,
+                                     scrape_globals,       scrape_refusals,
+                                     scrape_sizes,         FIGURES_OF_ALL,
+                                     scrape_links,         scrape_telemetry,
+                                     scrape_own,           scrape_safety,
+                                     scrape_integrity,     scrape_standby,
+                                     scrape_group_ledgers, NULL};
 
 void api_metrics_get(struct request *r, struct answer *a)
 {

@@ -141,8 +141,9 @@ function show(view) {
 }
 
 async function drawBanner() {
-    const {found: wrong, complete} = await troubles();
-    const told = JSON.stringify(wrong),
+    const {found, complete} = await troubles();
+    const told = JSON.stringify(found),
+        wrong = found.filter(t => t.level !== "note"),
         worst = wrong.some(t => t.level === "bad") ? "bad" : "warn";
     state.className = `state ${wrong.length ? worst : complete ? "good" : ""}`;
     state.title = complete ? "" : "Checking the nodes requires the monitoring or administrator tag.";
@@ -152,7 +153,7 @@ async function drawBanner() {
     place("banner").dataset.told = told;
     put(
         place("banner"),
-        wrong.map(t => h("div", {className: t.level}, t.text, " ", t.href && h("a", {href: t.href}, "Details"))),
+        found.map(t => h("div", {className: t.level}, t.text, " ", t.href && h("a", {href: t.href}, "Details"))),
     );
 }
 

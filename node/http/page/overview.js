@@ -8,6 +8,7 @@ import {events, gapOf, happenings, history, perSecond, rangePicker, steadied, su
 import {integrityCell} from "./integrity.js";
 import {removals} from "./ledger.js";
 import {nodeLink} from "./node.js";
+import {sitePanel, siteStatus} from "./standby.js";
 
 const LAG_TO_WORRY = 1000; // entries
 
@@ -157,16 +158,18 @@ async function load(values) {
 
 export async function overview(parts, context) {
     const past = history(CLUSTER_COLUMNS, context);
-    const [{span, nodes: samples}, nodes, queues, connections] = await Promise.all([
+    const [{span, nodes: samples}, nodes, queues, connections, site] = await Promise.all([
         past,
         tryGet("nodes", []),
         queuesToBlame(),
         connectionsToBlame(),
+        siteStatus(),
     ]);
     const marks = await events(span);
     return [
         h("div", {className: "title"}, h("h1", {}, "Overview"), rangePicker(context)),
         totals(context.overview),
+        sitePanel(site),
         h("div", {className: "charts"}, clusterCharts({span, nodes: samples}, marks)),
         h(
             "div",

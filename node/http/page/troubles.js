@@ -2,6 +2,7 @@
 import {tryGet} from "./api.js";
 import {bytes, count} from "./dom.js";
 import {integrityTroubles} from "./integrity.js";
+import {siteStatus, siteTroubles} from "./standby.js";
 
 /** Two digits are enough at a glance, and a screen reader does not hear of each message. */
 const about = number => count(Number((number ?? 0).toPrecision(2)));
@@ -30,14 +31,15 @@ function ofNode(node) {
 
 /** `complete` is false if this user may not list the nodes, so that finding nothing does not mean that all is well. */
 export async function troubles() {
-    const [nodes, health, shovels, federation, downstreams] = await Promise.all([
+    const [nodes, health, shovels, federation, downstreams, site] = await Promise.all([
         tryGet("nodes", []),
         leaderless(),
         tryGet("shovels", []),
         tryGet("federation-links", []),
         tryGet("federation-downstreams", []),
+        siteStatus(),
     ]);
-    const found = nodes.flatMap(ofNode);
+    const found = [...siteTroubles(site), ...nodes.flatMap(ofNode)];
     const down = nodes.filter(node => !node.running).length;
     if (nodes.length && down * 2 >= nodes.length)
         found.unshift({

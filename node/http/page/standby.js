@@ -1,0 +1,50 @@
+// The site's role in disaster recovery, and the age of the standby's state (RPO).
+import {tryGet} from "./api.js";
+import {bytes, card, count, duration, h} from "./dom.js";
+
+const RPO_TO_WORRY_MS = 30000; // as in the alert rule WarrenStandbyBehind
+
+const isPaired = site => ["primary", "standby", "demoted", "fenced"].includes(site.role);
+const age = ms => (ms < 10000 ? `${(ms / 1000).toFixed(1)} s` : duration(ms));
+const sentence = text => `${text[0].toUpperCase()}${text.slice(1)}.`;
+
+/** Null if the node has an older version, or if this user may not see the status. */
+export const siteStatus = () => tryGet("standby", null);
+
+function replicationTrouble(site) {
+    if (site.problem) return {level: "bad", text: sentence(site.problem)};
+    if (site.role !== "primary" && site.role !== "standby") return null;
+    if (site.rpo_ms === null) return {level: "warn", text: "The standby has no complete copy yet, or has not been heard from."};
+    if (site.rpo_ms <= RPO_TO_WORRY_MS) return null;
+    return {level: "warn", text: `The standby is more than ${age(RPO_TO_WORRY_MS)} behind. A failover would lose the changes since then.`};
+}
+
+/** The lines for the banner. A standby refuses clients by design, so its line has the level "note" and is not a problem. */
+export function siteTroubles(site) {
+    if (!site) return [];
+    const role = site.refusal && {
+        level: site.role === "standby" ? "note" : site.role === "fenced" || site.awaits_confirmation ? "bad" : "warn",
+        text: `Role: ${site.role}. ${sentence(site.refusal)}`,
+    };
+    return [role, replicationTrouble(site)].filter(Boolean);
+}
+
+/** The section of the overview. A cluster without a standby has none. */
+export function sitePanel(site) {
+    if (!site || !(isPaired(site) || site.copying)) return "";
+    const isBehind = site.rpo_ms === null || site.rpo_ms > RPO_TO_WORRY_MS;
+    const rpo = h("span", {className: isBehind ? "warn" : ""}, site.rpo_ms === null ? "unknown" : age(site.rpo_ms));
+    return h(
+        "section",
+        {},
+        h("h2", {}, "Disaster recovery"),
+        h(
+            "div",
+            {className: "cards"},
+            card("role of this site", site.role, `timeline ${count(site.timeline)}`),
+            isPaired(site) && card("recovery point (RPO)", rpo, "age of the standby's state"),
+            isPaired(site) && card("other site", site.peer_role ?? "unknown", site.silent_ms === null ? "not heard yet" : `heard ${age(site.silent_ms)} ago`),
+            site.copying && card("copied", bytes(site.copied_bytes), `of ${bytes(site.copy_bytes)}`),
+        ),
+    );
+}
