@@ -13,7 +13,7 @@ from cluster_node import Problem
 from drill_cluster import refuse_beside_a_service
 from drill_timeline import merge
 from drill_traffic import Traffic
-from pair import TIMEOUT, Pair, is_pair, temporary_pair
+from pair import TIMEOUT, Pair, is_pair, temporary_pair, wait_for
 from program import program, settings_of
 from standby_faults import Faults
 from standby_ledger import StandbyLedger
@@ -88,6 +88,16 @@ def run(options: argparse.Namespace, say: Say) -> tuple[Report, Report]:
         return run_rounds(pair, options, say), facts
 
 
+def wait_replicated(pair: Pair) -> None:
+    """Waits until the standby has all that has happened so far. A failover before then could give up the queues themselves."""
+    began, standby = time.monotonic(), other(pair.wait_primary())
+
+    def has_passed() -> bool:
+        asked_at, rpo_ms = time.monotonic(), pair.status(standby).get("rpo_ms")
+        return rpo_ms is not None and asked_at - rpo_ms / 1000 > began
+    wait_for(f"site {standby} has caught up with the primary", has_passed)
+
+
 def run_rounds(pair: Pair, options: argparse.Namespace, say: Say) -> Report:
     ledger = StandbyLedger()
     traffic = StandbyTraffic(ledger, pair.address(), options)
@@ -98,6 +108,7 @@ def run_rounds(pair: Pair, options: argparse.Namespace, say: Say) -> Report:
         for number in range(1, options.rounds + 1):
             if not traffic.wait_steady(TIMEOUT):
                 raise Problem(f"round {number}: publishers received no confirms before the fault: {traffic.problems()}")
+            wait_replicated(pair)
             time.sleep(STEADY_S)
             say(f"round {number} of {options.rounds}")
             from_s = round(time.monotonic() - began, 1)
