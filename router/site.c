@@ -10,7 +10,8 @@ enum {
     FLAG_BASE_IS_OWN = 8,
     FLAG_SKIPS_DOWNTIME = 16,
     FLAG_IS_OPENING = 32,
-    FLAGS_KNOWN = 63,
+    FLAG_HAS_DIVERGED = 64,
+    FLAGS_KNOWN = 127,
 };
 
 /* --- roles --- */
@@ -215,7 +216,7 @@ void site_encode(const struct site *site, struct buf *out)
     buf_put_u8(out, (site->has_standby ? FLAG_HAS_STANDBY : 0) |
                         (site->awaits_confirmation ? FLAG_AWAITS_CONFIRMATION : 0) |
                         (site->has_state ? FLAG_HAS_STATE : 0) | (site->base_is_own ? FLAG_BASE_IS_OWN : 0) |
-                        (site->skips_downtime ? FLAG_SKIPS_DOWNTIME : 0) | (site->is_opening ? FLAG_IS_OPENING : 0));
+                        (site->skips_downtime ? FLAG_SKIPS_DOWNTIME : 0) | (site->is_opening ? FLAG_IS_OPENING : 0) | (site->has_diverged ? FLAG_HAS_DIVERGED : 0));
     buf_put_le64(out, site->home_id);
     buf_put_le64(out, site->pair);
     buf_put_le64(out, site->partner);
@@ -250,6 +251,7 @@ static void decode_flags(struct site *site, struct reader *r)
     site->base_is_own = flags & FLAG_BASE_IS_OWN;
     site->skips_downtime = flags & FLAG_SKIPS_DOWNTIME;
     site->is_opening = flags & FLAG_IS_OPENING;
+    site->has_diverged = flags & FLAG_HAS_DIVERGED;
 }
 
 static void decode_connection(struct site *site, struct reader *r)

@@ -8,6 +8,7 @@
 #include "node/engine/disk_room.h"
 #include "node/shard/audit.h"
 #include "node/shard/shard_internal.h"
+#include "node/standby/standby.h"
 #include "replication/sys/fs.h"
 #include "router/members.h"
 
@@ -166,6 +167,7 @@ void alarm_look(struct shard *s)
     /* Also where there is plenty: a node whose disk is low may need our checkpoint, without what consumers have taken. */
     engine_save_room(s->engine, node_limit_any(s->node, NODE_LIMIT_DISK_NEAR) || s->alarm_bits & ALARM_DISK);
     broker_bound_unanswered(engine_broker(s->engine), node_limit_any(s->node, NODE_LIMIT_UNANSWERED));
+    standby_note_disk_alarm(engine_standby(s->engine), s->alarm_bits & ALARM_DISK);
     leaders_note_clients(engine_broker(s->engine), !node_suspended_any(s->node), !s->alarm_bits, shard_now_ms(s));
     if (s->id != 0 || (shard_now_ms(s) < s->alarm_at_ms && !atomic_load_explicit(&s->alarm_hurried, memory_order_relaxed))) return;
     atomic_store(&s->alarm_hurried, false);

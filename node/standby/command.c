@@ -161,7 +161,7 @@ static enum verdict follow(struct judgement *j)
         return refuse_role(j, "an empty cluster, a fenced site or a standby");
     if (check_primary(j) == REFUSED) return REFUSED;
     bool has_diverged =
-        next->has_state && (peer->timeline < next->timeline || release_has_status(j->coordinator, FETCH_DIVERGED));
+        next->has_state && (peer->timeline < next->timeline || next->has_diverged);
     if (next->role == SITE_STANDBY && next->pair == peer->pair && next->partner == peer->id && !has_diverged)
         return take_connection(j);
     if (next->role == SITE_ALONE) {
@@ -181,7 +181,7 @@ static enum verdict follow(struct judgement *j)
     next->side = !peer->side;
     next->peer_timeline = peer->timeline;
     next->peer_level = peer->members_level;
-    next->has_state = false;
+    next->has_state = next->has_diverged = false;
     next->offer = (struct site_base){0};
     return CHANGES;
 }

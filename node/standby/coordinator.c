@@ -61,16 +61,18 @@ uint8_t coordinator_check_primary(const struct coordinator *c, const struct stan
 static uint8_t find_problem(const struct coordinator *c)
 {
     const struct site *site = site_of(c->standby);
+    if (site->has_diverged) return STANDBY_DIVERGED;
     if (!site->pair || !c->peer_heard_ms) return STANDBY_FINE;
     if (c->peer.pair != site->pair) return STANDBY_OTHER_PAIR;
     if (c->peer.id != site->partner) return STANDBY_FINE;
     if (site->role != SITE_STANDBY) return c->peer.role == SITE_STANDBY ? c->peer.problem : STANDBY_FINE;
     uint8_t problem = coordinator_check_primary(c, &c->peer);
+    if (problem == STANDBY_NO_PRIMARY && c->peer.partner != site->home_id) return STANDBY_NOT_CHOSEN;
     if (problem) return problem;
+    if (c->standby->has_disk_alarm) return STANDBY_DISK_ALARM;
     if (now_of(c->standby) >= c->chosen_ms + PROBLEM_AFTER_MS) return STANDBY_NOT_CHOSEN;
     if (now_of(c->standby) >= c->led_ms + PROBLEM_AFTER_MS) return STANDBY_LEADERLESS;
-    if (!site->has_state) return STANDBY_FINE;
-    return c->peer.timeline < site->timeline || release_has_status(c, FETCH_DIVERGED) ? STANDBY_DIVERGED : STANDBY_FINE;
+    return site->has_state && c->peer.timeline < site->timeline ? STANDBY_DIVERGED : STANDBY_FINE;
 }
 
 static void describe(const struct coordinator *c, struct buf *out)
@@ -280,7 +282,7 @@ static void note_changes(struct coordinator *c)
     uint8_t problem = find_problem(c);
     if (problem && problem != s->view.problem)
         broker_note(s->broker, LOG_ERROR, "standby cannot_follow reason=\"%s\"", standby_problem_text(problem));
-    if (c->peer_heard_ms) s->view.problem = problem;
+    if (c->peer_heard_ms || problem) s->view.problem = problem;
     release_update_view(c);
 }
 

@@ -139,6 +139,7 @@ static void fetch(struct standby_group *g)
     const struct stage *stage = &g->machine.stage;
     struct follow *f = &g->follow;
     if (site->offer.cut || !standby_set_has(s, site->spares, g->id) || stage->last_cut == SITE_FINAL_CUT) return;
+    if (site->has_diverged || s->has_disk_alarm) return;
     if (f->status == FETCH_NEEDS_BASE || now_of(s) < f->fetch_again_ms) return;
     if (stage->entries.bytes >= s->params.staged_bytes && !f->may_exceed) return;
     if (stage->entries.bytes >= STAGED_MAX_FACTOR * s->params.staged_bytes) {

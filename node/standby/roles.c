@@ -35,7 +35,7 @@ void role_start_serving(struct site *next, enum site_role role)
     next->role = (uint8_t)role;
     next->promoted_step = next->step;
     next->is_opening = true;
-    next->has_state = next->awaits_confirmation = next->skips_downtime = false;
+    next->has_state = next->has_diverged = next->awaits_confirmation = next->skips_downtime = false;
     next->continues_timeline = next->forked_timeline = 0;
     next->offer = (struct site_base){0};
     next->gateway = 0;
@@ -147,10 +147,19 @@ static bool note_primary(struct coordinator *c, struct site *next)
     return changes;
 }
 
+/* The primary can tell only while its log reaches back to the standby's last entry, so the standby must remember it. */
+static bool note_divergence(const struct coordinator *c, struct site *next)
+{
+    if (!next->has_state || next->has_diverged || !release_has_status(c, FETCH_DIVERGED)) return false;
+    next->has_diverged = true;
+    next->offer = (struct site_base){0};
+    return true;
+}
+
 bool role_follow_peer(struct coordinator *c, struct site *next)
 {
     if (!next->pair) return false;
-    if (next->role == SITE_STANDBY) return coordinator_hears_peer(c) && note_primary(c, next);
+    if (next->role == SITE_STANDBY) return note_divergence(c, next) || (coordinator_hears_peer(c) && note_primary(c, next));
     if (next->role != SITE_PRIMARY && next->role != SITE_DEMOTED) return false;
     if (c->rival_timeline > next->timeline) {
         fence(c, next, c->rival_timeline);

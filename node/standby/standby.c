@@ -39,6 +39,11 @@ void standby_stop(struct standby *s)
     s->is_stopping = true;
 }
 
+void standby_note_disk_alarm(struct standby *s, bool has_alarm)
+{
+    s->has_disk_alarm = has_alarm;
+}
+
 bool standby_idle(const struct standby *s)
 {
     for (uint32_t id = 0; id < s->group_count; id++)

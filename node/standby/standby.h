@@ -81,6 +81,10 @@ struct standby_request {
 typedef void (*standby_done_cb)(void *arg, const struct err *failure);
 void standby_request(struct standby *s, const struct standby_request *request, standby_done_cb done, void *arg);
 
+/* Says whether any node of this cluster has a disk alarm. A standby fetches nothing meanwhile, so that it can still be
+ * promoted. Call it on every shard. */
+void standby_note_disk_alarm(struct standby *s, bool has_alarm);
+
 /* --- status; the replicated part is in topology_site() --- */
 
 enum standby_problem {
@@ -91,6 +95,7 @@ enum standby_problem {
     STANDBY_INCOMPATIBLE, /* The feature levels or the numbers of Raft groups do not match. */
     STANDBY_NOT_CHOSEN,   /* The primary has another standby, or cannot connect to this one. */
     STANDBY_LEADERLESS,   /* A Raft group of the standby has no leader. */
+    STANDBY_DISK_ALARM,   /* A node of the standby is low on disk space. */
     STANDBY_PROBLEMS
 };
 

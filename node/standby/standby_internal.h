@@ -137,7 +137,7 @@ struct standby {
     uint32_t group_count;
     struct standby_group **groups; /* by ID; NULL for those of other shards */
     struct list inbox;             /* struct mail */
-    bool is_stopping;
+    bool is_stopping, has_disk_alarm;
     bool has_news; /* Something has changed since the last turn. */
     bool is_used;  /* A base copy or a request is open, although the cluster may have no site state. */
     uint64_t turn_at_ms;

@@ -303,6 +303,20 @@ def test_single_replica_queue() -> None:
         wait_caught_up(b, a)
 
 
+def test_disk_alarm() -> None:
+    """A standby that is low on disk space pauses and says so, and continues when it has space again"""
+    with two_sites() as (a, b):
+        pair(a, b)
+        b.ctl("set_disk_free_limit", "100000GB")
+        kit.wait_for("the problem on the primary", lambda: "disk space" in (a.status()["problem"] or ""))
+        a.refuses("disk space", "switchover")
+        for name in "first", "second":    # One fetch may still be open.
+            a.api.put(f"/queues/%2F/{name}", {"durable": True})
+            kit.wait_for("the RPO grows", lambda: b.status()["rpo_ms"] > 1000)
+        b.ctl("set_disk_free_limit", "1MB")
+        kit.wait_for("the standby has caught up", lambda: not a.status()["problem"] and b.status()["rpo_ms"] < 1000)
+
+
 def test_restart_awaits_confirmation() -> None:
     """A restarted primary serves when it hears its standby, or when the operator confirms"""
     with two_sites() as (a, b):
