@@ -23,6 +23,7 @@ struct host *host_open(struct broker *b, struct group *group, struct store *stor
     list_init(&h->waiting);
     list_init(&h->held);
     list_init(&h->early);
+    list_init(&h->gated_hellos);
     list_init(&h->doomed);
     list_init(&h->committed);
     list_init(&h->held_backlogs);
@@ -35,9 +36,9 @@ struct host *host_open(struct broker *b, struct group *group, struct store *stor
     return h;
 }
 
-static void drop_waiting(struct host *h)
+static void drop_mail(struct list *mail)
 {
-    LIST_FOR_SAFE(&h->waiting, link) {
+    LIST_FOR_SAFE(mail, link) {
         list_remove(link);
         mail_destroy(LIST_ITEM(link, struct mail, link));
     }
@@ -47,7 +48,7 @@ static void stop_leading(struct host *h)
 {
     h->leads = false;
     h->backpressure = (struct backpressure){0};
-    drop_waiting(h);
+    drop_mail(&h->waiting);
     load_abandon(h);
     meta_wait_abandon(h);
     settings_stop(h);
@@ -62,6 +63,7 @@ static void stop_leading(struct host *h)
 void host_close(struct host *h)
 {
     stop_leading(h);
+    drop_mail(&h->gated_hellos);
     list_remove(&h->awake_link);
     reads_close(h);
     births_close(h);
@@ -94,6 +96,11 @@ void hosts_review_gates(struct broker *b)
         if (!h || h->leads == (h->is_elected && gate_is_open(h))) continue;
         h->has_led = false;
         host_leading(h, h->term, h->is_elected);
+        while (h->leads && !list_empty(&h->gated_hellos)) {
+            struct mail *m = LIST_ITEM(h->gated_hellos.next, struct mail, link);
+            list_remove(&m->link);
+            host_mail(h, m);
+        }
     }
 }
 
@@ -101,6 +108,7 @@ void host_leading(struct host *h, uint64_t term, bool is_elected)
 {
     bool leads = is_elected && gate_is_open(h);
     if (h->leads) stop_leading(h);
+    if (term != h->term || !is_elected) drop_mail(&h->gated_hellos);
     h->term = term;
     h->is_elected = is_elected;
     h->leads = leads;
@@ -229,7 +237,9 @@ void host_take_chunk(struct host *h, struct mail *m)
 
 void host_mail(struct host *h, struct mail *m)
 {
-    if (!h->leads || m->term != h->term) {
+    if (m->type == MAIL_HELLO && h->is_elected && !h->leads && m->term == h->term) {
+        list_append(&h->gated_hellos, &m->link);
+    } else if (!h->leads || m->term != h->term) {
         mail_destroy(m); /* the port learns who leads now, and says hello there */
     } else if (m->type == MAIL_HELLO) {
         hello(h, m);

@@ -61,6 +61,7 @@ struct host {
     struct effects answers;  /* filled by a hello */
     const struct host_gate *gate; /* NULL: always open */
     bool is_elected;
+    struct list gated_hellos; /* struct mail; they wait until the gate opens, because a port says hello once per term */
     bool leads; /* It is elected and not passive. */
     uint64_t term;
     uint64_t leading_since_ms;

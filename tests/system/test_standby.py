@@ -7,6 +7,7 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
 from typing import Any
 
@@ -301,6 +302,27 @@ def test_single_replica_queue() -> None:
         with kit.connected(b.first) as connection:
             kit.publish(connection, "one", [b"m"])
         wait_caught_up(b, a)
+
+
+def test_group_elected_after_the_promotion() -> None:
+    """A publish that waits for a Raft group without a leader is confirmed when that group is elected and promoted"""
+    with two_sites(1, 5) as (a, b):
+        queues = ["first", "second"]
+        for name in queues:
+            a.api.put(f"/queues/%2F/{name}", {"durable": True})
+        pair(a, b)
+        b.made.wait_settled(kit.PATIENCE * kit.busyness())
+        group = next(one for one in b.first.get_json("/api/cluster/groups") if one["group"] == 1)
+        stopped = [node for node in b.nodes if node.number in group["placement"]][:2]
+        kit.kill(a.first, *stopped)
+        b.first = next(node for node in b.nodes if node not in stopped)
+        b.ctl("standby", "failover", "--yes")
+        with kit.connected(b.first) as connection:
+            starter = threading.Timer(0.5, stopped[0].start)
+            starter.start()
+            for name in queues:
+                kit.publish(connection, name, [b"m"])
+            starter.join()
 
 
 def test_disk_alarm() -> None:
