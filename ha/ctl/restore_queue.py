@@ -61,7 +61,8 @@ class QueueRestore:
 
     def _failure(self, reason: str, code: int, unknown: int = 0) -> Failure:
         doubt = f", and perhaps some of the next {unknown}" if unknown else ""
-        remedy = " Delete it before you repeat the command, or it will have them twice." if self.stored or unknown else ""
+        remedy = (" Repeating the command would store them twice. Declare another queue that can hold all messages, and restore into it "
+                  "with --to." if self.stored or unknown else "")
         return Failure(f"the restore is incomplete: {reason}.\nQueue '{self.name}' has received the first {self.stored} of "
                        f"{plural(self.total, 'message')}{doubt}.{remedy}", code)
 

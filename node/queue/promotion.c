@@ -75,9 +75,9 @@ void queue_machine_promote(struct queue_machine *m, const struct promotion *p)
     memset(m->ports.floor, 0, sizeof m->ports.floor);
     memcpy(m->ports.floor, p->floors, sizeof p->floors);
     if (p->is_fork) mark_fork(m);
-    if (!p->skips_downtime || !m->accounting) return;
-    int64_t offset_ms = (int64_t)(p->wall_ms - m->now_ms);
-    m->clock = (struct machine_clock){.offset_ms = offset_ms, .trusted_offset_ms = offset_ms};
+    if (!m->accounting) return;
+    m->clock.offset_ms = (int64_t)((uint64_t)m->clock.offset_ms + (uint64_t)p->skipped_ms);
+    m->clock.trusted_offset_ms = (int64_t)((uint64_t)m->clock.trusted_offset_ms + (uint64_t)p->skipped_ms);
 }
 
 void fork_note_forwarded(struct queue_machine *m, struct queue *q, uint8_t level)
@@ -165,9 +165,9 @@ static void restore_queue(struct queue *q, struct reader *r)
 void fork_restore(struct queue_machine *m, struct reader *r)
 {
     m->fork.forwarding_until_ms = reader_le64(r);
+    if (!m->fork.forwarding_until_ms) reader_fail(r);
     m->fork.marks.forwarded = reader_varint(r);
     m->fork.marks.postponed = reader_varint(r);
     m->fork.marks.half = reader_varint(r);
-    if (!m->fork.forwarding_until_ms) reader_fail(r);
     for (size_t i = 0; i < m->queue_count && !r->failed; i++) restore_queue(m->order[i], r);
 }

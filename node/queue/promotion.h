@@ -10,9 +10,8 @@
 enum { PROMOTION_NODES_MAX = 64 };
 
 struct promotion {
-    bool is_fork;        /* The other cluster may have gone on, and delivered messages that are still queued here. */
-    bool skips_downtime; /* The time between the last entry and `wall_ms` does not count. */
-    uint64_t wall_ms;
+    bool is_fork;       /* The other cluster may have gone on, and delivered messages that are still queued here. */
+    int64_t skipped_ms; /* So much of the wall time since the last entry does not count towards TTLs and delays. */
     uint32_t floors[PROMOTION_NODES_MAX]; /* by node of this cluster: the lowest epoch whose ports are accepted */
 };
 

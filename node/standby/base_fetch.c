@@ -323,8 +323,9 @@ bool base_fetch_receive_probe(struct standby_group *g, const struct message *m)
 {
     struct base_fetch *f = &g->base;
     if (m->type != MESSAGE_FETCH_REPLY || !f->probe_token || m->token != f->probe_token) return false;
-    uint8_t status = m->body.size ? part_slice(m->body).data[0] : FETCH_LATER;
-    if (status == FETCH_LATER) return true;
+    struct reader r = reader_of(part_slice(m->body));
+    uint8_t status = reader_u8(&r);
+    if (r.failed || status == FETCH_LATER) return true;
     enum base_probe probe = status == FETCH_DONE ? PROBE_FOLLOWS : PROBE_TOO_OLD;
     if (probe != f->probe) f->report_at_ms = 0;
     f->probe = probe;

@@ -44,7 +44,8 @@ void base_take_begin(struct coordinator *c, const struct marker *marker)
 static void take_pinned(struct coordinator *c, const struct message *m)
 {
     struct base_order *order = &c->order;
-    bool is_pinned = m->body.size && part_slice(m->body).data[0];
+    struct reader r = reader_of(part_slice(m->body));
+    bool is_pinned = reader_u8(&r);
     if (!order->request.token || m->token != order->base.cut) {
         struct site_base stray = {m->token, site_of(c->standby)->timeline, .group_count = m->group + 1};
         stray.nodes[m->group] = m->from.node;

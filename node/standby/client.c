@@ -160,7 +160,7 @@ bool request_decode(struct standby_request *request, struct part body)
     peer_decode(&request->peer, &r);
     site_base_decode(&request->base, &r);
     if (r.failed || peers.size > SITE_PEERS_MAX || request->action >= STANDBY_ACTIONS) return false;
-    memcpy(request->secret, secret.data, secret.size);
+    if (secret.data) memcpy(request->secret, secret.data, secret.size);
     if (peers.size) memcpy(request->peers, peers.data, peers.size);
     return true;
 }

@@ -61,9 +61,8 @@ static void write_adoption(const struct standby_group *g, struct buf *entry)
 static void write_promotion(const struct standby_group *g, struct buf *entry)
 {
     const struct site *site = site_of(g->standby);
-    struct promotion promotion = {.is_fork = !site->continues_timeline,
-                                  .skips_downtime = site->skips_downtime,
-                                  .wall_ms = standby_wall_ms(g->standby)};
+    struct promotion promotion = {.is_fork = !site->continues_timeline};
+    if (site->skips_downtime) promotion.skipped_ms = (int64_t)(standby_wall_ms(g->standby) - site->released_wall_ms);
     _Static_assert(sizeof promotion.floors == sizeof site->floors, "one floor for each node");
     memcpy(promotion.floors, site->floors, sizeof promotion.floors);
     site_entry_begin(entry, SITE_ENTRY_PROMOTE);

@@ -180,6 +180,7 @@ static void add_base_part(struct site_machine *m, struct reader *r)
     struct topology_copy *copy = &m->copy;
     struct base_id id = {.timeline = reader_le32(r)};
     id.cut = reader_le64(r);
+    if (!id.cut) return;
     uint64_t size = reader_varint(r), offset = reader_varint(r);
     if (r->failed || !copy->machine || offset > size || reader_left(r) > size - offset) return;
     if (!offset) {

@@ -24,8 +24,8 @@ void role_stop_serving(const struct coordinator *c, struct site *next, enum site
     next->released_wall_ms = standby_wall_ms(c->standby);
     next->spares = 0;
     topology_lives(t, raise_floor, next);
-    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
-        uint32_t floor = meta_machine_floor(c->meta->machine.meta, node);
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        uint32_t floor = meta_machine_floor(c->meta->machine.meta, (uint8_t)node);
         if (next->floors[node] < floor) next->floors[node] = floor;
     }
 }

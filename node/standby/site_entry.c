@@ -1,7 +1,5 @@
 #include "node/standby/site_entry.h"
 
-enum { PROMOTION_IS_FORK = 1, PROMOTION_SKIPS_DOWNTIME = 2 };
-
 void site_entry_begin(struct buf *out, enum site_entry_kind kind)
 {
     bool stops_clock = kind == SITE_ENTRY_PROMOTE || kind == SITE_ENTRY_ADOPT || kind == SITE_ENTRY_RELEASE;
@@ -14,7 +12,7 @@ uint8_t site_entry_read(const struct entry *e, struct part *payload)
 {
     if (e->part_count != 1 || e->size < ENTRY_HEADER_SIZE || entry_version(e) != ENTRY_VERSION_SITE) return 0;
     struct part whole = e->parts[0];
-    uint8_t kind = part_slice(whole).data[1];
+    uint8_t kind = whole.blob->data[whole.offset + 1];
     *payload = (struct part){whole.blob, whole.offset + ENTRY_HEADER_SIZE, whole.size - ENTRY_HEADER_SIZE};
     return kind ? kind : SITE_ENTRY_KINDS;
 }
@@ -48,17 +46,15 @@ bool marker_of_entry(const struct entry *e, struct marker *marker)
 
 void promotion_encode(const struct promotion *p, struct buf *out)
 {
-    buf_put_u8(out, (p->is_fork ? PROMOTION_IS_FORK : 0) | (p->skips_downtime ? PROMOTION_SKIPS_DOWNTIME : 0));
-    buf_put_varint(out, p->wall_ms);
+    buf_put_u8(out, p->is_fork);
+    buf_put_varint(out, (uint64_t)p->skipped_ms);
     for (unsigned node = 0; node < PROMOTION_NODES_MAX; node++) buf_put_varint(out, p->floors[node]);
 }
 
 void promotion_decode(struct promotion *p, struct reader *r)
 {
-    uint8_t flags = reader_u8(r);
-    p->is_fork = flags & PROMOTION_IS_FORK;
-    p->skips_downtime = flags & PROMOTION_SKIPS_DOWNTIME;
-    p->wall_ms = reader_varint(r);
+    p->is_fork = reader_u8(r);
+    p->skipped_ms = (int64_t)reader_varint(r);
     for (unsigned node = 0; node < PROMOTION_NODES_MAX; node++) p->floors[node] = (uint32_t)reader_varint(r);
 }
 

@@ -76,7 +76,7 @@ static struct entry *join_fragments(const struct entry_list *fragments, uint32_t
     uint32_t at = 0;
     for (size_t i = 0; i < fragments->count; i++) {
         bool is_fragment = entry_piece_read(fragments->items[i], &piece);
-        CHECK(is_fragment);
+        CHECK(is_fragment && piece.bytes.blob);
         memcpy(chunk->data + at, part_slice(piece.bytes).data, piece.bytes.size);
         at += piece.bytes.size;
     }

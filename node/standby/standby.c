@@ -319,6 +319,8 @@ void standby_turn(struct standby *s)
     s->seen_step = site_of(s)->step;
     note_role(s);
     hosts_review_gates(s->broker);
+    /* Unused queues and unanswered half messages must not expire because this site keeps its clients out. */
+    if (site_of(s)->awaits_confirmation) leaders_note_clients(s->broker, false, false, now_of(s));
     if (s->broker->params.shard == 0) {
         end_outdated_epoch(s);
         store_role(s->groups[0]);

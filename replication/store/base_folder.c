@@ -194,7 +194,7 @@ void base_folder_list_donors(const struct store *store, const struct manifest *m
         const struct segment *s = segment_find(store, wanted.id);
         if (!s || s->identity != wanted.identity || s->size != wanted.size || s->writing || s->damaged) continue;
         segment_path(store, s, path);
-        buf_put_le32(donors, place);
+        buf_put_varint(donors, place);
         buf_put_counted(donors, slice_of(path, strlen(path) + 1));
     }
 }
@@ -274,7 +274,7 @@ static void link_donors(struct preparation *p, struct slice donors)
     struct fs *fs = p->folder->fs;
     for (struct reader r = reader_of(donors); reader_left(&r);) {
         char path[STORE_PATH_MAX];
-        uint32_t place = reader_le32(&r);
+        uint32_t place = (uint32_t)reader_varint(&r);
         const char *donor = (const char *)reader_counted(&r).data;
         complete_path(p->folder, p->timeline, p->manifest, place, path);
         if (!p->present[place] && !fs->link(fs, donor, path, NULL))

@@ -8,6 +8,7 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -343,10 +344,15 @@ def test_restart_awaits_confirmation() -> None:
     """A restarted primary serves when it hears its standby, or when the operator confirms"""
     with two_sites() as (a, b):
         pair(a, b)
-        kit.kill(a.first, b.first)
+        with kit.connected(a.first) as connection:
+            kit.declare(connection, "leased", arguments={"x-expires": 2000})
+            connection.call(1, "basic.consume", queue="leased")
+            kit.kill(a.first, b.first)
         a.start()
         a.wait(awaits_confirmation=True)
         check_refuses_clients(a, "primary")
+        time.sleep(3)
+        a.api.get("/queues/%2F/leased")     # No client can use the queue, so it must not expire.
         b.start()
         a.wait_healthy()
         kit.terminate(a.first, b.first)

@@ -1,6 +1,6 @@
 /* What a queue group does when its cluster takes over another cluster's state. */
 #include "node/queue/promotion.h"
-#include "tests/unit/node/queue/bench.h"
+#include "tests/unit/node/queue/accounting.h"
 
 /* The ports of the promoted cluster start afresh, although they can have the IDs of the old ones. */
 static void promote(struct bench *b, struct promotion promotion)
@@ -71,6 +71,28 @@ static void the_other_clusters_failed_nodes_do_not_bar_this_ones(void **state)
     counts(b, 1, 1, 0);
 }
 
+/* The backup is taken 15 s after the group's last entry, and restored a week later. */
+static void a_restore_skips_only_the_time_since_the_backup(void **state)
+{
+    enum { IDLE_MS = 15000, WEEK_MS = 7 * 86400000, TTL_MS = 60000 };
+    struct bench *b = *state;
+    b->wall = (struct entry_wall){.ms = b->now_ms};
+    sync_to(b, 1, true);
+    configure_at(b, 1, 1, plain_settings());
+    publish_message(b, 0, 1, (struct message){.body = "a", .ttl_ms = TTL_MS});
+    promote(b, (struct promotion){.is_fork = true, .skipped_ms = WEEK_MS});
+    b->wall = (struct entry_wall){.ms = b->now_ms + IDLE_MS + WEEK_MS, .after_outage = true};
+    sync_to(b, 1, true);
+    b->wall.after_outage = false;
+    for (unsigned second = 1; second <= 50; second++) {
+        b->now_ms = b->machine.ops->time_ms(b->machine.self);
+        b->wall.ms += 1000;
+        pass(b, 1000);
+        if (second == 40) counts(b, 1, 1, 0);
+    }
+    counts(b, 1, 0, 0);
+}
+
 static void a_group_with_a_queue_is_not_pristine(void **state)
 {
     struct bench *b = *state;
@@ -87,6 +109,7 @@ int main(void)
         BENCH_TEST(promotions_do_not_use_up_the_delivery_limit),
         BENCH_TEST(a_port_of_an_ended_epoch_cannot_publish),
         BENCH_TEST(the_other_clusters_failed_nodes_do_not_bar_this_ones),
+        BENCH_TEST(a_restore_skips_only_the_time_since_the_backup),
         BENCH_TEST(a_group_with_a_queue_is_not_pristine),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
