@@ -46,7 +46,7 @@ class Backup:
     def _copy_from(self, base: BaseCopy, progress: Progress) -> Index:
         copier = Copier(base, self.folder, progress)
         try:
-            self.folder.claim(base.facts["cluster_id"])
+            self.folder.claim(base.facts["cluster_id"], base.facts["timeline"])
             return copier.run()
         finally:
             base.close()

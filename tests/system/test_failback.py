@@ -69,6 +69,9 @@ def test_export_and_import() -> None:
         a.refuses("has not taken over", "export", path, "--primary", f"http://127.0.0.1:{a.first.http_port}")
         a.refuses("--primary-username", "export", path, "--primary", primary, "--primary-password", "wrong")
 
+        b.ctl("backup", b.made.dir / "backup")
+        kit.check("older timeline" in a.ctl("backup", b.made.dir / "backup", code=DATA), "the fenced site replaces no newer backup")
+
         before = set(path.parent.iterdir())
         said = a.ctl("standby", "export", path, "--primary", primary)
         kit.check_equal((set(path.parent.iterdir()) - before, path.stat().st_mode & 0o777), ({path}, 0o600), "the new files")
