@@ -102,9 +102,17 @@ void pin_begin(struct standby_group *g, const struct entry *marker, struct base_
 
 /* --- reads --- */
 
+/* A repair does not reach a file that only the pin still needs. A standby would ask for it for ever, so it must take a new
+ * base copy. A backup decides that for itself. */
+static void suspect(struct pin *pin, const struct message *request, uint32_t file)
+{
+    transfer_source_verify(pin->source, file);
+    if (request->from.gateway) pin->is_closing = true;
+}
+
 struct pin_read {
     struct standby *standby;
-    struct transfer_source *source;
+    struct pin *pin;
     struct message request;
     struct read_reply reply;
 };
@@ -116,7 +124,7 @@ static void on_read(void *arg, struct transfer_range range, struct blob *bytes, 
         broker_note(read->standby->broker, LOG_ERROR, "standby read_failed group=%u error=\"%s\"", read->request.group,
                     err->text);
         read->reply.status = READ_FAILED;
-        transfer_source_verify(read->source, range.segment);
+        suspect(read->pin, &read->request, range.segment);
     }
     read_reply_send(read->standby, &read->request, read->reply,
                     bytes ? slice_of(bytes->data, bytes->size) : slice_of("", 0));
@@ -142,7 +150,7 @@ static void read_bytes(struct standby_group *g, struct pin *pin, const struct me
         return;
     }
     struct pin_read *read = mem_alloc(sizeof *read);
-    *read = (struct pin_read){g->standby, pin->source, *m, reply};
+    *read = (struct pin_read){g->standby, pin, *m, reply};
     transfer_source_read(pin->source, (struct transfer_range){request->file, (uint32_t)request->offset, size}, on_read,
                          read);
 }
@@ -155,7 +163,7 @@ bool pin_serve(struct standby_group *g, const struct message *m, const struct re
         pin->used_ms = now_of(g->standby);
         if (request->operation == READ_BYTES) read_bytes(g, pin, m, request);
         else if (request->operation == READ_END) close_if_idle(pin);
-        else if (request->operation == READ_SUSPECT && pin->source) transfer_source_verify(pin->source, request->file);
+        else if (request->operation == READ_SUSPECT && pin->source) suspect(pin, m, request->file);
         return true;
     }
     return false;
