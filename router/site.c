@@ -11,7 +11,7 @@ enum {
     FLAG_SKIPS_DOWNTIME = 16,
     FLAG_IS_OPENING = 32,
     FLAG_HAS_DIVERGED = 64,
-    FLAGS_KNOWN = 127,
+    FLAG_TAKES_OVER = 128,
 };
 
 /* --- roles --- */
@@ -78,7 +78,7 @@ bool site_permits(const struct topology *t, const struct topology_command *c, st
                           c->type == TOPOLOGY_SITE;
     if (site_runs_queues(t->site) || is_about_nodes) return true;
     if (role == SITE_RESTORED && c->type != TOPOLOGY_QUEUE_DECLARE) return true;
-    if (role == SITE_STANDBY && changes_an_account(c)) return true;
+    if ((role == SITE_STANDBY || role == SITE_FENCED) && changes_an_account(c)) return true;
     /* A client whose request has met the change of role must reconnect like all others, and not give up. */
     if (role == SITE_DEMOTED || role == SITE_FENCED) refuse(r, 320, "CONNECTION_FORCED - %s", role_refusal(role));
     else refuse(r, 406, "PRECONDITION_FAILED - %s", role_refusal(role));
@@ -216,7 +216,8 @@ void site_encode(const struct site *site, struct buf *out)
     buf_put_u8(out, (site->has_standby ? FLAG_HAS_STANDBY : 0) |
                         (site->awaits_confirmation ? FLAG_AWAITS_CONFIRMATION : 0) |
                         (site->has_state ? FLAG_HAS_STATE : 0) | (site->base_is_own ? FLAG_BASE_IS_OWN : 0) |
-                        (site->skips_downtime ? FLAG_SKIPS_DOWNTIME : 0) | (site->is_opening ? FLAG_IS_OPENING : 0) | (site->has_diverged ? FLAG_HAS_DIVERGED : 0));
+                        (site->skips_downtime ? FLAG_SKIPS_DOWNTIME : 0) | (site->is_opening ? FLAG_IS_OPENING : 0) |
+                        (site->has_diverged ? FLAG_HAS_DIVERGED : 0) | (site->takes_over ? FLAG_TAKES_OVER : 0));
     buf_put_le64(out, site->home_id);
     buf_put_le64(out, site->pair);
     buf_put_le64(out, site->partner);
@@ -244,7 +245,6 @@ void site_encode(const struct site *site, struct buf *out)
 static void decode_flags(struct site *site, struct reader *r)
 {
     uint8_t flags = reader_u8(r);
-    if (flags & ~FLAGS_KNOWN) reader_fail(r);
     site->has_standby = flags & FLAG_HAS_STANDBY;
     site->awaits_confirmation = flags & FLAG_AWAITS_CONFIRMATION;
     site->has_state = flags & FLAG_HAS_STATE;
@@ -252,6 +252,7 @@ static void decode_flags(struct site *site, struct reader *r)
     site->skips_downtime = flags & FLAG_SKIPS_DOWNTIME;
     site->is_opening = flags & FLAG_IS_OPENING;
     site->has_diverged = flags & FLAG_HAS_DIVERGED;
+    site->takes_over = flags & FLAG_TAKES_OVER;
 }
 
 static void decode_connection(struct site *site, struct reader *r)

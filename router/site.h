@@ -60,6 +60,7 @@ struct site {
     /* --- following and restoring --- */
     bool has_state;         /* It has a consistent state, so it can be promoted. */
     bool has_diverged;      /* The primary has lost entries of that state, so only the operator may replace it. */
+    bool takes_over;        /* The primary has stopped for a switchover to this site. */
     uint64_t spares;        /* the spare groups that the source has */
     struct site_base offer; /* the base copy that is being fetched */
     uint8_t gateway;        /* the node through which a backup is read */

@@ -236,6 +236,12 @@ static enum verdict switch_over(struct judgement *j)
     return verdict;
 }
 
+static bool hears_unpaired_primary(const struct coordinator *c)
+{
+    bool is_heard = c->peer_heard_ms && now_of(c->standby) < c->peer_heard_ms + PEER_VALID_MS;
+    return is_heard && c->peer.pair != site_of(c->standby)->pair && c->peer.role == SITE_PRIMARY;
+}
+
 static enum verdict fail_over(struct judgement *j)
 {
     struct site *next = j->next;
@@ -245,6 +251,10 @@ static enum verdict fail_over(struct judgement *j)
     if (!next->pair) return refuse_role(j, "a standby");
     if (next->role == SITE_STANDBY && !next->timeline)
         return refuse(j, "this standby has no complete copy of the primary yet, so it cannot be promoted");
+    if (hears_unpaired_primary(j->coordinator))
+        return refuse(j,
+                      "the other site is the primary of another pair, so it would not be fenced; stop it first, or run "
+                      "warrenctl standby follow --discard");
     /* After follow --discard, a site keeps its own data until it adopts the base copy. */
     if ((next->role != SITE_STANDBY || !next->has_state) && !j->request->discards)
         return refuse(j, "the other site may have been promoted, and would be fenced together with all that it has "

@@ -138,7 +138,7 @@ static void fetch(struct standby_group *g)
     const struct stage *stage = &g->machine.stage;
     struct follow *f = &g->follow;
     if (site->offer.cut || !standby_set_has(s, site->spares, g->id) || stage->last_cut == SITE_FINAL_CUT) return;
-    if (site->has_diverged || s->has_disk_alarm) return;
+    if (site->has_diverged || (s->has_disk_alarm && !site->takes_over)) return;
     if (f->status == FETCH_NEEDS_BASE || now_of(s) < f->fetch_again_ms) return;
     if (stage->entries.bytes >= s->params.staged_bytes && !f->may_exceed) return;
     if (stage->entries.bytes >= STAGED_MAX_FACTOR * s->params.staged_bytes) {
@@ -146,6 +146,7 @@ static void fetch(struct standby_group *g)
         return;
     }
     struct fetch_request request = {site->home_id, g->machine.timeline, stage->index, stage->term, site->base_is_own};
+    request.fingerprint = stage->fingerprint;
     /* A large reply may still be on its way over a slow network, so an unanswered fetch is followed by probes only. Replies
      * arrive in order: if a probe is answered first, the fetch was lost. */
     request.is_probe = f->probe_token != 0;
@@ -169,7 +170,8 @@ static void take_reply(struct standby_group *g, struct part body)
     if (status != FETCH_LATER && status != f->status) f->report_at_ms = 0;
     if (status != FETCH_LATER) f->status = status;
     uint64_t after = reader_varint(&r), last = reader_varint(&r);
-    reader_varint(&r);
+    reader_varint(&r); /* the term */
+    reader_varint(&r); /* the fingerprint */
     if (status != FETCH_DONE || r.failed || (last == after && !reader_left(&r))) return;
     drop_batch(f);
     f->batch = (struct part){blob_ref(batch.blob), batch.offset, batch.size};

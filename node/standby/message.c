@@ -268,6 +268,7 @@ void fetch_request_send(struct standby *s, uint32_t group, uint64_t token, const
     buf_put_le64(&draft.bytes, request->term);
     buf_put_u8(&draft.bytes, request->from_own_state);
     buf_put_u8(&draft.bytes, request->is_probe);
+    buf_put_le64(&draft.bytes, request->fingerprint);
     message_send(s, address_in_other_site(s, 0, false), &draft);
 }
 
@@ -280,5 +281,6 @@ bool fetch_request_decode(struct fetch_request *request, struct part body)
     request->term = reader_le64(&r);
     request->from_own_state = reader_u8(&r);
     request->is_probe = reader_u8(&r);
+    request->fingerprint = reader_le64(&r);
     return !r.failed;
 }

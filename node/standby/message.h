@@ -107,6 +107,7 @@ struct fetch_request {
     uint64_t index, term; /* of the last entry that the standby has */
     bool from_own_state;  /* If `index` is 0, it has the state with which the timeline began. Otherwise it is empty. */
     bool is_probe;        /* It only asks whether the log reaches back so far. */
+    uint64_t fingerprint; /* of the entry `index`; 0: unknown */
 };
 void fetch_request_send(struct standby *s, uint32_t group, uint64_t token, const struct fetch_request *request);
 bool fetch_request_decode(struct fetch_request *request, struct part body);

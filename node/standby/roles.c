@@ -35,7 +35,8 @@ void role_start_serving(struct site *next, enum site_role role)
     next->role = (uint8_t)role;
     next->promoted_step = next->step;
     next->is_opening = true;
-    next->has_state = next->has_diverged = next->awaits_confirmation = next->skips_downtime = false;
+    next->has_state = next->has_diverged = next->takes_over = false;
+    next->awaits_confirmation = next->skips_downtime = false;
     next->continues_timeline = next->forked_timeline = 0;
     next->offer = (struct site_base){0};
     next->gateway = 0;
@@ -133,14 +134,14 @@ static bool note_primary(struct coordinator *c, struct site *next)
 {
     const struct standby_peer *peer = &c->peer;
     if (coordinator_check_primary(c, peer)) return false;
-    bool has_everything = next->has_state && next->released_cut == SITE_FINAL_CUT;
-    if (has_everything && peer->role == SITE_DEMOTED && peer->timeline == next->timeline &&
-        peer->partner == next->home_id) {
+    bool takes_over = peer->role == SITE_DEMOTED && peer->timeline == next->timeline && peer->partner == next->home_id;
+    if (takes_over && next->has_state && next->released_cut == SITE_FINAL_CUT) {
         role_promote(c, next);
         return true;
     }
     bool changes = next->peer_level != peer->members_level || next->peer_timeline < peer->timeline ||
-                   (peer->spares & ~next->spares);
+                   (peer->spares & ~next->spares) || next->takes_over != takes_over;
+    next->takes_over = takes_over;
     next->peer_level = peer->members_level;
     next->spares |= peer->spares;
     if (next->peer_timeline < peer->timeline) next->peer_timeline = peer->timeline;

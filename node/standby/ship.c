@@ -1,11 +1,13 @@
 /* The primary's side of following: a group's leader answers the standby's fetches from its log, and every replica keeps
  * the log that the standby still needs. The primary never waits for the standby. */
+#include "base/hash.h"
 #include "node/standby/standby_internal.h"
 
 enum {
     SHIP_BYTES = 4 << 20, /* of one batch, which ends with the entry that exceeds this */
     SHIP_ENTRIES_MAX = 8192,
-    SHIP_WAIT_MS = 1000, /* Then a fetch is answered even without a new marker. */
+    FINGERPRINT_BYTES = 32, /* They have the times of a command entry, and the cut of a marker. */
+    SHIP_WAIT_MS = 1000,    /* Then a fetch is answered even without a new marker. */
 };
 
 static bool is_source(const struct standby_group *g, const struct fetch_request *request)
@@ -37,6 +39,34 @@ static enum fetch_status judge(const struct standby_group *g, const struct group
     uint64_t term = log_entry_term(log, g->id, request->index);
     if (!term && state.snapshot_index == request->index) term = state.snapshot_term;
     return !term ? FETCH_NEEDS_BASE : term == request->term ? FETCH_DONE : FETCH_DIVERGED;
+}
+
+/* A primary that was restored from a copy of its disks uses the same indexes and terms again, for other entries. Returns 0
+ * unless the log has a command entry at `index`. */
+static uint64_t fingerprint_at(const struct standby_group *g, uint64_t index)
+{
+    struct log *log = g->standby->params.log;
+    struct log_group_state state;
+    uint8_t start[FINGERPRINT_BYTES];
+    size_t size = 0;
+    log_group_state(log, g->id, &state);
+    if (index < state.first_index || index > state.last_index || log_entry_type(log, g->id, index) != ENTRY_COMMAND)
+        return 0;
+    struct entry *e = log_entry(log, g->id, index, NULL);
+    if (!e) return 0;
+    for (uint32_t i = 0; i < e->part_count; i++) {
+        struct slice bytes = part_slice(e->parts[i]);
+        for (size_t at = 0; at < bytes.size && size < sizeof start; at++) start[size++] = bytes.data[at];
+    }
+    uint64_t fingerprint = hash_bytes(start, size, e->size) | 1;
+    entry_unref(e);
+    return fingerprint;
+}
+
+static bool has_other_entry(const struct standby_group *g, const struct fetch_request *request)
+{
+    uint64_t own = request->fingerprint ? fingerprint_at(g, request->index) : 0;
+    return own && own != request->fingerprint;
 }
 
 static void reply_status(struct standby_group *g, const struct message *request, enum fetch_status status)
@@ -111,6 +141,7 @@ static void reply_batch(struct standby_group *g, const struct group_status *stat
         buf_put_varint(&reply.bytes, request->index);
         buf_put_varint(&reply.bytes, last);
         buf_put_varint(&reply.bytes, term);
+        buf_put_varint(&reply.bytes, last == request->index ? request->fingerprint : fingerprint_at(g, last));
         buf_put_slice(&reply.bytes, buf_slice(&records));
         message_send(g->standby, g->fetch.message.from, &reply);
     } else {
@@ -127,6 +158,7 @@ void ship_request(struct standby_group *g, const struct message *m)
     struct group_status status;
     if (!fetch_request_decode(&request, m->body)) return;
     enum fetch_status result = standby_leads(g, &status) ? judge(g, &status, &request) : FETCH_LATER;
+    if (result == FETCH_DONE && has_other_entry(g, &request)) result = FETCH_DIVERGED;
     if (result != FETCH_DONE || request.is_probe) {
         reply_status(g, m, result);
         return;

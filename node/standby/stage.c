@@ -51,6 +51,7 @@ bool stage_add(struct stage *s, struct part batch)
     struct reader r = reader_of(part_slice(batch));
     struct entry_list added = {0};
     uint64_t after = reader_varint(&r), index = reader_varint(&r), term = reader_varint(&r);
+    uint64_t fingerprint = reader_varint(&r);
     uint32_t size = (uint32_t)reader_left(&r);
     bool follows = !r.failed && after == s->index && index >= after &&
                    read_records((struct part){batch.blob, batch.offset + batch.size - size, size}, &added);
@@ -63,6 +64,7 @@ bool stage_add(struct stage *s, struct part batch)
     if (!follows) return false;
     s->index = index;
     s->term = term;
+    s->fingerprint = fingerprint;
     return true;
 }
 
@@ -136,6 +138,7 @@ static void encode_position(const struct stage *s, struct buf *out)
 {
     buf_put_varint(out, s->index);
     buf_put_varint(out, s->term);
+    buf_put_varint(out, s->fingerprint);
     buf_put_varint(out, s->last_cut);
 }
 
@@ -170,6 +173,7 @@ void stage_decode(struct stage *s, struct reader *r)
     CHECK(!s->entries.count && !s->fragments.count);
     s->index = reader_varint(r);
     s->term = reader_varint(r);
+    s->fingerprint = reader_varint(r);
     s->last_cut = reader_varint(r);
     decode_list(&s->fragments, r);
     decode_list(&s->entries, r);

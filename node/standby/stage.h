@@ -15,6 +15,7 @@ struct entry_list {
 
 struct stage {
     uint64_t index, term; /* of the last entry of the primary's log that was received; 0: none yet */
+    uint64_t fingerprint; /* of that entry, as the primary has sent it; 0: unknown */
     uint64_t last_cut;    /* of the newest marker that was received */
     struct entry_list entries;
     struct entry_list fragments; /* released ones, of a chunk that is not complete yet */
@@ -23,7 +24,7 @@ struct stage {
 
 void stage_close(struct stage *s); /* It is empty afterwards. */
 
-/* Adds a batch: `varint after | varint last index | varint last term | records`. Returns false, and changes nothing, if
+/* Adds a batch: `varint after | varint last index | varint last term | varint fingerprint | records`. Returns false, and changes nothing, if
  * the batch is malformed or does not follow `index`. */
 bool stage_add(struct stage *s, struct part batch);
 

@@ -98,12 +98,13 @@ const char *standby_problem_text(uint8_t problem)
         [STANDBY_INCOMPATIBLE] =
             "the sites differ in cluster.groups, or one does not support the other's feature level; "
             "install the same version of Warren on both",
-        [STANDBY_NOT_CHOSEN] =
-            "the primary has not accepted this site as its standby; unless it was replaced, check that the primary's --peer option names "
-            "this site, that it can connect to it, and that it does not await confirmation",
+        [STANDBY_NOT_CHOSEN] = "the primary has not accepted this site as its standby; unless it was replaced, check "
+                               "that the primary's --peer option names "
+                               "this site, that it can connect to it, and that it does not await confirmation",
         [STANDBY_LEADERLESS] = "a Raft group of the standby has no leader; start the standby's nodes, or replace the "
                                "standby with a new cluster if the group is lost",
-        [STANDBY_DISK_ALARM] = "the standby has paused because one of its nodes is low on disk space; free or add space",
+        [STANDBY_DISK_ALARM] = "the standby has paused because one of its nodes is low on disk space; add space, "
+                               "because draining the primary frees none here",
     };
     return problem < STANDBY_PROBLEMS ? texts[problem] : "the problem is unknown to this version";
 }

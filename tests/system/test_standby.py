@@ -3,6 +3,7 @@
 import contextlib
 import json
 import pathlib
+import shutil
 import signal
 import socket
 import subprocess
@@ -324,6 +325,34 @@ def test_group_elected_after_the_promotion() -> None:
             for name in queues:
                 kit.publish(connection, name, [b"m"])
             starter.join()
+
+
+def test_primary_restored_from_its_disk() -> None:
+    """A standby keeps its data when the primary returns to an older state and reuses the same indexes and terms"""
+    with two_sites() as (a, b):
+        data, copy = a.first.dir / "data", a.first.dir / "copy"
+        a.api.put("/queues/%2F/q", {"durable": True})
+        pair(a, b)
+        kit.terminate(a.first)
+        shutil.copytree(data, copy)
+        for count in 5, 30:
+            a.start()
+            a.wait(role="primary")
+            a.ctl("standby", "confirm")
+            with kit.connected(a.first) as connection:
+                for body in kit.numbered(count):
+                    kit.publish(connection, "q", [body])
+            if copy.exists():
+                wait_caught_up(a, b)
+                kit.terminate(a.first, b.first)
+                shutil.rmtree(data)
+                copy.rename(data)
+        b.start()
+        kit.wait_for("the problem", lambda: "lacks data" in (b.status()["problem"] or ""))
+        b.ctl("standby", "failover", "--yes")
+        check_equal(len(drain(b, "q")), 5, "the messages of the standby")
+        a.wait(role="fenced")
+        a.api.put("/users/local", {"password": "secret", "tags": ""})   # Accounts can be changed on a fenced site too.
 
 
 def test_disk_alarm() -> None:

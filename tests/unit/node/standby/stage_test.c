@@ -49,6 +49,7 @@ static bool ship_after(struct bench *b, uint64_t after, size_t missing_bytes)
     buf_put_varint(&bytes, after);
     buf_put_varint(&bytes, b->index);
     buf_put_varint(&bytes, b->term);
+    buf_put_varint(&bytes, 0);
     buf_put(&bytes, b->records.data, b->records.size - missing_bytes);
     struct part batch = {blob_copy(bytes.data, bytes.size), 0, (uint32_t)bytes.size};
     bool is_taken = stage_add(&b->stage, batch);
