@@ -58,11 +58,20 @@ static bool may_be_settled_in_cut(const struct history *h, const struct delivery
     return d->without_ack && later(history_sent_after_ms(h, d->at_ms), d->subscription->from_ms) <= cut.until_ms;
 }
 
+/* An ack counts only once it is committed, and back-pressure can keep it waiting at the leader beyond the cut. */
+static bool may_wait_at_cut(const struct history *h, const struct delivery *d, struct cut_time cut)
+{
+    if (d->outcome != ACKED && d->outcome != REJECTED) return false;
+    FOR_EVENTS(e, h, EVENT_BACKPRESSURE, 0, d->settled_ms, history_settled_ms(h, d->settled_ms))
+        if (e->ended_ms >= cut.from_ms && e->from_ms <= cut.until_ms) return true;
+    return false;
+}
+
 static void rewind_deliveries(const struct history *h, struct message *m, struct cut_time cut)
 {
     for (struct delivery **link = &m->deliveries, *d; (d = *link);) {
         bool is_settled_later = d->settled_ms != NEVER && d->settled_ms >= cut.from_ms;
-        if (is_settled_later && may_be_settled_in_cut(h, d, cut)) {
+        if (is_settled_later ? may_be_settled_in_cut(h, d, cut) : may_wait_at_cut(h, d, cut)) {
             d->in_doubt = true;
         } else if (d->at_ms >= cut.from_ms) {
             *link = d->next;
