@@ -262,7 +262,8 @@ static enum verdict fail_over(struct judgement *j)
     if (coordinator_hears_peer(j->coordinator) && j->coordinator->peer.timeline > next->peer_timeline)
         next->peer_timeline = j->coordinator->peer.timeline;
     if (j->coordinator->rival_timeline > next->peer_timeline) next->peer_timeline = j->coordinator->rival_timeline;
-    role_promote(j->coordinator, next);
+    /* Even the final cut of a switchover may be outdated, because the demoted site can have resumed since. */
+    role_promote(j->coordinator, next, false);
     return CHANGES;
 }
 

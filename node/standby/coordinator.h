@@ -110,7 +110,7 @@ void coordinator_reply(struct coordinator *c, const struct message *request, con
 
 /* roles.c. Those that take `next` change it, and those that return a bool say whether they did. */
 void role_stop_serving(const struct coordinator *c, struct site *next, enum site_role role);
-void role_promote(const struct coordinator *c, struct site *next);
+void role_promote(const struct coordinator *c, struct site *next, bool has_everything);
 void role_start_serving(struct site *next, enum site_role role);
 uint32_t role_next_timeline(const struct site *site, uint32_t above);
 bool role_follow_peer(struct coordinator *c, struct site *next);

@@ -58,9 +58,8 @@ static uint32_t timeline_by_clock(const struct coordinator *c)
 }
 
 /* After a failover the other site is no standby, and cannot be promoted before it has become one. */
-void role_promote(const struct coordinator *c, struct site *next)
+void role_promote(const struct coordinator *c, struct site *next, bool has_everything)
 {
-    bool has_everything = next->role == SITE_STANDBY && next->has_state && next->released_cut == SITE_FINAL_CUT;
     uint32_t timeline = next->timeline;
     role_start_serving(next, SITE_PRIMARY);
     next->timeline = role_next_timeline(next, has_everything ? 0 : timeline_by_clock(c));
@@ -136,7 +135,7 @@ static bool note_primary(struct coordinator *c, struct site *next)
     if (coordinator_check_primary(c, peer)) return false;
     bool takes_over = peer->role == SITE_DEMOTED && peer->timeline == next->timeline && peer->partner == next->home_id;
     if (takes_over && next->has_state && next->released_cut == SITE_FINAL_CUT) {
-        role_promote(c, next);
+        role_promote(c, next, true);
         return true;
     }
     bool changes = next->peer_level != peer->members_level || next->peer_timeline < peer->timeline ||

@@ -124,7 +124,8 @@ static bool has_followed(const struct group_log *log, const struct sim_site *sta
 /* The group begins to serve. After a switchover, it must have applied the old primary's last command. */
 static void check_promotion(struct checks *c, const struct sim_site *s, uint32_t group)
 {
-    if (!s->state.continues_timeline) return;
+    bool other_site_has_resumed = site_peer(s)->state.timeline > s->state.timeline;
+    if (!s->state.continues_timeline || other_site_has_resumed) return;
     const struct group_log *log = &c->logs[site_peer(s)->id][group];
     if (!has_followed(log, s, log->last_command))
         run_fail(c->run, "a switchover has lost entry %" PRIu64 " of group %u", log->last_command, group);
