@@ -69,6 +69,18 @@ static bool has_other_entry(const struct standby_group *g, const struct fetch_re
     return own && own != request->fingerprint;
 }
 
+/* A standby with a higher term usually means that this leader has been replaced. If it still commits new entries, it is
+ * the group that has returned to an older state. */
+static bool has_lost_a_term(struct standby_group *g, const struct group_status *status,
+                            const struct fetch_request *request)
+{
+    if (request->term <= status->term || !is_source(g, request)) return false;
+    if (g->outrun.term == status->term) return status->applied_index > g->outrun.index;
+    g->outrun.term = status->term;
+    g->outrun.index = status->last_index;
+    return false;
+}
+
 static void reply_status(struct standby_group *g, const struct message *request, enum fetch_status status)
 {
     struct draft reply = message_begin_reply(request);
@@ -157,8 +169,10 @@ void ship_request(struct standby_group *g, const struct message *m)
     struct fetch_request request;
     struct group_status status;
     if (!fetch_request_decode(&request, m->body)) return;
-    enum fetch_status result = standby_leads(g, &status) ? judge(g, &status, &request) : FETCH_LATER;
-    if (result == FETCH_DONE && has_other_entry(g, &request)) result = FETCH_DIVERGED;
+    bool leads = standby_leads(g, &status);
+    enum fetch_status result = leads ? judge(g, &status, &request) : FETCH_LATER;
+    if (result == FETCH_DONE ? has_other_entry(g, &request) : leads && has_lost_a_term(g, &status, &request))
+        result = FETCH_DIVERGED;
     if (result != FETCH_DONE || request.is_probe) {
         reply_status(g, m, result);
         return;

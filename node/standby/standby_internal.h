@@ -109,6 +109,9 @@ struct standby_group {
     struct pause pause;
     struct pin pins[PINS_MAX];
     struct waiting_fetch fetch;
+    struct { /* this leader's term and last index when the standby first named a higher term */
+        uint64_t term, index;
+    } outrun;
     struct follow follow;
     struct base_fetch base;
     struct { /* at which the replica has stopped; index 0: it has not */

@@ -104,7 +104,7 @@ bool stream_open(struct stream_session *s, const struct stream_frame *f)
     enum rule_result result = access_open_connection(&s->principal, f->text, &refusal);
     if (result == RULE_WAIT) return stream_wait(s);
     if (result == RULE_REFUSED) {
-        stream_answer(s, f, STREAM_VHOST_ACCESS_FAILURE);
+        stream_answer(s, f, refusal.code == REFUSED_BY_SITE ? STREAM_INTERNAL_ERROR : STREAM_VHOST_ACCESS_FAILURE);
         stream_keep_waiting(s, refusal_reason(&refusal));
         return true;
     }

@@ -327,14 +327,17 @@ def test_group_elected_after_the_promotion() -> None:
             starter.join()
 
 
-def test_primary_restored_from_its_disk() -> None:
-    """A standby keeps its data when the primary returns to an older state and reuses the same indexes and terms"""
+def check_restored_primary(restarts: int) -> None:
     with two_sites() as (a, b):
         data, copy = a.first.dir / "data", a.first.dir / "copy"
         a.api.put("/queues/%2F/q", {"durable": True})
         pair(a, b)
         kit.terminate(a.first)
         shutil.copytree(data, copy)
+        for _ in range(restarts):
+            a.start()
+            a.wait_healthy()
+            kit.terminate(a.first)
         for count in 5, 30:
             a.start()
             a.wait(role="primary")
@@ -348,11 +351,25 @@ def test_primary_restored_from_its_disk() -> None:
                 shutil.rmtree(data)
                 copy.rename(data)
         b.start()
-        kit.wait_for("the problem", lambda: "lacks data" in (b.status()["problem"] or ""))
+        with kit.connected(a.first) as connection:
+            def has_diverged() -> bool:
+                kit.publish(connection, "q", [b"more"])
+                return "lacks data" in (b.status()["problem"] or "")
+            kit.wait_for("the problem", has_diverged)
         b.ctl("standby", "failover", "--yes")
         check_equal(len(drain(b, "q")), 5, "the messages of the standby")
         a.wait(role="fenced")
         a.api.put("/users/local", {"password": "secret", "tags": ""})   # Accounts can be changed on a fenced site too.
+
+
+def test_primary_restored_to_the_same_term() -> None:
+    """A standby keeps its data when the primary is restored from its disk and reuses the same indexes and terms"""
+    check_restored_primary(0)
+
+
+def test_primary_restored_to_a_lower_term() -> None:
+    """The same when the standby has entries of a term that the primary has not reached again"""
+    check_restored_primary(2)
 
 
 def test_disk_alarm() -> None:
