@@ -196,7 +196,9 @@ def switchover(call: Call) -> Report:
 def failover_warning(status: Status) -> list[str]:
     if status["role"] != "standby" or not status["has_state"]:
         return [f"This site is {status['role']}. If it serves again, whatever the other site has accepted since it took over is lost."]
-    if is_heard(status) and status["peer_role"] == "primary":
+    if status["problem"]:
+        primary = f"This standby does not follow the primary: {status['problem']}."
+    elif is_heard(status) and status["peer_role"] == "primary":
         primary = ("The primary is STILL RUNNING, and will be fenced. To lose nothing, run warrenctl standby switchover on the primary "
                    "instead.")
     else:

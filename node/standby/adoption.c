@@ -39,6 +39,7 @@ struct standby_adoption *standby_adoption_begin(struct standby *s, uint32_t grou
     if (a->uses_folder) manifest = g->base.manifest;
     g->machine.stage.index = manifest.index;
     g->machine.stage.term = manifest.term;
+    g->machine.stage.fingerprint = g->adoption.id.cut;
     site_machine_encode(&g->machine, &state, NULL);
     buf_put_slice(&state, manifest.machine);
     manifest.index = g->adoption.index;

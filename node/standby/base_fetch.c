@@ -85,7 +85,8 @@ static void ask(struct standby_group *g)
     struct base_file file = current_file(f);
     struct address source;
     uint64_t now_ms = now_of(g->standby);
-    bool is_paused = g->standby->has_disk_alarm && site_of(g->standby)->role == SITE_STANDBY;
+    const struct site *site = site_of(g->standby);
+    bool is_paused = g->standby->has_disk_alarm && site->role == SITE_STANDBY && !site->takes_over;
     if (is_paused || now_ms < f->again_ms || !find_source(g, &source)) return;
     if (f->asked > f->received && now_ms >= f->heard_ms + f->timeout_ms) {
         f->asked = f->received;

@@ -252,9 +252,9 @@ static enum verdict fail_over(struct judgement *j)
     if (next->role == SITE_STANDBY && !next->timeline)
         return refuse(j, "this standby has no complete copy of the primary yet, so it cannot be promoted");
     if (hears_unpaired_primary(j->coordinator))
-        return refuse(j,
-                      "the other site is the primary of another pair, so it would not be fenced; stop it first, or run "
-                      "warrenctl standby follow --discard");
+        return refuse(
+            j, "the other site is the primary of another pair, so it would not be fenced; stop it permanently, or run "
+               "warrenctl standby follow --discard");
     /* After follow --discard, a site keeps its own data until it adopts the base copy. */
     if ((next->role != SITE_STANDBY || !next->has_state) && !j->request->discards)
         return refuse(j, "the other site may have been promoted, and would be fenced together with all that it has "

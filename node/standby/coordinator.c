@@ -109,7 +109,9 @@ static void measure(struct coordinator *c, uint64_t sent_ms)
     struct standby *s = c->standby;
     const struct site *site = site_of(s);
     if (sent_ms > now_of(s) || !coordinator_hears_peer(c)) return;
-    if (site->role == SITE_STANDBY && c->peer.cut && !site->has_diverged)
+    /* A primary whose newest cut is older than the released one may have returned to an older state. */
+    bool is_behind = site->has_state && c->peer.timeline == site->timeline && c->peer.cut < site->released_cut;
+    if (site->role == SITE_STANDBY && c->peer.cut && !is_behind && !site->has_diverged)
         release_add_sample(c, (struct base_id){c->peer.timeline, c->peer.cut}, (int64_t)(sent_ms - c->peer.cut_age_ms));
     if (site->role == SITE_STANDBY || c->peer.role != SITE_STANDBY) return;
     s->view.is_fresh_known = c->peer.rpo_ms != UINT64_MAX;

@@ -206,6 +206,7 @@ static bool begin_following(struct site_machine *m, const struct site *next)
     stage_close(&m->stage);
     m->stage.index = base.index;
     m->stage.term = base.term;
+    m->stage.fingerprint = next->base_is_own ? 0 : next->base_cut;
     forget_incoming(&m->copy);
     m->base_step = next->base_step;
     m->timeline = next->base_timeline;

@@ -29,6 +29,7 @@ void pause_begin(struct standby_group *g, const struct message *m)
     g->pause.round = m->token;
     group_pause_entries(g->group, now_of(g->standby) + pause_ms);
     bool has_news = g->machine.command_index > g->pause.marker_index || status.last_index > status.applied_index;
+    has_news |= g->outrun.term == status.term && status.applied_index <= g->outrun.index;
     struct draft reply = message_begin_reply(m);
     buf_put_u8(&reply.bytes,
                (has_news ? PAUSED_HAS_NEWS : 0) | (flags & PAUSE_FOR_BASE ? prepare_for_base(g, flags) : 0));

@@ -6,8 +6,8 @@
 enum {
     SHIP_BYTES = 4 << 20, /* of one batch, which ends with the entry that exceeds this */
     SHIP_ENTRIES_MAX = 8192,
-    FINGERPRINT_BYTES = 32, /* They have the times of a command entry, and the cut of a marker. */
-    SHIP_WAIT_MS = 1000,    /* Then a fetch is answered even without a new marker. */
+    FINGERPRINT_OF_NO_COMMAND = 2,
+    SHIP_WAIT_MS = 1000, /* Then a fetch is answered even without a new marker. */
 };
 
 static bool is_source(const struct standby_group *g, const struct fetch_request *request)
@@ -41,24 +41,31 @@ static enum fetch_status judge(const struct standby_group *g, const struct group
     return !term ? FETCH_NEEDS_BASE : term == request->term ? FETCH_DONE : FETCH_DIVERGED;
 }
 
-/* A primary that was restored from a copy of its disks uses the same indexes and terms again, for other entries. Returns 0
- * unless the log has a command entry at `index`. */
-static uint64_t fingerprint_at(const struct standby_group *g, uint64_t index)
+/* A marker stands for its cut, which a standby knows even if it has received only the base copy. */
+static uint64_t fingerprint_of(const struct entry *e)
 {
-    struct log *log = g->standby->params.log;
-    struct log_group_state state;
-    uint8_t start[FINGERPRINT_BYTES];
+    struct marker marker;
+    uint8_t start[ENTRY_HEADER_SIZE];
     size_t size = 0;
-    log_group_state(log, g->id, &state);
-    if (index < state.first_index || index > state.last_index || log_entry_type(log, g->id, index) != ENTRY_COMMAND)
-        return 0;
-    struct entry *e = log_entry(log, g->id, index, NULL);
-    if (!e) return 0;
+    if (marker_of_entry(e, &marker)) return marker.cut;
     for (uint32_t i = 0; i < e->part_count; i++) {
         struct slice bytes = part_slice(e->parts[i]);
         for (size_t at = 0; at < bytes.size && size < sizeof start; at++) start[size++] = bytes.data[at];
     }
-    uint64_t fingerprint = hash_bytes(start, size, e->size) | 1;
+    return hash_bytes(start, size, e->size) | 1;
+}
+
+/* A primary that was restored from a copy of its disks uses the same indexes and terms again, for other entries. Returns 0
+ * if the log does not have the entry. */
+static uint64_t fingerprint_at(const struct standby_group *g, uint64_t index)
+{
+    struct log *log = g->standby->params.log;
+    struct log_group_state state;
+    log_group_state(log, g->id, &state);
+    if (index < state.first_index || index > state.last_index) return 0;
+    if (log_entry_type(log, g->id, index) != ENTRY_COMMAND) return FINGERPRINT_OF_NO_COMMAND;
+    struct entry *e = log_entry(log, g->id, index, NULL);
+    uint64_t fingerprint = e ? fingerprint_of(e) : 0;
     entry_unref(e);
     return fingerprint;
 }
@@ -70,7 +77,7 @@ static bool has_other_entry(const struct standby_group *g, const struct fetch_re
 }
 
 /* A standby with a higher term usually means that this leader has been replaced. If it still commits new entries, it is
- * the group that has returned to an older state. */
+ * the group that has returned to an older state. The next cut adds such an entry (pause.c). */
 static bool has_lost_a_term(struct standby_group *g, const struct group_status *status,
                             const struct fetch_request *request)
 {

@@ -351,11 +351,7 @@ def check_restored_primary(restarts: int) -> None:
                 shutil.rmtree(data)
                 copy.rename(data)
         b.start()
-        with kit.connected(a.first) as connection:
-            def has_diverged() -> bool:
-                kit.publish(connection, "q", [b"more"])
-                return "lacks data" in (b.status()["problem"] or "")
-            kit.wait_for("the problem", has_diverged)
+        kit.wait_for("the problem", lambda: "lacks data" in (b.status()["problem"] or ""))
         b.ctl("standby", "failover", "--yes")
         check_equal(len(drain(b, "q")), 5, "the messages of the standby")
         a.wait(role="fenced")
