@@ -196,15 +196,13 @@ def switchover(call: Call) -> Report:
 def failover_warning(status: Status) -> list[str]:
     if status["role"] != "standby" or not status["has_state"]:
         return [f"This site is {status['role']}. If it serves again, whatever the other site has accepted since it took over is lost."]
-    if status["problem"]:
-        primary = f"This standby does not follow the primary: {status['problem']}."
-    elif is_heard(status) and status["peer_role"] == "primary":
-        primary = ("The primary is STILL RUNNING, and will be fenced. To lose nothing, run warrenctl standby switchover on the primary "
+    if is_heard(status) and status["peer_role"] == "primary":
+        primary = ("The primary is STILL RUNNING. A failover fences it. To lose nothing, run warrenctl standby switchover on the primary "
                    "instead.")
     else:
         primary = "If the primary is only cut off, it goes on serving its clients until it hears of this failover. Stop it if you can."
     return [*age_lines(status), "Messages that the primary has confirmed after that state are missing here, and later acks are undone.",
-            primary]
+            *([f"Problem: {status['problem']}"] if status["problem"] else []), primary]
 
 
 def ask(question: str) -> bool:

@@ -71,7 +71,9 @@ static bool needs_another_round(const struct coordinator *c)
 static bool needs_base(const struct coordinator *c)
 {
     const struct site *site = site_of(c->standby);
-    if (site->role != SITE_STANDBY || !coordinator_hears_peer(c) || c->standby->view.problem) return false;
+    uint8_t problem = c->standby->view.problem;
+    bool is_hindered = problem && !(problem == STANDBY_DISK_ALARM && site->takes_over);
+    if (site->role != SITE_STANDBY || !coordinator_hears_peer(c) || is_hindered) return false;
     if (site->offer.cut) return any_group(c, is_gone) || needs_another_round(c);
     return !site->has_state || c->peer.timeline > site->timeline || release_is_stuck(c);
 }

@@ -69,7 +69,7 @@ static uint8_t find_problem(const struct coordinator *c)
     uint8_t problem = coordinator_check_primary(c, &c->peer);
     if (problem == STANDBY_NO_PRIMARY && c->peer.partner != site->home_id) return STANDBY_NOT_CHOSEN;
     if (problem) return problem;
-    if (c->standby->has_disk_alarm && !site->takes_over) return STANDBY_DISK_ALARM;
+    if (c->standby->has_disk_alarm) return STANDBY_DISK_ALARM;
     if (now_of(c->standby) >= c->chosen_ms + PROBLEM_AFTER_MS) return STANDBY_NOT_CHOSEN;
     if (now_of(c->standby) >= c->led_ms + PROBLEM_AFTER_MS) return STANDBY_LEADERLESS;
     return site->has_state && c->peer.timeline < site->timeline ? STANDBY_DIVERGED : STANDBY_FINE;

@@ -61,10 +61,12 @@ static uint32_t timeline_by_clock(const struct coordinator *c)
 void role_promote(const struct coordinator *c, struct site *next, bool has_everything)
 {
     uint32_t timeline = next->timeline;
+    bool has_diverged =
+        next->has_diverged; /* The other site has reused numbers, so the marks of the fork prove nothing. */
     role_start_serving(next, SITE_PRIMARY);
     next->timeline = role_next_timeline(next, has_everything ? 0 : timeline_by_clock(c));
     next->continues_timeline = has_everything ? timeline : 0;
-    next->forked_timeline = has_everything ? 0 : timeline;
+    next->forked_timeline = has_everything || has_diverged ? 0 : timeline;
     next->has_standby = has_everything;
     if (!has_everything) next->peer_level = 0;
 }

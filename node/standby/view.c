@@ -103,8 +103,9 @@ const char *standby_problem_text(uint8_t problem)
                                "this site, that it can connect to it, and that it does not await confirmation",
         [STANDBY_LEADERLESS] = "a Raft group of the standby has no leader; start the standby's nodes, or replace the "
                                "standby with a new cluster if the group is lost",
-        [STANDBY_DISK_ALARM] = "the standby has paused because one of its nodes is low on disk space; add space, "
-                               "because draining the primary frees none here",
+        [STANDBY_DISK_ALARM] =
+            "a node of the standby is low on disk space, so it fetches only for a switchover; add space, "
+            "because draining the primary frees none here",
     };
     return problem < STANDBY_PROBLEMS ? texts[problem] : "the problem is unknown to this version";
 }

@@ -355,6 +355,7 @@ def check_restored_primary(restarts: int) -> None:
         b.ctl("standby", "failover", "--yes")
         check_equal(len(drain(b, "q")), 5, "the messages of the standby")
         a.wait(role="fenced")
+        b.api("GET", "/standby/fork", expect=409)   # An export would miss the messages with reused numbers.
         a.api.put("/users/local", {"password": "secret", "tags": ""})   # Accounts can be changed on a fenced site too.
 
 

@@ -105,9 +105,9 @@ static bool check_fork(const struct site *site, const char *timeline, struct ans
     char forked[16], reason[192];
     snprintf(forked, sizeof forked, "%" PRIu32, site->forked_timeline);
     if (!site->forked_timeline || !site_runs_queues(site)) {
-        answer_error(
-            a, 409, "conflict",
-            "this cluster has not taken over by a failover, or no longer serves; ask the site that was promoted");
+        answer_error(a, 409, "conflict",
+                     "this cluster has not taken over by a failover from a primary with the same history, or no longer "
+                     "serves; ask the site that was promoted, or keep a backup of the fenced site");
     } else if (timeline && strcmp(timeline, forked) != 0) {
         snprintf(
             reason, sizeof reason,
