@@ -239,6 +239,7 @@ void site_encode(const struct site *site, struct buf *out)
     buf_put_varint(out, site->promoted_step);
     buf_put_le32(out, site->continues_timeline);
     buf_put_le32(out, site->forked_timeline);
+    buf_put_varint(out, site->resumed_wall_ms);
     for (unsigned node = 0; node < MEMBERS_MAX; node++) buf_put_varint(out, site->floors[node]);
 }
 
@@ -289,6 +290,7 @@ void site_decode(struct site *site, struct reader *r)
     site->promoted_step = reader_varint(r);
     site->continues_timeline = reader_le32(r);
     site->forked_timeline = reader_le32(r);
+    site->resumed_wall_ms = reader_varint(r);
     for (unsigned node = 0; node < MEMBERS_MAX; node++) site->floors[node] = (uint32_t)reader_varint(r);
     if (!site->step || site->role >= SITE_ROLES || site->side > 1 || site->gateway >= MEMBERS_MAX) reader_fail(r);
 }

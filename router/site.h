@@ -54,6 +54,9 @@ struct site {
     uint16_t peer_level;    /* the feature level that all nodes of the other site support; 0 if there is none */
     bool has_standby;       /* The other site may be promoted. */
     bool awaits_confirmation; /* All nodes have restarted, so that may have happened meanwhile. */
+    /* When it last found its standby or was confirmed. It may have been restored from its disks before, so only later cuts
+     * are certainly part of its history. */
+    uint64_t resumed_wall_ms;
     uint8_t secret[SITE_SECRET_SIZE];
     char peers[SITE_PEERS_MAX + 1]; /* HOST:PORT of the other site's nodes, separated by commas */
 

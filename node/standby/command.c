@@ -274,6 +274,7 @@ static enum verdict confirm(struct judgement *j)
     if (topology_life(b->params.topology, b->params.node, b->epoch) != LIFE_CARRIER) return WAITS;
     if (!j->next->awaits_confirmation) return DONE;
     j->next->awaits_confirmation = false;
+    j->next->resumed_wall_ms = standby_wall_ms(j->coordinator->standby);
     return CHANGES;
 }
 

@@ -125,6 +125,7 @@ static bool note_standby(struct coordinator *c, struct site *next)
     const struct standby_peer *peer = &c->peer;
     if (peer->role != SITE_STANDBY) return false;
     bool changes = !next->has_standby || next->awaits_confirmation || next->peer_level != peer->members_level;
+    if (!next->has_standby || next->awaits_confirmation) next->resumed_wall_ms = standby_wall_ms(c->standby);
     next->has_standby = true;
     next->awaits_confirmation = false;
     next->peer_level = peer->members_level;

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 from typing import Any
 
 import kit
@@ -53,6 +54,37 @@ def fork(a: Site, b: Site) -> None:
         publish_every_kind(connection, "after")
     a.start()
     a.wait(role="fenced")
+
+
+def test_export_of_a_restored_site() -> None:
+    """A site that was restored from its disk has reused the numbers in the fork's marks, and still exports its messages."""
+    os.environ["WARREN_BINARY"] = str(kit.binary())
+    with two_sites() as (a, b):
+        data, copy, path = a.first.dir / "data", a.first.dir / "copy", a.made.dir / "lost.jsonl"
+        a.api.put("/queues/%2F/q", {"durable": True})
+        pair(a, b)
+        kit.terminate(a.first)
+        shutil.copytree(data, copy)
+        for body in b"rolled back", b"only here":
+            a.start()
+            a.wait(role="primary")
+            a.ctl("standby", "confirm")
+            with kit.connected(a.first) as connection:
+                kit.publish(connection, "q", [body])
+            if copy.exists():
+                wait_caught_up(a, b)
+                kit.terminate(a.first, b.first)
+                shutil.rmtree(data)
+                copy.rename(data)
+        kit.kill(a.first)
+        b.start()
+        b.wait(role="standby")
+        b.ctl("standby", "failover", "--yes")
+        a.start()
+        a.wait(role="fenced")
+        a.ctl("standby", "export", path, "--primary", f"http://127.0.0.1:{b.first.http_port}")
+        lines = messages_of([json.loads(text) for text in path.read_text().splitlines()])
+        kit.check_equal([body_of(line) for line in lines], [b"only here"], "the exported messages")
 
 
 def test_export_and_import() -> None:

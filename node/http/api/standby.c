@@ -65,6 +65,7 @@ static json_t *status_json(struct http *h)
     json_put(o, "copy_bytes", json_number(status->copy_bytes));
     json_put(o, "state_time_ms",
              has_foreign_state && site->released_wall_ms ? json_number(site->released_wall_ms) : json_null());
+    json_put(o, "resumed_time_ms", json_number(site->resumed_wall_ms));
     json_put(o, "listen_problem", text_or_null(v.link.listen_failure.text));
     json_put(o, "connection_problem", text_or_null(v.link.dial_failure.text));
     return o;

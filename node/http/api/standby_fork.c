@@ -147,9 +147,9 @@ void api_standby_fork_get(struct request *r, struct answer *a)
                  "no leader of Raft group %" PRIu32 " has replied; start its nodes, and try again", missing);
         answer_error(a, 503, "service_unavailable", reason);
     } else {
-        answer_json(a, json_pack("{s:s, s:o, s:o, s:O}", "cluster_id", f.identity.id, "timeline",
+        answer_json(a, json_pack("{s:s, s:o, s:o, s:o, s:O}", "cluster_id", f.identity.id, "timeline",
                                  json_number(f.site.timeline), "forked_timeline", json_number(f.site.forked_timeline),
-                                 "groups", groups));
+                                 "fork_time_ms", json_number(f.site.released_wall_ms), "groups", groups));
     }
     json_decref(groups);
     json_decref(answers);
