@@ -153,7 +153,7 @@ enum rule_result access_login(struct principal *p, const struct credentials *cre
 {
     *delay_ms = 0;
     if (access_waits_after_start(p)) return RULE_WAIT;
-    /* A standby does not know the primary's users, and many clients give up for good after a failed login. */
+    /* A standby does not know the primary's users, and many clients stop retrying after a failed login. */
     if (is_refused_by_site(p, refusal)) return RULE_REFUSED;
     enum rule_result result = access_authenticate(p, credentials, refusal);
     if (result == RULE_DONE) count_attempt(p, access_user(p), true);

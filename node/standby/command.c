@@ -142,7 +142,7 @@ static enum verdict check_primary(struct judgement *j)
                       "failover --discard on the other site first");
     if (peer->group_count != group_count)
         return refuse(
-            j, "the primary has cluster.groups = %u, but this cluster has %u; create it anew with the primary's value",
+            j, "the primary has cluster.groups = %u, but this cluster has %u; recreate it with the primary's value",
             peer->group_count - others, group_count - others);
     if (problem)
         return refuse(
@@ -290,7 +290,7 @@ static enum verdict check_backup(struct judgement *j)
         return refuse(j, "the backup's index is not valid");
     if (base->group_count != group_count)
         return refuse(
-            j, "the backup has cluster.groups = %u, but this cluster has %u; create it anew with the backup's value",
+            j, "the backup has cluster.groups = %u, but this cluster has %u; recreate it with the backup's value",
             base->group_count - others, group_count - others);
     if (j->request->level > level)
         return refuse(j, "the backup needs feature level %u, but this cluster is at level %u; upgrade all its nodes",

@@ -52,7 +52,7 @@ int standby_probe_decode(struct slice message, struct standby_peer *peer, struct
 /* --- the operator's commands --- */
 
 enum standby_action {
-    STANDBY_ENABLE,     /* ALONE becomes PRIMARY. Uses `peers` and `secret`. A paired site only takes both anew. */
+    STANDBY_ENABLE,     /* ALONE becomes PRIMARY. Uses `peers` and `secret`. A paired site only updates both. */
     STANDBY_FOLLOW,     /* An empty ALONE becomes STANDBY. Uses `peers`, `secret` and `peer`. FENCED, and a STANDBY that
                            cannot follow, need `discards`. */
     STANDBY_SWITCHOVER, /* PRIMARY becomes DEMOTED. It is done then; the rest follows by itself. On a STANDBY it is done. */

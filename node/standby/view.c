@@ -94,7 +94,7 @@ const char *standby_problem_text(uint8_t problem)
                                "warrenctl standby failover",
         [STANDBY_DIVERGED] =
             "the primary lacks data that the standby has; run warrenctl standby failover on the standby "
-            "to keep that data, or warrenctl standby follow --discard to give it up",
+            "to keep that data, or warrenctl standby follow --discard to delete it",
         [STANDBY_INCOMPATIBLE] =
             "the sites differ in cluster.groups, or one does not support the other's feature level; "
             "install the same version of Warren on both",
