@@ -171,6 +171,8 @@ static int check_cluster(struct config *c, struct err *err)
         return (int)err_set(err, ERR_INVALID,
                             "cluster.replace_failed_after_ms must be 0 or at least cluster.node_timeout_ms (%lld)",
                             (long long)c->cluster_node_timeout_ms);
+    if (c->node_witness && c->cluster_replicas < 3)
+        return (int)err_set(err, ERR_INVALID, "node.witness requires that cluster.replicas is at least 3 on all nodes");
     const char *comma = strchr(c->cluster_join, ',');
     if (comma && strchr(comma + 1, ','))
         return (int)err_set(err, ERR_INVALID, "cluster.join: expected one or two addresses, found %s", c->cluster_join);

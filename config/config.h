@@ -125,8 +125,7 @@ struct config {
     char management_listener_ip[CONFIG_TEXT_MAX];
     bool management_listener_ssl;
     char load_definitions[CONFIG_TEXT_MAX];
-    char definitions_backend[CONFIG_TEXT_MAX], definitions_url[CONFIG_TEXT_MAX],
-        definitions_hash[CONFIG_TEXT_MAX];
+    char definitions_backend[CONFIG_TEXT_MAX], definitions_url[CONFIG_TEXT_MAX], definitions_hash[CONFIG_TEXT_MAX];
     bool definitions_skip;
     struct config_tls definitions_tls;
     struct config_tls_rules definitions_rules;
@@ -152,6 +151,7 @@ struct config {
     bool expects_peers; /* cluster.listen or peer discovery says that other nodes may connect. */
     char other_pods[CONFIG_OTHER_PODS_MAX][CONFIG_TEXT_MAX]; /* where k8s discovery looks for a cluster; may be empty */
     char node_zone[CONFIG_TEXT_MAX];
+    bool node_witness, cluster_allow_degraded;
     char cluster_secret_file[CONFIG_TEXT_MAX];
     char cluster_secret[CONFIG_TEXT_MAX]; /* the secret itself, from the environment; the file counts more */
     bool secret_missing; /* members were found, and nothing that they prove: the configuration is sound, the node cannot
@@ -237,7 +237,7 @@ struct config {
     struct config_place places[CONFIG_KEYS_MAX]; /* where each key of the table was set last */
 };
 
-void config_init(struct config *c); /* defaults */
+void config_init(struct config *c);     /* defaults */
 void config_defaults(struct config *c); /* the same for memory of zeros, most of which then costs nothing */
 int config_load(struct config *c, const char *path, struct err *err);
 /* A file with what stands beside it (conf.d, enabled_plugins, as RabbitMQ has it), or a folder's *.conf in order. */

@@ -128,6 +128,9 @@ const struct key keys[] = {
     {"node.zone", KEY_TEXT, AT(node_zone), "", 0, 0,
      "The node's failure domain, such as a rack or an availability zone. Warren spreads replicas across zones.",
      .example = "rack-1"},
+    {"node.witness", KEY_BOOLEAN, AT(node_witness), "false", 0, 0,
+     "Makes this node the cluster's witness, which votes but stores no messages and serves no clients. It cannot be "
+     "changed after the node's first start."},
     {"data_dir", KEY_TEXT, AT(data_dir), "/var/lib/warren", 0, 0,
      "The directory in which the node stores all persistent data."},
     {"shards", KEY_INTEGER, AT(shards), "0", 0, 63,
@@ -514,6 +517,9 @@ const struct key keys[] = {
      "created."},
     {"cluster.replicas", KEY_INTEGER, AT(cluster_replicas), "3", 1, 9,
      "The default number of replicas of each queue. A node holds at most one replica of a queue."},
+    {"cluster.allow_degraded", KEY_BOOLEAN, AT(cluster_allow_degraded), "true", 0, 0,
+     "Whether this server may continue with the witness's vote when half of the servers have failed, and confirm "
+     "messages with fewer copies. With false, it stops serving instead. Use the same value on all nodes."},
     {"cluster.node_timeout_ms", KEY_INTEGER, AT(cluster_node_timeout_ms), "10000", 500, 3600000,
      "How long the cluster waits after losing its connections to a node before it declares the node failed, in "
      "milliseconds. The connections to a silent node are closed after 5 seconds. The unacknowledged messages of a "

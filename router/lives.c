@@ -18,10 +18,16 @@ void topology_lives(const struct topology *t, void (*each)(void *arg, uint8_t no
         if (t->lives[node].epoch) each(arg, (uint8_t)node, t->lives[node].epoch);
 }
 
+/* A witness serves no clients. If it alone has kept running, the cluster has restarted. */
+static bool is_witness(const struct topology *t, unsigned node)
+{
+    return topology_member(t, (uint8_t)node)->witness;
+}
+
 static bool any(const struct topology *t, bool carries)
 {
     for (unsigned node = 1; node < LIVES_MAX; node++)
-        if (t->lives[node].epoch && t->lives[node].carries == carries) return true;
+        if (t->lives[node].epoch && t->lives[node].carries == carries && !is_witness(t, node)) return true;
     return false;
 }
 
@@ -34,6 +40,7 @@ void lives_seen_together(const struct topology *t, const uint32_t epochs[static 
         enum life_state state = topology_life(t, node, epochs[node]);
         if (!epochs[node] || state == LIFE_PAST) continue;
         if (state == LIFE_UNKNOWN) propose(arg, node, epochs[node]);
+        if (is_witness(t, node)) continue;
         if (state == LIFE_CARRIER || (first_carries && !carrier)) carrier = node;
         else newcomers = true;
     }
@@ -71,17 +78,23 @@ static void settle(struct topology *t)
     all_carry(t);
 }
 
+void lives_note_witness(struct topology *t, uint8_t node)
+{
+    t->lives[node].carries = t->lives[node].epoch != 0;
+    settle(t);
+}
+
 void life_seen(struct topology *t, const struct topology_command *c, bool change)
 {
     if (!change || !c->node || c->node >= LIVES_MAX || !c->epoch) return;
     struct life *life = &t->lives[c->node];
     if (life->epoch > c->epoch) return;
     if (life->epoch == c->epoch) {
-        if (life->carries) all_carry(t);
+        if (life->carries && !is_witness(t, c->node)) all_carry(t);
         return;
     }
     if (!any(t, false)) t->era++;
-    *life = (struct life){.epoch = c->epoch};
+    *life = (struct life){.epoch = c->epoch, .carries = is_witness(t, c->node)};
     members_note_epoch(t, c->node, c->epoch);
     settle(t);
 }

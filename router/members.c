@@ -74,6 +74,13 @@ bool member_counts(const struct member *m)
     return m->state == MEMBER_IN || m->state == MEMBER_DRAINING;
 }
 
+uint8_t topology_witness(const struct topology *t)
+{
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++)
+        if (t->members->of[node].witness && member_counts(&t->members->of[node])) return node;
+    return 0;
+}
+
 /* --- commands --- */
 
 struct topology_command member_tell_command(uint8_t node, struct slice name, struct slice address, struct slice zone,
@@ -91,6 +98,14 @@ struct topology_command member_tell_command(uint8_t node, struct slice name, str
 struct topology_command member_state_command(uint8_t node, enum member_state state)
 {
     return (struct topology_command){.type = TOPOLOGY_MEMBERS, .epoch = ACTION_STATE, .node = node, .group = state};
+}
+
+struct topology_command member_witness_command(const struct topology *t, uint8_t node)
+{
+    return (struct topology_command){.type = TOPOLOGY_MEMBERS,
+                                     .epoch = ACTION_WITNESS,
+                                     .node = node,
+                                     .connection = topology_member(t, node)->history.generation};
 }
 
 struct topology_command members_seeded_command(uint32_t replicas)
@@ -181,7 +196,7 @@ static void set_state(struct topology *t, const struct topology_command *c, bool
     struct member *m = &t->members->of[c->node];
     uint32_t others = 0;
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
-        if (node != c->node && member_counts(&t->members->of[node])) others++;
+        if (node != c->node && member_counts(&t->members->of[node]) && !t->members->of[node].witness) others++;
     if (m->state == c->group) return; /* again */
     if (m->state == MEMBER_UNKNOWN) refuse(r, 404, "NOT_FOUND - there is no node %u", c->node);
     else if (!state_may_follow(m->state, c->group))
@@ -190,6 +205,18 @@ static void set_state(struct topology *t, const struct topology_command *c, bool
         refuse(r, 406, "PRECONDITION_FAILED - node %u is the last active member of the cluster", c->node);
     else if (change && c->group == MEMBER_GONE) members_remove(t, c->node);
     else if (change) m->state = (uint8_t)c->group;
+}
+
+static void mark_witness(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
+{
+    struct member *m = &t->members->of[c->node];
+    if (t->members->level < LEVEL_OF_WITNESS)
+        refuse(r, 406, "PRECONDITION_FAILED - a witness requires feature level %d", LEVEL_OF_WITNESS);
+    else if (!member_is_current(m) || m->history.generation != c->connection)
+        refuse(r, 404, "NOT_FOUND - there is no node %u", c->node);
+    if (r->reply_code || !change) return;
+    m->witness = true;
+    lives_note_witness(t, c->node);
 }
 
 static void raise_level(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
@@ -207,7 +234,7 @@ static void raise_level(struct topology *t, const struct topology_command *c, bo
 
 void members_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
-    bool of_node = c->epoch == ACTION_TELL || c->epoch == ACTION_STATE;
+    bool of_node = c->epoch == ACTION_TELL || c->epoch == ACTION_STATE || c->epoch == ACTION_WITNESS;
     if (of_node && (c->node == 0 || c->node >= MEMBERS_MAX)) {
         refuse(r, 406, "PRECONDITION_FAILED - a node ID must be between 1 and 63");
         return;
@@ -227,6 +254,9 @@ void members_change(struct topology *t, const struct topology_command *c, bool c
     case ACTION_LEVEL:
         raise_level(t, c, change, r);
         return;
+    case ACTION_WITNESS:
+        mark_witness(t, c, change, r);
+        return;
     case ACTION_ADMIT:
         members_admit(t, c, change, r);
         return;
@@ -239,6 +269,7 @@ void members_change(struct topology *t, const struct topology_command *c, bool c
 /* --- manifest --- */
 
 enum { STATE_HAS_HISTORY = 0x80 }; /* from LEVEL_OF_REPAIR on */
+enum { STATE_IS_WITNESS = 0x40 };  /* from LEVEL_OF_WITNESS on */
 
 void members_encode(const struct topology *t, struct buf *b)
 {
@@ -253,7 +284,7 @@ void members_encode(const struct topology *t, struct buf *b)
         if (m->state == MEMBER_UNKNOWN) continue;
         buf_put_u8(b, (uint8_t)node);
         bool has_history = !is_zero((const uint8_t *)&m->history, sizeof m->history);
-        buf_put_u8(b, m->state | (has_history ? STATE_HAS_HISTORY : 0));
+        buf_put_u8(b, m->state | (has_history ? STATE_HAS_HISTORY : 0) | (m->witness ? STATE_IS_WITNESS : 0));
         if (has_history) {
             buf_put_le32(b, m->history.generation);
             buf_put_le32(b, m->history.epoch_block);
@@ -274,6 +305,8 @@ static bool restore_member(struct topology *t, struct reader *r)
 {
     uint8_t node = reader_u8(r), state = reader_u8(r);
     struct member_history history = {0};
+    bool witness = state & STATE_IS_WITNESS;
+    state &= (uint8_t)~STATE_IS_WITNESS;
     if (state & STATE_HAS_HISTORY) {
         state ^= STATE_HAS_HISTORY;
         history.generation = reader_le32(r);
@@ -293,6 +326,7 @@ static bool restore_member(struct topology *t, struct reader *r)
     if (m->state != MEMBER_UNKNOWN) return false;
     m->state = state;
     m->history = history;
+    m->witness = witness;
     m->level = level;
     memcpy(m->data_id, data_id.data, sizeof m->data_id);
     members_keep_text(m->name, sizeof m->name, name);

@@ -24,12 +24,16 @@ enum {
  * cluster works at the lowest level of its members and never goes back; what is newer is proposed only at
  * topology_level() (decision 0011). */
 #ifndef WARREN_LEVEL /* the test of rolling upgrades builds a program of the next level */
-#define WARREN_LEVEL 8
+#define WARREN_LEVEL 9
 #endif
 enum { LEVEL_NOW = WARREN_LEVEL };
-enum { LEVEL_OF_PAUSES = 3, LEVEL_OF_MESSAGE_GROUPS = 3, LEVEL_OF_LOGS = 3,
-       LEVEL_OF_SHARDS = 3 /* nodes may have different numbers of them */,
-       LEVEL_OF_PLACES = 4 /* a leader says by mail where a reader of a log begins */ };
+enum {
+    LEVEL_OF_PAUSES = 3,
+    LEVEL_OF_MESSAGE_GROUPS = 3,
+    LEVEL_OF_LOGS = 3,
+    LEVEL_OF_SHARDS = 3 /* nodes may have different numbers of them */,
+    LEVEL_OF_PLACES = 4 /* a leader says by mail where a reader of a log begins */
+};
 /* The ledger, forwarding between groups, and settings that follow the topology's index. */
 enum { LEVEL_OF_ACCOUNTING = 5 };
 /* The cluster's identity, internal state, ports of links, and all else that commit 0931054 does not understand. */
@@ -38,6 +42,7 @@ enum { LEVEL_OF_LINKS = 6 };
 enum { LEVEL_OF_REPAIR = 7 };
 /* Cuts, online backups and the standby cluster. */
 enum { LEVEL_OF_STANDBY = 8 };
+enum { LEVEL_OF_WITNESS = 9 };
 enum member_state { MEMBER_UNKNOWN, MEMBER_IN, MEMBER_DRAINING, MEMBER_LEAVING, MEMBER_GONE };
 
 /* What is known of the successive holders of a node ID. All zero below LEVEL_OF_REPAIR. */
@@ -51,13 +56,14 @@ struct member_history {
 struct member {
     struct member_history history;
     uint8_t state;
+    bool witness;                         /* It votes, but stores no messages and never leads. */
     uint16_t level;                       /* of its program; 0: not told yet */
     uint8_t data_id[MEMBER_DATA_ID_SIZE]; /* of its disk; zero: not told yet */
     char name[TOPOLOGY_NAME_MAX + 1], address[TOPOLOGY_NAME_MAX + 1], zone[MEMBER_ZONE_MAX + 1];
     char tags[MEMBER_TAGS_MAX + 1]; /* node_tags.*: NAME=VALUE, a line each */
 };
 
-/* Where a group's replicas belong; the first should lead. */
+/* Where a group's replicas belong; the first should lead. The witness is not listed (node/control/witness.c). */
 struct placed {
     uint8_t count;
     uint8_t nodes[PLACED_MAX];
@@ -92,6 +98,8 @@ uint16_t topology_level_of_members(const struct topology *t); /* the lowest; 0: 
 bool member_counts(const struct member *m);                   /* IN or DRAINING: replicas belong there */
 bool member_is_current(const struct member *m);               /* It has joined, and has not been removed. */
 uint32_t topology_member_count(const struct topology *t);     /* of current members */
+/* Returns the witness, or 0 if the cluster has none that stays. */
+uint8_t topology_witness(const struct topology *t);
 /* Returns the current or removed member with this data directory, or 0. */
 uint8_t topology_member_by_data_id(const struct topology *t, const uint8_t data_id[static MEMBER_DATA_ID_SIZE]);
 /* Returns true if the ID was never used, or if its holder was removed and no placement names it any more. */
@@ -117,6 +125,8 @@ struct topology_command member_admit_command(const struct topology *t, const str
 struct topology_command member_tell_command(uint8_t node, struct slice name, struct slice address, struct slice zone,
                                             struct slice data_id);
 struct topology_command member_state_command(uint8_t node, enum member_state state);
+/* Records that the present holder of the ID is a witness. It requires LEVEL_OF_WITNESS. */
+struct topology_command member_witness_command(const struct topology *t, uint8_t node);
 struct topology_command members_seeded_command(uint32_t replicas);
 struct topology_command members_level_command(uint16_t level); /* refused unless every member knows it */
 /* `placed` is borrowed. The first one of a spare group is its birth. */

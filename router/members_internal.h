@@ -16,7 +16,8 @@ enum members_action {
     ACTION_COUNT_REPLICAS,
     ACTION_LEAD,
     ACTION_LEVEL,
-    ACTION_ADMIT
+    ACTION_ADMIT,
+    ACTION_WITNESS
 };
 
 struct placed_group {
@@ -42,6 +43,9 @@ void members_keep_text(char *to, size_t size, struct slice text);
 void members_admit(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r);
 void members_remove(struct topology *t, uint8_t node);
 void members_note_epoch(struct topology *t, uint8_t node, uint32_t epoch);
+
+/* lives.c: call it when a member has turned out to be a witness. */
+void lives_note_witness(struct topology *t, uint8_t node);
 
 /* placed.c. False: no such action. */
 bool placed_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r);

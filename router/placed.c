@@ -99,6 +99,8 @@ static void place(struct topology *t, const struct topology_command *c, bool cha
     g->placed.count = (uint8_t)c->arguments.size;
     memcpy(g->placed.nodes, c->arguments.data, g->placed.count);
     for (uint32_t i = 0; birth && i < g->placed.count; i++) g->founders |= bit(g->placed.nodes[i]);
+    if (birth && topology_witness(t) && g->placed.count > 1 && g->placed.count < PLACED_MAX)
+        g->founders |= bit(topology_witness(t));
 }
 
 static void add_replica(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
@@ -109,6 +111,8 @@ static void add_replica(struct topology *t, const struct topology_command *c, bo
     bool there = holds(&g->placed, c->node) || (o->with & bit(c->node));
     if (c->node >= MEMBERS_MAX || !member_counts(&t->members->of[c->node])) {
         refuse(r, 404, "NOT_FOUND - node %u is not a member of the cluster", c->node);
+    } else if (t->members->of[c->node].witness) {
+        refuse(r, 406, "PRECONDITION_FAILED - node %u is a witness, which cannot hold a replica", c->node);
     } else if (!there && count >= PLACED_MAX) {
         refuse(r, 406, "PRECONDITION_FAILED - a Raft group can have at most %d replicas", PLACED_MAX);
     } else if (change) {

@@ -53,6 +53,7 @@ class Cluster:
         self.streams = state.get("streams")     # whether the stream ports are served; None: not decided yet
         self.founders = state.get("founders", len(self.hosts))  # the others joined later
         self.gone = state.get("gone", [])                       # numbers that left; they are not used again
+        self.witness = state.get("witness")                     # the number of the witness, or None
         self.all_nodes = [Node(self, at + 1) for at in range(len(self.hosts))]
         self.nodes = [node for node in self.all_nodes if node.number not in self.gone]
         self.haproxy = Process("haproxy", self.dir / "haproxy.pid", self.dir / "haproxy.log")
@@ -114,6 +115,10 @@ class Cluster:
         """Makes room for one more node; it joins when it is started."""
         self._remember(hosts=self.hosts + ["127.0.0.1"], **({"netns": self.netns + [None]} if self.netns else {}))
         return self.all_nodes[-1]
+
+    def set_witness(self, number: int) -> None:
+        """Makes a node the witness. Call it before that node's first start."""
+        self._remember(witness=number)
 
     def remove_node(self, number):
         self._remember(gone=self.gone + [number])
@@ -200,7 +205,7 @@ class Cluster:
                 node = self.node(number)
                 if node.process.pid() is None:
                     raise Problem(f"{node.name} has exited; its last output was:\n{node.process.last_output()}")
-                ready, waiting[number] = node.health(timeout=1.0, check=check)
+                ready, waiting[number] = node.health(timeout=1.0, check="member" if node.is_witness else check)
                 if ready:
                     del waiting[number]
                     if progress:

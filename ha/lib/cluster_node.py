@@ -48,6 +48,10 @@ class Node:
         text = str(value).replace("{node}", str(self.number)).replace("{host}", self.host)
         return text.replace("{stream_port}", str(stream_port)).replace("{standby_port}", str(self.standby_port))
 
+    @property
+    def is_witness(self) -> bool:
+        return self.number == self.cluster.witness
+
     def write_config(self):
         (self.dir / "data").mkdir(parents=True, exist_ok=True)
         if self.number <= self.cluster.founders and not (self.dir / "warren.conf").exists():
@@ -62,6 +66,8 @@ class Node:
             f"cluster.listen = {self.host}:{self.link_port}",
             f"cluster.secret_file = {self.cluster.dir / 'secret'}",
         ]
+        if self.is_witness:
+            lines.append("node.witness = true")
         founders = self.cluster.all_nodes[:self.cluster.founders]
         if self.number > self.cluster.founders:
             asked = [node for node in self.cluster.nodes if node.number < self.number][:2]

@@ -257,6 +257,18 @@ static bool fits(struct answer *a)
     return true;
 }
 
+static bool role_fits(struct answer *a, uint8_t former)
+{
+    if (!a->request.is_witness) return true;
+    if (topology_level(a->t) < LEVEL_OF_WITNESS)
+        return say(a, ADMISSION_WAIT, "a witness requires feature level %d; upgrade all nodes first", LEVEL_OF_WITNESS);
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (node != former && broker_is_witness(a->b, node) && member_is_current(topology_member(a->t, node)))
+            return say(a, ADMISSION_REFUSED,
+                       "a cluster can have only one witness, which is node %u; remove that node first", node);
+    return true;
+}
+
 static void decide(struct answer *a)
 {
     if (a->b->leaders[0].node)
@@ -269,7 +281,7 @@ static void decide(struct answer *a)
     if (former && is_running(a, former))
         say(a, ADMISSION_RUNNING, "node %u is running with this node's name or address, at %s", former,
             a->reply.roster.of[former].address);
-    else if (!control_is_here(a->b)) return;
+    else if (!control_is_here(a->b) || !role_fits(a, former)) return;
     else if (is_late_founder(a, former)) answer_late_founder(a, former);
     else if (topology_level(a->t) < LEVEL_OF_REPAIR) answer_below_level(a);
     else admit(a, former);

@@ -19,7 +19,8 @@ struct admission_request {
     bool commits;   /* Otherwise the request changes nothing. */
     bool is_listed; /* The node is number `node` in its list of founders, under `address`. */
     bool has_run;   /* It has data that it cannot use. */
-    uint8_t node;   /* the ID that its configuration asks for, or 0 */
+    bool is_witness;
+    uint8_t node; /* the ID that its configuration asks for, or 0 */
     uint16_t level;
     uint32_t group_count;
     uint32_t waited_ms; /* since it began to ask, or last heard that a member with its name is running */

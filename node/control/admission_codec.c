@@ -3,7 +3,7 @@
 #include "base/reader.h"
 #include "node/control/admission.h"
 
-enum { VERSION = 1 };
+enum { VERSION = 1, VERSION_OF_WITNESS = 2 /* of a request, so that older versions do not admit a witness */ };
 enum { FLAG_COMMITS = 1, FLAG_LISTED = 2, FLAG_HAS_RUN = 4 };
 
 static void read_data_id(struct reader *r, uint8_t data_id[static MEMBER_DATA_ID_SIZE])
@@ -22,7 +22,7 @@ static void read_text(struct reader *r, char *text, size_t size)
 
 void admission_request_encode(const struct admission_request *request, struct buf *bytes)
 {
-    buf_put_u8(bytes, VERSION);
+    buf_put_u8(bytes, request->is_witness ? VERSION_OF_WITNESS : VERSION);
     buf_put_u8(bytes, (request->commits ? FLAG_COMMITS : 0) | (request->is_listed ? FLAG_LISTED : 0) |
                           (request->has_run ? FLAG_HAS_RUN : 0));
     buf_put_u8(bytes, request->node);
@@ -43,6 +43,7 @@ bool admission_request_decode(struct slice bytes, const char *address, struct ad
     request->commits = flags & FLAG_COMMITS;
     request->is_listed = flags & FLAG_LISTED;
     request->has_run = flags & FLAG_HAS_RUN;
+    request->is_witness = version == VERSION_OF_WITNESS;
     request->node = reader_u8(&r);
     request->level = reader_le16(&r);
     request->group_count = reader_le32(&r);
@@ -53,8 +54,8 @@ bool admission_request_decode(struct slice bytes, const char *address, struct ad
     roster_set_address(&checked, address);
     memcpy(request->address, checked.address, sizeof request->address);
     /* A later version may append fields. */
-    return !r.failed && version == VERSION && request->node < MEMBERS_MAX && roster_has_data_id(&checked) &&
-           *request->name && *request->address;
+    return !r.failed && (version == VERSION || request->is_witness) && request->node < MEMBERS_MAX &&
+           roster_has_data_id(&checked) && *request->name && *request->address;
 }
 
 void admission_reply_encode(const struct admission_reply *reply, struct buf *bytes)

@@ -366,11 +366,14 @@ void applicant_answer(const struct applicant *a, struct slice request, const cha
     struct admission_request other;
     if (!admission_request_decode(request, address, &other)) return;
     struct admission_reply *r = mem_zalloc(sizeof *r);
+    bool is_second_witness = other.is_witness && a->params.request.is_witness &&
+                             memcmp(other.data_id, a->params.request.data_id, sizeof other.data_id) != 0;
     const char *obstacle = other.group_count != a->params.request.group_count ? "cluster.groups differs"
-                           : a->params.request.has_run                        ? "it has data that it cannot use"
-                           : a->params.joins_only || find_cluster(a)          ? "it is waiting to join a cluster"
-                           : !a->own_number                                   ? "it is still starting"
-                                                                              : NULL;
+                           : is_second_witness         ? "it is a witness too, and a cluster can have only one"
+                           : a->params.request.has_run ? "it has data that it cannot use"
+                           : a->params.joins_only || find_cluster(a) ? "it is waiting to join a cluster"
+                           : !a->own_number                          ? "it is still starting"
+                                                                     : NULL;
     r->verdict = obstacle ? ADMISSION_NO_MEMBER : ADMISSION_EMPTY;
     r->sender = a->own_number;
     r->founders = a->founders;

@@ -30,6 +30,13 @@ static inline bool report_is_fresh(const struct broker *b, const struct report *
     return r->heard_ms && b->now_ms - r->heard_ms <= MEMBERSHIP_REPORT_OLD_MS;
 }
 
+static inline bool report_has_member(const struct report *r, uint8_t node)
+{
+    for (uint32_t i = 0; i < r->count; i++)
+        if (r->members[i].node == node) return true;
+    return false;
+}
+
 /* membership.c */
 /* Returns the bits of this node and of the nodes that this shard is connected to. */
 uint64_t control_connected_nodes(const struct broker *b);
@@ -61,6 +68,20 @@ uint64_t failed_nodes_to_vacate(const struct broker *b, const struct failed_node
 
 /* founding.c: true: something was proposed; by the leader of the meta group, now and then. */
 bool founding_write_down(struct broker *b, const struct membership_params *p);
+
+/* witness.c; for the meta group's leader */
+/* Proposes to mark the connected witnesses in the topology. */
+void witness_record(struct broker *b);
+/* Returns the group's placement, followed by the witness if it should vote in the group. */
+struct placed witness_wanted_voters(const struct broker *b, uint32_t group, const struct report *r);
+/* Returns a witness that the group has and does not want, or else `server`. */
+uint8_t witness_first_to_remove(const struct broker *b, const struct report *r, const struct placed *wanted,
+                                uint8_t server);
+/* Takes the witness out of a filled plan. `wants` is the plan's array, whose replica counts may be raised. */
+void witness_adjust_plan(const struct broker *b, struct placement_plan *plan, struct group_want *wants);
+/* Adds servers that are down to `founders`, the first placement of a spare group. */
+void witness_complete_founders(const struct broker *b, const struct placement_plan *plan, uint32_t group,
+                               struct group_placement *founders);
 
 /* wanted.c */
 struct wanted *wanted_open(uint32_t group_count);

@@ -42,7 +42,7 @@ static uint64_t counting_members(const struct topology *t)
 {
     uint64_t nodes = 0;
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
-        if (member_counts(topology_member(t, node))) nodes |= bit(node);
+        if (member_counts(topology_member(t, node)) && !topology_member(t, node)->witness) nodes |= bit(node);
     return nodes;
 }
 
@@ -95,13 +95,6 @@ static bool has_free_node(const struct broker *b, uint32_t group)
     return !plan_has_other_work && (allowed & control_connected_nodes(b) & ~placed);
 }
 
-static bool is_in_report(const struct report *r, uint8_t node)
-{
-    for (uint32_t i = 0; i < r->count; i++)
-        if (r->members[i].node == node) return true;
-    return false;
-}
-
 /* Returns true if no queue group counts on the node. Call it only if every group's report is fresh. */
 static bool holds_nothing(struct broker *b, const struct report *reports, uint8_t node, enum obstacle *obstacle)
 {
@@ -111,7 +104,7 @@ static bool holds_nothing(struct broker *b, const struct report *reports, uint8_
         if (!topology_group_is_there(t, group) || control_group_is_abandoned(b, group)) continue;
         bool placed = placed_nodes(topology_placed(t, group)) & bit(node);
         if (placed && !has_free_node(b, group)) *obstacle = OBSTACLE_TARGET;
-        holds |= placed || reports[group].changing || is_in_report(&reports[group], node);
+        holds |= placed || reports[group].changing || report_has_member(&reports[group], node);
     }
     return !holds;
 }
@@ -174,8 +167,9 @@ void failed_nodes_check(struct broker *b, struct failed_nodes *f, const struct r
     f->vacated = 0;
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         note_removal(b, f, node);
-        /* A drained node is down on purpose, and the replicas of a leaving node move anyway. */
-        if (topology_member(t, node)->state != MEMBER_IN || (reached & bit(node))) {
+        /* A drained node is down on purpose, and the replicas of a leaving node move anyway. No server can take the
+         * place of a witness. */
+        if (topology_member(t, node)->state != MEMBER_IN || (reached & bit(node)) || broker_is_witness(b, node)) {
             f->down_ms[node] = 0;
             f->obstacle[node] = OBSTACLE_NONE;
             f->announced &= ~bit(node);

@@ -17,9 +17,10 @@ static void write_placement(struct broker *b, const struct membership_params *p)
 {
     for (uint32_t g = 0; g < b->params.group_count; g++) {
         struct group_member members[GROUP_MEMBERS_MAX];
-        struct placed placed = {.count = (uint8_t)placement_members(p->founding, g, members)};
+        struct placed placed = {0};
+        for (uint32_t i = 0, count = placement_members(p->founding, g, members); i < count; i++)
+            if (!broker_is_witness(b, members[i].node)) placed.nodes[placed.count++] = members[i].node;
         if (topology_placed(b->params.topology, g)->count || !placed.count) continue;
-        for (uint32_t i = 0; i < placed.count; i++) placed.nodes[i] = members[i].node;
         struct topology_command c = members_place_command(g, &placed);
         question_housekeeping(b, &c);
     }

@@ -195,7 +195,8 @@ static bool is_placed(const struct placed *p, uint8_t node)
 static bool step(struct broker *b, uint32_t group)
 {
     const struct report *r = &b->membership->reports[group];
-    const struct placed *p = topology_placed(b->params.topology, group);
+    struct placed voters = witness_wanted_voters(b, group, r);
+    const struct placed *p = &voters;
     bool fresh = report_is_fresh(b, r);
     if (!p->count || !fresh) return !fresh;
     for (uint32_t i = 0; i < r->count && !r->changing; i++) { /* a standby that is not wanted any more */
@@ -210,6 +211,7 @@ static bool step(struct broker *b, uint32_t group)
     for (uint32_t i = 0; i < p->count; i++) {
         int at = find_member(r, p->nodes[i]);
         if (at >= 0 && r->members[at].role == GROUP_VOTER) continue;
+        if (!complete && broker_is_witness(b, p->nodes[i])) continue; /* It is added after the servers. */
         complete = false;
         bool here = p->nodes[i] == b->params.node || b->io->connected(b->io->self, p->nodes[i]);
         if (r->changing) continue;
@@ -222,6 +224,7 @@ static bool step(struct broker *b, uint32_t group)
         uint8_t node = r->members[i].node;
         if (is_placed(p, node)) continue;
         if (r->changing) return true;
+        node = witness_first_to_remove(b, r, p, node);
         if (node == r->leader) order(b, group, ORDER_HAND_OVER, p->nodes[0]);
         else order(b, group, ORDER_REMOVE, node);
         return true;
@@ -355,6 +358,7 @@ static void control(struct broker *b)
     if (b->now_ms >= m->seed_ms && founding_write_down(b, m->params)) m->seed_ms = b->now_ms + MEMBERSHIP_AGAIN_MS;
     if (!topology_members_seeded(t)) return;
     raise_level(b);
+    witness_record(b);
     m->moves_open = m->moves_running = 0;
     step(b, 0);
     for (uint32_t g = 1; g < b->params.group_count; g++) {
@@ -438,18 +442,6 @@ void membership_tick(struct broker *b)
 bool broker_level_is_known(const struct broker *b)
 {
     return !b->membership || b->params.shard || b->membership->level_known;
-}
-
-uint8_t broker_preferred_leader(const struct broker *b, uint32_t group)
-{
-    const struct placed *p = topology_placed(b->params.topology, group);
-    uint8_t ordered = topology_order(b->params.topology, group)->leader;
-    if (ordered && is_placed(p, ordered) && topology_member(b->params.topology, ordered)->state == MEMBER_IN)
-        return ordered;
-    for (uint32_t i = 0; i < p->count; i++)
-        if (topology_member(b->params.topology, p->nodes[i])->state == MEMBER_IN) return p->nodes[i];
-    bool founding = !p->count && b->membership && b->membership->params->founding->node_count;
-    return founding ? placement_preferred_leader(b->membership->params->founding, group) : 0;
 }
 
 uint32_t broker_wanted_replicas(const struct broker *b, uint32_t group)

@@ -161,7 +161,9 @@ bool wanted_next_change(struct broker *b, struct wanted *w, const struct failed_
     struct group_placement next;
     if (!w->done) return false;
     fill_plan(b, w, failed, &plan);
+    witness_adjust_plan(b, &plan, w->wants);
     if (!placement_next_change(&plan, group, &next)) return false;
+    if (*group && !plan.groups[*group].count) witness_complete_founders(b, &plan, *group, &next);
     *to = (struct placed){.count = next.count};
     memcpy(to->nodes, next.nodes, sizeof next.nodes);
     return true;

@@ -54,6 +54,7 @@ static void replace_files(struct engine *e, uint32_t group)
     struct log_group_state state;
     if (!adoption) return;
     broker_remove_group(e->broker, group);
+    engine_witness_degraded(e, group, false);
     replica_close(e, group);
     log_group_state(e->log, group, &state);
     e->rebuilds[group].durable_at = log_append_vote(e->log, group, state.term, state.voted_for);

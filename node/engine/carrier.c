@@ -101,6 +101,7 @@ void engine_node_down(struct engine *e, uint8_t node, bool dead)
     uint64_t now = e->io->now_ms(e->io->self);
     e->peer_up_since_ms[node & (BROKER_NODES_MAX - 1)] = 0;
     idle_end(e);
+    if (dead) engine_witness_node_exited(e, node);
     broker_node_down(e->broker, node, dead);
     for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
         if (!e->groups[g].group || e->io->reaches(e->io->self, node, g)) continue;
@@ -340,6 +341,8 @@ void carrier_open(struct engine *e)
         .broken = group_io_broken,
         .reopen = group_io_reopen,
         .no_good_copy = group_io_no_good_copy,
+        .degraded = engine_witness_degraded,
+        .meta_contact_ms = engine_witness_meta_contact_ms,
         .note = io_note,
     };
 }

@@ -145,6 +145,7 @@ int engine_open(struct engine *e, struct err *err)
         .membership = e->params.membership,
     };
     e->broker = broker_create(&params);
+    engine_witness_open(e);
     int code = open_log(e, err);
     if (!code) open_standby(e);
     if (!code) code = replicas_open(e, err);

@@ -44,10 +44,10 @@ struct engine_io {
     void (*no_room)(void *self); /* the disk is full, and the log waits: what was put by for that day may go */
     /* --- links to the shards of other nodes that have the same groups: node/engine/lines.h --- */
     void (*send)(void *self, uint8_t node, uint64_t way, uint8_t type, struct slice head, const struct part *parts,
-                 uint32_t part_count); /* `way`: see replication/link/link.h */
-    bool (*connected)(void *self, uint8_t node); /* by all lines that there are to it */
+                 uint32_t part_count);                         /* `way`: see replication/link/link.h */
+    bool (*connected)(void *self, uint8_t node);               /* by all lines that there are to it */
     bool (*reaches)(void *self, uint8_t node, uint32_t group); /* by the line of this group */
-    uint32_t (*peer_epoch)(void *self, uint8_t node); /* 0: never seen */
+    uint32_t (*peer_epoch)(void *self, uint8_t node);          /* 0: never seen */
     uint64_t (*queued_bytes)(void *self, uint8_t node);
     /* What a frame of this way has to wait for: its large frames, and small ones from before the link came to `position`. */
     uint64_t (*queued_before)(void *self, uint8_t node, uint64_t way, uint64_t position);
@@ -71,7 +71,7 @@ struct engine_io {
     void (*sessions)(void *self);             /* sessions make what they held back for the whole turn */
     void (*write)(void *self);                /* one write per link, one per connection */
     void (*opens)(void *self, struct group_params *params); /* a group is about to; NULL: nobody wants to know */
-    void (*step_ended)(void *self);           /* one of the turn's steps; may be NULL */
+    void (*step_ended)(void *self);                         /* one of the turn's steps; may be NULL */
 };
 
 struct engine_params {
@@ -89,15 +89,16 @@ struct engine_params {
     const struct membership_params *membership; /* as in broker_params */
     const char *const *local_users;
     bool has_peers;                          /* The node has been part of a cluster, so damage can be repaired. */
-    bool open_to_all;    /* no users */
-    uint64_t pace_bytes, bulk_bytes; /* as in broker_params */
+    bool witness, forbids_degraded;          /* node.witness, and the opposite of cluster.allow_degraded */
+    bool open_to_all;                        /* no users */
+    uint64_t pace_bytes, bulk_bytes;         /* as in broker_params */
     const struct queue_bounds *queue_bounds; /* scaled down, for the simulator; NULL: as usual */
     uint32_t election_timeout_ms, heartbeat_ms, node_timeout_ms;
     uint64_t disconnected_timeout_ms;
     uint64_t log_file_size, log_bytes_max, log_cache_size, checkpoint_log_bytes, transfer_rate;
     struct scrub_params scrub;
     uint64_t standby_wal_bytes, standby_staged_bytes; /* as in standby_params */
-    uint32_t idle_after_ms; /* without a write to the log (idle.c); 0: as usual */
+    uint32_t idle_after_ms;                           /* without a write to the log (idle.c); 0: as usual */
     uint64_t work_per_turn; /* ns by estimate, that all groups together spend on checkpoints; 0: as usual */
 };
 
@@ -121,6 +122,9 @@ void engine_save_room(struct engine *e, bool save);
 bool engine_disk_hangs_any(const struct engine *e);
 /* How often the node's disk has stalled since the start. From any thread. */
 uint64_t engine_disk_stalls_any(const struct engine *e);
+
+/* Returns how many of the node's replicas, on all shards, know their group to be degraded. From any thread. */
+uint32_t engine_degraded_groups_any(struct engine *e);
 
 /* The damage and the repairs of one Raft group's replica. */
 struct repair_status {
@@ -146,6 +150,8 @@ bool engine_hurry(struct engine *e);
 void engine_post(struct engine *e, uint16_t to, struct mail *m); /* moves */
 bool engine_is_congested(const struct engine *e);         /* a sibling does not keep up with the mail of this one */
 void engine_take_epoch(struct engine *e, uint32_t epoch); /* in its next turn */
+/* Records what a peer's handshake says. Call it before that peer counts as connected. */
+void engine_node_role(struct engine *e, uint8_t node, bool is_witness);
 /* A line to the node is up, or broken: the others go on. */
 void engine_node_up(struct engine *e, uint8_t node, uint32_t epoch);
 void engine_node_down(struct engine *e, uint8_t node, bool dead);

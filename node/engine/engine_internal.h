@@ -21,7 +21,8 @@ struct engine_group {
     struct queue_machine *queues;
     struct meta_machine *meta;
     struct effects effects;
-    bool leaving; /* the leader has dropped it: closed when nothing is under way */
+    bool leaving;  /* the leader has dropped it: closed when nothing is under way */
+    bool degraded; /* It is counted in engine_witness.degraded_groups. */
     struct group_floor floor;
     uint64_t forget_lsn; /* not opened again before this is durable ... */
     bool removing;       /* ... or while its files go */
@@ -43,10 +44,10 @@ enum rebuild_stage {
 struct engine_rebuild {
     enum rebuild_stage stage;
     bool has_new_files;
-    bool awaits_source;             /* as in group_params, while the replica is being opened */
-    uint64_t lacks_source_until_ms; /* An attempt has found no source, and the next one ends before this time. */
-    uint64_t durable_at; /* The replica is not opened before the log is durable up to here ... */
-    uint64_t again_ms;   /* ... or before this time. */
+    bool awaits_source;                   /* as in group_params, while the replica is being opened */
+    uint64_t lacks_source_until_ms;       /* An attempt has found no source, and the next one ends before this time. */
+    uint64_t durable_at;                  /* The replica is not opened before the log is durable up to here ... */
+    uint64_t again_ms;                    /* ... or before this time. */
     uint64_t adopted_index, adopted_term; /* of the manifest that adopt.c has written; 0: none */
     struct repair_counts counts;
 };
@@ -63,6 +64,16 @@ struct engine_stall {
     uint64_t responds_until_ms; /* the last probe's result is valid until then */
 };
 
+/* witness.c */
+struct engine_witness {
+    struct group_witness known;
+    uint64_t introduced;     /* a bit for each node whose role is known from the node itself */
+    uint64_t topology_index; /* from which the roles of the others were taken */
+    /* All shards use those of shard 0. */
+    _Atomic uint64_t meta_contact_ms;
+    _Atomic uint32_t degraded_groups;
+};
+
 struct engine {
     struct engine_params params;
     const struct engine_io *io;
@@ -76,20 +87,21 @@ struct engine {
     struct group_io group_io;
     struct log *log;
     struct engine_stall stall;
+    struct engine_witness witness;
     struct compare_counts compare_counts;
     atomic_bool scrubbing; /* A pass is running. The other shards read this. */
-    struct scrub *scrub; /* NULL: the shard does not scrub */
+    struct scrub *scrub;   /* NULL: the shard does not scrub */
     struct bulk_memory bulk_memory;
-    struct reached reached;      /* how far the log had come before this start */
-    struct replica *replicas;    /* by group id, as on the disk */
-    struct engine_group *groups; /* by group id; .group NULL when not here */
-    uint64_t *rests_until_ms;    /* by group id: struct group_params; UINT64_MAX when not here */
+    struct reached reached;          /* how far the log had come before this start */
+    struct replica *replicas;        /* by group id, as on the disk */
+    struct engine_group *groups;     /* by group id; .group NULL when not here */
+    uint64_t *rests_until_ms;        /* by group id: struct group_params; UINT64_MAX when not here */
     struct engine_rebuild *rebuilds; /* by group id */
     unsigned rebuilding;             /* of the groups */
-    unsigned leaving;            /* of the groups */
-    uint64_t founded_index;      /* topology_index() when spare groups were last looked at */
-    uint64_t replicas_again_ms; /* no replica is opened or removed before: the disk was full */
-    unsigned removals;           /* under way */
+    unsigned leaving;                /* of the groups */
+    uint64_t founded_index;          /* topology_index() when spare groups were last looked at */
+    uint64_t replicas_again_ms;      /* no replica is opened or removed before: the disk was full */
+    unsigned removals;               /* under way */
 
     struct ring **rings_in; /* from each sibling */
     struct list *overflow;  /* towards each sibling: mail that did not fit */
@@ -101,9 +113,9 @@ struct engine {
     uint64_t second_at_ms, log_shrink_at_ms, log_retry_at_ms, lead_check_at_ms;
     uint64_t work_left; /* struct group_params */
     bool saves_room;
-    bool idle;             /* idle.c */
-    uint64_t stirred_ms;   /* when something happened last ... */
-    uint64_t log_position; /* ... and where the log was then */
+    bool idle;                                   /* idle.c */
+    uint64_t stirred_ms;                         /* when something happened last ... */
+    uint64_t log_position;                       /* ... and where the log was then */
     uint64_t peer_up_since_ms[BROKER_NODES_MAX]; /* 0: down */
 };
 
@@ -124,6 +136,13 @@ void stall_turn(struct engine *e);
 /* Returns whether the disk has completed a sync just now. Ask before work that blocks the shard's thread on the disk. If
  * not, a probe is under way; ask again in a later turn. */
 bool stall_disk_responds(struct engine *e);
+
+/* witness.c */
+void engine_witness_open(struct engine *e); /* Call it before the replicas are opened. */
+void engine_witness_turn(struct engine *e); /* Call it after the groups' turns. */
+void engine_witness_node_exited(struct engine *e, uint8_t node);
+uint64_t engine_witness_meta_contact_ms(void *engine);                     /* group_io.meta_contact_ms */
+void engine_witness_degraded(void *engine, uint32_t group, bool degraded); /* group_io.degraded */
 
 /* scrub.c */
 void scrub_open(struct engine *e); /* blocks; call it when the replicas are open */
@@ -171,6 +190,7 @@ void adopt_begin(struct engine *e, uint32_t group); /* standby_io.adopts */
 void adoptions_turn(struct engine *e);
 
 /* removal.c */
-void removal_begin(struct engine *e, uint32_t group, const char *directory); /* of a closed replica that is listed as dropped */
+void removal_begin(struct engine *e, uint32_t group,
+                   const char *directory); /* of a closed replica that is listed as dropped */
 
 #endif

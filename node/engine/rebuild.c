@@ -98,7 +98,8 @@ static void close_replica(struct engine *e, uint32_t group)
 {
     struct log_group_state state;
     struct err cause;
-    broker_remove_group(e->broker, group);
+    if (broker_group(e->broker, group)) broker_remove_group(e->broker, group);
+    engine_witness_degraded(e, group, false);
     replica_close(e, group);
     log_group_state(e->log, group, &state);
     e->rebuilds[group].durable_at = log_append_vote(e->log, group, state.term, state.voted_for);

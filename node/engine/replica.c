@@ -118,7 +118,8 @@ static bool is_stand_in(const struct engine *e, uint32_t id)
 static int open_group(struct engine *e, uint32_t id, struct err *err)
 {
     struct engine_group *g = &e->groups[id];
-    open_machine(e, id);
+    bool only_votes = id && e->params.witness; /* To the broker, such a replica does not exist. */
+    if (!only_votes) open_machine(e, id);
     struct group_params params = {
         .id = id,
         .node = e->params.node,
@@ -139,6 +140,7 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
         .bulk_memory = &e->bulk_memory,
         .saves_room = &e->saves_room,
         .disk = &e->stall.disk,
+        .witness = &e->witness.known,
         .idle = &e->idle,
         .rests_until_ms = &e->rests_until_ms[id],
         .checkpoint_log_bytes = e->params.checkpoint_log_bytes,
@@ -152,11 +154,12 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
         params.member_count = e->replicas[id].founders ? replica_founders(&e->replicas[id], params.members)
                                                        : placement_members(e->params.placement, id, params.members);
     e->io->random_bytes(e->io->self, &params.seed, sizeof params.seed);
-    standby_wrap(e->standby, g->queues, g->meta, &params);
+    if (only_votes) params.machine = group_witness_machine();
+    else standby_wrap(e->standby, g->queues, g->meta, &params);
     if (e->io->opens) e->io->opens(e->io->self, &params);
     int code = group_open(&g->group, &params, e->io->now_ms(e->io->self), err);
     if (code) e->rests_until_ms[id] = UINT64_MAX;
-    if (code || params.rebuilds) return code;
+    if (code || params.rebuilds || only_votes) return code;
     broker_add_group(e->broker, g->group, g->store, g->queues, g->meta, &g->effects);
     standby_attach(e->standby, g->group, g->store);
     return 0;
@@ -340,7 +343,8 @@ static void open_new(struct engine *e, uint32_t id, enum replica_kind kind, uint
 void replica_open(struct engine *e, uint32_t id)
 {
     if (e->rebuilds[id].stage != REBUILD_NONE) return;
-    if (e->stopping || e->groups[id].removing || log_durable(e->log) < e->groups[id].forget_lsn) return; /* it asks again */
+    if (e->stopping || e->groups[id].removing || log_durable(e->log) < e->groups[id].forget_lsn)
+        return; /* it asks again */
     if (e->now_ms >= e->replicas_again_ms) open_new(e, id, REPLICA_JOINED, 0);
 }
 
@@ -407,7 +411,8 @@ void replicas_turn(struct engine *e)
             stop_for(e, "not_removed", &err);
             return;
         }
-        if (!is_stand_in(e, id)) broker_remove_group(e->broker, id);
+        if (broker_group(e->broker, id)) broker_remove_group(e->broker, id);
+        engine_witness_degraded(e, id, false);
         rebuild_cancel(e, id);
         replica_close(e, id);
         forget_entries(e, id);

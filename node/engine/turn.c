@@ -36,7 +36,8 @@ static void relieve_log(struct engine *e)
     log_tighten(e->log, e->saves_room);
     if (log_total_bytes(e->log) <= limit) return;
     for (uint32_t g = 0; g < e->params.placement->group_count; g++)
-        if (e->groups[g].group && log_group_reach(e->log, g) > limit / 2) group_relieve(e->groups[g].group, e->saves_room);
+        if (e->groups[g].group && log_group_reach(e->log, g) > limit / 2)
+            group_relieve(e->groups[g].group, e->saves_room);
 }
 
 static void groups_turn(struct engine *e, uint64_t clock)
@@ -52,6 +53,8 @@ static void spread_leaders(struct engine *e)
     const struct placement *placement = e->params.placement;
     if (e->stopping || e->now_ms < e->lead_check_at_ms) return;
     bool drains = engine_drains(e);
+    /* All leaders stay on the servers that have everything, until the others have caught up in every group. */
+    if (!drains && engine_degraded_groups_any(e)) return;
     for (uint32_t g = 0; g < placement->group_count; g++) {
         uint8_t preferred = broker_preferred_leader(e->broker, g);
         uint64_t since = preferred ? e->peer_up_since_ms[preferred & (BROKER_NODES_MAX - 1)] : 0;
@@ -117,6 +120,7 @@ static void rounds(struct engine *e, uint64_t clock)
         standby_turn(e->standby);
         step_ended(e);
         groups_turn(e, clock);
+        engine_witness_turn(e);
         step_ended(e);
         e->io->sessions(e->io->self);
         step_ended(e);

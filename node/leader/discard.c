@@ -78,6 +78,7 @@ static enum discard_state check_replicas(struct host *h, const struct group_stat
                                          struct discard_request *request)
 {
     for (uint32_t i = 0; i < status->member_count; i++) {
+        if (status->witness[i]) continue;
         request->node = status->members[i].node;
         if (!status->online[i]) return DISCARD_REPLICA_DOWN;
         if (group_transfer_predates_damage(h->group, request->node)) return DISCARD_REPLICAS_CHANGE;

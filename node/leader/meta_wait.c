@@ -17,7 +17,7 @@ static bool everywhere(struct host *h, uint64_t index, uint8_t asker)
     struct broker *b = h->broker;
     for (unsigned node = 1; node < BROKER_NODES_MAX; node++) {
         /* A replica that is being filled keeps nobody waiting but its own clients. */
-        bool awaited = node == asker || group_has_voter(h->group, (uint8_t)node);
+        bool awaited = node == asker || (group_has_voter(h->group, (uint8_t)node) && !broker_is_witness(b, node));
         bool counts = node == b->params.node || (awaited && b->io->connected(b->io->self, (uint8_t)node));
         if (counts && h->applied_by[node] < index) return false;
     }

@@ -72,9 +72,9 @@ struct reading {
 struct leader {
     uint8_t node; /* 0: unknown */
     uint64_t term;
-    uint64_t lost_ms; /* since when; 0: it is known, or never was */
-    uint64_t outage_ended_ms;    /* when it got its first leader, or one after more than an election; 0: never */
-    uint64_t elsewhere_until_ms; /* Until then, another node is known to reach a leader. */
+    uint64_t lost_ms;             /* since when; 0: it is known, or never was */
+    uint64_t outage_ended_ms;     /* when it got its first leader, or one after more than an election; 0: never */
+    uint64_t elsewhere_until_ms;  /* Until then, another node is known to reach a leader. */
     uint64_t first_leader_due_ms; /* of a spare group: it is not taken for new after this; 0: not yet placed */
 };
 
@@ -83,12 +83,13 @@ struct broker {
     const struct broker_io *io;
     uint64_t now_ms;
     uint64_t tick_at_ms;
-    bool idle; /* broker_set_idle() */
+    bool idle;         /* broker_set_idle() */
     bool disk_stalled; /* broker_set_disk_stalled() */
     uint32_t epoch;
     struct leader *leaders;                   /* per group */
     uint64_t down_since_ms[BROKER_NODES_MAX]; /* 0: up or never seen */
     bool dead[BROKER_NODES_MAX];
+    uint64_t witnesses;      /* a bit for each node that is known to be a witness, also before the topology says so */
     uint64_t meta_silent_ms; /* shard 0: the last deadline that the meta group's leader has missed */
     uint64_t meta_first_led_ms; /* when this node first knew a leader of the meta group; 0: not yet */
     bool has_caught_up;         /* with the topology, at any time since this process started */
@@ -122,6 +123,11 @@ struct broker {
 static inline uint16_t shard_of_group(const struct broker *b, uint32_t group)
 {
     return (uint16_t)(group % b->params.shard_count);
+}
+
+static inline bool broker_is_witness(const struct broker *b, uint8_t node)
+{
+    return b->witnesses >> (node % BROKER_NODES_MAX) & 1;
 }
 
 static inline uint16_t port_shard(uint64_t id)

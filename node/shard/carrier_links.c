@@ -10,6 +10,7 @@ static void on_up(void *self, uint8_t node, uint32_t epoch, const char *name)
         logger_printf(s->settings->logger, LOG_INFO, s->id, "link up node=%u name=%s epoch=%u", node, name, epoch);
     mem_free(s->peer_names[node & 63]);
     s->peer_names[node & 63] = mem_strdup(name);
+    engine_node_role(s->engine, node, link_peer_is_witness(s->links, node));
     lines_follow(s, node);
     engine_node_up(s->engine, node, epoch);
     alarm_node_up(s, node);
@@ -75,6 +76,7 @@ void carrier_link_params(struct shard *s, struct link_params *params)
         .listen_address = settings->cluster_address,
         .data_id = settings->data_id,
         .level = LEVEL_NOW,
+        .witness = settings->witness,
         .joins = settings->join[0] != NULL,
         .secret = settings->secret,
         .secret_size = settings->secret_size,

@@ -16,6 +16,8 @@
 
 enum { IDENTITY_TEXT_MAX = 1024, EPOCH_TEXT_MAX = 32, EPOCH_MAX = 0xffffff /* what a port's number has room for */ };
 
+static const char witness_line[] = "node.witness = true\n";
+
 static void path_of(const struct node_settings *s, const char *name, char *path, size_t size)
 {
     snprintf(path, size, "%s/%s", s->data_dir, name);
@@ -24,7 +26,9 @@ static void path_of(const struct node_settings *s, const char *name, char *path,
 /* What must never change while the data is kept. */
 static size_t shape_text(const struct node_settings *s, char text[IDENTITY_TEXT_MAX])
 {
-    return (size_t)snprintf(text, IDENTITY_TEXT_MAX, "node.id = %u\ncluster.groups = %u\n", s->node,
+    /* The role comes first, so that a version without witnesses refuses the data. */
+    return (size_t)snprintf(text, IDENTITY_TEXT_MAX, "%snode.id = %u\ncluster.groups = %u\n",
+                            s->witness ? witness_line : "", s->node,
                             s->placement.group_count - 1 - s->placement.spare_count);
 }
 
@@ -231,6 +235,11 @@ int identity_check(struct node_settings *s, struct err *err)
     snprintf(text, sizeof text, "%s", found.text);
     s->identity_has_checksum = found.has_checksum;
     mem_free(found.text);
+    if (strstr(text, "node.id = ") && s->witness != (strstr(text, witness_line) != NULL))
+        return (int)err_set(err, ERR_REFUSED,
+                            "%s belongs to a %s, but node.witness is %s. A node cannot change its role: correct the "
+                            "configuration, or see docs/operate/witness.md",
+                            s->data_dir, s->witness ? "server" : "witness", s->witness ? "true" : "false");
     take_node_id(s, text);
     size_t wanted_size = shape_text(s, wanted);
     if (strncmp(text, wanted, wanted_size) != 0)

@@ -55,12 +55,15 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
     uint32_t epoch = 0;
     n->settings = *settings;
     n->addresses = *listeners;
+    if (settings->witness) n->addresses.count = 0;
     n->started_ms = (uint64_t)time(NULL) * 1000;
     n->up_since_ms = uv_hrtime() / 1000000;
     int code = fs_make_folders(fs_posix(), settings->data_dir, err);
     if (code) err_wrap(err, "data_dir");
     room_release(settings); /* the start writes, too */
     if (!code) code = identity_check(&n->settings, err);
+    if (!code && n->settings.witness && n->settings.placement.node_count == 1)
+        code = (int)err_set(err, ERR_REFUSED, "a witness cannot be a cluster by itself; set cluster.peers or cluster.join");
     if (!code) code = identity_take_epoch(&n->settings, &epoch, err);
     if (!code) code = spread_at_start(&n->settings, settings->shard_count, err);
     if (code) {

@@ -58,6 +58,8 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
         .session = &settings->session,
         .membership = &s->membership,
         .local_users = settings->local_users,
+        .witness = settings->witness,
+        .forbids_degraded = settings->forbids_degraded,
         .has_peers = settings->placement.node_count != 1 || member_files_name_peers(settings),
         .election_timeout_ms = settings->election_timeout_ms,
         .heartbeat_ms = settings->heartbeat_ms,

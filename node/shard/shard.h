@@ -57,22 +57,23 @@ struct node_settings {
     enum node_start_mode start_mode;
     const char *name;
     const char *data_dir;
-    uint16_t shard_count; /* wanted; once the node is open those that it has */
-    uint8_t side;         /* enum layout_side */
-    bool shards_may_differ; /* no node of the cluster has a program that wants the same number everywhere */
+    uint16_t shard_count;       /* wanted; once the node is open those that it has */
+    uint8_t side;               /* enum layout_side */
+    bool shards_may_differ;     /* no node of the cluster has a program that wants the same number everywhere */
     bool identity_has_checksum; /* and so every shard was given its file `reached` (identity.h) */
     struct placement placement;
     struct session_settings session;
     struct stream_settings stream;
-    const char *zone;          /* machines that share a fate; empty: unknown */
-    const char *tags;          /* node_tags.*: NAME=VALUE, a line each */
-    const char *placement_tag; /* replicas are spread by this one; empty: by zone */
+    bool witness, forbids_degraded;   /* as in engine_params */
+    const char *zone;                 /* machines that share a fate; empty: unknown */
+    const char *tags;                 /* node_tags.*: NAME=VALUE, a line each */
+    const char *placement_tag;        /* replicas are spread by this one; empty: by zone */
     int64_t agent_takes_back_until_s; /* of the monotonic clock; 0: it has nothing to take back (agent.c) */
     uint8_t data_id[16];
-    const char *join[2];        /* addresses of members to ask; NULL: none */
-    const char *cluster_listen; /* NULL: alone */
+    const char *join[2];         /* addresses of members to ask; NULL: none */
+    const char *cluster_listen;  /* NULL: alone */
     const char *cluster_address; /* as told to peers; NULL: alone */
-    const char *peers[64];      /* address by node id; NULL: none */
+    const char *peers[64];       /* address by node id; NULL: none */
     const uint8_t *secret;
     size_t secret_size;
     uint32_t election_timeout_ms, heartbeat_ms, node_timeout_ms;
@@ -85,7 +86,7 @@ struct node_settings {
     const char *standby_listen;
     uint64_t standby_wal_bytes;
     struct scrub_params scrub;                                /* only the intervals and the rate */
-    bool throttles; /* bulk work makes way for small messages */
+    bool throttles;                                           /* bulk work makes way for small messages */
     const struct net_entrance *entrances;                     /* by AMQP listener */
     struct tls_context *link_listener_tls, *link_dialler_tls; /* NULL: links are plain */
     struct certificate_login certificate_login;
@@ -204,8 +205,8 @@ struct shard_traffic {
 struct shard_figures {
     uint64_t connections_opened, connections_closed, logins_failed, logins_succeeded;
     uint64_t refusals[BACKEND_CODES]; /* of the stream protocol, by code */
-    struct session_stats clients; /* what all connections did, the closed ones, too: it never falls */
-    struct shard_traffic traffic; /* the same */
+    struct session_stats clients;     /* what all connections did, the closed ones, too: it never falls */
+    struct shard_traffic traffic;     /* the same */
     uint64_t log_bytes, log_syncs;
     uint64_t files[FS_COUNTS];   /* enum fs_count: log and segments */
     struct store_figures stores; /* all together */

@@ -213,8 +213,11 @@ static void report(struct standby_group *g, const struct group_status *status)
     struct draft draft = message_begin(MESSAGE_REPORT, g->id, status->term, false);
     struct buf ranges = {0};
     uint64_t voters = 0;
-    for (uint32_t i = 0; i < status->member_count; i++)
+    for (uint32_t i = 0; i < status->member_count; i++) {
+        /* A majority of these must hold a base copy. A degraded group does without its missing servers. */
+        if (status->witness[i] || (status->degraded && !status->online[i])) continue;
         if (status->members[i].role == GROUP_VOTER) voters |= UINT64_C(1) << status->members[i].node;
+    }
     bool is_whole = put_markers(&m->stage, &ranges);
     buf_put_u8(&draft.bytes, (m->gate.frozen ? REPORT_FROZEN : 0) | (m->gate.is_untouched ? REPORT_UNTOUCHED : 0) |
                                  (status->changing ? REPORT_CHANGING : 0) | (is_whole ? 0 : REPORT_TRUNCATED) |

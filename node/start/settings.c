@@ -79,6 +79,17 @@ static const char *node_tags(const struct config *c)
     return (const char *)text.data;
 }
 
+/* A witness stores a few bytes for each entry, so it needs a fraction of a server's threads, files and caches. */
+static void scale_down_for_witness(struct node_settings *s)
+{
+    enum { FILE_SIZE = 1 << 20, WAL_SIZE = 8 << 20, CACHE_SIZE = 1 << 18, CHECKPOINT_BYTES = 1 << 18 };
+    s->shard_count = 1;
+    s->log_file_size = FILE_SIZE;
+    s->log_bytes_max = WAL_SIZE;
+    s->log_cache_size = CACHE_SIZE;
+    s->checkpoint_log_bytes = CHECKPOINT_BYTES;
+}
+
 void settings_fill(struct node_settings *s, const struct config *c)
 {
     *s = (struct node_settings){
@@ -114,6 +125,8 @@ void settings_fill(struct node_settings *s, const struct config *c)
                    .advertised_tls_host = c->stream_tls_host,
                    .advertised_tls_port = (uint16_t)c->stream_tls_port,
                    .frame_max = (uint32_t)c->stream_frame_max},
+        .witness = c->node_witness,
+        .forbids_degraded = !c->cluster_allow_degraded,
         .zone = c->node_zone,
         .placement_tag = c->placement_tag,
         .tags = node_tags(c),
@@ -155,6 +168,7 @@ void settings_fill(struct node_settings *s, const struct config *c)
     for (unsigned id = 1; id < 64; id++) s->peers[id] = *c->cluster_peers[id] ? c->cluster_peers[id] : NULL;
     fill_placement(&s->placement, c);
     fill_join(s, c);
+    if (s->witness) scale_down_for_witness(s);
 }
 
 enum { SECRET_MIN = 16 };

@@ -65,6 +65,7 @@ static bool has_majority_in_touch(const struct group *g, const struct group_memb
         uint8_t node = members[i].node;
         if (members[i].role != GROUP_VOTER) continue;
         voters++;
+        if (witness_is(g, node) && g->params.witness->forbids_degraded) continue;
         here += node == g->params.node ||
                 (g->params.io->connected(g->params.io->self, node) && g->answered >> (node & 63) & 1);
     }

@@ -61,7 +61,8 @@ static void send_to_others(struct group *g, uint8_t type)
         m.digest = c->digests[g->params.node];
     }
     for (uint32_t i = 0; i < g->member_count; i++)
-        if (g->members[i].node != g->params.node) send_to(g, g->members[i].node, &m);
+        if (g->members[i].node != g->params.node && !witness_lacks_state(g, g->members[i].node))
+            send_to(g, g->members[i].node, &m);
 }
 
 /* --- the verdict --- */
@@ -77,7 +78,7 @@ static bool is_majority(const struct group *g, uint64_t digest)
     uint32_t voters = 0, agreeing = 0;
     for (uint32_t i = 0; i < g->member_count; i++) {
         uint8_t node = g->members[i].node;
-        if (g->members[i].role != GROUP_VOTER) continue;
+        if (g->members[i].role != GROUP_VOTER || witness_lacks_state(g, node)) continue;
         voters++;
         agreeing += g->compare.known & bit(node) && g->compare.digests[node] == digest;
     }
@@ -196,7 +197,7 @@ static bool may_compare(struct group *g, uint64_t now_ms)
 {
     if (now_ms > g->now_ms) g->now_ms = now_ms;
     if (g->member_count == 1) g->compare.differs = g->compare.is_outvoted = false;
-    return !g->dropped && g->member_count > 1;
+    return !g->dropped && g->member_count > 1 && !witness_lacks_state(g, g->params.node);
 }
 
 void group_compare(struct group *g, uint64_t now_ms)
@@ -250,7 +251,7 @@ bool group_is_comparing(const struct group *g, uint64_t now_ms)
     for (uint32_t i = 0; i < g->member_count; i++) {
         uint8_t node = g->members[i].node;
         bool may_answer = node != g->params.node && g->params.io->connected(g->params.io->self, node);
-        if (may_answer && !(c->answered & bit(node))) return true;
+        if (may_answer && !witness_lacks_state(g, node) && !(c->answered & bit(node))) return true;
     }
     return false;
 }

@@ -99,12 +99,13 @@ void damage_turn(struct group *g)
 
 bool damage_needs_member(const struct group *g, uint8_t node)
 {
+    if (witness_lacks_state(g, node)) return false;
     if (!damage_is_here(g) || group_peer_is_damaged(g, node) || !g->params.io->connected(g->params.io->self, node))
         return false;
     for (uint32_t i = 0; i < g->member_count; i++) {
         uint8_t other = g->members[i].node;
         bool stays = other != node && other != g->params.node && g->members[i].role == GROUP_VOTER;
-        if (stays && !group_peer_is_damaged(g, other)) return false;
+        if (stays && !witness_lacks_state(g, other) && !group_peer_is_damaged(g, other)) return false;
     }
     return group_has_voter(g, node);
 }

@@ -14,7 +14,7 @@ static uint32_t rank(const struct group *g, uint8_t dead)
 {
     uint32_t before = 0;
     for (uint32_t place = 0; election_line(g, place)->node != g->params.node; place++)
-        before += election_line(g, place)->node != dead;
+        before += election_line(g, place)->node != dead && !witness_is(g, election_line(g, place)->node);
     return before;
 }
 
@@ -29,7 +29,7 @@ void group_node_dead(struct group *g, uint8_t node, uint64_t now_ms)
 {
     if (now_ms > g->now_ms) g->now_ms = now_ms;
     g->answered &= ~(UINT64_C(1) << (node & 63));
-    if (g->dropped) return;
+    if (g->dropped || witness_is(g, g->params.node)) return;
     if (core_leader(g->core) != node || core_state(g->core) != CORE_FOLLOWER || !votes(g)) return;
     group_wake(g);
     g->takeover = (struct takeover){.wanted = true,

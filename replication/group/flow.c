@@ -12,11 +12,11 @@
 #include "replication/group/group_internal.h"
 
 enum {
-    FLOW_BYTES_MAX = 8 << 20,         /* of a group's entries that wait on a link; one message may always go */
-    FLOW_LINK_BYTES_MAX = 256 << 20,  /* of everything that waits there, from whomever; large entries wait above it */
-    FLOW_UNSYNCED_MAX = 32 << 20,     /* of a group's entries that a member has not synced, and two messages */
-    FLOW_LARGE_MIN = 64 << 10,        /* of such an entry */
-    FLOW_ENTRIES_MAX = 256,           /* of one message */
+    FLOW_BYTES_MAX = 8 << 20,        /* of a group's entries that wait on a link; one message may always go */
+    FLOW_LINK_BYTES_MAX = 256 << 20, /* of everything that waits there, from whomever; large entries wait above it */
+    FLOW_UNSYNCED_MAX = 32 << 20,    /* of a group's entries that a member has not synced, and two messages */
+    FLOW_LARGE_MIN = 64 << 10,       /* of such an entry */
+    FLOW_ENTRIES_MAX = 256,          /* of one message */
 };
 
 static struct group_io const *io(const struct group *g)
@@ -82,16 +82,18 @@ static struct flow *flow_begin(struct group *g, const struct core_message *m)
     return f;
 }
 
-/* One message of whole entries; false: they cannot be loaded. */
-static bool send_some(struct group *g, struct flow *f)
+/* One message of whole entries, up to `last`; false: they cannot be loaded. */
+static bool send_some(struct group *g, struct flow *f, uint64_t last)
 {
     struct entry *entries[FLOW_ENTRIES_MAX];
     struct err err;
     uint32_t count = 0;
-    uint64_t bytes = 0, left = f->wanted - f->sent;
+    uint64_t bytes = 0, left = last - f->sent;
     if (!log_entry_size(g->params.log, g->params.id, f->sent + 1)) return false; /* trimmed meanwhile */
     while (count < left && count < FLOW_ENTRIES_MAX && (!count || bytes < GROUP_MESSAGE_BYTES_MAX)) {
-        struct entry *e = log_entry(g->params.log, g->params.id, f->sent + 1 + count, &err);
+        struct entry *e = witness_lacks_state(g, f->node)
+                              ? witness_entry(g, f->sent + 1 + count, &err)
+                              : log_entry(g->params.log, g->params.id, f->sent + 1 + count, &err);
         if (!e) {
             damage_in_log(g, f->sent + 1 + count, &err);
             break;
@@ -107,6 +109,7 @@ static bool send_some(struct group *g, struct flow *f)
                              .prev_index = f->sent,
                              .prev_term = f->sent_term,
                              .commit = f->commit > g->commit ? f->commit : g->commit,
+                             .degraded = g->degraded.is_reported,
                              .entry_count = count,
                              .entries = entries};
     send_entries(g, &m);
@@ -130,10 +133,12 @@ static bool has_room(const struct group *g, const struct flow *f)
 /* False: nothing has gone. */
 static bool pump(struct group *g, struct flow *f, bool may_wait)
 {
-    bool sent = false;
-    f->waits = may_wait && is_behind(f) && later_is_enough(g, f);
-    while (!f->waits && is_behind(f) && has_room(g, f)) {
-        if (!send_some(g, f)) {
+    bool sent = false, to_witness = witness_is(g, f->node);
+    uint64_t last = to_witness ? witness_send_limit(g, f) : f->wanted;
+    f->waits = may_wait && !to_witness && is_behind(f) && later_is_enough(g, f);
+    while (!f->waits && f->sent < last && has_room(g, f)) {
+        if (to_witness) f->behind_ms = g->now_ms; /* The next batch begins. */
+        if (!send_some(g, f, last)) {
             flow_forget(g, f->node); /* the core finds out what is missing, and may send a checkpoint */
             break;
         }
@@ -142,15 +147,30 @@ static bool pump(struct group *g, struct flow *f, bool may_wait)
     return sent;
 }
 
+static void name_acknowledged_entry(const struct group *g, struct core_message *m)
+{
+    uint64_t match = core_match_index(g->core, m->peer);
+    m->prev_term = match ? log_entry_term(g->params.log, g->params.id, match) : 0;
+    m->prev_index = m->prev_term ? match : 0;
+    if (m->commit > m->prev_index) m->commit = m->prev_index;
+}
+
+void flow_announce(struct group *g)
+{
+    for (uint32_t i = 0; i < g->member_count; i++) {
+        struct core_message m = {.type = CORE_APPEND_ENTRIES, .peer = g->members[i].node, .term = core_term(g->core)};
+        if (m.peer == g->params.node || !send_reaches(g, m.peer)) continue;
+        name_acknowledged_entry(g, &m);
+        send_plain(g, &m);
+    }
+}
+
 /* An empty message that says "I lead", and what it can say of entries without harm. */
 static void beat(struct group *g, struct core_message m, struct flow *f)
 {
     bool stalled = f && waits_for_sync(g, f) && !waiting(g, f, f->position); /* for ever, if it did not take them */
     if (f && is_busy(g, f) && !stalled) {
-        uint64_t match = core_match_index(g->core, f->node);
-        m.prev_term = match ? log_entry_term(g->params.log, g->params.id, match) : 0;
-        m.prev_index = m.prev_term ? match : 0;
-        if (m.commit > m.prev_index) m.commit = m.prev_index;
+        name_acknowledged_entry(g, &m);
     } else if (stalled || (f && f->sent > m.prev_index)) { /* all that was sent has left: is it there? */
         m.prev_index = f->probed = f->sent;
         m.prev_term = f->sent_term;
@@ -188,7 +208,8 @@ void flow_send(struct group *g, const struct core_message *m)
     if (!is_behind(f)) f->behind_ms = g->now_ms;
     if (last > f->wanted) f->wanted = last;
     f->commit = m->commit;
-    if (!pump(g, f, true) && !f->waits && g->now_ms >= f->beat_ms + g->params.heartbeat_ms) beat(g, *m, flow_of(g, m->peer));
+    if (!pump(g, f, true) && !f->waits && g->now_ms >= f->beat_ms + g->params.heartbeat_ms)
+        beat(g, *m, flow_of(g, m->peer));
 }
 
 void flow_refused(struct group *g, uint8_t node, uint64_t index)
@@ -218,7 +239,8 @@ static void feed_stalled_followers(struct group *g)
         if (!needs_feeding(g, node)) continue;
         struct flow *f = flow_of(g, node);
         if (!f) { /* Its link was lost. Continue after what it is known to have. */
-            struct core_message m = {.peer = node, .term = core_term(g->core), .prev_index = core_match_index(g->core, node)};
+            struct core_message m = {
+                .peer = node, .term = core_term(g->core), .prev_index = core_match_index(g->core, node)};
             m.prev_term = log_entry_term(g->params.log, g->params.id, m.prev_index);
             if (!m.prev_term) continue;
             f = flow_begin(g, &m);
@@ -233,8 +255,7 @@ void flow_turn(struct group *g)
     for (unsigned i = 0; i < GROUP_MEMBERS_MAX; i++) {
         struct flow *f = &g->flows[i];
         if (!f->term) continue;
-        if (f->term != core_term(g->core) || core_state(g->core) != CORE_LEADER ||
-            !io(g)->connected(io(g)->self, f->node)) {
+        if (f->term != core_term(g->core) || core_state(g->core) != CORE_LEADER || !send_reaches(g, f->node)) {
             *f = (struct flow){0};
             continue;
         }
@@ -249,7 +270,8 @@ void flow_turn(struct group *g)
 void group_send_along(struct group *g, uint64_t nodes)
 {
     for (struct flow *f = g->flows; f < g->flows + GROUP_MEMBERS_MAX && g->leading && !g->dropped; f++)
-        if (f->waits && f->term == core_term(g->core) && nodes >> (f->node & 63) & 1 && later_may_ride(g, f)) pump(g, f, false);
+        if (f->waits && f->term == core_term(g->core) && nodes >> (f->node & 63) & 1 && later_may_ride(g, f))
+            pump(g, f, false);
 }
 
 uint64_t flow_deadline_ms(const struct group *g)

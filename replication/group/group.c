@@ -167,6 +167,7 @@ void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms)
     if (g->apply_waits) checkpoint_policy(g); /* the next entry may wait for just that */
     timer_turn(g);
     election_turn(g);
+    witness_turn(g);
     leadership_turn(g);
     batch_seal(g);
     apply_committed(g);
@@ -176,6 +177,7 @@ void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms)
     stall_hand_over(g);
     damage_turn(g);
     if (g->dropped) return;
+    degraded_turn(g);
     flow_turn(g);
     push_commit(g);
     checkpoint_policy(g);
@@ -223,7 +225,7 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
     m.peer = from;
     if (g->params.rebuilds) rebuild_hear(g, &m);
     bool below_floor = m.type == CORE_REQUEST_VOTE && change_is_below(m.last_log_term, m.last_log_index, g->params.floor);
-    if (g->params.rebuilds || below_floor ||
+    if (g->params.rebuilds || below_floor || witness_intercepts(g, &m) ||
         (m.type == CORE_TIMEOUT_NOW && (stall_is_stalled(g) || g->damage.held_until_ms))) {
         message_close(&m);
         return;
@@ -242,6 +244,7 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
         g->heard_term = m.term;
         stall_report(g, from);
     }
+    degraded_hear(g, &m);
     message_close(&m);
     uint8_t lost = core_take_lost_data(g->core);
     if (!lost) return;
@@ -288,6 +291,8 @@ uint64_t group_deadline_ms(const struct group *g)
     if (g->params.rebuilds || g->damage.is_broken) return g->now_ms + GROUP_IN_TIME_MS;
     uint64_t at = timer_is_held(g) ? g->now_ms + g->params.heartbeat_ms : timer_deadline_ms(g);
     uint64_t machine_at = batch_deadline_ms(g), snapshot_at = snapshot_deadline_ms(g), flow_at = flow_deadline_ms(g);
+    if (witness_is(g, g->params.node)) at = witness_deadline_ms(g);
+    if (degraded_deadline_ms(g) < at) at = degraded_deadline_ms(g);
     if (g->takeover.wanted && g->takeover.at_ms < at) at = g->takeover.at_ms;
     if (machine_at < at) at = machine_at;
     if (snapshot_at < at) at = snapshot_at;
@@ -304,7 +309,7 @@ uint64_t group_deadline_ms(const struct group *g)
 bool group_may_succeed(const struct group *g, const struct group_member *member)
 {
     uint8_t peer = member->node;
-    return peer != g->params.node && peer != g->lost_data && member->role == GROUP_VOTER &&
+    return peer != g->params.node && peer != g->lost_data && member->role == GROUP_VOTER && !witness_is(g, peer) &&
            g->params.io->connected(g->params.io->self, peer) && g->answered >> (peer & 63) & 1 &&
            !stall_peer_is_suspect(g, peer) && core_match_index(g->core, peer) > 0;
 }
@@ -333,7 +338,7 @@ uint8_t group_best_successor(const struct group *g)
 
 int group_transfer_even_if_suspect(struct group *g, uint8_t node)
 {
-    if (!node || !is_near(g, node)) return ERR_BUSY;
+    if (!node || witness_is(g, node) || !is_near(g, node)) return ERR_BUSY;
     if (flow_is_long(g, node)) return ERR_BUSY; /* nothing is accepted until the other one has it all */
     return core_transfer(g->core, node, g->now_ms);
 }
@@ -366,11 +371,13 @@ void group_status(const struct group *g, struct group_status *s)
                                .member_count = g->member_count,
                                .configuration_index = g->conf_index,
                                .changing = core_changing(g->core),
+                               .degraded = g->degraded.is_reported,
                                .dropped = g->dropped};
     for (uint32_t i = 0; i < g->member_count; i++) {
         s->members[i] = g->members[i];
         bool is_closed = g->damage.closed_peers >> (g->members[i].node & 63) & 1;
-        s->match_index[i] = is_closed ? 0 : core_match_index(g->core, g->members[i].node);
+        s->match_index[i] = is_closed ? 0 : witness_reported_match(g, g->members[i].node);
+        s->witness[i] = witness_is(g, g->members[i].node);
         s->online[i] =
             g->members[i].node == g->params.node || g->params.io->connected(g->params.io->self, g->members[i].node);
     }

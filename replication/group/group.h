@@ -23,10 +23,10 @@ enum {
     GROUP_ENTRIES_IN_FLIGHT_MAX = 64,     /* uncommitted entries of a leader (R6) */
     GROUP_BYTES_IN_FLIGHT_MAX = 64 << 20, /* and their bytes; one entry may always go */
     GROUP_BATCH_BYTES_MAX = 4 << 20,      /* bytes of one entry; a chunk that is larger goes alone */
-    GROUP_COMMIT_RIDES_MS = 25,           /* a commit waits so long for an entry that takes it along (commits_ride) ... */
-    GROUP_COMMIT_READ_MS = 5,             /* ... and so long if its machine has readers */
-    GROUP_IDLE_MS = 1000,                 /* between two heartbeats, when the shards of all members are idle */
-    GROUP_MESSAGE_BYTES_MAX = 1 << 20,    /* bytes of entries in one AppendEntries, one entry may always go */
+    GROUP_COMMIT_RIDES_MS = 25,        /* a commit waits so long for an entry that takes it along (commits_ride) ... */
+    GROUP_COMMIT_READ_MS = 5,          /* ... and so long if its machine has readers */
+    GROUP_IDLE_MS = 1000,              /* between two heartbeats, when the shards of all members are idle */
+    GROUP_MESSAGE_BYTES_MAX = 1 << 20, /* bytes of entries in one AppendEntries, one entry may always go */
 };
 
 enum group_role { GROUP_VOTER = 1, GROUP_STANDBY = 0 };
@@ -46,9 +46,16 @@ enum group_message_kind {
 
 /* What the owner knows about the node's disk. It calls group_wake() when `stalled` changes. */
 struct group_disk {
-    bool stalled; /* The disk does not answer. A leader hands over, and a follower does not stand for election. */
-    bool suspect; /* The disk is stalled, or was a moment ago. */
+    bool stalled;    /* The disk does not answer. A leader hands over, and a follower does not stand for election. */
+    bool suspect;    /* The disk is stalled, or was a moment ago. */
     bool may_report; /* All members understand GROUP_MESSAGE_STALLED. */
+};
+
+/* What the owner knows for the sake of a witness (witness.c, degraded.c). The sets have a bit for each node. */
+struct group_witness {
+    uint64_t nodes;  /* the witnesses, this node included; a peer is listed before its first message is received */
+    uint64_t exited; /* the nodes whose process is known to have exited */
+    bool forbids_degraded;
 };
 
 /* A replica that was dropped and is opened again has forgotten what it had acknowledged. Until it is past the entry
@@ -63,7 +70,7 @@ enum { GROUP_LOST_LISTED_MAX = 64 };
 struct group_lost {
     uint64_t pass;                /* the repair pass that has found them; the first is 1 */
     uint64_t configuration_index; /* of the members when that pass began */
-    uint64_t total; /* messages, also those that are not listed */
+    uint64_t total;               /* messages, also those that are not listed */
     uint32_t count;
     struct group_lost_item {
         uint8_t kind;      /* as in struct content_name */
@@ -116,6 +123,11 @@ struct group_io {
      * group_params.rebuilds. If this is the stand-in, the owner calls staged_adopt() and opens the replica again. */
     void (*reopen)(void *self, uint32_t group);
     void (*no_good_copy)(void *self, uint32_t group); /* group_lost() has changed. May be NULL. */
+    /* The next two are called only in a cluster with a witness. degraded() reports a change of group_status.degraded,
+     * before any entry is committed with the witness's help. */
+    void (*degraded)(void *self, uint32_t group, bool degraded);
+    /* Returns group_leader_contact_ms() of this node's replica of the meta group. */
+    uint64_t (*meta_contact_ms)(void *self);
     /* WARN/INFO lines: one event per line, "room event key=value". */
     void (*note)(void *self, int level, const char *line);
 };
@@ -131,37 +143,40 @@ struct group_params {
     struct group_member members[GROUP_MEMBERS_MAX]; /* initial configuration, the same on all of them; used when log and
                                                        store are empty. None: a replica that the leader fills */
     uint32_t member_count;
-    bool began; /* this replica has been a voter before: when log and store are empty now, it is refused */
-    bool rebuilds; /* It is a stand-in on a staged store, which only fetches a checkpoint (rebuild.c). */
-    bool awaits_source;                  /* No peer could rebuild it, so it first offers them its copies (rebuild.c). */
+    bool began;         /* this replica has been a voter before: when log and store are empty now, it is refused */
+    bool rebuilds;      /* It is a stand-in on a staged store, which only fetches a checkpoint (rebuild.c). */
+    bool awaits_source; /* No peer could rebuild it, so it first offers them its copies (rebuild.c). */
     struct repair_counts *repair_counts; /* NULL: damage is only reported */
-    const bool *frozen; /* The machine ignores ordinary entries, so none is written for the time. NULL: never */
-    const bool *stopping;                /* Repairs pause. NULL: never */
+    const bool *frozen;   /* The machine ignores ordinary entries, so none is written for the time. NULL: never */
+    const bool *stopping; /* Repairs pause. NULL: never */
     struct group_floor floor;
     struct log *log;
     struct store *store;
     struct machine machine;
     struct effects *effects; /* the machine's kind; passed to apply while this replica is a usable leader */
     const struct group_io *io;
-    uint32_t election_timeout_ms;  /* 500 */
-    uint32_t heartbeat_ms;         /* 100 */
-    bool commits_ride; /* nobody waits for what a follower applies: it hears of a commit with an entry that comes soon */
+    uint32_t election_timeout_ms; /* 500 */
+    uint32_t heartbeat_ms;        /* 100 */
+    bool
+        commits_ride; /* nobody waits for what a follower applies: it hears of a commit with an entry that comes soon */
     uint64_t checkpoint_log_bytes; /* log share that triggers a checkpoint */
     uint64_t *
         work_left; /* ns by estimate: what the groups of a shard may do in this turn for checkpoints; NULL: 4 ms each */
-    const bool *saves_room; /* the disk is short: a checkpoint is worth it as soon as files can go with it; NULL: never */
-    const struct group_disk *disk; /* NULL: it never stalls */
-    const bool *idle;       /* nothing has happened on this shard for a while; group_wake() when it changes. NULL: never */
+    const bool
+        *saves_room; /* the disk is short: a checkpoint is worth it as soon as files can go with it; NULL: never */
+    const struct group_disk *disk;       /* NULL: it never stalls */
+    const struct group_witness *witness; /* NULL: the cluster never has one */
+    const bool *idle; /* nothing has happened on this shard for a while; group_wake() when it changes. NULL: never */
     /* Here the group says until when a turn would do nothing that cannot wait, unless one of its functions is called meanwhile;
      * 0: it does not rest. The owner has these of all its groups side by side, and so passes them by without touching them. */
     uint64_t *rests_until_ms;
-    uint64_t trailing_bytes;       /* log kept behind a checkpoint, so that a brief absence needs no transfer; 0:
+    uint64_t trailing_bytes;   /* log kept behind a checkpoint, so that a brief absence needs no transfer; 0:
                                       GROUP_TRAILING_BYTES */
     uint32_t trailing_entries; /* 0: GROUP_TRAILING_ENTRIES */
     uint64_t unsynced_bytes;   /* of entries that a member is sent beyond what it has synced; 0: the product's */
     uint64_t transfer_rate;    /* bytes per second to a lagging replica; 0: no limit */
-    uint32_t piece_bytes;      /* of a large chunk in one entry; 0: the product's, once group_know_pieces() was called */
-    struct foreground *foreground; /* hears of small messages, and large chunks make way for them; may be NULL */
+    uint32_t piece_bytes; /* of a large chunk in one entry; 0: the product's, once group_know_pieces() was called */
+    struct foreground *foreground;   /* hears of small messages, and large chunks make way for them; may be NULL */
     struct bulk_memory *bulk_memory; /* in which pieces are joined; may be NULL */
     uint64_t compare_interval_ms;    /* compare.h; 0: only on request */
     struct compare_counts *compare_counts; /* may be NULL */
@@ -278,6 +293,8 @@ struct group_status {
     bool changing;                           /* a newer one is on its way */
     bool dropped;                            /* see group_io.dropped */
     bool online[GROUP_MEMBERS_MAX];
+    bool witness[GROUP_MEMBERS_MAX]; /* It has no messages. While it keeps up, its match index is the commit index. */
+    bool degraded;                   /* Committed entries may be on fewer servers than a majority of the voters. */
 };
 void group_status(const struct group *g, struct group_status *status);
 
@@ -294,6 +311,10 @@ void group_figures(const struct group *g, struct group_figures *figures);
 /* Returns the latest time at which the leader's next heartbeat is expected, or 0 if this replica leads or has never heard
  * a leader. */
 uint64_t group_heartbeat_due_ms(const struct group *g);
+/* Returns when this replica last heard a leader: 0 if never, and UINT64_MAX while it is the usable leader itself. */
+uint64_t group_leader_contact_ms(const struct group *g);
+/* Returns the state machine for a witness's replica of a queue group. It has no state, and needs no cleanup. */
+struct machine group_witness_machine(void);
 bool group_has_voter(const struct group *g, uint8_t node); /* in the committed configuration */
 /* For tests: majorities are those of the newest configuration in the log. */
 bool group_counts_as_logged(const struct group *g);

@@ -9,19 +9,20 @@
 #include "replication/sys/throttle.h"
 
 enum {
-    GROUP_TRAILING_BYTES = 8 << 20,  /* log kept behind a checkpoint, so that a brief absence needs no transfer */
+    GROUP_TRAILING_BYTES = 8 << 20, /* log kept behind a checkpoint, so that a brief absence needs no transfer */
     GROUP_TRAILING_ENTRIES = 1024,
     GROUP_CATCH_UP_BYTES = 512 << 20, /* log kept at most for a replica that is on its way back */
     GROUP_CATCH_UP_ENTRIES = 1 << 17,
     GROUP_DEAD_BYTES_MIN = 8 << 20, /* dead bytes in segments worth a checkpoint of their own */
     GROUP_SPARED_MS = 3000, /* a consumer has so long to take a large message before it is written a second time */
     GROUP_DEAD_CHECK_MS = 2000,
-    GROUP_REPLAY_WORK_MAX = 1 << 20, /* since the last checkpoint, as the machine counts it: a start repeats it in half a second */
-    GROUP_WORK_PER_TURN = 4000000, /* on the machine for a checkpoint, in ns by estimate */
+    GROUP_REPLAY_WORK_MAX =
+        1 << 20, /* since the last checkpoint, as the machine counts it: a start repeats it in half a second */
+    GROUP_WORK_PER_TURN = 4000000,        /* on the machine for a checkpoint, in ns by estimate */
     GROUP_APPLY_BYTES_PER_TURN = 1 << 20, /* of entries that had to wait for that; one always goes */
-    GROUP_IN_TIME_MS = 10,  /* a turn that comes no later than that: this node is not too busy */
-    GROUP_ALONE_MS = 3000,  /* a leader without followers beats so often */
-    GROUP_COMING_MS = 5000, /* parts of messages count as a leader's life so long after its last own word */
+    GROUP_IN_TIME_MS = 10,                /* a turn that comes no later than that: this node is not too busy */
+    GROUP_ALONE_MS = 3000,                /* a leader without followers beats so often */
+    GROUP_COMING_MS = 5000,           /* parts of messages count as a leader's life so long after its last own word */
     GROUP_CHECKPOINT_AGAIN_MS = 2000, /* pause after a checkpoint that failed */
     GROUP_DEEP_BYTES = 1 << 30,       /* in its segments: a deep backlog */
     GROUP_SEAL_BYTES = 128 << 10,     /* a batch of so much does not wait for the write before it */
@@ -45,12 +46,12 @@ struct held_message {
 /* A leader's entries on their way to a member (flow.c). */
 struct flow {
     uint8_t node, version;
-    uint64_t term;            /* 0: free */
-    uint64_t sent, sent_term; /* the last entry that was handed to the link */
-    uint64_t wanted;          /* the last that the core wants there */
-    uint64_t behind_ms;       /* since when it wants more than was sent */
-    bool waits;               /* for no room, but because later is enough */
-    uint64_t probed;          /* the member was asked whether it has this one; 0: no */
+    uint64_t term;              /* 0: free */
+    uint64_t sent, sent_term;   /* the last entry that was handed to the link */
+    uint64_t wanted;            /* the last that the core wants there */
+    uint64_t behind_ms;         /* since when it wants more than was sent */
+    bool waits;                 /* for no room, but because later is enough */
+    uint64_t probed;            /* the member was asked whether it has this one; 0: no */
     uint64_t mark, beyond_mark; /* an entry that was sent, and the bytes that followed it */
     uint64_t commit;
     uint64_t position; /* on the link, behind `sent` */
@@ -67,7 +68,7 @@ struct takeover {
 };
 
 /* pieces.c */
-struct large { /* a leader's chunk that goes in pieces */
+struct large {         /* a leader's chunk that goes in pieces */
     struct part chunk; /* blob NULL: none */
     uint32_t sent;
     struct throttle throttle; /* a step is the write of a piece to this node's log */
@@ -124,10 +125,10 @@ struct group_damage {
     bool has_diverged;        /* It differs from that of the other replicas. */
     bool has_unreadable_file; /* A page index is damaged, which cannot be patched. */
     uint64_t ask_at_ms, stop_at_ms;
-    uint64_t held_until_ms;  /* It applies nothing and starts no election before; 0: it is not held. */
-    uint8_t source;          /* the peer whose turn it was last */
-    uint64_t closed_peers;   /* bit per node: it is being rebuilt, and has not answered a Raft message since */
-    uint64_t permit_ms;      /* No permit is given before. */
+    uint64_t held_until_ms; /* It applies nothing and starts no election before; 0: it is not held. */
+    uint8_t source;         /* the peer whose turn it was last */
+    uint64_t closed_peers;  /* bit per node: it is being rebuilt, and has not answered a Raft message since */
+    uint64_t permit_ms;     /* No permit is given before. */
 };
 
 /* compare.c; the sets have a bit for each node */
@@ -141,7 +142,7 @@ struct group_compare {
     uint64_t reported; /* whose digest was logged as different */
     bool counted, differs;
     bool is_outvoted; /* A majority has agreed on another state. */
-    bool asking; /* group_compare() has not led to a round yet. */
+    bool asking;      /* group_compare() has not led to a round yet. */
     uint64_t awaited_until_ms, first_at_ms;
 };
 
@@ -152,6 +153,26 @@ struct group_cut {
     bool awaits_checkpoint; /* It must begin before the next entry is applied. */
     void (*checkpoint_done)(void *arg, bool durable);
     void *checkpoint_arg;
+};
+
+/* witness.c */
+struct group_votes {
+    struct core_message request; /* The witness has not answered this vote request yet ... */
+    uint64_t request_until_ms;   /* ... and drops it at this time. */
+    bool candidate_is_behind;    /* about the request that the witness is answering */
+    uint64_t handover_term;      /* in which a leader last asked this server to take over */
+};
+
+/* degraded.c; a time is 0 while its condition does not hold */
+struct group_degraded {
+    bool is_reported;
+    bool was_refused; /* The witness has refused this candidate, and that has been logged. */
+    uint64_t term;    /* The fields below belong to the leadership of this term. */
+    bool uses_witness;
+    uint64_t released_index; /* The witness may have the entries up to here, committed or not. */
+    uint64_t needed_since_ms, absent_since_ms;
+    uint64_t stuck_since_ms, stuck_index; /* The commit index has stood there since then. */
+    uint64_t mark_ms, mark_index;         /* The log ended there at that time. */
 };
 
 struct group {
@@ -168,8 +189,8 @@ struct group {
     struct part *submitted; /* NULL: nothing, or it is taken */
     uint32_t submitted_count;
     uint64_t in_flight_bytes; /* of entries not committed */
-    uint64_t seen_index; /* the last of ours that the machine sees whole */
-    bool pieces_known;   /* by all members */
+    uint64_t seen_index;      /* the last of ours that the machine sees whole */
+    bool pieces_known;        /* by all members */
     struct large large;
     struct joined joined;
 
@@ -180,13 +201,13 @@ struct group {
     uint64_t hold_lsn; /* messages wait while this is not durable */
 
     uint64_t commit, applied;
-    uint64_t applied_bytes; /* of entries, in this turn */
-    bool apply_waits;       /* there is more: the next turn goes on */
-    bool in_time;                 /* the last heartbeat was */
-    uint64_t idle_term;           /* timer.c: the leader of this term may take longer for its next heartbeat; 0: none may */
-    uint64_t idle_members;        /* timer.c, bit per node: has answered the last one, and waits longer for the next */
-    uint64_t commit_told[64];     /* per node: the commit index that it has been told of */
-    uint64_t commit_rides;        /* the commit index that waits for an entry to take it along; 0: none in this term yet */
+    uint64_t applied_bytes;   /* of entries, in this turn */
+    bool apply_waits;         /* there is more: the next turn goes on */
+    bool in_time;             /* the last heartbeat was */
+    uint64_t idle_term;       /* timer.c: the leader of this term may take longer for its next heartbeat; 0: none may */
+    uint64_t idle_members;    /* timer.c, bit per node: has answered the last one, and waits longer for the next */
+    uint64_t commit_told[64]; /* per node: the commit index that it has been told of */
+    uint64_t commit_rides;    /* the commit index that waits for an entry to take it along; 0: none in this term yet */
     uint64_t commit_rides_to_ms;  /* so long */
     uint64_t commit_moved_ms;     /* when it last came on, or the entry behind it was written */
     uint32_t commit_usual;        /* how long that usually takes, in ms / LATER_PARTS */
@@ -198,7 +219,7 @@ struct group {
     uint64_t answered;       /* bit per node: has taken entries or a heartbeat of this term, in its present life */
     uint64_t sent_at_ms[64]; /* last AppendEntries per node */
     struct flow flows[GROUP_MEMBERS_MAX];
-    uint8_t hint_leader;     /* for status */
+    uint8_t hint_leader; /* for status */
 
     struct group_member members[GROUP_MEMBERS_MAX]; /* committed configuration */
     uint32_t member_count;
@@ -206,29 +227,31 @@ struct group {
     struct buf conf;
     uint64_t heard_ms, heard_term; /* the last leader: when, and its term */
     uint64_t coming_ms;            /* when parts of a message last counted as a sign of it */
-    bool dropped; /* nobody misses it, or it has met what this program does not know */
+    bool dropped;                  /* nobody misses it, or it has met what this program does not know */
 
     struct takeover takeover;
     struct group_stall stall;
     struct group_damage damage;
     struct group_compare compare;
     struct group_cut cut;
+    struct group_votes votes;
+    struct group_degraded degraded;
     struct group_figures figures;
     uint64_t proposed_ms[GROUP_ENTRIES_IN_FLIGHT_MAX]; /* by index: when our own entries were */
 
     bool checkpoint_running, relieving;
-    uint32_t spared_bytes; /* of the newest large chunk, which calls for no checkpoint ... */
+    uint32_t spared_bytes;    /* of the newest large chunk, which calls for no checkpoint ... */
     uint64_t spared_until_ms; /* ... for so long */
-    bool checkpoint_missed; /* one was due while a chunk came in pieces: behind its last one */
-    struct fiber *fiber; /* works on the machine, which stands still as long */
-    bool settling;       /* it ends the checkpoint; else it takes the state down */
+    bool checkpoint_missed;   /* one was due while a chunk came in pieces: behind its last one */
+    struct fiber *fiber;      /* works on the machine, which stands still as long */
+    bool settling;            /* it ends the checkpoint; else it takes the state down */
     struct checkpoint *checkpoint;
     bool urgent; /* relieving: others get no more than after any checkpoint */
     uint64_t checkpoint_index, checkpoint_term;
     uint64_t snapshot_index;
     uint64_t dead_check_at_ms;
-    uint64_t small_bytes; /* of the machine, when the foreground was told last */
-    uint64_t replay_work; /* of the machine when the last checkpoint began */
+    uint64_t small_bytes;      /* of the machine, when the foreground was told last */
+    uint64_t replay_work;      /* of the machine when the last checkpoint began */
     struct installs *installs; /* snapshot_internal.h */
 };
 
@@ -237,6 +260,7 @@ void note(const struct group *g, int level, const char *format, ...) __attribute
 extern const struct core_out group_core_out; /* group.c: what the core wants done; arg: the group */
 
 /* send.c */
+bool send_reaches(const struct group *g, uint8_t node); /* Raft messages may go there now. */
 void send_core_message(struct group *g, const struct core_message *m);
 void send_plain(struct group *g, const struct core_message *m);   /* at once; without entries */
 void send_entries(struct group *g, const struct core_message *m); /* with them */
@@ -246,18 +270,43 @@ void push_commit(struct group *g);
 /* flow.c */
 void flow_send(struct group *g, const struct core_message *m); /* entries that the core wants at a member */
 void flow_heartbeat(struct group *g, const struct core_message *m);
-void flow_refused(struct group *g, uint8_t node, uint64_t index); /* it has not got this entry */
-void flow_forget(struct group *g, uint8_t node);                  /* what was on its way there is lost */
-bool flow_is_long(struct group *g, uint8_t node); /* entries on their way there take a while */
+void flow_refused(struct group *g, uint8_t node, uint64_t index);       /* it has not got this entry */
+void flow_forget(struct group *g, uint8_t node);                        /* what was on its way there is lost */
+bool flow_is_long(struct group *g, uint8_t node);                       /* entries on their way there take a while */
 bool flow_has_delivered(struct group *g, uint8_t node, uint64_t index); /* this entry has left the link to that node */
+void flow_announce(struct group *g);                                    /* Sends every member a heartbeat now. */
 void flow_turn(struct group *g);
 uint64_t flow_deadline_ms(const struct group *g);
 
+/* witness.c */
+bool witness_is(const struct group *g, uint8_t node);
+bool witness_lacks_state(const struct group *g, uint8_t node); /* It is a witness, and this is a queue group. */
+/* Returns true for a witness whose vote this server must not use now, and to which it therefore sends nothing. */
+bool witness_is_excluded(const struct group *g, uint8_t node);
+/* Returns true for a witness with which this leader's group could continue in degraded mode. */
+bool witness_can_help(const struct group *g, const struct group_member *member);
+uint64_t witness_send_limit(const struct group *g, const struct flow *f); /* the last entry to send it now */
+uint64_t witness_reported_match(const struct group *g, uint8_t node);     /* See group_status.witness. */
+/* What a witness gets of a queue group. They fail like log_entry() and transfer_source_open(). */
+struct entry *witness_entry(const struct group *g, uint64_t index, struct err *err);
+struct transfer_source *witness_checkpoint(const struct group *g);
+void witness_mark_vote(const struct group *g, struct core_message *m);  /* Call it for each outgoing message. */
+bool witness_intercepts(struct group *g, const struct core_message *m); /* True: the library must not get it. */
+void witness_turn(struct group *g);
+uint64_t witness_deadline_ms(const struct group *g); /* in place of the election timer */
+
+/* degraded.c */
+void degraded_turn(struct group *g);
+uint64_t degraded_deadline_ms(const struct group *g);
+void degraded_hear(struct group *g, const struct core_message *m); /* after the library has */
+uint64_t degraded_witness_limit(const struct group *g);            /* the last entry that the witness may have */
+
 /* later.c */
 void later_commit_moved(struct group *g);
-bool later_is_enough(const struct group *g, const struct flow *f); /* what is wanted there may wait for more */
+bool later_is_enough(const struct group *g, const struct flow *f);       /* what is wanted there may wait for more */
 uint64_t later_deadline_ms(const struct group *g, const struct flow *f); /* so long */
-bool later_may_ride(const struct group *g, const struct flow *f);        /* or until others go there, if it has waited a little */
+bool later_may_ride(const struct group *g,
+                    const struct flow *f); /* or until others go there, if it has waited a little */
 
 /* apply.c */
 void apply_committed(struct group *g);
@@ -270,7 +319,7 @@ bool timer_says_idle(const struct group *g, const struct core_message *m); /* th
 void timer_hears(struct group *g, const struct core_message *m);           /* before the core does */
 
 /* stall.c */
-bool stall_is_stalled(const struct group *g); /* as in struct group_disk */
+bool stall_is_stalled(const struct group *g);                    /* as in struct group_disk */
 bool stall_peer_is_suspect(const struct group *g, uint8_t node); /* It has reported a stall a moment ago. */
 void stall_report(struct group *g, uint8_t leader);              /* Call it for each message of a leader. */
 void stall_receive(struct group *g, uint8_t from, struct slice bytes);
@@ -304,9 +353,9 @@ void rebuild_fetch_turn(struct group *g);
 
 /* group.c: the parts of group_transfer() */
 bool group_may_succeed(const struct group *g,
-                       const struct group_member *member); /* whether or not it has damaged files */
+                       const struct group_member *member);           /* whether or not it has damaged files */
 bool group_peer_avoids_leading(const struct group *g, uint8_t node); /* It has damaged files, or its node drains. */
-uint8_t group_best_successor(const struct group *g);       /* 0: none */
+uint8_t group_best_successor(const struct group *g);                 /* 0: none */
 int group_transfer_to(struct group *g, uint8_t node);
 int group_transfer_even_if_suspect(struct group *g,
                                    uint8_t node); /* The same, for a leader whose own disk is stalled. */
@@ -328,7 +377,7 @@ void rest_begin(struct group *g); /* at the end of a turn, if there is nothing l
 void clock_entry(struct group *g, const struct entry *e); /* one is appended, whoever leads */
 void clock_turn(struct group *g, uint64_t wall_ms);       /* sets g->machine_ms */
 uint64_t clock_deadline_ms(const struct group *g);        /* when a leader must write the time; UINT64_MAX: no need */
-struct part clock_entry_header(struct group *g);    /* for an entry that is sealed in this turn */
+struct part clock_entry_header(struct group *g);          /* for an entry that is sealed in this turn */
 void clock_member_answers(struct group *g);               /* for the first time in its life */
 
 /* figures.c */
@@ -367,7 +416,8 @@ void pieces_forget(struct group *g);
 
 /* election.c */
 void election_turn(struct group *g);
-const struct group_member *election_line(const struct group *g, uint32_t place); /* when a leader is dead, 0 stands first */
+const struct group_member *election_line(const struct group *g,
+                                         uint32_t place); /* when a leader is dead, 0 stands first */
 
 /* checkpoint.c */
 /* Asked before each entry is applied. True, once: it begins another large chunk, and a checkpoint is due before that. */
@@ -385,7 +435,8 @@ void snapshot_receive(struct group *g, uint8_t from, struct slice bytes);
 void snapshot_turn(struct group *g);
 void snapshot_close(struct group *g);
 bool snapshot_idle(const struct group *g);
-uint64_t snapshot_wanted_from(const struct group *g); /* the last entry in the oldest checkpoint on its way out; UINT64_MAX: none */
+uint64_t snapshot_wanted_from(
+    const struct group *g); /* the last entry in the oldest checkpoint on its way out; UINT64_MAX: none */
 void snapshot_logged(struct group *g,
                      uint64_t lsn); /* the log has the record "replaced by a snapshot" at this position */
 uint64_t snapshot_deadline_ms(const struct group *g); /* UINT64_MAX: nothing to do by time */

@@ -20,7 +20,7 @@ enum {
 static bool keeps_up(const struct group *g, const struct group_member *m)
 {
     return m->node != g->params.node && m->role == GROUP_VOTER && core_match_index(g->core, m->node) >= g->commit &&
-           g->params.io->connected(g->params.io->self, m->node);
+           g->params.io->connected(g->params.io->self, m->node) && !witness_is(g, m->node);
 }
 
 /* With the followers that come before this one there is a majority. */

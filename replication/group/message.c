@@ -2,12 +2,12 @@
 
 #include "base/mem.h"
 
-enum { MESSAGE_VERSION = 1, FLAG_DISRUPT = 1, FLAG_PRE_VOTE = 2, FLAG_GRANTED = 4, FLAG_IDLE = 8 };
+enum { MESSAGE_VERSION = 1, FLAG_DISRUPT = 1, FLAG_PRE_VOTE = 2, FLAG_GRANTED = 4, FLAG_IDLE = 8, FLAG_DEGRADED = 16 };
 
 void message_encode(const struct core_message *m, struct buf *b)
 {
     uint8_t flags = (m->disrupt_leader ? FLAG_DISRUPT : 0) | (m->pre_vote ? FLAG_PRE_VOTE : 0) |
-                    (m->granted ? FLAG_GRANTED : 0) | (m->idle ? FLAG_IDLE : 0);
+                    (m->granted ? FLAG_GRANTED : 0) | (m->idle ? FLAG_IDLE : 0) | (m->degraded ? FLAG_DEGRADED : 0);
     buf_put_u8(b, MESSAGE_VERSION);
     buf_put_u8(b, m->type);
     buf_put_u8(b, m->version);
@@ -108,6 +108,7 @@ bool message_decode(struct blob *blob, uint32_t offset, uint32_t size, struct co
     m->pre_vote = flags & FLAG_PRE_VOTE;
     m->granted = flags & FLAG_GRANTED;
     m->idle = flags & FLAG_IDLE;
+    m->degraded = flags & FLAG_DEGRADED;
     m->term = reader_le64(&r);
     if (decode_fields(&r, blob, m)) return true;
     message_close(m);

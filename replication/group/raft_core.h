@@ -35,9 +35,10 @@ struct core_message {
     uint64_t last_log_term;
     uint64_t candidate;
     uint64_t conf_index; /* install snapshot */
-    bool again; /* append entries to be sent: the peer has refused, it lacks what was sent before */
+    bool again;          /* append entries to be sent: the peer has refused, it lacks what was sent before */
     bool disrupt_leader, pre_vote, granted;
     bool idle; /* a heartbeat, or the answer to one: the next may take longer (timer.c); nothing that the core sees */
+    bool degraded; /* append entries: the group is degraded; a witness's vote: the candidate has missed entries */
     uint16_t features, capacity;
     struct slice conf; /* install snapshot: encoded configuration */
 };
@@ -119,6 +120,7 @@ uint8_t core_take_lost_data(struct raft_core *c);
 uint8_t core_leader(const struct raft_core *c);                           /* of the current term; 0: unknown (R8) */
 uint64_t core_match_index(const struct raft_core *c, uint8_t node);       /* leader only; 0 otherwise */
 bool core_configuration_is(const struct raft_core *c, struct slice conf); /* the one by which it counts majorities */
+uint64_t core_voters(const struct raft_core *c);                          /* of that one, a bit for each node */
 bool core_changing(const struct raft_core *c); /* a configuration is in the log and not known to be committed */
 
 /* The bytes of a configuration, as CHANGE entries and manifests carry them. */

@@ -77,3 +77,13 @@ bool core_configuration_is(const struct raft_core *c, struct slice bytes)
     raft_configuration_close(&conf);
     return same;
 }
+
+uint64_t core_voters(const struct raft_core *c)
+{
+    uint64_t voters = 0;
+    for (unsigned i = 0; i < c->raft.configuration.n; i++) {
+        const struct raft_server *server = &c->raft.configuration.servers[i];
+        if (server->role == RAFT_VOTER) voters |= UINT64_C(1) << (server->id & 63);
+    }
+    return voters;
+}

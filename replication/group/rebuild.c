@@ -91,6 +91,7 @@ static bool others_have_majority(const struct group *g, uint8_t node)
     for (uint32_t i = 0; i < g->member_count; i++) {
         const struct group_member *member = &g->members[i];
         voters += member->role == GROUP_VOTER;
+        working += member->node != node && witness_can_help(g, member);
         working += member->node != node && group_may_succeed(g, member) &&
                    core_match_index(g->core, member->node) + GROUP_ENTRIES_IN_FLIGHT_MAX >= core_last_index(g->core);
     }
@@ -143,7 +144,7 @@ void rebuild_serve(struct group *g, uint8_t from, struct reader *r)
     uint64_t committed_index = reader_varint(r);
     uint64_t committed_term = reader_varint(r);
     if (r->failed || g->params.rebuilds || !is_member(g, from)) return;
-    if (damage_is_here(g)) return;
+    if (damage_is_here(g) || witness_is(g, g->params.node)) return;
     learn_commit(g, sender_term, committed_index, committed_term);
     if (g->snapshot_index >= least_index) outgoing_offer_at_least(g, from, least_index);
     else if (g->applied >= least_index && g->now_ms >= g->checkpoint_again_ms) group_checkpoint(g);
@@ -173,6 +174,7 @@ static uint8_t next_source(struct group *g)
     if (hears_leader && ++d->requests % 4) return g->hint_leader;
     for (unsigned step = 0; step < 64; step++) {
         d->source = (d->source + 1) & 63;
+        if (witness_is(g, d->source)) continue;
         if (d->source && d->source != g->params.node && g->params.io->connected(g->params.io->self, d->source))
             return d->source;
     }

@@ -242,6 +242,7 @@ static uint8_t next_peer(const struct group *g, const struct repair *p)
         uint8_t node = g->members[i].node;
         if (node == g->params.node || p->asked >> (node & 63) & 1 || !g->params.io->connected(g->params.io->self, node))
             continue;
+        if (witness_is(g, node)) continue;
         if (!found || node == core_leader(g->core)) found = node;
     }
     return found;
@@ -316,6 +317,7 @@ void repair_receive_copies(struct group *g, uint8_t from, uint64_t id, struct re
 static bool is_damaged_on_all_peers(const struct group *g, const struct repair *p, uint64_t damaged_on)
 {
     for (uint32_t i = 0; i < g->member_count; i++) {
+        if (witness_is(g, g->members[i].node)) continue;
         uint64_t has_no_copy = damaged_on | (g->members[i].role == GROUP_STANDBY ? p->empty : 0);
         if (g->members[i].node != g->params.node && !(has_no_copy >> (g->members[i].node & 63) & 1)) return false;
     }

@@ -8,7 +8,7 @@
 static bool is_sending(const struct group *g)
 {
     for (unsigned i = 0; i < GROUP_MEMBERS_MAX; i++)
-        if (g->flows[i].term && g->flows[i].sent < g->flows[i].wanted) return true;
+        if (g->flows[i].term && g->flows[i].sent < g->flows[i].wanted && !witness_is(g, g->flows[i].node)) return true;
     return false;
 }
 

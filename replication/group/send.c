@@ -8,6 +8,11 @@ static struct group_io const *io(const struct group *g)
     return g->params.io;
 }
 
+bool send_reaches(const struct group *g, uint8_t node)
+{
+    return io(g)->connected(io(g)->self, node) && !witness_is_excluded(g, node);
+}
+
 static void send_head(struct group *g, uint8_t to, struct slice head)
 {
     io(g)->send(io(g)->self, g->params.id, to, GROUP_MESSAGE_RAFT, head, NULL, 0);
@@ -47,6 +52,8 @@ void send_plain(struct group *g, const struct core_message *m)
     struct buf head = {0};
     struct core_message marked = *m;
     marked.idle = timer_says_idle(g, m);
+    witness_mark_vote(g, &marked);
+    if (m->type == CORE_APPEND_ENTRIES) marked.degraded = g->degraded.is_reported;
     if (m->type == CORE_APPEND_ENTRIES) count_append(g, m);
     message_encode(&marked, &head);
     send_head(g, m->peer, buf_slice(&head));
@@ -90,7 +97,7 @@ static bool waits_for_vote(const struct group *g, const struct core_message *m)
 
 void send_core_message(struct group *g, const struct core_message *m)
 {
-    if (!io(g)->connected(io(g)->self, m->peer)) return; /* the next heartbeat repairs it */
+    if (!send_reaches(g, m->peer)) return; /* the next heartbeat repairs it */
     if (m->type == CORE_REQUEST_VOTE && change_below_floor(g)) return;
     if (m->type == CORE_INSTALL_SNAPSHOT) {
         snapshot_offer(g, m->peer);
@@ -105,6 +112,7 @@ void send_core_message(struct group *g, const struct core_message *m)
         struct core_message bare = *m; /* a leader has entries to send only when its vote was durable long since */
         bare.entry_count = 0;
         bare.entries = NULL;
+        witness_mark_vote(g, &bare);
         if (append) count_append(g, m);
         hold(g, &bare);
         return;
@@ -137,8 +145,7 @@ void push_commit(struct group *g)
         uint8_t peer = g->members[i].node;
         uint64_t match = peer == g->params.node ? 0 : core_match_index(g->core, peer);
         if (match < g->commit && stall_peer_is_suspect(g, peer) && flow_has_delivered(g, peer, g->commit)) match = g->commit;
-        if (match < g->commit || g->commit_told[peer & 63] >= g->commit || !io(g)->connected(io(g)->self, peer))
-            continue;
+        if (match < g->commit || g->commit_told[peer & 63] >= g->commit || !send_reaches(g, peer)) continue;
         uint64_t term = log_entry_term(g->params.log, g->params.id, match);
         if (!term) continue;
         struct core_message m = {.type = CORE_APPEND_ENTRIES,

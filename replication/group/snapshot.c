@@ -148,6 +148,7 @@ bool group_brings_up_replica(const struct group *g)
     for (uint32_t i = 0; g->leading && i < g->member_count; i++) {
         uint8_t node = g->members[i].node;
         if (node == g->params.node || !g->params.io->connected(g->params.io->self, node)) continue;
+        if (witness_is(g, node)) continue;
         if (core_match_index(g->core, node) + GROUP_ENTRIES_IN_FLIGHT_MAX < core_last_index(g->core)) return true;
     }
     return false;

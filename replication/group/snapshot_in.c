@@ -79,7 +79,7 @@ void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r
     struct incoming *in = &installs(g)->in;
     bool current = from == core_leader(g->core) && core_state(g->core) == CORE_FOLLOWER && !core_installing(g->core);
     if (g->params.rebuilds) current = rebuild_accepts_offer(g, index);
-    if (g->damage.is_broken) return;
+    if (g->damage.is_broken || witness_is(g, from)) return;
     if (r->failed || size > TRANSFER_MANIFEST_MAX || !current || g->now_ms < installs(g)->again_ms) return;
     if (!g->params.rebuilds && !snapshot_installing(g) && have_it(g, index, term)) {
         say_have_it(g, from, id, index, term);

@@ -22,7 +22,8 @@ static struct outgoing *outgoing_open(struct group *g, uint8_t node)
     for (unsigned i = 0; i < GROUP_MEMBERS_MAX; i++) {
         struct outgoing *o = &installs(g)->out[i];
         if (o->source) continue;
-        struct transfer_source *source = transfer_source_open(g->params.store);
+        struct transfer_source *source =
+            witness_lacks_state(g, node) ? witness_checkpoint(g) : transfer_source_open(g->params.store);
         if (!source) return NULL;
         struct store_manifest m;
         store_manifest(g->params.store, &m);

@@ -59,7 +59,7 @@ bool stall_peer_is_suspect(const struct group *g, uint8_t node)
  * waiting for a stalled leader on another. */
 static bool has_working_disk(const struct group *g, const struct group_member *member)
 {
-    return member->node != g->params.node && member->role == GROUP_VOTER &&
+    return member->node != g->params.node && member->role == GROUP_VOTER && !witness_is(g, member->node) &&
            g->now_ms >= g->stall.stalled_until_ms[member->node & 63] &&
            g->params.io->connected(g->params.io->self, member->node) &&
            core_match_index(g->core, member->node) >= g->stall.proof_index;
@@ -71,7 +71,7 @@ static bool others_have_majority(const struct group *g)
     uint32_t voters = 0, working = 0;
     for (uint32_t i = 0; i < g->member_count; i++) {
         voters += g->members[i].role == GROUP_VOTER;
-        working += has_working_disk(g, &g->members[i]);
+        working += has_working_disk(g, &g->members[i]) || witness_can_help(g, &g->members[i]);
     }
     return working > voters / 2;
 }

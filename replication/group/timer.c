@@ -53,7 +53,7 @@ uint64_t timer_deadline_ms(const struct group *g)
 /* A replica whose disk is stalled cannot store its vote, so its election would only disturb those of the others. */
 bool timer_is_held(const struct group *g)
 {
-    return change_below_floor(g) || g->damage.held_until_ms ||
+    return change_below_floor(g) || g->damage.held_until_ms || witness_is(g, g->params.node) ||
            (stall_is_stalled(g) && core_state(g->core) != CORE_LEADER);
 }
 
@@ -84,4 +84,9 @@ uint64_t group_heartbeat_due_ms(const struct group *g)
 {
     if (!g->heard_term || core_state(g->core) == CORE_LEADER) return 0;
     return g->heard_ms + (g->params.heartbeat_ms > GROUP_IDLE_MS ? g->params.heartbeat_ms : GROUP_IDLE_MS);
+}
+
+uint64_t group_leader_contact_ms(const struct group *g)
+{
+    return g->leading ? UINT64_MAX : g->heard_term ? g->heard_ms : 0;
 }

@@ -20,6 +20,7 @@ static void make_hello(struct links *l, struct buf *out)
         .level = l->params.level,
         .tls = l->params.tls_dialler != NULL,
         .joins = l->params.joins,
+        .witness = l->params.witness,
         .name = slice_str(l->node_name),
         .address = slice_str(l->listen_address),
     };

@@ -9,7 +9,7 @@
 
 static const uint8_t magic[4] = {'W', 'R', 'N', 'L'};
 
-enum { FLAG_TLS = 1, FLAG_JOINS = 2, FLAG_CLUSTER = 4 };
+enum { FLAG_TLS = 1, FLAG_JOINS = 2, FLAG_CLUSTER = 4, FLAG_WITNESS = 8 };
 
 void link_hello_encode(struct buf *out, const struct link_hello *h)
 {
@@ -19,7 +19,8 @@ void link_hello_encode(struct buf *out, const struct link_hello *h)
     buf_put(out, magic, sizeof magic);
     buf_put_le16(out, LINK_VERSION);
     buf_put_u8(out, h->node);
-    buf_put_u8(out, (h->tls ? FLAG_TLS : 0) | (h->joins ? FLAG_JOINS : 0) | (has_cluster ? FLAG_CLUSTER : 0));
+    buf_put_u8(out, (h->tls ? FLAG_TLS : 0) | (h->joins ? FLAG_JOINS : 0) | (has_cluster ? FLAG_CLUSTER : 0) |
+                        (h->witness ? FLAG_WITNESS : 0));
     buf_put_le16(out, h->shard);
     buf_put_le16(out, h->shard_count);
     buf_put_le32(out, h->epoch);
@@ -57,11 +58,13 @@ int link_hello_decode(struct slice payload, struct link_hello *h)
         h->cluster = reader_le64(&r);
         if (!h->generation && !h->cluster) return ERR_FORMAT;
     }
-    if (r.failed || reader_left(&r) || (flags & ~(FLAG_TLS | FLAG_JOINS | FLAG_CLUSTER))) return ERR_FORMAT;
+    if (r.failed || reader_left(&r) || (flags & ~(FLAG_TLS | FLAG_JOINS | FLAG_CLUSTER | FLAG_WITNESS)))
+        return ERR_FORMAT;
     if (h->name.size > LINK_NAME_MAX || h->address.size > LINK_NAME_MAX) return ERR_FORMAT;
     if (memchr(h->name.data, 0, h->name.size) || memchr(h->address.data, 0, h->address.size)) return ERR_FORMAT;
     h->tls = flags & FLAG_TLS;
     h->joins = flags & FLAG_JOINS;
+    h->witness = flags & FLAG_WITNESS;
     memcpy(h->nonce, nonce.data, LINK_NONCE_SIZE);
     memcpy(h->data_id, data_id.data, LINK_DATA_ID_SIZE);
     return 0;

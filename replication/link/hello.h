@@ -37,10 +37,11 @@ struct link_hello {
     struct slice name, address;
     bool joins;                         /* the sender has no cluster yet and asks to become a member */
     uint8_t data_id[LINK_DATA_ID_SIZE]; /* of its disk */
-    bool tls;         /* the sender's links are TLS: its bytes behind this hello are, and so must the answer be */
+    bool tls; /* the sender's links are TLS: its bytes behind this hello are, and so must the answer be */
     /* From feature level 7 on; 0 if the sender has none. */
     uint32_t generation; /* of its node ID */
     uint64_t cluster;
+    bool witness;     /* Versions below feature level 9 refuse such a hello, so they never count a witness as a copy. */
     uint16_t version; /* of the sender; filled also when it is not ours */
 };
 

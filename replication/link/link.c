@@ -106,6 +106,11 @@ void link_demand_level(struct links *l, uint16_t level)
     l->level = level;
 }
 
+bool link_peer_is_witness(const struct links *l, uint8_t node)
+{
+    return link_has_peer(l, node) && l->peers[node]->witness;
+}
+
 uint16_t link_peer_level(const struct links *l, uint8_t node)
 {
     return link_has_peer(l, node) ? l->peers[node]->level : 0;

@@ -38,14 +38,16 @@ struct link_params {
     struct uv_loop_s *loop;
     uint8_t node;
     uint32_t generation; /* of the node ID; 0 unless the cluster has assigned it */
-    uint32_t epoch; /* of this node's life; told to peers */
-    uint16_t shard, shard_count; /* of the line that these links are, and of this node; docs/internals/formats/link.md */
+    uint32_t epoch;      /* of this node's life; told to peers */
+    uint16_t shard,
+        shard_count; /* of the line that these links are, and of this node; docs/internals/formats/link.md */
     uint32_t group_count;
     const char *node_name;
     const char *listen_address; /* host:port told to peers ("call me here"); the port for shard s is the same: the
                                    handshake names the shard */
     const uint8_t *data_id;     /* of this node's disk, 16 bytes; NULL: none is told */
     uint16_t level;             /* what this program knows, told to peers */
+    bool witness;               /* node.witness */
     bool joins;                 /* this node asks to become a member */
     const uint8_t *secret;      /* may be empty when there are no peers */
     size_t secret_size;
@@ -103,6 +105,7 @@ bool link_has_peer(const struct links *links, uint8_t node);
 const char *link_peer_address(const struct links *links, uint8_t node);    /* "": not known */
 const uint8_t *link_peer_data_id(const struct links *links, uint8_t node); /* of the last hello; NULL: never seen */
 uint32_t link_peer_generation(const struct links *links, uint8_t node);    /* the latest that is known */
+bool link_peer_is_witness(const struct links *links, uint8_t node);        /* by its last hello */
 uint16_t link_peer_level(const struct links *links, uint8_t node);         /* of the last hello; 0: never seen */
 uint16_t link_peer_shards(const struct links *links, uint8_t node);        /* the same: how many the node has */
 /* A connection that a listener accepted and whose hello (already read and checked for form) names this shard: takes

@@ -91,9 +91,9 @@ struct link_large {
     struct list ways;      /* those with frames, in turn */
     uint64_t bytes;        /* of frames, not chosen yet */
     uint32_t free_slots;
-    uint64_t bulk_left; /* bytes of bulk frames that may be chosen ... */
-    uint64_t bulk_ms;   /* ... in this millisecond */
-    bool paused;        /* nothing can be chosen before the next */
+    uint64_t bulk_left;  /* bytes of bulk frames that may be chosen ... */
+    uint64_t bulk_ms;    /* ... in this millisecond */
+    bool paused;         /* nothing can be chosen before the next */
     struct link_out out; /* what is chosen */
 };
 
@@ -165,7 +165,8 @@ struct link_peer {
     socklen_t resolved_size;
     uint64_t probe_until_ms;
     uint32_t backoff_ms;
-    uint16_t level;            /* of its program */
+    uint16_t level; /* of its program */
+    bool witness;
     uint16_t shards;           /* that it has */
     char noted[ERR_TEXT_SIZE]; /* the last words about it */
     unsigned noted_ticks;
@@ -175,8 +176,8 @@ struct link_peer {
 struct links {
     struct link_params params;
     struct link_data_ids known; /* see link_know_data_ids() */
-    bool open;      /* see link_set_open() */
-    uint16_t level; /* see link_demand_level() */
+    bool open;                  /* see link_set_open() */
+    uint16_t level;             /* see link_demand_level() */
     uint8_t data_id[LINK_DATA_ID_SIZE], life[LINK_LIFE_SIZE];
     char *node_name, *listen_address;
     struct buf secret;
@@ -235,8 +236,8 @@ void link_large_put(struct link_large *l, uint64_t way, uint64_t after, uint8_t 
 void link_large_stage(struct link_large *l, uint64_t small_done, size_t limit);
 
 /* lanes.c: what is written next */
-void link_lanes_begin(struct link_conn *c);       /* a flush */
-bool link_lanes_ready(const struct link_conn *c); /* something may be written now */
+void link_lanes_begin(struct link_conn *c);           /* a flush */
+bool link_lanes_ready(const struct link_conn *c);     /* something may be written now */
 uint64_t link_lanes_bytes(const struct link_conn *c); /* waiting in all */
 void link_lanes_choose(struct link_conn *c, struct iovec *iovecs, struct link_write *w);
 void link_lanes_written(struct link_write *w, size_t bytes);

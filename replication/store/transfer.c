@@ -46,6 +46,20 @@ struct transfer_source *transfer_source_open(struct store *store)
     return s;
 }
 
+struct transfer_source *transfer_source_open_empty(struct store *store, struct slice machine)
+{
+    if (!store->manifest_bytes.size) return NULL;
+    struct transfer_source *s = mem_zalloc(sizeof *s);
+    struct manifest empty = store->manifest;
+    empty.segment_count = empty.run_count = 0;
+    empty.segments = empty.runs = (struct slice){0};
+    empty.machine = machine;
+    s->store = store;
+    manifest_encode(&empty, &s->manifest);
+    CHECK(manifest_decode(buf_slice(&s->manifest), &s->head, NULL) == 0);
+    return s;
+}
+
 static struct run *named_run(const struct transfer_source *s, uint32_t place)
 {
     struct run *r = map_u64_get(&s->store->runs.by_number, manifest_run(&s->head, place).number);

@@ -26,6 +26,8 @@ struct transfer_source *transfer_source_open(struct store *store);
 /* Keeps the stream segments until the close too. Call it before the machine can have dropped one: from the callback of the
  * checkpoint that named them. */
 void transfer_source_keep_runs(struct transfer_source *s);
+/* Opens a checkpoint with the same entry and configuration, but with no files and with `machine` as its state. */
+struct transfer_source *transfer_source_open_empty(struct store *store, struct slice machine);
 struct slice transfer_source_manifest(const struct transfer_source *s);
 /* `done` runs later, once, with a reference to the bytes, or NULL and why. ERR_NOT_FOUND: that run was dropped
  * meanwhile, and the range is to be sent without bytes. */

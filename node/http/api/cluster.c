@@ -29,10 +29,11 @@ static json_t *member_json(struct shard *s, uint8_t node)
         replicas += p->count && memchr(p->nodes, node, p->count);
         first += p->count && p->nodes[0] == node;
     }
-    return json_pack("{s:i, s:o, s:s, s:s, s:s, s:i, s:s, s:b, s:i, s:i}", "id", node, "name",
+    return json_pack("{s:i, s:o, s:s, s:s, s:s, s:i, s:s, s:b, s:i, s:i, s:b}", "id", node, "name",
                      json_slice(slice_str(*m->name ? m->name : shard_node_name(s, node))), "address", m->address,
                      "zone", m->zone, "tags", m->tags, "level", m->level, "state", states[m->state], "running",
-                     shard_peer_connected(s, node), "replicas", replicas, "preferred_leader_of", first);
+                     shard_peer_connected(s, node), "replicas", replicas, "preferred_leader_of", first, "witness",
+                     broker_is_witness(shard_broker(s), node));
 }
 
 /* Only the leader of the meta group knows what has still to move: both are null elsewhere. */
