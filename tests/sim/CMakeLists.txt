@@ -3,7 +3,8 @@ add_library(sim_disk STATIC disk.c)
 target_link_libraries(sim_disk base replication_sys)
 
 add_library(sim_cluster OBJECT world.c node.c shards.c data.c watch.c net.c client.c log_client.c log_book.c kinds.c ledger.c agreement.c leaders.c traps.c planted.c filling.c fleeting.c controlled.c upgrade.c
-    swarm/command.c swarm/cluster.c swarm/plan.c swarm/faults.c swarm/bit_flips.c swarm/wipes.c swarm/health.c swarm/history.c)
+    swarm/command.c swarm/cluster.c swarm/plan.c swarm/faults.c swarm/bit_flips.c swarm/wipes.c swarm/health.c swarm/history.c
+    swarm/witness.c swarm/zones.c)
 target_link_libraries(sim_cluster sim_disk node_stream node_engine replication_link node_session node_amqp node_meta node_queue replication_group replication_cluster router base)
 
 add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swarm/publisher.c swarm/consumer.c
@@ -27,9 +28,10 @@ endforeach()
 
 add_test(NAME sim/swarm-short COMMAND warren-sim --swarm --seeds 1-100)
 add_test(NAME sim/swarm COMMAND warren-sim --swarm --seeds 101-200)
+add_test(NAME sim/witness COMMAND warren-sim --swarm --witness --seeds 201-280)
 add_test(NAME sim/wipes COMMAND warren-sim --swarm --seeds 1-8 --wipes 20)
 add_test(NAME sim/wipes-1000 COMMAND warren-sim --swarm --seeds 6-6 --wipes 1000)
-set_tests_properties(sim/wipes sim/wipes-1000 PROPERTIES LABELS sim TIMEOUT 900)
+set_tests_properties(sim/witness sim/wipes sim/wipes-1000 PROPERTIES LABELS sim TIMEOUT 900)
 add_test(NAME sim/links-short COMMAND warren-link-sim --seeds 1-40)
 add_test(NAME sim/links COMMAND warren-link-sim --seeds 41-100)
 add_test(NAME sim/pair COMMAND warren-pair-sim --seeds 1-25)

@@ -20,7 +20,7 @@ void controlled_params(struct sim_node *n, struct engine_params *params)
     if (!upgrade_tells_levels(n->w)) return;
     n->membership = (struct membership_params){.name = n->name,
                                                .address = n->name,
-                                               .zone = n->id % 2 ? "left" : "right",
+                                               .zone = n->zone ? n->zone : n->id % 2 ? "left" : "right",
                                                .tags = "",
                                                .placement_tag = "",
                                                .data_id = n->data_id,

@@ -26,13 +26,13 @@ bool node_alive(const struct sim_node *n)
 bool node_serves(const struct sim_node *n)
 {
     const struct group *meta = node_alive(n) ? node_group(n, 0) : NULL;
-    return meta && group_has_voter(meta, n->member) &&
+    return meta && !n->witness && group_has_voter(meta, n->member) &&
            topology_member(node_topology(n), n->member)->history.generation == n->generation;
 }
 
 bool node_site_serves(const struct sim_node *n)
 {
-    return node_alive(n) && !site_refuses_clients(node_topology(n), n->member, n->shards[0].epoch);
+    return node_alive(n) && !n->witness && !site_refuses_clients(node_topology(n), n->member, n->shards[0].epoch);
 }
 
 /* --- what an engine asks of the world --- */
@@ -393,6 +393,7 @@ static void create_engine(struct sim_shard *s)
         .foreground = w->options.seed % 2 ? &n->foreground : NULL,
         .data_dir = "",
         .has_peers = w->node_count > 1,
+        .witness = n->witness,
         .node = n->member,
         .epoch = n->epoch,
         .shard = s->id,
@@ -456,7 +457,7 @@ void sim_node_start(struct sim_node *n)
     n->epoch++;
     n->w->lives++;
     memcpy(n->life, &n->w->lives, sizeof n->life);
-    n->stop_wanted = false;
+    n->stop_wanted = n->logs_degraded = false;
     set_clocks(n->w);
     n->started_ms = n->w->now_ms;
     planted_in_disk(n);
@@ -516,6 +517,7 @@ void node_destroy(struct sim_node *n)
 void node_up(struct sim_node *n, uint32_t line, uint8_t peer)
 {
     const struct sim_node *other = n->w->nodes[peer];
+    engine_node_role(n->shards[line % n->shard_count].engine, other->member, other->witness);
     engine_node_up(n->shards[line % n->shard_count].engine, other->member,
                    other->shards[line % other->shard_count].epoch);
 }
@@ -573,6 +575,7 @@ void node_tick(struct sim_node *n)
     for (uint16_t i = 0; i < count && node_alive(n); i++) {
         struct sim_shard *s = &n->shards[(first + i) % count];
         run_jobs(s);
+        if (n->w->swarm) swarm_note_stored(n->w->swarm, n);
         if (!n->stop_wanted) engine_turn(s->engine);
     }
     if (!n->running || !n->stop_wanted) return;

@@ -59,10 +59,10 @@ struct swarm;
 struct sim_bugs {
     bool confirm_before_sync, skip_sync, drop_acks, skip_resend, send_before_vote, trust_cache;
     bool forget_log, accept_copies, wall_clock, slow_heartbeats;
-    bool flood;            /* ports and deliveries do not look at what links can take */
+    bool flood;                             /* ports and deliveries do not look at what links can take */
     bool forget_references, skip_on_return; /* publishers' and readers' of logs */
-    unsigned repair_off;   /* 1..13; 0: none */
-    unsigned ignored_kind; /* what this kind of queue asks for is not heard; 0: none */
+    unsigned repair_off;                    /* 1..13; 0: none */
+    unsigned ignored_kind;                  /* what this kind of queue asks for is not heard; 0: none */
 };
 
 /* Courses of events that lead to where a fault of the Raft library waits: traps.c. */
@@ -70,24 +70,25 @@ enum sim_trap { TRAP_NONE, TRAP_LOST_ANSWERS, TRAP_OLD_DISK, TRAP_OLD_TERM };
 
 struct sim_options {
     uint64_t seed;
-    uint64_t run_ms;    /* of faults; then everything heals */
-    uint64_t settle_ms; /* patience afterwards */
-    bool swarm;         /* the seed draws features and faults (swarm/); the options up to `trap` are not used */
-    bool calm;          /* no faults at all */
-    bool membership;    /* replicas come and go, too */
-    bool replicas;      /* ... as the product's controller wants it: controlled.c */
-    bool features;      /* queues of all kinds, and policies that change */
-    bool logs;          /* log queues: log_client.c */
-    bool full_disks;    /* they fill, and consumers make room: filling.c */
-    bool slow_disks;    /* one write in twenty is slow */
-    bool bad_syncs;     /* syncs of other files than the log fail often */
-    bool slow_lines;    /* some messages keep a slow line busy for longer than an election takes */
-    uint16_t shards;    /* of each node; 0: as each has chosen at its start */
-    bool pressure;      /* slow links, and clients that have more under way than these hold */
-    enum sim_trap trap; /* instead of faults by chance */
+    uint64_t run_ms;        /* of faults; then everything heals */
+    uint64_t settle_ms;     /* patience afterwards */
+    bool swarm;             /* the seed draws features and faults (swarm/); the options up to `trap` are not used */
+    bool calm;              /* no faults at all */
+    bool membership;        /* replicas come and go, too */
+    bool replicas;          /* ... as the product's controller wants it: controlled.c */
+    bool features;          /* queues of all kinds, and policies that change */
+    bool logs;              /* log queues: log_client.c */
+    bool full_disks;        /* they fill, and consumers make room: filling.c */
+    bool slow_disks;        /* one write in twenty is slow */
+    bool bad_syncs;         /* syncs of other files than the log fail often */
+    bool slow_lines;        /* some messages keep a slow line busy for longer than an election takes */
+    uint16_t shards;        /* of each node; 0: as each has chosen at its start */
+    bool pressure;          /* slow links, and clients that have more under way than these hold */
+    enum sim_trap trap;     /* instead of faults by chance */
     unsigned verbose;       /* how often -v was given */
     bool soon_disconnected; /* by world_run(): every second seed */
     unsigned wipes;         /* with `swarm`: the load lasts until so many wiped nodes have rejoined */
+    bool witness;           /* with `swarm`: every seed has zones, and most have a witness */
     struct sim_bugs bugs;
 };
 
@@ -136,6 +137,7 @@ struct sim_group {
     struct sim_node *node;
     uint32_t id;
     struct machine inner;
+    uint64_t stored_term, stored_index; /* the newest entry that has been on this node's disk (swarm/witness.c) */
 };
 void watch_machine(struct sim_group *g, struct machine *machine); /* of a group that is about to open */
 bool node_has_lost_state(const struct sim_node *n, uint32_t group);
@@ -162,6 +164,9 @@ struct sim_node {
     uint32_t generation;
     const struct group_floor *floors;
     const char *name; /* also its address */
+    const char *zone; /* NULL: odd and even nodes form two zones */
+    bool witness;
+    bool logs_degraded; /* This process has logged the start of degraded mode, and not its end. */
     struct placement founding;
     bool running;
     bool ghost; /* crashed: what it still does has no effect */
@@ -176,8 +181,8 @@ struct sim_node {
     struct disk *disk;
     uint64_t disk_bytes; /* 0: without end */
     uint64_t reserve_bytes, look_at_ms, low_told_ms;
-    uint64_t answered_when_full; /* world.answered_bytes, when another program took the disk */
-    uint64_t log_had_room_ms;    /* when no log of it was last seen waiting */
+    uint64_t answered_when_full;  /* world.answered_bytes, when another program took the disk */
+    uint64_t log_had_room_ms;     /* when no log of it was last seen waiting */
     struct disk_room_answer room; /* at the last look */
     uint8_t life[LINK_LIFE_SIZE]; /* of this process */
     struct disk *copy;            /* of some starts ago; or NULL */
@@ -185,10 +190,10 @@ struct sim_node {
     bool is_copy;                 /* `disk` is the copy */
     uint32_t copy_epoch, whole_epoch;
     uint8_t data_id[16];
-    uint16_t level;      /* that its program knows */
+    uint16_t level;                   /* that its program knows */
     uint64_t replace_failed_after_ms; /* as cluster.replace_failed_after_ms */
     bool removed;                     /* The cluster has replaced this node, so it stays down. */
-    uint64_t upgrade_ms; /* when it gets today's program, if it begins with an older one */
+    uint64_t upgrade_ms;              /* when it gets today's program, if it begins with an older one */
     struct membership_params membership;
     struct layout layout;
     uint16_t shard_count;
@@ -204,8 +209,8 @@ void node_die(struct sim_node *n, enum death how);
 void node_tick(struct sim_node *n);
 void node_clock_jumps(struct sim_node *n); /* an hour, or back */
 uint64_t node_clock_ms(const struct sim_node *n);
-bool node_alive(const struct sim_node *n); /* runs and is not paused */
-bool node_serves(const struct sim_node *n); /* It runs, and would accept clients. */
+bool node_alive(const struct sim_node *n);       /* runs and is not paused */
+bool node_serves(const struct sim_node *n);      /* It runs, and would accept clients. */
 bool node_site_serves(const struct sim_node *n); /* It is alive, and its part in disaster recovery allows clients. */
 void node_up(struct sim_node *n, uint32_t line, uint8_t peer);
 void node_down(struct sim_node *n, uint32_t line, uint8_t peer, bool dead);
@@ -253,7 +258,8 @@ enum sim_kind {
 enum {
     KIND_RETRY_MIN_MS = 200,
     KIND_TIMEOUT_MS = 1000,
-    KIND_SLACK_MS = 1500, /* a write may be slow: in a calm cluster everything that is due has happened after this ... */
+    KIND_SLACK_MS =
+        1500, /* a write may be slow: in a calm cluster everything that is due has happened after this ... */
     KIND_COMES_MS = 2800, /* ... and what was confirmed has come after this, as two reads before it may be slow, too */
 };
 #define KIND_DELAYED_EXCHANGE "late"
@@ -303,9 +309,9 @@ struct course_client *course_client_create(struct world *w, unsigned number);
 void course_client_destroy(struct course_client *c);
 void course_client_tick(struct course_client *c);
 void course_client_turn_end(struct course_client *c, const struct sim_shard *s); /* if it is connected there */
-void course_client_node_gone(struct course_client *c, uint8_t node); /* its connection breaks */
-bool course_client_content(const struct course_client *c);           /* nothing is open or unconfirmed */
-void course_client_finish(struct course_client *c);                  /* publishes nothing new from here */
+void course_client_node_gone(struct course_client *c, uint8_t node);             /* its connection breaks */
+bool course_client_content(const struct course_client *c);                       /* nothing is open or unconfirmed */
+void course_client_finish(struct course_client *c);                              /* publishes nothing new from here */
 
 /* --- log_client.c --- */
 struct log_client;
@@ -379,7 +385,8 @@ int trap_of_word(const char *word); /* as in --trap WORD; 0: there is none */
 const char *trap_word(enum sim_trap trap);
 void trap_tick(struct world *w);
 void trap_note(struct world *w, uint8_t node, const char *line);
-bool trap_may_end(const struct world *w); /* not while a node with an old disk waits until the others have what it forgot */
+bool trap_may_end(
+    const struct world *w);     /* not while a node with an old disk waits until the others have what it forgot */
 void trap_end(struct world *w); /* who is down starts */
 
 /* --- planted.c --- */
@@ -390,8 +397,8 @@ bool planted_skips(struct sim_shard *s, uint8_t type, struct slice head, const s
 /* --- filling.c --- */
 void filling_setup(struct world *w);
 void filling_turn(struct sim_shard *s);
-void filling_release(struct sim_node *n); /* the reserve goes */
-void filling_no_room(struct sim_node *n); /* a log finds none */
+void filling_release(struct sim_node *n);   /* the reserve goes */
+void filling_no_room(struct sim_node *n);   /* a log finds none */
 bool filling_blocks(const struct world *w); /* publishers wait */
 void filling_tick(struct world *w);
 void filling_fates(struct world *w);
@@ -419,9 +426,9 @@ struct site_hooks {
 /* --- world.c --- */
 struct world {
     struct sim_options options;
-    struct swarm *swarm; /* NULL without --swarm */
+    struct swarm *swarm;                 /* NULL without --swarm */
     const struct site_hooks *site_hooks; /* NULL outside the pair simulator */
-    char label[4];       /* begins each line of its trace, where a run has several worlds */
+    char label[4];                       /* begins each line of its trace, where a run has several worlds */
     struct random random;
     uint64_t now_ms;
     struct sim_node *nodes[SIM_NODES_MAX + 1];
@@ -454,7 +461,8 @@ struct world {
     uint8_t touched; /* the node that runs on an older copy of its disk; 0: none. Nothing else happens meanwhile */
     uint64_t lives;
     uint64_t groups_from_ms; /* what is published from here on belongs to its message group */
-    uint64_t others_stay_from_ms; /* what other programs take of disks they keep from here on until queues are drained */
+    uint64_t
+        others_stay_from_ms; /* what other programs take of disks they keep from here on until queues are drained */
     uint64_t published_bytes, answered_bytes; /* of all publishers */
     bool failed;
     char why[512];
@@ -467,7 +475,8 @@ uint8_t world_leader_of(const struct world *w, uint32_t group, struct group_stat
 uint8_t world_node_of_member(const struct world *w, uint8_t member);
 struct session_settings world_session_settings(void);
 void world_heal(struct world *w);
-void world_fill_disk(struct world *w, uint8_t node, uint64_t left, uint64_t for_ms); /* nothing may grow beyond `left` */
+void world_fill_disk(struct world *w, uint8_t node, uint64_t left,
+                     uint64_t for_ms); /* nothing may grow beyond `left` */
 /* True: all promises were kept; else w->why says which was not. */
 bool world_run(const struct sim_options *options, char *why, size_t why_size);
 void world_fail(struct world *w, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -1,6 +1,7 @@
 /* The machines of a node's groups under watch: after each entry their invariants hold, and all replicas agree. */
 #include "replication/group/group_internal.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/swarm/hooks.h"
 
 static void tell_applied(const struct sim_group *g, const struct entry *e)
 {
@@ -28,6 +29,7 @@ static void watched_apply(void *self, const struct entry *e, struct effects *eff
     struct err err;
     if (node_has_lost_state(g->node, g->id)) return;
     tell_applied(g, e);
+    if (g->node->w->swarm) swarm_check_copies(g->node->w->swarm, g, e, effects != NULL);
     if (!g->inner.ops->check(g->inner.self, &err))
         world_fail(g->node->w, "node %u group %u after entry %llu: %s", g->node->id, g->id,
                    (unsigned long long)e->index, err.text);

@@ -13,6 +13,7 @@ void swarm_engine_params(const struct swarm *s, struct engine_params *params)
     params->disconnected_timeout_ms = b->disconnected_timeout_ms;
     params->standby_wal_bytes = b->standby_wal_bytes;
     params->standby_staged_bytes = b->standby_staged_bytes;
+    params->forbids_degraded = s->plan.forbids_degraded;
     params->queue_bounds = &s->queue_bounds;
     /* Several passes fit into a run. With the smaller steps, records and batches span more than one. */
     params->scrub.interval_ms = 1000 + s->plan.seed % 5 * 500;
@@ -31,6 +32,7 @@ void swarm_group_params(const struct swarm *s, struct group_params *params)
 /* Replicas never differ, and nobody finds damage unless bits have flipped. */
 void swarm_note(struct swarm *s, uint8_t node, const char *line)
 {
+    witness_note_line(s, s->w->nodes[node], line);
     bool is_false_damage = strstr(line, "file_damaged") && !s->plan.faults[FAULT_BIT_FLIP];
     if (is_false_damage || strstr(line, "state_differs"))
         world_fail(s->w, "node %u raises a false alarm: %s", node, line);
@@ -63,6 +65,8 @@ static void create_cluster(struct swarm *s)
         w->nodes[node] = node_create(w, node);
         w->nodes[node]->data_id[1] = plan->site;
         w->nodes[node]->level = (uint16_t)(LEVEL_NOW - plan->levels_behind);
+        w->nodes[node]->witness = node == plan->witness;
+        if (plan->zones) w->nodes[node]->zone = plan_zone_name(plan_zone_of(plan, node));
         w->nodes[node]->upgrade_ms = NEVER;
         w->nodes[node]->replace_failed_after_ms = plan->replace_failed_after_ms;
         w->nodes[node]->checkpoint_ms = plan->bounds.checkpoint_ms;

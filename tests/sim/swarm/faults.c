@@ -91,6 +91,16 @@ static void crash(struct faults *f, struct sim_node *n, enum death how)
         n->start_at_ms += random_below(f->s->random, LONG_FAILURE_MS);
 }
 
+static void lose_zone(struct faults *f, unsigned zone)
+{
+    uint64_t outage_ms = (uint64_t)DRAW(f->s->random, 0, 1000, 3000);
+    FOR_NODES(n, f) {
+        if (plan_zone_of(&f->s->plan, n->id) != zone) continue;
+        crash(f, n, DEATH_OF_MACHINE);
+        n->start_at_ms += outage_ms;
+    }
+}
+
 /* As in node/shard, a removed node that is running stays for a while, until the meta group no longer needs its vote. */
 static bool stays_to_vote(struct faults *f, const struct sim_node *n)
 {
@@ -103,10 +113,10 @@ static bool stays_to_vote(struct faults *f, const struct sim_node *n)
 /* Real nodes refuse the connections of a node that was removed. */
 static void stop_removed_nodes(struct faults *f)
 {
-    FOR_NODES(witness, f)
+    FOR_NODES(observer, f)
         FOR_NODES(n, f) {
-            if (!witness->running || wipes_node_waits(f->s->wipes, n)) continue;
-            const struct member *m = topology_member(node_topology(witness), n->member);
+            if (!observer->running || wipes_node_waits(f->s->wipes, n)) continue;
+            const struct member *m = topology_member(node_topology(observer), n->member);
             bool is_gone = m->state == MEMBER_GONE && m->history.generation == n->generation;
             bool id_is_reused = f->nodes[n->id].removed_ms && m->history.generation > n->generation;
             if (!id_is_reused && (!is_gone || stays_to_vote(f, n))) continue;
@@ -372,6 +382,16 @@ void faults_inject(struct faults *f, enum fault fault)
     case FAULT_BIT_FLIP:
         flip_bits(f, n);
         break;
+    case FAULT_ZONE_LOSS:
+        lose_zone(f, plan_zone_of(&f->s->plan, n->id));
+        break;
+    case FAULT_ZONE_PARTITION:
+        zones_partition(f->s, plan_zone_of(&f->s->plan, n->id), plan_zone_of(&f->s->plan, other->id));
+        f->heal_ms = draw_end_ms(f) + (uint64_t)DRAW(f->s->random, 0, 3000);
+        break;
+    case FAULT_LEADER_PREFERENCE:
+        zones_prefer_leaders(f->s, n);
+        break;
     case FAULT_WRONG_CLOCK_AT_START:
     case FAULT_WIPE:
     case FAULT_COUNT:
@@ -383,8 +403,9 @@ static void inject_any(struct faults *f)
 {
     unsigned count = 0;
     enum fault drawn[FAULT_COUNT];
-    for (enum fault fault = 0; fault < FAULT_WIPE; fault++)
-        if (f->s->plan.faults[fault] && fault != FAULT_WRONG_CLOCK_AT_START) drawn[count++] = fault;
+    for (enum fault fault = 0; fault < FAULT_COUNT; fault++)
+        if (f->s->plan.faults[fault] && fault != FAULT_WRONG_CLOCK_AT_START && fault != FAULT_WIPE)
+            drawn[count++] = fault;
     if (f->s->plan.replace_failed_after_ms && !f->s->plan.faults[FAULT_KILL]) drawn[count++] = FAULT_KILL;
     f->next_ms = swarm_soon_ms(f->s, random_percent(f->s->random, 30) ? 200 : f->s->plan.fault_gap_ms);
     if (count) faults_inject(f, drawn[random_below(f->s->random, count)]);

@@ -57,7 +57,8 @@ static uint64_t chunks_waiting_at(const struct sim_node *n)
     for (uint16_t shard = 0; n->running && shard < n->shard_count; shard++) {
         const struct broker *b = engine_broker(n->shards[shard].engine);
         for (uint32_t group = 1; group < b->params.group_count; group++)
-            if (b->hosts[group]) LIST_FOR(&b->hosts[group]->waiting, link) count++;
+            if (b->hosts[group])
+                LIST_FOR(&b->hosts[group]->waiting, link) count++;
     }
     return count;
 }
@@ -127,6 +128,7 @@ const char *health_unfinished(const struct swarm *s)
     if (!wipes_are_repaired(s->wipes)) return "a wiped node does not get all its replicas back";
     if (!s->history.healthy) return "the cluster does not become healthy";
     if (s->phase == PHASE_SETUP) return NULL;
+    if (witness_is_degraded(s)) return "degraded mode does not end";
     if (health_replica_lags(s)) return "a replica does not catch up";
     if (health_read_has_failed(s)) return "a read fails again and again";
     if (!faults_are_over(s->faults) || cluster_level(s) != LEVEL_NOW) return "the feature level does not rise";

@@ -19,6 +19,10 @@ void swarm_print_plan(const struct sim_options *options);
 void swarm_engine_params(const struct swarm *s, struct engine_params *params);
 void swarm_group_params(const struct swarm *s, struct group_params *params);
 void swarm_note(struct swarm *s, uint8_t node, const char *line); /* A node has logged this line. */
+/* Records which entries the node has on its disk. Call it after its disk has finished work. */
+void swarm_note_stored(struct swarm *s, struct sim_node *n);
+/* A replica has applied an entry. If it `confirms` the entry's commands, enough disks must hold the entry. */
+void swarm_check_copies(struct swarm *s, const struct sim_group *g, const struct entry *e, bool confirms);
 void swarm_turn_end(struct swarm *s, const struct sim_shard *shard);
 void swarm_node_gone(struct swarm *s, uint8_t node);
 /* A node that stops gracefully closes its shovels and federation links first. Returns true once they are closed. */

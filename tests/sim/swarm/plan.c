@@ -66,6 +66,9 @@ static const char *const fault_names[FAULT_COUNT] = {
     [FAULT_REPLICA_MOVE] = "replica-move",
     [FAULT_BIT_FLIP] = "bit-flip",
     [FAULT_WIPE] = "wipe",
+    [FAULT_ZONE_LOSS] = "zone-loss",
+    [FAULT_ZONE_PARTITION] = "zone-partition",
+    [FAULT_LEADER_PREFERENCE] = "leader-preference",
 };
 
 #define BIT(number) (UINT64_C(1) << (number))
@@ -310,6 +313,33 @@ void plan_draw(struct plan *plan, uint64_t seed)
     if (plan->faults[FAULT_WIPE]) plan->node_id_max = (unsigned)DRAW(&random, 0, 2 * plan->nodes, 2 * plan->nodes);
 }
 
+void plan_draw_zones(struct plan *plan, unsigned percent)
+{
+    struct random random = {random_u64(&(struct random){plan->seed ^ 0x5a5a5a5a})};
+    if (!random_percent(&random, percent)) return;
+    plan->zones = true;
+    if (plan->nodes < PLAN_ZONES) plan->nodes = PLAN_ZONES;
+    plan->replicas = (unsigned)DRAW(&random, 3, plan->nodes);
+    for (int f = FAULT_WIPE + 1; f < FAULT_COUNT; f++) plan->faults[f] = random_percent(&random, 50);
+    if (random_percent(&random, 20)) return;
+    plan->witness = 1 + (unsigned)random_below(&random, plan->nodes);
+    plan->levels_behind = 0;
+    /* docs/operate/witness.md: a server cannot be replaced while degraded mode is forbidden. */
+    plan->forbids_degraded = !plan->faults[FAULT_WIPE] && random_percent(&random, 15);
+}
+
+unsigned plan_zone_of(const struct plan *plan, unsigned node)
+{
+    if (!plan->witness) return node % PLAN_ZONES;
+    return node == plan->witness ? PLAN_WITNESS_ZONE : (node - (node > plan->witness)) % 2;
+}
+
+const char *plan_zone_name(unsigned zone)
+{
+    static const char *const names[PLAN_ZONES] = {"east", "west", "north"};
+    return names[zone];
+}
+
 void plan_for_many_wipes(struct plan *plan)
 {
     static const enum fault without[] = {FAULT_REPLICA_MOVE, FAULT_LONG_OUTAGE, FAULT_WRONG_CLOCK,
@@ -368,6 +398,7 @@ static void print_queue(const struct plan *plan, unsigned queue, FILE *out)
 void plan_print(const struct plan *plan, FILE *out)
 {
     const struct bounds_plan *b = &plan->bounds;
+    if (plan->zones) fprintf(out, "  zones: witness=%u forbids-degraded=%d\n", plan->witness, plan->forbids_degraded);
     if (plan->node_id_max) fprintf(out, "  node IDs up to %u\n", plan->node_id_max);
     fprintf(out, "  cluster: nodes=%u replicas=%u groups=%u shards=%u levels-behind=%u replace-failed-after=%u\n",
             plan->nodes, plan->replicas, plan->groups, plan->shards, plan->levels_behind,

@@ -18,6 +18,8 @@ enum {
     PLAN_PUBLISHERS_MAX = 4,
     PLAN_CONSUMERS_PER_QUEUE_MAX = 2,
     PLAN_PRIORITIES = 3,
+    PLAN_ZONES = 3,
+    PLAN_WITNESS_ZONE = 2,
     PLAN_FLOOD = 7500,     /* a burst that fills enough pages of a queue for some to leave memory */
     PLAN_LONG_MS = 600000, /* a TTL, lease or retention that only a long outage outlasts */
 };
@@ -81,7 +83,10 @@ enum fault {
     FAULT_LEADER_TRANSFER,
     FAULT_REPLICA_MOVE,
     FAULT_BIT_FLIP,
-    FAULT_WIPE, /* It stays the last, because it is drawn separately. */
+    FAULT_WIPE, /* From here on, the faults are drawn separately. */
+    FAULT_ZONE_LOSS,
+    FAULT_ZONE_PARTITION,
+    FAULT_LEADER_PREFERENCE,
     FAULT_COUNT
 };
 
@@ -120,7 +125,7 @@ struct bounds_plan {
     uint32_t piece_bytes, trailing_entries, idle_after_ms, disconnected_timeout_ms, publish_timeout_ms;
     uint32_t checkpoint_ms; /* a slow checkpoint meets more changes while it is under way */
     uint64_t standby_wal_bytes, standby_staged_bytes;
-    uint32_t table_size;    /* windows and tables of the queue machine */
+    uint32_t table_size; /* windows and tables of the queue machine */
 };
 
 /* Most seeds make a few related features and faults likely. Everything else is still drawn as usual. */
@@ -131,10 +136,13 @@ struct plan {
     enum focus focus;
     bool uses[FEATURE_COUNT], faults[FAULT_COUNT];
     unsigned nodes, replicas, groups;
-    unsigned shards;        /* 0: each node chooses at every start */
+    bool zones;       /* The nodes are spread over PLAN_ZONES zones. */
+    unsigned witness; /* the node that is the witness, or 0 */
+    bool forbids_degraded;
+    unsigned shards;                  /* 0: each node chooses at every start */
     unsigned replace_failed_after_ms; /* as cluster.replace_failed_after_ms */
-    unsigned node_id_max;   /* If it is not 0, node IDs are reused soon. */
-    unsigned levels_behind; /* the nodes begin so many feature levels back and are upgraded during the run */
+    unsigned node_id_max;             /* If it is not 0, node IDs are reused soon. */
+    unsigned levels_behind;           /* the nodes begin so many feature levels back and are upgraded during the run */
     unsigned vhosts, queue_count, publishers;
     struct queue_plan queues[PLAN_QUEUES_MAX];
     unsigned fanout[PLAN_VHOSTS_MAX]; /* one bit for each queue behind the vhost's fanout-like exchanges */
@@ -150,6 +158,10 @@ struct plan {
 /* Changes the plan for a long run with one wipe after another. */
 void plan_for_many_wipes(struct plan *plan);
 void plan_draw(struct plan *plan, uint64_t seed);
+/* With a chance of `percent`, spreads the cluster over zones, and usually makes one node the witness. */
+void plan_draw_zones(struct plan *plan, unsigned percent);
+unsigned plan_zone_of(const struct plan *plan, unsigned node);
+const char *plan_zone_name(unsigned zone);
 void plan_print(const struct plan *plan, FILE *out);
 
 /* Draws a policy for `queue` from the features of the plan. */

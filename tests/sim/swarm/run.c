@@ -12,6 +12,7 @@ enum {
     STALL_MS = 150000, /* longer than any retry of the broker */
     LONG_IDLE_MS = 24000,
     DRAIN_MAX_MS = 1500000,
+    ZONES_PERCENT = 15, /* of the seeds */
 };
 
 /* --- hooks --- */
@@ -131,19 +132,24 @@ static void judge(struct swarm *s, struct tally *tally, struct finding *finding)
         world_fail(s->w, "%s", finding->text);
 }
 
+static void draw_plan(struct plan *plan, const struct sim_options *options)
+{
+    plan_draw(plan, options->seed);
+    if (options->wipes) plan_for_many_wipes(plan);
+    plan_draw_zones(plan, options->witness ? 100 : options->wipes ? 0 : ZONES_PERCENT);
+}
+
 void swarm_print_plan(const struct sim_options *options)
 {
     struct plan plan;
-    plan_draw(&plan, options->seed);
-    if (options->wipes) plan_for_many_wipes(&plan);
+    draw_plan(&plan, options);
     plan_print(&plan, stdout);
 }
 
 static struct swarm *create(const struct sim_options *options)
 {
     struct swarm *s = mem_zalloc(sizeof *s);
-    plan_draw(&s->plan, options->seed);
-    if (options->wipes) plan_for_many_wipes(&s->plan);
+    draw_plan(&s->plan, options);
     cluster_open(s, options);
     clients_create(s);
     s->faults = faults_create(s);
@@ -164,6 +170,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     if (health_replica_lags(s)) finish_phase(s, PHASE_DRAIN);
     finish_phase(s, PHASE_READ);
     if (!w->failed) judge(s, &tally, &finding);
+    if (!w->failed) zones_check_survival(s);
 
     bool passed = !w->failed;
     if (passed)
@@ -171,6 +178,9 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
                  s->plan.nodes, history_count_faults(&s->history, 0, NEVER), wipes_count_rejoined(s->wipes),
                  tally.confirmed, tally.received, tally.excused);
     else snprintf(text, text_size, "%s", w->why);
+    if (passed && s->plan.witness)
+        snprintf(text + strlen(text), text_size - strlen(text), "; %u entries with all copies, %u in degraded mode",
+                 s->full_confirms, s->degraded_confirms);
     if (!passed) health_print(s, stdout);
     if (finding.other) history_print_message(finding.other, stdout);
     if (!passed) history_print(&s->history, finding.message, stdout);

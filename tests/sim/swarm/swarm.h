@@ -35,6 +35,7 @@ struct swarm {
     struct faults *faults;
     struct wipes *wipes;
     uint64_t last_index[SIM_GROUPS], term[SIM_GROUPS]; /* of each leader at the last health check */
+    unsigned full_confirms, degraded_confirms;         /* entries, in a run with a witness */
     bool commands_waited;                              /* at any leader, at the last health check */
     struct event *backpressure;                        /* NULL unless they did at the last two */
     uint64_t caught_up_index[SIM_GROUPS];              /* what every replica must apply before the logs are read */
@@ -56,6 +57,17 @@ static inline uint64_t swarm_soon_ms(struct swarm *s, uint64_t mean_ms)
 void cluster_open(struct swarm *s, const struct sim_options *options);
 void cluster_close(struct swarm *s);           /* the caller has destroyed the nodes */
 uint16_t cluster_level(const struct swarm *s); /* the lowest feature level of its nodes; 0 while one is down */
+
+/* --- witness.c --- */
+void witness_note_line(struct swarm *s, struct sim_node *n, const char *line);
+bool witness_is_degraded(const struct swarm *s); /* on any running node */
+
+/* --- zones.c --- */
+void zones_partition(struct swarm *s, unsigned zone, unsigned other); /* If they are equal, the zone is isolated. */
+/* Sets or clears a random list of preferred leaders. */
+void zones_prefer_leaders(struct swarm *s, struct sim_node *n);
+/* Lets a zone of the healthy cluster fail for good, and checks that the others serve. It must be the run's last step. */
+void zones_check_survival(struct swarm *s);
 
 /* --- clients.c --- */
 void clients_create(struct swarm *s);
@@ -146,7 +158,7 @@ const char *health_unfinished(const struct swarm *s);
 void health_mark_logs(struct swarm *s);
 bool health_replica_lags(const struct swarm *s);
 /* Tells whether a disk has a long queue. The slowest one needs minutes to delete a thousand segments. */
-bool health_read_has_failed(const struct swarm *s); /* so recently that its retry may still be to come */
+bool health_read_has_failed(const struct swarm *s);    /* so recently that its retry may still be to come */
 uint64_t health_waiting_chunks(const struct swarm *s); /* that leaders have received and not yet proposed */
 bool health_disk_is_behind(const struct swarm *s);
 bool health_is_forwarding(const struct swarm *s, uint32_t group);

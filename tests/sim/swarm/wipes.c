@@ -78,7 +78,7 @@ static bool keeps_majority_without(const struct wipes *wipes, const struct topol
     if (!topology_group_is_there(t, group))
         return !topology_class(t, group); /* It may be about to begin on this node. */
     if (!world_leader_of(wipes->w, group, &status) || status.changing) return false;
-    if (placed->count < 3 && memchr(placed->nodes, member, placed->count)) return false;
+    if (placed->count + (wipes->s->plan.witness != 0) < 3 && memchr(placed->nodes, member, placed->count)) return false;
     for (uint32_t i = 0; i < status.member_count; i++) {
         if (status.members[i].role != GROUP_VOTER) continue;
         voters++;
@@ -98,6 +98,7 @@ bool wipes_is_minority(const struct wipes *wipes, const struct sim_node *n)
 {
     const struct sim_node *leader = meta_leader(wipes);
     if (n->removed || wipes_node_waits(wipes, n) || !leader) return false;
+    if (witness_is_degraded(wipes->s)) return false; /* docs/operate/witness.md: it may have the only copy. */
     for (uint32_t group = 0; group < wipes->w->placement.group_count; group++)
         if (!keeps_majority_without(wipes, node_topology(leader), group, n->member)) return false;
     return topology_level(node_topology(leader)) >= LEVEL_OF_REPAIR;
@@ -111,13 +112,17 @@ bool wipes_are_repaired(const struct wipes *wipes)
     if (!leader || !broker_settled(node_broker(leader))) return false;
     for (uint8_t id = 1; id <= wipes->w->node_count; id++) {
         if (wipes->nodes[id].applicant) return false;
-        nodes += !wipes->w->nodes[id]->removed;
+        nodes += !wipes->w->nodes[id]->removed && !wipes->w->nodes[id]->witness;
     }
     for (uint32_t group = 0; group < wipes->w->placement.group_count; group++) {
         const struct placed *placed = topology_placed(node_topology(leader), group);
         struct group_status status;
         if (!placed->count) continue;
-        if (!world_leader_of(wipes->w, group, &status) || status.member_count != placed->count) return false;
+        if (!world_leader_of(wipes->w, group, &status)) return false;
+        bool has_witness = false;
+        for (uint32_t i = 0; i < status.member_count; i++) has_witness |= status.witness[i];
+        if (status.member_count - has_witness != placed->count) return false;
+        if (wipes->s->plan.witness && placed->count > 1 && !has_witness) return false;
         for (uint32_t i = 0; i < status.member_count; i++)
             if (status.members[i].role != GROUP_VOTER || !has_data(wipes, status.members[i].node)) return false;
     }
@@ -133,6 +138,7 @@ static void start_applicant(struct wipes *wipes, struct sim_node *n, bool has_ne
         .founders = wipes->founders};
     for (size_t i = 0; has_new_data_id && i < sizeof n->data_id; i++)
         n->data_id[i] = (uint8_t)random_u64(wipes->s->random);
+    params.request.is_witness = n->witness;
     memcpy(params.request.data_id, n->data_id, sizeof n->data_id);
     snprintf(params.request.name, sizeof params.request.name, "%s", n->name);
     applicant_destroy(wipes->nodes[n->id].applicant);

@@ -1,0 +1,105 @@
+/* Faults and settings that concern whole zones, and the check that a cluster survives the loss of any one zone. */
+#include "replication/group/group_internal.h"
+#include "router/members.h"
+#include "tests/sim/swarm/swarm.h"
+
+enum {
+    SETTLE_MS = 120000,
+    FAILOVER_MS = 15000, /* several elections, each of which can end in a tie */
+    STABLE_MS = 3000,
+};
+
+void zones_partition(struct swarm *s, unsigned zone, unsigned other)
+{
+    for (uint8_t a = 1; a <= s->w->node_count; a++)
+        for (uint8_t b = 1; b <= s->w->node_count; b++) {
+            unsigned zone_of_b = plan_zone_of(&s->plan, b);
+            if (plan_zone_of(&s->plan, a) == zone && zone_of_b != zone && (other == zone || zone_of_b == other))
+                net_cut(s->w, a, b, false, true);
+        }
+}
+
+void zones_prefer_leaders(struct swarm *s, struct sim_node *n)
+{
+    (void)s, (void)n;
+}
+
+/* --- survival --- */
+
+/* Clients and faults have ended, and nodes that are down stay down. */
+static void run_for(struct swarm *s, unsigned duration_ms)
+{
+    for (; duration_ms && !s->w->failed; duration_ms--) {
+        s->history.now_ms = ++s->w->now_ms;
+        net_tick(s->w);
+        for (uint8_t node = 1; node <= s->w->node_count; node++) node_tick(s->w->nodes[node]);
+    }
+}
+
+static bool is_settled(const struct swarm *s)
+{
+    struct group_status status;
+    uint8_t leader = world_leader_of(s->w, 0, &status);
+    return leader && broker_settled(node_broker(s->w->nodes[leader])) && !witness_is_degraded(s);
+}
+
+/* Returns true if every ordinary group commits a new entry, and all their leaders can reach that of the meta group. */
+static bool serves(struct swarm *s)
+{
+    struct group_status status;
+    uint64_t commit[SIM_GROUPS];
+    uint8_t meta_leader = world_leader_of(s->w, 0, &status);
+    for (uint32_t group = 0; group <= s->plan.groups; group++) {
+        uint8_t leader = world_leader_of(s->w, group, &status);
+        if (!leader || (leader != meta_leader && net_is_cut(s->w, leader, meta_leader))) return false;
+        commit[group] = status.commit_index;
+        checkpoint_barrier(node_group(s->w->nodes[leader], group));
+        group_wake(node_group(s->w->nodes[leader], group));
+    }
+    run_for(s, 500);
+    for (uint32_t group = 0; group <= s->plan.groups; group++)
+        if (!world_leader_of(s->w, group, &status) || status.commit_index <= commit[group]) return false;
+    return true;
+}
+
+static void await_service(struct swarm *s, const char *fault, unsigned zone)
+{
+    for (uint64_t until_ms = s->w->now_ms + FAILOVER_MS; !s->w->failed && !serves(s); run_for(s, 100))
+        if (s->w->now_ms > until_ms)
+            world_fail(s->w, "the cluster does not serve after zone %s %s", plan_zone_name(zone), fault);
+}
+
+static void check_cut_between_servers(struct swarm *s)
+{
+    struct group_status status;
+    zones_partition(s, 0, 1);
+    await_service(s, "was cut off from the other servers", 0);
+    unsigned master = plan_zone_of(&s->plan, world_leader_of(s->w, 0, &status));
+    for (unsigned ms = 0; ms < STABLE_MS && !s->w->failed; ms += 100, run_for(s, 100))
+        for (uint32_t group = 0; group <= s->plan.groups; group++) {
+            uint8_t leader = world_leader_of(s->w, group, &status);
+            if (leader && plan_zone_of(&s->plan, leader) != master)
+                world_fail(s->w, "group %u changes sides while the servers cannot reach each other", group);
+        }
+}
+
+void zones_check_survival(struct swarm *s)
+{
+    /* An operator's orders and the removal of a failed node can leave a majority in one zone. */
+    if (!s->plan.zones || s->plan.faults[FAULT_REPLICA_MOVE] || s->plan.replace_failed_after_ms) return;
+    for (unsigned ms = 0; !s->w->failed && !is_settled(s); ms += 100, run_for(s, 100))
+        if (ms > SETTLE_MS) world_fail(s->w, "the replicas do not stop moving");
+    if (s->w->failed) return;
+    unsigned zone = s->plan.forbids_degraded ? PLAN_WITNESS_ZONE : (unsigned)random_below(s->random, PLAN_ZONES);
+    world_say(s->w, "the check of survival begins");
+    if (s->plan.witness && !s->plan.forbids_degraded && random_percent(s->random, 35)) {
+        check_cut_between_servers(s);
+    } else if (random_percent(s->random, 50)) {
+        zones_partition(s, zone, zone);
+        await_service(s, "was isolated", zone);
+    } else {
+        for (uint8_t node = 1; node <= s->w->node_count; node++)
+            if (plan_zone_of(&s->plan, node) == zone) node_die(s->w->nodes[node], DEATH_OF_ANY);
+        await_service(s, "failed", zone);
+    }
+}
