@@ -100,7 +100,7 @@ endif()
 set_source_files_properties(base/version.c PROPERTIES
     COMPILE_DEFINITIONS "WARREN_VERSION=\"${PROJECT_VERSION}\";WARREN_COMMIT=\"${WARREN_COMMIT}\"")
 warren_room(config LINK base PkgConfig::CRYPTO)
-warren_room(router LINK base PkgConfig::JANSSON PkgConfig::PCRE2)
+warren_room(router LINK base config PkgConfig::JANSSON PkgConfig::PCRE2)
 warren_room(replication LINK base)
 warren_room(replication/sys LINK replication PkgConfig::UV PkgConfig::SSL PkgConfig::CRYPTO)
 warren_room(replication/log LINK replication_sys)

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "config/config_internal.h"
+#include "config/leader_list.h"
 
 static bool any(char (*list)[CONFIG_TEXT_MAX])
 {
@@ -140,6 +141,14 @@ static int check_zone(const char *zone, struct err *err)
     return (int)err_set(err, ERR_INVALID, "node.zone: the name is longer than %d bytes; shorten it", NODE_ZONE_MAX);
 }
 
+static int check_preferred_leaders(const char *text, struct err *err)
+{
+    struct leader_list list;
+    struct err why;
+    if (!leader_list_parse(&list, text, &why)) return 0;
+    return (int)err_set(err, ERR_INVALID, "cluster.preferred_leaders: %s", why.text);
+}
+
 static int check_users(struct config *c, struct err *err)
 {
     if (*c->loopback_users_none) c->loopback_users_guest = false;
@@ -209,6 +218,7 @@ static int check(struct config *c, struct err *err)
     if (!code) code = check_prefix(&c->management, err);
     if (!code) code = check_samples(c->management.samples, err);
     if (!code) code = check_zone(c->node_zone, err);
+    if (!code) code = check_preferred_leaders(c->cluster_preferred_leaders, err);
     if (!code) code = check_users(c, err);
     if (!code) code = check_definitions(c, err);
     if (code) return code;

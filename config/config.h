@@ -166,6 +166,7 @@ struct config {
     int64_t cluster_groups, cluster_replicas, cluster_node_timeout_ms, cluster_transfer_rate;
     int64_t cluster_founders_timeout_ms;
     int64_t cluster_replace_failed_after_ms;
+    char cluster_preferred_leaders[CONFIG_TEXT_MAX];
     bool cluster_listen_is_implicit; /* The node can do without that port. */
     int64_t election_timeout_ms, heartbeat_ms;
     bool throttle_large_messages;

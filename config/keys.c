@@ -532,6 +532,11 @@ const struct key keys[] = {
      "How long a node must be down before the cluster rebuilds its replicas on the other nodes and removes it, in "
      "milliseconds. 0 means never. Other values must be at least cluster.node_timeout_ms. Set the same value on all "
      "nodes."},
+    {"cluster.preferred_leaders", KEY_TEXT, AT(cluster_preferred_leaders), "", 0, 0,
+     "Where the leaders of all Raft groups should be: node names and `zone:NAME` items, separated by commas, best "
+     "first. The global parameter `preferred_leaders` takes precedence. If nodes have different lists, that of the "
+     "node with the lowest ID applies. By default, leaders are spread evenly.",
+     .example = "zone:east, zone:west"},
     {"cluster.transfer_rate", KEY_INTEGER, AT(cluster_transfer_rate), "0", 0, INT64_MAX,
      "The rate limit for sending a checkpoint to a replica that is catching up, in bytes per second for each replica. "
      "0 means no limit. Warren exceeds the limit if the write-ahead log could not otherwise retain what clients "

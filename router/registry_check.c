@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "router/json.h"
+#include "router/leader_preference.h"
 #include "router/pattern.h"
 #include "router/policy.h"
 #include "router/topology_internal.h"
@@ -237,6 +238,10 @@ static bool compiles(const json_t *object, const char *key, bool in_policy, stru
 
 bool registry_check_patterns(const struct registry_item *item, struct topology_result *r)
 {
+    struct err err;
+    if (item->kind == REGISTRY_GLOBAL_PARAMETER && slice_is(item->name, LEADER_PREFERENCE_PARAMETER) &&
+        leader_preference_check(item->value, &err))
+        return no(r, "Validation failed\n\n" LEADER_PREFERENCE_PARAMETER ": %s\n", err.text);
     bool policy = item->kind == REGISTRY_POLICY || item->kind == REGISTRY_OPERATOR_POLICY;
     if (!policy && item->kind != REGISTRY_PERMISSION && item->kind != REGISTRY_TOPIC_PERMISSION) return true;
     json_t *value = json_of(item->value, NULL);

@@ -13,6 +13,7 @@ struct membership_params {
     const char *name, *address, *zone; /* of this node, as told to the others */
     const char *tags;                  /* node_tags.*: NAME=VALUE, a line each */
     const char *placement_tag;         /* of the tag that replicas are spread by; empty: by zone */
+    const char *preferred_leaders;     /* cluster.preferred_leaders; may be NULL */
     const uint8_t *data_id;            /* MEMBER_DATA_ID_SIZE */
     uint32_t generation;               /* of this node's ID (router/members.h) */
     const struct group_floor *floors;  /* by group, for the first start under a reused ID; may be NULL */

@@ -4,6 +4,7 @@
  * The queues are looked at a slice at a time, again and again while the topology changes; what one round found counts
  * until the next one is complete. */
 #include "node/control/control_internal.h"
+#include "node/control/preferred_leader.h"
 #include "router/replicas.h"
 
 enum { WANTED_SLICE = 4096 /* queues that one look takes */, NODES = MEMBERS_MAX };
@@ -134,6 +135,8 @@ static void fill_plan(struct broker *b, struct wanted *w, const struct failed_no
                       struct placement_plan *plan)
 {
     struct topology *t = b->params.topology;
+    struct leader_preference preference;
+    broker_leader_preference(b, &preference);
     for (uint8_t node = 1; node < NODES; node++) {
         const struct member *member = topology_member(t, node);
         plan->eligible[node] = member_counts(member);
@@ -141,6 +144,7 @@ static void fill_plan(struct broker *b, struct wanted *w, const struct failed_no
         plan->here[node] = node == b->params.node || b->io->connected(b->io->self, node);
         if (failed->removing >> node & 1) plan->here[node] = false;
         plan->zone[node] = zone_number(t, node);
+        plan->weight[node] = preference.weight[node];
     }
     if (*b->params.membership->placement_tag) zones_of_tag(t, b->params.membership->placement_tag, plan->zone);
     for (uint32_t g = 0; g < plan->group_count; g++) {

@@ -100,6 +100,7 @@ void engine_node_down(struct engine *e, uint8_t node, bool dead)
 {
     uint64_t now = e->io->now_ms(e->io->self);
     e->peer_up_since_ms[node & (BROKER_NODES_MAX - 1)] = 0;
+    if (dead) e->leader_backoffs[node & (BROKER_NODES_MAX - 1)] = (struct leader_backoff){0};
     idle_end(e);
     if (dead) engine_witness_node_exited(e, node);
     broker_node_down(e->broker, node, dead);

@@ -26,6 +26,8 @@ struct engine_group {
     struct group_floor floor;
     uint64_t forget_lsn; /* not opened again before this is durable ... */
     bool removing;       /* ... or while its files go */
+    uint8_t expected_leader; /* the last one that leaders.c has seen or handed over to */
+    uint64_t resigned_term;  /* of the last leaders_resign() */
 };
 
 /* rebuild.c */
@@ -50,6 +52,12 @@ struct engine_rebuild {
     uint64_t again_ms;                    /* ... or before this time. */
     uint64_t adopted_index, adopted_term; /* of the manifest that adopt.c has written; 0: none */
     struct repair_counts counts;
+};
+
+/* leaders.c: a preferred node is offered no leaderships for a while. */
+struct leader_backoff {
+    uint64_t until_ms;
+    uint8_t doublings;
 };
 
 /* stall.c */
@@ -117,12 +125,17 @@ struct engine {
     uint64_t stirred_ms;                         /* when something happened last ... */
     uint64_t log_position;                       /* ... and where the log was then */
     uint64_t peer_up_since_ms[BROKER_NODES_MAX]; /* 0: down */
+    struct leader_backoff leader_backoffs[BROKER_NODES_MAX];
 };
 
 void engine_note(const struct engine *e, int level, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
 /* turn.c */
 bool engine_node_drains(const struct engine *e, uint8_t node);
+
+/* leaders.c */
+void leaders_second(struct engine *e);                 /* Moves leaderships to where they belong. */
+void leaders_resign(struct engine *e, uint32_t group); /* Tries to hand over a group that this node cannot go on leading. */
 
 /* carrier.c */
 void carrier_open(struct engine *e);

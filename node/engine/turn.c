@@ -12,9 +12,6 @@
 enum {
     TURN_ROUNDS_MAX = 4, /* what sessions ask while answering goes out in the same turn, up to so many times */
     LOG_SHRINK_MS = 10000,
-    LEAD_CHECK_MS = 2000,
-    LEAD_DRAIN_MS = 500,
-    LEAD_PREFERRED_AFTER_MS = 10000, /* a node must be linked for so long before leaderships go back to it */
     OVERFLOW_LOOK_MS = 1,            /* between two tries to push mail into a sibling's full ring */
     LOG_RETRY_MS = 100,              /* what found no room on the disk is tried again */
     LOG_FILES_SAVING = 2,            /* that a log should have, while room is to be saved */
@@ -46,32 +43,6 @@ static void groups_turn(struct engine *e, uint64_t clock)
         if (!rests(e, g)) group_turn(e->groups[g].group, e->now_ms, clock);
 }
 
-/* Groups go back to the node that placement prefers, one at a time, when that node is here for good and has everything:
- * so leaders stay spread over the nodes after restarts. */
-static void spread_leaders(struct engine *e)
-{
-    const struct placement *placement = e->params.placement;
-    if (e->stopping || e->now_ms < e->lead_check_at_ms) return;
-    bool drains = engine_drains(e);
-    /* All leaders stay on the servers that have everything, until the others have caught up in every group. */
-    if (!drains && engine_degraded_groups_any(e)) return;
-    for (uint32_t g = 0; g < placement->group_count; g++) {
-        uint8_t preferred = broker_preferred_leader(e->broker, g);
-        uint64_t since = preferred ? e->peer_up_since_ms[preferred & (BROKER_NODES_MAX - 1)] : 0;
-        bool settled = since && (drains || e->now_ms - since >= LEAD_PREFERRED_AFTER_MS);
-        if (!e->groups[g].group || preferred == e->params.node || (!settled && !drains)) continue;
-        struct group_status status;
-        group_status(e->groups[g].group, &status);
-        if (!status.leads || (!drains && group_brings_up_replica(e->groups[g].group))) continue;
-        if (!drains && group_peer_is_damaged(e->groups[g].group, preferred)) continue;
-        int code = settled ? group_transfer(e->groups[g].group, preferred, e->now_ms) : ERR_BUSY;
-        if (code && drains) code = group_transfer(e->groups[g].group, 0, e->now_ms);
-        if (code) continue;
-        e->lead_check_at_ms = e->now_ms + (drains ? LEAD_DRAIN_MS : LEAD_CHECK_MS);
-        return;
-    }
-}
-
 bool engine_drains(const struct engine *e)
 {
     return engine_node_drains(e, e->params.node);
@@ -99,7 +70,7 @@ static void each_second(struct engine *e)
     relieve_log(e);
     scrub_second(e);
     if (log_waits_for_room(e->log) && !e->stopping) engine_hands_over(e);
-    else spread_leaders(e);
+    else leaders_second(e);
     replicas_ask(e);
 }
 
@@ -220,7 +191,7 @@ bool engine_hands_over(struct engine *e)
         group_status(e->groups[g].group, &status);
         if (status.member_count < 2) continue;
         leads = true;
-        if (transfer) group_transfer(e->groups[g].group, 0, e->now_ms);
+        if (transfer) leaders_resign(e, g);
     }
     return leads;
 }

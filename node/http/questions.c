@@ -10,6 +10,7 @@
 #include "node/http/routes.h"
 #include "node/http/state/quorum.h"
 #include "node/http/state/site.h"
+#include "node/http/state/zone_survey.h"
 #include "node/http/stats/exchange_stats.h"
 #include "node/http/stats/flows.h"
 #include "node/http/stats/history.h"
@@ -53,6 +54,7 @@ json_t *question_answer(struct http *h, struct slice question)
         return replica_here(h, (uint32_t)strtoul(number, NULL, 10));
     }
     if (slice_is(word, "replicas")) return quorum_replicas_here(h);
+    if (slice_is(word, "voters")) return zone_voters_here(h);
     if (slice_is(word, "integrity")) return integrity_of_question(h, rest, false);
     if (slice_is(word, "start scrub")) return integrity_of_question(h, rest, true);
     if (slice_is(word, "standby")) return standby_here(h);

@@ -188,6 +188,8 @@ const struct route_entry route_table[] = {
     {"/api/health/checks/protocol-listener/{}", TAG_MANAGEMENT, GET = api_check_protocol},
     {"/api/health/checks/certificate-expiration/{}/{}", TAG_MANAGEMENT, GET = api_check_certificates},
     {"/api/health/checks/data-integrity", TAG_MONITORING, GET = api_check_integrity}, /* of our own */
+    {"/api/health/checks/zone-loss", TAG_MONITORING, GET = api_check_zone_loss},      /* of our own */
+    {"/api/health/checks/zone-loss/{}", TAG_MONITORING, GET = api_check_zone_loss},
     {"/api/health/checks/virtual-hosts", TAG_MANAGEMENT, GET = api_check_vhosts},
     {"/api/health/checks/node-is-quorum-critical", TAG_MANAGEMENT, GET = api_check_quorum_critical},
     {"/api/health/checks/node-is-mirror-sync-critical", TAG_MANAGEMENT, GET = api_check_mirror_critical},
@@ -236,6 +238,7 @@ const struct route_entry route_table[] = {
     {"/api/cluster/messages/{}", TAG_ADMINISTRATOR, USES_QUEUES(POST), .binary_body = true, .carries_messages = true,
      POST = api_messages_import},
     {"/api/cluster/groups", TAG_MONITORING, GET = api_groups_list},
+    {"/api/cluster/zones", TAG_MONITORING, GET = api_zones_list},
     {"/api/cluster/members/{}", TAG_ADMINISTRATOR, DELETE = api_member_forget,
      AUDITED(DELETE, "member.forgotten", "name")},
     {"/api/cluster/members/{}/drain", TAG_ADMINISTRATOR, POST = api_member_drain,

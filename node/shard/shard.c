@@ -20,6 +20,7 @@ static void fill_membership(struct shard *s)
                                                .zone = settings->zone,
                                                .tags = settings->tags,
                                                .placement_tag = settings->placement_tag,
+                                               .preferred_leaders = settings->preferred_leaders,
                                                .data_id = settings->data_id,
                                                .generation = settings->generation,
                                                .floors = settings->floors,

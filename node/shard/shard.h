@@ -68,6 +68,7 @@ struct node_settings {
     const char *zone;                 /* machines that share a fate; empty: unknown */
     const char *tags;                 /* node_tags.*: NAME=VALUE, a line each */
     const char *placement_tag;        /* replicas are spread by this one; empty: by zone */
+    const char *preferred_leaders;    /* cluster.preferred_leaders */
     int64_t agent_takes_back_until_s; /* of the monotonic clock; 0: it has nothing to take back (agent.c) */
     uint8_t data_id[16];
     const char *join[2];         /* addresses of members to ask; NULL: none */

@@ -129,6 +129,7 @@ void settings_fill(struct node_settings *s, const struct config *c)
         .forbids_degraded = !c->cluster_allow_degraded,
         .zone = c->node_zone,
         .placement_tag = c->placement_tag,
+        .preferred_leaders = c->cluster_preferred_leaders,
         .tags = node_tags(c),
         .cluster_listen = *c->cluster_listen ? c->cluster_listen : NULL,
         .cluster_address = !*c->cluster_listen              ? NULL

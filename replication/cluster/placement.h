@@ -33,9 +33,10 @@ struct placement_plan {
     bool meta[64];        /* by node: the meta group's do */
     bool here[64];        /* by node: in touch, so that new replicas may go there */
     uint8_t zone[64];     /* by node: nodes with the same number share a fate; 0: unknown, shares with nobody */
+    uint8_t weight[64];   /* by node: how much it is preferred as a leader, below 32; 0: not at all */
     struct group_placement {
         uint8_t count;
-        uint8_t nodes[GROUP_MEMBERS_MAX]; /* the first should lead; count 0: a spare group, not born */
+        uint8_t nodes[GROUP_MEMBERS_MAX]; /* the first of the highest weight should lead; count 0: a spare group, not born */
     } * groups;
     /* What is wanted of each group; NULL, or its count 0: as usual. */
     const struct group_want {
@@ -51,8 +52,8 @@ uint32_t placement_wanted(const struct placement_plan *p, uint32_t group);
 
 /* The next group whose placement should change, and to what; false: all is well. One change, as small as possible:
  * first what members that are not eligible held goes to others, then the number of replicas and what must be where,
- * then zones, then the balance of replicas, then that of first places. A spare group begins with all its replicas at
- * once. Repeating it with its own answer ends. */
+ * then zones, then replicas on the preferred leaders, then the balance of replicas, then that of leaders. No step undoes
+ * an earlier one, so repeating it with its own answer ends. A spare group begins with all its replicas at once. */
 bool placement_next_change(const struct placement_plan *p, uint32_t *group, struct group_placement *to);
 
 #endif

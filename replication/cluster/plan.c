@@ -3,7 +3,7 @@
 
 #include "replication/cluster/placement.h"
 
-enum { NODES = 64 };
+enum { NODES = 64, WEIGHTS = 32 };
 
 static bool has(const struct group_placement *g, uint8_t node)
 {
@@ -51,37 +51,69 @@ static uint32_t neighbours(const struct placement_plan *p, uint32_t group, const
     return count;
 }
 
-/* Who should take the place `at` (its holder does not count): who must have one, then zones, then the one with the
- * least; 0: nobody. */
+/* Returns a bit for each weight at which the group should have a replica. These are the best ones, and one more than the
+ * failures that the group can survive: a later preference would never get to lead. */
+static uint32_t wanted_weights(const struct placement_plan *p, uint32_t group)
+{
+    uint32_t weights = 0;
+    for (uint8_t node = 1; node < NODES; node++)
+        if (p->weight[node] && fits(p, group, node)) weights |= UINT32_C(1) << p->weight[node];
+    while ((uint32_t)__builtin_popcount(weights) > placement_wanted(p, group) / 2 + 1) weights &= weights - 1;
+    return weights;
+}
+
+/* Returns the node's weight if the group wants a replica of that weight and has none besides the one at `except`. */
+static uint8_t merit(const struct placement_plan *p, uint32_t group, const struct group_placement *g, uint8_t node,
+                     uint32_t except)
+{
+    uint8_t weight = p->weight[node];
+    for (uint32_t i = 0; i < g->count; i++)
+        if (i != except && p->weight[g->nodes[i]] == weight) return 0;
+    return weight && wanted_weights(p, group) >> weight & 1 ? weight : 0;
+}
+
+/* How well a node suits the position `at`, apart from its load. Higher is better. Surviving the loss of a zone matters
+ * more than the leader's location. */
+static int suitability(const struct placement_plan *p, uint32_t group, const struct group_placement *g, uint8_t node,
+                       uint32_t at)
+{
+    return merit(p, group, g, node, at) - (int)neighbours(p, group, g, node, at) * WEIGHTS;
+}
+
+/* Who should take the place `at` (its holder does not count): who must have one, then the most suitable, then the one
+ * with the least; 0: nobody. */
 static uint8_t best_for(const struct placement_plan *p, uint32_t group, const struct group_placement *g, uint32_t at)
 {
     uint8_t best = 0;
-    uint32_t best_neighbours = 0, best_load = 0;
+    int best_suits = 0;
+    uint32_t best_load = 0;
     for (uint8_t node = 1; node < NODES; node++) {
         if (!fits(p, group, node) || !p->here[node] || has(g, node)) continue;
         bool better = best && is_pinned(p, group, node) && !is_pinned(p, group, best);
         bool worse = best && is_pinned(p, group, best) && !is_pinned(p, group, node);
-        uint32_t near = neighbours(p, group, g, node, at), load = load_of(p, node);
-        worse |= near > best_neighbours || (near == best_neighbours && load >= best_load);
+        int suits = suitability(p, group, g, node, at);
+        uint32_t load = load_of(p, node);
+        worse |= suits < best_suits || (suits == best_suits && load >= best_load);
         if (best && worse && !better) continue;
         best = node;
-        best_neighbours = near;
+        best_suits = suits;
         best_load = load;
     }
     return best;
 }
 
-/* Which replica can be spared: none that must be there, rather not the first, the most crowded zone and node. */
+/* Which replica can be spared: none that must be there, the least suitable, rather not the first, the fullest node. */
 static int worst_of(const struct placement_plan *p, uint32_t group, const struct group_placement *g)
 {
-    int worst = -1;
-    uint32_t worst_neighbours = 0, worst_load = 0;
+    int worst = -1, worst_suits = 0;
+    uint32_t worst_load = 0;
     for (uint32_t i = g->count; i-- > 0;) {
-        if (is_pinned(p, group, g->nodes[i]) || (i == 0 && worst >= 0)) continue;
-        uint32_t near = neighbours(p, group, g, g->nodes[i], i), load = load_of(p, g->nodes[i]);
-        if (worst >= 0 && (near < worst_neighbours || (near == worst_neighbours && load <= worst_load))) continue;
+        if (is_pinned(p, group, g->nodes[i])) continue;
+        int suits = suitability(p, group, g, g->nodes[i], i);
+        uint32_t load = load_of(p, g->nodes[i]);
+        if (worst >= 0 && (suits > worst_suits || (suits == worst_suits && (i == 0 || load <= worst_load)))) continue;
         worst = (int)i;
-        worst_neighbours = near;
+        worst_suits = suits;
         worst_load = load;
     }
     return worst;
@@ -194,35 +226,33 @@ static bool give_birth(const struct placement_plan *p, uint32_t group, struct gr
     return to->count > 0;
 }
 
-/* A replica in the zone of another one, though a zone without one is there. */
-static bool spread_zones(const struct placement_plan *p, uint32_t group, struct group_placement *to)
+/* Makes the move that gains the most suitability: out of a crowded zone, or to a preferred leader. */
+static bool improve(const struct placement_plan *p, uint32_t group, struct group_placement *to)
 {
-    *to = p->groups[group];
-    for (uint32_t i = to->count; i-- > 0;) {
-        if (is_pinned(p, group, to->nodes[i])) continue;
-        uint8_t node = best_for(p, group, to, i);
-        if (!node || neighbours(p, group, to, node, i) >= neighbours(p, group, to, to->nodes[i], i)) continue;
+    const struct group_placement *g = &p->groups[group];
+    int best_gain = 0;
+    for (uint32_t i = g->count; i-- > 0;) {
+        uint8_t node = is_pinned(p, group, g->nodes[i]) ? 0 : best_for(p, group, g, i);
+        int gain = node ? suitability(p, group, g, node, i) - suitability(p, group, g, g->nodes[i], i) : 0;
+        if (gain <= best_gain) continue;
+        best_gain = gain;
+        *to = *g;
         to->nodes[i] = node;
-        return true;
     }
-    return false;
+    return best_gain > 0;
 }
 
-static bool even_out(const struct placement_plan *p, uint32_t *group, struct group_placement *to)
+/* Finds a replica on `full` for which `empty` is as suitable. */
+static bool move_between(const struct placement_plan *p, uint8_t full, uint8_t empty, uint32_t *group,
+                         struct group_placement *to)
 {
-    uint8_t most = 0, least = 0;
-    for (uint8_t node = 1; node < NODES; node++) {
-        if (!p->eligible[node]) continue;
-        if (!most || load_of(p, node) > load_of(p, most)) most = node;
-        if (p->here[node] && (!least || load_of(p, node) < load_of(p, least))) least = node;
-    }
-    if (!most || !least || load_of(p, most) < load_of(p, least) + 2) return false;
     for (uint32_t g = 1; g < p->group_count; g++) {
-        *to = p->groups[g];
-        if (!has(to, most) || has(to, least) || is_pinned(p, g, most) || !fits(p, g, least)) continue;
-        for (uint32_t i = 0; i < to->count; i++) {
-            if (to->nodes[i] != most || neighbours(p, g, to, least, i) > neighbours(p, g, to, most, i)) continue;
-            to->nodes[i] = least;
+        const struct group_placement *from = &p->groups[g];
+        if (has(from, empty) || is_pinned(p, g, full) || !fits(p, g, empty)) continue;
+        for (uint32_t i = 0; i < from->count; i++) {
+            if (from->nodes[i] != full || suitability(p, g, from, empty, i) < suitability(p, g, from, full, i)) continue;
+            *to = *from;
+            to->nodes[i] = empty;
             *group = g;
             return true;
         }
@@ -230,18 +260,43 @@ static bool even_out(const struct placement_plan *p, uint32_t *group, struct gro
     return false;
 }
 
+/* The fullest node may have to stay so, as the only one of its zone or as a preferred leader. So this takes the pair with
+ * the largest difference between which a replica can move. */
+static bool even_out(const struct placement_plan *p, uint32_t *group, struct group_placement *to)
+{
+    uint32_t load[NODES] = {0}, difference = 1;
+    for (uint8_t node = 1; node < NODES; node++)
+        if (p->eligible[node]) load[node] = load_of(p, node);
+    for (uint8_t full = 1; full < NODES; full++)
+        for (uint8_t empty = 1; load[full] && empty < NODES; empty++) {
+            if (!p->eligible[empty] || !p->here[empty] || load[full] <= load[empty] + difference) continue;
+            if (move_between(p, full, empty, group, to)) difference = load[full] - load[empty];
+        }
+    return difference > 1;
+}
+
+static uint32_t leader_position(const struct placement_plan *p, const struct group_placement *g)
+{
+    uint32_t best = 0;
+    for (uint32_t i = 1; i < g->count; i++)
+        if (p->weight[g->nodes[i]] > p->weight[g->nodes[best]]) best = i;
+    return best;
+}
+
+/* Spreads the leaders over nodes of equal weight. */
 static bool even_out_first_places(const struct placement_plan *p, uint32_t *group, struct group_placement *to)
 {
-    uint32_t first[NODES] = {0};
+    uint32_t leads[NODES] = {0};
     for (uint32_t g = 1; g < p->group_count; g++)
-        if (p->groups[g].count) first[p->groups[g].nodes[0] & (NODES - 1)]++;
+        if (p->groups[g].count) leads[p->groups[g].nodes[leader_position(p, &p->groups[g])] & (NODES - 1)]++;
     for (uint32_t g = 1; g < p->group_count; g++) {
         *to = p->groups[g];
-        for (uint32_t i = 1; i < to->count; i++) {
-            if (first[to->nodes[0]] < first[to->nodes[i]] + 2) continue;
-            uint8_t node = to->nodes[i];
-            to->nodes[i] = to->nodes[0];
-            to->nodes[0] = node;
+        uint32_t first = leader_position(p, to);
+        for (uint32_t i = first + 1; i < to->count; i++) {
+            uint8_t leader = to->nodes[first], node = to->nodes[i];
+            if (p->weight[node] != p->weight[leader] || leads[leader] < leads[node] + 2) continue;
+            to->nodes[i] = leader;
+            to->nodes[first] = node;
             *group = g;
             return true;
         }
@@ -259,6 +314,6 @@ bool placement_next_change(const struct placement_plan *p, uint32_t *group, stru
     for (*group = 1; *group < p->group_count; ++*group)
         if (p->groups[*group].count && fix_group(p, *group, to)) return true;
     for (*group = 1; *group < p->group_count; ++*group)
-        if (p->groups[*group].count && spread_zones(p, *group, to)) return true;
+        if (p->groups[*group].count && improve(p, *group, to)) return true;
     return even_out(p, group, to) || even_out_first_places(p, group, to);
 }

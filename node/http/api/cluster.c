@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "node/control/preferred_leader.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"
@@ -24,16 +25,20 @@ static json_t *member_json(struct shard *s, uint8_t node)
     struct topology *t = broker_topology(shard_broker(s));
     const struct member *m = topology_member(t, node);
     int replicas = 0, first = 0;
+    struct leader_preference preference;
+    broker_leader_preference(shard_broker(s), &preference);
     for (uint32_t g = 1; g < shard_settings(s)->placement.group_count; g++) {
         const struct placed *p = topology_placed(t, g);
         replicas += p->count && memchr(p->nodes, node, p->count);
-        first += p->count && p->nodes[0] == node;
+        struct placed line;
+        leader_preference_line(t, &preference, g, &line);
+        first += line.count && line.nodes[0] == node;
     }
-    return json_pack("{s:i, s:o, s:s, s:s, s:s, s:i, s:s, s:b, s:i, s:i, s:b}", "id", node, "name",
+    return json_pack("{s:i, s:o, s:s, s:s, s:s, s:i, s:s, s:b, s:i, s:i, s:b, s:i}", "id", node, "name",
                      json_slice(slice_str(*m->name ? m->name : shard_node_name(s, node))), "address", m->address,
                      "zone", m->zone, "tags", m->tags, "level", m->level, "state", states[m->state], "running",
                      shard_peer_connected(s, node), "replicas", replicas, "preferred_leader_of", first, "witness",
-                     broker_is_witness(shard_broker(s), node));
+                     broker_is_witness(shard_broker(s), node), "leader_weight", preference.weight[node]);
 }
 
 /* Only the leader of the meta group knows what has still to move: both are null elsewhere. */

@@ -14,6 +14,7 @@
 #include "node/http/state/shards.h"
 #include "router/json.h"
 #include "router/link_owner.h"
+#include "router/leader_preference.h"
 
 static void answer_one(struct request *r, struct item_name n, struct answer *a)
 {
@@ -222,11 +223,12 @@ void api_global_parameter_get(struct request *r, struct answer *a)
     answer_one(r, global_of(r), a);
 }
 
-/* Their own paths let only administrators change these. False: answered 401. */
+/* Only administrators may change these, as on the other paths with the same effect. False: answered 401. */
 static bool may_change_global(const struct request *r, struct answer *a)
 {
     struct slice name = r->captures[0];
-    bool reserved = is_drill_report_name(name) || slice_is(name, "cluster_name") || slice_is(name, "internal_cluster_id");
+    bool reserved = is_drill_report_name(name) || slice_is(name, "cluster_name") || slice_is(name, "internal_cluster_id") ||
+                    slice_is(name, LEADER_PREFERENCE_PARAMETER);
     if (!reserved || caller_has(r, TAG_ADMINISTRATOR)) return true;
     answer_error(a, 401, "not_authorised", "Not administrator user");
     return false;

@@ -182,7 +182,8 @@ static scrape_part *const whole[] = {scrape_identity,      scrape_totals,
                                      scrape_links,         scrape_telemetry,
                                      scrape_own,           scrape_safety,
                                      scrape_integrity,     scrape_standby,
-                                     scrape_group_ledgers, NULL};
+                                     scrape_group_ledgers, scrape_zones,
+                                     NULL};
 
 void api_metrics_get(struct request *r, struct answer *a)
 {

@@ -316,6 +316,8 @@ static void any_wishes_come_to_rest(void **state)
             struct group_want *want = &b.wants[1 + random_below(&random, GROUPS - 1)];
             b.plan.zone[node] = (uint8_t)random_below(&random, 4);
             if (!b.plan.eligible[node]) join(&b, node);
+            b.plan.weight[node] = (uint8_t)random_below(&random, 1 + (uint64_t)round % 4);
+            b.plan.here[node] = random_below(&random, 5) > 0;
             want->count = (uint8_t)random_below(&random, 7);
             want->with = random_u64(&random) & random_u64(&random) & 0x3fe;
             want->without = random_u64(&random) & random_u64(&random) & 0x3fe & ~want->with;
@@ -345,6 +347,94 @@ static void any_coming_and_going_comes_to_rest(void **state)
     }
 }
 
+static void preferred_leaders_get_replicas_and_the_rest_is_balanced(void **state)
+{
+    (void)state;
+    struct bench b;
+    found(&b, 6);
+    for (uint8_t node = 1; node <= 6; node++) b.plan.weight[node] = node;
+    settle(&b);
+    for (uint8_t node = 1; node <= 6; node++) assert_int_equal(load(&b, node, false), node >= 5 ? 16 : 4);
+    memset(b.plan.weight, 0, sizeof b.plan.weight);
+    settle(&b);
+    check_balance(&b);
+}
+
+static void a_large_zone_is_balanced_beside_small_ones(void **state)
+{
+    (void)state;
+    struct bench b;
+    found(&b, 3);
+    for (uint8_t node = 1; node <= 6; node++) {
+        join(&b, node);
+        b.plan.zone[node] = node < 3 ? node : 3;
+    }
+    settle(&b);
+    for (uint8_t node = 1; node <= 6; node++) assert_int_equal(load(&b, node, false), node < 3 ? 16 : 4);
+}
+
+static void leaders_are_spread_within_the_preferred_zone(void **state)
+{
+    (void)state;
+    struct bench b;
+    uint32_t leads[4] = {0};
+    found(&b, 3);
+    b.plan.weight[2] = b.plan.weight[3] = 1;
+    assert_int_equal(settle(&b), 0);
+    for (uint32_t g = 1; g < GROUPS; g++) leads[b.groups[g].nodes[b.groups[g].nodes[0] == 1]]++;
+    assert_int_equal(leads[2], leads[3]);
+}
+
+static bool survives_each_zone(const struct bench *b, uint64_t nodes)
+{
+    int in_zone[64] = {0}, count = __builtin_popcountll(nodes);
+    for (uint8_t node = 1; node <= 9; node++) {
+        uint8_t zone = b->plan.zone[node] ? b->plan.zone[node] : 32 + node;
+        if (nodes >> node & 1 && count - ++in_zone[zone] <= count / 2) return false;
+    }
+    return true;
+}
+
+static uint8_t best_weight(const struct bench *b, uint64_t nodes)
+{
+    uint8_t best = 0;
+    for (uint8_t node = 1; node <= 9; node++)
+        if (nodes >> node & 1 && b->plan.weight[node] > best) best = b->plan.weight[node];
+    return best;
+}
+
+/* Compares the group's placement with every other one of its size. */
+static void check_zones_and_weights(const struct bench *b, uint32_t group)
+{
+    uint64_t allowed = nodes_of(b, 0), placed = nodes_of(b, group);
+    assert_int_equal(best_weight(b, placed), best_weight(b, allowed));
+    if (survives_each_zone(b, placed)) return;
+    for (uint64_t other = allowed; other; other = (other - 1) & allowed)
+        if (__builtin_popcountll(other) == b->groups[group].count) assert_false(survives_each_zone(b, other));
+}
+
+static void no_zone_is_critical_where_that_is_avoidable(void **state)
+{
+    (void)state;
+    struct random random = {.state = 31};
+    for (int round = 0; round < 200; round++) {
+        struct bench b;
+        found(&b, 1 + (uint32_t)random_below(&random, 9));
+        for (int event = 0; event < 4; event++) {
+            for (uint8_t node = 1; node <= 9; node++) {
+                b.plan.zone[node] = (uint8_t)random_below(&random, 2 + (uint64_t)round % 4);
+                b.plan.weight[node] = (uint8_t)random_below(&random, 1 + (uint64_t)round % 5);
+            }
+            uint8_t node = (uint8_t)(2 + random_below(&random, 8));
+            if (b.plan.eligible[node]) leave(&b, node);
+            else join(&b, node);
+            b.wants[1 + random_below(&random, GROUPS - 1)].count = (uint8_t)random_below(&random, 8);
+            settle(&b);
+            for (uint32_t g = 1; g < GROUPS; g++) check_zones_and_weights(&b, g);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -362,6 +452,10 @@ int main(void)
         cmocka_unit_test(a_group_can_have_zones_of_its_own),
         cmocka_unit_test(any_wishes_come_to_rest),
         cmocka_unit_test(any_coming_and_going_comes_to_rest),
+        cmocka_unit_test(preferred_leaders_get_replicas_and_the_rest_is_balanced),
+        cmocka_unit_test(a_large_zone_is_balanced_beside_small_ones),
+        cmocka_unit_test(leaders_are_spread_within_the_preferred_zone),
+        cmocka_unit_test(no_zone_is_critical_where_that_is_avoidable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

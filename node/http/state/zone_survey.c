@@ -1,0 +1,150 @@
+#include "node/http/state/zone_survey.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "node/http/state/peers.h"
+#include "node/http/state/shards.h"
+#include "router/zones.h"
+
+enum { REPLY_TIMEOUT_MS = 1000 };
+
+static uint64_t bit_of(uint8_t node)
+{
+    return UINT64_C(1) << node % MEMBERS_MAX;
+}
+
+/* --- this node's view --- */
+
+static void survey_members(struct shard *s, void *arg)
+{
+    struct zone_survey *survey = arg;
+    const struct topology *t = broker_topology(shard_broker(s));
+    const char *tag = shard_settings(s)->placement_tag;
+    uint64_t seen = 0;
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
+        const struct member *m = topology_member(t, node);
+        if (!member_is_current(m)) continue;
+        struct slice name = zone_of_member(m, tag);
+        if (shard_peer_connected(s, node)) survey->running |= bit_of(node);
+        if (broker_is_witness(shard_broker(s), node)) survey->witnesses |= bit_of(node);
+        if (!name.size) survey->without_zone |= bit_of(node);
+        if (!name.size || seen & bit_of(node)) continue;
+        struct surveyed_zone *zone = &survey->zones[survey->zone_count++];
+        snprintf(zone->name, sizeof zone->name, "%.*s", SLICE_FORMAT(name));
+        zone->nodes = zone_members(t, tag, name);
+        seen |= zone->nodes;
+    }
+}
+
+static void survey_replica(const struct group *replica, struct surveyed_group *g)
+{
+    struct group_status status;
+    group_status(replica, &status);
+    g->configuration_index = status.configuration_index;
+    g->leader_term = status.leads ? status.term : 0;
+    for (uint32_t i = 0; i < status.member_count; i++) {
+        uint8_t node = status.members[i].node;
+        uint64_t match = status.match_index[i];
+        if (status.members[i].role != GROUP_VOTER) continue;
+        g->voters |= bit_of(node);
+        bool is_behind = !match || match + GROUP_ENTRIES_IN_FLIGHT_MAX < status.commit_index;
+        if (status.leads && node != status.leader && is_behind) g->behind |= bit_of(node);
+    }
+}
+
+static void survey_groups(struct shard *s, void *arg)
+{
+    struct zone_survey *survey = arg;
+    const struct topology *t = broker_topology(shard_broker(s));
+    for (uint32_t id = shard_id(s); id < survey->group_count; id += shard_settings(s)->shard_count) {
+        struct surveyed_group *g = &survey->groups[id];
+        const struct placed *placed = topology_placed(t, id);
+        const struct group *replica = broker_group(shard_broker(s), id);
+        g->queues = id ? topology_group_queues(t, id) : 0;
+        g->is_needed = topology_group_is_usual(t, id) || g->queues;
+        for (uint32_t i = 0; i < placed->count; i++) g->placed |= bit_of(placed->nodes[i]);
+        if (replica) survey_replica(replica, g);
+    }
+}
+
+static int compare_zones(const void *left, const void *right)
+{
+    return strcmp(((const struct surveyed_zone *)left)->name, ((const struct surveyed_zone *)right)->name);
+}
+
+struct zone_survey *zone_survey_create(struct http *h)
+{
+    const struct node_settings *settings = node_settings(h->params.node);
+    struct zone_survey *survey = mem_zalloc(sizeof *survey + settings->placement.group_count * sizeof *survey->groups);
+    survey->group_count = settings->placement.group_count;
+    survey->allow_degraded = !settings->forbids_degraded;
+    shard_call_any(node_shard(h->params.node, 0), survey_members, survey);
+    qsort(survey->zones, survey->zone_count, sizeof *survey->zones, compare_zones);
+    if (survey->zone_count) each_shard(h, survey_groups, survey);
+    return survey;
+}
+
+void zone_survey_destroy(struct zone_survey *survey)
+{
+    mem_free(survey);
+}
+
+bool zone_survey_stops(const struct zone_survey *survey, const struct surveyed_zone *zone, uint32_t group)
+{
+    if (group >= survey->group_count) return false;
+    const struct surveyed_group *g = &survey->groups[group];
+    uint64_t behind = g->behind & ~survey->witnesses; /* A witness is kept behind on purpose. */
+    uint64_t remaining = survey->running & ~zone->nodes & ~behind;
+    return g->is_needed && g->voters &&
+           !zone_group_survives(g->voters, remaining, survey->witnesses, survey->allow_degraded);
+}
+
+/* --- the other nodes' views --- */
+
+json_t *zone_voters_here(struct http *h)
+{
+    struct zone_survey *survey = zone_survey_create(h);
+    json_t *rows = json_array();
+    for (uint32_t id = 0; id < survey->group_count; id++) {
+        const struct surveyed_group *g = &survey->groups[id];
+        if (!g->voters) continue;
+        json_array_append_new(rows, json_pack("{s:i, s:I, s:I, s:I, s:I}", "group", (int)id, "voters",
+                                              (json_int_t)g->voters, "configuration", (json_int_t)g->configuration_index,
+                                              "leader_term", (json_int_t)g->leader_term, "behind", (json_int_t)g->behind));
+    }
+    zone_survey_destroy(survey);
+    return rows;
+}
+
+static uint64_t number_in(const json_t *row, const char *key)
+{
+    return (uint64_t)json_integer_value(json_object_get(row, key));
+}
+
+/* The newest configuration wins, and among its replicas the newest leader. */
+static void take_view(struct zone_survey *survey, const json_t *row)
+{
+    uint64_t id = number_in(row, "group"), index = number_in(row, "configuration"), term = number_in(row, "leader_term");
+    if (id >= survey->group_count) return;
+    struct surveyed_group *g = &survey->groups[id];
+    if (index < g->configuration_index || (index == g->configuration_index && term < g->leader_term)) return;
+    g->configuration_index = index;
+    g->leader_term = term;
+    g->voters = number_in(row, "voters");
+    g->behind = number_in(row, "behind");
+}
+
+void zone_survey_complete(struct zone_survey *survey, struct http *h)
+{
+    if (!survey->zone_count) return;
+    json_t *replies = peers_ask_within(h->peers, "voters", REPLY_TIMEOUT_MS);
+    for (size_t i = 0; i < json_array_size(replies); i++) {
+        const json_t *rows = json_array_get(replies, i);
+        for (size_t k = 0; k < json_array_size(rows); k++) take_view(survey, json_array_get(rows, k));
+    }
+    json_decref(replies);
+    for (uint32_t id = 0; id < survey->group_count; id++)
+        if (!survey->groups[id].voters) survey->groups[id].voters = survey->groups[id].placed;
+}
