@@ -62,7 +62,8 @@ static json_t *configured_value(const char *configured)
     json_t *value = json_array();
     for (uint32_t i = 0; i < list.count; i++) {
         const struct leader_item *item = &list.items[i];
-        json_array_append_new(value, json_sprintf("%s%.*s", item->is_zone ? "zone:" : "", SLICE_FORMAT(item->name)));
+        json_array_append_new(value, json_sprintf("%s%.*s", item->is_zone ? "zone:" : "", (int)item->name.size,
+                                                  (const char *)item->name.data));
     }
     return value;
 }

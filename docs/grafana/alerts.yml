@@ -17,6 +17,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} knows no leader for {{ $value }} of the Raft groups, so their queues are unavailable'
           description: 'Run warrenctl check_for_quorum_queues_without_an_elected_leader --across-all-vhosts to find the queues. Start the missing nodes or repair the network. If the nodes are permanently lost, see docs/operate/recovery.md#all-replicas-of-a-queue-are-lost'
+      - alert: WarrenZoneCritical
+        expr: warren_zone_critical_groups > 0 and ignoring (lost_zone) count without (lost_zone) (warren_zone_critical_groups) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} reports that the loss of zone {{ $labels.lost_zone }} would stop {{ $value }} of its Raft groups'
+          description: 'Run warrenctl check_zone_loss to see which queues would stop. Start any missing nodes, and do not stop nodes in this zone. See docs/operate/zones.md#check-the-loss-of-a-zone'
       - alert: WarrenMajorityAtRisk
         expr: warren_members_up - 1 <= warren_members / 2 and warren_members_up > warren_members / 2 and warren_members > 2
         for: 1m

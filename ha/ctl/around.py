@@ -28,7 +28,7 @@ def check_mode(call):
          "Prints an HAProxy configuration for the nodes of the cluster", "Cluster", OWN,
          switches={"mode": str, "listen": str, "listen-http": str, "other-site": str}, check=check_mode,
          details=[("--mode balance", "send each new connection to the node with the fewest connections (default)"),
-                  ("--mode warren", "send all connections to one node, and keep the other nodes on standby"),
+                  ("--mode warren", "send all connections to one node (the preferred leader, if any), and keep the other nodes on standby"),
                   ("--listen <host:port>", "address for AMQP clients (default: *:5672, or *:5671 if the nodes accept only TLS)"),
                   ("--listen-http <host:port>", "address for the management page and HTTP API (default: none)"),
                   ("--other-site <hosts>", "the nodes of the other site of a primary and standby pair, separated by commas, each as "
@@ -43,7 +43,8 @@ def haproxy_config(call):
              "--listen", call.option("listen", f"*:{AMQP_KINDS[amqp]}"), *(["--check-tls"] if http == "https" else [])]
     if call.option("listen-http"):
         words += ["--listen-http", call.option("listen-http")]
-    for node, ports in sorted(nodes.items()):
+    weights = {member["name"].rpartition("@")[2]: member.get("leader_weight", 0) for member in members_of(call) or []}
+    for node, ports in sorted(nodes.items(), key=lambda item: (-weights.get(item[0], 0), item[0])):
         words += ["--node", f"{node}={ports['host']}:{ports[amqp]}:{ports[http]}"]
     usual = nodes[min(nodes)]
     for number, entry in enumerate(filter(None, map(str.strip, call.option("other-site", "").split(","))), 1):
@@ -60,13 +61,14 @@ def ports_of(call):
     """(protocol of clients, protocol of checks, {short name of a node: its host and ports}): plain ones where all nodes have them,
     else those with TLS. Only nodes that are up tell of their listeners."""
     up = [node["name"] for node in facts.running_nodes(call)]
-    missing = [node["name"] for node in call.api.get("/api/nodes") if node["name"] not in up]
+    witnesses = [member["name"] for member in members_of(call) or [] if member.get("witness")]
+    missing = [node["name"] for node in call.api.get("/api/nodes") if node["name"] not in up + witnesses]
     if missing:
         raise Failure(f"cannot read the listeners of {', '.join(missing)}: not running. Start all nodes and try again")
     hosts = {member["name"]: member["address"].rpartition(":")[0] for member in members_of(call) or []}
     found = {}
     for listener in call.api.get("/api/overview")["listeners"]:
-        if listener["protocol"] not in (*AMQP_KINDS, *HTTP_KINDS):
+        if listener["protocol"] not in (*AMQP_KINDS, *HTTP_KINDS) or listener["node"] in witnesses:
             continue
         short = listener["node"].rpartition("@")[2] or listener["node"]
         address = listener["ip_address"]

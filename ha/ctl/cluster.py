@@ -9,6 +9,7 @@ from .nodes import in_sections
 from .outcome import Failure, Refused, Unreachable
 from .progress import Progress
 from .standby_text import as_data, status_lines
+from .zones_text import preference_lines, zone_lines
 
 SECTION = "Cluster"
 MOVE_TIMEOUT = 600.0
@@ -41,7 +42,26 @@ def cluster_data(call):
             "ram_nodes": [],
             "running_nodes": sorted(node["name"] for node in running),
             **({"standby": site} if site and site["role"] != "alone" else {}),
+            **layout_data(call),
             "versions": {node["name"]: {**version, "program": facts.program_of(node)} for node in running}}
+
+
+def layout_data(call):
+    """Returns the witness, the warnings, the zones and the preferred leaders, as far as the cluster has any."""
+    try:
+        membership, zones = call.api.find("/api/cluster/members") or {}, call.api.find("/api/cluster/zones") or {}
+    except Refused:
+        return {}
+    preference = zones.pop("preferred_leaders", None)
+    data = {"witness_nodes": [member["name"] for member in membership.get("members", []) if member.get("witness")],
+            "warnings": membership.get("warnings"),
+            "zone_loss": zones if zones.get("zones") else None,
+            "preferred_leaders": preference if preference and preference_lines(preference) else None}
+    return {key: value for key, value in data.items() if value}
+
+
+def marked(data, key):
+    return [f"{name} (witness)" if name in data.get("witness_nodes", []) else name for name in data[key]]
 
 
 @command("cluster_status", "[--timeout <timeout>]",
@@ -55,9 +75,12 @@ def cluster_status(call):
     sections = [
         ("Basics", [f"Cluster name: {data['cluster_name']}",
                     f"Total CPU cores available cluster-wide: {sum(data['cpu_cores'].values())}"]),
+        *([("Warnings", data["warnings"])] if "warnings" in data else []),
         ("Cluster Tags", tag_lines(data["cluster_tags"])),
         *([("Standby", status_lines(data["standby"]))] if "standby" in data else []),
-        ("Disk Nodes", data["disk_nodes"]), ("Running Nodes", data["running_nodes"]),
+        ("Disk Nodes", marked(data, "disk_nodes")), ("Running Nodes", marked(data, "running_nodes")),
+        *([("Zones", zone_lines(data["zone_loss"]))] if "zone_loss" in data else []),
+        *([("Preferred Leaders", preference_lines(data["preferred_leaders"]))] if "preferred_leaders" in data else []),
         ("Versions", [f"{node}: {of['rabbitmq_name']} {of['rabbitmq_version']} on Erlang {of['erlang_version']}, {of['program']}"
                       for node, of in data["versions"].items()]),
         ("CPU Cores", [f"Node: {node}, available CPU cores: {count}" for node, count in data["cpu_cores"].items()]),

@@ -39,6 +39,7 @@ FAMILIES = {
     "queues": "cancel_sync_queue delete_queue move_messages pause_queue purge_queue replay_messages resume_queue sync_queue",
     "ledger": "message_totals",
     "integrity": "check_data_integrity scrub",
+    "zones": "check_zone_loss clear_preferred_leaders drain_zone revive_zone set_preferred_leaders",
     "damage": "discard_damaged_messages list_damaged_messages list_damaged_replicas",
     "parameters": (
         "clear_global_parameter clear_parameter list_global_parameters list_parameters set_global_parameter "

@@ -158,16 +158,18 @@ def explain_node(call):
     member, groups = named[0], call.api.get("/api/cluster/groups")
     led = [group["group"] for group in groups if group["leader"] == member["id"]]
     kept = [group["group"] for group in groups if member["id"] in group["placement"]]
-    data = {**member, "leads": led, "keeps": kept, "critical_for": critical_for(member, groups, members)}
+    data = {**member, "leads": led, "keeps": kept, "critical_for": critical_for(call, member, groups, members)}
     return list(sentences_of_node(call, member, data)), data
 
 
-def critical_for(member, groups, members):
-    """The groups that would have no majority without it."""
+def critical_for(call, member, groups, members):
+    """The groups that would have no majority without it. A witness votes in them although no placement lists it."""
     up = {of["id"] for of in members.values() if of["running"]} - {member["id"]}
-    return [group["group"] for group in groups
-            if len(group["placement"]) > 1 and member["id"] in group["placement"]
-            and len(up & set(group["placement"])) < len(group["placement"]) // 2 + 1]
+    witnesses = {of["id"] for of in members.values() if of.get("witness")}
+    if witnesses and not call.api.get("/api/cluster/zones")["allow_degraded"]:
+        up -= witnesses
+    voters = {group["group"]: set(group["placement"]) | witnesses for group in groups if len(group["placement"]) > 1}
+    return [group for group, nodes in voters.items() if member["id"] in nodes and len(up & nodes) <= len(nodes) // 2]
 
 
 def sentences_of_node(call, member, data):
@@ -258,6 +260,7 @@ def plan_placement(call):
     away = {member["id"] for member in found["members"] if not member["running"] or member["state"] != "member"}
     for group in call.api.get("/api/cluster/groups"):
         order = [group["ordered_leader"]] if group.get("ordered_leader") in group["placement"] else []
+        order = [group["preferred_leader"]] if group.get("preferred_leader") else order
         wanted = next((number for number in order + group["placement"] if number not in away), None)
         if not group["leader"]:
             lines.append(f"Raft group {group['group']} has no leader.")

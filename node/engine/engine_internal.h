@@ -27,6 +27,7 @@ struct engine_group {
     uint64_t forget_lsn; /* not opened again before this is durable ... */
     bool removing;       /* ... or while its files go */
     uint8_t expected_leader; /* the last one that leaders.c has seen or handed over to */
+    uint8_t first_in_line;   /* the node that should have led at that time */
     uint64_t resigned_term;  /* of the last leaders_resign() */
 };
 

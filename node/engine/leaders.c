@@ -59,7 +59,10 @@ static void watch_leader(struct engine *e, const struct choice *c)
 {
     uint8_t expected = c->replica->expected_leader, leader = c->status.leader;
     if (!leader) return;
+    bool line_has_changed = c->replica->first_in_line != c->line.nodes[0];
     c->replica->expected_leader = leader;
+    c->replica->first_in_line = c->line.nodes[0];
+    if (line_has_changed) return; /* The move may have been right when it was made. */
     if (c->preference->weight[expected] && e->peer_up_since_ms[expected] &&
         position_of(c, expected) < position_of(c, leader))
         back_off(e, expected);

@@ -35,7 +35,8 @@ FAMILIES = {
 
 # Each section has a title, the prefix of its names, and a pattern for "FILE FUNCTION NAME". The first match decides.
 SECTIONS = (
-    ("Cluster and replication", "warren_", r"safety .* members|raft (put_(lag|pauses|groups) |scrape_own (build|group|leader|commit))"),
+    ("Cluster and replication", "warren_",
+     r"zones |safety .* members|raft (put_(lag|pauses|groups) |scrape_own (build|group|leader|commit))"),
     ("Messages and queues", "warren_", r"ledger |queues ledger_figures |raft scrape_own (queues|messages|dead_letters|timers)_"),
     ("Node and storage", "warren_", r"safety |raft (put_|scrape_own )"),
     ("Damage, repairs and scrubbing", "warren_", r"integrity "),

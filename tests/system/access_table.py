@@ -140,6 +140,7 @@ TABLE = [
     Row(ADMINISTRATORS, "POST /api/cluster/drills", {"date": "2026-01-01T00:00:00Z", "broken_promises": []}),
     Row(ADMINISTRATORS, "PUT /api/global-parameters/drill-report%202026", {"value": {}}),
     Row(ADMINISTRATORS, "PUT /api/global-parameters/cluster_name", {"value": "renamed"}),
+    Row(ADMINISTRATORS, "PUT /api/global-parameters/preferred_leaders", {"value": []}),
     Row(ADMINISTRATORS, "POST /api/this-node/stop", {"force": "not a boolean"}, succeeds=False),
 
     # The tag decides.
@@ -186,7 +187,8 @@ TABLE = [
         /api/federation-links/{v}/state/down /api/federation-downstreams /api/federation-downstreams/{v} /api/cluster/members
         /api/cluster/events /api/cluster/event-exchange /api/cluster/groups /api/this-node/log/levels /api/this-node/limits
         /api/this-node/plugins /api/auth/attempts/none /api/auth/attempts/none/source /api/nodes/none/scrub
-        /api/health/checks/data-integrity /api/cluster/damaged-messages /api/standby"""),
+        /api/health/checks/data-integrity /api/cluster/damaged-messages /api/standby /api/cluster/zones
+        /api/health/checks/zone-loss /api/health/checks/zone-loss/none"""),
     *routes(ADMINISTRATORS, """
         GET /api/nodes/none/log /api/definitions /api/vhosts/{v}/permissions /api/vhosts/{v}/topic-permissions /api/users
         /api/users/without-permissions /api/users/none/permissions /api/users/none/topic-permissions /api/auth/hash_password/x

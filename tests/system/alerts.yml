@@ -39,6 +39,17 @@ tests:
       - eval_time: 7m
         alertname: WarrenGroupWithoutLeader
         exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a knows no leader for 2 of the Raft groups, so their queues are unavailable', description: 'Run warrenctl check_for_quorum_queues_without_an_elected_leader --across-all-vhosts to find the queues. Start the missing nodes or repair the network. If the nodes are permanently lost, see docs/operate/recovery.md#all-replicas-of-a-queue-are-lost'}}]
+  - name: a zone becomes critical, and another cluster has only one zone
+    interval: 1m
+    input_series:
+      - {series: 'warren_zone_critical_groups{instance="a",lost_zone="east"}', values: '0x4 3x20'}
+      - {series: 'warren_zone_critical_groups{instance="a",lost_zone="west"}', values: '0x25'}
+      - {series: 'warren_zone_critical_groups{instance="b",lost_zone="east"}', values: '17x25'}
+    alert_rule_test:
+      - {eval_time: 12m, alertname: WarrenZoneCritical}
+      - eval_time: 17m
+        alertname: WarrenZoneCritical
+        exp_alerts: [{exp_labels: {instance: a, lost_zone: east, severity: warning}, exp_annotations: {summary: 'a reports that the loss of zone east would stop 3 of its Raft groups', description: 'Run warrenctl check_zone_loss to see which queues would stop. Start any missing nodes, and do not stop nodes in this zone. See docs/operate/zones.md#check-the-loss-of-a-zone'}}]
   - name: links, disk, certificates, publishers
     interval: 1m
     input_series:

@@ -195,16 +195,21 @@ def queue_facts(node, name):
     return node.get_json(f"/api/queues/%2F/{name}")
 
 
+def preferred_leader(group):
+    """The node that should lead an item of /api/cluster/groups, or None. Older versions do not name it."""
+    return (group.get("preferred_leader") or group["placement"][0]) if group["placement"] else None
+
+
 def queue_led_by(made, connection, name, nodes, **fields):
     """Declares queues until one is led by one of `nodes`, where it belongs, so that it stays there; gives (queue, leader). A
     node that was first may lead everything, until leaders go to where they belong."""
     def look():
-        first = {group["group"]: group["placement"][:1] for group in nodes[0].get_json("/api/cluster/groups")}
+        first = {group["group"]: preferred_leader(group) for group in nodes[0].get_json("/api/cluster/groups")}
         for at in range(32):
             queue = f"{name}.{at}"
             declare(connection, queue, **fields)
             leader = made.leader(queue)
-            if leader in nodes and first.get(queue_facts(leader, queue)["group"]) == [leader.number]:
+            if leader in nodes and first.get(queue_facts(leader, queue)["group"]) == leader.number:
                 return queue, leader
         return None
     return wait_for(f"a queue that is led by {' or '.join(node.name for node in nodes)}", look, 60, 0.5)
@@ -213,7 +218,7 @@ def queue_led_by(made, connection, name, nodes, **fields):
 def wait_for_preferred_leaders(made):
     """Waits until every Raft group is led by its preferred node, after which no leader changes without a fault."""
     wait_for("every group is led by its preferred node", lambda: all(
-        [group["leader"]] == group["placement"][:1] for group in made.nodes[0].get_json("/api/cluster/groups")), 60, 0.2)
+        group["leader"] == preferred_leader(group) for group in made.nodes[0].get_json("/api/cluster/groups")), 60, 0.2)
 
 
 def lead(made, queue, node):

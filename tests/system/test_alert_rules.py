@@ -47,7 +47,7 @@ def test_their_figures_exist():
     authority = Authority(folder)
     certificate, key = authority.issue("server")
     settings = {"listeners.ssl.default": f"127.0.0.1:{base // 10}{{node}}", "ssl_options.cacertfile": authority.file,
-                "ssl_options.certfile": certificate, "ssl_options.keyfile": key}
+                "ssl_options.certfile": certificate, "ssl_options.keyfile": key, "node.zone": "z{node}"}
     with kit.cluster(nodes=3, settings={name: str(value) for name, value in settings.items()}) as made:
         api = Api(made.nodes[0])
         with kit.connected(made.nodes[0]) as connection:

@@ -115,8 +115,12 @@ static json_t *group_json(struct broker *b, uint32_t g)
 static void look_at_groups(struct shard *s, void *arg)
 {
     struct broker *b = shard_broker(s);
-    for (uint32_t g = 0; g < shard_settings(s)->placement.group_count; g++)
-        if (topology_group_is_there(broker_topology(b), g)) json_array_append_new(arg, group_json(b, g));
+    for (uint32_t g = 0; g < shard_settings(s)->placement.group_count; g++) {
+        if (!topology_group_is_there(broker_topology(b), g)) continue;
+        json_t *group = group_json(b, g);
+        json_put(group, "preferred_leader", json_integer(broker_preferred_leader(b, g)));
+        json_array_append_new(arg, group);
+    }
 }
 
 void api_groups_list(struct request *r, struct answer *a)

@@ -70,7 +70,7 @@ static json_t *zones_report(struct http *h, struct slice only)
         if (!only.data || slice_is(only, survey->zones[i].name))
             json_array_append_new(zones, zone_json(h, &members, survey, &survey->zones[i]));
     for (uint32_t group = 0; group < survey->group_count; group++) behind |= survey->groups[group].behind;
-    json_t *report = json_pack("{s:o}", "zones", zones);
+    json_t *report = json_pack("{s:o, s:b}", "zones", zones, "allow_degraded", survey->allow_degraded);
     json_put(report, "nodes_down", node_names(&members, ~survey->running));
     json_put(report, "nodes_behind", node_names(&members, behind & survey->running & ~survey->witnesses));
     json_put(report, "nodes_without_zone", node_names(&members, survey->without_zone));

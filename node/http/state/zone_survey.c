@@ -32,7 +32,7 @@ static void survey_members(struct shard *s, void *arg)
         if (!name.size) survey->without_zone |= bit_of(node);
         if (!name.size || seen & bit_of(node)) continue;
         struct surveyed_zone *zone = &survey->zones[survey->zone_count++];
-        snprintf(zone->name, sizeof zone->name, "%.*s", SLICE_FORMAT(name));
+        snprintf(zone->name, sizeof zone->name, "%.*s", (int)name.size, (const char *)name.data);
         zone->nodes = zone_members(t, tag, name);
         seen |= zone->nodes;
     }
@@ -110,9 +110,10 @@ json_t *zone_voters_here(struct http *h)
     for (uint32_t id = 0; id < survey->group_count; id++) {
         const struct surveyed_group *g = &survey->groups[id];
         if (!g->voters) continue;
-        json_array_append_new(rows, json_pack("{s:i, s:I, s:I, s:I, s:I}", "group", (int)id, "voters",
-                                              (json_int_t)g->voters, "configuration", (json_int_t)g->configuration_index,
-                                              "leader_term", (json_int_t)g->leader_term, "behind", (json_int_t)g->behind));
+        json_array_append_new(rows,
+                              json_pack("{s:i, s:I, s:I, s:I, s:I}", "group", (int)id, "voters", (json_int_t)g->voters,
+                                        "configuration", (json_int_t)g->configuration_index, "leader_term",
+                                        (json_int_t)g->leader_term, "behind", (json_int_t)g->behind));
     }
     zone_survey_destroy(survey);
     return rows;
@@ -126,7 +127,8 @@ static uint64_t number_in(const json_t *row, const char *key)
 /* The newest configuration wins, and among its replicas the newest leader. */
 static void take_view(struct zone_survey *survey, const json_t *row)
 {
-    uint64_t id = number_in(row, "group"), index = number_in(row, "configuration"), term = number_in(row, "leader_term");
+    uint64_t id = number_in(row, "group"), index = number_in(row, "configuration"),
+             term = number_in(row, "leader_term");
     if (id >= survey->group_count) return;
     struct surveyed_group *g = &survey->groups[id];
     if (index < g->configuration_index || (index == g->configuration_index && term < g->leader_term)) return;

@@ -1,0 +1,186 @@
+"""Zones: the check for the loss of one, draining one, and preferred leaders."""
+
+import contextlib
+import json
+import subprocess
+import time
+
+import faults
+import kit
+import places
+from manual_pages import run_pages
+from test_ctl import Tools
+
+CHECK = "/api/health/checks/zone-loss"
+PARAMETER = "/api/global-parameters/preferred_leaders"
+SETTINGS = {"cluster.groups": 4}
+
+
+@contextlib.contextmanager
+def cluster_of(*node_settings, witness=None, **settings):
+    """Starts one node for each dictionary of settings."""
+    with places.prepared_cluster(len(node_settings), binary=kit.binary(), settings={**SETTINGS, **settings}) as cluster:
+        cluster.set_witness(witness)
+        common = cluster.settings
+        for node, own in zip(cluster.nodes, node_settings):
+            cluster.settings = {**common, **own}
+            node.start()
+        cluster.settings = common
+        with kit.explained(cluster):
+            cluster.wait_ready(kit.READY_TIMEOUT * kit.busyness())
+            yield cluster
+
+
+def in_zones(*zones):
+    return [{"node.zone": zone} for zone in zones]
+
+
+def ctl(node, *words, code=0):
+    return Tools(node.cluster).run("warrenctl", "-n", node.name, *words, code=code, timeout=kit.seconds(90))
+
+
+def leaders(node):
+    return {group["leader"] for group in node.get_json("/api/cluster/groups")}
+
+
+def wait_for_leaders(*nodes):
+    wanted = {node.number for node in nodes}
+    kit.wait_for(f"nodes {wanted} lead all groups", lambda: leaders(nodes[0]) == wanted, 60, 0.2)
+
+
+def wait_for_critical(node, wanted):
+    """Waits until exactly these groups would stop with each zone."""
+    kit.wait_for(f"{node.name} reports {wanted}", lambda: wanted == {
+        zone["name"]: zone["groups"] for zone in node.get_json("/api/cluster/zones", kit.PATIENCE)["zones"]}, 60, 0.2)
+
+
+def leaderships(*nodes):
+    return sum(kit.metric(node, "warren_leaderships_total") for node in nodes)
+
+
+@kit.limit(240)
+def test_check_and_drain():
+    """In zones of 2+2+1 nodes, a drained zone can be killed, and the check names what a further loss would stop"""
+    odd = 'c/"ü" 1'
+    with cluster_of(*in_zones("a", "a", "b", "b", odd), shards=2, **{"cluster.preferred_leaders": "zone:a, warren@node4"}) as cluster:
+        a1, a2, b1, b2, c = cluster.nodes
+        wait_for_critical(b1, {"a": [], "b": [], odd: []})
+        wait_for_leaders(a1, a2)
+        ctl(c, "await_settled")
+        kit.check("survives its loss" in ctl(c, "check_zone_loss", odd), "the check of one zone")
+        kit.check_equal(c.get(f"{CHECK}/nowhere")[0], 404, "status for an unknown zone")
+        kit.check("the zones are a, b" in ctl(c, "drain_zone", "nowhere", code=65), "the zones are not listed")
+        with kit.connected(c) as connection:
+            kit.declare(connection, "orders")
+            kit.publish(connection, "orders", [b"before"])
+            ctl(c, "drain_zone", "A")
+            kit.check(not leaders(c) & {1, 2}, "a drained node leads")
+            wait_for_leaders(b2)
+            kit.kill(a1, a2)
+            kit.publish(connection, "orders", [b"after"])
+            kit.check_equal(kit.bodies_of(kit.consume(connection, "orders", 2)), [b"before", b"after"], "messages")
+
+        wait_for_critical(b1, {"a": [], "b": [0, 1, 2, 3, 4], odd: [0, 1, 2, 3, 4]})    # b1 has no queue replicas.
+        kit.check_equal([b1.get(path)[0] for path in (CHECK, f"{CHECK}/a", f"{CHECK}/b")], [503, 200, 503], "statuses")
+        kit.check_equal([kit.metric(c, f'warren_zone_critical_groups{{lost_zone="{zone}"}}') for zone in "ab"], [0, 5], "metrics")
+        for text in (ctl(c, "check_zone_loss", code=69), ctl(c, "cluster_status"), ctl(c, "drain_zone", "b", code=69)):
+            for part in ("does NOT survive", "meta group", "'orders' in vhost '/'", "down: warren@node1, warren@node2"):
+                kit.check(part in text, f"{part} is missing in {text}")
+        ctl(c, "revive_zone", "a")
+        kit.check_equal({one["state"] for one in c.get_json("/api/cluster/members")["members"]}, {"member"}, "states")
+
+
+def test_meta_group_and_single_replicas():
+    """A zone with half of the nodes is critical for the meta group, and any zone for a queue whose only replica it has"""
+    tags = [{"node_tags.az": zone} for zone in "aabc"]
+    with cluster_of(*tags, **{"quorum_queue.member_placement_tag": "az"}) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node = cluster.nodes[0]
+        wait_for_critical(node, {"a": [0], "b": [], "c": []})
+        kit.declare(connection, "safe")
+        kit.declare(connection, "single", arguments={"x-queue-type": "quorum", "x-quorum-initial-group-size": 1})
+        kit.wait_for("the queue is named once", lambda: ["single"] == [
+            queue["name"] for zone in json.loads(node.get(CHECK)[1])["zones"] for queue in zone["queues"]])
+
+
+def test_witness():
+    """A witness lets a pair survive the loss of either server, unless degraded mode is forbidden"""
+    for allowed, stopped in (("true", []), ("false", [0, 1, 2, 3, 4])):
+        with cluster_of(*in_zones("a", "b", "w"), witness=3, **{"cluster.allow_degraded": allowed}) as cluster:
+            node = cluster.nodes[0]
+            wait_for_critical(node, {"a": stopped, "b": stopped, "w": []})
+            kit.check("warren@node3 (witness)" in ctl(node, "cluster_status"), "the witness is not marked")
+            kit.check("no node that can lead" in ctl(node, "set_preferred_leaders", "zone:w", code=65), "the witness was accepted")
+            kit.check("node3" not in ctl(node, "haproxy-config"), "HAProxy would use the witness")
+            kit.check_equal("not safe to stop" in ctl(node, "explain", "node", node.name), bool(stopped), "explain warns")
+
+
+@kit.limit(240)
+def test_leaders_follow_the_preference():
+    """Leaders follow one list although the nodes' keys differ, and they follow the parameter, an order, a failure and a return"""
+    key = "cluster.preferred_leaders"
+    with cluster_of({key: "warren@node3, warren@node2"}, {}, {key: "warren@node1"}) as cluster:
+        first, second, third = cluster.nodes
+        wait_for_leaders(third)
+        servers = [line.split()[1] for line in ctl(first, "haproxy-config", "--mode", "warren").splitlines() if line.split()[:1] == ["server"]]
+        kit.check_equal(servers[:3], ["node3", "node2", "node1"], "HAProxy's order")
+        with kit.connected(first) as connection:
+            kit.declare(connection, "orders")
+        kit.lead(cluster, "orders", first)
+        ctl(first, "rebalance", "all")
+        wait_for_leaders(third)
+
+        ctl(first, "set_preferred_leaders", "Warren@Node1, 2")
+        wait_for_leaders(first)
+        exported = {one["name"]: one["value"] for one in first.get_json("/api/definitions")["global_parameters"] if "leaders" in one["name"]}
+        kit.check_equal(exported, {"preferred_leaders": [first.name, second.name]}, "exported parameters")
+        first.change("POST", "/api/definitions", body={"global_parameters": [{"name": "preferred_leaders", "value": ["warren@far"]}]})
+        wait_for_leaders(third)
+        kit.check("no node that can lead: warren@far" in ctl(first, "cluster_status"), "the foreign name is not reported")
+
+        kit.kill(third)
+        wait_for_leaders(second)
+        kit.start(cluster, third)
+        wait_for_leaders(third)
+
+
+def test_malformed_lists():
+    """The API, an import and the configuration refuse a malformed list and name the cause"""
+    with kit.cluster(nodes=1) as cluster:
+        node, parameter = cluster.nodes[0], {"name": "preferred_leaders", "value": ["a", "zone:"]}
+        for method, path, body in (("PUT", PARAMETER, parameter), ("POST", "/api/definitions", {"global_parameters": [parameter]})):
+            try:
+                node.change(method, path, body=body)
+                raise AssertionError(f"{path} has accepted the list")
+            except kit.Problem as problem:
+                kit.check("item 2 has no name" in str(problem), str(problem))
+        kit.check("No node has a zone" in ctl(node, "check_zone_loss"), "the check without zones")
+        (node.dir / "bad.conf").write_text("cluster.preferred_leaders = a, a\n")
+        done = subprocess.run([kit.binary(), "--check-config", "--config", node.dir / "bad.conf"], capture_output=True, text=True, check=False)
+        kit.check(done.returncode and "item 2 repeats item 1" in done.stderr, done.stderr)
+
+
+@kit.long
+@kit.limit(400)
+def test_a_sick_preferred_node_causes_no_flapping():
+    """While the preferred node's disk hangs, the next preference keeps the leaders"""
+    with faults.cluster(settings={**SETTINGS, "cluster.preferred_leaders": "warren@node1, warren@node3"}) as cluster:
+        first, _, third = cluster.nodes
+        wait_for_leaders(first)
+        faults.of(first).hang(faults.SYNCS | faults.WRITES)
+        with kit.connected(third) as connection:
+            kit.declare(connection, "orders")
+            wait_for_leaders(third)
+            before, end = leaderships(*cluster.nodes), time.monotonic() + 25
+            while time.monotonic() < end:
+                kit.publish(connection, "orders", [b"m"])
+                time.sleep(0.5)    # At this rate, the stalled replica still looks nearly up to date.
+            kit.check_equal(leaderships(*cluster.nodes), before, "leaderships")
+        faults.of(first).clear()
+        wait_for_leaders(first)
+
+
+def test_manual():
+    """The commands of the manual's page work as it says"""
+    output = run_pages({"docs/operate/zones.md": {}})
+    for part in ("Zone az3 (warren@node3): the cluster survives", "Drained nodes: warren@node3", "zone:az2, warren@node1"):
+        kit.check(part in output, f"{part} is missing in {output}")
