@@ -193,6 +193,13 @@ def test_rolling_upgrade_from_the_last_release() -> None:
 
 
 @kit.limit(600)
+@kit.long
+def test_rolling_upgrade_from_level_8() -> None:
+    """The same from a20b446, which has the standby cluster but no witness"""
+    upgrade_while_forwarding("a20b446", 8)
+
+
+@kit.limit(600)
 @kit.heavy
 def test_rolling_upgrade_from_level_4() -> None:
     """The same from feature level 4, which forwards messages in the older way"""
