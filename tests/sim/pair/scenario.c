@@ -3,12 +3,13 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum { LARGE_BODY_BYTES = 12000 };
+enum { LARGE_BODY_BYTES = 12000, ZONES_PERCENT = 20 /* of the sites */ };
 
 static void draw_site(struct scenario *s, unsigned site, struct random *random)
 {
     struct plan *plan = &s->plans[site];
     plan_draw(plan, random_u64(random) >> 32);
+    plan_draw_zones(plan, ZONES_PERCENT);
     plan->site = (uint8_t)site;
     plan->levels_behind = 0;                 /* A pair needs the current feature level. */
     plan->uses[USE_STREAM_PROTOCOL] = false; /* The checks of those clients allow no fork. */
@@ -17,6 +18,7 @@ static void draw_site(struct scenario *s, unsigned site, struct random *random)
     /* These decide what a queue's state machine does, so they must be the same wherever its entries are applied. */
     plan->groups = s->plans[0].groups;
     plan->bounds.table_size = s->plans[0].bounds.table_size;
+    plan->uses[USE_REPLICA_COUNTS] = s->plans[0].uses[USE_REPLICA_COUNTS]; /* Both sites have the same queues. */
     if (random_percent(random, 20)) {
         memset(plan->faults, 0, sizeof plan->faults);
         plan->replace_failed_after_ms = plan->node_id_max = 0;

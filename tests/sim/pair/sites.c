@@ -157,7 +157,7 @@ void sites_inform_clients(struct run *r)
     unsigned members = 0;
     for (const struct event *e; (e = next_event(s));)
         if (e->kind == EVENT_FAULT) note_fault(h, (enum fault)e->subject);
-    FOR_NODES(n, s) members += !n->removed;
+    FOR_NODES(n, s) members += !n->removed && !n->witness;
     if (!s->cluster.history.healthy || site_count_serving(s) < members) history_note_health(h, false);
     else if (r->now_ms % CHECK_MS == 0) health_check(&r->clients);
 }

@@ -290,6 +290,18 @@ static void move_replica(struct faults *f, struct sim_node *n)
     broker_change(node_broker(n), &orders[choice], NULL, NULL);
 }
 
+/* With two servers, damage on one and an outage of the other are two faults (docs/operate/witness.md). */
+static bool is_pair(const struct faults *f)
+{
+    return f->s->plan.witness && f->s->plan.nodes == 3;
+}
+
+static bool pair_is_damaged(const struct faults *f)
+{
+    return is_pair(f) && f->damaged_node && f->damaged_node != f->s->plan.witness &&
+           !bit_flips_are_gone(f->w->nodes[f->damaged_node]);
+}
+
 /* Warren finds damage only when it reads the record, so an operator who reduces the replicas can remove the last intact
  * copy (docs/operate/damaged-files.md). A run therefore has either flipped bits or such orders. */
 static void flip_bits(struct faults *f, struct sim_node *n)
@@ -320,6 +332,8 @@ static void continue_wipe(struct faults *f)
 void faults_inject(struct faults *f, enum fault fault)
 {
     struct sim_node *n = any_node(f), *other = any_node(f);
+    if (fault == FAULT_BIT_FLIP && is_pair(f) && (!faults_are_over(f) || witness_is_degraded(f->s))) return;
+    if (pair_is_damaged(f)) return;
     if (fault != FAULT_STALE_LEADER && fault != FAULT_ROLLING_RESTART) record(f, fault);
     switch (fault) {
     case FAULT_KILL:

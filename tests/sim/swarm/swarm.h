@@ -64,9 +64,9 @@ bool witness_is_degraded(const struct swarm *s); /* on any running node */
 
 /* --- zones.c --- */
 void zones_partition(struct swarm *s, unsigned zone, unsigned other); /* If they are equal, the zone is isolated. */
-/* Sets or clears a random list of preferred leaders. */
+/* Sets a random list of preferred leaders. */
 void zones_prefer_leaders(struct swarm *s, struct sim_node *n);
-/* Lets a zone of the healthy cluster fail for good, and checks that the others serve. It must be the run's last step. */
+/* Lets a zone of the healthy cluster fail permanently, and checks that the others serve. It must be the run's last step. */
 void zones_check_survival(struct swarm *s);
 
 /* --- clients.c --- */

@@ -1,10 +1,11 @@
 /* Faults and settings that concern whole zones, and the check that a cluster survives the loss of any one zone. */
 #include "replication/group/group_internal.h"
-#include "router/members.h"
+#include "router/leader_preference.h"
+#include "router/registry.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum {
-    SETTLE_MS = 120000,
+    SETTLE_MS = 200000,  /* longer than a preferred node is ever passed over */
     FAILOVER_MS = 15000, /* several elections, each of which can end in a tie */
     STABLE_MS = 3000,
 };
@@ -21,7 +22,12 @@ void zones_partition(struct swarm *s, unsigned zone, unsigned other)
 
 void zones_prefer_leaders(struct swarm *s, struct sim_node *n)
 {
-    (void)s, (void)n;
+    static const char *const lists[] = {"[]", "[\"zone:east\"]", "[\"zone:west\", \"zone:east\"]",
+                                        "[\"zone:north\", \"zone:west\"]"};
+    struct slice none = {0}, list = slice_str(lists[random_below(s->random, sizeof lists / sizeof *lists)]);
+    struct topology_command c =
+        registry_set_command(REGISTRY_GLOBAL_PARAMETER, none, slice_str(LEADER_PREFERENCE_PARAMETER), none, list);
+    if (node_site_serves(n)) broker_change(node_broker(n), &c, NULL, NULL);
 }
 
 /* --- survival --- */
@@ -36,11 +42,26 @@ static void run_for(struct swarm *s, unsigned duration_ms)
     }
 }
 
+/* Every zone has a replica of each ordinary group, so one of the most preferred nodes can lead it. */
+static bool leaders_are_preferred(const struct swarm *s, const struct topology *t)
+{
+    struct leader_preference preference;
+    struct group_status status;
+    leader_preference_read(t, "", &preference);
+    for (uint32_t group = 0; group <= s->plan.groups; group++) {
+        if (!world_leader_of(s->w, group, &status)) return false;
+        for (unsigned node = 1; node < MEMBERS_MAX; node++)
+            if (preference.weight[node] > preference.weight[status.leader]) return false;
+    }
+    return true;
+}
+
 static bool is_settled(const struct swarm *s)
 {
     struct group_status status;
     uint8_t leader = world_leader_of(s->w, 0, &status);
-    return leader && broker_settled(node_broker(s->w->nodes[leader])) && !witness_is_degraded(s);
+    return leader && broker_settled(node_broker(s->w->nodes[leader])) && !witness_is_degraded(s) &&
+           leaders_are_preferred(s, node_topology(s->w->nodes[leader]));
 }
 
 /* Returns true if every ordinary group commits a new entry, and all their leaders can reach that of the meta group. */
@@ -88,7 +109,7 @@ void zones_check_survival(struct swarm *s)
     /* An operator's orders and the removal of a failed node can leave a majority in one zone. */
     if (!s->plan.zones || s->plan.faults[FAULT_REPLICA_MOVE] || s->plan.replace_failed_after_ms) return;
     for (unsigned ms = 0; !s->w->failed && !is_settled(s); ms += 100, run_for(s, 100))
-        if (ms > SETTLE_MS) world_fail(s->w, "the replicas do not stop moving");
+        if (ms > SETTLE_MS) world_fail(s->w, "the replicas and leaders do not reach their intended nodes");
     if (s->w->failed) return;
     unsigned zone = s->plan.forbids_degraded ? PLAN_WITNESS_ZONE : (unsigned)random_below(s->random, PLAN_ZONES);
     world_say(s->w, "the check of survival begins");
