@@ -1,0 +1,212 @@
+"""Two servers and a witness: what is stored where, who may serve, and how the pair recovers."""
+
+import shutil
+import signal
+import subprocess
+
+import kit
+import witness_kit
+from manual_pages import run_pages
+
+SMALL = {"cluster.groups": 3, "checkpoint.log_bytes": "64KiB", "wal.file_size": "1MiB", "wal.size": "4MiB"}
+MARK = b"a message body "
+
+
+def bodies(prefix, count=50, size=100):
+    return [(MARK + b"%s %05d" % (prefix.encode(), number)).ljust(size) for number in range(count)]
+
+
+def publish(node, messages, queue="q", **fields):
+    with kit.connected(node) as connection:
+        kit.declare(connection, queue, **fields)
+        kit.publish(connection, queue, messages, window=20)
+    return messages
+
+
+def check_delivers(node, messages, queue="q"):
+    with kit.connected(node) as connection:
+        kit.check_equal([event.body for event in kit.consume(connection, queue, len(messages))], messages, "the messages")
+
+
+def wait_for_log(node, text):
+    kit.wait_for(f"{node.name} logs {text}", lambda: text in kit.read_log(node))
+
+
+def wait_until_unready(node):
+    kit.wait_for(f"{node.name} stops serving", lambda: not node.health()[0])
+
+
+def run_warrend(node, *options):
+    return subprocess.run([kit.binary(), "--config", node.dir / "warren.conf", *options], capture_output=True, text=True, timeout=60)
+
+
+def test_failover_in_both_directions():
+    """Each server continues alone and the other catches up from a snapshot; no body ever reaches the witness's disk"""
+    with witness_kit.cluster(settings=SMALL) as cluster:
+        first, second, witness = cluster.nodes
+        kit.kill(witness)
+        sent = publish(first, bodies("without a witness", 1200, 10_000))
+        kit.start(cluster, witness)
+        wait_for_log(witness, "transfer_installed")
+        for failed, survivor in ((first, second), (second, first)):
+            kit.kill(failed)
+            sent += publish(survivor, bodies(failed.name, 1200, 10_000))
+            kit.check(witness_kit.logs_degraded(survivor) and witness_kit.logs_degraded(witness), "degraded mode is not logged")
+            kit.start(cluster, failed)
+            witness_kit.wait_healthy(cluster)
+        check_delivers(second, sent)
+        kit.terminate(witness)
+        kit.check_equal([path for path in (witness.dir / "data").rglob("*")
+                         if path.is_file() and path.name != "reserve" and MARK in path.read_bytes()], [], "files with bodies")
+        kit.check("group leads " not in kit.read_log(witness), "the witness has led a group")
+
+
+def test_a_stale_server_waits():
+    """A server that missed messages does not serve with the witness alone, unless the operator forces it"""
+    with witness_kit.cluster(settings=SMALL) as cluster:
+        master, backup, witness = cluster.nodes
+        on_both = publish(master, bodies("both"))
+        witness_kit.wait_healthy(cluster)
+        kit.wait_for_saved_members(cluster)
+        kit.terminate(backup)
+        publish(master, bodies("one"))
+        kit.kill(master, witness)
+        witness.start()
+        backup.start()
+        wait_for_log(backup, "group=0 refused_by_witness")
+        kit.check(not backup.health()[0], "the stale server is ready")
+
+        kit.terminate(backup, witness)
+        kit.check_equal(run_warrend(backup, "--force-lost-majority", "confirmed messages may be lost").returncode, 0, "forcing")
+        kit.start(cluster, backup)
+        shutil.rmtree(master.dir / "data")
+        kit.start(cluster, witness, master)
+        witness_kit.wait_healthy(cluster)
+        kit.kill(backup)
+        check_delivers(master, on_both)
+
+
+def test_degraded_mode_can_be_forbidden():
+    """With cluster.allow_degraded = false nothing is confirmed on one disk, until a restart allows it"""
+    with witness_kit.cluster(settings={**SMALL, "cluster.allow_degraded": "false"}) as cluster:
+        first, second, witness = cluster.nodes
+        sent = publish(first, bodies("both"))
+        publisher = kit.Publisher(kit.connect(first))
+        kit.kill(second)
+        publisher.send("q", b"unconfirmed")
+        wait_until_unready(first)
+        publisher.take(0.1)
+        kit.check_equal(publisher.confirmed, [], "confirms")
+        kit.check("cluster degraded" not in kit.read_log(first), "degraded mode began")
+        kit.kill(first)
+        cluster.settings["cluster.allow_degraded"] = "true"
+        kit.start(cluster, first)
+        check_delivers(first, sent)
+
+
+def test_lost_disks():
+    """A server and then the witness rejoin with empty disks, and the new server can serve alone"""
+    with witness_kit.cluster(settings=SMALL) as cluster:
+        first, second, witness = cluster.nodes
+        kit.wait_for_saved_members(cluster)
+        sent = publish(first, bodies("before"))
+        for node in (second, witness):
+            witness_kit.wait_healthy(cluster)
+            kit.kill(node)
+            shutil.rmtree(node.dir / "data")
+            sent += publish(first, bodies(node.name))
+            kit.start(cluster, node)
+        witness_kit.wait_healthy(cluster)
+        kit.kill(first)
+        check_delivers(second, sent)
+
+
+def test_a_stream_that_begins_in_degraded_mode():
+    """A new Raft group includes the server that is down, so degraded mode lasts until that server has its messages"""
+    with witness_kit.cluster(settings=SMALL) as cluster:
+        first, second, witness = cluster.nodes
+        kit.kill(second)
+        sent = publish(first, bodies("stream"), "s", arguments={"x-queue-type": "stream"})
+        kit.start(cluster, second)
+        kit.wait_for("degraded mode ends", lambda: not witness_kit.logs_degraded(first))
+        kit.kill(first)
+        publish(second, [b"last"], "s", arguments={"x-queue-type": "stream"})
+        kit.wait_for("the whole stream", lambda: kit.queue_facts(second, "s")["messages"] == len(sent) + 1)
+
+
+def test_two_data_centres():
+    """Four servers with the default replica count survive when either half of them falls silent"""
+    with witness_kit.cluster(servers=4, settings=SMALL) as cluster:
+        east, west = cluster.nodes[:2], cluster.nodes[2:4]
+        sent = {queue: publish(east[0], bodies("healthy"), queue) for queue in "abc"}
+        for silent, survivors in ((east, west), (west, east)):
+            for node in silent:
+                node.process.send(signal.SIGSTOP)
+            for queue in sent:
+                sent[queue] += publish(survivors[0], bodies(silent[0].name), queue)
+            kit.wait_for("the survivors log degraded mode", lambda: all(map(witness_kit.logs_degraded, survivors)))
+            kit.kill(*silent)
+            kit.start(cluster, *silent)
+            witness_kit.wait_healthy(cluster)
+        for queue, messages in sent.items():
+            check_delivers(west[1], messages, queue)
+
+
+def test_a_witness_joins_two_servers():
+    """A running pair gets a witness; a second witness and a change of role are refused"""
+    with kit.cluster(nodes=2, settings=SMALL) as cluster:
+        sent = publish(cluster.node(1), bodies("before"))
+        cluster.set_witness(cluster.add_node().number)
+        first, second, witness = cluster.nodes
+        kit.start(cluster, witness)
+        witness_kit.wait_healthy(cluster)
+
+        another = cluster.add_node()
+        another.write_config()
+        another.process.start([cluster.binary, "--config", str(another.dir / "warren.conf"), "--set", "node.witness=true"])
+        wait_for_log(another, "only one witness")
+        kit.kill(another)
+
+        kit.kill(first)
+        check_delivers(second, sent)
+        kit.kill(witness)
+        for node, value in ((first, "true"), (witness, "false")):
+            refused = run_warrend(node, "--set", f"node.witness={value}")
+            kit.check(refused.returncode and "cannot change its role" in refused.stdout + refused.stderr, f"another role: {refused}")
+
+
+def test_damage_to_the_only_copy():
+    """The manual's procedure ends degraded mode when a damaged message keeps the other server from catching up"""
+    with witness_kit.cluster(settings=SMALL) as cluster:
+        first, second, witness = cluster.nodes
+        kit.wait_for_saved_members(cluster)
+        kit.kill(second)
+        sent = publish(first, bodies("only", 1200, 10_000))
+        kit.terminate(first)
+        for path in (first.dir / "data" / "groups").rglob("*.seg"):
+            path.write_bytes(path.read_bytes().replace(b"only 00007", b"only 0000!"))
+        kit.start(cluster, first, second)
+        wait_for_log(second, "transfer_write_failed")
+
+        def ctl(*arguments):
+            command = [kit.HERE.parents[1] / "ha/warrenctl", "--url", f"http://guest:guest@{first.host}:{first.http_port}", *arguments]
+            done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+            kit.check_equal(done.returncode, 0, f"{arguments}: {done.stderr}")
+            return done.stdout
+
+        kit.terminate(second)
+        cluster.wait_ready(kit.READY_TIMEOUT, [first.number])
+        ctl("forget_cluster_node", second.name)
+        row = kit.wait_for("the damaged message is listed", lambda: ctl("list_damaged_messages", "--silent").split(), 60, 0.5)
+        ctl("discard_damaged_messages", row[0], "--force")
+        kit.check_equal(run_warrend(second, "--reset-only").returncode, 0, "the reset")
+        kit.start(cluster, second)
+        witness_kit.wait_healthy(cluster)
+        kit.kill(first)
+        check_delivers(second, sent[:7] + sent[8:])
+
+
+def test_the_manual():
+    """The commands of docs/operate/witness.md fetch the message from the backup"""
+    output = run_pages({"docs/operate/witness.md": {}})
+    kit.check("amqp-get -q orders\nhello" in output, f"the message is missing:\n{output}")
