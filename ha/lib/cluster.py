@@ -18,10 +18,11 @@ import subprocess
 import time
 import urllib.parse
 
+from cluster_layout import Layout
 from cluster_node import HTTP_OFFSET, STREAM_OFFSET, Node, Problem
 from ports import is_free
 from processes import Process
-from program import DEFAULT_BINARY, ROOT
+from program import DEFAULT_BINARY, ROOT, knows_key
 
 STOP_TIMEOUT = 20.0
 
@@ -54,17 +55,25 @@ class Cluster:
         self.founders = state.get("founders", len(self.hosts))  # the others joined later
         self.gone = state.get("gone", [])                       # numbers that left; they are not used again
         self.witness = state.get("witness")                     # the number of the witness, or None
+        self.zones = state.get("zones", [])                     # the zone number of each node; empty without zones
+        self.server_zones = state.get("server_zones", 0)        # how many of the zones are for servers
         self.all_nodes = [Node(self, at + 1) for at in range(len(self.hosts))]
         self.nodes = [node for node in self.all_nodes if node.number not in self.gone]
         self.haproxy = Process("haproxy", self.dir / "haproxy.pid", self.dir / "haproxy.log")
 
+    @property
+    def servers(self) -> list[Node]:
+        """The nodes that serve clients, in HAProxy's order."""
+        return [node for node in self.nodes if not node.is_witness]
+
     @classmethod
     def create(cls, directory, nodes=3, base_port=5672, haproxy=True, mode="balance", binary=None, settings=None,
                hosts=None, netns=None):
-        """Writes the description of a cluster, or checks that the one there is the one asked for."""
+        """Writes the description of a cluster, or checks that the one there is the one asked for. `nodes` is a count or a Layout."""
+        layout = nodes if isinstance(nodes, Layout) else Layout(nodes)
         directory = pathlib.Path(directory).resolve()
         directory.mkdir(parents=True, exist_ok=True)
-        state = {"base_port": base_port, "hosts": hosts or ["127.0.0.1"] * nodes, "netns": netns, "haproxy": haproxy,
+        state = {"base_port": base_port, "hosts": hosts or ["127.0.0.1"] * layout.nodes, "netns": netns, "haproxy": haproxy,
                  "mode": mode, "binary": str(binary or DEFAULT_BINARY), "settings": settings or {}}
         path = directory / "cluster.json"
         if path.exists():
@@ -74,12 +83,22 @@ class Cluster:
                     raise Problem(f"the cluster in {directory} has a different {words}; remove it with ha/cluster down --wipe, "
                                   "or choose another --dir and --base-port")
             state = {**there, **state, "settings": {**there["settings"], **state["settings"]}}
+        else:
+            state.update(witness=layout.witness, zones=layout.zones, server_zones=layout.server_zones())
+            if layout.replicas:
+                state["settings"] = {"cluster.replicas": layout.replicas, **state["settings"]}
         path.write_text(json.dumps(state, indent=1) + "\n")
         secret = directory / "secret"
         if not secret.exists():
             secret.touch(mode=0o600)
             secret.write_text(secrets.token_hex(32) + "\n")
         return cls(directory)
+
+    def preferred_leaders(self) -> str:
+        """Returns the value of cluster.preferred_leaders that makes the leaders follow HAProxy's master, or "" if none applies."""
+        if self.mode != "warren" or not knows_key(self.binary, "cluster.preferred_leaders"):
+            return ""
+        return ", ".join(node.name for node in self.servers)
 
     # --- the stream protocol ---
 
@@ -100,7 +119,7 @@ class Cluster:
     def haproxy_stream_port(self):
         """The port on which HAProxy serves the stream protocol, or None."""
         port = self.base_port + STREAM_OFFSET
-        ports = [node.stream_port for node in self.nodes]
+        ports = [node.stream_port for node in self.servers]
         return port if self.streams and self.with_haproxy and all(ports) and port not in ports else None
 
     # --- members that come and go ---
@@ -111,17 +130,31 @@ class Cluster:
         path.write_text(json.dumps(state, indent=1) + "\n")
         self.__init__(self.dir)
 
-    def add_node(self):
+    def add_node(self, witness=False):
         """Makes room for one more node; it joins when it is started."""
+        if witness and self.witness:
+            raise Problem(f"node {self.witness} is already the witness, and a cluster can have only one; "
+                          "remove it first with ha/cluster leave or forget")
+        if self.zones:
+            self._remember(zones=self.zones + [self._zone_for_new_node(witness)])
         self._remember(hosts=self.hosts + ["127.0.0.1"], **({"netns": self.netns + [None]} if self.netns else {}))
+        if witness:
+            self.set_witness(len(self.hosts))
         return self.all_nodes[-1]
+
+    def _zone_for_new_node(self, witness: bool) -> int:
+        """A server goes to the zone with the fewest servers, so it takes the place of one that was removed."""
+        if witness:
+            return self.server_zones + 1
+        taken = [self.zones[node.number - 1] for node in self.servers]
+        return min(range(1, self.server_zones + 1), key=taken.count)
 
     def set_witness(self, number: int) -> None:
         """Makes a node the witness. Call it before that node's first start."""
         self._remember(witness=number)
 
     def remove_node(self, number):
-        self._remember(gone=self.gone + [number])
+        self._remember(gone=self.gone + [number], witness=None if number == self.witness else self.witness)
 
     def members(self, but=0, timeout=10.0):
         """What the leader of the meta group says: it alone knows what has still to move."""
@@ -155,6 +188,18 @@ class Cluster:
                               f"and {found['moves_open']} Raft groups still have replicas to move")
             time.sleep(0.25)
 
+    def is_degraded(self) -> bool:
+        """Returns whether any running node reports degraded mode."""
+        return bool(self.witness) and any(node.is_degraded() for node in self.nodes)
+
+    def wait_redundant(self, timeout: float) -> None:
+        """Waits until the replicas are in place and degraded mode has ended. Only then may a server or a zone fail."""
+        limit = time.monotonic() + timeout
+        while (degraded := self.is_degraded()) or not self.members(timeout=timeout)["settled"]:
+            if time.monotonic() > limit:
+                raise Problem(f"the cluster is still {'in degraded mode' if degraded else 'moving replicas'} after {timeout:.0f} s")
+            time.sleep(0.1)
+
     def member_id(self, node):
         """Returns the node's ID in the cluster, which differs from its number once the node has replaced its former self."""
         members = self.members()["members"]
@@ -162,7 +207,7 @@ class Cluster:
 
     def helper(self, number):
         """A node other than this one that can be asked."""
-        for node in self.nodes:
+        for node in sorted(self.nodes, key=lambda node: node.is_witness):
             if node.number != number and node.process.state() == "up":
                 return node
         raise Problem("no other node is running; start one with ha/cluster start")
@@ -220,11 +265,11 @@ class Cluster:
         """Starts HAProxy unless it runs with the same configuration; True when it did."""
         argv = ["--mode", self.mode, "--listen", f"127.0.0.1:{self.base_port}",
                 "--listen-http", f"127.0.0.1:{self.base_port + HTTP_OFFSET}"]
-        for node in self.nodes:
+        for node in self.servers:
             argv += ["--node", f"node{node.number}={node.host}:{node.amqp_port}:{node.http_port}"]
         if self.haproxy_stream_port():
             argv += ["--listen-stream", f"127.0.0.1:{self.haproxy_stream_port()}"]
-            argv += [word for node in self.nodes for word in ("--stream-port", str(node.stream_port))]
+            argv += [word for node in self.servers for word in ("--stream-port", str(node.stream_port))]
         return run_haproxy(self.haproxy, self.dir / "haproxy.cfg", argv)
 
     def wait_haproxy(self, timeout):
@@ -268,7 +313,7 @@ class Cluster:
         limit, reason = time.monotonic() + timeout, "no node is running"
         while True:
             told = set()
-            for node in self.nodes:
+            for node in self.servers:
                 if node.process.state() != "up":
                     continue
                 status = 0
@@ -297,4 +342,4 @@ class Cluster:
         """Where clients connect: HAProxy when it is part of the cluster, else the nodes."""
         if self.with_haproxy:
             return [("127.0.0.1", self.base_port)]
-        return [(node.host, node.amqp_port) for node in self.nodes]
+        return [(node.host, node.amqp_port) for node in self.servers]

@@ -18,6 +18,7 @@ import pair_command
 import sites_command
 import two_sites as sites
 from cluster import Cluster
+from cluster_layout import layout_in
 from cluster_node import HTTP_OFFSET, Problem
 from pair import Pair, is_pair
 from program import DEFAULT_BINARY, build_node, settings_of
@@ -47,6 +48,12 @@ The user and the password are both guest. With base port P (default 5672), the p
   HTTP                     P+10000    P+10000+I
   stream protocol          P-120      P-120+I
   peer connections (link)  none       P+20000+I
+
+For a master and a backup, add a witness. It is the last node, and votes but stores no messages and serves no clients.
+
+  ha/cluster up --nodes 2 --witness --mode warren      node 1 is the master, node 2 the backup and node 3 the witness
+  ha/cluster up --nodes 4 --witness                    two zones of two servers, and the witness in a third zone
+  ha/cluster up --nodes 6 --zones 3                    three zones of two servers, without a witness
 
 To run several clusters on one machine, give each its own directory and base port:
 
@@ -94,11 +101,13 @@ def parse_arguments():
     verbs = parser.add_subparsers(dest="verb", required=True, metavar="COMMAND")
 
     up = verbs.add_parser("up", parents=[common], help="start the cluster; running nodes are not restarted")
-    up.add_argument("--nodes", type=int, help="number of nodes (default 3)")
+    up.add_argument("--nodes", type=int, help="number of servers, which excludes the witness (default 3, or 2 with --witness)")
+    up.add_argument("--witness", action="store_true", help="add a witness to two or four servers")
+    up.add_argument("--zones", type=int, help="spread the servers over this many zones, az1, az2 and so on; a witness gets another")
     up.add_argument("--base-port", type=int, help="port from which all other ports are derived (default 5672)")
     up.add_argument("--no-haproxy", action="store_true", help="do not start HAProxy")
     up.add_argument("--mode", choices=("balance", "warren"), help="HAProxy mode: balance uses all nodes (the default); "
-                                                                  "warren uses one active node, with the others as backups")
+                                                                  "warren keeps clients and leaders on one node, with the others as backups")
     up.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="set a configuration key on every node")
     up.add_argument("--binary", help="use this warrend binary instead of building one")
     up.add_argument("--sites", type=int, choices=(1, 2), help="number of sites; 2 starts two federated clusters")
@@ -116,7 +125,8 @@ def parse_arguments():
                        ("start", "start a stopped node and wait until it is ready"),
                        ("pause", "suspend a node with SIGSTOP"), ("resume", "resume a suspended node with SIGCONT")):
         verbs.add_parser(verb, parents=[common], help=text).add_argument("node", type=int, metavar="I")
-    verbs.add_parser("join", parents=[common], help="add a node to the cluster")
+    join = verbs.add_parser("join", parents=[common], help="add a node to the cluster")
+    join.add_argument("--witness", action="store_true", help="add a witness instead of a server")
     for verb, text in (("leave", "move a node's replicas to other nodes, then stop and remove it"),
                        ("forget", "remove a failed node and rebuild its replicas on other nodes"),
                        ("drain", "transfer a node's leaderships and stop HAProxy from sending it clients"),
@@ -137,11 +147,11 @@ def describe(options, settings):
     there = json.loads(path.read_text()) if path.exists() else {}
     binary = os.path.abspath(options.binary) if options.binary else there.get("binary")
     return Cluster.create(
-        options.dir, nodes=options.nodes or len(there.get("hosts", [0] * 3)),
+        options.dir, nodes=layout_in(options.dir, options.nodes, options.witness, options.zones),
         base_port=options.base_port or there.get("base_port", 5672), binary=binary,
         haproxy=not options.no_haproxy and there.get("haproxy", True),
         mode=options.mode or there.get("mode", "balance"), settings={**settings, **settings_of(options.set)},
-        hosts=there.get("hosts") if not options.nodes else None, netns=there.get("netns"))
+        hosts=there.get("hosts"), netns=there.get("netns"))
 
 
 def start_up(options, settings):
@@ -161,6 +171,8 @@ def start_up(options, settings):
             node.process.send(signal.SIGCONT)
             say(f"resumed {node.name}")
     cluster.wait_ready(READY_TIMEOUT, progress=say if started else None)
+    if cluster.witness or cluster.zones:
+        cluster.wait_redundant(READY_TIMEOUT)
     if cluster.with_haproxy:
         if cluster.start_haproxy():
             say("started HAProxy")
@@ -197,11 +209,11 @@ def status_rows(cluster):
     rows = []
     for node in cluster.nodes:
         state = node.process.state()
-        ready, reason = node.health(timeout=1.0) if state == "up" else (False, "")
+        ready, reason = node.health(timeout=1.0, check="member" if node.is_witness else "ready") if state == "up" else (False, "")
         rows.append({"node": node.number, "name": node.name, "pid": node.process.pid(), "state": state, "ready": ready,
                      "reason": reason, "host": node.host, "amqp": node.amqp_port, "http": node.http_port,
                      "link": node.link_port, "stream": node.stream_port, "resident_mib": round(node.process.resident_mib(), 1),
-                     "log": str(node.process.output_file)})
+                     "log": str(node.process.output_file), "witness": node.is_witness, "zone": node.zone or None})
     return rows
 
 
@@ -212,23 +224,28 @@ def print_status(cluster):
         is_site_closed = '"site_role":' in row["reason"]      # The node is healthy, but its site serves no clients.
         state = "up, takes no clients" if is_site_closed else state
         address = [f"{row['host']}:{row[port]}" for port in ("amqp", "http", "link")]
+        address[0] = "none (witness)" if row["witness"] else address[0]
         print(f"node {row['node']:<5}{row['pid'] or '-':>8}  {state:<22}{address[0]:<18}{address[1]:<18}{address[2]:<18}"
-              f"{row['resident_mib']:>5.0f} MiB")
+              f"{row['resident_mib']:>5.0f} MiB" + (f"  zone {row['zone']}" if row["zone"] else ""))
         if row["reason"] and not row["ready"] and not is_site_closed:
             print(f"          {row['reason'].splitlines()[0]}")
     if cluster.with_haproxy:
         pid = cluster.haproxy.pid()
         print(f"{'HAProxy':<10}{pid or '-':>8}  {'up, ' + cluster.mode if pid else 'down':<22}"
               f"127.0.0.1:{cluster.base_port:<8}127.0.0.1:{cluster.base_port + HTTP_OFFSET:<8}")
-    stream_ports = [cluster.haproxy_stream_port()] if cluster.haproxy_stream_port() else [node.stream_port for node in cluster.nodes]
+    stream_ports = [cluster.haproxy_stream_port()] if cluster.haproxy_stream_port() else [node.stream_port for node in cluster.servers]
     if all(stream_ports):
         print(f"stream protocol on port {', '.join(map(str, stream_ports))}")
     print(f"files in {cluster.dir}")
+    if cluster.is_degraded():
+        print("warning: the cluster is in degraded mode, and confirms messages with fewer copies until the missing servers have caught up")
+    if len(cluster.nodes) == 2 and not cluster.witness:
+        print("warning: two nodes without a witness survive no failure; add one with ha/cluster join --witness")
 
 
 def status_of(cluster):
     return {"nodes": status_rows(cluster), "base_port": cluster.base_port, "haproxy": cluster.haproxy.pid(),
-            "mode": cluster.mode, "dir": str(cluster.dir)}
+            "mode": cluster.mode, "dir": str(cluster.dir), "degraded": cluster.is_degraded()}
 
 
 def status(options):

@@ -52,6 +52,12 @@ class Node:
     def is_witness(self) -> bool:
         return self.number == self.cluster.witness
 
+    @property
+    def zone(self) -> str:
+        """The name of the node's zone, or "" if it has none."""
+        assigned = f"az{self.cluster.zones[self.number - 1]}" if self.cluster.zones else ""
+        return self.expand(self.cluster.settings.get("node.zone", assigned))
+
     def write_config(self):
         (self.dir / "data").mkdir(parents=True, exist_ok=True)
         if self.number <= self.cluster.founders and not (self.dir / "warren.conf").exists():
@@ -68,6 +74,8 @@ class Node:
         ]
         if self.is_witness:
             lines.append("node.witness = true")
+        derived = {"node.zone": self.zone, "cluster.preferred_leaders": self.cluster.preferred_leaders()}
+        lines += [f"{key} = {value}" for key, value in derived.items() if value and key not in self.cluster.settings]
         founders = self.cluster.all_nodes[:self.cluster.founders]
         if self.number > self.cluster.founders:
             asked = [node for node in self.cluster.nodes if node.number < self.number][:2]
@@ -123,6 +131,13 @@ class Node:
         except OSError as error:
             return False, str(error)
         return status == 200, "" if status == 200 else body.decode(errors="replace").strip()
+
+    def is_degraded(self) -> bool:
+        """Returns whether the node is running and reports degraded mode."""
+        try:
+            return self.process.state() == "up" and bool(self.get_json("/api/cluster/members", timeout=3.0).get("degraded"))
+        except (OSError, Problem):
+            return False
 
     def is_ready(self, timeout=HTTP_TIMEOUT):
         return self.process.state() == "up" and self.health(timeout)[0]

@@ -13,7 +13,7 @@ REMOVAL_TIMEOUT = 30.0  # seconds for another node to learn that a node has left
 def join(options, say):
     cluster = Cluster(options.dir)
     cluster.lock()
-    node = cluster.add_node()
+    node = cluster.add_node(options.witness)
     say(f"starting {node.name} and joining it to the cluster")
     node.start()
     cluster.wait_ready(READY_TIMEOUT, [node.number], say)

@@ -25,6 +25,7 @@ from typing import Any, TypeVar
 
 import amqp
 from cluster import Cluster, run_haproxy
+from cluster_layout import Layout
 from cluster_node import HTTP_OFFSET, LINK_OFFSET, STANDBY_OFFSET, STREAM_OFFSET, Node, Problem
 from ports import free_base_port, is_free
 from processes import Process
@@ -33,6 +34,7 @@ from two_sites import PORT_STEP, SITES, other, site_dir
 
 WAN_OFFSET = STANDBY_OFFSET - LINK_OFFSET    # The WAN link to node I of a site listens on its base port + WAN_OFFSET + I.
 TIMEOUT = 60.0
+Sizes = tuple[int | Layout, int | Layout]   # The node count or the layout of each site.
 Status = dict[str, Any]
 Answer = TypeVar("Answer")
 
@@ -65,7 +67,7 @@ class Pair:
         self.wan = Process("WAN link", self.dir / "wan.pid", self.dir / "wan.log")
 
     @classmethod
-    def create(cls, directory: str | pathlib.Path, nodes: tuple[int, int], base_port: int, binary: str | pathlib.Path | None,
+    def create(cls, directory: str | pathlib.Path, nodes: Sizes, base_port: int, binary: str | pathlib.Path | None,
                settings: Mapping[str, str], wan_ms: float = 0, haproxy: bool = True, mode: str = "balance") -> "Pair":
         """Describes a pair, or checks that the one there has these sizes and ports. With `wan_ms` 0, the sites connect directly."""
         for site, count in zip(SITES, nodes):
@@ -91,7 +93,7 @@ class Pair:
 
     def status(self, site: int) -> Status:
         """Returns GET /api/standby of the first node that answers, or {"role": "down"}."""
-        for node in self.sites[site].nodes:
+        for node in self.sites[site].servers:
             if node.process.state() == "up":
                 with contextlib.suppress(OSError, Problem):
                     return dict(node.get_json("/api/standby", timeout=2.0))
@@ -130,7 +132,7 @@ class Pair:
         """Maps the port at which the other site reaches each node of `site` to the port on which that node listens."""
         base = self.sites[site].base_port
         return {base + (WAN_OFFSET if self.wan_ms else STANDBY_OFFSET) + node.number: node.standby_port
-                for node in self.sites[site].nodes}
+                for node in self.sites[site].servers}
 
     def start_wan(self) -> None:
         """Makes the emulated WAN link match the sites and the round-trip time."""
@@ -186,6 +188,8 @@ class Pair:
                 node.process.send(signal.SIGCONT)
         for site in sites:
             self.sites[site].wait_ready(TIMEOUT)
+            if self.sites[site].witness or self.sites[site].zones:
+                self.sites[site].wait_redundant(TIMEOUT)
         return started
 
     def start_haproxy(self) -> bool:
@@ -196,9 +200,9 @@ class Pair:
         words = ["--mode", self.sites[1].mode, "--listen", f"127.0.0.1:{self.base_port}",
                  "--listen-http", f"127.0.0.1:{self.base_port + HTTP_OFFSET}"]
         for site, option in zip(SITES, ("--node", "--standby-node")):
-            for node in self.sites[site].nodes:
+            for node in self.sites[site].servers:
                 words += [option, f"site{site}-node{node.number}={node.host}:{node.amqp_port}:{node.http_port}"]
-        ports = [node.stream_port for node in self.nodes()]
+        ports = [node.stream_port for node in self.nodes() if not node.is_witness]
         if all(ports) and self.sites[1].streams and self.base_port + STREAM_OFFSET not in ports:
             words += ["--listen-stream", f"127.0.0.1:{self.base_port + STREAM_OFFSET}"]
             words += [word for port in ports for word in ("--stream-port", str(port))]
@@ -229,7 +233,7 @@ def free_pair_port() -> int:
 
 
 @contextlib.contextmanager
-def temporary_pair(nodes: tuple[int, int], binary: str | pathlib.Path, settings: Mapping[str, str], wan_ms: float,
+def temporary_pair(nodes: Sizes, binary: str | pathlib.Path, settings: Mapping[str, str], wan_ms: float,
                    second_dir: pathlib.Path | None = None) -> Iterator[Pair]:
     """A pair on free ports that serves clients through HAProxy. It is removed at the end. If the caller provides and removes
     `second_dir`, the files of site 2 are kept there."""

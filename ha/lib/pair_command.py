@@ -11,12 +11,12 @@ from typing import Any
 import amqp
 import check_amqp
 from cluster import Cluster
+from cluster_layout import NODES_MAX, layout_in, new_layout, standby_layout
 from cluster_node import HTTP_OFFSET, Problem
 from pair import Pair, Status, is_pair
 from program import DEFAULT_BINARY, build_node, settings_of
 from two_sites import SITES
 
-NODES_MAX = 9
 WAN_MS_MAX = 2000
 Say = Callable[[str], None]
 
@@ -48,13 +48,13 @@ def describe(options: argparse.Namespace) -> Pair:
     check_options(options)
     binary, settings = options.binary and os.path.abspath(options.binary), settings_of(options.set)
     if not is_pair(options.dir):
-        nodes = options.nodes or 3
-        return Pair.create(options.dir, (nodes, options.standby_nodes or nodes), options.base_port or 5672, binary, settings,
-                           options.wan_ms or 0, not options.no_haproxy, options.mode or "balance")
+        primary = new_layout(options.nodes, options.witness, options.zones)
+        return Pair.create(options.dir, (primary, standby_layout(options.standby_nodes, primary)), options.base_port or 5672,
+                           binary, settings, options.wan_ms or 0, not options.no_haproxy, options.mode or "balance")
     there = Pair(options.dir)
     first, second = there.sites.values()
-    return Pair.create(options.dir, (options.nodes or len(first.hosts), options.standby_nodes or len(second.hosts)),
-                       options.base_port or there.base_port, binary or first.binary, settings,
+    layouts = layout_in(first.dir, options.nodes, options.witness, options.zones), layout_in(second.dir, options.standby_nodes)
+    return Pair.create(options.dir, layouts, options.base_port or there.base_port, binary or first.binary, settings,
                        there.wan_ms if options.wan_ms is None else options.wan_ms, there.with_haproxy and not options.no_haproxy,
                        options.mode or first.mode)
 

@@ -35,6 +35,11 @@ def program(asked, say):
     return DEFAULT_BINARY
 
 
+def knows_key(binary: str, key: str) -> bool:
+    """Returns whether this version of warrend has a configuration key."""
+    return key in subprocess.run([binary, "--print-keys"], capture_output=True, text=True, check=False).stdout
+
+
 def build_node(say):
     """Configures and builds build/warrend; quick when nothing changed."""
     build = ROOT / "build"
