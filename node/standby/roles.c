@@ -89,6 +89,8 @@ static void fence(const struct coordinator *c, struct site *next, uint32_t timel
     if (next->role == SITE_PRIMARY) role_stop_serving(c, next, SITE_FENCED);
     next->role = SITE_FENCED;
     next->peer_timeline = timeline;
+    /* A site that knew of no standby has not noted its restarts, so it may have been restored at any time until now. */
+    if (!next->has_standby) next->resumed_wall_ms = standby_wall_ms(c->standby);
     next->has_standby = false;
     next->peer_level = 0;
 }

@@ -56,13 +56,15 @@ def fork(a: Site, b: Site) -> None:
     a.wait(role="fenced")
 
 
-def test_export_of_a_restored_site() -> None:
-    """A site that was restored from its disk has reused the numbers in the fork's marks, and still exports its messages."""
+def check_export_of_a_restored_site(copy_knows_standby: bool) -> None:
     os.environ["WARREN_BINARY"] = str(kit.binary())
     with two_sites() as (a, b):
         data, copy, path = a.first.dir / "data", a.first.dir / "copy", a.made.dir / "lost.jsonl"
         a.api.put("/queues/%2F/q", {"durable": True})
-        pair(a, b)
+        if copy_knows_standby:
+            pair(a, b)
+        else:
+            a.ctl("standby", "enable", "--peer", b.peers, "--secret-file", a.secret)
         kit.terminate(a.first)
         shutil.copytree(data, copy)
         for body in b"rolled back", b"only here":
@@ -72,6 +74,8 @@ def test_export_of_a_restored_site() -> None:
             with kit.connected(a.first) as connection:
                 kit.publish(connection, "q", [body])
             if copy.exists():
+                if not copy_knows_standby:
+                    pair(a, b)
                 wait_caught_up(a, b)
                 kit.terminate(a.first, b.first)
                 shutil.rmtree(data)
@@ -85,6 +89,16 @@ def test_export_of_a_restored_site() -> None:
         a.ctl("standby", "export", path, "--primary", f"http://127.0.0.1:{b.first.http_port}")
         lines = messages_of([json.loads(text) for text in path.read_text().splitlines()])
         kit.check_equal([body_of(line) for line in lines], [b"only here"], "the exported messages")
+
+
+def test_export_of_a_restored_site() -> None:
+    """A site that was restored from its disk has reused the numbers in the fork's marks, and still exports its messages."""
+    check_export_of_a_restored_site(copy_knows_standby=True)
+
+
+def test_export_of_a_site_that_forgot_its_standby() -> None:
+    """The same with a copy from before the standby followed, with which the site serves without a confirmation."""
+    check_export_of_a_restored_site(copy_knows_standby=False)
 
 
 def test_export_and_import() -> None:
