@@ -197,8 +197,9 @@ def failover_warning(status: Status) -> list[str]:
     if status["role"] != "standby" or not status["has_state"]:
         return [f"This site is {status['role']}. If it serves again, whatever the other site has accepted since it took over is lost."]
     if is_heard(status) and status["peer_role"] == "primary":
-        primary = ("The primary is STILL RUNNING. A failover fences it. To lose nothing, run warrenctl standby switchover on the primary "
-                   "instead.")
+        primary = "The primary is STILL RUNNING. A failover fences it."
+        if not status["problem"]:   # With a problem, the primary refuses a switchover.
+            primary += " To lose nothing, run warrenctl standby switchover on the primary instead."
     else:
         primary = "If the primary is only cut off, it goes on serving its clients until it hears of this failover. Stop it if you can."
     return [*age_lines(status), "Messages that the primary has confirmed after that state are missing here, and later acks are undone.",

@@ -352,7 +352,8 @@ def check_restored_primary(restarts: int) -> None:
                 copy.rename(data)
         b.start()
         kit.wait_for("the problem", lambda: "lacks data" in (b.status()["problem"] or ""))
-        b.ctl("standby", "failover", "--yes")
+        said = b.ctl("standby", "failover", "--yes")
+        check("switchover" not in said, f"the warning recommends a command that is refused: {said}")
         check_equal(len(drain(b, "q")), 5, "the messages of the standby")
         a.wait(role="fenced")
         b.api("GET", "/standby/fork", expect=409)   # An export would miss the messages with reused numbers.
