@@ -134,6 +134,15 @@ static bool note_standby(struct coordinator *c, struct site *next)
     return changes;
 }
 
+/* A partner that is fenced on an older timeline has not replaced this site either. */
+static bool note_fenced_partner(const struct coordinator *c, struct site *next)
+{
+    if (!next->awaits_confirmation || c->peer.role != SITE_FENCED || c->peer.timeline >= next->timeline) return false;
+    next->awaits_confirmation = false;
+    next->resumed_wall_ms = standby_wall_ms(c->standby);
+    return true;
+}
+
 static bool note_primary(struct coordinator *c, struct site *next)
 {
     const struct standby_peer *peer = &c->peer;
@@ -164,13 +173,16 @@ static bool note_divergence(const struct coordinator *c, struct site *next)
 bool role_follow_peer(struct coordinator *c, struct site *next)
 {
     if (!next->pair) return false;
-    if (next->role == SITE_STANDBY) return note_divergence(c, next) || (coordinator_hears_peer(c) && note_primary(c, next));
+    if (next->role == SITE_STANDBY)
+        return note_divergence(c, next) || (coordinator_hears_peer(c) && note_primary(c, next));
     if (next->role != SITE_PRIMARY && next->role != SITE_DEMOTED) return false;
     if (c->rival_timeline > next->timeline) {
         fence(c, next, c->rival_timeline);
         return true;
     }
-    if (coordinator_hears_peer(c) && (yield_to_successor(c, next) || note_standby(c, next))) return true;
+    if (coordinator_hears_peer(c) &&
+        (yield_to_successor(c, next) || note_standby(c, next) || note_fenced_partner(c, next)))
+        return true;
     return choose_partner(c, next);
 }
 

@@ -370,6 +370,27 @@ def test_primary_restored_to_a_lower_term() -> None:
     check_restored_primary(2)
 
 
+def test_restart_beside_a_fenced_site() -> None:
+    """A restarted primary that fences the other site serves without a confirmation"""
+    with two_sites() as (a, b):
+        data, copy = a.first.dir / "data", a.first.dir / "copy"
+        pair(a, b)
+        kit.terminate(a.first)
+        shutil.copytree(data, copy)
+        a.start()
+        a.wait_healthy()
+        wait_caught_up(a, b)
+        a.ctl("standby", "switchover")
+        kit.terminate(a.first, b.first)
+        shutil.rmtree(data)
+        copy.rename(data)
+        b.start()
+        b.wait(awaits_confirmation=True)
+        a.start()
+        a.wait(role="fenced")
+        b.wait(serving=True)
+
+
 def test_disk_alarm() -> None:
     """A standby that is low on disk space pauses and says so, and continues when it has space again"""
     with two_sites() as (a, b):
