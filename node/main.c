@@ -159,8 +159,8 @@ static void announce_start(const struct node_settings *settings, const struct no
 {
     const char *http = *c->management_tcp ? c->management_tcp : *addresses->https ? addresses->https : "none";
     logger_printf(settings->logger, LOG_INFO, -1, "node started id=%u name=%s amqp=%s http=%s shards=%u groups=%u",
-                  settings->node, settings->name, listeners->addresses[0], http, settings->shard_count,
-                  settings->placement.group_count - 1 - settings->placement.spare_count);
+                  settings->node, settings->name, settings->witness ? "none" : listeners->addresses[0], http,
+                  settings->shard_count, settings->placement.group_count - 1 - settings->placement.spare_count);
     service_ready();
 }
 
@@ -213,6 +213,10 @@ static int serve(struct node_settings *settings, const struct node_listeners *li
 /* The words are asked for because there is no way back. */
 static int force(const struct options *o, struct node_settings *settings, struct err *err)
 {
+    if (settings->witness)
+        return (int)err_set(err, ERR_REFUSED,
+                            "--force-lost-majority cannot be used on a witness, which has no messages; use it on a "
+                            "server, see docs/operate/witness.md");
     if (strcmp(o->force, force_confirmation) != 0)
         return (int)err_set(
             err, ERR_REFUSED,
@@ -259,6 +263,7 @@ static int prepare(struct node_settings *settings, struct node_listeners *listen
     settings_fill(settings, c);
     int wrong = 0;
     went_wrong(settings_check_members(settings, &err), c, &err, &wrong);
+    went_wrong(settings_check_witness(settings, c, &err), c, &err, &wrong);
     went_wrong(runner_check_config(c, &err), c, &err, &wrong);
     went_wrong(settings_read_secret(settings, c, &err), c, &err, &wrong);
     went_wrong(logging_open(&settings->logger, c, o->check_only, &err), c, &err, &wrong);

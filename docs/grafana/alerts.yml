@@ -31,6 +31,26 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} reports that one more node failure would stop the cluster'
           description: 'Do not stop or restart any other node. Run warrenctl cluster_status to find the missing nodes, and start them. If a server is permanently lost, see docs/operate/membership.md#replace-a-failed-server'
+      - alert: WarrenDegraded
+        expr: warren_degraded == 1
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} reports degraded mode: messages are confirmed with fewer copies'
+          description: 'Run warrenctl check_if_degraded to find the missing servers, and start them. Do not stop any other node. See docs/operate/witness.md#degraded-mode'
+      - alert: WarrenWitnessDown
+        expr: warren_witness_up == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot reach the witness {{ $labels.witness }}'
+          description: 'Start the witness or repair the network. Until then, the loss of half of the servers stops the cluster. See docs/operate/witness.md'
+      - alert: WarrenWitnessAlarm
+        expr: (rabbitmq_alarms_free_disk_space_watermark == 1 or rabbitmq_alarms_memory_used_watermark == 1) and warren_witness == 1
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: 'The witness {{ $labels.instance }} is low on disk space or memory'
+          description: 'Publishers are not blocked, but the witness may fail. Free disk space or memory on its machine. See docs/operate/witness.md'
       - alert: WarrenMemberMissing
         expr: warren_members - warren_members_up > 0
         for: 5m
@@ -39,7 +59,7 @@ groups:
           summary: '{{ $labels.instance }} cannot reach {{ $value }} of the cluster members'
           description: 'Run warrenctl cluster_status to find the missing nodes, and start them. If a server is permanently lost, see docs/operate/membership.md#replace-a-failed-server'
       - alert: WarrenPublishersBlocked
-        expr: rabbitmq_alarms_free_disk_space_watermark == 1 or rabbitmq_alarms_memory_used_watermark == 1
+        expr: (rabbitmq_alarms_free_disk_space_watermark == 1 or rabbitmq_alarms_memory_used_watermark == 1) unless warren_witness == 1
         for: 30s
         labels: {severity: critical}
         annotations:

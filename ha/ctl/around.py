@@ -148,11 +148,13 @@ def objections(call, members):
         yield "the cluster has two nodes: it loses its quorum while either node is stopped"
     elif len(members) == 1:
         yield "the cluster has one node: it is unavailable while that node restarts"
+    has_witness = any(member.get("witness") for member in members)
+    needed = 2 if has_witness and call.api.get("/api/cluster/zones")["allow_degraded"] else 3
     for group in call.api.get("/api/cluster/groups"):
         if not group["leader"]:
             yield f"Raft group {group['group']} has no leader"
-        elif len(members) > 2 and len(group["placement"]) < 3:
-            yield f"Raft group {group['group']} has only {len(group['placement'])} of the 3 replicas that a rolling restart needs"
+        elif len(members) > 2 and len(group["placement"]) < needed:
+            yield f"Raft group {group['group']} has only {len(group['placement'])} of the {needed} replicas that a rolling restart needs"
     for node in facts.running_nodes(call):
         for resource in facts.alarms_of(node):
             yield f"{node['name']} has a {resource} alarm"

@@ -10,8 +10,8 @@ POLL_INTERVAL = 0.2     # seconds between two questions of a command that waits
 
 
 def is_healthy(status: int, body: bytes) -> bool:
-    """Judges a reply of /health/ready or /health/serving. It names the site's role if only that keeps clients out."""
-    return status == 200 or (status == 503 and b'"site_role":' in body)
+    """Judges a reply of /health/ready or /health/serving. It names the role of the site or the node if only that keeps clients out."""
+    return status == 200 or (status == 503 and (b'"site_role":' in body or b'"witness":' in body))
 
 
 class Call:
@@ -112,7 +112,7 @@ class Call:
         return self.api.find(path_of("users", user)) is not None
 
     def is_ready(self):
-        """(True, "") when the node serves clients, or would if its site were the primary. Otherwise (False, why)."""
+        """(True, "") when the node serves clients, or is a working witness or standby node. Otherwise (False, why)."""
         for path in ("/health/ready", "/api/health/checks/ready-to-serve-clients", "/api/overview"):
             try:
                 status, body = self.api.exchange("GET", path)

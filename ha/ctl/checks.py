@@ -4,6 +4,7 @@ import socket
 
 from . import facts
 from .api import path_of
+from .call import Call
 from .commands import DIAGNOSTICS, QUEUES, command
 from .formatters import Message, Report
 from .outcome import Failure, Refused, Unreachable
@@ -219,6 +220,19 @@ def check_certificate_expiration(call):
         raise Failure("\n".join([f"Certificates on node {call.node} expire within {within} {unit}: {answer.get('reason', answer)}",
                                  *ends]), bare=True, data=answer)
     return Message(f"No certificates are expiring within {within} {unit}.", "message")
+
+
+@check("check_if_degraded", "",
+       "Health check that exits with a non-zero code while messages are confirmed with fewer copies, on the witness's vote",
+       lambda call: f"Checking if node {call.node_or_url()} reports degraded mode ...")
+def check_if_degraded(call: Call) -> Message:
+    try:
+        call.api.get("/api/health/checks/degraded")
+    except Refused as refused:
+        if refused.status != 503:
+            raise
+        raise Failure(refused.text, bare=True, data={"result": "error", "message": refused.text}) from None
+    return Message("The node does not report degraded mode", "message")
 
 
 def critical(name, path, about, banner, good_text, tools=(DIAGNOSTICS, QUEUES)):

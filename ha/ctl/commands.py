@@ -61,7 +61,7 @@ FAMILIES = {
     "links": "delete_shovel federation_status restart_federation_link restart_shovel shovel_status",
     "checks": (
         "alarms check_alarms check_certificate_expiration check_for_quorum_queues_without_an_elected_leader "
-        "check_if_metadata_store_is_initialized check_if_metadata_store_is_initialized_with_data "
+        "check_if_degraded check_if_metadata_store_is_initialized check_if_metadata_store_is_initialized_with_data "
         "check_if_node_is_in_service check_if_node_is_mirror_sync_critical check_if_node_is_quorum_critical "
         "check_local_alarms check_port_connectivity check_port_listener check_protocol_listener check_running "
         "check_virtual_hosts is_booting is_running listeners node_health_check"),

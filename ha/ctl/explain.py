@@ -176,6 +176,8 @@ def sentences_of_node(call, member, data):
     zone = f", in zone {member['zone']}" if member.get("zone") else ""
     address = f", at {member['address']}" if member["address"] else ""
     yield f"Node {member['name']} has node ID {member['id']}{address}{zone}."
+    if member.get("witness"):
+        yield "The node is a witness: it votes, but stores no messages and serves no clients."
     if not member["running"]:
         yield "The node is down, or unreachable from the node that answered this command."
     if member["state"] == "draining":
@@ -188,13 +190,13 @@ def sentences_of_node(call, member, data):
            f"{member['preferred_leader_of']}).{' It also leads the meta group.' if 0 in data['leads'] else ''}")
     node = call.api.find(path_of("nodes", member["name"])) or {}
     for resource in facts.alarms_of(node):
-        yield f"The node has a {resource} alarm, so publishers are blocked on all nodes."
+        yield f"The node has a {resource} alarm{'' if member.get('witness') else ', so publishers are blocked on all nodes'}."
     if data["critical_for"] and member["running"]:
         yield (f"The node is not safe to stop: {len(data['critical_for'])} of its Raft groups would lose quorum until another node "
                "returns. shutdown refuses to stop it without --force.")
     elif data["critical_for"]:
         yield f"Raft groups that have no quorum without this node: {len(data['critical_for'])}."
-    elif member["running"] and len(data["keeps"]):
+    elif member["running"] and (data["keeps"] or member.get("witness")):
         yield "The node is safe to stop once the other replicas are up to date. Run await_online_quorum_plus_one on it to wait for that."
 
 

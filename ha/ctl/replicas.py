@@ -52,6 +52,11 @@ def kind_of(call: Call) -> str:
     return "streams" if call.tool == STREAMS else "quorum queues"
 
 
+def running_servers(call: Call) -> list[str]:
+    """Returns the names of the running nodes that can hold a replica."""
+    return [node["name"] for node in call.api.get("/api/nodes") if node.get("running", True) and not node.get("witness")]
+
+
 def check_type(call):
     if call.words[0] not in TYPES:
         raise Failure(f"type {call.words[0]} is not supported. Try one of all, classic, quorum, stream.")
@@ -69,7 +74,7 @@ def check_type(call):
 def rebalance(call):
     """Leaders are those of groups, and a group has many queues: patterns choose what is counted, not what moves."""
     call.api.post("/api/rebalance/queues")
-    counts = {node["name"]: [0, 0] for node in call.api.get("/api/nodes") if node.get("running", True)}
+    counts = {node: [0, 0] for node in running_servers(call)}
     for queue in matching(call):
         leader = queue.get("leader") or queue.get("node")
         if leader in counts:
@@ -173,7 +178,7 @@ def shrink(call):
 def grow_to_count(call):
     if not call.words[0].isdigit() or int(call.words[0]) < 1:
         raise BadUsage("Bad argument: the count must be a positive integer", DATA)
-    nodes = [node["name"] for node in call.api.get("/api/nodes") if node.get("running", True)]
+    nodes = running_servers(call)
     rows = []
     for queue in matching(call):
         members = list(queue.get("members") or [])

@@ -55,9 +55,12 @@ def way_out(call):
     down = [node["name"] for node in nodes if not node.get("running", True)]
     if down:
         return f"Start {', '.join(down)} first, or use --force"
+    if any(node.get("witness") for node in nodes):
+        return ("All nodes are running, but no other server can take over: it is still catching up, cannot reach the witness, or has "
+                "cluster.allow_degraded = false. Run await_online_quorum_plus_one first, or use --force")
     if len(nodes) == 2:
         return ("A two-node cluster always loses its quorum when one node stops. Use --force to accept that queues are unavailable until "
-                "both nodes are running, or add a third node")
+                "both nodes are running, or add a third node or a witness")
     return ("All nodes are running, but some replicas are still catching up or being moved, or a Raft group has fewer than three replicas "
             "(see warrenctl placement show). Run await_online_quorum_plus_one first, or use --force")
 

@@ -188,6 +188,7 @@ const struct route_entry route_table[] = {
     {"/api/health/checks/protocol-listener/{}", TAG_MANAGEMENT, GET = api_check_protocol},
     {"/api/health/checks/certificate-expiration/{}/{}", TAG_MANAGEMENT, GET = api_check_certificates},
     {"/api/health/checks/data-integrity", TAG_MONITORING, GET = api_check_integrity}, /* of our own */
+    {"/api/health/checks/degraded", TAG_MONITORING, GET = api_check_degraded},        /* of our own */
     {"/api/health/checks/zone-loss", TAG_MONITORING, GET = api_check_zone_loss},      /* of our own */
     {"/api/health/checks/zone-loss/{}", TAG_MONITORING, GET = api_check_zone_loss},
     {"/api/health/checks/virtual-hosts", TAG_MANAGEMENT, GET = api_check_vhosts},
@@ -265,12 +266,13 @@ const struct route_entry route_table[] = {
     {"/api/reset/{}", TAG_ADMINISTRATOR, DELETE = api_reset, AUDITED(DELETE, "statistics.reset", "name")},
 
     /* --- Backup and restore --- */
-    {"/api/backup/begin", TAG_ADMINISTRATOR, POST = api_backup_begin, AUDITED(POST, "backup.started", NULL)},
+    {"/api/backup/begin", TAG_ADMINISTRATOR, .servers_only = true, POST = api_backup_begin,
+     AUDITED(POST, "backup.started", NULL)},
     {"/api/backup/read", TAG_ADMINISTRATOR, POST = api_backup_read},
     {"/api/backup/keep", TAG_ADMINISTRATOR, POST = api_backup_keep},
     {"/api/backup/end", TAG_ADMINISTRATOR, POST = api_backup_end, AUDITED(POST, "backup.ended", NULL)},
     {"/api/restore", TAG_ADMINISTRATOR, GET = api_restore_get},
-    {"/api/restore/start", TAG_ADMINISTRATOR, POST = api_restore_start,
+    {"/api/restore/start", TAG_ADMINISTRATOR, .servers_only = true, POST = api_restore_start,
      AUDITED(POST, "restore.started", "cluster_id", "cut", "taken_at_ms")},
     {"/api/restore/exchange", TAG_ADMINISTRATOR, .binary_body = true, POST = api_restore_exchange},
     {"/api/restore/resume", TAG_ADMINISTRATOR, POST = api_restore_resume,

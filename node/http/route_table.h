@@ -25,6 +25,7 @@ struct route_entry {
     bool figures;             /* GET shows nothing but figures: refused where they are switched off */
     bool reads_replicas;      /* GET shows statistics from this node's replicas, so it waits for the read barrier */
     bool binary_body;         /* The body is not JSON; the handler reads its bytes. */
+    bool servers_only;        /* A witness refuses it, as it does the methods of uses_queues. */
     uint8_t uses_queues;      /* bits of the methods that are refused while the site refuses clients */
     request_handler *handlers[HTTP_METHODS];
     request_guard *guard; /* NULL: the tag is enough, or the handler checks permissions itself */

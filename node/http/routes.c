@@ -16,6 +16,7 @@
 #include "node/http/state/read_barrier.h"
 #include "node/http/state/site.h"
 #include "node/http/stats/stats.h"
+#include "node/shard/redundancy.h"
 #include "router/json.h"
 
 enum { MESSAGE_TEXT_FACTOR = 3 /* An exported message can have its body twice, in base64. */ };
@@ -140,10 +141,13 @@ static bool would_be_lost(const struct request *r, const struct route_entry *e)
            strncmp(e->pattern, own, sizeof own - 1) != 0;
 }
 
-/* The queues of a standby accept no commands, so the request would only wait for its timeout. */
+/* The queues of a standby accept no commands, so the request would only wait for its timeout. A witness
+ * must not see message bodies. */
 static const char *refusal_by_site(const struct request *r, const struct route_entry *e)
 {
-    return e->uses_queues & 1u << r->method ? site_refusal(r->http) : NULL;
+    bool uses_queues = e->uses_queues & 1u << r->method;
+    if ((uses_queues || e->servers_only) && node_settings(r->http->params.node)->witness) return WITNESS_REFUSAL;
+    return uses_queues ? site_refusal(r->http) : NULL;
 }
 
 static void call(struct request *r, const struct route_entry *e, struct answer *a)

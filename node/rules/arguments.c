@@ -367,6 +367,7 @@ static enum rule_result check_replicas(const struct topology *t, const struct qu
     uint32_t members = 0;
     replica_wish_of_queue(t, queue, &wish);
     for (int node = 1; node < MEMBERS_MAX; node++) members += member_counts(topology_member(t, (uint8_t)node));
+    if (topology_witness(t)) members--; /* It cannot hold a replica. */
     uint32_t wanted = wish.count ? wish.count : topology_usual_replicas(t);
     uint32_t placed = topology_placed(t, queue->group)->count;
     uint32_t replicas = wanted > placed ? wanted : placed;

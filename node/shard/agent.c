@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "node/shard/redundancy.h"
 #include "router/members.h"
 #include "router/site.h"
 
@@ -30,6 +31,10 @@ static void describe(struct node *n, char line[AGENT_LINE_MAX])
     struct broker *b = shard_broker(node_shard(n, 0));
     if (node_stopping_any(n)) {
         snprintf(line, AGENT_LINE_MAX, "stopped#shutting down\n");
+        return;
+    }
+    if (settings->witness) {
+        snprintf(line, AGENT_LINE_MAX, "down#" WITNESS_REFUSAL "\n");
         return;
     }
     if (!node_serving_any(n)) {

@@ -52,7 +52,7 @@ static bool disk_is_low(struct shard *s, bool was_low)
     room_look(s, &room);
     if (!node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED)) room.limit = 0;
     struct disk_room_answer answer = disk_room_judge(&room);
-    bound_unanswered(s, answer.unanswered_bytes);
+    bound_unanswered(s, s->settings->witness ? 0 : answer.unanswered_bytes);
     node_set_limit(s->node, NODE_LIMIT_DISK_NEAR, answer.near);
     s->alarm_at_ms = moment_after(shard_now_ms(s), answer.look_ms);
     return answer.low;
@@ -88,12 +88,12 @@ const char *alarm_reason(const struct shard *s)
     return s->alarm_reason;
 }
 
-/* On every shard. */
-static void set_here(struct shard *s, uint8_t node, uint8_t bits)
+/* On every shard. Messages take no space on a witness, so its alarms block nobody. */
+static void apply_alarms(struct shard *s)
 {
-    s->alarms[node & 63] = bits;
     s->alarm_bits = 0;
-    for (unsigned each = 0; each < 64; each++) s->alarm_bits |= s->alarms[each];
+    for (unsigned each = 0; each < 64; each++)
+        if (!broker_is_witness(shard_broker(s), each)) s->alarm_bits |= s->alarms[each];
     const char *reason = reason_of(s->alarm_bits);
     bool same = reason == s->alarm_reason;
     s->alarm_reason = reason;
@@ -103,7 +103,8 @@ static void set_here(struct shard *s, uint8_t node, uint8_t bits)
 void alarm_set(struct shard *s, uint8_t node, uint8_t bits)
 {
     if (s->alarms[node & 63] == bits) return;
-    set_here(s, node, bits);
+    s->alarms[node & 63] = bits;
+    apply_alarms(s);
     if (s->id != 0) return;
     for (uint16_t to = 1; to < s->settings->shard_count; to++) {
         struct mail *m = mail_create(MAIL_SHARD_ALARM);
@@ -161,9 +162,18 @@ void alarm_hurry_any(struct shard *first)
     wake_any(&first->wake);
 }
 
+static const char *action_for(const struct shard *s, uint8_t bits)
+{
+    if (s->settings->witness)
+        return bits ? "publishers are not blocked, but this witness may fail; free disk space or memory" : "none";
+    return bits ? "publishers are blocked on all nodes; free disk space or memory, or drain queues"
+                : "this node no longer blocks publishers";
+}
+
 void alarm_look(struct shard *s)
 {
     atomic_store_explicit(&s->unsaved_bytes, log_unsaved_bytes(engine_log(s->engine)), memory_order_relaxed);
+    if (s->alarm_bits) apply_alarms(s); /* A shard can hear of an alarm before it knows that node's role. */
     /* Also where there is plenty: a node whose disk is low may need our checkpoint, without what consumers have taken. */
     engine_save_room(s->engine, node_limit_any(s->node, NODE_LIMIT_DISK_NEAR) || s->alarm_bits & ALARM_DISK);
     broker_bound_unanswered(engine_broker(s->engine), node_limit_any(s->node, NODE_LIMIT_UNANSWERED));
@@ -183,8 +193,7 @@ void alarm_look(struct shard *s)
     }
     logger_printf(s->settings->logger, now ? LOG_WARN : LOG_INFO, s->id, "alarm %s disk=%s memory=%s action=\"%s\"",
                   now ? "set" : "cleared", now & ALARM_DISK ? "low" : "fine", now & ALARM_MEMORY ? "low" : "fine",
-                  now ? "publishers are blocked on all nodes; free disk space or memory, or drain queues"
-                      : "this node no longer blocks publishers");
+                  action_for(s, now));
     alarm_set(s, own, now);
     shard_report_alarms(s, before, now);
     tell_all(s);

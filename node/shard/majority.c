@@ -1,6 +1,8 @@
 /* What a stop of this node, or the loss of another one for good, would cost. */
+#include "node/shard/redundancy.h"
 #include "node/shard/shard_internal.h"
 #include "router/members.h"
+#include "router/zones.h"
 
 uint32_t shard_replicas(struct shard *s, uint32_t group, uint8_t nodes[static GROUP_MEMBERS_MAX])
 {
@@ -10,8 +12,10 @@ uint32_t shard_replicas(struct shard *s, uint32_t group, uint8_t nodes[static GR
     for (uint32_t i = 0; i < count && i < GROUP_MEMBERS_MAX; i++) nodes[i] = placed->nodes[i];
     if (count) return count;
     count = placement_members(&s->settings->placement, group, members); /* not written down yet */
-    for (uint32_t i = 0; i < count; i++) nodes[i] = members[i].node;
-    return count;
+    uint32_t servers = 0;
+    for (uint32_t i = 0; i < count; i++)
+        if (!broker_is_witness(shard_broker(s), members[i].node)) nodes[servers++] = members[i].node;
+    return servers;
 }
 
 struct count {
@@ -33,20 +37,37 @@ static bool leads_a_minority(struct shard *s, uint32_t group)
     return up < voters / 2 + 1;
 }
 
+/* Returns the group's placement, and the witness if it votes there. */
+static uint64_t planned_voters(struct shard *s, uint32_t group, uint8_t witness)
+{
+    uint8_t nodes[GROUP_MEMBERS_MAX];
+    uint32_t count = shard_replicas(s, group, nodes);
+    const struct group *g = engine_group(s->engine, group);
+    uint64_t voters = 0;
+    for (uint32_t i = 0; i < count; i++) voters |= UINT64_C(1) << nodes[i];
+    if (witness && (g ? group_has_voter(g, witness) : count > 1)) voters |= UINT64_C(1) << witness;
+    return voters;
+}
+
+static uint64_t connected_among(const struct shard *s, uint64_t nodes)
+{
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (nodes >> node & 1 && !shard_peer_connected(s, (uint8_t)node)) nodes &= ~(UINT64_C(1) << node);
+    return nodes;
+}
+
 /* Only the shard that has a group knows whom its replicas are linked to. */
 static void look(struct shard *s, void *arg)
 {
     struct count *c = arg;
+    uint64_t node = UINT64_C(1) << c->node;
+    uint8_t witness = redundancy_of(s).witness;
     for (uint32_t group = s->id; group < s->settings->placement.group_count; group += s->settings->shard_count) {
-        uint8_t nodes[GROUP_MEMBERS_MAX];
-        uint32_t count = shard_replicas(s, group, nodes), up = 0;
-        bool member = false;
-        for (uint32_t i = 0; i < count; i++) {
-            up += shard_peer_connected(s, nodes[i]);
-            member |= nodes[i] == c->node;
-        }
-        if (!member || broker_group_is_disused(shard_broker(s), group)) continue;
-        c->critical += count > 1 && up < count / 2 + 2; /* one more than the majority is needed */
+        uint64_t voters = planned_voters(s, group, witness);
+        if (!(voters & node) || broker_group_is_disused(shard_broker(s), group)) continue;
+        c->critical +=
+            voters != node && !zone_group_survives(voters, connected_among(s, voters & ~node),
+                                                   shard_broker(s)->witnesses, !s->settings->forbids_degraded);
         /* Not by counting places: a recovered group has fewer members. */
         c->stuck += !broker_leader(shard_broker(s), group) || leads_a_minority(s, group);
     }

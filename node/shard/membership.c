@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "node/control/admission.h"
 #include "node/shard/member_files.h"
+#include "node/shard/redundancy.h"
 #include "node/shard/shard_internal.h"
 #include "replication/link/inquiry.h"
 #include "router/lives.h"
@@ -210,6 +211,7 @@ void membership_second(struct shard *s)
         bool votes = meta && group_has_voter(meta, s->settings->node);
         if (votes) node_serve(s);
         if (own->state == MEMBER_GONE) node_removed(s, votes);
+        else redundancy_second(s);
     }
     if (!s->links || s->links_closed) return;
     update_roster(s);

@@ -10,6 +10,7 @@
 #include "node/shard/agent.h"
 #include "node/shard/descriptors.h"
 #include "node/shard/member_files.h"
+#include "node/shard/redundancy.h"
 #include "node/shard/shard_internal.h"
 #include "router/site.h"
 
@@ -319,6 +320,7 @@ static void add_listener(struct shard *s, void *arg)
 int node_add_stream_listener(struct node *n, const char *address, struct err *err)
 {
     struct resumption r = {.node = n, .err = err};
+    if (n->settings.witness) return (int)err_set(err, ERR_REFUSED, WITNESS_REFUSAL);
     if (n->addresses.count == NODE_LISTENERS_MAX)
         return (int)err_set(err, ERR_INVALID, "too many listeners: the maximum is %d", NODE_LISTENERS_MAX);
     snprintf(n->added_address, sizeof n->added_address, "%s", address);

@@ -131,6 +131,7 @@ struct shard {
     uint8_t alarms[64];       /* by node */
     uint8_t disk_bounds[64];  /* by node; shard 0: clients may have 2^so many bytes under way for its disk's sake; 0: no bound */
     uint8_t disk_bound_told;  /* of this node, to the others */
+    bool was_bare_pair;       /* redundancy.c has logged its warning. */
     uint8_t alarm_bits;       /* of all nodes */
     const char *alarm_reason; /* NULL: no alarm anywhere */
     struct question_events questions;

@@ -84,6 +84,7 @@ void restart_adjust_settings(const struct restart *r, struct node_settings *s)
     /* A removed node still has its cluster's data, and that cluster may have deleted the default user. */
     if (r->mode == NODE_START_REMOVED) s->user = NULL;
     s->data_dir = r->scratch;
+    s->witness = false; /* The stand-in is a cluster by itself. Its listeners stay closed. */
     s->node = 1;
     s->placement.nodes[0] = s->node;
     s->placement.node_count = 1;

@@ -39,6 +39,14 @@ int settings_check_members(const struct node_settings *s, struct err *err)
                         s->placement.node_count, GROUP_MEMBERS_MAX);
 }
 
+int settings_check_witness(const struct node_settings *s, const struct config *c, struct err *err)
+{
+    bool discovers_peers = *c->formation_dns || *c->other_pods[0];
+    if (!s->witness || s->placement.node_count != 1 || discovers_peers) return 0;
+    return (int)err_set(err, ERR_INVALID,
+                        "node.witness: a witness cannot be a cluster by itself; set cluster.peers or cluster.join");
+}
+
 /* Users that may log in from loopback addresses only; ends with NULL, and is the caller's to free. */
 static const char *const *local_users(const struct config *c)
 {

@@ -13,6 +13,8 @@ void settings_listeners(struct node_listeners *l, const struct config *c); /* al
 /* What cannot be seen in one key alone. Each returns 0, or fills err. */
 /* The meta group is on every node, and a group has so many members at most. */
 int settings_check_members(const struct node_settings *s, struct err *err);
+/* Fails for a witness that has no way to find other nodes. */
+int settings_check_witness(const struct node_settings *s, const struct config *c, struct err *err);
 int settings_read_secret(struct node_settings *s, const struct config *c, struct err *err);
 int settings_read_defaults(struct node_settings *s, const struct config *c,
                            struct err *err); /* of new vhosts and passwords */

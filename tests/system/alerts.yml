@@ -218,3 +218,25 @@ tests:
       - eval_time: 7m
         alertname: WarrenStandbyCannotFollow
         exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a reports that the standby cannot follow the primary', description: 'Run warrenctl standby status for the cause and the remedy. See docs/operate/disaster-recovery.md#monitor-the-pair'}}]
+  - name: a pair is degraded, then misses its witness, which then has a full disk
+    interval: 1m
+    input_series:
+      - {series: 'warren_degraded{instance="a"}', values: '0x4 1 0x20'}
+      - {series: 'warren_witness_up{instance="a",witness="w"}', values: '1x9 0x4 1x10'}
+      - {series: 'warren_witness{instance="w"}', values: '1x25'}
+      - {series: 'rabbitmq_alarms_free_disk_space_watermark{instance="w"}', values: '0x19 1x5'}
+    alert_rule_test:
+      - {eval_time: 4m45s, alertname: WarrenDegraded}
+      - eval_time: 5m
+        alertname: WarrenDegraded
+        exp_alerts: [{exp_labels: {instance: a, severity: critical}, exp_annotations: {summary: 'a reports degraded mode: messages are confirmed with fewer copies', description: 'Run warrenctl check_if_degraded to find the missing servers, and start them. Do not stop any other node. See docs/operate/witness.md#degraded-mode'}}]
+      - {eval_time: 6m, alertname: WarrenDegraded}
+      - {eval_time: 10m, alertname: WarrenWitnessDown}
+      - eval_time: 11m
+        alertname: WarrenWitnessDown
+        exp_alerts: [{exp_labels: {instance: a, witness: w, severity: warning}, exp_annotations: {summary: 'a cannot reach the witness w', description: 'Start the witness or repair the network. Until then, the loss of half of the servers stops the cluster. See docs/operate/witness.md'}}]
+      - {eval_time: 19m, alertname: WarrenWitnessAlarm}
+      - eval_time: 22m
+        alertname: WarrenWitnessAlarm
+        exp_alerts: [{exp_labels: {instance: w, severity: warning}, exp_annotations: {summary: 'The witness w is low on disk space or memory', description: 'Publishers are not blocked, but the witness may fail. Free disk space or memory on its machine. See docs/operate/witness.md'}}]
+      - {eval_time: 22m, alertname: WarrenPublishersBlocked}

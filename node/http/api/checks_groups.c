@@ -12,6 +12,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/state/site.h"
 #include "node/http/stats/stats.h"
+#include "node/shard/redundancy.h"
 #include "router/members.h"
 
 struct groups {
@@ -83,7 +84,7 @@ void api_check_in_service(struct request *r, struct answer *a)
 
 void api_check_ready(struct request *r, struct answer *a)
 {
-    const char *refusal = site_refusal(r->http);
+    const char *refusal = node_settings(r->http->params.node)->witness ? WITNESS_REFUSAL : site_refusal(r->http);
     struct groups g;
     look(r, &g);
     if (g.stopping || node_stopping_any(r->http->params.node))

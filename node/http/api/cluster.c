@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "node/control/preferred_leader.h"
+#include "node/http/api/degraded.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"
@@ -86,6 +87,7 @@ void api_members_list(struct request *r, struct answer *a)
     json_t *o = json_object();
     shard_call_any(node_shard(r->http->params.node, 0), look_at_members, o);
     if (json_is_null(json_object_get(o, "moves_open"))) ask_for_moves(r->http, o);
+    degraded_put(o, r->http);
     answer_json(a, o);
 }
 

@@ -62,6 +62,7 @@ static void add_moves_of(json_t *moves, struct shard *s, uint32_t g)
     struct group_status status;
     group_status(broker_group(shard_broker(s), g), &status);
     for (uint32_t i = 0; status.leads && placed->count && i < status.member_count; i++) {
+        if (status.witness[i]) continue;
         uint8_t node = status.members[i].node;
         bool belongs = memchr(placed->nodes, node, placed->count) != NULL;
         if (belongs && status.members[i].role == GROUP_VOTER) continue;

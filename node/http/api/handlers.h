@@ -27,7 +27,7 @@ request_handler api_stream_connections_list, api_stream_connection_get, api_stre
 request_handler api_super_stream_put, api_super_stream_delete, api_stream_tracking_get, api_stream_offset_put;
 request_handler api_health_get;
 request_handler api_node_scrub, api_check_integrity;
-request_handler api_zones_list, api_check_zone_loss;
+request_handler api_zones_list, api_check_zone_loss, api_check_degraded;
 request_handler api_vhosts_list, api_vhost_get, api_vhost_put, api_vhost_delete, api_vhost_protect, api_vhost_unprotect,
     api_vhost_start;
 request_handler api_users_list, api_users_without_permissions, api_users_bulk_delete, api_user_get, api_user_put,

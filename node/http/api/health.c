@@ -6,6 +6,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
+#include "node/shard/redundancy.h"
 #include "router/members.h"
 #include "router/site.h"
 
@@ -16,6 +17,8 @@ struct health {
     bool meta_leader;
     uint32_t leaderless; /* a group that has been without a known leader for a while */
     bool stopping, drains;
+    bool is_witness;
+    bool needs_witness; /* This server reaches the witness and exactly half of the servers. */
     bool level_open; /* the cluster does not use yet what its members can do */
     bool behind;     /* what is known of drains, for one, may be of a time before the node was started */
     const char *site_refusal; /* why the site serves no clients in its role, or NULL */
@@ -32,6 +35,14 @@ static void learn_refusal(struct shard *s, struct health *health)
     if (node) snprintf(health->refusal, sizeof health->refusal, "node %u refuses this node: %s", node, why);
 }
 
+static void learn_role(struct shard *s, struct health *health)
+{
+    struct redundancy r = redundancy_of(s);
+    health->is_witness = shard_settings(s)->witness;
+    health->needs_witness = !health->is_witness && r.reaches_witness &&
+                            2 * __builtin_popcountll(r.missing_servers) == __builtin_popcountll(r.servers);
+}
+
 static void look(struct shard *s, void *arg)
 {
     struct health *health = arg;
@@ -43,6 +54,7 @@ static void look(struct shard *s, void *arg)
     if (shard_id(s) == 0) health->meta_leader = broker_leader(b, 0) == settings->node;
     if (shard_id(s) == 0) health->level_open = !broker_level_is_known(b);
     if (shard_id(s) == 0) learn_refusal(s, health);
+    if (shard_id(s) == 0) learn_role(s, health);
     if (!health->site_refusal) {
         const struct site *site = topology_site(broker_topology(b));
         health->site_refusal = broker_refuses_clients(b);
@@ -62,12 +74,23 @@ static void say(struct answer *a, const char *reason)
     else answer_json(a, json_pack("{s:s, s:s}", "status", "failed", "reason", reason));
 }
 
+static const char *why_witness_does_not_help(const struct http *h)
+{
+    if (node_settings(h->params.node)->forbids_degraded)
+        return "a Raft group has no known leader: half of the servers are unreachable, and cluster.allow_degraded is "
+               "false";
+    return "a Raft group has no known leader: half of the servers are unreachable, and the witness has not elected "
+           "this one. "
+           "If that lasts, another server has newer data; start or reconnect it, or see docs/operate/witness.md";
+}
+
 /* Why the node serves nobody; NULL when it does. */
 static const char *not_serving(const struct http *h, const struct health *health, char text[128])
 {
     if (health->stopping) return "this node is shutting down";
     if (!node_serving_any(h->params.node)) return "this node is joining the cluster";
     if (!health->ready && *health->refusal) return health->refusal;
+    if (!health->ready && health->needs_witness) return why_witness_does_not_help(h);
     if (!health->ready) {
         snprintf(text, 128, "Raft group %u has no known leader: this node cannot reach %s", health->leaderless,
                  health->leaderless ? "the leader, or the first election is in progress"
@@ -95,10 +118,11 @@ static const char *not_ready(const struct http *h, const struct health *health, 
     return atomic_load(&h->loading) ? "the configured definitions are still being imported" : NULL;
 }
 
-/* `site_role` tells tools that nothing is wrong with the node itself. */
+/* `witness` and `site_role` tell tools that nothing is wrong with the node itself. */
 static void say_for_clients(struct answer *a, const struct health *health, const char *reason)
 {
-    if (reason || !health->site_refusal) say(a, reason);
+    if (!reason && health->is_witness) check_failed_because(a, json_pack("{s:b}", "witness", true), WITNESS_REFUSAL);
+    else if (reason || !health->site_refusal) say(a, reason);
     else check_failed_because(a, json_pack("{s:s}", "site_role", site_role_name(health->role)), health->site_refusal);
 }
 

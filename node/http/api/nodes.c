@@ -168,6 +168,7 @@ json_t *node_here(struct http *h, const struct view *v)
     json_put(o, "id", json_integer(settings->node));
     json_put(o, "type", json_string("disc"));
     json_put(o, "running", json_true());
+    json_put(o, "witness", json_boolean(settings->witness));
     json_put(o, "listeners_suspended", json_boolean(node_suspended_any(h->params.node)));
     program_put(o);
     json_put(o, "rabbitmq_version", json_string(h->params.version));
@@ -212,6 +213,7 @@ static void add_absent(struct shard *s, void *arg)
         json_put(o, "id", json_integer(node));
         json_put(o, "type", json_string("disc"));
         json_put(o, "running", json_boolean(shard_peer_connected(s, node)));
+        json_put(o, "witness", json_boolean(broker_is_witness(shard_broker(s), node)));
         json_put(o, "mem_alarm", json_boolean(shard_alarms(s, node) & ALARM_MEMORY));
         json_put(o, "disk_free_alarm", json_boolean(shard_alarms(s, node) & ALARM_DISK));
         json_put(o, "partitions", json_array());

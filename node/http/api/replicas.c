@@ -14,6 +14,7 @@
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
+#include "node/shard/redundancy.h"
 #include "router/members.h"
 #include "router/pattern.h"
 
@@ -233,6 +234,7 @@ struct placed_look {
     uint32_t group;
     uint64_t nodes;
     uint8_t leader;
+    uint8_t witness; /* 0 if the group has none */
 };
 
 static void look_at_placed(struct shard *s, void *arg)
@@ -240,6 +242,7 @@ static void look_at_placed(struct shard *s, void *arg)
     struct placed_look *l = arg;
     const struct placed *p = topology_placed(broker_topology(shard_broker(s)), l->group);
     for (uint32_t i = 0; i < p->count; i++) l->nodes |= UINT64_C(1) << (p->nodes[i] & 63);
+    l->witness = p->count > 1 ? redundancy_of(s).witness : 0;
     l->leader = topology_order(broker_topology(shard_broker(s)), l->group)->leader;
 }
 
@@ -272,7 +275,7 @@ struct status_look {
 static void look_at_status(struct shard *s, void *arg)
 {
     struct status_look *l = arg;
-    struct group *group = broker_group(shard_broker(s), l->group);
+    struct group *group = redundancy_replica(s, l->group);
     l->here = group != NULL;
     if (group) group_status(group, &l->status);
 }
@@ -280,7 +283,8 @@ static void look_at_status(struct shard *s, void *arg)
 static const char *role_of(const struct group_status *s, uint8_t node)
 {
     for (uint32_t i = 0; i < s->member_count; i++)
-        if (s->members[i].node == node) return s->members[i].role == GROUP_VOTER ? "voter" : "promotable";
+        if (s->members[i].node == node)
+            return s->members[i].role != GROUP_VOTER ? "promotable" : s->witness[i] ? "witness" : "voter";
     return "unknown"; /* its configuration does not name it: it will be dropped */
 }
 
@@ -300,7 +304,7 @@ json_t *replica_here(struct http *h, uint32_t group)
 }
 
 /* Members that did not answer, as RabbitMQ shows them. */
-static void add_silent(json_t *rows, const struct members *m, uint64_t placed)
+static void add_silent(json_t *rows, const struct members *m, uint64_t placed, const char *membership)
 {
     for (unsigned node = 1; node < NODE_IDS; node++) {
         bool told = !(placed >> node & 1) || !m->names[node];
@@ -308,7 +312,7 @@ static void add_silent(json_t *rows, const struct members *m, uint64_t placed)
             told = slice_is(slice_json(json_object_get(json_array_get(rows, i), "Node Name")), m->names[node]);
         if (!told)
             json_array_append_new(rows, json_pack("{s:s, s:s, s:s}", "Node Name", m->names[node], "Raft State",
-                                                  "noproc", "Membership", "voter"));
+                                                  "noproc", "Membership", membership));
     }
 }
 
@@ -323,7 +327,8 @@ void api_queue_status(struct request *r, struct answer *a)
     json_t *rows = peers_list(r->http->peers, replica_here(r->http, t.group), question);
     shard_call_any(node_shard(r->http->params.node, 0), look_at_placed, &l);
     members_open(r->http, &members);
-    add_silent(rows, &members, l.nodes);
+    add_silent(rows, &members, l.nodes, "voter");
+    if (l.witness) add_silent(rows, &members, UINT64_C(1) << l.witness, "witness");
     members_close(&members);
     answer_json(a, rows);
 }

@@ -2,6 +2,7 @@
 #include "node/http/api/families.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/state/shards.h"
+#include "node/shard/redundancy.h"
 #include "router/members.h"
 
 static void put_certificate(void *arg, const char *protocol, const char *address, int64_t not_after)
@@ -27,6 +28,20 @@ static void count_leaderless_groups(struct shard *s, void *arg)
                   (broker_group(b, group) || !broker_group_is_disused(b, group));
 }
 
+static void put_witness(struct shard *s, void *arg)
+{
+    struct redundancy r = redundancy_of(s);
+    struct buf labels = {0};
+    expose(arg, "witness", "gauge", "1 if this node is a witness", shard_settings(s)->witness);
+    expose_head(arg, "witness_up", "gauge", "1 if this node can reach the cluster's witness; absent without a witness");
+    if (!r.witness) return;
+    buf_put_u8(&labels, '{');
+    label_put(&labels, "witness", slice_str(member_name(s, r.witness)));
+    buf_put_u8(&labels, '}');
+    expose_count(arg, "witness_up", buf_slice(&labels), r.reaches_witness);
+    buf_close(&labels);
+}
+
 bool scrape_safety(struct scrape *s, struct exposition *outer)
 {
     struct exposition own = {outer->out, "warren_"};
@@ -37,6 +52,9 @@ bool scrape_safety(struct scrape *s, struct exposition *outer)
     members_close(&members);
     expose(&own, "members", "gauge", "Number of cluster members", members_count(s->http));
     expose(&own, "members_up", "gauge", "Number of cluster members that this node can reach, including itself", up);
+    expose(&own, "degraded", "gauge", "1 while messages are confirmed with fewer copies, on the witness's vote",
+           redundancy_is_degraded_any(s->http->params.node));
+    shard_call_any(node_shard(s->http->params.node, 0), put_witness, &own);
     each_shard(s->http, count_leaderless_groups, &leaderless);
     expose(&own, "groups_without_leader", "gauge", "Number of Raft groups for which this node knows no leader",
            leaderless);

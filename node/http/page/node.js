@@ -125,6 +125,7 @@ export async function node([name], context) {
     const marks = (await events(past.span)).filter(event => event.node === name);
     return [
         h("div", {className: "title"}, h("h1", {}, `Node ${name}`), rangePicker(context)),
+        found.witness && h("p", {className: "quiet"}, "This node is a witness: it votes, but stores no messages and serves no clients."),
         h(
             "div",
             {className: "cards"},

@@ -64,7 +64,15 @@ export const CLUSTER_COLUMNS = [...LENGTHS, ...FLOWS].map(([column]) => column);
 const share = (used, total) => (total ? h("div", {className: "quiet"}, `of ${count(total)}`) : "");
 
 const NODE_COLUMNS = [
-    {title: "Name", name: true, cell: n => [nodeLink(n.name), n.being_drained && h("div", {className: "warn"}, "drained")]},
+    {
+        title: "Name",
+        name: true,
+        cell: n => [
+            nodeLink(n.name),
+            n.witness && h("div", {className: "quiet"}, "witness"),
+            n.being_drained && h("div", {className: "warn"}, "drained"),
+        ],
+    },
     {
         title: "State",
         cell: n => (n.running ? h("span", {className: "good"}, "running") : h("span", {className: "bad"}, "down")),

@@ -11,16 +11,17 @@ function ofNode(node) {
     const href = `#/node/${encodeURIComponent(node.name)}`;
     if (!node.running) return [{level: "bad", text: `Node ${node.name} is down.`, href}];
     const found = [];
+    const effect = node.witness ? "The witness may fail; publishers are not blocked." : "Publishers are blocked on all nodes.";
     if (node.disk_free_alarm)
         found.push({
             level: "bad",
-            text: `Disk alarm on ${node.name} (${bytes(node.disk_free)} free). Publishers are blocked on all nodes.`,
+            text: `Disk alarm on ${node.name} (${bytes(node.disk_free)} free). ${effect}`,
             href,
         });
     if (node.mem_alarm)
         found.push({
             level: "bad",
-            text: `Memory alarm on ${node.name} (${bytes(node.mem_used)} used). Publishers are blocked on all nodes.`,
+            text: `Memory alarm on ${node.name} (${bytes(node.mem_used)} used). ${effect}`,
             href,
         });
     found.push(...integrityTroubles(node, href));
@@ -29,17 +30,22 @@ function ofNode(node) {
     return found;
 }
 
+function ofRedundancy({degraded, warnings = []}) {
+    return warnings.map(text => ({level: degraded ? "bad" : "warn", text}));
+}
+
 /** `complete` is false if this user may not list the nodes, so that finding nothing does not mean that all is well. */
 export async function troubles() {
-    const [nodes, health, shovels, federation, downstreams, site] = await Promise.all([
+    const [nodes, health, shovels, federation, downstreams, site, cluster] = await Promise.all([
         tryGet("nodes", []),
         leaderless(),
         tryGet("shovels", []),
         tryGet("federation-links", []),
         tryGet("federation-downstreams", []),
         siteStatus(),
+        tryGet("cluster/members", {}),
     ]);
-    const found = [...siteTroubles(site), ...nodes.flatMap(ofNode)];
+    const found = [...siteTroubles(site), ...ofRedundancy(cluster), ...nodes.flatMap(ofNode)];
     const down = nodes.filter(node => !node.running).length;
     if (nodes.length && down * 2 >= nodes.length)
         found.unshift({

@@ -60,6 +60,7 @@ static void learn_replicas(struct queue_facts *q, struct shard *s)
     struct group_status status = {0};
     if (group) group_status(group, &status);
     for (uint32_t i = 0; i < status.member_count; i++) {
+        if (status.witness[i]) continue;
         bool near = !status.leads || status.match_index[i] + GROUP_ENTRIES_IN_FLIGHT_MAX >= status.last_index;
         q->replicas[q->replica_count++] = status.members[i].node;
         if (near && status.members[i].role == GROUP_VOTER)

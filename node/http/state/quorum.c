@@ -7,12 +7,15 @@
 #include "base/mem.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
+#include "node/shard/redundancy.h"
+#include "router/zones.h"
 
 enum { CATCH_UP_MS = 1000, CATCH_UP_POLL_MS = 100 };
 
 /* Sets of nodes have one bit for each node ID. */
 struct group_progress {
     bool here;
+    bool lacks_witness; /* Another replica has said that the group could not continue with the witness's vote. */
     uint64_t voters, up_to_date;
     uint64_t commit_index, written_index; /* of this node's replica */
     uint64_t target_index;                /* the highest commit index that any replica had at the first poll */
@@ -22,6 +25,8 @@ struct survey {
     struct http *http;
     uint8_t node;
     enum quorum_need need;
+    uint64_t witnesses;
+    bool can_degrade; /* Nothing on this node stands in the way of degraded mode. */
     uint32_t group_count;
     struct group_progress *groups;
     struct members members;
@@ -35,8 +40,10 @@ static uint64_t bit_of(unsigned node)
 static void look_at_shard(struct shard *s, void *arg)
 {
     struct survey *v = arg;
+    v->witnesses |= shard_broker(s)->witnesses;
+    v->can_degrade &= redundancy_of(s).reaches_witness;
     for (uint32_t id = shard_id(s); id < v->group_count; id += shard_settings(s)->shard_count) {
-        struct group *group = broker_group(shard_broker(s), id);
+        struct group *group = redundancy_replica(s, id);
         struct group_status status;
         if (!group) continue;
         group_status(group, &status);
@@ -55,6 +62,7 @@ static void survey_open(struct survey *v, struct http *h)
     const struct node_settings *settings = node_settings(h->params.node);
     *v = (struct survey){.http = h, .node = settings->node, .group_count = settings->placement.group_count};
     v->groups = mem_zalloc(v->group_count * sizeof *v->groups);
+    v->can_degrade = settings->witness ? !node_disk_hangs_any(h->params.node) : !settings->forbids_degraded;
     each_shard(h, look_at_shard, v);
 }
 
@@ -66,9 +74,9 @@ json_t *quorum_replicas_here(struct http *h)
     for (uint32_t id = 0; id < v.group_count; id++) {
         const struct group_progress *g = &v.groups[id];
         if (!g->here) continue;
-        json_array_append_new(rows,
-                              json_pack("{s:i, s:i, s:I, s:I}", "node", (int)v.node, "group", (int)id, "Commit Index",
-                                        (json_int_t)g->commit_index, "Last Written", (json_int_t)g->written_index));
+        json_array_append_new(rows, json_pack("{s:i, s:i, s:I, s:I, s:b}", "node", (int)v.node, "group", (int)id,
+                                              "Commit Index", (json_int_t)g->commit_index, "Last Written",
+                                              (json_int_t)g->written_index, "can_degrade", v.can_degrade));
     }
     mem_free(v.groups);
     return rows;
@@ -78,8 +86,9 @@ static bool is_behind(const struct survey *v, const struct group_progress *g)
 {
     int voters = __builtin_popcountll(g->voters);
     if (!(g->voters & bit_of(v->node)) || voters == 1) return false;
-    int others = __builtin_popcountll(g->up_to_date & g->voters & ~bit_of(v->node));
-    return others < (v->need == QUORUM_MAJORITY ? voters / 2 + 1 : 1);
+    uint64_t others = g->up_to_date & g->voters & ~bit_of(v->node);
+    if (v->need == QUORUM_MAJORITY) return !zone_group_survives(g->voters, others, v->witnesses, !g->lacks_witness);
+    return !(v->witnesses & bit_of(v->node)) && !(others & ~v->witnesses);
 }
 
 /* --- asking --- */
@@ -146,14 +155,19 @@ static void raise_targets(const struct survey *v, const json_t *rows)
     }
 }
 
-/* The commit index shows that the written entries are the leader's, and not those of an earlier term. */
+/* The commit index shows that the written entries are the leader's, and not those of an earlier term. The
+ * witness is kept behind on purpose, so it only has to reply. */
 static void note_up_to_date(const struct survey *v, const json_t *rows)
 {
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
         struct group_progress *g = group_of(v, row);
-        if (g && number_in(row, "Commit Index") >= g->target_index && number_in(row, "Last Written") >= g->target_index)
-            g->up_to_date |= bit_of((unsigned)number_in(row, "node"));
+        uint64_t node = bit_of((unsigned)number_in(row, "node"));
+        if (!g) continue;
+        bool has_all =
+            number_in(row, "Commit Index") >= g->target_index && number_in(row, "Last Written") >= g->target_index;
+        if (has_all || v->witnesses & node) g->up_to_date |= node;
+        g->lacks_witness |= g->voters & node && !json_is_true(json_object_get(row, "can_degrade"));
     }
 }
 

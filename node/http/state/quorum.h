@@ -14,6 +14,7 @@ enum quorum_need {
 
 /* Counts the Raft groups in which this node votes and too few other voters are up to date. A voter is up to date if it has
  * written everything that was committed when the call began. Groups with one voter are not counted.
+ * A witness is never a copy. It is a vote if the other servers reach it and allow degraded mode.
  *
  * Asks the other nodes, and gives them a second to catch up, so the call blocks. A node that does not reply counts as behind. */
 uint32_t quorum_groups_behind(struct http *h, enum quorum_need need);

@@ -15,6 +15,7 @@
 struct around {
     struct runner *runner;
     uint64_t nodes;
+    uint64_t witnesses; /* They count towards the majority, but run no links. */
     uint32_t members;
     bool stopping;
     bool is_site_closed; /* No node of the site runs links. */
@@ -61,6 +62,7 @@ static void see_around(struct shard *s, void *arg)
     a->members = shard_members(s, members);
     for (uint32_t i = 0; i < a->members; i++)
         if (shard_peer_connected(s, members[i])) a->nodes |= 1ull << members[i];
+    a->witnesses = shard_broker(s)->witnesses;
     see_replicas(r, s);
     bool was_refused = r->is_refused;
     r->is_refused = broker_refuses_clients(shard_broker(s)) != NULL;
@@ -119,8 +121,8 @@ static uint64_t usable_nodes(struct runner *r)
     bool majority = (unsigned)__builtin_popcountll(a.nodes) > a.members / 2;
     r->may_save = majority && !r->is_refused;
     if (a.is_site_closed) r->closed_at_ms = loop_now_ms(r->worker_host.loop);
-    if (r->is_refused || a.is_unsure) return 0;
-    return majority && !a.stopping && !r->stopping && !a.founding ? a.nodes : 0;
+    if (r->is_refused || a.is_unsure || r->settings->witness) return 0;
+    return majority && !a.stopping && !r->stopping && !a.founding ? a.nodes & ~a.witnesses : 0;
 }
 
 uint64_t look_around(struct runner *r)

@@ -1,0 +1,44 @@
+#include "node/shard/redundancy.h"
+
+#include "node/shard/shard_internal.h"
+#include "router/members.h"
+
+struct redundancy redundancy_of(struct shard *s)
+{
+    struct redundancy r = {0};
+    uint8_t nodes[MEMBERS_MAX];
+    uint32_t count = shard_members(s, nodes);
+    for (uint32_t i = 0; i < count; i++) {
+        bool is_connected = shard_peer_connected(s, nodes[i]);
+        if (broker_is_witness(shard_broker(s), nodes[i])) {
+            r.witness = nodes[i];
+            r.reaches_witness = is_connected;
+        } else {
+            r.servers |= UINT64_C(1) << nodes[i];
+            r.missing_servers |= (uint64_t)!is_connected << nodes[i];
+        }
+    }
+    r.is_bare_pair = count == 2 && !r.witness;
+    return r;
+}
+
+bool redundancy_is_degraded_any(struct node *n)
+{
+    return engine_degraded_groups_any(node_shard(n, 0)->engine) > 0;
+}
+
+struct group *redundancy_replica(struct shard *s, uint32_t group)
+{
+    return s->settings->witness ? engine_group(s->engine, group) : broker_group(shard_broker(s), group);
+}
+
+void redundancy_second(struct shard *s)
+{
+    /* While the log is replayed, the topology shows former memberships. */
+    if (!topology_members_seeded(engine_topology(s->engine)) || !broker_topology_is_caught_up(shard_broker(s))) return;
+    bool is_bare_pair = redundancy_of(s).is_bare_pair;
+    if (is_bare_pair && !s->was_bare_pair)
+        logger_printf(s->settings->logger, LOG_WARN, s->id,
+                      "cluster two_nodes action=\"%s See docs/operate/witness.md\"", TWO_NODES_WARNING);
+    s->was_bare_pair = is_bare_pair;
+}

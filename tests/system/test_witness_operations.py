@@ -1,0 +1,210 @@
+"""What operators see of a witness: health checks, quorum checks, commands, metrics and refusals."""
+
+import json
+import os
+import pathlib
+import signal
+import socket
+import subprocess
+
+import kit
+import witness_kit
+from ports import free_base_port
+from test_zones import ctl
+
+SETTINGS = {"cluster.groups": 2}
+DEGRADED = "/api/health/checks/degraded"
+QUORUM = "/api/health/checks/node-is-quorum-critical"
+MIRROR = "/api/health/checks/node-is-mirror-sync-critical"
+REFUSAL = "this node is a witness"
+
+
+def wait_for_status(path, status, *nodes):
+    for node in nodes:
+        kit.wait_for(f"{path} on {node.name} returns {status}", lambda: node.get(path, kit.PATIENCE)[0] == status)
+
+
+def warnings(node):
+    return " ".join(node.get_json("/api/cluster/members", kit.PATIENCE)["warnings"])
+
+
+def check_has(text, part):
+    kit.check(part in text, f"{part!r} is missing in {text!r}")
+
+
+def refusal(node, method, path, body):
+    try:
+        node.change(method, path, body=body)
+    except kit.Problem as problem:
+        return str(problem)
+    return f"{path} was accepted"
+
+
+def raft_status(node):
+    rows = node.get_json("/api/queues/quorum/%2F/q/status", kit.PATIENCE)
+    return sorted((row["Node Name"], row["Membership"], row["Raft State"] != "noproc") for row in rows)
+
+
+def publish(node, *bodies):
+    with kit.connected(node) as connection:
+        kit.declare(connection, "q")
+        kit.publish(connection, "q", bodies)
+
+
+def failed_start(config, *words):
+    done = subprocess.run([kit.binary(), "--config", config, *words], capture_output=True, text=True, check=False, timeout=kit.PATIENCE)
+    kit.check(done.returncode, f"warrend {words} has succeeded")
+    return done.stderr
+
+
+def test_healthy_pair():
+    """A healthy pair warns of nothing, and the witness appears as a vote but never as a copy"""
+    with witness_kit.cluster(settings={**SETTINGS, "shards": 2}) as cluster:
+        a, b, witness = cluster.nodes
+        publish(a, b"one")
+        for path in (DEGRADED, QUORUM, MIRROR, "/health/member", "/api/health/checks/data-integrity"):
+            wait_for_status(path, 200, *cluster.nodes)
+        for node in cluster.nodes:
+            kit.check_equal(warnings(node), "", "warnings")
+            names = ("degraded", "groups_without_leader", "witness", f'witness_up{{witness="{witness.name}"}}')
+            kit.check_equal([kit.metric(node, f"warren_{name}") for name in names], [0, 0, node is witness, 1], "metrics")
+            kit.wait_for("the message is counted", lambda: kit.queue_facts(node, "q").get("messages") == 1)
+            queue = kit.queue_facts(node, "q")
+            kit.check_equal([sorted(queue["members"]), sorted(queue["online"])], [[a.name, b.name]] * 2, "replicas")
+            kit.check("two_nodes" not in kit.read_log(node), "a pair with a witness has logged the warning for two nodes")
+        kit.check_equal([(one["witness"], one["replicas_on_the_move"]) for one in a.get_json("/api/nodes")],
+                        [(False, []), (False, []), (True, [])], "nodes")
+        kit.check_equal(raft_status(a), [(a.name, "voter", True), (b.name, "voter", True), (witness.name, "witness", True)], "Raft status")
+        for words in (["check_if_degraded"], ["upgrade", "plan"], ["message_totals"], ["scrub"], ["status"], ["check_port_connectivity"]):
+            ctl(witness, *words)
+        check_has(ctl(a, "grow", witness.name, "all"), "is a witness")
+        kit.check(witness.name not in ctl(a, "grow_to_count", "3") + ctl(a, "rebalance", "all"), "the witness counts as a server")
+
+
+def test_witness_serves_nobody():
+    """The witness refuses clients and messages, runs no shovel, and its alarms block no publisher"""
+    with witness_kit.cluster(settings={**SETTINGS, "agent.tcp": "{host}:{standby_port}"}) as cluster:
+        a, _, witness = cluster.nodes
+        publish(a, b"one")
+        for path in ("/health/ready", "/health/serving", "/api/health/checks/ready-to-serve-clients", "/api/aliveness-test/%2F"):
+            status, body = witness.get(path)
+            kit.check_equal(status, 503, path)
+            check_has(json.loads(body)["reason"], REFUSAL)
+        with socket.create_connection((witness.host, witness.standby_port), kit.PATIENCE) as agent:
+            check_has(agent.recv(200).decode(), f"down#{REFUSAL}")
+        for path in ("exchanges/%2F/amq.default/publish", "queues/%2F/q/get", "backup/begin", "restore/start"):
+            check_has(refusal(witness, "POST", f"/api/{path}", {}), REFUSAL)
+        check_has(kit.read_log(witness), "amqp=none")
+        listeners = a.get_json(f"/api/nodes/{witness.name}")["listeners"]
+        kit.check_equal({one["protocol"] for one in listeners}, {"clustering", "http"}, "listeners")
+
+        for number in range(12):
+            shovel = {"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-exchange": "amq.topic"}
+            a.change("PUT", f"/api/parameters/shovel/%2F/s{number}", body={"value": shovel})
+        kit.wait_for("all shovels run on servers", lambda: [("running", False)] * 12 == [
+            (one["state"], one["node"] == witness.name) for one in a.get_json("/api/shovels")])
+
+        witness.change("PUT", "/api/this-node/limits", body={"disk_free_limit": 1 << 50, "vm_memory_high_watermark": {"absolute": 1}})
+        wait_for_status("/api/health/checks/alarms", 503, a)
+        publish(a, *kit.numbered(1000))
+
+
+def test_failures():
+    """The checks, warnings and metrics follow the loss of the witness, a silent server, and a stale one"""
+    with witness_kit.cluster(settings=SETTINGS) as cluster:
+        a, b, witness = cluster.nodes
+        publish(a, b"one")
+        kit.kill(witness)
+        wait_for_status(QUORUM, 503, a, b)
+        wait_for_status(MIRROR, 200, a, b)
+        check_has(warnings(a), f"The witness {witness.name} is down")
+        kit.check_equal(kit.metric(a, f'warren_witness_up{{witness="{witness.name}"}}'), 0, "metric")
+        kit.check_equal(raft_status(a)[2], (witness.name, "witness", False), "Raft status")
+        check_has(failed_start(witness.dir / "warren.conf", "--force-lost-majority", "yes"), "cannot be used on a witness")
+        kit.start(cluster, witness)
+        wait_for_status(QUORUM, 200, a, b)
+
+        os.kill(int(b.get_json(f"/api/nodes/{b.name}")["os_pid"]), signal.SIGSTOP)
+        publish(a, b"two")
+        for node in (a, witness):
+            kit.check_equal([node.get(DEGRADED)[0], kit.metric(node, "warren_degraded")], [503, 1], "reports at the first confirm")
+        kit.kill(b)
+        wait_for_status("/health/ready", 200, a)
+        wait_for_status(QUORUM, 503, a, witness)
+        wait_for_status(MIRROR, 503, a)
+        wait_for_status(MIRROR, 200, witness)
+        for text in (warnings(a), ctl(a, "check_if_degraded", code=69), ctl(a, "cluster_status")):
+            check_has(text, f"missing servers: {b.name}.")
+
+        kit.kill(a)
+        b.start()
+        kit.wait_for("the stale server explains itself", lambda: "another server has newer data" in b.health()[1])
+        kit.start(cluster, a)
+        wait_for_status(DEGRADED, 200, *cluster.nodes)
+
+
+def test_forbidden_degraded_mode():
+    """A server is critical if its partner forbids degraded mode"""
+    with witness_kit.cluster(settings=SETTINGS) as cluster:
+        a, b, witness = cluster.nodes
+        kit.terminate(b)
+        cluster.settings = {**cluster.settings, "cluster.allow_degraded": "false"}
+        kit.start(cluster, b)
+        wait_for_status(QUORUM, 200, witness)
+        kit.check_equal(a.get(QUORUM, kit.PATIENCE)[0], 503, "the quorum check")
+        kit.kill(a)
+        kit.wait_for("the partner names the setting", lambda: "cluster.allow_degraded" in b.health()[1])
+
+
+@kit.limit(180)
+def test_rolling_restart():
+    """The manual's rolling restart needs no --force on any node"""
+    with witness_kit.cluster(settings=SETTINGS) as cluster:
+        for node in cluster.nodes:
+            for word in ("await_online_quorum_plus_one", "drain", "shutdown"):
+                ctl(node, word)
+            publish(kit.others(cluster, node)[0], node.name.encode())
+            ctl(node, "revive")
+            node.start()
+            ctl(node, "await_startup")
+            kit.check("stop_costs_majority" not in kit.read_log(node), "the stop was logged as a loss of the majority")
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.check_equal(kit.bodies_of(kit.consume(connection, "q", 3)), [node.name.encode() for node in cluster.nodes], "messages")
+
+
+@kit.limit(180)
+def test_reset_and_join():
+    """A witness can be reset, which leaves a pair that warns, and can join again"""
+    with witness_kit.cluster(settings=SETTINGS) as cluster:
+        a, b, witness = cluster.nodes
+        ctl(witness, "stop_app")
+        ctl(witness, "reset")
+        check_has(warnings(a), "two nodes survives no failure")
+        kit.wait_for("the warning is logged", lambda: "cluster two_nodes" in kit.read_log(a))
+        wait_for_status(QUORUM, 503, a, b)
+        ctl(witness, "join_cluster", f"{a.host}:{a.link_port}")
+        ctl(witness, "start_app")
+        wait_for_status(QUORUM, 200, *cluster.nodes)
+        kit.check_equal([warnings(a), kit.metric(witness, "warren_witness")], ["", 1], "warnings and role")
+        kit.check_equal(kit.read_log(a).count("cluster two_nodes"), 1, "warnings in the log")
+
+
+def test_forget_a_server():
+    """A dead server can be forgotten, and the remaining one stays degraded and critical"""
+    with witness_kit.cluster(settings=SETTINGS) as cluster:
+        a, b, witness = cluster.nodes
+        kit.kill(b)
+        publish(a, b"one")
+        ctl(a, "forget_cluster_node", b.name)
+        publish(a, b"two")
+        check_has(warnings(a), "Add a second server")
+        wait_for_status(QUORUM, 503, a, witness)
+
+
+def test_witness_without_peers():
+    """A witness without peers fails the configuration check, and writes no data"""
+    folder = pathlib.Path(os.environ["TMPDIR"])
+    (folder / "alone.conf").write_text(f"node.witness = true\ndata_dir = {folder / 'alone'}\nmanagement.tcp = 127.0.0.1:{free_base_port()}\n")
+    for words in (["--check"], []):
+        check_has(failed_start(folder / "alone.conf", *words), "a witness cannot be a cluster by itself")
+    kit.check(not (folder / "alone").exists(), "the data directory was created")
