@@ -360,7 +360,8 @@ int group_transfer(struct group *g, uint8_t node, uint64_t now_ms)
 
 void group_status(const struct group *g, struct group_status *s)
 {
-    *s = (struct group_status){.leads = g->leading,
+    /* A message can raise the term before the next turn ends the leadership. */
+    *s = (struct group_status){.leads = g->leading && g->lead_term == core_term(g->core),
                                .leader = core_leader(g->core),
                                .term = core_term(g->core),
                                .commit_index = g->commit,

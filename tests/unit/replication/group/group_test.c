@@ -440,6 +440,17 @@ static void who_brings_a_replica_up_is_known(void **state)
     assert_false(group_brings_up_replica(b->group));
 }
 
+/* The standby numbers its cuts by the term, and stopped following when two nodes used the same one. */
+static void a_deposed_leader_does_not_claim_the_next_term(void **state)
+{
+    struct bench *b = *state;
+    open_and_lead(b);
+    uint64_t next_term = status(b).term + 1;
+    say(b, 2, (struct core_message){.type = CORE_APPEND_ENTRIES, .term = next_term});
+    assert_int_equal(status(b).term, next_term);
+    assert_false(status(b).leads);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -461,6 +472,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_group_wants_its_turn_when_a_slow_transfer_may_go_on, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_slow_transfer_hurries_when_the_log_fills, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_slow_transfer_hurries_when_the_log_must_be_short, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_deposed_leader_does_not_claim_the_next_term, set_up, tear_down),
         cmocka_unit_test_setup_teardown(who_brings_a_replica_up_is_known, set_up, tear_down),
     };
     group_library_init();
