@@ -1,7 +1,7 @@
 /* Takes backups into memory as warrenctl does, one request at a time and through any node, and supplies one to a restore. */
 #include <inttypes.h>
 
-#include "replication/store/manifest.h"
+#include "replication/store/base_folder.h"
 #include "tests/sim/pair/run.h"
 
 enum {
@@ -159,10 +159,46 @@ static void read_next(struct backups *b, struct sim_node *n)
     standby_backup_read(node_standby(n), &b->partial.base, range, on_read, b);
 }
 
+/* Writes a group's files to an empty disk, which verifies their records. */
+static int verify_group(const struct backup *backup, const struct backup_file *root, struct err *err)
+{
+    struct manifest manifest;
+    CHECK(!manifest_decode(buf_slice(&root->bytes), &manifest, NULL));
+    struct disk *disk = disk_create();
+    struct base_folder folder = {.fs = disk_fs(disk), .path = "/backup"};
+    uint32_t *present = mem_zalloc((base_file_count(&manifest) + 1) * sizeof *present), place = 0;
+    int code = base_folder_prepare(&folder, 0, &manifest, (struct slice){0}, present, err);
+    for (const struct backup_file *file = backup->files; !code && file < backup->files + backup->file_count; file++) {
+        if (file->group != root->group || !file->number) continue;
+        struct part bytes = {blob_copy(file->bytes.data, file->bytes.size), 0, (uint32_t)file->bytes.size};
+        code = base_folder_write(&folder, &manifest, place, 0, &bytes, 1, err);
+        if (!code) code = base_folder_finish_file(&folder, 0, &manifest, place++, err);
+        blob_unref(bytes.blob);
+    }
+    mem_free(present);
+    disk_destroy(disk);
+    return code;
+}
+
+/* Like warrenctl, this begins again if the cluster has sent a damaged file (docs/operate/backup.md). */
+static bool verify(struct backups *b)
+{
+    struct err err;
+    for (size_t i = 0; i < b->partial.file_count; i++) {
+        if (b->partial.files[i].number || !verify_group(&b->partial, &b->partial.files[i], &err)) continue;
+        if (!b->source->cluster.plan.faults[FAULT_BIT_FLIP])
+            run_fail(b->run, "a backup is damaged although no bit has flipped: %s", err.text);
+        note_failure(b, &err);
+        return false;
+    }
+    return true;
+}
+
 static void finish(struct backups *b, struct sim_node *n)
 {
     run_trace(b->run, "backup: it is complete with %zu files", b->partial.file_count);
     standby_backup_end(node_standby(n), &b->partial.base);
+    if (!verify(b)) return;
     b->run->backup_count++;
     b->source = NULL;
     b->next_ms = run_soon_ms(b->run, GAP_MS);
