@@ -26,6 +26,13 @@ static uint8_t active_witness(const struct broker *b)
     return 0;
 }
 
+static bool operator_has_removed_replica(const struct topology *t, uint32_t group)
+{
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (topology_order(t, group)->without >> node & 1 && member_counts(topology_member(t, node))) return true;
+    return false;
+}
+
 struct placed witness_wanted_voters(const struct broker *b, uint32_t group, const struct report *r)
 {
     struct placed voters = *topology_placed(b->params.topology, group);
@@ -33,6 +40,7 @@ struct placed witness_wanted_voters(const struct broker *b, uint32_t group, cons
     uint32_t replicas = broker_wanted_replicas(b, group);
     if (!witness || !voters.count || voters.count == PLACED_MAX || memchr(voters.nodes, witness, voters.count))
         return voters;
+    if (operator_has_removed_replica(b->params.topology, group)) replicas = voters.count;
     /* A group that has lost all servers but one keeps the witness, and thus stays in degraded mode. A new leader of the
      * meta group does not know the wanted number at first, and changes nothing. */
     bool is_wanted = !group || voters.count > 1 || replicas > 1 || (!replicas && report_has_member(r, witness));

@@ -24,8 +24,8 @@ struct engine_group {
     bool leaving;  /* the leader has dropped it: closed when nothing is under way */
     bool degraded; /* It is counted in engine_witness.degraded_groups. */
     struct group_floor floor;
-    uint64_t forget_lsn; /* not opened again before this is durable ... */
-    bool removing;       /* ... or while its files go */
+    uint64_t forget_lsn;     /* not opened again before this is durable ... */
+    bool removing;           /* ... or while its files go */
     uint8_t expected_leader; /* the last one that leaders.c has seen or handed over to */
     uint8_t first_in_line;   /* the node that should have led at that time */
     uint64_t resigned_term;  /* of the last leaders_resign() */
@@ -135,8 +135,9 @@ void engine_note(const struct engine *e, int level, const char *format, ...) __a
 bool engine_node_drains(const struct engine *e, uint8_t node);
 
 /* leaders.c */
-void leaders_second(struct engine *e);                 /* Moves leaderships to where they belong. */
-void leaders_resign(struct engine *e, uint32_t group); /* Tries to hand over a group that this node cannot go on leading. */
+void leaders_second(struct engine *e); /* Moves leaderships to where they belong. */
+void leaders_resign(struct engine *e,
+                    uint32_t group); /* Tries to hand over a group that this node cannot go on leading. */
 
 /* carrier.c */
 void carrier_open(struct engine *e);
@@ -156,6 +157,7 @@ void engine_witness_open(struct engine *e); /* Call it before the replicas are o
 void engine_witness_turn(struct engine *e); /* Call it after the groups' turns. */
 void engine_witness_node_exited(struct engine *e, uint8_t node);
 uint64_t engine_witness_meta_contact_ms(void *engine);                     /* group_io.meta_contact_ms */
+bool engine_witness_has_degraded_queues(void *engine);                     /* group_io.has_degraded_queues */
 void engine_witness_degraded(void *engine, uint32_t group, bool degraded); /* group_io.degraded */
 
 /* scrub.c */

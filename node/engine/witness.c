@@ -76,6 +76,13 @@ void engine_witness_degraded(void *engine, uint32_t group, bool degraded)
         engine_note(e, LOG_INFO, "cluster degraded_ended");
 }
 
+bool engine_witness_has_degraded_queues(void *engine)
+{
+    struct engine *e = engine;
+    CHECK(e->params.shard == 0);
+    return engine_degraded_groups_any(e) > (e->groups[0].degraded ? 1 : 0);
+}
+
 uint32_t engine_degraded_groups_any(struct engine *e)
 {
     return atomic_load(&shared(e)->degraded_groups);

@@ -123,9 +123,10 @@ struct group_io {
      * group_params.rebuilds. If this is the stand-in, the owner calls staged_adopt() and opens the replica again. */
     void (*reopen)(void *self, uint32_t group);
     void (*no_good_copy)(void *self, uint32_t group); /* group_lost() has changed. May be NULL. */
-    /* The next two are called only in a cluster with a witness. degraded() reports a change of group_status.degraded,
+    /* The next three are called only in a cluster with a witness. degraded() reports a change of group_status.degraded,
      * before any entry is committed with the witness's help. */
     void (*degraded)(void *self, uint32_t group, bool degraded);
+    bool (*has_degraded_queues)(void *self); /* Any of this node's queue groups is. Only the meta group asks. */
     /* Returns group_leader_contact_ms() of this node's replica of the meta group. */
     uint64_t (*meta_contact_ms)(void *self);
     /* WARN/INFO lines: one event per line, "room event key=value". */
@@ -283,7 +284,7 @@ void group_request_checkpoint(struct group *g);
 int group_checkpoint(struct group *g); /* ERR_BUSY when one runs; 0 also when there is nothing new */
 
 struct group_status {
-    bool leads;     /* usable leader */
+    bool leads;     /* usable leader of `term` */
     uint8_t leader; /* node, 0 unknown */
     uint64_t term, commit_index, applied_index, last_index, durable_index, snapshot_index;
     uint32_t member_count;

@@ -283,7 +283,7 @@ bool witness_is(const struct group *g, uint8_t node);
 bool witness_lacks_state(const struct group *g, uint8_t node); /* It is a witness, and this is a queue group. */
 /* Returns true for a witness whose vote this server must not use now, and to which it therefore sends nothing. */
 bool witness_is_excluded(const struct group *g, uint8_t node);
-/* Returns true for a witness with which this leader's group could continue in degraded mode. */
+/* Returns true for a witness with which this leader's group could continue, if degraded mode is allowed. */
 bool witness_can_help(const struct group *g, const struct group_member *member);
 uint64_t witness_send_limit(const struct group *g, const struct flow *f); /* the last entry to send it now */
 uint64_t witness_reported_match(const struct group *g, uint8_t node);     /* See group_status.witness. */

@@ -91,6 +91,7 @@ static bool others_have_majority(const struct group *g, uint8_t node)
     for (uint32_t i = 0; i < g->member_count; i++) {
         const struct group_member *member = &g->members[i];
         voters += member->role == GROUP_VOTER;
+        /* If degraded mode is forbidden, the group pauses for the rebuild, which could otherwise never happen. */
         working += member->node != node && witness_can_help(g, member);
         working += member->node != node && group_may_succeed(g, member) &&
                    core_match_index(g->core, member->node) + GROUP_ENTRIES_IN_FLIGHT_MAX >= core_last_index(g->core);

@@ -71,7 +71,8 @@ static bool others_have_majority(const struct group *g)
     uint32_t voters = 0, working = 0;
     for (uint32_t i = 0; i < g->member_count; i++) {
         voters += g->members[i].role == GROUP_VOTER;
-        working += has_working_disk(g, &g->members[i]) || witness_can_help(g, &g->members[i]);
+        working += has_working_disk(g, &g->members[i]) ||
+                   (witness_can_help(g, &g->members[i]) && !g->params.witness->forbids_degraded);
     }
     return working > voters / 2;
 }

@@ -42,9 +42,8 @@ bool witness_is_excluded(const struct group *g, uint8_t node)
 bool witness_can_help(const struct group *g, const struct group_member *member)
 {
     uint8_t node = member->node;
-    return witness_is(g, node) && member->role == GROUP_VOTER && !g->params.witness->forbids_degraded &&
-           g->params.io->connected(g->params.io->self, node) && g->answered >> (node & 63) & 1 &&
-           !stall_peer_is_suspect(g, node);
+    return witness_is(g, node) && member->role == GROUP_VOTER && g->params.io->connected(g->params.io->self, node) &&
+           g->answered >> (node & 63) & 1 && !stall_peer_is_suspect(g, node);
 }
 
 static bool takes_batches(const struct group *g, uint8_t node)
