@@ -104,7 +104,8 @@ def test_witness_serves_nobody():
         kit.wait_for("all shovels run on servers", lambda: [("running", False)] * 12 == [
             (one["state"], one["node"] == witness.name) for one in a.get_json("/api/shovels")])
 
-        witness.change("PUT", "/api/this-node/limits", body={"disk_free_limit": 1 << 50, "vm_memory_high_watermark": {"absolute": 1}})
+        limits = {"disk_free_limit": {"absolute": 1 << 50}, "vm_memory_high_watermark": {"absolute": 1}}
+        witness.change("PUT", "/api/this-node/limits", body=limits)
         wait_for_status("/api/health/checks/alarms", 503, a)
         publish(a, *kit.numbered(1000))
 
@@ -201,10 +202,39 @@ def test_forget_a_server():
         wait_for_status(QUORUM, 503, a, witness)
 
 
+def test_two_data_centres():
+    """With four servers, nodes become critical when two servers are down"""
+    with witness_kit.cluster(servers=4, settings=SETTINGS) as cluster:
+        a, b, c, d, witness = cluster.nodes
+        kit.kill(d)
+        publish(a, b"one")
+        wait_for_status(QUORUM, 200, a, b, c, witness)
+        wait_for_status(DEGRADED, 200, a, witness)
+        kit.kill(c)
+        publish(a, b"two")
+        wait_for_status(QUORUM, 503, a, b, witness)
+        wait_for_status(MIRROR, 200, a, b)
+        check_has(warnings(a), f"missing servers: {c.name}, {d.name}.")
+
+
+@kit.long
+@kit.limit(240)
+def test_page():
+    """The page marks the witness, and has a banner in degraded mode only"""
+    if not pathlib.Path("/usr/bin/chromedriver").exists():
+        raise kit.Skip("needs the packages chromium, chromium-driver and python3-selenium")
+    with witness_kit.cluster(settings=SETTINGS) as cluster:
+        a, b, _ = cluster.nodes
+        command = ["/usr/bin/python3", kit.HERE / "clients" / "page_witness.py", f"http://{a.host}:{a.http_port}"]
+        subprocess.run([*command, "healthy"], check=True)
+        kit.kill(b)
+        subprocess.run([*command, "degraded"], check=True)
+
+
 def test_witness_without_peers():
     """A witness without peers fails the configuration check, and writes no data"""
     folder = pathlib.Path(os.environ["TMPDIR"])
     (folder / "alone.conf").write_text(f"node.witness = true\ndata_dir = {folder / 'alone'}\nmanagement.tcp = 127.0.0.1:{free_base_port()}\n")
-    for words in (["--check"], []):
+    for words in (["--check-config"], []):
         check_has(failed_start(folder / "alone.conf", *words), "a witness cannot be a cluster by itself")
     kit.check(not (folder / "alone").exists(), "the data directory was created")
