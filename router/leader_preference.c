@@ -104,7 +104,7 @@ static bool weigh(const struct topology *t, const char *placement_tag, const str
                   struct leader_preference *preference)
 {
     bool matches = false;
-    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         const struct member *m = topology_member(t, node);
         if (!member_is_current(m) || m->witness) continue;
         if (!slice_equal(item->name, item->is_zone ? zone_of_member(m, placement_tag) : slice_str(m->name))) continue;
@@ -127,7 +127,7 @@ static uint8_t resolve(const struct topology *t, const char *placement_tag, stru
 {
     *preference = (struct leader_preference){0};
     if (topology_level(t) < LEVEL_OF_LEADER_PREFERENCE) return SOURCE_NONE;
-    for (uint8_t source = SOURCE_PARAMETER; source < SOURCE_NONE; source++) {
+    for (unsigned source = SOURCE_PARAMETER; source < SOURCE_NONE; source++) {
         struct leader_list list;
         struct err err;
         json_t *value = stored_value(t, source);

@@ -8,7 +8,7 @@ struct slice zone_of_member(const struct member *m, const char *placement_tag)
 uint64_t zone_members(const struct topology *t, const char *placement_tag, struct slice zone)
 {
     uint64_t nodes = 0;
-    for (uint8_t node = 1; zone.size && node < MEMBERS_MAX; node++) {
+    for (unsigned node = 1; zone.size && node < MEMBERS_MAX; node++) {
         const struct member *m = topology_member(t, node);
         if (member_is_current(m) && slice_equal(zone_of_member(m, placement_tag), zone)) nodes |= UINT64_C(1) << node;
     }

@@ -2,12 +2,14 @@
 
 import contextlib
 import json
+import re
 import subprocess
 import time
 
 import faults
 import kit
 import places
+from cluster_node import HTTP_OFFSET
 from manual_pages import run_pages
 from test_ctl import Tools
 
@@ -121,7 +123,7 @@ def test_leaders_follow_the_preference():
     with cluster_of({key: "warren@node3, warren@node2"}, {}, {key: "warren@node1"}) as cluster:
         first, second, third = cluster.nodes
         wait_for_leaders(third)
-        servers = [line.split()[1] for line in ctl(first, "haproxy-config", "--mode", "warren").splitlines() if line.split()[:1] == ["server"]]
+        servers = re.findall(r"(?m)^\s*server (\S+)", ctl(first, "haproxy-config", "--mode", "warren"))
         kit.check_equal(servers[:3], ["node3", "node2", "node1"], "HAProxy's order")
         with kit.connected(first) as connection:
             kit.declare(connection, "orders")
@@ -131,7 +133,8 @@ def test_leaders_follow_the_preference():
 
         ctl(first, "set_preferred_leaders", "Warren@Node1, 2")
         wait_for_leaders(first)
-        exported = {one["name"]: one["value"] for one in first.get_json("/api/definitions")["global_parameters"] if "leaders" in one["name"]}
+        parameters = first.get_json("/api/definitions")["global_parameters"]
+        exported = {one["name"]: one["value"] for one in parameters if "leaders" in one["name"]}
         kit.check_equal(exported, {"preferred_leaders": [first.name, second.name]}, "exported parameters")
         first.change("POST", "/api/definitions", body={"global_parameters": [{"name": "preferred_leaders", "value": ["warren@far"]}]})
         wait_for_leaders(third)
@@ -155,7 +158,8 @@ def test_malformed_lists():
                 kit.check("item 2 has no name" in str(problem), str(problem))
         kit.check("No node has a zone" in ctl(node, "check_zone_loss"), "the check without zones")
         (node.dir / "bad.conf").write_text("cluster.preferred_leaders = a, a\n")
-        done = subprocess.run([kit.binary(), "--check-config", "--config", node.dir / "bad.conf"], capture_output=True, text=True, check=False)
+        done = subprocess.run([kit.binary(), "--check-config", "--config", node.dir / "bad.conf"],
+                              capture_output=True, text=True, check=False)
         kit.check(done.returncode and "item 2 repeats item 1" in done.stderr, done.stderr)
 
 
@@ -177,6 +181,36 @@ def test_a_sick_preferred_node_causes_no_flapping():
             kit.check_equal(leaderships(*cluster.nodes), before, "leaderships")
         faults.of(first).clear()
         wait_for_leaders(first)
+
+
+@kit.long
+@kit.limit(400)
+def test_attempts_to_return_to_a_full_disk_are_rare():
+    """A preferred node whose disk is full loses its leaders, is rarely tried again, and gets them back with free space"""
+    with faults.cluster(settings={**SETTINGS, "cluster.preferred_leaders": "warren@node1, warren@node3"}) as cluster:
+        first, _, third = cluster.nodes
+        wait_for_leaders(first)
+        with kit.connected(third) as connection:
+            kit.declare(connection, "orders")
+            faults.of(first).fill_disk()
+            kit.Publisher(connection).send("orders", bytes(1 << 20))
+            wait_for_leaders(third)
+            before = leaderships(*cluster.nodes)
+            time.sleep(25)    # There is time for one attempt in each of the five groups.
+            changes = leaderships(*cluster.nodes) - before
+            kit.check(changes <= 10, f"{changes} leader changes")
+            faults.of(first).free_disk()
+            wait_for_leaders(first)
+
+
+def test_drain_through_haproxy():
+    """The zone of HAProxy's master can be drained through HAProxy, and the last zone in service cannot"""
+    with kit.cluster(haproxy=True, mode="warren", settings={**SETTINGS, "node.zone": "z{node}"}) as cluster:
+        tools, url = Tools(cluster), f"http://127.0.0.1:{cluster.base_port + HTTP_OFFSET}"
+        for zone in ("z1", "z2"):
+            tools.run("warrenctl", "--url", url, "drain_zone", zone)
+        wait_for_leaders(cluster.node(3))
+        kit.check("none would serve clients" in ctl(cluster.node(3), "drain_zone", "z3", code=69), "the reason for the refusal")
 
 
 def test_manual():

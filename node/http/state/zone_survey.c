@@ -23,7 +23,7 @@ static void survey_members(struct shard *s, void *arg)
     const struct topology *t = broker_topology(shard_broker(s));
     const char *tag = shard_settings(s)->placement_tag;
     uint64_t seen = 0;
-    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         const struct member *m = topology_member(t, node);
         if (!member_is_current(m)) continue;
         struct slice name = zone_of_member(m, tag);
