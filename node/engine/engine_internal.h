@@ -28,6 +28,7 @@ struct engine_group {
     bool removing;           /* ... or while its files go */
     uint8_t expected_leader; /* the last one that leaders.c has seen or handed over to */
     uint8_t first_in_line;   /* the node that should have led at that time */
+    uint64_t followed_ms;    /* when leaders.c last saw that this replica does not lead */
     uint64_t resigned_term;  /* of the last leaders_resign() */
 };
 

@@ -11,6 +11,7 @@ enum {
     DRAIN_EVERY_MS = 500,
     CONNECTED_FOR_MS = 10000, /* Leaderships return to a node when it has been connected for this long. */
     PREFERRED_MOVES_MAX = 32, /* in one second */
+    NEW_LEADER_MS = 4000,
     BACKOFF_MS = 10000,
     BACKOFF_DOUBLINGS_MAX = 4,
     BACKOFF_FORGOTTEN_MS = 60000, /* after the end of the last one */
@@ -58,6 +59,7 @@ static void back_off(struct engine *e, uint8_t node)
 static void watch_leader(struct engine *e, const struct choice *c)
 {
     uint8_t expected = c->replica->expected_leader, leader = c->status.leader;
+    if (!c->status.leads) c->replica->followed_ms = e->now_ms;
     if (!leader) return;
     bool line_has_changed = c->replica->first_in_line != c->line.nodes[0];
     c->replica->expected_leader = leader;
@@ -97,8 +99,12 @@ static bool offer(struct engine *e, const struct choice *c, uint8_t node)
 {
     /* All leaders stay on the servers that have everything, until the others have caught up in every group. */
     if (engine_degraded_groups_any(e)) return false;
+    /* The next leader would start a replica's catch-up again. That loses little just after a failover, when the replica
+     * that is behind is usually the former leader, stalled or cut off. */
+    bool is_urgent = c->preference->weight[node] && e->now_ms < c->replica->followed_ms + NEW_LEADER_MS;
+    if (!is_urgent && group_brings_up_replica(c->replica->group)) return false;
     return e->now_ms >= e->peer_up_since_ms[node] + CONNECTED_FOR_MS && !is_backed_off(e, c, node) &&
-           !group_brings_up_replica(c->replica->group) && hand_over(e, c, node);
+           hand_over(e, c, node);
 }
 
 static bool offer_to_preferred(struct engine *e, const struct choice *c)

@@ -12,6 +12,7 @@ import places
 from cluster_node import HTTP_OFFSET
 from manual_pages import run_pages
 from test_ctl import Tools
+from test_standby import pair, prepared_site, wait_caught_up
 
 CHECK = "/api/health/checks/zone-loss"
 PARAMETER = "/api/global-parameters/preferred_leaders"
@@ -146,6 +147,23 @@ def test_leaders_follow_the_preference():
         wait_for_leaders(third)
 
 
+def test_promoted_standby_uses_its_own_key():
+    """The primary's parameter and key name zones that the standby does not have"""
+    key = "cluster.preferred_leaders"
+    with (prepared_site(1, **{"node.zone": "east", key: "zone:east"}) as primary,
+          prepared_site(3, **{"node.zone": "west{node}", key: "zone:west2"}) as standby):
+        for site in (primary, standby):
+            site.start()
+            site.wait_healthy()
+        primary.ctl("set_preferred_leaders", "zone:east")
+        pair(primary, standby)
+        wait_caught_up(primary, standby)
+        primary.ctl("standby", "switchover")
+        wanted = {"source": "configuration", "items": ["zone:west2"], "unmatched": ["zone:east"]}
+        kit.wait_for("the standby's own list", lambda: standby.first.get_json("/api/cluster/zones")["preferred_leaders"] == wanted)
+        wait_for_leaders(standby.nodes[1])
+
+
 def test_malformed_lists():
     """The API, an import and the configuration refuse a malformed list and name the cause"""
     with kit.cluster(nodes=1) as cluster:
@@ -170,14 +188,17 @@ def test_a_sick_preferred_node_causes_no_flapping():
     with faults.cluster(settings={**SETTINGS, "cluster.preferred_leaders": "warren@node1, warren@node3"}) as cluster:
         first, _, third = cluster.nodes
         wait_for_leaders(first)
-        faults.of(first).hang(faults.SYNCS | faults.WRITES)
         with kit.connected(third) as connection:
+            for number in range(8):     # With long logs, the stalled replicas look far behind to a new leader.
+                kit.declare(connection, f"long-{number}")
+                kit.publish(connection, f"long-{number}", kit.numbered(100), window=0)
+            faults.of(first).hang(faults.SYNCS | faults.WRITES)
             kit.declare(connection, "orders")
             wait_for_leaders(third)
             before, end = leaderships(*cluster.nodes), time.monotonic() + 25
             while time.monotonic() < end:
                 kit.publish(connection, "orders", [b"m"])
-                time.sleep(0.5)    # At this rate, the stalled replica still looks nearly up to date.
+                time.sleep(0.5)
             kit.check_equal(leaderships(*cluster.nodes), before, "leaderships")
         faults.of(first).clear()
         wait_for_leaders(first)
@@ -211,6 +232,13 @@ def test_drain_through_haproxy():
             tools.run("warrenctl", "--url", url, "drain_zone", zone)
         wait_for_leaders(cluster.node(3))
         kit.check("none would serve clients" in ctl(cluster.node(3), "drain_zone", "z3", code=69), "the reason for the refusal")
+
+
+def test_status_prints_warnings():
+    """cluster_status prints the warning about two nodes without a witness"""
+    with kit.cluster(nodes=2) as cluster:
+        warnings = kit.wait_for("a warning", lambda: cluster.node(1).get_json("/api/cluster/members")["warnings"])
+        kit.check(warnings[0] in ctl(cluster.node(1), "cluster_status"), "the warning is not printed")
 
 
 def test_manual():
