@@ -19,10 +19,10 @@ void witness_record(struct broker *b)
     }
 }
 
-static uint8_t active_witness(const struct broker *b)
+static uint8_t find_witness(const struct broker *b, bool (*qualifies)(const struct member *m))
 {
     for (unsigned node = 1; b->witnesses && node < MEMBERS_MAX; node++)
-        if (broker_is_witness(b, node) && member_counts(topology_member(b->params.topology, node))) return node;
+        if (broker_is_witness(b, node) && qualifies(topology_member(b->params.topology, node))) return node;
     return 0;
 }
 
@@ -36,7 +36,8 @@ static bool operator_has_removed_replica(const struct topology *t, uint32_t grou
 struct placed witness_wanted_voters(const struct broker *b, uint32_t group, const struct report *r)
 {
     struct placed voters = *topology_placed(b->params.topology, group);
-    uint8_t witness = active_witness(b);
+    /* A witness that leaves stays in the meta group until the end, to learn of its removal. */
+    uint8_t witness = find_witness(b, group ? member_counts : member_is_current);
     uint32_t replicas = broker_wanted_replicas(b, group);
     if (!witness || !voters.count || voters.count == PLACED_MAX || memchr(voters.nodes, witness, voters.count))
         return voters;
@@ -66,7 +67,7 @@ void witness_adjust_plan(const struct broker *b, struct placement_plan *plan, st
         if (broker_is_witness(b, node)) plan->eligible[node] = plan->meta[node] = false;
         servers += plan->eligible[node];
     }
-    if (!active_witness(b)) return;
+    if (!find_witness(b, member_counts)) return;
     /* The witness breaks a tie, so it helps only a group with an even number of servers. */
     for (uint32_t group = 1; group < plan->group_count; group++) {
         uint8_t count = wants[group].count;
