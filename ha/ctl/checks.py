@@ -5,7 +5,7 @@ import socket
 from . import facts
 from .api import path_of
 from .call import Call
-from .commands import DIAGNOSTICS, QUEUES, command
+from .commands import DIAGNOSTICS, OWN, QUEUES, command
 from .formatters import Message, Report
 from .outcome import Failure, Refused, Unreachable
 
@@ -224,7 +224,7 @@ def check_certificate_expiration(call):
 
 @check("check_if_degraded", "",
        "Health check that exits with a non-zero code while messages are confirmed with fewer copies, on the witness's vote",
-       lambda call: f"Checking if node {call.node_or_url()} reports degraded mode ...")
+       lambda call: f"Checking if node {call.node_or_url()} reports degraded mode ...", OWN)
 def check_if_degraded(call: Call) -> Message:
     try:
         call.api.get("/api/health/checks/degraded")

@@ -7,9 +7,11 @@ import signal
 import socket
 import subprocess
 
+import faults
 import kit
 import witness_kit
 from ports import free_base_port
+from test_stalled_disk import declare_and_publish, within_pause
 from test_zones import ctl
 
 SETTINGS = {"cluster.groups": 2}
@@ -59,9 +61,13 @@ def failed_start(config, *words):
 
 def test_healthy_pair():
     """A healthy pair warns of nothing, and the witness appears as a vote but never as a copy"""
-    with witness_kit.cluster(settings={**SETTINGS, "shards": 2}) as cluster:
+    with witness_kit.cluster(settings={**SETTINGS, "shards": 2, "scrub.compare_interval_ms": 1000}) as cluster:
         a, b, witness = cluster.nodes
         publish(a, b"one")
+        with kit.connected(a) as connection:
+            kit.declare(connection, "stream", arguments={"x-queue-type": "stream"})
+            kit.publish(connection, "stream", [b"one"])
+        kit.wait_for("replicas have been compared", lambda: kit.metric(a, "warren_replica_comparisons_total") > 2)
         for path in (DEGRADED, QUORUM, MIRROR, "/health/member", "/api/health/checks/data-integrity"):
             wait_for_status(path, 200, *cluster.nodes)
         for node in cluster.nodes:
@@ -74,6 +80,8 @@ def test_healthy_pair():
             kit.check("two_nodes" not in kit.read_log(node), "a pair with a witness has logged the warning for two nodes")
         kit.check_equal([(one["witness"], one["replicas_on_the_move"]) for one in a.get_json("/api/nodes")],
                         [(False, []), (False, []), (True, [])], "nodes")
+        kit.check_equal(sorted(kit.queue_facts(witness, "stream")["members"]), [a.name, b.name], "the stream's replicas")
+        kit.check_equal([node.get_json("/api/overview")["queue_totals"]["messages"] for node in cluster.nodes], [1] * 3, "totals")
         kit.check_equal(raft_status(a), [(a.name, "voter", True), (b.name, "voter", True), (witness.name, "witness", True)], "Raft status")
         for words in (["check_if_degraded"], ["upgrade", "plan"], ["message_totals"], ["scrub"], ["status"], ["check_port_connectivity"]):
             ctl(witness, *words)
@@ -108,6 +116,21 @@ def test_witness_serves_nobody():
         witness.change("PUT", "/api/this-node/limits", body=limits)
         wait_for_status("/api/health/checks/alarms", 503, a)
         publish(a, *kit.numbered(1000))
+
+
+def test_stalled_witness():
+    """A witness whose disk hangs delays no client, reports it, and does not count as a vote"""
+    with faults.cluster(settings=SETTINGS, witness=3) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        a, b, witness = cluster.nodes
+        witness_kit.wait_healthy(cluster)
+        faults.of(witness).hang(faults.SYNCS | faults.WRITES)
+        for number in range(150):
+            within_pause("a declare and a publish", lambda: declare_and_publish(connection, f"q{number}"))
+        kit.wait_for("the stall is reported", lambda: kit.metric(witness, "warren_disk_stalled"))
+        wait_for_status(QUORUM, 503, a)
+        wait_for_status("/health/ready", 200, a, b)
+        faults.of(witness).clear()
+        wait_for_status(QUORUM, 200, a)
 
 
 def test_failures():
@@ -202,6 +225,28 @@ def test_forget_a_server():
         wait_for_status(QUORUM, 503, a, witness)
 
 
+def test_server_leaves():
+    """A server can leave with leave_cluster, but the last one cannot"""
+    with witness_kit.cluster(settings=SETTINGS) as cluster:
+        a, b, _ = cluster.nodes
+        publish(b, b"one")
+        ctl(b, "leave_cluster", "-t", "30")
+        check_has(refusal(a, "POST", "/api/cluster/members/1/leave", {}), "precondition_failed")
+        with kit.connected(a) as connection:
+            kit.check_equal(kit.get(connection, "q").body, b"one", "the message")
+
+
+def test_forget_the_witness():
+    """The servers continue when a dead witness is forgotten, and warn that they survive no failure"""
+    with witness_kit.cluster(settings=SETTINGS) as cluster:
+        a, _, witness = cluster.nodes
+        kit.kill(witness)
+        wait_for_status(QUORUM, 503, a)
+        ctl(a, "forget_cluster_node", witness.name)
+        publish(a, b"one")
+        check_has(ctl(a, "cluster_status"), "two nodes survives no failure")
+
+
 def test_two_data_centres():
     """With four servers, nodes become critical when two servers are down"""
     with witness_kit.cluster(servers=4, settings=SETTINGS) as cluster:
@@ -234,7 +279,8 @@ def test_page():
 def test_witness_without_peers():
     """A witness without peers fails the configuration check, and writes no data"""
     folder = pathlib.Path(os.environ["TMPDIR"])
-    (folder / "alone.conf").write_text(f"node.witness = true\ndata_dir = {folder / 'alone'}\nmanagement.tcp = 127.0.0.1:{free_base_port()}\n")
+    (folder / "alone.conf").write_text(f"node.witness = true\ndata_dir = {folder / 'alone'}\n"
+                                       f"management.tcp = 127.0.0.1:{free_base_port()}\n")
     for words in (["--check-config"], []):
         check_has(failed_start(folder / "alone.conf", *words), "a witness cannot be a cluster by itself")
     kit.check(not (folder / "alone").exists(), "the data directory was created")
