@@ -107,7 +107,7 @@ def parse_arguments():
     up.add_argument("--base-port", type=int, help="port from which all other ports are derived (default 5672)")
     up.add_argument("--no-haproxy", action="store_true", help="do not start HAProxy")
     up.add_argument("--mode", choices=("balance", "warren"), help="HAProxy mode: balance uses all nodes (the default); "
-                                                                  "warren keeps clients and leaders on one node, with the others as backups")
+                                                                  "warren keeps clients and leaders on one node; the others are backups")
     up.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="set a configuration key on every node")
     up.add_argument("--binary", help="use this warrend binary instead of building one")
     up.add_argument("--sites", type=int, choices=(1, 2), help="number of sites; 2 starts two federated clusters")

@@ -32,7 +32,7 @@ def new_layout(servers: int | None, witness: bool = False, zones: int | None = N
     if not 1 <= servers <= NODES_MAX:
         raise Problem(f"--nodes must be from 1 to {NODES_MAX}")
     if witness and servers not in (2, 4):
-        raise Problem("--witness requires --nodes 2 or --nodes 4; --nodes counts the servers, without the witness")
+        raise Problem("a witness requires --nodes 2 or --nodes 4; --nodes counts the servers, without the witness")
     if zones is not None and not 1 <= zones <= servers:
         raise Problem(f"--zones must be from 1 to the number of servers, which is {servers}"
                       + ("; the witness's zone is not counted" if witness else ""))

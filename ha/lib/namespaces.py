@@ -82,10 +82,13 @@ class Namespaces:
 
     def cut(self, one, other):
         """Cuts two nodes off from each other, both ways."""
-        one, other = self.hosts[one - 1], self.hosts[other - 1]
-        for source, target in ((one, other), (other, one)):
-            ip("-n", self.hub, "rule", "add", "from", source, "to", target, "blackhole")
-            self.cuts.append((source, target))
+        self.cut_all([(one, other)])
+
+    def cut_all(self, pairs: list[tuple[int, int]]) -> None:
+        """Cuts each pair of nodes. One command does it, so that the nodes cannot react to a part of the cuts."""
+        cuts = [(self.hosts[source - 1], self.hosts[target - 1]) for pair in pairs for source, target in (pair, pair[::-1])]
+        ip("-n", self.hub, "-batch", "-", stdin="".join(f"rule add from {source} to {target} blackhole\n" for source, target in cuts))
+        self.cuts += cuts
 
     def heal(self):
         while self.cuts:
@@ -101,7 +104,7 @@ class Namespaces:
         self.claim.close()
 
 
-def ip(*arguments):
-    result = subprocess.run(["ip", *arguments], capture_output=True, text=True, check=False)
+def ip(*arguments, stdin=None):
+    result = subprocess.run(["ip", *arguments], input=stdin, capture_output=True, text=True, check=False)
     if result.returncode != 0:
         raise OSError(f"ip {' '.join(arguments)}: {result.stderr.strip() or result.returncode}")

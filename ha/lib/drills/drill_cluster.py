@@ -9,6 +9,8 @@ import sys
 import tempfile
 
 import drill_disks
+import drill_proxies
+import drill_sides
 from cluster import Cluster
 from cluster_node import Problem
 from program import program, settings_of
@@ -39,20 +41,21 @@ def own_cluster(options, say):
     namespaces = None
     if parts(options) or (options.fault == "random" and os.getuid() == 0 and can_part()):
         if os.getuid() != 0:
-            raise Problem("a network partition requires network namespaces; run the drill as root")
-        namespaces = Namespaces(options.nodes)
+            raise Problem("a network partition or a pair of proxies requires network namespaces; run the drill as root")
+        namespaces = Namespaces(options.layout.nodes)
         settings["loopback_users.guest"] = "false"  # the nodes are not on loopback
     cluster = None
     try:
         if namespaces:
             namespaces.open()
-        cluster = Cluster.create(directory, nodes=options.nodes, base_port=free_base_port(), haproxy=not options.direct,
+        cluster = Cluster.create(directory, nodes=options.layout, base_port=free_base_port(), mode=options.mode,
+                                 haproxy=not options.direct and not has_fault(options, drill_proxies.FAULTS),
                                  binary=binary, settings=settings, hosts=namespaces and namespaces.hosts,
                                  netns=namespaces and namespaces.names)
         for node in cluster.nodes:
             node.start()
         cluster.wait_serving(START_TIMEOUT)
-        say(f"started {options.nodes} nodes in {directory}")
+        say(f"started {options.nodes} nodes{' and a witness' if cluster.witness else ''} in {directory}")
         yield cluster, namespaces
     finally:
         if options.keep:
@@ -69,18 +72,23 @@ def own_cluster(options, say):
 def running_cluster(options):
     """The cluster in --dir."""
     if parts(options):
-        raise Problem("a network partition requires a cluster in network namespaces; omit --dir, and the drill starts one")
+        raise Problem("a network partition or a pair of proxies requires a cluster in network namespaces; "
+                      "omit --dir, and the drill starts one")
     cluster = Cluster(options.dir)
     cluster.wait_ready(START_TIMEOUT)
     yield cluster, None
 
 
+def has_fault(options, faults):
+    return any(step.fault in faults for step in options.steps)
+
+
 def breaks_disks(options):
-    return any(step.fault in drill_disks.FAULTS for step in options.steps)
+    return has_fault(options, drill_disks.FAULTS)
 
 
 def parts(options):
-    return any(step.fault == "partition-leader" for step in options.steps)
+    return has_fault(options, ("partition-leader", *drill_sides.PARTITIONS, *drill_proxies.FAULTS))
 
 
 def can_part():

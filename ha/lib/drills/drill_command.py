@@ -13,20 +13,25 @@ LIB = pathlib.Path(__file__).resolve().parent.parent
 sys.path[:0] = [str(LIB), str(LIB.parent)]      # clusters and clients; ctl
 import amqp
 import drill_disks
+import drill_faults
 import drill_page
 import drill_preflight
+import drill_proxies
 import drill_record
 import drill_rounds
+import drill_sides
 import random_drill
 import sites_drill
 import standby_drill
+from cluster_layout import new_layout
 from cluster_node import Problem
 from ctl.outcome import Failure
-from drill_cluster import breaks_disks, own_cluster, refuse_beside_a_service, running_cluster
+from drill_cluster import breaks_disks, has_fault, own_cluster, refuse_beside_a_service, running_cluster
 from drill_elsewhere import Elsewhere, Login, address_of, seen_from_outside
-from drill_faults import FAULTS
 from drill_outside import CannotBreak
 from drill_plan import OUTSIDE, Step, read_plan
+
+FAULTS = (*drill_faults.FAULTS, *drill_sides.FAULTS, *drill_proxies.FAULTS)
 
 DESCRIPTION = """\
 Sends numbered messages through a cluster, injects a fault, and reports lost, duplicated and reordered messages and how long
@@ -60,6 +65,24 @@ Faults ("the leader" is the node that leads the drill's first queue):
   command           run --fault-command, and --heal-command after --hold seconds; {host}, {node} and {name} (the node name
                     after the @) are replaced with the target's values, and {queue} with the name of the first queue
   haproxy           put one node into maintenance in HAProxy and close its sessions, for --hold seconds
+
+These faults start two servers and a witness; with --nodes 4, the master and the backup are zones of two servers. Additional
+publishers connect directly to every server, and the drill fails if the wrong side confirms a message. Cuts require root.
+
+  kill-master, kill-backup, kill-witness      kill it with SIGKILL, and restart it after --hold seconds
+  cut-master-backup                           cut the network between the servers; only the master may continue
+  cut-master-witness, cut-backup-witness      cut one server off from the witness; both servers must continue
+  stale-backup      stop the backup, publish, kill the master, and start the backup, which must not serve until the master is back
+
+These faults start three zones, or two zones and a witness with --witness. Each round takes the next zone.
+
+  kill-zone         kill all nodes of a zone with SIGKILL, and restart them after --hold seconds
+  isolate-zone      cut a zone off from the other zones for --hold seconds (requires root)
+
+These faults start two proxies with keepalived and a floating address, and also report longest_address_move_ms. They require root.
+
+  kill-proxy        kill the HAProxy that has the address
+  lose-proxy        stop that proxy as a power failure would, without notice to the clients or to the other proxy
 
 A deployed cluster supports the faults none, command and haproxy. The last two start only while all nodes are running, and the drill
 must observe their effect. A plan is a JSON file with several faults, promises and settings; see docs/operate/drill-reports.md.
@@ -140,7 +163,11 @@ def make_parser():
     parser.add_argument("--rate", type=float, default=1000, help="total publish rate in messages per second (default %(default)s)")
     parser.add_argument("--size", type=int, default=128, help="message body size in bytes (default %(default)s)")
     parser.add_argument("--dir", help="directory of a cluster that ha/cluster started (default: start a temporary cluster)")
-    parser.add_argument("--nodes", type=int, default=3, help="number of nodes in a temporary cluster (default %(default)s)")
+    parser.add_argument("--nodes", type=int, help="number of servers in a temporary cluster (default 3, or 2 with a witness)")
+    parser.add_argument("--witness", action="store_true", help="add a witness to a temporary cluster of two or four servers")
+    parser.add_argument("--zones", type=int, help="spread the servers of a temporary cluster over this many zones")
+    parser.add_argument("--mode", choices=("balance", "warren"),
+                        help="HAProxy mode of a temporary cluster (default: balance, or warren with a witness)")
     parser.add_argument("--standby-nodes", type=int, metavar="NODES", help="number of nodes in a temporary standby (default: as --nodes)")
     parser.add_argument("--wan-ms", type=float, metavar="MS",
                         help=f"round-trip time between a temporary primary and its standby (default {standby_drill.WAN_MS:g})")
@@ -232,7 +259,13 @@ def check(parser, options):
     if options.elsewhere and (inside or options.sites == 2):
         parser.error(f"{inside[0] if inside else '--sites 2'} requires a local cluster and cannot be used with --url or "
                      "--address; for a deployed cluster, use --fault-command or --haproxy")
-    if breaks_disks(options) and (options.dir or options.nodes < 3):
+    choose_layout(options)
+    if has_fault(options, drill_proxies.FAULTS):
+        if options.direct or options.keep:
+            parser.error("kill-proxy and lose-proxy cannot be combined with --direct or --keep")
+    elif drill_proxies.FIGURE in options.promises:
+        parser.error(f"only the faults kill-proxy and lose-proxy measure {drill_proxies.FIGURE}")
+    if breaks_disks(options) and (options.dir or options.layout.nodes < 3):
         parser.error("damage-disk and wipe-disk destroy data, and need a temporary cluster of at least three nodes; omit --dir")
     if breaks_disks(options) and all(step.fault in (*drill_disks.FAULTS, "none") for step in options.steps):
         options.promises.setdefault("longest_pause_ms", drill_disks.PAUSE_LIMIT_MS)
@@ -240,6 +273,21 @@ def check(parser, options):
         parser.error("--share cannot store the report in a temporary cluster; use it with --url or --dir")
     if options.elsewhere and options.dir:
         parser.error("--dir selects a local cluster and cannot be combined with --url or --address")
+
+
+def choose_layout(options: argparse.Namespace) -> None:
+    """Gives a temporary cluster the witness or the zones that its faults need. Raises Problem for options that do not fit."""
+    if (options.witness or options.zones is not None or options.mode) and (options.dir or options.elsewhere or options.sites == 2):
+        raise Problem("--witness, --zones and --mode describe one temporary cluster, and cannot be combined with --dir, --url, "
+                      "--address or --sites 2")
+    if options.mode and options.fault in standby_drill.FAULTS:
+        raise Problem(f"the fault {options.fault} cannot be combined with --mode")
+    witness, zones = options.witness or has_fault(options, drill_sides.WITNESS_FAULTS), options.zones
+    if zones is None and has_fault(options, drill_sides.ZONE_FAULTS):
+        zones = 2 if witness else min(3, options.nodes or 3)
+    options.layout = new_layout(options.nodes, witness, zones)
+    options.nodes = options.layout.nodes - witness
+    options.mode = options.mode or ("warren" if witness else "balance")
 
 
 @contextlib.contextmanager

@@ -75,10 +75,10 @@ class Backlog:
             self.await_confirms(connection)
 
     def connection(self) -> typing.Any:
-        return connected([(node.host, node.amqp_port) for node in self.cluster.nodes])
+        return connected([(node.host, node.amqp_port) for node in self.cluster.servers if node.process.pid()])
 
     def group_of(self, queue: str) -> int:
-        return int(self.cluster.nodes[0].get_json(f"/api/queues/%2F/{queue}")["group"])
+        return int(self.cluster.helper(0).get_json(f"/api/queues/%2F/{queue}")["group"])
 
     def declare(self, connection: typing.Any, beside: str) -> None:
         """A new queue goes to the emptiest Raft group, so the wanted group has its turn after a few declarations."""
@@ -131,7 +131,9 @@ def why_unhealthy(cluster: Cluster, queue: str) -> str:
         return f"the members are {', '.join(member['name'] for member in found['members'])}"
     if not found["settled"] or found["moves_open"]:
         return "replicas are still being moved"
-    for node in cluster.nodes:
+    if cluster.is_degraded():
+        return "the cluster is in degraded mode"
+    for node in cluster.servers:
         ready, reason = node.health()
         if not ready:
             return f"{node.name} is not ready: {reason}"
@@ -142,7 +144,7 @@ def why_unhealthy(cluster: Cluster, queue: str) -> str:
             return f"some Raft group has no up-to-date majority without {node.name}"
     rows = cluster.nodes[0].get_json(f"/api/queues/quorum/%2F/{queue}/status")
     voters = [row for row in rows if row["Membership"] == "voter" and row["Raft State"] in ("leader", "follower")]
-    return "" if len(voters) >= 3 else f"the queue has {len(voters)} working replicas"
+    return "" if len(voters) >= min(3, len(cluster.servers)) else f"the queue has {len(voters)} working replicas"
 
 
 class DiskFaults:
@@ -156,7 +158,7 @@ class DiskFaults:
         backlog = Backlog(self.cluster, queue)
         first = backlog.labels[:1]
         wait_until("the nodes did not write segment files (is checkpoint.log_bytes too large?)",
-                   lambda: ", ".join(node.name for node in self.cluster.nodes if missing_on(node, first)))
+                   lambda: ", ".join(node.name for node in self.cluster.servers if missing_on(node, first)))
         node = self.cluster.leader(queue)
         self.record["node"] = node.name
         return backlog, node

@@ -70,7 +70,9 @@ class Elsewhere:
         self.login = login
         self.apis = [self._api(login.url)] if login.url else []     # the first one is asked; the others when it is away
         self.overview: dict[str, typing.Any] = self.ask("/api/overview") if self.apis else {}
+        self.witnesses: set[str] = set()
         self.nodes = self._find_nodes()
+        self.servers = [node for node in self.nodes if node.name not in self.witnesses]
         self.apis += self._other_apis()
         self.options = {"user": login.user, "password": login.password, "vhost": login.vhost, "tls": tls_context(login)}
         if not self.addresses():
@@ -127,6 +129,7 @@ class Elsewhere:
         try:
             members = self.apis[0].get("/api/cluster/members")["members"]
             hosts = {member["name"]: str(member["address"]).rpartition(":")[0].strip("[]") for member in members}
+            self.witnesses = {member["name"] for member in members if member.get("witness")}
         except (Refused, KeyError, TypeError):      # RabbitMQ, or a user who may not see it
             hosts = {}
         return [Place(node["name"], self._host_of(node["name"], hosts)) for node in self.ask("/api/nodes")]
@@ -143,7 +146,7 @@ class Elsewhere:
         if self.login.addresses:
             return self.login.addresses
         wanted = "amqp/ssl" if self.login.tls else "amqp"
-        hosts = {node.name: node.host for node in self.nodes}
+        hosts = {node.name: node.host for node in self.servers}
         return [(hosts[one["node"]], int(one["port"])) for one in self.overview.get("listeners", [])
                 if one["protocol"] == wanted and one["node"] in hosts]
 
@@ -171,14 +174,14 @@ class Elsewhere:
         return [node.name for node in self.nodes if node.name not in running]
 
     def wait_ready(self, timeout: float) -> None:
-        """Until all nodes run that the cluster had when the drill began."""
+        """Until all nodes run that the cluster had when the drill began, and degraded mode has ended."""
         limit, why = time.monotonic() + timeout, ""
         while True:
             try:
                 missing = self.down()
-                if not missing:
+                if not missing and not (self.witnesses and self.ask("/api/cluster/members").get("degraded")):
                     return
-                why = f"nodes not running: {', '.join(missing)}"
+                why = f"nodes not running: {', '.join(missing)}" if missing else "it is in degraded mode"
             except Problem as problem:
                 why = str(problem)
             if time.monotonic() > limit:

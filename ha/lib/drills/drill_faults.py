@@ -71,6 +71,8 @@ class Faults:
 
     def rolling_restart(self, _):
         for node in self.cluster.nodes:
+            if self.cluster.witness:
+                self.cluster.wait_redundant(READY_TIMEOUT)
             self.wait_until_others_have_caught_up(node)
             self.say(f"restarting {node.name} gracefully")
             node.process.send(signal.SIGTERM)

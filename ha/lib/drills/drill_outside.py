@@ -63,7 +63,7 @@ class OutsideFaults:
         for step in (step for step in steps if step.fault in OUTSIDE):
             if step.target == "leader" and isinstance(self.cluster, Elsewhere) and not self.cluster.apis:
                 raise Problem("the target 'leader' requires the management API; specify --url or choose another --target")
-            nodes = self.cluster.nodes if step.target in ("leader", "random", "each") else [self.choose(step.target, "")]
+            nodes = self.cluster.servers if step.target in ("leader", "random", "each") else [self.choose(step, "")]
             for node in nodes if step.fault == "haproxy" else []:
                 self.servers_of(node)
 
@@ -72,7 +72,7 @@ class OutsideFaults:
         already: that could cost its majority."""
         try:
             self.cluster.wait_ready(0)
-            node = self.choose(step.target, queue)
+            node = self.choose(step, queue)
             record["node"] = node.name
             if step.fault == "haproxy":
                 self.take_out(node, step.hold_or(DEFAULT_HOLD), record)
@@ -88,9 +88,9 @@ class OutsideFaults:
                         "of fault, add a --check-command")
             raise CannotBreak(f"the fault had no effect on {node.name} ({record['command']}): {expected}")
 
-    def choose(self, target: str, queue: str) -> typing.Any:
+    def choose(self, step: Step, queue: str) -> typing.Any:
         """The node that is meant: who leads the first queue, any, each in turn, or a name."""
-        nodes = self.cluster.nodes
+        target, nodes = step.target, self.cluster.servers if step.fault == "haproxy" else self.cluster.nodes
         if target == "leader":
             return self.cluster.leader(queue)
         if target == "random":

@@ -1,17 +1,22 @@
 """The drill with marked traffic: step by step and round by round a fault, and how long confirms paused for it."""
 
+import contextlib
 import os
 import time
 
 import amqp
+import drill_proxies
 import drill_report
+import drill_sides
 from cluster_node import Problem
-from drill_faults import Faults
+from drill_cluster import has_fault
+from drill_faults import FAULTS, Faults
 from drill_ledger import Ledger
 from drill_outside import CannotBreak, OutsideFaults
 from drill_plan import OUTSIDE
 from drill_timeline import merge, percentile
 from drill_traffic import Traffic
+from proxy_pair import ProxyPair
 
 STEADY_TIMEOUT = 60.0
 END_TIMEOUT = 60.0
@@ -25,15 +30,26 @@ FIGURES = ("published", "confirmed", "republished", "nacked", "delivered", "lost
 
 def run(cluster, namespaces, options, say):
     """The drill; gives the report. Raises CannotBreak, after the traffic has ended, when a fault could not be caused."""
-    addresses = cluster.addresses()
+    for step in options.steps:
+        if step.fault in drill_sides.FAULTS:
+            drill_sides.check_cluster(cluster, step.fault)
+    with ProxyPair(cluster, namespaces) if has_fault(options, drill_proxies.FAULTS) else contextlib.nullcontext() as proxies:
+        return run_traffic(cluster, namespaces, proxies, options, say)
+
+
+def run_traffic(cluster, namespaces, proxies, options, say):
+    addresses = [proxies.address] if proxies else cluster.addresses()
     if options.direct:
-        addresses = [(node.host, node.amqp_port) for node in cluster.nodes]
+        addresses = [(node.host, node.amqp_port) for node in cluster.servers]
     ledger = Ledger()
     queues = [f"drill.{os.getpid()}.{at + 1}" for at in range(options.queues)]
     traffic = Traffic(ledger, addresses, queues, options.rate, options.size, getattr(cluster, "options", None))
     outside = OutsideFaults(cluster, traffic, options.haproxy, say)
     outside.validate(options.steps)
-    rounds = Rounds(traffic, Faults(cluster, namespaces, say), outside, say)
+    injectors = {**dict.fromkeys(FAULTS, Faults(cluster, namespaces, say)), **dict.fromkeys(OUTSIDE, outside),
+                 **dict.fromkeys(drill_sides.FAULTS, drill_sides.SideFaults(cluster, namespaces, traffic, say)),
+                 **dict.fromkeys(drill_proxies.FAULTS, drill_proxies.ProxyFaults(proxies, traffic, say))}
+    rounds = Rounds(cluster, traffic, injectors, say)
     troubles, unable = [], None
     traffic.start()
     try:
@@ -58,8 +74,8 @@ def run(cluster, namespaces, options, say):
 class Rounds:
     """Carries out the steps, and remembers how each round went and when something was broken."""
 
-    def __init__(self, traffic, faults, outside, say):
-        self.traffic, self.faults, self.outside, self.say = traffic, faults, outside, say
+    def __init__(self, cluster, traffic, injectors, say):
+        self.cluster, self.traffic, self.injectors, self.say = cluster, traffic, injectors, say
         self.began = time.monotonic()
         self.done, self.broken = [], []
 
@@ -71,12 +87,16 @@ class Rounds:
                 self.round(step, f"round {len(self.done) + 1} of {total}")
 
     def round(self, step, what):
+        if getattr(self.cluster, "witness", None) or step.fault in drill_sides.FAULTS:
+            self.cluster.wait_redundant(STEADY_TIMEOUT)
+        if step.fault in drill_sides.FAULTS:
+            self.injectors[step.fault].prepare()
         if not self.traffic.wait_steady(STEADY_TIMEOUT):
             raise Problem(f"{what}: publishers received no confirms before the fault: " + self.traffic.problems())
         self.traffic.take_pauses()
         began, record = time.monotonic(), {}
         try:
-            (self.outside if step.fault in OUTSIDE else self.faults).inject(step, self.traffic.queues[0], record)
+            self.injectors[step.fault].inject(step, self.traffic.queues[0], record)
             if not self.traffic.wait_steady(STEADY_TIMEOUT):
                 raise Problem(f"{what}: confirms did not resume after the fault: " + self.traffic.problems())
         finally:
@@ -99,13 +119,15 @@ def report(ledger, options, rounds, unconfirmed, troubles):
               "confirmed_per_second": round(sum(waits.values()) / max(len(timeline), 1), 1),
               "confirm_p50_ms": percentile(waits, 0.5), "confirm_p99_ms": percentile(waits, 0.99),
               "pauses": done, "faults": rounds.broken, "timeline": timeline, "examples": ledger.examples(missing)}
+    if has_fault(options, drill_proxies.FAULTS):
+        result[drill_proxies.FIGURE] = max((fault.get("address_move_ms", 0) for fault in rounds.broken), default=0)
     result["broken_promises"] = drill_report.broken(result, promises(options)) + troubles
     return result
 
 
 def measured():
     """The figures that a promise may name."""
-    return tuple(dict.fromkeys((*FIGURES, *PROMISES, "rounds", "seconds")))
+    return tuple(dict.fromkeys((*FIGURES, *PROMISES, drill_proxies.FIGURE, "rounds", "seconds")))
 
 
 def promises(options):
@@ -120,7 +142,7 @@ def median(values):
 
 
 def print_report(result):
-    drill_report.print_figures(result, FIGURES)
+    drill_report.print_figures(result, [name for name in (*FIGURES, drill_proxies.FIGURE) if name in result])
     for fault in result["faults"]:
         print(f"at {fault['from_s']:g} s: {drill_report.describe(fault)}")
     drill_report.print_verdict(result, result["fault"], {"": result["examples"]})

@@ -74,6 +74,7 @@ class Publisher(Actor):
         self.pauses = []                               # (seconds, connection kept)
         self.first_sent = {}                           # seq: when it was published for the first time
         self.track = Track()
+        self.reconnecting = False                      # It opens a new connection once everything is confirmed.
 
     def is_over(self):
         return self.stopping.is_set() and not self.unconfirmed and not self.waiting
@@ -88,15 +89,21 @@ class Publisher(Actor):
         self.waiting.extendleft(seq for seq, _ in reversed(self.unconfirmed.values()))
         self.unconfirmed.clear()
         self.connection_broke = True
+        self.busy_since = self.busy_since or time.monotonic()   # The time without a connection is part of the pause.
 
     def work(self, connection):
         connection.call(1, "confirm.select")
         session, tag = next(session_numbers), 0
         due = time.monotonic()
         while not self.is_over():
+            if self.reconnecting and not self.unconfirmed:
+                self.reconnecting = False
+                connection.close()
+                return
+            is_draining = self.stopping.is_set() or self.reconnecting
             now = time.monotonic()
             due = max(due, now - 0.1)  # after a pause there is no flood to make up for it
-            while len(self.unconfirmed) < WINDOW and (self.waiting or (due <= now and not self.stopping.is_set())):
+            while len(self.unconfirmed) < WINDOW and (self.waiting or (due <= now and not is_draining)):
                 again = bool(self.waiting)
                 if again:
                     seq = self.waiting.popleft()
@@ -105,7 +112,7 @@ class Publisher(Actor):
                     due += 1 / self.rate
                 tag += 1
                 self.publish(connection, session, tag, seq, again)
-            wait = 0.05 if self.stopping.is_set() else max(due - now, 0)
+            wait = 0.05 if is_draining else max(due - now, 0)
             event = connection.poll(min(wait, 0.05))
             while event:
                 self.take(event)
@@ -234,6 +241,14 @@ class Crowd:
             if all(publisher.last_confirm > began for publisher in self.publishers):
                 return True
         return False
+
+    def reconnect_publishers(self, timeout: float) -> None:
+        """Makes each publisher close its connection gracefully and open a new one."""
+        for publisher in self.publishers:
+            publisher.reconnecting = True
+        limit = time.monotonic() + timeout
+        while any(publisher.reconnecting for publisher in self.publishers) and time.monotonic() < limit:
+            time.sleep(0.05)
 
     def problems(self):
         """What went wrong with publishers, in words."""

@@ -25,9 +25,9 @@ def run(cluster, namespaces, options, say):
     queue, books, troubles = f"drill.random.{seed}", RandomBooks(), []
     faults = RandomFaults(cluster, namespaces, seed, say)
     began = time.monotonic()
-    with_queue(cluster.nodes[0], "queue.declare", queue, durable=True)
+    with_queue(cluster.servers[0], "queue.declare", queue, durable=True)
     clients = [Client(f"drill client {at + 1}", (node.host, node.amqp_port), queue, CLIENTS / options.rate, seed + at, books)
-               for at, node in ((at, cluster.nodes[at % len(cluster.nodes)]) for at in range(CLIENTS))]
+               for at, node in ((at, cluster.servers[at % len(cluster.servers)]) for at in range(CLIENTS))]
     for client in clients:
         client.start()
     for _ in range(options.rounds):
@@ -42,7 +42,7 @@ def run(cluster, namespaces, options, say):
     say("reading the remaining messages")
     try:
         drain(cluster, queue, books)
-        with_queue(cluster.nodes[0], "queue.delete", queue)
+        with_queue(cluster.servers[0], "queue.delete", queue)
     except amqp.LOSSES as error:
         troubles.append(f"the queue could not be drained: {error}")
     result = {"fault": "random", "seed": seed, "rounds": options.rounds, "seconds": round(time.monotonic() - began, 1),

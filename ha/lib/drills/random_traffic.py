@@ -80,7 +80,7 @@ def take(connection, queue, books):
 def drain(cluster, queue, books):
     """Takes all that is left, through every node, until each has said more than once that nothing is there."""
     limit = time.monotonic() + DRAIN_TIMEOUT
-    for node in cluster.nodes:
+    for node in cluster.servers:
         empty = 0
         while empty < EMPTY_IN_A_ROW:
             try:

@@ -9,6 +9,7 @@ from typing import Any
 
 import amqp
 import drill_report
+from cluster_layout import standby_layout
 from cluster_node import Problem
 from drill_cluster import refuse_beside_a_service
 from drill_timeline import merge
@@ -74,9 +75,9 @@ def place(options: argparse.Namespace, say: Say) -> Iterator[Pair]:
         yield Pair(options.dir)
         return
     refuse_beside_a_service(options)
-    nodes = options.nodes, options.standby_nodes or options.nodes
+    nodes = options.layout, standby_layout(options.standby_nodes, options.layout)
     with temporary_pair(nodes, program(options.binary, say), settings_of(options.set), options.wan_ms or WAN_MS) as pair:
-        say(f"started a primary with {nodes[0]} and a standby with {nodes[1]} nodes, {pair.wan_ms:g} ms apart, in {pair.dir}")
+        say(f"started a primary with {nodes[0].nodes} and a standby with {nodes[1].nodes} nodes, {pair.wan_ms:g} ms apart, in {pair.dir}")
         yield pair
 
 
