@@ -161,11 +161,24 @@ static bool outlast_clock_error(struct run *r)
     return false;
 }
 
-/* A phase may take long, as long as deliveries show progress or a disk or a leader works off its queue. */
+/* Returns true if a base copy has come further than `record`, and raises that. A copy that only starts over does not. */
+static bool copy_advances(struct run *r, uint64_t *record)
+{
+    uint64_t before = *record;
+    FOR_OPEN_SITES(s, r)
+    for (uint8_t node = 1; node <= s->cluster.w->node_count; node++) {
+        struct standby_status status = {0};
+        if (node_alive(s->cluster.w->nodes[node])) standby_status(node_standby(s->cluster.w->nodes[node]), &status);
+        if (status.copied_bytes > *record) *record = status.copied_bytes;
+    }
+    return *record > before;
+}
+
+/* A phase may take long, as long as deliveries or a base copy show progress, or a disk or a leader works off its queue. */
 static void finish_phase(struct run *r, enum swarm_phase phase)
 {
     struct swarm *clients = &r->clients;
-    uint64_t deliveries = clients->history.delivery_count, waiting = 0;
+    uint64_t deliveries = clients->history.delivery_count, waiting = 0, copied = 0;
     unsigned quiet = 0;
     if (r->failed) return;
     clients->phase = phase;
@@ -180,7 +193,7 @@ static void finish_phase(struct run *r, enum swarm_phase phase)
             deliveries = clients->history.delivery_count, progress_ms = ms, quiet = 0;
         uint64_t waiting_before = waiting;
         waiting = health_waiting_chunks(clients);
-        if (disk_is_behind(r) || waiting < waiting_before) progress_ms = ms;
+        if (copy_advances(r, &copied) || disk_is_behind(r) || waiting < waiting_before) progress_ms = ms;
         if (ms > progress_ms + STALL_MS && phase == PHASE_DRAIN && health_postponed(clients) && outlast_clock_error(r))
             progress_ms = ms;
         if (!reason || (ms <= progress_ms + STALL_MS && ms <= PHASE_MAX_MS)) continue;
