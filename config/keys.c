@@ -544,7 +544,7 @@ const struct key keys[] = {
     {"raft.election_timeout_ms", KEY_INTEGER, AT(election_timeout_ms), "500", 100, 60000,
      "How long followers wait without hearing from their leader before they start a failover, in milliseconds. An idle "
      "cluster waits one second longer. A leader whose process is known to have exited is replaced immediately. "
-     "Otherwise, queues pause for up to about twice this time."},
+     "Otherwise, queues usually pause for about twice this time, and some for four times."},
     {"raft.heartbeat_ms", KEY_INTEGER, AT(heartbeat_ms), "100", 10, 10000,
      "The interval between Raft heartbeats, in milliseconds. It must be at most a third of raft.election_timeout_ms. "
      "An idle cluster sends one heartbeat per second."},
