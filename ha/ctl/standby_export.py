@@ -57,8 +57,8 @@ def run(call: Call) -> Report:
     if status["role"] not in ("fenced", "demoted"):
         raise Failure(f"this site's role is {status['role']}; run the command on the former primary, once it is fenced")
     fork = fetch_fork(call, status["timeline"])
-    # A site that was restored from its disks gives out the same numbers again, and then the marks say nothing about it.
-    exports_everything = fork["fork_time_ms"] < status["resumed_time_ms"]
+    # A site that was restored from its disks or forced gives out the same numbers again. Only equal stamps rule that out.
+    exports_everything = not status.get("history_stamp") or status["history_stamp"] != fork.get("history_stamp")
     if exports_everything:
         fork["groups"] = []
     try:
@@ -69,8 +69,8 @@ def run(call: Call) -> Report:
     except OSError as error:
         raise Failure(f"cannot write {path}: {error.strerror}", DATA) from None
     lines = [f"Exported {plural(count, 'message')} to {path}.",
-             *(["This site has restarted since the state from which the primary continued, so these are ALL its messages. The primary "
-                "may have many of them."] if exports_everything else []),
+             *(["A server of this site may have restarted with older data since the state from which the primary continued, so these "
+                "are ALL its messages. The primary may have many of them."] if exports_everything else []),
              *([f"To publish them, run on the primary: warrenctl standby import {path}"] if count else []),
              "To make this site the standby, run: warrenctl standby follow --discard"]
     return Report("\n".join(lines), {"result": "ok", "file": str(path), "messages": count})

@@ -2,6 +2,7 @@
 #include "node/standby/coordinator.h"
 
 #include "router/lives.h"
+#include "router/site_history.h"
 
 enum { PROBLEM_AFTER_MS = 10000 }; /* longer than an election, or than a primary takes to accept a new standby */
 
@@ -274,6 +275,23 @@ static void decide(struct coordinator *c, const struct group_status *status)
     if (changes) propose(c, &next, status);
 }
 
+/* A restarted primary keeps its stamp until it serves again, so one that is fenced at once still exports exactly. */
+static void renew_history_stamp(struct coordinator *c)
+{
+    struct broker *b = c->standby->broker;
+    const struct topology *t = b->params.topology;
+    struct buf command = {0};
+    if (c->stamp_index == topology_index(t) || b->now_ms < c->stamp_at_ms) return;
+    if (!topology_site(t)->has_standby || site_refuses_clients(t, b->params.node, b->epoch)) return;
+    if (site_history_renew(t, &command)) {
+        command_topology_encode(host_system_writer(b->hosts[0]), buf_slice(&command));
+        c->stamp_at_ms = b->now_ms + STATUS_EVERY_MS;
+    } else {
+        c->stamp_index = topology_index(t);
+    }
+    buf_close(&command);
+}
+
 static void note_changes(struct coordinator *c)
 {
     struct standby *s = c->standby;
@@ -297,6 +315,7 @@ void coordinator_turn(struct standby *s)
     if (!s->coordinator) coordinator_open(s, status.term);
     struct coordinator *c = s->coordinator;
     note_changes(c);
+    renew_history_stamp(c);
     base_adopt_turn(c);
     base_take_turn(c);
     if (c->cut.stage == CUT_IDLE && status.applied_index >= c->proposed_index) decide(c, &status);

@@ -85,6 +85,7 @@ struct coordinator {
     uint64_t chosen_ms, led_ms; /* of a standby: when it was last its primary's partner, and all groups had leaders */
     uint64_t status_at_ms, told_role;
     uint64_t opening_since_ms, fetch_on_at_ms;
+    uint64_t stamp_index, stamp_at_ms; /* the topology index at which the history stamp was current; the next attempt */
     struct sample samples[SAMPLES_MAX];
     unsigned sample_count;
 

@@ -9,6 +9,7 @@ from typing import Any
 
 import kit
 from test_backup_tools import DATA, HOUR_MS, STREAM, USAGE, body_of, declare_delayed_exchange, depth, messages_of
+from test_removals import force
 from test_standby import Site, drain, pair, two_sites, wait_caught_up
 
 
@@ -56,10 +57,27 @@ def fork(a: Site, b: Site) -> None:
     a.wait(role="fenced")
 
 
-def check_export_of_a_restored_site(copy_knows_standby: bool) -> None:
+def export_after_failover(a: Site, b: Site) -> list[bytes]:
+    """Both sites are stopped at first, and B takes over without hearing from A again. Returns the bodies that A exports."""
     os.environ["WARREN_BINARY"] = str(kit.binary())
+    path = a.made.dir / "lost.jsonl"
+    b.start()
+    b.wait(role="standby")
+    b.ctl("standby", "failover", "--yes")
+    a.start()
+    a.wait(role="fenced")
+    a.ctl("standby", "export", path, "--primary", f"http://127.0.0.1:{b.first.http_port}")
+    return [body_of(line) for line in messages_of([json.loads(text) for text in path.read_text().splitlines()])]
+
+
+def publish_one(site: Site, body: bytes) -> None:
+    with kit.connected(site.first) as connection:
+        kit.publish(connection, "q", [body])
+
+
+def check_export_of_a_restored_site(copy_knows_standby: bool) -> None:
     with two_sites() as (a, b):
-        data, copy, path = a.first.dir / "data", a.first.dir / "copy", a.made.dir / "lost.jsonl"
+        data, copy = a.first.dir / "data", a.first.dir / "copy"
         a.api.put("/queues/%2F/q", {"durable": True})
         if copy_knows_standby:
             pair(a, b)
@@ -81,14 +99,7 @@ def check_export_of_a_restored_site(copy_knows_standby: bool) -> None:
                 shutil.rmtree(data)
                 copy.rename(data)
         kit.kill(a.first)
-        b.start()
-        b.wait(role="standby")
-        b.ctl("standby", "failover", "--yes")
-        a.start()
-        a.wait(role="fenced")
-        a.ctl("standby", "export", path, "--primary", f"http://127.0.0.1:{b.first.http_port}")
-        lines = messages_of([json.loads(text) for text in path.read_text().splitlines()])
-        kit.check_equal([body_of(line) for line in lines], [b"only here"], "the exported messages")
+        kit.check_equal(export_after_failover(a, b), [b"only here"], "the exported messages")
 
 
 def test_export_of_a_restored_site() -> None:
@@ -99,6 +110,51 @@ def test_export_of_a_restored_site() -> None:
 def test_export_of_a_site_that_forgot_its_standby() -> None:
     """The same with a copy from before the standby followed, with which the site serves without a confirmation."""
     check_export_of_a_restored_site(copy_knows_standby=False)
+
+
+def test_export_after_an_undone_restore() -> None:
+    """The standby has followed a restored disk, and then the original disk is put back. Its restart is older than the fork."""
+    with two_sites() as (a, b):
+        data, copy, original = (a.first.dir / name for name in ("data", "copy", "original"))
+        a.api.put("/queues/%2F/q", {"durable": True})
+        pair(a, b)
+        kit.terminate(a.first, b.first)
+        shutil.copytree(data, copy)
+        a.start()
+        a.wait(role="primary")
+        a.ctl("standby", "confirm")
+        publish_one(a, b"only here")
+        kit.terminate(a.first)
+        data.rename(original)
+        copy.rename(data)
+        a.start()
+        b.start()
+        a.wait_healthy()
+        publish_one(a, b"rolled back")
+        wait_caught_up(a, b)
+        kit.terminate(a.first, b.first)
+        shutil.rmtree(data)
+        original.rename(data)
+        kit.check_equal(export_after_failover(a, b), [b"only here"], "the exported messages")
+
+
+def test_export_after_a_forced_group() -> None:
+    """A Raft group that is forced on an outdated replica reuses numbers too, although its site has never stopped."""
+    with two_sites(3, 1, **{"cluster.groups": 1}) as (a, b):
+        outdated = a.nodes[2]
+        a.api.put("/queues/%2F/q", {"durable": True})
+        pair(a, b)
+        kit.terminate(outdated)
+        publish_one(a, b"rolled back")
+        wait_caught_up(a, b)
+        kit.terminate(b.first)
+        force(a.made, outdated, 1)
+        outdated.start()
+        a.wait_healthy()
+        kit.wait_for("the forced replica's state", lambda: depth(a.first, "q") == 0)
+        publish_one(a, b"only here")
+        kit.terminate(*a.nodes)
+        kit.check_equal(export_after_failover(a, b), [b"only here"], "the exported messages")
 
 
 def test_export_and_import() -> None:

@@ -9,8 +9,10 @@
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/state/peers.h"
+#include "node/http/state/shards.h"
 #include "node/http/state/site.h"
 #include "node/site_link/probe.h"
+#include "router/site_history.h"
 
 enum {
     SECRET_MIN = 16, /* bytes */
@@ -37,6 +39,12 @@ static json_t *peers_json(const struct site *site)
     if (site_peers_parse(slice_str(site->peers), &peers, NULL)) return list;
     for (unsigned i = 0; i < peers.count; i++) json_array_append_new(list, json_string(peers.addresses[i]));
     return list;
+}
+
+static void put_history_stamp(struct shard *s, void *status)
+{
+    json_t *stamp = site_history_own(broker_topology(shard_broker(s)));
+    json_put(status, "history_stamp", stamp ? stamp : json_null());
 }
 
 static json_t *status_json(struct http *h)
@@ -66,6 +74,7 @@ static json_t *status_json(struct http *h)
     json_put(o, "state_time_ms",
              has_foreign_state && site->released_wall_ms ? json_number(site->released_wall_ms) : json_null());
     json_put(o, "resumed_time_ms", json_number(site->resumed_wall_ms));
+    shard_call_any(node_shard(h->params.node, 0), put_history_stamp, o);
     json_put(o, "listen_problem", text_or_null(v.link.listen_failure.text));
     json_put(o, "connection_problem", text_or_null(v.link.dial_failure.text));
     return o;

@@ -10,7 +10,7 @@
 #include "node/http/state/shards.h"
 #include "node/queue/promotion.h"
 #include "router/cluster_identity.h"
-#include "router/site.h"
+#include "router/site_history.h"
 
 /* --- the groups that this node leads ---
  *
@@ -86,6 +86,7 @@ json_t *fork_marks_here(struct http *h)
 struct facts {
     struct site site;
     struct cluster_identity identity;
+    json_t *stamp; /* NULL if there is none */
     bool exists[SITE_GROUPS_MAX];
 };
 
@@ -94,6 +95,7 @@ static void read_facts(struct shard *s, void *arg)
     struct facts *f = arg;
     const struct topology *t = broker_topology(shard_broker(s));
     f->site = *topology_site(t);
+    f->stamp = site_history_inherited(t);
     cluster_identity_read(t, "", &f->identity);
     for (uint32_t group = 1; group < shard_settings(s)->placement.group_count; group++)
         f->exists[group] = topology_group_is_there(t, group);
@@ -138,7 +140,10 @@ void api_standby_fork_get(struct request *r, struct answer *a)
     char reason[128];
     uint32_t missing = 0;
     shard_call_any(node_shard(r->http->params.node, 0), read_facts, &f);
-    if (!check_fork(&f.site, request_query(r, "timeline"), a)) return;
+    if (!check_fork(&f.site, request_query(r, "timeline"), a)) {
+        json_decref(f.stamp);
+        return;
+    }
     json_t *answers = peers_list(r->http->peers, fork_marks_here(r->http), "fork marks"), *groups = json_array();
     for (uint32_t group = 1; group < SITE_GROUPS_MAX && !missing; group++)
         if (f.exists[group] && json_array_append(groups, find_group(answers, group))) missing = group;
@@ -147,10 +152,12 @@ void api_standby_fork_get(struct request *r, struct answer *a)
                  "no leader of Raft group %" PRIu32 " has replied; start its nodes, and try again", missing);
         answer_error(a, 503, "service_unavailable", reason);
     } else {
-        answer_json(a, json_pack("{s:s, s:o, s:o, s:o, s:O}", "cluster_id", f.identity.id, "timeline",
+        answer_json(a, json_pack("{s:s, s:o, s:o, s:o, s:O?, s:O}", "cluster_id", f.identity.id, "timeline",
                                  json_number(f.site.timeline), "forked_timeline", json_number(f.site.forked_timeline),
-                                 "fork_time_ms", json_number(f.site.released_wall_ms), "groups", groups));
+                                 "fork_time_ms", json_number(f.site.released_wall_ms), "history_stamp", f.stamp,
+                                 "groups", groups));
     }
+    json_decref(f.stamp);
     json_decref(groups);
     json_decref(answers);
 }
