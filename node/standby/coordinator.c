@@ -102,6 +102,7 @@ static void describe(const struct coordinator *c, struct buf *out)
         self.cut_age_ms = now_of(s) - c->cut.current_ms;
     }
     peer_encode(&self, out);
+    buf_put_le32(out, site->forked_timeline); /* Older versions ignore it. */
 }
 
 /* `sent_ms` is when this node sent the request that `m` answers. The other site's state is at least as new as that. */
@@ -134,12 +135,14 @@ static void take_status(struct coordinator *c, const struct message *m)
     struct reader r = reader_of(part_slice(m->body));
     struct standby_peer peer;
     peer_decode(&peer, &r);
+    uint32_t forked_timeline = reader_left(&r) ? reader_le32(&r) : 0;
     const struct site *site = site_of(s);
     bool is_outdated = coordinator_hears_peer(c) && (peer.pair != site->pair || peer.timeline < c->peer.timeline);
     if (!r.failed && peer.pair == site->pair && peer.id != site->partner) {
         note_other_site(c, &peer, m->type == MESSAGE_STATUS_REPLY);
     } else if (!r.failed && !is_outdated) {
         c->peer = peer;
+        c->peer_forked_timeline = forked_timeline;
         c->peer_heard_ms = now_of(s);
         if (m->type == MESSAGE_STATUS_REPLY && is_partner(site, &peer)) c->peer_replied_ms = now_of(s);
         if (m->type == MESSAGE_STATUS_REPLY) measure(c, m->token);

@@ -78,6 +78,8 @@ struct coordinator {
     struct standby_peer peer;
     uint64_t peer_heard_ms; /* 0: never */
     uint64_t peer_replied_ms; /* when the partner last answered at the addresses in site.peers */
+    /* The timeline from which the peer's failover continued; 0 if there was none, or the peer does not say. */
+    uint32_t peer_forked_timeline;
     /* Other sites of the pair, such as a replaced standby or an old primary. */
     struct standby_peer candidate; /* a standby that answers at those addresses */
     uint64_t candidate_ms;

@@ -161,10 +161,18 @@ static bool note_primary(struct coordinator *c, struct site *next)
     return changes;
 }
 
+/* A site that went back to before its own promotion, and was promoted again, has a higher timeline but older data. */
+static bool peer_skipped_timeline(const struct coordinator *c, const struct site *site)
+{
+    if (!coordinator_hears_peer(c) || c->peer.role == SITE_STANDBY) return false;
+    return c->peer.timeline > site->timeline && c->peer_forked_timeline && c->peer_forked_timeline < site->timeline;
+}
+
 /* The primary can tell only while its log reaches back to the standby's last entry, so the standby must remember it. */
 static bool note_divergence(const struct coordinator *c, struct site *next)
 {
-    if (!next->has_state || next->has_diverged || !release_has_status(c, FETCH_DIVERGED)) return false;
+    if (!next->has_state || next->has_diverged) return false;
+    if (!release_has_status(c, FETCH_DIVERGED) && !peer_skipped_timeline(c, next)) return false;
     next->has_diverged = true;
     next->offer = (struct site_base){0};
     return true;

@@ -90,8 +90,8 @@ const char *standby_problem_text(uint8_t problem)
         [STANDBY_FINE] = "there is no problem",
         [STANDBY_OTHER_PAIR] = "the other site belongs to another pair of sites; check the addresses, or run warrenctl "
                                "standby follow --discard on the standby",
-        [STANDBY_NO_PRIMARY] = "the standby's peer is not a primary; check the addresses, or promote one site with "
-                               "warrenctl standby failover",
+        [STANDBY_NO_PRIMARY] = "the standby's peer is not a primary; check the addresses, or promote the site that has "
+                               "the higher timeline with warrenctl standby failover",
         [STANDBY_DIVERGED] =
             "the primary lacks data that the standby has; run warrenctl standby failover on the standby "
             "to keep that data, or warrenctl standby follow --discard to delete it",

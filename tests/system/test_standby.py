@@ -370,6 +370,34 @@ def test_primary_restored_to_a_lower_term() -> None:
     check_restored_primary(2)
 
 
+def test_primary_restored_to_before_its_promotion() -> None:
+    """A standby keeps its data when the other site is promoted again from an older timeline"""
+    with two_sites() as (a, b):
+        data, copy = b.first.dir / "data", b.first.dir / "copy"
+        a.api.put("/queues/%2F/q", {"durable": True})
+        pair(a, b)
+        kit.terminate(b.first)
+        shutil.copytree(data, copy)
+        b.start()
+        b.wait(role="standby", has_state=True)
+        wait_caught_up(a, b)
+        a.ctl("standby", "switchover")
+        b.wait_healthy()
+        with kit.connected(b.first) as connection:
+            kit.publish(connection, "q", [b"m"])
+        wait_caught_up(b, a)
+        kit.terminate(b.first)
+        shutil.rmtree(data)
+        copy.rename(data)
+        b.start()
+        b.wait(role="standby", has_state=True)
+        b.ctl("standby", "failover", "--yes")
+        kit.wait_for("the problem", lambda: "lacks data" in (a.status()["problem"] or ""))
+        a.ctl("standby", "failover", "--yes")
+        check_equal(kit.bodies_of(drain(a, "q")), [b"m"], "the messages of the standby")
+        b.wait(role="fenced")
+
+
 def test_restart_beside_a_fenced_site() -> None:
     """A restarted primary that fences the other site serves without a confirmation"""
     with two_sites() as (a, b):
