@@ -37,6 +37,7 @@ struct search {
     unsigned vhost;
     struct place *tried; /* places that led nowhere, or are being searched */
     size_t tried_count, tried_capacity;
+    uint64_t oldest_remaining_ms[PLAN_QUEUES_MAX]; /* when a message that a log still has at the end was first read */
 };
 
 static bool leaves_queue(struct search *s, struct place place);
@@ -251,15 +252,20 @@ static bool was_read_at_end(const struct message *m, unsigned queue)
     return false;
 }
 
+static void find_oldest_remaining(struct search *s)
+{
+    for (unsigned queue = 0; queue < PLAN_QUEUES_MAX; queue++) s->oldest_remaining_ms[queue] = NEVER;
+    for (size_t i = 0; i < s->h->message_count; i++)
+        for (const struct delivery *d = s->h->messages[i]->deliveries; d; d = d->next)
+            if (d->outcome == READ && d->at_ms < s->oldest_remaining_ms[d->queue] &&
+                was_read_at_end(d->message, d->queue) && !model_may_have_copies(s->h, d->message) && !d->has_died)
+                s->oldest_remaining_ms[d->queue] = d->at_ms;
+}
+
 /* Retention removes the oldest messages first, so it cannot have removed this one while an older one remains. */
 static bool older_message_remains(const struct search *s, struct place place)
 {
-    for (size_t i = 0; i < s->h->message_count; i++)
-        for (const struct delivery *d = s->h->messages[i]->deliveries; d; d = d->next)
-            if (d->queue == place.queue && d->outcome == READ && d->at_ms < place.at_ms &&
-                was_read_at_end(d->message, place.queue) && !model_may_have_copies(s->h, d->message) && !d->has_died)
-                return true;
-    return false;
+    return s->oldest_remaining_ms[place.queue] < place.at_ms;
 }
 
 /* Whether the message may be missing, at `until_ms`, from the stream or replay log that it entered at `place`. */
@@ -462,6 +468,7 @@ bool model_check_losses(struct history *h, struct tally *tally, struct finding *
 {
     struct search s = {.h = h};
     bool kept = true;
+    find_oldest_remaining(&s);
     for (size_t i = 0; i < h->message_count && kept; i++) {
         s.message = h->messages[i];
         s.vhost = h->plan->queues[s.message->key].vhost;
