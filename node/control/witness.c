@@ -42,6 +42,7 @@ struct placed witness_wanted_voters(const struct broker *b, uint32_t group, cons
     if (!witness || !voters.count || voters.count == PLACED_MAX || memchr(voters.nodes, witness, voters.count))
         return voters;
     if (operator_has_removed_replica(b->params.topology, group)) replicas = voters.count;
+    if (b->params.forbids_degraded) replicas = voters.count; /* A single server could not use the witness. */
     /* A group that has lost all servers but one keeps the witness, and thus stays in degraded mode. A new leader of the
      * meta group does not know the wanted number at first, and changes nothing. */
     bool is_wanted = !group || voters.count > 1 || replicas > 1 || (!replicas && report_has_member(r, witness));
@@ -79,12 +80,12 @@ void witness_adjust_plan(const struct broker *b, struct placement_plan *plan, st
 void witness_complete_founders(const struct broker *b, const struct placement_plan *plan, uint32_t group,
                                struct group_placement *founders)
 {
-    uint8_t witness = topology_witness(b->params.topology);
+    uint8_t witness = find_witness(b, member_counts);
+    uint32_t wanted = placement_wanted(plan, group);
     if (!witness) return;
-    uint32_t running = founders->count;
-    uint32_t count_max = plan->here[witness] ? 2 * running : 2 * running - 2; /* The running nodes are a majority. */
-    if (count_max > placement_wanted(plan, group)) count_max = placement_wanted(plan, group);
-    for (unsigned node = 1; node < MEMBERS_MAX && founders->count < count_max; node++)
+    for (unsigned node = 1; node < MEMBERS_MAX && founders->count < wanted; node++)
         if (plan->eligible[node] && !plan->here[node] && !(plan->wants[group].without >> node & 1))
             founders->nodes[founders->count++] = node;
+    /* The topology adds the witness to two or more founders. The next plan takes it out of this placement again. */
+    if (founders->count == 1 && wanted > 1 && !b->params.forbids_degraded) founders->nodes[founders->count++] = witness;
 }

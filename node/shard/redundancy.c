@@ -27,6 +27,31 @@ bool redundancy_is_degraded_any(struct node *n)
     return engine_degraded_groups_any(node_shard(n, 0)->engine) > 0;
 }
 
+struct departure {
+    uint8_t node;
+    bool leaves_one_server; /* with the witness */
+};
+
+static void examine_departure(struct shard *s, void *arg)
+{
+    struct departure *d = arg;
+    struct redundancy r = redundancy_of(s);
+    unsigned others = 0;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        others += node != d->node && r.servers >> node & 1 &&
+                  member_counts(topology_member(engine_topology(s->engine), node));
+    d->leaves_one_server = r.witness && r.witness != d->node && others == 1;
+}
+
+const char *redundancy_forbids_leaving(struct node *n, uint8_t node)
+{
+    struct departure d = {.node = node};
+    if (node_settings(n)->forbids_degraded) shard_call_any(node_shard(n, 0), examine_departure, &d);
+    return d.leaves_one_server ? "one server would remain with the witness, but cluster.allow_degraded is false; add "
+                                 "another server or remove the witness first"
+                               : NULL;
+}
+
 struct group *redundancy_replica(struct shard *s, uint32_t group)
 {
     return s->settings->witness ? engine_group(s->engine, group) : broker_group(shard_broker(s), group);

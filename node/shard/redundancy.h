@@ -1,7 +1,7 @@
 /* What a node tells operators about the cluster's redundancy: the witness, degraded mode, and a cluster of two nodes.
  * Nothing here waits for another node.
  *
- * Thread: the shard's, except for redundancy_is_degraded_any(). */
+ * Thread: the shard's, except for the functions that take a node. */
 #ifndef WARREN_NODE_SHARD_REDUNDANCY_H
 #define WARREN_NODE_SHARD_REDUNDANCY_H
 
@@ -22,6 +22,9 @@ struct redundancy redundancy_of(struct shard *s);
 
 /* Returns whether a Raft group with a replica on this node is in degraded mode. */
 bool redundancy_is_degraded_any(struct node *n);
+
+/* Returns why `node` must not leave the cluster, as a constant text, or NULL. It blocks, so no shard may call it. */
+const char *redundancy_forbids_leaving(struct node *n, uint8_t node);
 
 /* Returns the shard's replica of a group, or NULL. Unlike broker_group(), it also finds the replicas of a witness. */
 struct group *redundancy_replica(struct shard *s, uint32_t group);

@@ -378,6 +378,7 @@ void group_status(const struct group *g, struct group_status *s)
         s->members[i] = g->members[i];
         bool is_closed = g->damage.closed_peers >> (g->members[i].node & 63) & 1;
         s->match_index[i] = is_closed ? 0 : witness_reported_match(g, g->members[i].node);
+        s->stalled[i] = g->now_ms < g->stall.stalled_until_ms[g->members[i].node & 63];
         s->witness[i] = witness_is(g, g->members[i].node);
         s->online[i] =
             g->members[i].node == g->params.node || g->params.io->connected(g->params.io->self, g->members[i].node);

@@ -294,6 +294,7 @@ struct group_status {
     bool changing;                           /* a newer one is on its way */
     bool dropped;                            /* see group_io.dropped */
     bool online[GROUP_MEMBERS_MAX];
+    bool stalled[GROUP_MEMBERS_MAX]; /* leader only: that follower has reported a stalled disk */
     bool witness[GROUP_MEMBERS_MAX]; /* It has no messages. While it keeps up, its match index is the commit index. */
     bool degraded;                   /* Committed entries may be on fewer servers than a majority of the voters. */
 };

@@ -4,9 +4,11 @@ import shutil
 import signal
 import subprocess
 
+import faults
 import kit
 import witness_kit
 from manual_pages import run_pages
+from test_witness_operations import refusal, wait_for_status
 
 SMALL = {"cluster.groups": 3, "checkpoint.log_bytes": "64KiB", "wal.file_size": "1MiB", "wal.size": "4MiB"}
 MARK = b"a message body "
@@ -102,6 +104,33 @@ def test_degraded_mode_can_be_forbidden():
         cluster.settings["cluster.allow_degraded"] = "true"
         kit.start(cluster, first)
         check_delivers(first, sent)
+
+
+def test_membership_without_degraded_mode():
+    """If degraded mode is forbidden, a server with a witness can still get its partner, and then neither may leave"""
+    with kit.cluster(nodes=1, settings={**SMALL, "cluster.allow_degraded": "false"}) as cluster:
+        cluster.set_witness(cluster.add_node().number)
+        cluster.node(2).start()
+        wait_for_log(cluster.node(1), "member_add node=2")
+        kit.start(cluster, cluster.add_node())
+        witness_kit.wait_healthy(cluster)
+        first, witness, second = cluster.nodes
+        publish(first, bodies("both"))
+        kit.check_equal(sorted(kit.queue_facts(first, "q")["members"]), [first.name, second.name], "the replicas")
+        kit.check("allow_degraded" in refusal(first, "POST", "/api/cluster/members/3/leave", {}), "a server may leave")
+
+
+def test_zone_check_with_stalled_disks():
+    """The master's zone cannot be lost while the disk of the backup or the witness hangs"""
+    check = "/api/health/checks/zone-loss/az1"
+    with faults.cluster(settings={**SMALL, "node.zone": "az{node}"}, witness=3) as cluster:
+        for stalled in cluster.nodes[1:]:
+            witness_kit.wait_healthy(cluster)
+            wait_for_status(check, 200, cluster.node(1))
+            faults.of(stalled).hang(faults.SYNCS | faults.WRITES)
+            publish(cluster.node(1), bodies("few", 3), stalled.name)
+            wait_for_status(check, 503, cluster.node(1))
+            faults.of(stalled).clear()
 
 
 def test_lost_disks():

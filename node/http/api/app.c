@@ -9,6 +9,7 @@
 #include "node/http/api/handlers.h"
 #include "node/http/request/request.h"
 #include "node/http/state/shards.h"
+#include "node/shard/redundancy.h"
 #include "router/members.h"
 #include "router/site.h"
 
@@ -88,7 +89,7 @@ static const char *why_not_leave(struct node *n, const struct standing *standing
     if (standing->member_down && node_critical_groups(n))
         return "this node cannot leave its cluster, because another node is down and a Raft group would lose its "
                "majority";
-    return NULL;
+    return redundancy_forbids_leaving(n, node_settings(n)->node);
 }
 
 static void leave_and_reset(struct request *r, const struct standing *standing, struct answer *a)

@@ -12,6 +12,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
+#include "node/shard/redundancy.h"
 #include "router/members.h"
 
 enum { FORGET_MOMENTS = 30 /* tenths of a second */ };
@@ -196,7 +197,11 @@ void api_member_revive(struct request *r, struct answer *a)
 
 void api_member_leave(struct request *r, struct answer *a)
 {
-    change(r, MEMBER_LEAVING, a);
+    struct look l;
+    if (!find(r, &l, a)) return;
+    const char *obstacle = redundancy_forbids_leaving(r->http->params.node, l.node);
+    if (obstacle) answer_error(a, 409, "conflict", obstacle);
+    else set_state(r, l.node, MEMBER_LEAVING, a);
 }
 
 /* A node that has just died may have led groups: they elect another leader within moments. */

@@ -49,7 +49,9 @@ static void survey_replica(const struct group *replica, struct surveyed_group *g
         uint64_t match = status.match_index[i];
         if (status.members[i].role != GROUP_VOTER) continue;
         g->voters |= bit_of(node);
-        bool is_behind = !match || match + GROUP_ENTRIES_IN_FLIGHT_MAX < status.commit_index;
+        /* The witness is kept behind on purpose. In degraded mode, it refuses a server that lacks a single entry. */
+        uint64_t tolerance = status.degraded ? 0 : GROUP_ENTRIES_IN_FLIGHT_MAX;
+        bool is_behind = !match || status.stalled[i] || (!status.witness[i] && match + tolerance < status.commit_index);
         if (status.leads && node != status.leader && is_behind) g->behind |= bit_of(node);
     }
 }
@@ -79,8 +81,9 @@ struct zone_survey *zone_survey_create(struct http *h)
     const struct node_settings *settings = node_settings(h->params.node);
     struct zone_survey *survey = mem_zalloc(sizeof *survey + settings->placement.group_count * sizeof *survey->groups);
     survey->group_count = settings->placement.group_count;
-    survey->allow_degraded = !settings->forbids_degraded;
     shard_call_any(node_shard(h->params.node, 0), survey_members, survey);
+    if (survey->witnesses & ~survey->running) survey->cannot_degrade = bit_of(settings->node);
+    if (settings->forbids_degraded) survey->cannot_degrade = survey->running;
     qsort(survey->zones, survey->zone_count, sizeof *survey->zones, compare_zones);
     if (survey->zone_count) each_shard(h, survey_groups, survey);
     return survey;
@@ -95,10 +98,9 @@ bool zone_survey_stops(const struct zone_survey *survey, const struct surveyed_z
 {
     if (group >= survey->group_count) return false;
     const struct surveyed_group *g = &survey->groups[group];
-    uint64_t behind = g->behind & ~survey->witnesses; /* A witness is kept behind on purpose. */
-    uint64_t remaining = survey->running & ~zone->nodes & ~behind;
+    uint64_t remaining = survey->running & ~zone->nodes & ~g->behind;
     return g->is_needed && g->voters &&
-           !zone_group_survives(g->voters, remaining, survey->witnesses, survey->allow_degraded);
+           !zone_group_survives(g->voters, remaining, survey->witnesses, !(remaining & survey->cannot_degrade));
 }
 
 /* --- the other nodes' views --- */
@@ -111,9 +113,10 @@ json_t *zone_voters_here(struct http *h)
         const struct surveyed_group *g = &survey->groups[id];
         if (!g->voters) continue;
         json_array_append_new(rows,
-                              json_pack("{s:i, s:I, s:I, s:I, s:I}", "group", (int)id, "voters", (json_int_t)g->voters,
-                                        "configuration", (json_int_t)g->configuration_index, "leader_term",
-                                        (json_int_t)g->leader_term, "behind", (json_int_t)g->behind));
+                              json_pack("{s:i, s:I, s:I, s:I, s:I, s:I}", "group", (int)id, "voters",
+                                        (json_int_t)g->voters, "configuration", (json_int_t)g->configuration_index,
+                                        "leader_term", (json_int_t)g->leader_term, "behind", (json_int_t)g->behind,
+                                        "cannot_degrade", (json_int_t)survey->cannot_degrade));
     }
     zone_survey_destroy(survey);
     return rows;
@@ -129,6 +132,7 @@ static void take_view(struct zone_survey *survey, const json_t *row)
 {
     uint64_t id = number_in(row, "group"), index = number_in(row, "configuration"),
              term = number_in(row, "leader_term");
+    survey->cannot_degrade |= number_in(row, "cannot_degrade");
     if (id >= survey->group_count) return;
     struct surveyed_group *g = &survey->groups[id];
     if (index < g->configuration_index || (index == g->configuration_index && term < g->leader_term)) return;
