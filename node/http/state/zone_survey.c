@@ -81,6 +81,7 @@ struct zone_survey *zone_survey_create(struct http *h)
     const struct node_settings *settings = node_settings(h->params.node);
     struct zone_survey *survey = mem_zalloc(sizeof *survey + settings->placement.group_count * sizeof *survey->groups);
     survey->group_count = settings->placement.group_count;
+    survey->allow_degraded = !settings->forbids_degraded;
     shard_call_any(node_shard(h->params.node, 0), survey_members, survey);
     if (survey->witnesses & ~survey->running) survey->cannot_degrade = bit_of(settings->node);
     if (settings->forbids_degraded) survey->cannot_degrade = survey->running;

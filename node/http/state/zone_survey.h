@@ -25,6 +25,7 @@ struct surveyed_group {
 
 struct zone_survey {
     uint64_t running, witnesses, without_zone;
+    bool allow_degraded;
     uint64_t cannot_degrade; /* the nodes that do not reach the witness, or must not use it */
     uint32_t zone_count, group_count;
     struct surveyed_zone zones[MEMBERS_MAX]; /* sorted by name */
