@@ -5,10 +5,11 @@ import pathlib
 import subprocess
 
 from . import facts
+from .call import Call
 from .cluster import members_of
 from .commands import OWN, command
 from .formatters import Message
-from .outcome import CONFIGURATION, USAGE, BadUsage, Failure
+from .outcome import CONFIGURATION, DATA, USAGE, BadUsage, Failure
 
 HA = pathlib.Path(__file__).resolve().parent.parent
 MODES = ("balance", "warren")
@@ -24,13 +25,16 @@ def check_mode(call):
         raise BadUsage(f"unknown mode '{call.option('mode')}'; use balance or warren")
 
 
-@command("haproxy-config", "[--mode <balance | warren>] [--listen <host:port>] [--listen-http <host:port>] [--other-site <hosts>]",
+@command("haproxy-config", "[--mode <balance | warren>] [--listen <host:port>] [--listen-http <host:port>] [--other-site <hosts>] "
+                           "[--zone <zone>] [--keepalived]",
          "Prints an HAProxy configuration for the nodes of the cluster", "Cluster", OWN,
-         switches={"mode": str, "listen": str, "listen-http": str, "other-site": str}, check=check_mode,
+         switches={"mode": str, "listen": str, "listen-http": str, "other-site": str, "zone": str, "keepalived": bool}, check=check_mode,
          details=[("--mode balance", "send each new connection to the node with the fewest connections (default)"),
                   ("--mode warren", "send all connections to one node (the preferred leader, if any), and keep the other nodes on standby"),
                   ("--listen <host:port>", "address for AMQP clients (default: *:5672, or *:5671 if the nodes accept only TLS)"),
                   ("--listen-http <host:port>", "address for the management page and HTTP API (default: none)"),
+                  ("--zone <zone>", "use the nodes of this zone, and those of other zones only as backups"),
+                  ("--keepalived", "prepare HAProxy for a floating address; see docs/operate/redundant-proxy.md"),
                   ("--other-site <hosts>", "the nodes of the other site of a primary and standby pair, separated by commas, each as "
                                            "[NAME=]HOST[:AMQP_PORT:HTTP_PORT] (default ports: those of this site)")],
          examples=[("haproxy-config > haproxy.cfg && haproxy -c -f haproxy.cfg",
@@ -46,6 +50,10 @@ def haproxy_config(call):
     weights = {member["name"].rpartition("@")[2]: member.get("leader_weight", 0) for member in members_of(call) or []}
     for node, ports in sorted(nodes.items(), key=lambda item: (-weights.get(item[0], 0), item[0])):
         words += ["--node", f"{node}={ports['host']}:{ports[amqp]}:{ports[http]}"]
+    if call.option("zone") is not None:
+        words += [f"--backup={node}" for node in nodes_outside(call, call.option("zone").strip())]
+    if call.option("keepalived"):
+        words.append("--keepalived")
     usual = nodes[min(nodes)]
     for number, entry in enumerate(filter(None, map(str.strip, call.option("other-site", "").split(","))), 1):
         name, _, address = entry.rpartition("=")
@@ -55,6 +63,16 @@ def haproxy_config(call):
     if done.returncode:
         raise Failure(done.stderr.strip() or done.stdout.strip())
     return Message(done.stdout.rstrip("\n"))
+
+
+def nodes_outside(call: Call, zone: str) -> list[str]:
+    """Returns the short names of the servers in other zones. Fails if the zone itself has no server."""
+    zones = {member["name"].rpartition("@")[2]: member.get("zone") for member in members_of(call) or [] if not member.get("witness")}
+    known = sorted(set(filter(None, zones.values())))
+    if zone not in known:
+        advice = f"the zones with such nodes are {', '.join(known)}" if known else "set node.zone on each node"
+        raise Failure(f"no node that serves clients is in the zone '{zone}'; {advice}", DATA)
+    return [name for name in zones if zones[name] != zone]
 
 
 def ports_of(call):

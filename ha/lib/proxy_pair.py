@@ -58,6 +58,10 @@ class Switch:
         """A port that does not forward drops all frames, although its link stays up."""
         ip("-n", self.hub, "link", "set", f"port{port}", *(["master", "switch"] if enabled else ["nomaster"]))
 
+    def remove_floating_address(self, netns: str) -> None:
+        """A namespace keeps its addresses when its processes are killed, unlike a machine that loses power."""
+        ip("-n", netns, "addr", "flush", "to", self.floating_address)
+
     def is_holder(self, netns: str) -> bool:
         """Returns whether the namespace has the floating address."""
         return bool(output_of("ip", "-n", netns, "-o", "addr", "show", "to", self.floating_address))
@@ -107,7 +111,7 @@ class Proxy:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         self.keepalived.wait_gone(STOP_TIMEOUT_S)
-        ip("-n", self.netns, "addr", "flush", "to", self.switch.floating_address)
+        self.switch.remove_floating_address(self.netns)
 
     def stop(self) -> None:
         """Stops both processes gracefully, which hands the address over."""

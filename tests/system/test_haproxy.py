@@ -15,6 +15,7 @@ import amqp
 import kit
 import places
 from ports import free_base_port
+from test_ctl import Tools
 
 
 def opened(node):
@@ -275,3 +276,31 @@ def test_weight_follows_load():
             kit.wait_for("a busy node asks for less", less, 40, 0)
             kit.wait_for("HAProxy takes it over", lambda: less() and int(thinks(1, "weight")) < 100, 40, 0)
             kit.wait_for("the idle node asks for all again", lambda: ask_agent(agents + 1) == "up 100%\n", 60, 0.5)
+
+
+def test_other_zones_are_backups():
+    """Clients stay in the proxy's zone, spread over the other zones when it fails, and return"""
+    with kit.cluster(settings={"node.zone": "az{node}"}) as cluster, tempfile.TemporaryDirectory() as folder:
+        def configuration(*words, code=0):
+            return Tools(cluster).run("warrenctl", "haproxy-config", *words, code=code)
+
+        kit.wait_for("the zones are known", lambda: all(
+            [member["zone"] for member in node.get_json("/api/cluster/members")["members"]] == ["az1", "az2", "az3"]
+            for node in cluster.nodes))
+        kit.check("az1, az2, az3" in configuration("--zone", "AZ2", code=65), "the refusal does not list the zones")
+        for mode in ("balance", "warren"):
+            kit.check_equal(re.findall(r"(?m)^ +server (\w+) .*?(backup|)$", configuration("--zone", " az2", "--mode", mode)),
+                            [("node2", ""), ("node1", "backup"), ("node3", "backup")], f"the servers in {mode} mode")
+        options = ("--backup=node1", "--backup=node3", "--return-clients", "--patience-ms=10000")
+        with front(cluster, None, pathlib.Path(folder), *options) as thinks, contextlib.ExitStack() as clients:
+            def check_four_clients(status, wanted):
+                kit.wait_for(f"node 2 is {status}", lambda: [thinks(number) for number in (1, 2, 3)] == ["UP", status, "UP"])
+                for _ in range(4):
+                    clients.enter_context(socket.create_connection(thinks.address))
+                kit.wait_for(f"the nodes have {wanted} clients", lambda: [int(thinks(number, "scur")) for number in (1, 2, 3)] == wanted)
+
+            check_four_clients("UP", [0, 4, 0])
+            kit.kill(cluster.node(2))
+            check_four_clients("DOWN", [2, 0, 2])
+            kit.start(cluster, cluster.node(2))
+            check_four_clients("UP", [0, 4, 0])
