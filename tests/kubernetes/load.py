@@ -45,7 +45,7 @@ class Load:
         kit.wait_for("all queues confirm", lambda: self._rounds >= wanted, timeout=60)
 
     def _connected(self):
-        ready = [pod for pod in self.namespace.pods() if pod.ready]
+        ready = [pod for pod in self.namespace.servers() if pod.ready]
         if not ready:
             raise ConnectionRefusedError("no pod is ready")
         return kit.connected((ready[next(self._turns) % len(ready)].address, AMQP_PORT), **self.login)

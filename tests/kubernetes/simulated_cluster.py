@@ -91,6 +91,9 @@ class Namespace:
     def pods(self):
         return sorted((pod for pod in self.all_pods() if not pod.ended), key=lambda pod: pod.name)
 
+    def servers(self):
+        return [pod for pod in self.pods() if "-witness-" not in pod.name]
+
     def pod(self, ordinal):
         return kit.wait_for(f"pod {ordinal} exists", lambda: [pod for pod in self.pods() if pod.name == f"warren-{ordinal}"])[0]
 
@@ -111,5 +114,5 @@ class Namespace:
             status = found["status"]
             return (status.get("observedGeneration") == found["metadata"]["generation"]
                     and [status.get(key, 0) for key in ("replicas", "readyReplicas", "updatedReplicas")] == [count] * 3
-                    and [pod.ready and pod.is_running() for pod in self.pods()] == [True] * count)
+                    and [pod.ready and pod.is_running() for pod in self.servers()] == [True] * count)
         kit.wait_for(f"{count} pods are ready", rolled_out, timeout=TIMEOUT, interval=0.3)

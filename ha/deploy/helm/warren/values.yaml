@@ -217,6 +217,22 @@ customStartupProbe: {}
 customLivenessProbe: {}
 customReadinessProbe: {}
 
+## Witness
+
+# Warren only. An additional pod that votes but stores no messages, for a replicaCount of 2 or 4. It shares the other pods' values,
+# except for affinity, nodeAffinityPreset, topologySpreadConstraints, customReadinessProbe and those below.
+witness:
+  enabled: false
+  # Runs the witness in this zone (a value of zoneSpreading.topologyKey), and keeps the other pods out of it.
+  zone: ""
+  nodeSelector: {}
+  tolerations: []
+  resources: {}
+  persistence:
+    size: 1Gi
+    # The default is the other pods' storage class.
+    storageClass: ""
+
 ## Scheduling
 
 # Warren only. Spreads the pods across zones, and the replicas of each queue across the pods' zones.

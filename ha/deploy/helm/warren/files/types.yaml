@@ -108,6 +108,15 @@ readinessProbe: map
 customStartupProbe: map
 customLivenessProbe: map
 customReadinessProbe: map
+witness:
+  enabled: boolean
+  zone: scalar
+  nodeSelector: map
+  tolerations: list
+  resources: map
+  persistence:
+    size: scalar
+    storageClass: scalar
 zoneSpreading:
   enabled: boolean
   topologyKey: scalar

@@ -21,6 +21,9 @@ cluster.founders_timeout_ms = 0
 cluster_formation.peer_discovery_backend = k8s
 cluster_formation.k8s.hostname_suffix = .{{ include "warren.headless" . }}.{{ include "warren.domain" . }}
 cluster_formation.port = {{ int $v.containerPorts.dist }}
+{{- if $v.witness.enabled }}
+cluster.replicas = 5
+{{- end }}
 {{- if $v.clustering.tls.enabled }}
 cluster.ssl.cacertfile = /etc/warren/cluster-tls/ca.crt
 cluster.ssl.certfile = /etc/warren/cluster-tls/tls.crt

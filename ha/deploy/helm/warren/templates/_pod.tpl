@@ -13,7 +13,7 @@
 {{- end -}}
 
 {{- define "warren.probes" -}}
-{{- range $kind, $path := dict "startup" "/health/live" "liveness" "/health/live" "readiness" "/health/ready" -}}
+{{- range $kind, $path := dict "startup" "/health/live" "liveness" "/health/live" "readiness" (.IsWitness | ternary "/health/member" "/health/ready") -}}
 {{- $settings := get $.Values (print $kind "Probe") | default dict -}}
 {{- $probe := include "warren.render" (list $ (get $.Values (printf "custom%sProbe" (title $kind)))) | fromYaml -}}
 {{- if and (not $probe) $settings.enabled -}}
@@ -28,7 +28,7 @@
 {{- end -}}
 
 {{- define "warren.affinity" -}}
-{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "warren.selector" . | fromYaml)) -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (include "warren.allPods" . | fromYaml) -}}
 {{- if eq (toString .Values.podAntiAffinityPreset) "hard" }}
 podAntiAffinity:
   requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $term }}]

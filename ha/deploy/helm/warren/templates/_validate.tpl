@@ -107,7 +107,7 @@ The plugin {{ . }} is not available in Warren: remove it from plugins or extraPl
 {{- if not (has "rabbitmq_management" $plugins) }}
 plugins must include rabbitmq_management, because the probes use its port: to hide the port, set service.managerPortEnabled to false.
 {{- end -}}
-{{- $own := "node\\.(id|name)|data_dir|management\\.(socket|tcp|tcp\\.port)|cluster\\.(peers\\.\\d+|join|listen|secret|secret_file|ssl\\.certfile)|cluster_formation\\.(peer_discovery_backend|target_cluster_size_hint|port|k8s\\.hostname_suffix)" -}}
+{{- $own := "node\\.(id|name|witness)|data_dir|management\\.(socket|tcp|tcp\\.port)|cluster\\.(peers\\.\\d+|join|listen|secret|secret_file|ssl\\.certfile)|cluster_formation\\.(peer_discovery_backend|target_cluster_size_hint|port|k8s\\.hostname_suffix)" -}}
 {{- range regexFindAll (printf "(?m)^[ \\t]*(%s)[ \\t]*=" $own) (include "warren.render" (list . $v.extraConfiguration)) -1 }}
 extraConfiguration sets {{ trimSuffix "=" . | trim }}, which the chart must control: remove that line.
 {{- end -}}

@@ -1,6 +1,6 @@
 {{- with .Values.networkPolicy }}
 {{- if .enabled }}
-{{- $own := dict "matchLabels" (include "warren.selector" $ | fromYaml) }}
+{{- $own := include "warren.allPods" $ | fromYaml }}
 {{- $clients := list (dict "podSelector" $own) }}
 {{- if .addExternalClientAccess }}
 {{- $clients = append $clients (dict "podSelector" (dict "matchLabels" (dict (print (include "warren.fullname" $) "-client") "true"))) }}

@@ -7,7 +7,6 @@ spec:
   {{- $minimum := include "warren.text" .minAvailable }}
   {{- $limit := $minimum | default (include "warren.text" .maxUnavailable) | default "1" }}
   {{ empty $minimum | ternary "maxUnavailable" "minAvailable" }}: {{ regexMatch "^[0-9]+$" $limit | ternary $limit (quote $limit) }}
-  selector:
-    matchLabels: {{- include "warren.selector" $ | nindent 6 }}
+  selector: {{- include "warren.allPods" $ | nindent 4 }}
 {{- end }}
 {{- end }}

@@ -47,3 +47,19 @@ spec:
       targetPort: {{ $target }}
     {{- end }}
     {{- include "warren.render" (list . $service.extraPortsHeadless) | nindent 4 }}
+{{- if .Values.witness.enabled }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{- include "warren.metadata" (dict "root" . "name" (include "warren.witnessName" .) "labels" $service.labels) | nindent 2 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "warren.witnessSelector" . | nindent 4 }}
+  ports:
+    {{- range $port, $target := pick $ports "dist" "manager" "metrics" }}
+    - name: {{ get $service.portNames $port | quote }}
+      port: {{ get $.Values.containerPorts $port | int }}
+      targetPort: {{ $target }}
+    {{- end }}
+{{- end }}

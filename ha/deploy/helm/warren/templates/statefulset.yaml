@@ -1,16 +1,16 @@
+{{- /* The argument is the root context with two additions: IsWitness, and the Checksum of the configuration. */ -}}
+{{- define "warren.statefulSet" -}}
 {{- $v := .Values -}}
-{{- $selector := include "warren.selector" . | fromYaml -}}
+{{- $name := include (.IsWitness | ternary "warren.witnessName" "warren.fullname") . -}}
+{{- $selector := include (.IsWitness | ternary "warren.witnessSelector" "warren.selector") . | fromYaml -}}
 {{- $program := "/usr/share/warren/ha/deploy/kubernetes/pod" -}}
 {{- $annotations := merge (dict "warren/cluster-tls" (toString (not (not $v.clustering.tls.enabled)))) ($v.statefulsetAnnotations | default dict) -}}
-{{- /* The nodes read these files only when they start, so a change must restart the pods. */ -}}
-{{- $files := include "warren.configurationFiles" . -}}
-{{- range $v.extraSecrets }}{{ $files = print $files (include "warren.merge" (list $ .)) }}{{ end -}}
-{{- $checksum := dict "checksum/configuration" (sha256sum $files) -}}
+{{- $checksum := dict "checksum/configuration" .Checksum -}}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "warren.metadata" (dict "root" . "labels" $v.statefulsetLabels "annotations" $annotations) | nindent 2 }}
+metadata: {{- include "warren.metadata" (dict "root" . "name" $name "labels" $v.statefulsetLabels "annotations" $annotations) | nindent 2 }}
 spec:
-  serviceName: {{ include "warren.headless" . | quote }}
+  serviceName: {{ .IsWitness | ternary $name (include "warren.headless" .) | quote }}
   replicas: {{ int $v.replicaCount }}
   # No pod is ready without a majority, so the pods cannot start one after the other.
   podManagementPolicy: Parallel
@@ -52,10 +52,10 @@ spec:
         - maxSkew: 1
           topologyKey: {{ quote $v.zoneSpreading.topologyKey }}
           whenUnsatisfiable: {{ quote $v.zoneSpreading.whenUnsatisfiable }}
-          labelSelector:
-            matchLabels: {{- toYaml $selector | nindent 14 }}
+          labelSelector: {{- include "warren.allPods" . | nindent 12 }}
       {{- end }}
-      {{- with include "warren.render" (list . $v.affinity) | default (include "warren.affinity" .) | trim }}
+      {{- $affinity := include "warren.render" (list . $v.affinity) | default (include "warren.affinity" .) | trim }}
+      {{- with include "warren.withWitnessZone" (list . (.IsWitness | ternary "In" "NotIn") $affinity) }}
       affinity: {{- nindent 8 . }}
       {{- end }}
       containers:
@@ -64,7 +64,10 @@ spec:
           imagePullPolicy: {{ quote $v.image.pullPolicy }}
           securityContext: {{- include "warren.securityContext" (list . $v.containerSecurityContext) | nindent 12 }}
           command: [{{ $program }}, start]
-          args: [--config, /etc/warren/warren.conf]
+          args:
+            - --config
+            - /etc/warren/warren.conf
+            {{- if .IsWitness }}{{ include "warren.witnessArguments" . | trim | nindent 12 }}{{ end }}
           lifecycle:
             preStop:
               exec:
@@ -72,6 +75,10 @@ spec:
           env:
             - name: WARREN_POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- if .IsWitness }}
+            - name: WARREN_WITNESS_OF
+              value: {{ include "warren.fullname" . | quote }}
+            {{- end }}
             - name: WARREN_URL
               value: unix:/run/warren/warren.sock
             - name: WARREN_CLUSTER_NAME
@@ -163,3 +170,17 @@ spec:
         {{- end }}
   {{- end }}
   {{- end }}
+{{- end -}}
+
+{{- /* The nodes read these files only when they start, so a change must restart the pods. */ -}}
+{{- $files := include "warren.configurationFiles" . -}}
+{{- range .Values.extraSecrets }}{{ $files = print $files (include "warren.merge" (list $ .)) }}{{ end -}}
+{{- $context := dict "IsWitness" false "Checksum" (sha256sum $files) -}}
+{{- range $key, $value := . }}{{ $_ := set $context $key $value }}{{ end -}}
+{{ include "warren.statefulSet" $context }}
+{{- if .Values.witness.enabled }}
+{{- $values := deepCopy .Values }}
+{{- range $key, $value := include "warren.witnessValues" . | fromYaml }}{{ $_ := set $values $key $value }}{{ end }}
+---
+{{ include "warren.statefulSet" (set (set $context "Values" $values) "IsWitness" true) }}
+{{- end }}

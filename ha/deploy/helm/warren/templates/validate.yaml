@@ -4,7 +4,9 @@
 {{- $problems := include "warren.checkNames" (dict "values" .Values "types" $types "prefix" "" "unsupported" $unsupported) -}}
 {{- /* The other checks rely on the types. */ -}}
 {{- if not (contains " must be " $problems) -}}
-{{- range list "warren.checkFormats" "warren.checkBroker" "warren.checkKubernetes" "warren.checkChanges" -}}
+{{- /* `helm upgrade --reuse-values` takes its defaults from the installed chart, which may not have this section. */ -}}
+{{- $_ := set .Values "witness" (merge (.Values.witness | default dict) (dict "persistence" (dict "size" "1Gi"))) -}}
+{{- range list "warren.checkFormats" "warren.checkBroker" "warren.checkKubernetes" "warren.checkWitness" "warren.checkChanges" -}}
 {{- $problems = print $problems (include . $) -}}
 {{- end -}}
 {{- end -}}
