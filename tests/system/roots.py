@@ -13,6 +13,7 @@ from collections.abc import Iterator
 
 import kit
 from namespaces import Namespaces
+from proxy_pair import Switch
 
 CONTROL_GROUPS = pathlib.Path("/sys/fs/cgroup")
 OPERATOR = "olga"  # may become root without a password
@@ -61,7 +62,7 @@ def make_base(folder: pathlib.Path, release: str, mirror: str, package: pathlib.
         f"chroot \"$1\" useradd --create-home {OPERATOR}",
         f"echo '{OPERATOR} ALL=(ALL) NOPASSWD: ALL' > \"$1/etc/sudoers.d/{OPERATOR}\"",
         f"echo AuthorizedKeysFile /{KEYS} > \"$1/etc/ssh/sshd_config.d/keys.conf\""]
-    command = ["mmdebstrap", "--variant=apt", "--include=dbus,haproxy,openssh-server,python3,sudo,systemd-sysv",
+    command = ["mmdebstrap", "--variant=apt", "--include=dbus,haproxy,keepalived,openssh-server,python3,socat,sudo,systemd-sysv",
                *(f"--customize-hook={hook}" for hook in hooks), release, str(base), mirror]
     made = subprocess.run(command, capture_output=True, text=True, check=False)
     kit.check(made.returncode == 0, made.stderr[-3000:])
@@ -111,13 +112,14 @@ class Server:
 
 
 class Rack:
-    """Some servers, and how to log into them."""
+    """Some servers on one switch, and how to log into them."""
 
     def __init__(self, folder: pathlib.Path, base: pathlib.Path, network: Namespaces) -> None:
         self.folder, self.key = folder, folder / "key"
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(self.key)], check=True)
-        self.servers = [Server(folder / f"server-{at}", base, netns, host)
-                        for at, (netns, host) in enumerate(zip(network.names, network.hosts), 1)]
+        self.switch = Switch(network)
+        self.servers = [Server(folder / f"server-{at}", base, netns, self.switch.attach(at, netns))
+                        for at, netns in enumerate(network.names, 1)]
         known = (base / "etc/ssh/ssh_host_ed25519_key.pub").read_text()
         (folder / "known").write_text("".join(f"{server.host} {known}" for server in self.servers))
         self.ssh_options = f"-F none -o UserKnownHostsFile={folder}/known -o IdentitiesOnly=yes"

@@ -6,6 +6,7 @@ import pathlib
 import re
 import shutil
 import ssl
+import string
 import subprocess
 import typing
 
@@ -35,7 +36,10 @@ class Operator:
 
     def __init__(self, folder: pathlib.Path, rack: roots.Rack, package_file: pathlib.Path) -> None:
         self.inventory, self.rack = folder / "servers.ini", rack
-        self.numbers = {name: number for number, name in enumerate(NAMES, 1)}
+        self.names = list(string.ascii_lowercase[:len(rack.servers)])
+        self.numbers = {name: number for number, name in enumerate(self.names, 1)}
+        self.variables = dict[str, str]()    # more variables for a server's line
+        self.proxies = ["a"]
         self.package = package_file
         self.standby = ""    # the server of the group [warren_standby]
         self.user, self.more = "root", list[str]()
@@ -53,12 +57,12 @@ class Operator:
         return kit.connected(place, user="admin", password=PASSWORD, tls=self.tls)
 
     def write_inventory(self) -> None:
-        lines = [f"{name} ansible_host={server.host} warren_id={self.numbers[name]}"
-                 for name, server in zip(NAMES, self.rack.servers)]
+        lines = [f"{name} ansible_host={server.host} warren_id={self.numbers[name]} {self.variables.get(name, '')}"
+                 for name, server in zip(self.names, self.rack.servers)]
         if self.standby:
-            lines.insert(NAMES.index(self.standby), "[warren_standby]")
+            lines.insert(self.names.index(self.standby), "[warren_standby]")
         self.inventory.write_text("\n".join([
-            "[warren]", *lines, "", "[haproxy]", "a", "", "[all:vars]", f"warren_package={self.package}",
+            "[warren]", *lines, "", "[haproxy]", *self.proxies, "", "[all:vars]", f"warren_package={self.package}",
             f"warren_haproxy_listen=*:{PROXY_PORT}", f"ansible_user={self.user}", "warren_cluster_name=north", *self.more,
             f"ansible_ssh_private_key_file={self.rack.key}", f"ansible_ssh_common_args={self.rack.ssh_options}",
             "ansible_python_interpreter=/usr/bin/python3", ""]))
@@ -121,7 +125,7 @@ def upgrade(operator: Operator, tool: Tool, package_file: pathlib.Path) -> None:
 
 def replace(operator: Operator, tool: Tool, name: str) -> None:
     """A server whose disk is lost gets a new one, and a new number."""
-    server = operator.rack.servers[NAMES.index(name)]
+    server = operator.rack.servers[operator.names.index(name)]
     server.lose_disk()
     operator.rack.boot(server)
     operator.numbers[name] = max(operator.numbers.values()) + 1
@@ -248,6 +252,15 @@ def test_mistakes() -> None:
             (listed + "b[1:3]\n", "up", "on its own line", 64),
             (listed + "b note='open\n", "up", "unclosed quote", 64),
             (listed + "[all:vars]\nwarren_cluster_name=$(HOME)\n", "up", "warren_cluster_name must not contain", 64),
+            (listed + "b warren_id=2 warren_witness=maybe\n", "up", "b: warren_witness must be true or false", 64),
+            (listed + "b warren_id=2\n[all:vars]\nwarren_witness=Yes\n", "up", "at most one witness", 64),
+            (listed + "[all:vars]\nwarren_witness=true\n", "up", "has only a witness", 64),
+            (listed + "b warren_id=2 warren_zone=$(HOME)\n", "up", "warren_zone must not contain", 64),
+            (listed + "[all:vars]\nwarren_mode=master\n", "up", "warren_mode must be balance or warren", 64),
+            (listed + "[haproxy]\na warren_floating_address=mq\n", "up", "must be an IPv4 address", 64),
+            (listed + "[haproxy]\na warren_floating_address=127.0.0.9\n", "up", "needs a second server", 64),
+            (listed + "[haproxy]\na\nb\n[all:vars]\nwarren_floating_address=127.0.0.1/8\n", "up", "belongs to a", 64),
+            (listed + "b ansible_host=localhost ansible_port={port} warren_id=2\n", "up", "without a witness survive no failure", 1),
             (listed, "upp", "unknown command 'upp'", 64),
             (listed, "replace", "replace requires the name", 64),
             (listed + "[all:vars]\nwarren_packge=x.deb\n", "up", "warren_packge in", 1),

@@ -3,10 +3,16 @@
 warren_package: warren
 warren_user: admin
 warren_cluster_name: ""
+warren_witness: false
+warren_zone: ""
+warren_mode: balance
 warren_settings: ""
 warren_tls_certificate: ""
 warren_tls_key: ""
 warren_service_command: systemctl
 warren_haproxy_listen: "*:5672"
 warren_haproxy_listen_http: ""
+warren_haproxy_zone: ""
+warren_floating_address: ""
+warren_floating_router_id: 72
 warren_password: "{{ lookup('env', 'WARREN_PASSWORD') }}"

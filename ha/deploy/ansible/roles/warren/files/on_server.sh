@@ -18,6 +18,7 @@ socket=/run/warren/warren.sock
 log=/var/log/warren/warren.log
 drained=/var/lib/misc/warren-drained   # by this script, which ends it, too
 proxy_settings=/etc/haproxy/haproxy.cfg
+keepalived_settings=/etc/keepalived/keepalived.conf
 proxy_mark='# Written by ha/deploy'
 
 dry_run=no
@@ -50,6 +51,10 @@ members() {
         python3 -c 'import json, sys; print(*json.load(sys.stdin)["disk_nodes"])'
 }
 
+has_witness() { warrenctl --quiet cluster_status 2>/dev/null | grep -q ' (witness)$'; }
+
+is_witness() { grep -qs '^node\.witness = true' "$data/identity"; }
+
 # The cluster's role in disaster recovery and the other site's addresses. A version without standby clusters prints nothing.
 site_facts() {
     warrenctl --quiet standby status --formatter json 2>/dev/null | python3 -c '
@@ -62,6 +67,7 @@ print("role=" + site["role"], "site_peers=" + ",".join(site["peers"] or []), sep
 facts() {
     echo "version=$(installed_version)"
     echo "data_of=$(node_in "$data/identity")"
+    echo "data_kind=$(is_witness && echo witness || echo server)"
     echo "configured=$(node_in "$membership")"
     printf '%s\n' role= site_peers=
     if runs; then
@@ -175,13 +181,24 @@ end_drain() {
     rm -f "$drained"
 }
 
+# While this setting is being changed, the other server may have the old value or the new one.
+forbids_degraded_mode() {
+    { warrenctl --quiet environment && cat "${membership%/*}"/*.conf; } |
+        grep -Eiq "^\s*cluster\.allow_degraded\s*=\s*['\"]?false"
+}
+
 # Two servers of two or one of one cannot be spared: there a restart is an interruption, and a drain would be refused.
 drain() {
     # shellcheck disable=SC2046 # one word for each member
     set -- $(members)
     [ $# -gt 2 ] || return 0
+    if [ $# = 3 ] && ! is_witness && has_witness && forbids_degraded_mode; then
+        echo "warning: cluster.allow_degraded is false, so this restart interrupts the service"
+        return 0
+    fi
     warrenctl --quiet await_online_quorum_plus_one -t 300 ||
         fail "cannot restart this node safely: another node is down or still catching up"
+    if is_witness; then return 0; fi # It has no clients and leads nothing.
     if warrenctl --quiet check_if_node_is_in_service >/dev/null 2>&1; then touch "$drained"; fi
     warrenctl --quiet drain -t 300 || fail "cannot drain the node: its leaderships were not transferred; see $log"
 }
@@ -297,6 +314,39 @@ proxy() {
         cat "$new" >"$proxy_settings"
         $service enable haproxy
         $service restart haproxy
+        if [ -s "$keepalived_settings" ]; then wait_for_keepalived; fi
+    fi
+    rm -f "$new"
+}
+
+# keepalived needs two good checks, a second apart, before it can take over from the proxy that is restarted next.
+wait_for_keepalived() { sleep 3; }
+
+# interface ADDRESS: the network interface that has this address.
+interface() {
+    command -v ip >/dev/null || fail "a floating address requires the package iproute2; install it"
+    ip -4 -o address show to "$1" 2>/dev/null | awk 'NR == 1 { print $2 }' | grep . ||
+        fail "no network interface has the IPv4 address $1; set warren_address to this proxy's address in the floating address's subnet"
+}
+
+# floating_address: keepalived's configuration comes on standard input.
+floating_address() {
+    [ ! -s "$keepalived_settings" ] || grep -q "^$proxy_mark" "$keepalived_settings" ||
+        fail "$keepalived_settings has local changes and was not overwritten; see docs/operate/redundant-proxy.md"
+    new=$(mktemp)
+    { echo "$proxy_mark. The next run overwrites this file."; cat; } >"$new"
+    for name in keepalived socat; do
+        if ! command -v "$name" >/dev/null && change "install $name"; then apt_install "$name"; fi
+    done
+    if differs_only_in_comments "$new" "$keepalived_settings"; then
+        if change "update the comments in $keepalived_settings"; then cat "$new" >"$keepalived_settings"; fi
+    elif ! { cmp -s "$new" "$keepalived_settings" && pidof -q keepalived; } && change "configure and restart keepalived"; then
+        keepalived --config-test --use-file="$new" ||
+            fail "keepalived rejected the generated configuration; $keepalived_settings was not changed"
+        cat "$new" >"$keepalived_settings"
+        $service enable keepalived
+        $service restart keepalived
+        wait_for_keepalived
     fi
     rm -f "$new"
 }
@@ -320,6 +370,7 @@ case $step in
     facts | secret | put | start | restart | stop | pair | forget | put_aside | save | has_copy | has_no_copy | restore | proxy | wait_until_ready | check_settings)
         "$step" "$@"
         ;;
+    interface | floating_address) "$step" "$@" ;;
     install) install_package "$@" ;;
     settle) [ "$dry_run" = yes ] || warrenctl --quiet await_settled -t "${1:-3600}" ;;
     *) fail "unknown step $step" ;;

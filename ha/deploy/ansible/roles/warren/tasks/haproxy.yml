@@ -1,14 +1,23 @@
 ---
 # Sets up HAProxy on the servers of the group [haproxy]. The node addresses are read from the running cluster.
+- name: Store the addresses of the proxy
+  ansible.builtin.set_fact:
+    warren_address: "{{ warren_address | default(ansible_host) | default(inventory_hostname) }}"
+    warren_own_floating_address: "{{ warren_floating_address }}"
+
 - name: Generate the HAProxy configuration
   ansible.builtin.command:
     argv: "{{ ['warrenctl', '--quiet', 'haproxy-config', '--listen', warren_haproxy_listen]
       + (['--listen-http', warren_haproxy_listen_http] if warren_haproxy_listen_http else [])
-      + (['--other-site', warren_second_site | zip(warren_second_site | map('extract', hostvars, 'warren_address'))
+      + ['--mode', hostvars[warren_first_server].warren_own_mode | default(hostvars[warren_first_server].warren_mode)
+         | default(warren_mode) | lower]
+      + (['--zone', warren_haproxy_zone | string] if warren_haproxy_zone | string else [])
+      + (['--keepalived'] if warren_floating_address else [])
+      + (['--other-site', warren_second_servers | zip(warren_second_servers | map('extract', hostvars, 'warren_address'))
           | map('join', '=') | join(',')] if warren_is_pair else []) }}"
   register: warren_haproxy
   changed_when: false
-  delegate_to: "{{ groups['warren'][0] }}"
+  delegate_to: "{{ warren_first_server }}"
 
 - name: Install HAProxy and apply the configuration
   ansible.builtin.command:
@@ -18,4 +27,9 @@
   register: warren_told
   changed_when: warren_told.stdout is search('(changed|would). ')
   check_mode: false
+  throttle: 1
   when: not ansible_check_mode
+
+- name: Set up the floating address
+  ansible.builtin.include_tasks: keepalived.yml
+  when: warren_floating_address | length > 0

@@ -1,9 +1,11 @@
 ---
 # Validates the inventory and reads the state of each server. ha/deploy/servers performs the same checks.
-- name: Set the server address and the dry-run flag
+- name: Store the settings that tasks on other servers read
   ansible.builtin.set_fact:
     warren_dry: "{{ ansible_check_mode }}"
     warren_address: "{{ warren_address | default(ansible_host) | default(inventory_hostname) }}"
+    warren_is_witness: "{{ warren_witness | bool }}"
+    warren_own_mode: "{{ warren_mode | lower }}"
 
 - name: Check the number of servers and their node IDs
   ansible.builtin.assert:

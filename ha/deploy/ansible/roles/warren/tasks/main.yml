@@ -19,12 +19,32 @@
       otherwise: the password of the first user must not contain ' or $(
     - good: "{{ warren_cluster_name | string is not search(warren_unfit) }}"
       otherwise: warren_cluster_name must not contain ' or $(
+    - good: "{{ warren_zone | string is not search(warren_unfit) }}"
+      otherwise: warren_zone must not contain ' or $(
+    - good: "{{ warren_own_mode in ['balance', 'warren'] }}"
+      otherwise: warren_mode must be balance or warren
+    - good: "{{ warren_is_witness or warren_witness | lower in ['false', 'no', 'off', '0'] }}"
+      otherwise: warren_witness must be true or false
+    - good: "{{ warren_servers | length > 0 and warren_site | length - warren_servers | length <= 1 }}"
+      otherwise: a cluster needs servers, and has at most one witness
+    - good: "{{ not warren_there.data_of or (warren_there.data_kind == 'witness') == warren_is_witness }}"
+      otherwise: "it has the data of a {{ warren_there.data_kind }}; correct warren_witness, or replace it with a new warren_id"
     - good: "{{ warren_there.data_of in ['', warren_id | string] }}"
       otherwise: "the data belongs to node {{ warren_there.data_of }}, but warren_id is {{ warren_id }}; correct it or run replace.yml"
     - good: "{{ warren_there.runs != 'yes' or not warren_is_file or warren_there.version == warren_wanted }}"
       otherwise: "warren {{ warren_there.version }} is running, but the package has a different version; run upgrade.yml"
   loop_control:
     label: "{{ item.otherwise }}"
+
+- name: Warn about a cluster of two nodes
+  ansible.builtin.debug:
+    msg: "warning: two nodes without a witness survive no failure; add a machine with warren_witness=true"
+  when: inventory_hostname == warren_site[0] and not warren_has_witness and warren_site | length == 2
+
+- name: Warn about a witness with an unsuitable number of servers
+  ansible.builtin.debug:
+    msg: "warning: a witness is meant for two or four servers, but this cluster has {{ warren_servers | length }}"
+  when: warren_is_witness and warren_servers | length not in [2, 4]
 
 - name: Install the package
   ansible.builtin.import_tasks: install.yml

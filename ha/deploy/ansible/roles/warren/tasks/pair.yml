@@ -46,7 +46,7 @@
       register: warren_told
       changed_when: warren_told.stdout is search('(changed|would). ')
       check_mode: false
-      when: inventory_hostname == warren_leading_site[0]
+      when: inventory_hostname == warren_servers[0] and inventory_hostname in warren_leading_site
 
     - name: Tell the standby where its primary is
       ansible.builtin.command:
@@ -56,4 +56,4 @@
       register: warren_told
       changed_when: warren_told.stdout is search('(changed|would). ')
       check_mode: false
-      when: inventory_hostname == warren_site[0] and inventory_hostname not in warren_leading_site
+      when: inventory_hostname == warren_servers[0] and inventory_hostname not in warren_leading_site

@@ -13,10 +13,31 @@ warren_site: "{{ warren_second_site if inventory_hostname in warren_second_site 
 warren_other_site: "{{ warren_all | reject('in', warren_site) }}"
 warren_other_role: "{{ warren_other_site | map('extract', hostvars, ['warren_there', 'role']) | select | first | default('') }}"
 warren_other_has_data: "{{ warren_other_site | map('extract', hostvars, ['warren_there', 'data_of']) | select | length > 0 }}"
-warren_other_addresses: "{{ warren_other_site | map('extract', hostvars, 'warren_address') | map('regex_replace', '$', ':25673') | join(',') }}"
+warren_other_addresses: >-
+  {{ warren_other_site | reject('in', warren_witnesses) | map('extract', hostvars, 'warren_address')
+  | map('regex_replace', '$', ':25673') | join(',') }}
 # The site that is the primary, or will be that of a new pair.
 warren_leading_site: >-
   {{ warren_second_site if 'primary' in warren_second_site | map('extract', hostvars, ['warren_there', 'role']) else groups['warren'] }}
+
+warren_witnesses: >-
+  {{ warren_all | map('extract', hostvars) | selectattr('warren_is_witness', 'defined') | selectattr('warren_is_witness')
+  | map(attribute='inventory_hostname') }}
+# The servers of this site that store messages.
+warren_servers: "{{ warren_site | reject('in', warren_witnesses) }}"
+warren_has_witness: "{{ warren_servers != warren_site }}"
+warren_needs_five_replicas: "{{ warren_has_witness and warren_servers | length >= 4 }}"
+warren_zone_name: "{{ warren_zone | string }}"
+warren_leaders: >-
+  {{ warren_servers | map('regex_replace', '^', 'warren@') | join(',') if hostvars[warren_servers[0]].warren_own_mode == 'warren' else '' }}
+
+# This server generates the configuration of the proxies.
+warren_first_server: "{{ groups['warren'] | reject('in', warren_witnesses) | first }}"
+warren_second_servers: "{{ warren_second_site | reject('in', warren_witnesses) }}"
+# The permanent addresses of the proxies that share this proxy's floating address.
+warren_proxy_addresses: >-
+  {{ groups['haproxy'] | map('extract', hostvars) | selectattr('warren_own_floating_address', 'equalto', warren_floating_address)
+  | map(attribute='warren_address') }}
 
 warren_founded: "{{ warren_site | map('extract', hostvars) | selectattr('warren_there.data_of') | map(attribute='inventory_hostname') }}"
 warren_peers: "{{ warren_peer_lines | trim }}"
