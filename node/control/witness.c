@@ -41,6 +41,8 @@ struct placed witness_wanted_voters(const struct broker *b, uint32_t group, cons
     uint32_t replicas = broker_wanted_replicas(b, group);
     if (!witness || !voters.count || voters.count == PLACED_MAX || memchr(voters.nodes, witness, voters.count))
         return voters;
+    /* Other moves must not wait for a witness that is down. */
+    if (!report_has_member(r, witness) && !b->io->connected(b->io->self, witness)) return voters;
     if (operator_has_removed_replica(b->params.topology, group)) replicas = voters.count;
     if (b->params.forbids_degraded) replicas = voters.count; /* A single server could not use the witness. */
     /* A group that has lost all servers but one keeps the witness, and thus stays in degraded mode. A new leader of the

@@ -68,7 +68,7 @@ static bool is_settled(const struct swarm *s)
 static bool serves(struct swarm *s)
 {
     struct group_status status;
-    uint64_t commit[SIM_GROUPS];
+    uint64_t commit[SIM_GROUPS] = {0};
     uint8_t meta_leader = world_leader_of(s->w, 0, &status);
     for (uint32_t group = 0; group <= s->plan.groups; group++) {
         uint8_t leader = world_leader_of(s->w, group, &status);
