@@ -108,7 +108,8 @@ def _leader_would_stay(cluster: Elsewhere, queue: dict[str, typing.Any]) -> bool
     if "group" not in queue:    # RabbitMQ
         return True
     groups = cluster.ask("/api/cluster/groups")
-    return any(group["group"] == queue["group"] and group["placement"][:1] == [queue["leader_id"]] for group in groups)
+    preferred = {group["group"]: group.get("preferred_leader", next(iter(group["placement"]), 0)) for group in groups}
+    return bool(preferred.get(queue["group"]) == queue["leader_id"])
 
 
 def leader_change(cluster: Elsewhere, queue: str) -> Check:
