@@ -72,12 +72,19 @@ def explain_queue(call):
         raise Failure(f"queue '{call.words[1]}' not found in vhost '{call.vhost}'", DATA)
     lines = [f"Queue '{queue['name']}' in vhost '{call.vhost}' was declared as {queue.get('type', 'classic')}"
              f"{', durable' if queue.get('durable') else ', transient'}"
-             f"{', exclusive' if queue.get('exclusive') else ''}.", *where_it_is(queue), *what_waits(queue), *limits_of(queue),
-             *bound_to(call, queue)]
+             f"{', exclusive' if queue.get('exclusive') else ''}.", *where_it_is(call, queue), *what_waits(queue),
+             *limits_of(queue), *bound_to(call, queue)]
     return lines, queue
 
 
-def where_it_is(queue):
+def has_witness(call) -> bool:
+    try:
+        return any(member.get("witness") for member in call.api.get("/api/cluster/members")["members"])
+    except Failure:     # The user may lack the monitoring tag.
+        return False
+
+
+def where_it_is(call, queue):
     members, online = queue.get("members") or [], queue.get("online") or []
     away = [name for name in members if name not in online]
     yield f"The queue is in Raft group {queue.get('group')}, which has replicas on {', '.join(members)}."
@@ -88,7 +95,9 @@ def where_it_is(queue):
     if away:
         yield f"Replicas that are down: {', '.join(away)}."
     spare = len(online) - (len(members) // 2 + 1)
-    if queue.get("leader") and len(members) > 1:
+    if len(members) > 1 and has_witness(call):
+        yield "The witness votes in this group too. Run check_if_node_is_quorum_critical to see whether a node may fail."
+    elif queue.get("leader") and len(members) > 1:
         yield (f"The queue stays available if {spare} of its running replicas {'fails' if spare == 1 else 'fail'}." if spare > 0 else
                "If one more replica fails, the queue loses its quorum and is unavailable until a replica returns.")
 

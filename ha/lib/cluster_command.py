@@ -171,7 +171,7 @@ def start_up(options, settings):
             node.process.send(signal.SIGCONT)
             say(f"resumed {node.name}")
     cluster.wait_ready(READY_TIMEOUT, progress=say if started else None)
-    if cluster.witness or cluster.zones:
+    if (cluster.witness or cluster.zones) and sum(not node.is_witness for node in cluster.nodes) > 1:
         cluster.wait_redundant(READY_TIMEOUT)
     if cluster.with_haproxy:
         if cluster.start_haproxy():

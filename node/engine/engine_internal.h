@@ -79,6 +79,7 @@ struct engine_witness {
     struct group_witness known;
     uint64_t introduced;     /* a bit for each node whose role is known from the node itself */
     uint64_t topology_index; /* from which the roles of the others were taken */
+    bool was_alone;          /* on the meta group's leader: the groups may still have only one server */
     /* All shards use those of shard 0. */
     _Atomic uint64_t meta_contact_ms;
     _Atomic uint32_t degraded_groups;

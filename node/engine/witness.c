@@ -69,18 +69,31 @@ void engine_witness_degraded(void *engine, uint32_t group, bool degraded)
     e->groups[group].degraded = degraded;
     if (degraded && atomic_fetch_add(&shared(e)->degraded_groups, 1) == 0)
         engine_note(e, LOG_WARN,
-                    "cluster degraded group=%u action=\"messages are now confirmed with fewer copies, on the witness's "
-                    "vote; restore the missing servers; see docs/operate/witness.md\"",
+                    "cluster degraded group=%u action=\"messages are now confirmed with fewer copies; "
+                    "restore the missing servers; see docs/operate/witness.md\"",
                     group);
     if (!degraded && atomic_fetch_sub(&shared(e)->degraded_groups, 1) == 1)
         engine_note(e, LOG_INFO, "cluster degraded_ended");
+}
+
+/* After a forced recovery, or before the second server has joined, the groups have one copy without using the witness.
+ * That is reported too, until another server has its replicas. */
+static bool lacks_second_server(struct engine *e)
+{
+    struct group_status meta;
+    unsigned servers = 0;
+    group_status(e->groups[0].group, &meta);
+    for (uint32_t i = 0; i < meta.member_count; i++) servers += meta.members[i].role == GROUP_VOTER && !meta.witness[i];
+    bool is_alone = servers == 1 || (e->witness.was_alone && !broker_settled(e->broker));
+    e->witness.was_alone = is_alone && topology_witness(e->topology);
+    return e->witness.was_alone;
 }
 
 bool engine_witness_has_degraded_queues(void *engine)
 {
     struct engine *e = engine;
     CHECK(e->params.shard == 0);
-    return engine_degraded_groups_any(e) > (e->groups[0].degraded ? 1 : 0);
+    return lacks_second_server(e) || engine_degraded_groups_any(e) > (e->groups[0].degraded ? 1 : 0);
 }
 
 uint32_t engine_degraded_groups_any(struct engine *e)

@@ -29,27 +29,30 @@ bool redundancy_is_degraded_any(struct node *n)
 
 struct departure {
     uint8_t node;
-    bool leaves_one_server; /* with the witness */
+    const char *obstacle;
 };
 
 static void examine_departure(struct shard *s, void *arg)
 {
     struct departure *d = arg;
     struct redundancy r = redundancy_of(s);
-    unsigned others = 0;
+    uint64_t others = 0;
+    if (!r.witness || r.witness == d->node) return;
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
-        others += node != d->node && r.servers >> node & 1 &&
-                  member_counts(topology_member(engine_topology(s->engine), node));
-    d->leaves_one_server = r.witness && r.witness != d->node && others == 1;
+        if (node != d->node && member_counts(topology_member(engine_topology(s->engine), node)))
+            others |= r.servers & UINT64_C(1) << node;
+    if (!(others & ~r.missing_servers))
+        d->obstacle = "no other server is running to take over this server's messages; start or add one first";
+    else if (__builtin_popcountll(others) == 1 && s->settings->forbids_degraded)
+        d->obstacle = "one server would remain with the witness, but cluster.allow_degraded is false; add another "
+                      "server or remove the witness first";
 }
 
 const char *redundancy_forbids_leaving(struct node *n, uint8_t node)
 {
     struct departure d = {.node = node};
-    if (node_settings(n)->forbids_degraded) shard_call_any(node_shard(n, 0), examine_departure, &d);
-    return d.leaves_one_server ? "one server would remain with the witness, but cluster.allow_degraded is false; add "
-                                 "another server or remove the witness first"
-                               : NULL;
+    shard_call_any(node_shard(n, 0), examine_departure, &d);
+    return d.obstacle;
 }
 
 struct group *redundancy_replica(struct shard *s, uint32_t group)

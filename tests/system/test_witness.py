@@ -72,6 +72,7 @@ def test_a_stale_server_waits():
         kit.wait_for_saved_members(cluster)
         kit.terminate(backup)
         publish(master, bodies("one"))
+        kit.check("no other server" in refusal(master, "POST", "/api/cluster/members/1/leave", {}), "the last server may leave")
         kit.kill(master, witness)
         witness.start()
         backup.start()
@@ -81,6 +82,7 @@ def test_a_stale_server_waits():
         kit.terminate(backup, witness)
         kit.check_equal(run_warrend(backup, "--force-lost-majority", "confirmed messages may be lost").returncode, 0, "forcing")
         kit.start(cluster, backup)
+        wait_for_status("/api/health/checks/degraded", 503, backup)
         shutil.rmtree(master.dir / "data")
         kit.start(cluster, witness, master)
         witness_kit.wait_healthy(cluster)
@@ -112,6 +114,7 @@ def test_membership_without_degraded_mode():
         cluster.set_witness(cluster.add_node().number)
         cluster.node(2).start()
         wait_for_log(cluster.node(1), "member_add node=2")
+        kit.wait_for("the single copy is reported", lambda: witness_kit.logs_degraded(cluster.node(1)))
         kit.start(cluster, cluster.add_node())
         witness_kit.wait_healthy(cluster)
         first, witness, second = cluster.nodes
@@ -223,6 +226,7 @@ def test_damage_to_the_only_copy():
             kit.check_equal(done.returncode, 0, f"{arguments}: {done.stderr}")
             return done.stdout
 
+        kit.check("The witness votes" in ctl("explain", "queue", "q"), "explain queue ignores the witness")
         kit.terminate(second)
         cluster.wait_ready(kit.READY_TIMEOUT, [first.number])
         ctl("forget_cluster_node", second.name)

@@ -19,7 +19,7 @@ def cluster(servers=2, settings=None):
 
 def logs_degraded(node):
     """Returns whether the node's last log line about degraded mode says that it has begun."""
-    log = kit.read_log(node).rpartition("node serves_clients")[2]
+    log = kit.read_log(node).rpartition("node starts ")[2]
     return log.rfind("cluster degraded ") > log.rfind("cluster degraded_ended")
 
 
