@@ -42,15 +42,16 @@ void broker_turn(struct broker *b, uint64_t now_ms); /* posts chunks, offers wai
  * their machines, and must not change anything. */
 void broker_observe(struct broker *b, void (*observer)(struct broker *b, void *arg), void *arg);
 void broker_call_observer(struct broker *b);
-bool broker_has_work(const struct broker *b);        /* chunks or mail that another broker_turn() would move */
+bool broker_has_work(const struct broker *b); /* chunks or mail that another broker_turn() would move */
 uint64_t broker_deadline_ms(const struct broker *b);
-void broker_set_idle(struct broker *b, bool idle); /* nothing has happened for a while: deadlines are looked at once a second */
+void broker_set_idle(struct broker *b,
+                     bool idle); /* nothing has happened for a while: deadlines are looked at once a second */
 /* While this node's disk is stalled, its stream readers are served by the leaders and not by its own replicas. */
 void broker_set_disk_stalled(struct broker *b, bool stalled);
 
 /* --- what others ask; more of it is in the headers of the rooms --- */
 
-/* Asks the other nodes about each of this shard's queue groups that has no known leader. Call it once a second. */
+/* Asks the other nodes about each of this shard's groups that has no known leader. Call it once a second. */
 void broker_search_leaders(struct broker *b);
 /* Returns true if `group` is a queue group that has had time for an election, and no node reports a leader of it. */
 bool broker_group_is_led_nowhere(const struct broker *b, uint32_t group);

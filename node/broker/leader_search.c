@@ -32,7 +32,7 @@ static struct mail *search_mail(const struct broker *b, uint8_t type, uint32_t g
 
 void broker_search_leaders(struct broker *b)
 {
-    for (uint32_t group = 1; group < b->params.group_count; group++) {
+    for (uint32_t group = 0; group < b->params.group_count; group++) {
         if (shard_of_group(b, group) != b->params.shard || !is_leaderless_for(b, group, QUERY_AFTER_MS)) continue;
         if (!topology_group_is_there(b->params.topology, group)) continue;
         for (unsigned node = 1; node < BROKER_NODES_MAX; node++)
@@ -43,7 +43,7 @@ void broker_search_leaders(struct broker *b)
 
 static bool is_for_this_shard(const struct broker *b, const struct mail *m)
 {
-    return m->group && m->group < b->params.group_count && shard_of_group(b, m->group) == b->params.shard;
+    return m->group < b->params.group_count && shard_of_group(b, m->group) == b->params.shard;
 }
 
 void leader_search_query(struct broker *b, const struct mail *m)
@@ -53,7 +53,7 @@ void leader_search_query(struct broker *b, const struct mail *m)
     if (known->node == m->node) {
         /* A leader that loses its majority has no successor to announce, so this is how the others learn of it. */
         if (m->term >= known->term) leaders_set(b, m->group, 0, known->term);
-    } else if (known->node && b->leaders[0].node) {
+    } else if (m->group && known->node && b->leaders[0].node) {
         broker_send_mail(b, m->node, search_mail(b, MAIL_LEADER_REPLY, m->group));
     }
 }
