@@ -61,11 +61,13 @@ bool group_has_voter(const struct group *g, uint8_t node)
 static bool has_majority_in_touch(const struct group *g, const struct group_member *members, uint32_t count)
 {
     uint32_t voters = 0, here = 0;
+    uint64_t voting = 0;
+    for (uint32_t i = 0; i < count; i++) voting |= (uint64_t)(members[i].role == GROUP_VOTER) << (members[i].node & 63);
     for (uint32_t i = 0; i < count; i++) {
         uint8_t node = members[i].node;
         if (members[i].role != GROUP_VOTER) continue;
         voters++;
-        if (witness_is(g, node) && g->params.witness->forbids_degraded) continue;
+        if (witness_is(g, node) && degraded_is_forbidden(g, voting)) continue;
         here += node == g->params.node ||
                 (g->params.io->connected(g->params.io->self, node) && g->answered >> (node & 63) & 1);
     }

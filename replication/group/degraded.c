@@ -62,6 +62,12 @@ static uint64_t nearly_stored(const struct group *g, const struct servers *s)
     return s->majority > 1 && s->stored[s->majority - 2] < own ? s->stored[s->majority - 2] : own;
 }
 
+bool degraded_is_forbidden(const struct group *g, uint64_t voters)
+{
+    const struct group_witness *known = g->params.witness;
+    return known && known->forbids_degraded && __builtin_popcountll(voters & ~known->nodes) > 1;
+}
+
 uint64_t degraded_witness_limit(const struct group *g)
 {
     const struct group_degraded *d = &g->degraded;
@@ -102,7 +108,8 @@ static bool needs_witness(struct group *g, const struct servers *s)
  * failure. */
 static bool may_use_witness(const struct group *g, const struct servers *s)
 {
-    if (g->params.witness->forbids_degraded || !s->reaches_witness || s->connected + 1 < s->majority) return false;
+    if (degraded_is_forbidden(g, core_voters(g->core))) return false;
+    if (!s->reaches_witness || s->connected + 1 < s->majority) return false;
     return !g->params.id || g->params.io->meta_contact_ms(g->params.io->self) > g->degraded.needed_since_ms;
 }
 

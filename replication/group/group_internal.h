@@ -296,6 +296,8 @@ void witness_turn(struct group *g);
 uint64_t witness_deadline_ms(const struct group *g); /* in place of the election timer */
 
 /* degraded.c */
+/* A group with one server among its `voters` is exempt, because it could not even add a second one. */
+bool degraded_is_forbidden(const struct group *g, uint64_t voters);
 void degraded_turn(struct group *g);
 uint64_t degraded_deadline_ms(const struct group *g);
 void degraded_hear(struct group *g, const struct core_message *m); /* after the library has */

@@ -32,7 +32,8 @@ bool witness_lacks_state(const struct group *g, uint8_t node)
 bool witness_is_excluded(const struct group *g, uint8_t node)
 {
     if (!witness_is(g, node)) return false;
-    if (g->params.witness->forbids_degraded) return core_state(g->core) != CORE_LEADER || g->degraded.needed_since_ms;
+    if (degraded_is_forbidden(g, core_voters(g->core)))
+        return core_state(g->core) != CORE_LEADER || g->degraded.needed_since_ms;
     if (!g->params.id) return false;
     /* The witness belongs to the side of a network partition that has the meta group's leader. */
     uint64_t contact_ms = g->params.io->meta_contact_ms(g->params.io->self);

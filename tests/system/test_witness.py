@@ -123,6 +123,29 @@ def test_membership_without_degraded_mode():
         kit.check("allow_degraded" in refusal(first, "POST", "/api/cluster/members/3/leave", {}), "a server may leave")
 
 
+def test_a_lone_server_despite_the_setting():
+    """If a server with another setting leaves, the remaining one reports degraded mode and keeps working"""
+    with witness_kit.cluster(settings={**SMALL, "cluster.allow_degraded": "false"}) as cluster:
+        first, second, witness = cluster.nodes
+        kit.terminate(second)
+        cluster.settings["cluster.allow_degraded"] = "true"
+        kit.start(cluster, second)
+        witness_kit.wait_healthy(cluster)
+        second.change("POST", "/api/cluster/members/2/leave", timeout=kit.PATIENCE)
+        kit.wait_for("the server has left", lambda: second.process.pid() is None, 60)
+        publish(first, bodies("alone"))
+        wait_for_status("/api/health/checks/degraded", 503, first)
+
+
+def test_a_minority_of_two_is_not_ready():
+    """A follower learns that the meta group's leader has stepped down, although the two are still connected"""
+    with witness_kit.cluster(servers=4, settings={**SMALL, "cluster.allow_degraded": "false"}) as cluster:
+        kit.wait_for_preferred_leaders(cluster)
+        kit.kill(cluster.node(3), cluster.node(4))
+        kit.wait_for("the follower knows no leader", lambda: not cluster.node(2).get_json("/api/cluster/members")["leader"])
+        wait_until_unready(cluster.node(2))
+
+
 def test_zone_check_with_stalled_disks():
     """The master's zone cannot be lost while the disk of the backup or the witness hangs"""
     check = "/api/health/checks/zone-loss/az1"
