@@ -215,6 +215,8 @@ static uint64_t true_time_ms(uint64_t wall_ms)
 struct cut_time checks_time_of_cut(struct checks *c, const struct sim_site *source, uint64_t cut, uint64_t wall_ms)
 {
     struct cut_time time = {.from_ms = true_time_ms(wall_ms)};
+    /* A failover can overtake the end of a switchover. The final cut is the frozen state, and has no marker in a log. */
+    if (cut == SITE_FINAL_CUT) time.until_ms = c->run->now_ms;
     for (uint32_t group = 0; group < SIM_GROUPS; group++) {
         const struct group_log *log = &c->logs[source->id][group];
         uint64_t index = find_marker(log, cut);
