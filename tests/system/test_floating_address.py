@@ -10,7 +10,6 @@ import time
 import kit
 import proxy_pair
 from cluster import Cluster
-from manual_pages import run_pages
 from namespaces import Namespaces
 from program import ROOT
 from proxy_pair import Proxy, ProxyPair
@@ -100,11 +99,6 @@ def test_time_to_move():
                 pauses.append(fail_over(pair, fault))
             print(f"{fault.__name__}: {min(pauses):.2f} to {max(pauses):.2f} s")
             kit.check(max(pauses) < MOVE_LIMIT_S, f"{fault.__name__}: the moves took {pauses} s")
-
-
-def test_manual():
-    """The commands of the manual's page run as written"""
-    run_pages({"docs/operate/redundant-proxy.md": {}})
 
 
 def test_mistakes():

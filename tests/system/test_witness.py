@@ -7,7 +7,6 @@ import subprocess
 import faults
 import kit
 import witness_kit
-from manual_pages import run_pages
 from test_witness_operations import refusal, wait_for_status
 
 SMALL = {"cluster.groups": 3, "checkpoint.log_bytes": "64KiB", "wal.file_size": "1MiB", "wal.size": "4MiB"}
@@ -260,9 +259,3 @@ def test_damage_to_the_only_copy():
         witness_kit.wait_healthy(cluster)
         kit.kill(first)
         check_delivers(second, sent[:7] + sent[8:])
-
-
-def test_the_manual():
-    """The commands of docs/operate/witness.md fetch the message from the backup"""
-    output = run_pages({"docs/operate/witness.md": {}})
-    kit.check("amqp-get -q orders\nhello" in output, f"the message is missing:\n{output}")

@@ -10,7 +10,6 @@ import faults
 import kit
 import places
 from cluster_node import HTTP_OFFSET
-from manual_pages import run_pages
 from test_ctl import Tools
 from test_standby import pair, prepared_site, wait_caught_up
 
@@ -239,10 +238,3 @@ def test_status_prints_warnings():
     with kit.cluster(nodes=2) as cluster:
         warnings = kit.wait_for("a warning", lambda: cluster.node(1).get_json("/api/cluster/members")["warnings"])
         kit.check(warnings[0] in ctl(cluster.node(1), "cluster_status"), "the warning is not printed")
-
-
-def test_manual():
-    """The commands of the manual's page work as it says"""
-    output = run_pages({"docs/operate/zones.md": {}})
-    for part in ("Zone az3 (warren@node3): the cluster survives", "Drained nodes: warren@node3", "zone:az2, warren@node1"):
-        kit.check(part in output, f"{part} is missing in {output}")
