@@ -326,6 +326,8 @@ void plan_draw_zones(struct plan *plan, unsigned percent)
     plan->levels_behind = 0;
     /* docs/operate/witness.md: a server cannot be replaced while degraded mode is forbidden. */
     plan->forbids_degraded = !plan->faults[FAULT_WIPE] && random_percent(&random, 15);
+    /* The same page: a pair's rebuild then needs an operator if it interrupts a message that goes in pieces. */
+    if (plan->forbids_degraded && plan->nodes == 3 && plan->faults[FAULT_BIT_FLIP]) plan->bounds.piece_bytes = 0;
 }
 
 unsigned plan_zone_of(const struct plan *plan, unsigned node)
