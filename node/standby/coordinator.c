@@ -102,7 +102,9 @@ static void describe(const struct coordinator *c, struct buf *out)
         self.cut_age_ms = now_of(s) - c->cut.current_ms;
     }
     peer_encode(&self, out);
-    buf_put_le32(out, site->forked_timeline); /* Older versions ignore it. */
+    /* A failover after a divergence records no fork, but it continued the timeline of its base copy. */
+    bool has_no_record = !site->forked_timeline && !site->continues_timeline;
+    buf_put_le32(out, has_no_record ? site->base_timeline : site->forked_timeline); /* Older versions ignore it. */
 }
 
 /* `sent_ms` is when this node sent the request that `m` answers. The other site's state is at least as new as that. */

@@ -9,7 +9,6 @@ from typing import Any
 
 import kit
 from test_backup_tools import DATA, HOUR_MS, STREAM, USAGE, body_of, declare_delayed_exchange, depth, messages_of
-from test_removals import force
 from test_standby import Site, drain, pair, two_sites, wait_caught_up
 
 
@@ -138,23 +137,53 @@ def test_export_after_an_undone_restore() -> None:
         kit.check_equal(export_after_failover(a, b), [b"only here"], "the exported messages")
 
 
-def test_export_after_a_forced_group() -> None:
-    """A Raft group that is forced on an outdated replica reuses numbers too, although its site has never stopped."""
+def test_export_after_an_unreplicated_restart() -> None:
+    """One server can return with older data although its site never stops, so the export then has every message."""
     with two_sites(3, 1, **{"cluster.groups": 1}) as (a, b):
-        outdated = a.nodes[2]
         a.api.put("/queues/%2F/q", {"durable": True})
         pair(a, b)
-        kit.terminate(outdated)
-        publish_one(a, b"rolled back")
+        publish_one(a, b"on both")
+        stamp = kit.wait_for("a history stamp", lambda: a.status()["history_stamp"])
         wait_caught_up(a, b)
-        kit.terminate(b.first)
-        force(a.made, outdated, 1)
-        outdated.start()
+        kit.terminate(b.first, a.nodes[2])
+        a.nodes[2].start()
         a.wait_healthy()
-        kit.wait_for("the forced replica's state", lambda: depth(a.first, "q") == 0)
+        kit.wait_for("a new history stamp", lambda: a.status()["history_stamp"] != stamp)
         publish_one(a, b"only here")
         kit.terminate(*a.nodes)
-        kit.check_equal(export_after_failover(a, b), [b"only here"], "the exported messages")
+        kit.check_equal(export_after_failover(a, b), [b"on both", b"only here"], "the exported messages")
+
+
+def test_a_diverged_site_is_promoted_twice() -> None:
+    """A standby keeps its newer data when the other site returns to a diverged state and is promoted again."""
+    def copy_data(site, source, target):
+        kit.terminate(site.first)
+        shutil.rmtree(site.first.dir / target, ignore_errors=True)
+        shutil.copytree(site.first.dir / source, site.first.dir / target)
+        site.start()
+
+    with two_sites() as (a, b):
+        a.api.put("/queues/%2F/q", {"durable": True})
+        pair(a, b)
+        copy_data(a, "data", "copy")
+        a.wait_healthy()
+        publish_one(a, b"older")
+        wait_caught_up(a, b)
+        copy_data(a, "copy", "data")
+        kit.wait_for("the divergence", lambda: "lacks data" in (b.status()["problem"] or ""))
+        copy_data(b, "data", "copy")
+        b.wait(role="standby", has_state=True)
+        b.ctl("standby", "failover", "--yes")
+        a.wait(role="fenced")
+        a.ctl("standby", "follow", "--discard")
+        publish_one(b, b"newer")
+        wait_caught_up(b, a)
+        copy_data(b, "copy", "data")
+        b.wait(role="standby", has_state=True, peer_role="standby")
+        b.ctl("standby", "failover", "--yes")
+        kit.wait_for("the second divergence", lambda: "lacks data" in (a.status()["problem"] or ""))
+        a.ctl("standby", "failover", "--yes")
+        kit.wait_for("both messages", lambda: depth(a.first, "q") == 2)
 
 
 def test_export_and_import() -> None:
