@@ -44,8 +44,6 @@ struct placed witness_wanted_voters(const struct broker *b, uint32_t group, cons
     /* Other moves must not wait for a witness that is down. */
     if (!report_has_member(r, witness) && !b->io->connected(b->io->self, witness)) return voters;
     if (operator_has_removed_replica(b->params.topology, group)) replicas = voters.count;
-    /* A server that may not use the witness gets it only after its partner. */
-    if (b->params.forbids_degraded && !report_has_member(r, witness)) replicas = voters.count;
     /* A group that has lost all servers but one keeps the witness, and thus stays in degraded mode. A new leader of the
      * meta group does not know the wanted number at first, and changes nothing. */
     bool is_wanted = !group || voters.count > 1 || replicas > 1 || (!replicas && report_has_member(r, witness));

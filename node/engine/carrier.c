@@ -343,7 +343,7 @@ void carrier_open(struct engine *e)
         .reopen = group_io_reopen,
         .no_good_copy = group_io_no_good_copy,
         .degraded = engine_witness_degraded,
-        .has_degraded_queues = engine_witness_has_degraded_queues,
+        .lacks_copies = engine_witness_lacks_copies,
         .meta_contact_ms = engine_witness_meta_contact_ms,
         .note = io_note,
     };

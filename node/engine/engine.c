@@ -138,7 +138,6 @@ int engine_open(struct engine *e, struct err *err)
         .disconnected_timeout_ms = e->params.disconnected_timeout_ms,
         .local_users = e->params.local_users,
         .open_to_all = e->params.open_to_all,
-        .forbids_degraded = e->params.forbids_degraded,
         .pace_bytes = e->params.pace_bytes,
         .bulk_bytes = e->params.bulk_bytes,
         .bulk_memory = &e->bulk_memory,

@@ -79,7 +79,6 @@ struct engine_witness {
     struct group_witness known;
     uint64_t introduced;     /* a bit for each node whose role is known from the node itself */
     uint64_t topology_index; /* from which the roles of the others were taken */
-    bool was_alone;          /* on the meta group's leader: the groups may still have only one server */
     /* All shards use those of shard 0. */
     _Atomic uint64_t meta_contact_ms;
     _Atomic uint32_t degraded_groups;
@@ -158,9 +157,9 @@ bool stall_disk_responds(struct engine *e);
 void engine_witness_open(struct engine *e); /* Call it before the replicas are opened. */
 void engine_witness_turn(struct engine *e); /* Call it after the groups' turns. */
 void engine_witness_node_exited(struct engine *e, uint8_t node);
-uint64_t engine_witness_meta_contact_ms(void *engine);                     /* group_io.meta_contact_ms */
-bool engine_witness_has_degraded_queues(void *engine);                     /* group_io.has_degraded_queues */
-void engine_witness_degraded(void *engine, uint32_t group, bool degraded); /* group_io.degraded */
+uint64_t engine_witness_meta_contact_ms(void *engine);                            /* group_io.meta_contact_ms */
+bool engine_witness_lacks_copies(void *engine, uint32_t group, uint32_t servers); /* group_io.lacks_copies */
+void engine_witness_degraded(void *engine, uint32_t group, bool degraded);        /* group_io.degraded */
 
 /* scrub.c */
 void scrub_open(struct engine *e); /* blocks; call it when the replicas are open */

@@ -76,24 +76,20 @@ void engine_witness_degraded(void *engine, uint32_t group, bool degraded)
         engine_note(e, LOG_INFO, "cluster degraded_ended");
 }
 
-/* After a forced recovery, or before the second server has joined, the groups have one copy without using the witness.
- * That is reported too, until another server has its replicas. */
-static bool lacks_second_server(struct engine *e)
+static bool should_have_two_servers(const struct topology *t, uint32_t group)
 {
-    struct group_status meta;
-    unsigned servers = 0;
-    group_status(e->groups[0].group, &meta);
-    for (uint32_t i = 0; i < meta.member_count; i++) servers += meta.members[i].role == GROUP_VOTER && !meta.witness[i];
-    bool is_alone = servers == 1 || (e->witness.was_alone && !broker_settled(e->broker));
-    e->witness.was_alone = is_alone && topology_witness(e->topology);
-    return e->witness.was_alone;
+    const struct placement_order *order = topology_order(t, group);
+    return topology_placed(t, group)->count > 1 ||
+           (topology_group_is_usual(t, group) && !order->count && !order->without);
 }
 
-bool engine_witness_has_degraded_queues(void *engine)
+bool engine_witness_lacks_copies(void *engine, uint32_t group, uint32_t servers)
 {
     struct engine *e = engine;
-    CHECK(e->params.shard == 0);
-    return lacks_second_server(e) || engine_degraded_groups_any(e) > (e->groups[0].degraded ? 1 : 0);
+    /* After a forced recovery, or before the second server has joined, a group has one copy without using the witness. */
+    if (servers == 1 && topology_witness(e->topology) && should_have_two_servers(e->topology, group)) return true;
+    /* The meta group tells the nodes that have no replica of a degraded group, such as a new server. */
+    return !group && engine_degraded_groups_any(e) > (e->groups[0].degraded ? 1 : 0);
 }
 
 uint32_t engine_degraded_groups_any(struct engine *e)

@@ -57,7 +57,6 @@ struct broker_params {
     uint64_t disconnected_timeout_ms; /* its consumers go earlier, of queues without a time of their own; 0: no */
     uint64_t question_timeout_ms;     /* a question without an answer for so long gets 541 */
     const char *const *local_users;   /* they may log in from loopback addresses only; ends with NULL; NULL: none */
-    bool forbids_degraded;            /* as in engine_params */
     bool open_to_all;                 /* no users: for the simulator */
     const struct membership_params *membership;
     uint64_t pace_bytes; /* on their way to a node without an answer (node/port/pace.h); 0: as many as usual */

@@ -41,7 +41,7 @@ static void examine_departure(struct shard *s, void *arg)
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
         if (node != d->node && member_counts(topology_member(engine_topology(s->engine), node)))
             others |= r.servers & UINT64_C(1) << node;
-    if (!(others & ~r.missing_servers))
+    if (others && !(others & ~r.missing_servers))
         d->obstacle = "no other server is running to take over this server's messages; start or add one first";
     else if (__builtin_popcountll(others) == 1 && s->settings->forbids_degraded)
         d->obstacle = "one server would remain with the witness, but cluster.allow_degraded is false; add another "

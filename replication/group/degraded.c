@@ -149,8 +149,8 @@ void degraded_turn(struct group *g)
     }
     if (d->uses_witness) {
         if (nearly_stored(g, &s) > d->released_index) d->released_index = nearly_stored(g, &s);
-    } else if (!g->params.id && g->params.io->has_degraded_queues(g->params.io->self)) {
-        report(g, true); /* This tells the nodes that have no replica of those groups, such as a new server. */
+    } else if (g->params.io->lacks_copies(g->params.io->self, g->params.id, s.count)) {
+        report(g, true);
     } else if (!is_needed && g->leading && g->commit >= d->released_index && fully_stored(&s) >= g->commit) {
         report(g, false);
     }

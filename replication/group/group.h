@@ -126,7 +126,8 @@ struct group_io {
     /* The next three are called only in a cluster with a witness. degraded() reports a change of group_status.degraded,
      * before any entry is committed with the witness's help. */
     void (*degraded)(void *self, uint32_t group, bool degraded);
-    bool (*has_degraded_queues)(void *self); /* Any of this node's queue groups is. Only the meta group asks. */
+    /* Returns true if a group with so many voting servers must be reported although it does not use the witness. */
+    bool (*lacks_copies)(void *self, uint32_t group, uint32_t servers);
     /* Returns group_leader_contact_ms() of this node's replica of the meta group. */
     uint64_t (*meta_contact_ms)(void *self);
     /* WARN/INFO lines: one event per line, "room event key=value". */

@@ -6,10 +6,16 @@
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/swarm.h"
 
+static bool may_have_one_replica(const struct swarm *s)
+{
+    return s->plan.uses[USE_REPLICA_COUNTS] || s->plan.faults[FAULT_REPLICA_MOVE];
+}
+
+/* A group that grows from one replica is reported even if degraded mode is forbidden. */
 void witness_note_line(struct swarm *s, struct sim_node *n, const char *line)
 {
     if (strstr(line, "cluster degraded")) n->logs_degraded = !strstr(line, "degraded_ended");
-    if (n->logs_degraded && (!s->plan.witness || s->plan.forbids_degraded))
+    if (n->logs_degraded && (!s->plan.witness || (s->plan.forbids_degraded && !may_have_one_replica(s))))
         world_fail(s->w, "node %u is in degraded mode, which this cluster must not use", n->id);
     if (n->witness && strstr(line, "group leads ")) world_fail(s->w, "the witness logs: %s", line);
 }
@@ -55,8 +61,7 @@ static unsigned promised_disks(const struct swarm *s, const struct group *g)
     unsigned voters = 0, newest = (unsigned)__builtin_popcountll(core_voters(g->core));
     for (uint32_t i = 0; i < g->member_count; i++) voters += g->members[i].role == GROUP_VOTER;
     unsigned majority = (voters < newest ? voters : newest) / 2 + 1;
-    bool may_have_one_replica = s->plan.uses[USE_REPLICA_COUNTS] || s->plan.faults[FAULT_REPLICA_MOVE];
-    return majority > 1 || may_have_one_replica ? majority : 2;
+    return majority > 1 || may_have_one_replica(s) ? majority : 2;
 }
 
 void swarm_check_copies(struct swarm *s, const struct sim_group *g, const struct entry *e, bool confirms)

@@ -18,9 +18,9 @@ static void on_degraded(void *self, uint32_t group, bool degraded)
     entries_at_report = ((struct bench *)self)->heard[WITNESS].entries;
 }
 
-static bool has_degraded_queues(void *self)
+static bool lacks_copies(void *self, uint32_t group, uint32_t servers)
 {
-    (void)self;
+    (void)self, (void)group, (void)servers;
     return false;
 }
 
@@ -33,7 +33,7 @@ static int set_up_with_witness(void **state)
     b->params.witness = &known;
     b->io.connected = connected;
     b->io.degraded = on_degraded;
-    b->io.has_degraded_queues = has_degraded_queues;
+    b->io.lacks_copies = lacks_copies;
     return 0;
 }
 
