@@ -229,6 +229,25 @@ def test_a_witness_joins_two_servers():
             kit.check(refused.returncode and "cannot change its role" in refused.stdout + refused.stderr, f"another role: {refused}")
 
 
+def test_a_restart_while_the_second_server_copies():
+    """Degraded mode is still reported if the first server restarts before the second has the messages"""
+    slow = {"cluster.groups": 3, "shards": 1, "cluster.transfer_rate": "200KiB", "cluster.allow_degraded": "false"}
+    with kit.cluster(nodes=1, settings={**SMALL, **slow}) as cluster:
+        first = cluster.node(1)
+        for queue in "abc":
+            publish(first, bodies(queue, 100, 100_000), queue)
+        cluster.set_witness(cluster.add_node().number)
+        kit.start(cluster, cluster.node(2))
+        kit.start(cluster, cluster.add_node())
+        kit.wait_for("all nodes have joined", lambda: [m["state"] for m in cluster.members()["members"]] == ["member"] * 3)
+        kit.kill(first)
+        kit.start(cluster, first)
+        for queue in "abc":
+            publish(first, bodies("after", 1), queue)
+        kit.check(not cluster.members()["settled"], "the copy ended before the check")
+        kit.check(witness_kit.logs_degraded(first), "messages were confirmed on one disk without a report")
+
+
 def test_damage_to_the_only_copy():
     """The manual's procedure ends degraded mode when a damaged message keeps the other server from catching up"""
     with witness_kit.cluster(settings=SMALL) as cluster:
