@@ -71,7 +71,7 @@ enum sim_trap { TRAP_NONE, TRAP_LOST_ANSWERS, TRAP_OLD_DISK, TRAP_OLD_TERM };
 struct sim_options {
     uint64_t seed;
     uint64_t run_ms;        /* of faults; then everything heals */
-    uint64_t settle_ms;     /* patience afterwards */
+    uint64_t settle_ms;     /* time allowed for recovery */
     bool swarm;             /* the seed draws features and faults (swarm/); the options up to `trap` are not used */
     bool calm;              /* no faults at all */
     bool membership;        /* replicas come and go, too */
