@@ -53,6 +53,7 @@ void amqp10_parted(struct session *session, uint16_t channel)
 /* A client that has settled its messages itself takes an orderly close as the sign that they have arrived. */
 enum amqp10_progress amqp10_on_close(struct amqp10_connection *c)
 {
+    c->client_closed = true;
     LIST_FOR(&c->turns, turn)
         if (confirms_outstanding(&amqp10_session_at(turn)->publisher.confirms)) return AMQP10_BLOCKED;
     leave(c, NO_FAULT, 0);

@@ -1,5 +1,5 @@
 /* Transfers to the client. A message leaves frame by frame, as the client's window and the socket allow. A message on
- * a settled link is acknowledged to its queue only when its last frame has been handed to the socket. */
+ * a settled link is acknowledged to its queue only when its last frame is in the connection's output. */
 #include "node/amqp10_session/internal.h"
 #include "node/protocol/amqp10_delivery.h"
 

@@ -280,7 +280,7 @@ bool amqp10_transaction_hold_message(struct amqp10_transaction *t, const struct 
 /* Holds the encoded `outcome` of a delivery until the commit. */
 void amqp10_transaction_hold_outcome(struct amqp10_transaction *t, struct amqp10_unsettled *u, struct slice outcome,
                                      bool removes);
-/* Makes the commit of the transaction with this number fail, if there is one. */
+/* Makes the commit of the transaction with this number fail, if any session of the connection has one. */
 void amqp10_transaction_doom(struct amqp10_session *s, uint64_t number, const char *reason);
 /* Takes the outcome of a publish of the commit. */
 void amqp10_transaction_confirm(struct amqp10_transaction *t, bool stored);

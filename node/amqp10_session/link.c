@@ -32,6 +32,8 @@ static void release(struct amqp10_link *link)
         amqp10_link_drop_waiting(link);
         amqp10_link_release_unsettled(link);
     }
+    if (link->arrival.transactional)
+        amqp10_transaction_doom(s, link->arrival.transaction, "a link was detached in the middle of a message");
     amqp10_arrival_clear(link);
     amqp10_reader_close(link);
     if (link->consumer) map_u64_remove(&s->consumers, link->consumer);

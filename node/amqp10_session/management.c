@@ -232,6 +232,9 @@ enum amqp10_progress amqp10_on_request(struct amqp10_link *link, struct slice pa
 {
     struct amqp10_call call = {
         .connection = link->session->connection, .link = link, .responses = find_responses(link)};
+    if (link->arrival.transactional) /* A rollback could not undo a purge or a delete. */
+        return amqp10_arrival_reject(
+            link, FAULT(CONDITION_NOT_IMPLEMENTED, "a management request cannot be part of a transaction"));
     if (!call.responses)
         return amqp10_link_detach(
             link, FAULT(CONDITION_PRECONDITION_FAILED, "no receiver of the same name is attached to /management"));

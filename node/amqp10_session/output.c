@@ -10,7 +10,7 @@ enum { ERROR_OVERHEAD = 160 /* bytes of a frame with an error, without its descr
 bool amqp10_wants_deliveries(const struct session *session)
 {
     const struct amqp10_connection *c = amqp10_connection_of(session);
-    return c->output.size < c->principal.settings->output_high_water;
+    return !c->client_closed && c->output.size < c->principal.settings->output_high_water;
 }
 
 void amqp10_emit(struct amqp10_connection *c, size_t start)

@@ -55,8 +55,7 @@ static void hold(struct amqp10_link *link, const struct amqp10_address *to, bool
     if (!t) {
         amqp10_arrival_reject(link, FAULT("amqp:transaction:unknown-id", "the session has no such transaction"));
     } else if (!is_routed && !to->is_jms_topic) {
-        if (!to->exchange.size)
-            amqp10_transaction_doom(s, link->arrival.transaction, "a message's queue does not exist");
+        amqp10_transaction_doom(s, link->arrival.transaction, "a message has no queue");
         amqp10_arrival_settle(link, &(struct amqp10_state){.code = AMQP10_RELEASED});
     } else if (amqp10_transaction_hold_message(t, to, payload)) {
         amqp10_arrival_settle(link, &(struct amqp10_state){.code = AMQP10_ACCEPTED});

@@ -172,6 +172,8 @@ enum amqp10_progress amqp10_on_disposition(struct amqp10_session *s, const struc
         d.is_transactional = true;
         d.transaction = map_u64_get(&s->transactions, amqp10_transaction_number(state.txn_id));
         d.encoded = state.outcome;
+        if (!d.transaction)
+            amqp10_transaction_doom(s, amqp10_transaction_number(state.txn_id), "another session has used it");
     }
     const char *error = read_outcome(d.encoded, &d.outcome);
     d.is_terminal = d.outcome.state.code >= AMQP10_ACCEPTED;

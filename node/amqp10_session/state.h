@@ -159,6 +159,7 @@ struct amqp10_connection {
     uint8_t phase;               /* enum amqp10_phase */
     bool stalled;                /* amqp10_resume() has work left. */
     bool entered, counted;       /* In its vhost; in `settings->connections`. */
+    bool client_closed;          /* It has sent close, and would discard further deliveries. */
     bool alarm, blocked_by_alarm;
     size_t alarm_bytes;
     struct buf mechanism, container, client_properties;

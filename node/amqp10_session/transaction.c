@@ -33,8 +33,10 @@ static void doom(struct amqp10_transaction *t, const char *reason)
 
 void amqp10_transaction_doom(struct amqp10_session *s, uint64_t number, const char *reason)
 {
-    struct amqp10_transaction *t = map_u64_get(&s->transactions, number);
-    if (t) doom(t, reason);
+    LIST_FOR(&s->connection->turns, turn) {
+        struct amqp10_transaction *t = map_u64_get(&amqp10_session_at(turn)->transactions, number);
+        if (t) doom(t, reason);
+    }
 }
 
 /* --- Holding --- */
@@ -114,6 +116,17 @@ void amqp10_transaction_confirm(struct amqp10_transaction *t, bool stored)
     t->unconfirmed--;
     t->may_have_stored |= stored;
     if (!stored) doom(t, "a queue refused a message because it is full, paused or deleted");
+}
+
+/* Part 4.4.1 of the standard: a transaction cannot commit while one of its messages has only partly arrived. */
+static void check_arrivals(struct amqp10_transaction *t)
+{
+    LIST_FOR(&t->controller->session->connection->turns, turn) {
+        const struct amqp10_link *link;
+        uint64_t handle;
+        for (size_t at = 0; (link = map_u64_next(&amqp10_session_at(turn)->links, &at, &handle));)
+            if (link->arrival.transaction == t->number) doom(t, "a message is incomplete");
+    }
 }
 
 /* Checks the message at the cursor, and with `publishes` sends it. Never refuses, but dooms the transaction. */
@@ -201,6 +214,7 @@ static enum amqp10_progress discharge(struct amqp10_link *link, const struct amq
     struct amqp10_transaction *t = map_u64_get(&s->transactions, amqp10_transaction_number(request->txn_id));
     if (!t)
         return amqp10_arrival_reject(link, FAULT("amqp:transaction:unknown-id", "the session has no such transaction"));
+    if (step == CHECK_MESSAGES) check_arrivals(t);
     if (!request->fail) return step == AWAIT_CONFIRMS ? conclude(link, t) : take_messages(t, step == PUBLISH_MESSAGES);
     finish(t, false);
     amqp10_arrival_settle(link, &(struct amqp10_state){.code = AMQP10_ACCEPTED});

@@ -8,6 +8,7 @@
 #define SAY(f, ...) amqp10_frame_put(&(f)->h.input, 0, &(struct amqp10_performative){__VA_ARGS__})
 #define BYTES(text) slice_of(text, sizeof(text) - 1)
 #define MESSAGE BYTES("\0\x53\x75\xa0\1m")
+#define COMMIT BYTES("\0\x53\x77\0\x53\x32\xc0\x0b\1\xa0\x08\0\0\0\0\0\0\0\1")
 #define IN_TRANSACTION "\0\x53\x34\xc0\x0f\2\xa0\x08\0\0\0\0\0\0\0\1\0\x53\x24\x45"
 
 static void describe(struct buf *text, const struct amqp10_performative *p)
@@ -46,15 +47,20 @@ static bool broker_got(struct fixture *f, const char *text)
     return memmem(f->h.log.data, f->h.log.size, text, strlen(text)) != NULL;
 }
 
-static void attach(struct fixture *f, uint32_t handle, uint8_t code, uint8_t settle_mode)
+static void attach_to(struct fixture *f, uint32_t handle, uint8_t code, uint8_t settle_mode, const char *address)
 {
     struct buf node = {0};
     struct amqp10_attach a = {slice_str("link"), handle, code == AMQP10_SOURCE, settle_mode};
-    amqp10_terminus_put(&node, &(struct amqp10_terminus){code, slice_str("/queues/q")});
+    amqp10_terminus_put(&node, &(struct amqp10_terminus){code, slice_str(address)});
     *(a.is_receiver ? &a.source : &a.target) = buf_slice(&node);
     SAY(f, AMQP10_ATTACH, .attach = a);
     buf_close(&node);
     expect_frames(f, 0, a.is_receiver ? "attach" : "attach, flow credit=4");
+}
+
+static void attach(struct fixture *f, uint32_t handle, uint8_t code, uint8_t settle_mode)
+{
+    attach_to(f, handle, code, settle_mode, "/queues/q");
 }
 
 static void transfer(struct fixture *f, struct amqp10_transfer t, struct slice payload)
@@ -186,20 +192,26 @@ static void a_client_that_does_not_read_is_not_read_either(void **state)
     assert_in_range(session_output(f->h.session)->size, 5 << 20, (5 << 20) + 2048);
 }
 
-static void commit_an_ack_and_a_publish(struct fixture *f)
+/* Handle 1 publishes to `target`, and handle 2 is the controller. */
+static void accept_in_a_transaction(struct fixture *f, const char *target)
 {
     attach(f, 0, AMQP10_SOURCE, AMQP10_SEND_UNSETTLED);
-    attach(f, 1, AMQP10_TARGET, AMQP10_SEND_MIXED);
+    attach_to(f, 1, AMQP10_TARGET, AMQP10_SEND_MIXED, target);
     attach(f, 2, AMQP10_COORDINATOR, AMQP10_SEND_MIXED);
     grant(f, 100, 1);
     harness_deliver(&f->h, 1, 1, 1, "body");
     transfer(f, (struct amqp10_transfer){2, amqp10_some(0)}, BYTES("\0\x53\x77\0\x53\x31\x45"));
     SAY(f, AMQP10_DISPOSITION, .disposition = {true, 0, .settled = true, .state = BYTES(IN_TRANSACTION)});
+    expect_frames(f, 0, "transfer, disposition 0 0x33");
+}
+
+static void commit_an_ack_and_a_publish(struct fixture *f)
+{
+    accept_in_a_transaction(f, "/queues/q");
     transfer(f, (struct amqp10_transfer){1, amqp10_some(1), .state = BYTES(IN_TRANSACTION)}, MESSAGE);
-    expect_frames(f, 0, "transfer, disposition 0 0x33, disposition 1 0x34");
+    expect_frames(f, 0, "disposition 1 0x34");
     assert_false(broker_got(f, "publish"));
-    transfer(f, (struct amqp10_transfer){2, amqp10_some(2)},
-             BYTES("\0\x53\x77\0\x53\x32\xc0\x0b\1\xa0\x08\0\0\0\0\0\0\0\1"));
+    transfer(f, (struct amqp10_transfer){2, amqp10_some(2)}, COMMIT);
     expect_frames(f, 0, "");
     assert_true(broker_got(f, "publish") && !broker_got(f, "settle"));
 }
@@ -220,6 +232,81 @@ static void a_refused_message_rolls_the_commit_back(void **state)
     session_confirm(f->h.session, 1, 1, false);
     expect_frames(f, 0, "disposition 2 0x25, flow credit=4");
     assert_true(broker_got(f, "1..1 fail") && !broker_got(f, "1..1 ack"));
+}
+
+static void expect_rollback(struct fixture *f)
+{
+    fixture_turn(f, 0);
+    buf_clear(&f->output);
+    transfer(f, (struct amqp10_transfer){2, amqp10_some(2)}, COMMIT);
+    expect_frames(f, 0, "disposition 2 0x25, flow credit=4");
+    assert_true(broker_got(f, "1..1 fail") && !broker_got(f, "1..1 ack"));
+}
+
+static void an_unroutable_message_rolls_the_commit_back(void **state)
+{
+    accept_in_a_transaction(*state, "/exchanges/amq.direct/nobody");
+    transfer(*state, (struct amqp10_transfer){1, amqp10_some(1), .state = BYTES(IN_TRANSACTION)}, MESSAGE);
+    expect_rollback(*state);
+}
+
+static void begin_a_message_in_a_transaction(struct fixture *f)
+{
+    accept_in_a_transaction(f, "/queues/q");
+    transfer(f, (struct amqp10_transfer){1, amqp10_some(1), .more = true, .state = BYTES(IN_TRANSACTION)}, MESSAGE);
+}
+
+static void an_incomplete_message_rolls_the_commit_back(void **state)
+{
+    begin_a_message_in_a_transaction(*state);
+    expect_rollback(*state);
+}
+
+static void a_detach_within_a_message_rolls_the_commit_back(void **state)
+{
+    struct fixture *f = *state;
+    begin_a_message_in_a_transaction(f);
+    SAY(f, AMQP10_DETACH, .detach.handle = 1);
+    expect_rollback(f);
+}
+
+static void a_message_on_another_session_rolls_the_commit_back(void **state)
+{
+    struct fixture *f = *state;
+    struct amqp10_attach a = {slice_str("other"), .target = BYTES("\0\x53\x29\xc0\x0c\1\xa1\x09/queues/q")};
+    struct amqp10_transfer t = {0, amqp10_some(0), .state = BYTES(IN_TRANSACTION)};
+    accept_in_a_transaction(f, "/queues/q");
+    amqp10_frame_put(&f->h.input, 1, &(struct amqp10_performative){AMQP10_BEGIN});
+    amqp10_frame_put(&f->h.input, 1, &(struct amqp10_performative){AMQP10_ATTACH, .attach = a});
+    amqp10_frame_put_transfer(&f->h.input, 1, &t, MESSAGE, 1024);
+    expect_rollback(f);
+}
+
+static void a_management_request_in_a_transaction_is_rejected(void **state)
+{
+    struct fixture *f = *state;
+    accept_in_a_transaction(f, "/management");
+    SAY(f, AMQP10_ATTACH,
+        .attach = {slice_str("link"), 3, true, .source = BYTES("\0\x53\x28\xc0\x0e\1\xa1\x0b/management")});
+    transfer(f, (struct amqp10_transfer){1, amqp10_some(1), .state = BYTES(IN_TRANSACTION)},
+             BYTES("\0\x53\x73\xc0\x1f\4\x43\x40\xa1\x12/queues/q/messages\xa1\6DELETE"));
+    expect_rollback(f);
+    assert_false(broker_got(f, "purge"));
+}
+
+static void nothing_is_delivered_while_a_close_waits_for_confirms(void **state)
+{
+    struct fixture *f = *state;
+    attach(f, 0, AMQP10_SOURCE, AMQP10_SEND_SETTLED);
+    attach(f, 1, AMQP10_TARGET, AMQP10_SEND_MIXED);
+    grant(f, 100, 1);
+    transfer(f, (struct amqp10_transfer){1, amqp10_some(0), .settled = true}, MESSAGE);
+    SAY(f, AMQP10_CLOSE);
+    expect_frames(f, 0, "");
+    harness_deliver(&f->h, 1, 1, 1, "body");
+    session_confirm(f->h.session, 1, 1, true);
+    expect_frames(f, 0, "close ");
+    assert_false(broker_got(f, "1..1 ack"));
 }
 
 static void a_management_request_may_begin_with_a_null_body(void **state)
@@ -270,6 +357,12 @@ int main(void)
         TEST(a_client_that_does_not_read_is_not_read_either),
         TEST(a_commit_acknowledges_after_its_messages_are_stored),
         TEST(a_refused_message_rolls_the_commit_back),
+        TEST(an_unroutable_message_rolls_the_commit_back),
+        TEST(an_incomplete_message_rolls_the_commit_back),
+        TEST(a_detach_within_a_message_rolls_the_commit_back),
+        TEST(a_message_on_another_session_rolls_the_commit_back),
+        TEST(a_management_request_in_a_transaction_is_rejected),
+        TEST(nothing_is_delivered_while_a_close_waits_for_confirms),
         TEST(a_management_request_may_begin_with_a_null_body),
         TEST(heartbeats_go_out_and_silence_ends_the_connection),
         TEST(errors_end_the_session_or_the_connection),
