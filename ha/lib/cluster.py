@@ -54,6 +54,8 @@ class Cluster:
         self.streams = state.get("streams")     # whether the stream ports are served; None: not decided yet
         self.stomp_port = state.get("stomp_port")               # HAProxy's; None: STOMP is not served
         self.web_amqp_port = state.get("web_amqp_port")         # the same for AMQP 1.0 over WebSocket
+        self.mqtt_port = state.get("mqtt_port")                 # the same for MQTT
+        self.web_mqtt_port = state.get("web_mqtt_port")         # the same for MQTT over WebSocket
         self.founders = state.get("founders", len(self.hosts))  # the others joined later
         self.gone = state.get("gone", [])                       # numbers that left; they are not used again
         self.witness = state.get("witness")                     # the number of the witness, or None
@@ -149,6 +151,30 @@ class Cluster:
         if self.with_haproxy:
             return [f"ws://127.0.0.1:{self.web_amqp_port}/ws"]
         return [f"ws://{node.host}:{node.web_amqp_port}/ws" for node in self.servers]
+
+    # --- MQTT ---
+
+    def serve_mqtt(self, port: int) -> None:
+        """Makes HAProxy serve MQTT on `port`, and each node on `port` plus its number, from their next start."""
+        self._remember(mqtt_port=port)
+
+    def mqtt_addresses(self, direct: bool = False) -> list[tuple[str, int]]:
+        """Where MQTT clients connect."""
+        if not self.mqtt_port:
+            raise Problem("this cluster does not serve MQTT; stop it, and start it with ha/cluster up --mqtt")
+        if self.with_haproxy and not direct:
+            return [("127.0.0.1", self.mqtt_port)]
+        return [(node.host, node.mqtt_port) for node in self.servers]
+
+    def serve_web_mqtt(self, port: int) -> None:
+        """Makes HAProxy serve MQTT over WebSocket on `port`, and each node on `port` plus its number, from their next start."""
+        self._remember(web_mqtt_port=port)
+
+    def web_mqtt_urls(self) -> list[str]:
+        """Where WebSocket clients of MQTT connect."""
+        if self.with_haproxy:
+            return [f"ws://127.0.0.1:{self.web_mqtt_port}/ws"]
+        return [f"ws://{node.host}:{node.web_mqtt_port}/ws" for node in self.servers]
 
     # --- members that come and go ---
 
@@ -254,12 +280,13 @@ class Cluster:
         """Says which port is taken before a node has to die of it."""
         wanted = [(node.host, port, node.name) for node in self.nodes
                   if node.process.pid() is None and not node.netns
-                  for port in (node.amqp_port, node.http_port, node.link_port, node.stream_port, node.stomp_port, node.web_amqp_port)
+                  for port in (node.amqp_port, node.http_port, node.link_port, node.stream_port, node.stomp_port, node.web_amqp_port,
+                               node.mqtt_port, node.web_mqtt_port)
                   if port]
         if self.with_haproxy and self.haproxy.pid() is None:
             wanted += [("127.0.0.1", port, "HAProxy")
                        for port in (self.base_port, self.base_port + HTTP_OFFSET, self.haproxy_stream_port(), self.stomp_port,
-                                    self.web_amqp_port) if port]
+                                    self.web_amqp_port, self.mqtt_port, self.web_mqtt_port) if port]
         for host, port, who in wanted:
             with socket.socket() as probe:
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -300,11 +327,10 @@ class Cluster:
         if self.haproxy_stream_port():
             argv += ["--listen-stream", f"127.0.0.1:{self.haproxy_stream_port()}"]
             argv += [word for node in self.servers for word in ("--stream-port", str(node.stream_port))]
-        if self.stomp_port:
-            argv += [f"--listen-stomp=127.0.0.1:{self.stomp_port}", *(f"--stomp-port={node.stomp_port}" for node in self.servers)]
-        if self.web_amqp_port:
-            argv += [f"--listen-web-amqp=127.0.0.1:{self.web_amqp_port}"]
-            argv += [f"--web-amqp-port={node.web_amqp_port}" for node in self.servers]
+        for name, port in (("stomp", self.stomp_port), ("web-amqp", self.web_amqp_port), ("mqtt", self.mqtt_port),
+                           ("web-mqtt", self.web_mqtt_port)):
+            if port:
+                argv += [f"--listen-{name}=127.0.0.1:{port}", *(f"--{name}-port={port + node.number}" for node in self.servers)]
         return run_haproxy(self.haproxy, self.dir / "haproxy.cfg", argv)
 
     def wait_haproxy(self, timeout):

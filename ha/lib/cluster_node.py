@@ -51,6 +51,16 @@ class Node:
         """The WebSocket port for AMQP 1.0, or None if the cluster does not serve it."""
         return self.cluster.web_amqp_port and self.cluster.web_amqp_port + self.number
 
+    @property
+    def mqtt_port(self) -> int | None:
+        """The MQTT port, or None if the cluster does not serve MQTT."""
+        return self.cluster.mqtt_port and self.cluster.mqtt_port + self.number
+
+    @property
+    def web_mqtt_port(self) -> int | None:
+        """The WebSocket port for MQTT, or None if the cluster does not serve it."""
+        return self.cluster.web_mqtt_port and self.cluster.web_mqtt_port + self.number
+
     def expand(self, value):
         """{node} in a setting is the node's number, and {host} and {stream_port} are its default stream address.
         {standby_port} is its port for the other site of a pair."""
@@ -88,6 +98,12 @@ class Node:
             lines += ["stomp.enabled = true", f"stomp.listeners.tcp.default = {self.host}:{self.stomp_port}"]
         if self.web_amqp_port:
             lines += [f"web_amqp.tcp.ip = {self.host}", f"web_amqp.tcp.port = {self.web_amqp_port}"]
+        if self.mqtt_port or self.web_mqtt_port:
+            lines.append("mqtt.enabled = true")
+        if self.mqtt_port:
+            lines.append(f"mqtt.listeners.tcp.default = {self.host}:{self.mqtt_port}")
+        if self.web_mqtt_port:
+            lines += [f"web_mqtt.tcp.ip = {self.host}", f"web_mqtt.tcp.port = {self.web_mqtt_port}"]
         derived = {"node.zone": self.zone, "cluster.preferred_leaders": self.cluster.preferred_leaders()}
         lines += [f"{key} = {value}" for key, value in derived.items() if value and key not in self.cluster.settings]
         founders = self.cluster.all_nodes[:self.cluster.founders]
