@@ -20,6 +20,9 @@
 /* With this argument too, the offset is that of the last batch. The reply confirms that with a message count of 1. */
 #define AMQP_LINK_LAST_BATCH "x-warren-last-batch"
 #define AMQP_LINK_STREAM_REPLY "amq.stream-end."
+/* Over AMQP 1.0, the attach frame of a stream has the same text in this property, with the offset of the link's first
+ * message in place of the stream's next offset. */
+#define AMQP_LINK_STREAM_PROPERTY "warren:stream"
 enum { AMQP_LINK_STREAM_DIGITS = 16 /* of each number */ };
 
 /* The largest frame that a broker takes from a link. It leaves room for the headers that were added to a message since

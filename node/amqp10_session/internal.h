@@ -53,6 +53,11 @@ static inline bool amqp10_link_is_incoming(const struct amqp10_link *link)
     return link->kind < AMQP10_CONSUMER;
 }
 
+static inline bool amqp10_link_is_subscription(const struct amqp10_link *link)
+{
+    return link->subscription.is_durable || link->subscription.is_shared;
+}
+
 /* Returns true if messages may pass over the link. */
 static inline bool amqp10_link_is_open(const struct amqp10_link *link)
 {
@@ -133,6 +138,8 @@ void amqp10_finish_leaving(struct amqp10_connection *c);
 /* --- session.c --- */
 
 enum amqp10_progress amqp10_on_begin(struct amqp10_connection *c, const struct amqp10_frame *f);
+/* Returns the ID of the Warren shovel that has opened the connection, or 0 for any other client. */
+uint64_t amqp10_shovel_id(const struct amqp10_connection *c);
 /* Handles any frame on the channel of a session. */
 enum amqp10_progress amqp10_on_session_frame(struct amqp10_session *s, const struct amqp10_frame *f);
 /* Closes the incoming window during an alarm, and otherwise opens it again when half of it is used. */
@@ -160,6 +167,13 @@ void amqp10_queues_deleted(struct session *session);
 /* --- attach.c --- */
 
 enum amqp10_progress amqp10_on_attach(struct amqp10_session *s, const struct amqp10_attach *attach);
+
+/* --- terminus.c --- */
+
+/* Appends the terminus that `link` really has, where the client has asked for `wanted`. */
+void amqp10_terminus_put_answer(struct buf *out, const struct amqp10_link *link, const struct amqp10_terminus *wanted);
+/* Returns the kind of JMS filter that `source` has, in the plural, or NULL. */
+const char *amqp10_terminus_find_jms_filter(const struct amqp10_terminus *source);
 
 /* --- transfer.c --- */
 
@@ -260,6 +274,8 @@ void amqp10_reader_begin(struct amqp10_reader *r, const struct backend_reply *re
 void amqp10_reader_put_filters(struct buf *out, struct slice filters);
 /* Records where the stream ended when the client asked for a drain or an echo. */
 void amqp10_reader_set_end(struct amqp10_reader *r, uint64_t end);
+/* Appends the link properties that tell a shovel which stream it reads, from the backend's `reply` to stream_end. */
+void amqp10_reader_put_identity(struct buf *out, const struct amqp10_reader *r, const struct backend_reply *reply);
 /* Returns the offset of the next message. */
 uint64_t amqp10_reader_offset(const struct amqp10_reader *r);
 /* Frees `link->reader`, if there is one. */

@@ -1,5 +1,5 @@
 /* The end of a link. The client gets its detach frame after the link's publishes have their outcomes, its unsettled
- * deliveries are on their way back to the queue, and its dynamic queue is deleted. */
+ * deliveries are on their way back to the queue, and its dynamic queue or its closed subscription is deleted. */
 #include "node/amqp10_session/internal.h"
 
 enum { STOP_CONSUMER, DELETE_QUEUE, FINISH };
@@ -17,6 +17,9 @@ enum amqp10_progress amqp10_link_detach(struct amqp10_link *link, struct amqp10_
 
 void amqp10_on_detach(struct amqp10_link *link, const struct amqp10_detach *detach)
 {
+    /* A client that only answers our detach, or reports an error, does not mean to give up its messages. */
+    link->subscription.unsubscribes =
+        link->subscription.is_durable && link->state == AMQP10_ATTACHED && detach->closed && !detach->error.size;
     link->client_detached = true;
     link->closed = detach->closed;
     if (link->state == AMQP10_DETACHED) amqp10_link_destroy(link);
@@ -68,17 +71,27 @@ static enum amqp10_progress stop_consumer(struct amqp10_link *link)
         amqp10_expect_reply(s, amqp10_name_slice(&link->queue_name));
         c->backend->detach(c->backend->self, s->channel, link->group, link->consumer);
     }
-    return amqp10_go_to(c, link->owns_queue ? DELETE_QUEUE : FINISH);
+    return amqp10_go_to(c, link->owns_queue || link->subscription.unsubscribes ? DELETE_QUEUE : FINISH);
 }
 
-/* If the user may no longer delete the queue, it still goes with the connection, because it is exclusive. */
+/* A dynamic queue that cannot be deleted still goes with the connection, because it is exclusive. */
+static void report_refusal(struct amqp10_link *link, const struct refusal *refusal)
+{
+    if (link->subscription.unsubscribes)
+        amqp10_fault_put(link->session->connection, &link->error, amqp10_fault_of(refusal), (struct slice){0});
+}
+
 static enum amqp10_progress delete_queue(struct amqp10_link *link)
 {
     struct amqp10_connection *c = link->session->connection;
     struct declare_plan plan;
     struct refusal refusal;
+    uint8_t flags = link->subscription.unsubscribes ? DELETE_IF_UNUSED : 0;
     enum rule_result result =
-        declare_delete_queue(&c->principal, amqp10_name_slice(&link->queue_name), 0, &plan, &refusal);
+        declare_delete_queue(&c->principal, amqp10_name_slice(&link->queue_name), flags, &plan, &refusal);
+    /* Another client may have subscribed under the same name since. */
+    if (result == RULE_DONE && flags && plan.command.queue_id != link->queue) plan.action = DECLARE_NOTHING;
+    if (result == RULE_REFUSED) report_refusal(link, &refusal);
     if (amqp10_submit(link->session, result, &plan) == RULE_WAIT) return amqp10_wait(c);
     return amqp10_go_to(c, FINISH);
 }
@@ -90,7 +103,11 @@ enum amqp10_progress amqp10_link_continue_detaching(struct amqp10_link *link)
     if (link->unconfirmed) return AMQP10_BLOCKED;
     if (c->request.step == STOP_CONSUMER) return stop_consumer(link);
     if (c->request.step == DELETE_QUEUE) return delete_queue(link);
-    if (amqp10_read_reply(c, true, &refusal) == RULE_DONE || !amqp10_fail_if_fatal(c, &refusal)) finish(link);
+    if (amqp10_read_reply(c, true, &refusal) != RULE_DONE) {
+        if (amqp10_fail_if_fatal(c, &refusal)) return AMQP10_DONE;
+        report_refusal(link, &refusal);
+    }
+    finish(link);
     return AMQP10_DONE;
 }
 
@@ -109,6 +126,10 @@ void amqp10_link_destroy(struct amqp10_link *link)
 
 void amqp10_link_lose_queue(struct amqp10_link *link)
 {
+    if (link->state == AMQP10_ATTACHING && amqp10_link_is_subscription(link)) {
+        link->queue = 0; /* Attaching starts again. */
+        return;
+    }
     link->owns_queue = false;
     amqp10_link_detach(link, FAULT(CONDITION_RESOURCE_DELETED, "queue '%.*s' in vhost '%.*s' has been deleted",
                                    SLICE_ARG(amqp10_name_slice(&link->queue_name)),

@@ -1,4 +1,5 @@
 /* A message from a publisher: where it goes, and why it may be refused. */
+#include "node/amqp10/operand.h"
 #include "node/amqp10_session/internal.h"
 
 enum rule_result amqp10_prepare(struct amqp10_session *s, struct slice exchange, struct slice key, bool transactional,
@@ -33,13 +34,23 @@ static enum amqp10_progress refuse_by_rule(struct amqp10_link *link, const struc
     return refuse(link, fault);
 }
 
+/* A JMS producer without a destination says in an annotation what kind of name `to` is. */
+static bool is_for_jms_topic(const struct amqp10_received *m)
+{
+    enum { JMS_TOPIC = 1, JMS_TEMPORARY_TOPIC = 3 };
+    struct operand kind;
+    operand_find(m->message.message_annotations, slice_str("x-opt-jms-dest"), &kind);
+    return kind.kind == OPERAND_INTEGER && (kind.integer == JMS_TOPIC || kind.integer == JMS_TEMPORARY_TOPIC);
+}
+
 /* Returns NULL if it has refused the message. The result may be `space`. */
 static const struct amqp10_address *find_address(struct amqp10_link *link, struct amqp10_address *space)
 {
     const struct amqp10_received *m = &link->session->connection->received;
     const char *error = NULL;
     if (link->node.kind == AMQP10_ADDRESS_ANONYMOUS)
-        error = m->to.size ? amqp10_address_parse(m->to, false, space) : "a link without an address needs it";
+        error =
+            m->to.size ? amqp10_address_parse(m->to, is_for_jms_topic(m), space) : "a link without an address needs it";
     else if (link->node.key_is_subject) *space = link->node;
     else return &link->node;
     if (error) refuse(link, FAULT(CONDITION_INVALID_FIELD, "invalid property to '%.*s': %s", SLICE_ARG(m->to), error));

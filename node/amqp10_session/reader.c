@@ -1,4 +1,5 @@
 /* Links that read streams. A reader holds one range of the stream's batches, and requests the next when it is used up. */
+#include "node/amqp/link_extension.h"
 #include "node/amqp10/filter.h"
 #include "node/amqp10/table.h"
 #include "node/amqp10_session/internal.h"
@@ -140,6 +141,20 @@ void amqp10_reader_begin(struct amqp10_reader *r, const struct backend_reply *re
 void amqp10_reader_set_end(struct amqp10_reader *r, uint64_t end)
 {
     r->end = end;
+}
+
+void amqp10_reader_put_identity(struct buf *out, const struct amqp10_reader *r, const struct backend_reply *reply)
+{
+    struct buf text = {0};
+    buf_printf(&text, AMQP_LINK_STREAM_REPLY "%0*llx%0*llx", AMQP_LINK_STREAM_DIGITS,
+               (unsigned long long)r->link->queue, AMQP_LINK_STREAM_DIGITS, (unsigned long long)r->offset);
+    for (struct reader fork = reader_of(reply->text); reader_left(&fork) >= sizeof(uint64_t);)
+        buf_printf(&text, "%0*llx", AMQP_LINK_STREAM_DIGITS, (unsigned long long)reader_le64(&fork));
+    size_t map = amqp10_open_map(out);
+    amqp10_put_symbol(out, slice_str(AMQP_LINK_STREAM_PROPERTY));
+    amqp10_put_string(out, buf_slice(&text));
+    amqp10_close(out, map, 2);
+    buf_close(&text);
 }
 
 uint64_t amqp10_reader_offset(const struct amqp10_reader *r)

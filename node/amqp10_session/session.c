@@ -22,13 +22,18 @@ static struct amqp10_session *create(struct amqp10_connection *c, uint16_t numbe
     return s;
 }
 
+uint64_t amqp10_shovel_id(const struct amqp10_connection *c)
+{
+    int64_t id;
+    return amqp_table_find_integer(buf_slice(&c->client_properties), AMQP_LINK_ID, &id) ? (uint64_t)id : 0;
+}
+
 /* A shovel names itself, so that its queues treat it as they treat one that speaks AMQP 0-9-1. */
 static void announce_link(const struct amqp10_session *s)
 {
     const struct amqp10_connection *c = s->connection;
-    int64_t id;
-    if (amqp_table_find_integer(buf_slice(&c->client_properties), AMQP_LINK_ID, &id) && id)
-        c->backend->link(c->backend->self, s->channel, (uint64_t)id, false);
+    uint64_t id = amqp10_shovel_id(c);
+    if (id) c->backend->link(c->backend->self, s->channel, id, false);
 }
 
 enum amqp10_progress amqp10_on_begin(struct amqp10_connection *c, const struct amqp10_frame *f)

@@ -67,6 +67,15 @@ struct amqp10_queue_credit {
     bool single_active, active;
 };
 
+/* A link has a named subscription if it is durable or shared. */
+struct amqp10_subscription {
+    bool is_durable, is_shared;
+    bool is_global;    /* Its name does not belong to one container. */
+    bool is_lookup;    /* The client gave no source, and wants the existing subscription. */
+    bool unsubscribes; /* The client has closed the link, which deletes the queue. */
+    uint8_t attempts;  /* How often attaching has started again. */
+};
+
 struct amqp10_link {
     struct amqp10_session *session;
     struct list detaching;
@@ -95,6 +104,7 @@ struct amqp10_link {
     uint32_t available, waiting; /* Messages in the queue; messages in the session's `waiting`. */
     uint64_t message_size_max;   /* 0: no limit. */
     struct amqp10_queue_credit queue_credit;
+    struct amqp10_subscription subscription;
     struct amqp10_reader *reader; /* NULL unless the queue is a stream. */
     struct buf arguments;         /* A field table. */
     struct buf responses;         /* Management responses that wait for credit, each with its size in front. */

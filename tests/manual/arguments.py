@@ -13,6 +13,7 @@ UNDOCUMENTED = {
     "x-half-",    # a prefix
     "x-queue-name",     # a header of STOMP frames, which docs/use/stomp.md describes
     "x-cc", "x-first-death-", "x-last-death-", "x-opt-delivery-time",   # annotations, which docs/use/amqp10.md describes
+    "x-opt-jms-dest", "x-subscription-topic",   # docs/use/jms.md describes them
     "x-opt-shovel-name", "x-opt-shovel-type", "x-opt-shovelled-by", "x-opt-shovelled-timestamp",    # set by AMQP 1.0 shovels
     "x-bound-from", "x-downstream-id", "x-downstream-name", "x-downstream-vhost", "x-internal-purpose",    # set by federation links
     "x-owner", "x-warren-replays", "x-warren-last-batch", "x-warren-stream-end",    # set by Warren for its own shovels and federation links

@@ -27,11 +27,14 @@ def require_proton():
 
 
 def test_proton():
-    """Proton uses both address formats, credit, all outcomes, dynamic queues, the management link, streams and transactions"""
+    """Proton uses both address formats, credit, all outcomes, dynamic queues, the management link, streams, transactions and JMS"""
     require_proton()
     with kit.cluster(nodes=1, settings={"cluster.groups": "2"}) as cluster:
         failures = []
-        for case in "messages", "credit", "outcomes", "addresses", "dynamic", "management", "streams", "transactions":
+        Api(cluster.nodes[0]).put("/users/subscriber", {"password": "guest", "tags": ""})
+        Api(cluster.nodes[0]).put("/permissions/%2F/subscriber", {"configure": "^$", "write": ":mine:", "read": r":mine:|^amq\.topic$"})
+        for case in ("messages", "credit", "outcomes", "addresses", "dynamic", "management", "streams", "transactions",
+                     "jms_destinations", "durable_subscriptions", "shared_subscriptions", "subscription_permissions"):
             done = subprocess.run(["/usr/bin/python3", str(CLIENTS / "proton_cases.py"), str(cluster.nodes[0].amqp_port), case],
                                   capture_output=True, text=True, check=False)
             if done.returncode:

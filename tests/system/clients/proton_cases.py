@@ -1,16 +1,18 @@
 """Cases for Qpid Proton, which only Debian's Python has. Usage: proton_cases.py PORT CASE..."""
 
+import contextlib
 import sys
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 
-from proton import Delivery, Described, Message, symbol, timestamp, ulong
+from proton import UNDESCRIBED, Array, Data, Delivery, Described, Endpoint, Message, Terminus, byte, symbol, timestamp, ulong
 from proton.handlers import TransactionHandler
-from proton.reactor import AtMostOnce, Filter, LinkOption
+from proton.reactor import AtMostOnce, Container, Copy, DurableSubscription, Filter, LinkOption, Selector
 from proton.utils import BlockingConnection, ConnectionClosed, LinkDetached
 
 
-def connect(**options):
-    return BlockingConnection(f"127.0.0.1:{sys.argv[1]}", timeout=60, user="guest", password="guest", allowed_mechs="PLAIN", **options)
+def connect(user="guest", **options):
+    return BlockingConnection(f"127.0.0.1:{sys.argv[1]}", timeout=60, user=user, password="guest", allowed_mechs="PLAIN", **options)
 
 
 def equal(got, wanted):
@@ -270,6 +272,140 @@ def case_transactions(c, m):
         equal(transaction.end(transaction.proton.commit if commits else transaction.proton.abort), state)
         receiver.close()
         equal((m.count(source), m.count(target)), counts)
+
+
+def jms_client(client_id, **options):
+    container = Container()
+    container.container_id = client_id
+    return connect(container=container, **options)
+
+
+def capabilities(*names, dynamic=False):
+    def change(link):
+        terminus = link.source if link.is_receiver else link.target
+        terminus.capabilities.put_object(Array(UNDESCRIBED, Data.SYMBOL, *map(symbol, names)))
+        terminus.dynamic = dynamic
+    return Apply(change)
+
+
+def subscribe(connection, topic, name, *kinds, durable=True, properties=None):
+    """Attaches as Qpid JMS does for a named subscription."""
+    options = [capabilities("topic", *kinds), Copy(), Apply(lambda link: setattr(link, "properties", properties))]
+    return connection.create_receiver(topic, name=name, credit=0, options=[*options, DurableSubscription()] if durable else options)
+
+
+def look_up(connection, name):
+    options = Apply(lambda link: setattr(link.source, "type", Terminus.UNSPECIFIED))
+    receiver = connection.create_receiver(None, name=name, credit=0, options=options)
+    connection.wait(lambda: receiver.link.remote_source.address)    # A refusal raises LinkDetached.
+    return receiver
+
+
+def case_jms_destinations(c, m):
+    assert "SHARED-SUBS" in c.conn.remote_offered_capabilities
+    c.create_sender("jms-queue", options=capabilities("queue")).send(Message(body=1, durable=True))
+    equal(m.call("GET", "/queues/jms-queue")["durable"], True)
+    no_local = Filter({symbol("no-local"): Described(ulong(0x468C00000003), "NoLocalFilter{}")})
+    for option in Selector("colour = 'red'"), no_local, Copy():
+        refused("amqp:not-implemented", lambda: receiver_of(c, "jms-queue", option))
+    equal(m.count("/queues/jms-queue"), 1)
+
+    creator = c.create_sender(None, name="creator", options=capabilities("temporary-topic", dynamic=True))
+    for topic, capability, kind in ("jms-topic", "topic", 1), (creator.link.remote_target.address, "temporary-topic", 3):
+        sender = c.create_sender(topic, options=capabilities(capability))
+        sender.send(Message(body="unheard"))
+        subscribers = [receiver_of(c, topic, capabilities(capability)) for _ in range(2)]
+        sender.send(Message(body=1))
+        send(c, None, Message(body=2, address=topic, annotations={symbol("x-opt-jms-dest"): byte(kind)}))
+        equal([bodies(drain(c, subscriber)) for subscriber in subscribers], [[1, 2], [1, 2]])
+
+    source = c.create_receiver(None, dynamic=True, options=DurableSubscription()).link.remote_source
+    equal((source.durability, source.expiry_policy), (Terminus.NONDURABLE, Terminus.EXPIRE_WITH_LINK))
+
+
+def case_durable_subscriptions(c, m):
+    queue, first = "/queues/durable-subscription:ann:news", jms_client("ann")
+    first.create_receiver("/topic/news", name="news", options=DurableSubscription())
+    refused("amqp:resource-locked", lambda: subscribe(jms_client("ann"), "news", "news"))
+    refused("amqp:precondition-failed", lambda: subscribe(jms_client("ann"), "sport", "news"))
+    refused("amqp:resource-locked", lambda: look_up(jms_client("ann"), "news"))
+    refused("amqp:not-found", lambda: look_up(jms_client("bob"), "news"))
+    first.close()
+    send(c, "/topic/news", 1, 2)
+
+    slow = jms_client("ann")
+    receiver = subscribe(slow, "news", "news", properties={symbol("rabbitmq:consumer-timeout"): 100})
+    receiver.link.flow(2)
+    refused("amqp:resource-limit-exceeded", lambda: slow.wait(lambda: False))
+    receiver.link.close()   # This only answers the broker's detach.
+    equal(Management(slow).count(queue), 2)
+
+    again = jms_client("ann")
+    receiver = subscribe(again, "news", "news")
+    refused("amqp:resource-locked", lambda: subscribe(jms_client("ann"), "news", "news"))
+    equal(bodies(drain(again, receiver)), [1, 2])
+    receiver.link.detach()
+    equal(Management(again).count(queue), 2)
+
+    moved = jms_client("ann")
+    receiver = subscribe(moved, "sport", "news")
+    equal(c.create_sender("/topic/news").send(Message(body=3), error_states=[]).remote_state, Delivery.RELEASED)
+    send(c, "/topic/sport", 4)
+    equal(bodies(drain(moved, receiver)), [4])
+    moved.close()
+    found = look_up(jms_client("ann"), "news")
+    equal(found.link.remote_source.address, "/exchanges/amq.topic/sport")
+    found.close()
+    m.call("GET", queue, status="404")
+    refused("amqp:invalid-field", lambda: subscribe(c, "news", "n" * 255))
+
+
+def case_shared_subscriptions(c, m):
+    ann, bob = jms_client("ann"), jms_client("bob")
+    members = [(client, subscribe(client, "jobs", name, "shared", "global")) for client, name in ((ann, "w|global"), (bob, "w|global2"))]
+    own = subscribe(ann, "jobs", "w|volatile1", "shared", durable=False)
+    send(c, "/topic/jobs", 1, 2)
+    equal([bodies(drain(client, member, 1)) for client, member in members], [[1], [2]])
+    equal(bodies(drain(ann, own)), [1, 2])
+    lookup = look_up(c, "w|global").link
+    lookup.close()
+    with contextlib.suppress(LinkDetached):
+        c.wait(lambda: lookup.state & Endpoint.REMOTE_CLOSED)
+    equal(lookup.remote_condition.name, "amqp:precondition-failed")
+    ann.close()
+    bob.close()
+    equal(m.count("/queues/durable-subscription:w"), 2)
+    look_up(connect(), "w|global").close()
+    m.call("GET", "/queues/durable-subscription:w", status="404")
+
+    def come_and_go(_):
+        client = connect()
+        for n in range(40):
+            subscribe(client, "jobs", f"v|global-volatile{n}", "shared", "global", durable=False).close()
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(come_and_go, range(2)))
+    last = subscribe(c, "jobs", "v|global-volatile1", "shared", "global", durable=False)
+    send(c, "/topic/jobs", 3)
+    equal(bodies(drain(c, last)), [3])
+
+
+def case_subscription_permissions(c, m):
+    for client_id in "mine", "theirs":
+        client = jms_client(client_id)
+        subscribe(client, "guarded", "s")
+        client.close()
+    send(c, "/topic/guarded", 1)
+    for client_id, action in (("theirs", lambda client: subscribe(client, "guarded", "s")), ("theirs", lambda client: look_up(client, "s")),
+                              ("mine", lambda client: subscribe(client, "other", "s"))):
+        refused("amqp:unauthorized-access", lambda: action(jms_client(client_id, user="subscriber")))
+    client = jms_client("mine", user="subscriber")
+    link = subscribe(client, "guarded", "s").link
+    link.close()
+    with contextlib.suppress(LinkDetached):
+        client.wait(lambda: link.state & Endpoint.REMOTE_CLOSED)
+    equal(link.remote_condition.name, "amqp:unauthorized-access")
+    equal([m.count(f"/queues/durable-subscription:{client_id}:s") for client_id in ("mine", "theirs")], [1, 1])
 
 
 if __name__ == "__main__":
