@@ -73,7 +73,7 @@ def receive(node, queue):
 
 
 def test_sources_that_could_lose_messages():
-    """An exchange is refused as a source, and a stream that is declared again is read from its beginning"""
+    """An exchange is refused as a source, and no message of a stream is skipped after a pause or a new declare"""
     with kit.cluster(nodes=1, settings={"cluster.groups": 2}) as cluster, kit.connected(cluster.nodes[0]) as connection:
         api, stream = Api(cluster.nodes[0]), {"x-queue-type": "stream"}
         for address in "/topic/a", "/exchange/amq.direct/a":
@@ -90,6 +90,22 @@ def test_sources_that_could_lose_messages():
         declare(connection, "in", **stream)
         kit.publish(connection, "in", [b"new"])
         kit.wait_for("the new stream's first message", lambda: ready(connection, "out") and take(connection, "out", 1)[0].body == b"new")
+
+        declare(connection, "log", **stream)
+        declare(connection, "copy")
+        kit.publish(connection, "log", [b"before the start"])
+        for is_recreated, bodies in (False, [b"before the first delivery"]), (True, [b"1", b"2", b"3"]):
+            set_shovel(api, "log", ("amqp://", "/queues/log"), ("amqp://", "copy"), reconnect_delay=1)
+            kit.wait_for("the shovel runs", lambda: status(api, "log").get("state") == "running")
+            set_shovel(api, "log", ("amqp://", "/queues/log"), ("amqp://", "copy"), reconnect_delay=1, paused=True)
+            kit.wait_for("the pause", lambda: status(api, "log").get("state") != "running" and
+                         "Shovel log" not in str(api.get("/connections")))
+            if is_recreated:
+                connection.call(1, "queue.delete", queue="log")
+                declare(connection, "log", **stream)
+            kit.publish(connection, "log", bodies)
+            set_shovel(api, "log", ("amqp://", "/queues/log"), ("amqp://", "copy"), reconnect_delay=1)
+            check_equal([event.body for event in take(connection, "copy", len(bodies))], bodies, "the messages of the pause")
 
 
 def check_every_pair_and_mode(api, connection, uri):

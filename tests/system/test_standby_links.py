@@ -35,6 +35,11 @@ def test_shovels_miss_nothing_after_a_failover():
                     "src-predeclared": True, "src-consumer-args": arguments, "reconnect-delay": 1,
                     "dest-uri": "amqp://", "dest-queue": name, "dest-predeclared": True, "dest-add-deduplication": True}})
                 wait_state(api, name, "running")
+            kit.declare(destination, "amqp10")
+            api.put("/parameters/shovel/%2F/amqp10", {"value": {
+                "src-uri": [f"amqp://guest:guest@127.0.0.1:{site.first.amqp_port}" for site in (a, b)], "src-protocol": "amqp10",
+                "src-address": "/queues/stream", "reconnect-delay": 1, "dest-uri": "amqp://", "dest-queue": "amqp10"}})
+            wait_state(api, "amqp10", "running")
 
         def publish(site, count, total):
             with kit.connected(site.first) as connection:
@@ -43,6 +48,7 @@ def test_shovels_miss_nothing_after_a_failover():
             for name in SOURCES:
                 kit.wait_for(f"{total} messages have come from the {name}", lambda name=name: depth(outside, name) >= total)
                 kit.check_equal(depth(outside, name), total, f"messages from the {name}")
+            kit.wait_for(f"{total} messages have come over AMQP 1.0", lambda: depth(outside, "amqp10") >= total)
 
         pair(a, b)
         publish(a, 2, total=2)

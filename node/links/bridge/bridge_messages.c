@@ -138,6 +138,18 @@ static bool mentions(struct slice text, const char *word)
     return text.size && memmem(text.data, text.size, word, strlen(word));
 }
 
+/* Takes what a Warren broker says about its stream when an AMQP 1.0 link attaches. Fails the link and returns false if
+ * the offset that it asked for belongs to another history. It has no credit yet, and reconnects at the right offset. */
+static bool confirm_stream(struct bridge *l, struct slice identity)
+{
+    struct stream_source asked = l->stream;
+    stream_source_looked(&l->stream, identity);
+    l->stream.has_end = false;
+    if (!asked.has_next || l->stream.next == asked.next) return true;
+    bridge_fail(l, "source: the stream was declared again, or rolled back by a failover or a restore");
+    return false;
+}
+
 bool bridge_source_event(struct bridge *l, const struct client_event *e)
 {
     if (e->channel && e->channel != BRIDGE_CHANNEL) return false;
@@ -147,6 +159,7 @@ bool bridge_source_event(struct bridge *l, const struct client_event *e)
                                                                  : stream_source_next_offset(&l->stream, e->properties);
     } else if (e->kind == CLIENT_EVENT_ANSWERED && client_is_amqp10(source_of(l))) {
         l->subscription.round_trip_ms = l->now_ms - l->subscription.asked_ms + 1; /* of the attach */
+        if (e->text.size && !confirm_stream(l, e->text)) return true;
     } else if (e->kind == CLIENT_EVENT_ANSWERED && e->token == SUBSCRIPTION_TOKEN) {
         subscription_answered(&l->subscription, source_of(l), BRIDGE_CHANNEL, e->method, l->now_ms);
         return true;

@@ -1,6 +1,7 @@
 /* The links of an AMQP 1.0 client: attach, detach and flow control. */
 #include <stdio.h>
 
+#include "node/amqp/link_extension.h"
 #include "node/links/client/amqp10_internal.h"
 
 enum {
@@ -102,7 +103,11 @@ static void on_attach(struct client *c, const struct amqp10_attach *attach)
     }
     if (a->receives) link->delivery_count = attach->initial_delivery_count.value;
     else a->message_max = attach->max_message_size;
+    struct amqp10_value stream;
+    bool is_stream =
+        amqp10_fields_find(attach->properties, AMQP_LINK_STREAM_PROPERTY, &stream) && stream.type == AMQP10_STRING;
     c->event(c->self, &(struct client_event){.kind = CLIENT_EVENT_ANSWERED,
+                                             .text = is_stream ? stream.bytes : (struct slice){0},
                                              .channel = client10_channel_of(c, link),
                                              .token = link->token});
 }
