@@ -56,6 +56,17 @@ static void free_scratch(struct amqp10_connection *c)
     amqp10_received_close(&c->received);
 }
 
+static void list_consumers(void *connection, struct access_recheck *recheck)
+{
+    struct amqp10_connection *c = connection;
+    LIST_FOR(&c->turns, turn) {
+        const struct amqp10_link *link;
+        uint64_t id;
+        for (size_t at = 0; (link = map_u64_next(&amqp10_session_at(turn)->consumers, &at, &id));)
+            access_recheck_read(recheck, RESOURCE_QUEUE, amqp10_name_slice(&link->queue_name));
+    }
+}
+
 static void registry_changed(struct session *session, uint64_t now_ms)
 {
     struct amqp10_connection *c = amqp10_connection_of(session);
@@ -230,6 +241,7 @@ struct session *amqp10_connection_create(const struct session_settings *settings
     c->settings = amqp10;
     c->backend = backend;
     access_init(&c->principal, settings, backend, peer, peer_is_loopback);
+    access_watch_consumers(&c->principal, list_consumers, c);
     if (amqp10->websocket) c->websocket = websocket_create(amqp10->websocket);
     c->frame_max =
         settings->initial_frame_max > AMQP10_LOGIN_FRAME_MAX ? settings->initial_frame_max : AMQP10_LOGIN_FRAME_MAX;

@@ -26,6 +26,7 @@ void amqp10_info(const struct session *session, struct session_info *info)
         .protocol = c->websocket ? "Web AMQP 1-0" : "AMQP 1-0",
         .peer = c->principal.peer,
         .token = c->principal.connection,
+        .realm = access_realm_name(&c->principal),
         .user = access_user(&c->principal),
         .vhost = access_vhost(&c->principal),
         .client_properties = buf_slice(&c->client_properties),

@@ -135,6 +135,7 @@ bool amqp10_call_read_body(struct amqp10_call *call, const struct amqp10_call_ke
 
 static enum rule_result check_consumers(struct amqp10_connection *c, struct refusal *refusal)
 {
+    if (access_is_rechecked(&c->principal)) return RULE_DONE;
     enum rule_result result = access_check_vhost(&c->principal, access_vhost(&c->principal), refusal);
     LIST_FOR(&c->turns, turn) {
         const struct amqp10_link *link;

@@ -41,14 +41,16 @@ void auth_ldap_login_write(struct buf *out, const struct auth_ldap_login *login)
     buf_clear(out);
     buf_put_u8(out, login->needs_password);
     buf_put_u8(out, login->allows_all);
+    buf_put_u8(out, login->can_recheck);
     write_fields(out, fields, sizeof fields / sizeof fields[0]);
 }
 
 struct auth_ldap_login auth_ldap_login_read(struct slice bytes)
 {
-    CHECK(bytes.size > 2);
-    struct auth_ldap_login login = {.needs_password = bytes.data[0], .allows_all = bytes.data[1]};
-    struct reader r = reader_of(slice_of(bytes.data + 2, bytes.size - 2));
+    CHECK(bytes.size > 3);
+    struct auth_ldap_login login = {
+        .needs_password = bytes.data[0], .allows_all = bytes.data[1], .can_recheck = bytes.data[2]};
+    struct reader r = reader_of(slice_of(bytes.data + 3, bytes.size - 3));
     login.tags = reader_counted(&r);
     login.user_dn = reader_counted(&r);
     login.password = reader_counted(&r);

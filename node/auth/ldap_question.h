@@ -12,8 +12,9 @@ enum auth_ldap_kind {
     AUTH_LDAP_VHOST,
     AUTH_LDAP_RESOURCE,
     AUTH_LDAP_TOPIC,
-    AUTH_LDAP_LOGIN, /* Checks a password. */
-    AUTH_LDAP_ADMIT, /* Looks up a user whom a certificate or another backend vouches for. */
+    AUTH_LDAP_LOGIN,   /* Checks a password. */
+    AUTH_LDAP_ADMIT,   /* Looks up a user whom a certificate or another backend vouches for. */
+    AUTH_LDAP_RECHECK, /* Asks whether the user of an open connection could still log in. */
 };
 
 struct auth_ldap_question {
@@ -27,6 +28,7 @@ struct auth_ldap_login {
     struct slice tags, user_dn;
     struct slice password; /* Only in a connection's own copy, and only if `needs_password`. */
     bool needs_password;   /* Queries run as the user. */
+    bool can_recheck;      /* AUTH_LDAP_RECHECK would have found the user at the time of the login. */
     uint8_t allows_all;    /* Bit 1 << kind: there is no need to ask. */
 };
 

@@ -3,6 +3,7 @@
 #include <openssl/evp.h>
 #include <strings.h>
 
+#include "base/list.h"
 #include "base/map.h"
 #include "base/mem.h"
 
@@ -14,8 +15,18 @@ struct answer {
     char tags[];
 };
 
+struct deferred {
+    uint8_t key[AUTH_OUTSIDE_KEY_SIZE];
+    struct list link; /* In `queue` until it is under way. */
+    struct buf question;
+    bool under_way;
+};
+
 struct auth_outside {
-    struct map_str answers; /* struct answer by its key */
+    struct map_str answers;  /* struct answer by its key */
+    struct map_str deferred; /* struct deferred by its key */
+    struct list queue;       /* struct deferred, oldest first */
+    size_t under_way;
 };
 
 /* --- questions --- */
@@ -116,7 +127,18 @@ unsigned auth_tag_bits(struct slice tags)
 
 struct auth_outside *auth_outside_create(void)
 {
-    return mem_zalloc(sizeof(struct auth_outside));
+    struct auth_outside *o = mem_zalloc(sizeof *o);
+    list_init(&o->queue);
+    return o;
+}
+
+static void deferred_free(struct auth_outside *o, struct deferred *d)
+{
+    o->under_way -= d->under_way;
+    if (!d->under_way) list_remove(&d->link);
+    explicit_bzero(d->question.data, d->question.size); /* It may hold a password. */
+    buf_close(&d->question);
+    mem_free(d);
 }
 
 static void forget(struct auth_outside *o)
@@ -130,6 +152,10 @@ static void forget(struct auth_outside *o)
 
 void auth_outside_destroy(struct auth_outside *o)
 {
+    struct slice key;
+    struct deferred *d;
+    for (size_t at = 0; (d = map_str_next(&o->deferred, &at, &key));) deferred_free(o, d);
+    map_str_close(&o->deferred);
     forget(o);
     mem_free(o);
 }
@@ -159,6 +185,8 @@ static void drop(struct auth_outside *o, const uint8_t *key)
 void auth_outside_put(struct auth_outside *o, const uint8_t key[AUTH_OUTSIDE_KEY_SIZE], enum auth_word word,
                       struct slice tags, uint64_t until_ms)
 {
+    struct deferred *d = map_str_remove(&o->deferred, slice_of(key, AUTH_OUTSIDE_KEY_SIZE));
+    if (d) deferred_free(o, d);
     drop(o, key);
     if (o->answers.count >= AUTH_OUTSIDE_KEPT_MAX) forget(o);
     struct answer *a = mem_alloc(sizeof *a + tags.size);
@@ -166,4 +194,29 @@ void auth_outside_put(struct auth_outside *o, const uint8_t key[AUTH_OUTSIDE_KEY
     memcpy(a->key, key, sizeof a->key);
     if (tags.size) memcpy(a->tags, tags.data, tags.size);
     map_str_set(&o->answers, slice_of(a->key, sizeof a->key), a);
+}
+
+/* --- questions in the background --- */
+
+void auth_outside_defer(struct auth_outside *o, struct slice question)
+{
+    uint8_t key[AUTH_OUTSIDE_KEY_SIZE];
+    auth_outside_key(question, key);
+    if (o->deferred.count >= AUTH_OUTSIDE_DEFERRED_MAX || map_str_get(&o->deferred, slice_of(key, sizeof key))) return;
+    struct deferred *d = mem_zalloc(sizeof *d);
+    memcpy(d->key, key, sizeof key);
+    buf_set(&d->question, question);
+    list_append(&o->queue, &d->link);
+    map_str_set(&o->deferred, slice_of(d->key, sizeof d->key), d);
+}
+
+bool auth_outside_next_deferred(struct auth_outside *o, struct slice *question)
+{
+    if (list_empty(&o->queue) || o->under_way >= AUTH_OUTSIDE_BACKGROUND_MAX) return false;
+    struct deferred *d = LIST_ITEM(o->queue.next, struct deferred, link);
+    list_remove(&d->link);
+    d->under_way = true;
+    o->under_way++;
+    *question = buf_slice(&d->question);
+    return true;
 }

@@ -10,7 +10,17 @@
 
 enum { AUTH_OUTSIDE_KEPT_MAX = 65536 /* answers; one more, and all are forgotten */, AUTH_OUTSIDE_KEY_SIZE = 32 };
 
-enum auth_word { AUTH_NO, AUTH_YES, AUTH_UNKNOWN /* it has to be asked */ };
+enum {
+    AUTH_OUTSIDE_DEFERRED_MAX = 65536, /* background questions that wait for their turn; more are dropped */
+    AUTH_OUTSIDE_BACKGROUND_MAX = 2,   /* background questions of one shard that are under way */
+};
+
+enum auth_word {
+    AUTH_NO,
+    AUTH_YES,
+    AUTH_UNKNOWN, /* It has to be asked. */
+    AUTH_FAILED,  /* The server could not decide. This denies a request, but is no reason to end what is running. */
+};
 
 /* The paths, as letters of a question. */
 enum auth_path { AUTH_PATH_USER = 'u', AUTH_PATH_VHOST = 'v', AUTH_PATH_RESOURCE = 'r', AUTH_PATH_TOPIC = 't' };
@@ -40,5 +50,11 @@ enum auth_word auth_outside_find(const struct auth_outside *o, struct slice ques
 /* `tags`: or whatever else a backend says with its answer. Copied. */
 void auth_outside_put(struct auth_outside *o, const uint8_t key[AUTH_OUTSIDE_KEY_SIZE], enum auth_word word,
                       struct slice tags, uint64_t until_ms);
+
+/* Queues a copy of a question that no request waits for, unless it is queued or under way already. */
+void auth_outside_defer(struct auth_outside *o, struct slice question);
+/* Returns false unless it is the turn of the oldest such question. It is then under way until auth_outside_put() has its
+ * answer, and `question` borrows it for as long. */
+bool auth_outside_next_deferred(struct auth_outside *o, struct slice *question);
 
 #endif

@@ -193,7 +193,15 @@ enum auth_ldap_verdict directory_bind(struct directory_connection *c, struct sli
     mem_free(name);
     if (end(c, code, "bind", err)) return AUTH_LDAP_TRUE;
     bool refused = code == LDAP_INVALID_CREDENTIALS || code == LDAP_INVALID_DN_SYNTAX || code == LDAP_NO_SUCH_OBJECT;
+    c->server_error |= !refused;
     return refused ? AUTH_LDAP_FALSE : AUTH_LDAP_ERROR;
+}
+
+/* These results follow from the request and the directory's contents, and would be the same the next time. */
+static bool is_fault_of_request(int code)
+{
+    return code == LDAP_INVALID_DN_SYNTAX || code == LDAP_FILTER_ERROR || code == LDAP_UNDEFINED_TYPE ||
+           code == LDAP_INAPPROPRIATE_MATCHING || code == LDAP_INVALID_SYNTAX;
 }
 
 static void take_entry(LDAP *handle, LDAPMessage *entry, const char *wanted, struct buf *results)
@@ -242,8 +250,9 @@ enum auth_ldap_verdict directory_search(void *connection, const struct auth_ldap
     buf_close(&filter);
     mem_free(base);
     bool missing = code == LDAP_NO_SUCH_OBJECT;
-    if (!end(c, missing ? LDAP_SUCCESS : code, "search", err)) return AUTH_LDAP_ERROR;
-    return missing ? AUTH_LDAP_UNDEFINED : AUTH_LDAP_TRUE;
+    if (end(c, missing ? LDAP_SUCCESS : code, "search", err)) return missing ? AUTH_LDAP_UNDEFINED : AUTH_LDAP_TRUE;
+    c->server_error |= !is_fault_of_request(code);
+    return AUTH_LDAP_ERROR;
 }
 
 /* Returns the DN with uniform escapes and without optional spaces, or NULL. Free it with ldap_memfree(). */

@@ -18,6 +18,7 @@ struct directory_connection {
     size_t server;                            /* An index into settings->servers. */
     const struct directory_account *bound_as; /* NULL: a user, or nobody. */
     bool failed;                              /* The server is unusable. Cleared by directory_connect(). */
+    bool server_error; /* An operation has failed through no fault of the request. The caller clears it. */
     uint64_t used_ms;
 
     pthread_mutex_t lock; /* For the rest. */

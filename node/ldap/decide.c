@@ -25,6 +25,7 @@ static enum auth_ldap_verdict bind_account(const struct attempt *a, const struct
                                                     slice_str(account->dn ? account->password : ""), a->err);
     if (verdict == AUTH_LDAP_TRUE) a->connection->bound_as = account;
     if (verdict != AUTH_LDAP_FALSE) return verdict;
+    a->connection->server_error = true;
     return fail(a, account == &a->settings->lookup ? "the directory refuses auth_ldap.dn_lookup_bind"
                                                    : "the directory refuses auth_ldap.other_bind");
 }
@@ -32,7 +33,9 @@ static enum auth_ldap_verdict bind_account(const struct attempt *a, const struct
 static enum auth_ldap_verdict bind_user(const struct attempt *a, struct slice name)
 {
     if (!a->question->password.size) return AUTH_LDAP_FALSE;
-    return directory_bind(a->connection, name, a->question->password, a->err);
+    enum auth_ldap_verdict verdict = directory_bind(a->connection, name, a->question->password, a->err);
+    a->decision->bad_password = verdict == AUTH_LDAP_FALSE;
+    return verdict;
 }
 
 static enum auth_ldap_verdict evaluate(const struct attempt *a, const struct erlang_term *query)
@@ -96,6 +99,15 @@ static enum auth_ldap_verdict check_entry(const struct attempt *a, struct slice 
     return verdict;
 }
 
+/* Looks for the user's entry with the configured accounts, and not with the user's password. */
+static enum auth_ldap_verdict find_entry(const struct attempt *a, struct buf *dn)
+{
+    const struct directory_settings *s = a->settings;
+    if (!s->lookup_attribute) return check_entry(a, buf_slice(dn));
+    enum auth_ldap_verdict verdict = bind_account(a, s->lookup.as_user ? &s->other : &s->lookup);
+    return verdict == AUTH_LDAP_TRUE ? look_up(a, dn) : verdict;
+}
+
 static enum auth_ldap_verdict find_user(const struct attempt *a, struct buf *dn)
 {
     const struct directory_settings *s = a->settings;
@@ -103,9 +115,21 @@ static enum auth_ldap_verdict find_user(const struct attempt *a, struct buf *dn)
     if (a->question->kind == AUTH_LDAP_LOGIN || (s->other.as_user && a->question->password.size))
         return check_password(a, dn);
     if (s->other.as_user) return fail(a, "a login without a password needs auth_ldap.other_bind");
-    if (!s->lookup_attribute) return check_entry(a, buf_slice(dn));
-    enum auth_ldap_verdict verdict = bind_account(a, s->lookup.as_user ? &s->other : &s->lookup);
-    return verdict == AUTH_LDAP_TRUE ? look_up(a, dn) : verdict;
+    return find_entry(a, dn);
+}
+
+/* A user can bind although other_bind cannot see the entry. That must not look like a removed user later. */
+static bool can_recheck(const struct attempt *a, struct slice dn)
+{
+    const struct directory_settings *s = a->settings;
+    if (s->other.as_user || a->question->kind != AUTH_LDAP_LOGIN || (s->lookup_attribute && !s->lookup.as_user))
+        return true;
+    struct buf found = {0};
+    buf_set(&found, dn);
+    enum auth_ldap_verdict verdict = find_entry(a, &found);
+    buf_close(&found);
+    /* After an error of the server, a later check can tell more. */
+    return verdict == AUTH_LDAP_TRUE || (verdict == AUTH_LDAP_ERROR && a->connection->server_error);
 }
 
 /* A tag whose query fails is not given. */
@@ -119,8 +143,10 @@ static void describe_user(const struct attempt *a, struct slice dn)
         if (verdict == AUTH_LDAP_TRUE) buf_printf(&tags, "%s%s", tags.size ? " " : "", pair[0]->text);
         a->decision->has_error |= verdict == AUTH_LDAP_ERROR;
     }
-    struct auth_ldap_login login = {
-        .tags = buf_slice(&tags), .user_dn = dn, .needs_password = a->settings->other.as_user};
+    struct auth_ldap_login login = {.tags = buf_slice(&tags),
+                                    .user_dn = dn,
+                                    .needs_password = a->settings->other.as_user,
+                                    .can_recheck = can_recheck(a, dn)};
     for (unsigned kind = AUTH_LDAP_VHOST; kind <= AUTH_LDAP_TOPIC; kind++)
         if (auth_ldap_allows_all(a->settings->queries[kind])) login.allows_all |= 1u << kind;
     auth_ldap_login_write(&a->decision->login, &login);
@@ -131,9 +157,11 @@ static enum auth_ldap_verdict log_in(struct attempt *a)
 {
     struct buf dn = {0};
     enum auth_ldap_verdict verdict = find_user(a, &dn);
-    if (verdict == AUTH_LDAP_TRUE && !a->settings->other.as_user) verdict = bind_account(a, &a->settings->other);
-    auth_ldap_set(&a->variables, "user_dn", buf_slice(&dn));
-    if (verdict == AUTH_LDAP_TRUE) describe_user(a, buf_slice(&dn));
+    if (verdict == AUTH_LDAP_TRUE && a->question->kind != AUTH_LDAP_RECHECK) {
+        if (!a->settings->other.as_user) verdict = bind_account(a, &a->settings->other);
+        auth_ldap_set(&a->variables, "user_dn", buf_slice(&dn));
+        if (verdict == AUTH_LDAP_TRUE) describe_user(a, buf_slice(&dn));
+    }
     buf_close(&dn);
     return verdict;
 }
@@ -170,10 +198,11 @@ static void try_server(struct directory_connection *c, const struct auth_ldap_qu
 {
     struct attempt a = {.connection = c, .settings = c->settings, .question = q, .decision = d, .err = &d->error};
     auth_ldap_set_user(&a.variables, q->user);
-    d->has_error = false;
+    d->has_error = d->bad_password = c->server_error = false;
     enum auth_ldap_verdict verdict = q->kind >= AUTH_LDAP_LOGIN ? log_in(&a) : check_permission(&a);
     d->allowed = verdict == AUTH_LDAP_TRUE;
     d->has_error |= verdict == AUTH_LDAP_ERROR;
+    d->undecided = verdict == AUTH_LDAP_ERROR && (c->server_error || q->kind >= AUTH_LDAP_LOGIN);
 }
 
 void directory_decide(struct directory_connection *c, struct directory_servers *servers,
@@ -196,5 +225,5 @@ void directory_decide(struct directory_connection *c, struct directory_servers *
         atomic_compare_exchange_strong(&servers->preferred, &failed, server);
     }
     decision->allowed = false;
-    decision->unavailable = decision->has_error = true;
+    decision->unavailable = decision->undecided = decision->has_error = true;
 }

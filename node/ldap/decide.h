@@ -15,8 +15,10 @@ struct directory_servers {
 
 struct directory_decision {
     bool allowed;
-    bool unavailable; /* No server answered. */
-    bool has_error;   /* `error` has a reason for the log, and the decision must not be cached. */
+    bool unavailable;  /* No server answered. */
+    bool undecided;    /* An error of the server stands in the way of a decision. Implied by `unavailable`. */
+    bool bad_password; /* A bind as the user was refused. */
+    bool has_error;    /* `error` has a reason for the log, and the decision must not be cached. */
     struct err error;
     struct buf login; /* A struct auth_ldap_login, if a login is allowed. The caller closes it. */
 };

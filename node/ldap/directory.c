@@ -13,6 +13,7 @@ enum {
     TICK_MS = 50,
     KEEP_MS_MIN = 1000, /* The waiting request must find its reply, even an error, when it is repeated. */
     WARNING_INTERVAL_MS = 1000,
+    BAD_PASSWORD_KEPT_MS = 60000, /* beyond the two cache intervals within which its connections are closed */
 };
 
 /* A question and the last decision about it. */
@@ -53,7 +54,8 @@ struct directory {
     struct list queue, idle; /* struct entry, oldest first */
     struct list waiters;     /* struct waiter */
     size_t pending;          /* Entries that are queued or running. */
-    bool unresponsive;
+    bool unresponsive;       /* It is slow or down. */
+    bool down;               /* No server answered the last question. */
     uint64_t next_warning_ms;
 };
 
@@ -98,6 +100,7 @@ static void reply(struct directory *d, const struct entry *e, void *request, boo
     char warning[ERR_TEXT_SIZE + 64];
     uint64_t now_ms = directory_now_ms();
     struct directory_reply r = {.allowed = answered ? e->allowed : stays_granted(e),
+                                .undecided = !answered,
                                 .data = buf_slice(&e->data),
                                 .keep_ms = e->fresh_until_ms > now_ms + KEEP_MS_MIN ? e->fresh_until_ms - now_ms
                                                                                     : KEEP_MS_MIN};
@@ -123,17 +126,55 @@ static uint64_t longest_wait_ms(const struct directory *d)
     return (uint64_t)d->settings.timeout_ms * (d->settings.server_count + 1);
 }
 
+/* Open connections keep the password of their login. After it has changed, each of their questions would be one more
+ * failed bind, and the directory would lock the account. So a refused password gets an entry of its own. */
+static struct entry *password_entry(struct directory *d, const struct auth_ldap_question *q)
+{
+    uint8_t key[AUTH_OUTSIDE_KEY_SIZE];
+    struct buf text = {0};
+    buf_reserve(&text, 1 + BUF_VARINT_MAX + q->user.size + q->password.size);
+    buf_put_u8(&text, 0); /* No question begins like this. */
+    buf_put_counted(&text, q->user);
+    buf_put_slice(&text, q->password);
+    auth_outside_key(buf_slice(&text), key);
+    explicit_bzero(text.data, text.size);
+    buf_close(&text);
+    struct entry *e = find_entry(d, key);
+    list_remove(&e->link);
+    list_append(&d->idle, &e->link);
+    return e;
+}
+
+static bool is_login(const struct auth_ldap_question *q)
+{
+    return q->kind == AUTH_LDAP_LOGIN || q->kind == AUTH_LDAP_ADMIT;
+}
+
+static bool has_bad_password(struct directory *d, const struct auth_ldap_question *q)
+{
+    return q->password.size && !is_login(q) && password_entry(d, q)->fresh_until_ms > directory_now_ms();
+}
+
+static void note_password(struct directory *d, const struct auth_ldap_question *q,
+                          const struct directory_decision *decision)
+{
+    if (q->password.size && is_login(q) && decision->allowed) password_entry(d, q)->fresh_until_ms = 0;
+    if (!is_login(q) && decision->bad_password)
+        password_entry(d, q)->fresh_until_ms =
+            directory_now_ms() + 2 * (uint64_t)d->settings.cache_ttl_ms + BAD_PASSWORD_KEPT_MS;
+}
+
 static void finish(struct directory *d, struct entry *e, const struct directory_decision *decision)
 {
-    d->unresponsive = decision->unavailable;
-    if (!decision->unavailable) {
+    d->unresponsive = d->down = decision->unavailable;
+    if (!decision->undecided) {
         e->allowed = decision->allowed;
         e->fresh_until_ms = decision->has_error ? 0 : directory_now_ms() + (uint64_t)d->settings.cache_ttl_ms;
         buf_clear(&e->data);
         buf_put_slice(&e->data, buf_slice(&decision->login));
     }
     LIST_FOR_SAFE(&e->waiters, link) {
-        release(d, LIST_ITEM(link, struct waiter, of_entry), !decision->unavailable,
+        release(d, LIST_ITEM(link, struct waiter, of_entry), !decision->undecided,
                 decision->has_error ? decision->error.text : NULL);
     }
     forget_question(e);
@@ -160,7 +201,8 @@ void directory_ask(struct directory *d, struct slice question, void *request)
     pthread_mutex_lock(&d->lock);
     struct entry *e = find_entry(d, key);
     e->lets_in = q.kind >= AUTH_LDAP_LOGIN || q.kind == AUTH_LDAP_VHOST;
-    bool fresh = e->fresh_until_ms > now_ms, has_fallback = q.has_fallback || stays_granted(e);
+    bool fresh = e->fresh_until_ms > now_ms;
+    bool has_fallback = q.has_fallback || (stays_granted(e) && (d->down || slice_is(q.permission, "write")));
     if (!fresh && !e->question.size && d->pending < DIRECTORY_QUEUED_MAX) enqueue(d, e, question, now_ms);
     if (!e->question.size) {
         list_remove(&e->link);
@@ -194,11 +236,15 @@ static void *run_worker(void *arg)
         list_remove(&e->link);
         /* A backlog that nobody waits for any more must not delay the recovery. */
         bool abandoned = list_empty(&e->waiters) && directory_now_ms() > e->queued_ms + longest_wait_ms(d);
-        struct directory_decision decision = {.unavailable = abandoned};
+        struct directory_decision decision = {.unavailable = abandoned, .undecided = abandoned};
         struct auth_ldap_question q = auth_ldap_question_read(buf_slice(&e->question));
+        bool asks = !abandoned && !has_bad_password(d, &q);
         pthread_mutex_unlock(&d->lock);
-        if (!abandoned) directory_decide(&w->connection, &d->servers, &q, &decision);
+        if (asks) directory_decide(&w->connection, &d->servers, &q, &decision);
         pthread_mutex_lock(&d->lock);
+        note_password(d, &q, &decision);
+        /* That says nothing about a permission. AUTH_LDAP_RECHECK ends the connection, with the true reason. */
+        if (q.kind < AUTH_LDAP_LOGIN && (!asks || decision.bad_password)) decision.undecided = true;
         finish(d, e, &decision);
         buf_close(&decision.login);
     }

@@ -1,8 +1,10 @@
 /* The LDAP directory, as the whole node sees it. Equal questions are merged, and decisions are cached.
  *
+ * A permission that was granted the last time stays granted as long as the directory cannot decide.
+ *
  * A directory that hangs must not hold up those who can do without it. A login that an internal user can serve, and a
- * permission that was granted the last time, wait for DIRECTORY_GRACE_MS at most, and not at all once the directory is
- * known to be unresponsive. The login then moves on to the next backend, and the permission stays granted.
+ * write permission that was granted the last time, wait for DIRECTORY_GRACE_MS at most, and not at all once the
+ * directory is known to be slow. Other permissions wait for a slow directory, but not for one that is known to be down.
  *
  * Thread:   directory_ask() is called from any thread, and never blocks.
  * Lifetime: directory_open() .. directory_close(). The configuration must outlive it. */
@@ -20,6 +22,7 @@ enum {
 /* Borrowed for the call. */
 struct directory_reply {
     bool allowed;
+    bool undecided;      /* The directory did not decide, so a refusal is not definite. */
     struct slice data;   /* A struct auth_ldap_login, if a login is allowed. */
     uint64_t keep_ms;    /* How long the receiver may rely on it. */
     const char *warning; /* A line for the log, or NULL. */

@@ -516,6 +516,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .may_come = backend_may_come,
         .outside = backend_outside,
         .ask = backend_ask,
+        .prefetch = backend_prefetch,
         .logged_in = backend_logged_in,
         .auth = backend_auth,
         .count = backend_count,

@@ -20,6 +20,20 @@ void backend_ask(void *self, struct backend_channel *c, struct slice question)
     b->io->ask(b->io->self, c->outside_id, question);
 }
 
+/* No channel has the ID 0, so the answers go to the cache only. */
+static void ask_deferred(struct broker *b)
+{
+    struct slice question;
+    while (auth_outside_next_deferred(b->ports->outside, &question)) b->io->ask(b->io->self, 0, question);
+}
+
+void backend_prefetch(void *self, struct slice question)
+{
+    struct broker *b = ((struct broker_connection *)self)->broker;
+    auth_outside_defer(b->ports->outside, question);
+    ask_deferred(b);
+}
+
 static struct backend_channel *waiting(const struct broker *b, uint64_t id)
 {
     LIST_FOR(&b->ports->outside_waiting, link)
@@ -34,6 +48,7 @@ void broker_outside_learn(struct broker *b, const uint8_t key[AUTH_OUTSIDE_KEY_S
                           struct slice tags, uint64_t keep_ms)
 {
     auth_outside_put(b->ports->outside, key, word, tags, b->now_ms + keep_ms);
+    ask_deferred(b);
 }
 
 void broker_outside_answered(struct broker *b, uint64_t id)

@@ -35,9 +35,10 @@ struct session_settings {
     uint64_t consumer_timeout_ms;
     const struct auth_chain_entry *auth_chain; /* tried in their order; none: the registry alone */
     size_t auth_chain_count;
+    uint64_t auth_cache_ms;              /* between two checks of an LDAP user's open connection */
     const struct token_verifier *tokens; /* node/auth/token.h; NULL unless the chain has OAuth 2 */
-    bool topics_outside;            /* the HTTP server is asked about routing keys, too */
-    const char *mechanisms;         /* "PLAIN AMQPLAIN EXTERNAL"; NULL: the first two */
+    bool topics_outside;                 /* the HTTP server is asked about routing keys, too */
+    const char *mechanisms;              /* "PLAIN AMQPLAIN EXTERNAL"; NULL: the first two */
     bool compares_labels;           /* a queue declared again with another x-queue-type, mode or version is refused */
     const char *default_queue_type; /* of a queue that names none, in a vhost that names none; NULL or "": none */
     const char *product;            /* "RabbitMQ" */
@@ -92,7 +93,7 @@ uint64_t session_deadline_ms(const struct session *s); /* when session_tick() is
 void session_tick(struct session *s, uint64_t now_ms);
 
 enum session_state session_state(const struct session *s);
-bool session_reads_large(const struct session *s);        /* its last input had a part of a large body, and more follows */
+bool session_reads_large(const struct session *s); /* its last input had a part of a large body, and more follows */
 bool session_wants_deliveries(const struct session *s);   /* the output is below its high water mark */
 void session_drained(struct session *s, uint64_t now_ms); /* it is so again */
 
@@ -163,14 +164,15 @@ struct session_stats { /* nothing but uint64_t: they are added up as one array *
     uint64_t channels_opened, channels_closed;
     uint64_t publish_to_confirm, routed; /* of `publish`, those in confirm mode; how many queues got them */
     uint64_t queues_declared, queues_created, queues_deleted;
-    uint64_t body_bytes, sizes[SESSION_SIZES]; /* of published bodies */
+    uint64_t body_bytes, sizes[SESSION_SIZES];               /* of published bodies */
     uint64_t stream_publish, stream_confirm, stream_deliver; /* of the above, by the stream protocol */
 };
 void session_stats_add(struct session_stats *to, const struct session_stats *from);
 struct session_info {
     const char *protocol; /* as listings name it; NULL: AMQP 0-9-1 */
     const char *peer;
-    uint64_t token; /* of queue_record.owner */
+    uint64_t token;    /* of queue_record.owner */
+    const char *realm; /* of the user: access_realm_name() */
     struct slice user, vhost, client_properties, connection_name, mechanism;
     uint32_t channels;
     uint16_t channel_max;

@@ -43,6 +43,7 @@ void access_close(struct principal *p)
     buf_close(&p->vhost);
     buf_close(&p->generated_name);
     buf_close(&p->token_reason);
+    buf_close(&p->counted_as);
     access_identity_close(&p->identity);
     free_tls(p->tls);
     mem_free(p->peer);

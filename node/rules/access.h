@@ -11,6 +11,7 @@
 #ifndef WARREN_NODE_RULES_ACCESS_H
 #define WARREN_NODE_RULES_ACCESS_H
 
+#include "node/auth/owner.h"
 #include "node/protocol/session.h"
 #include "node/rules/rule.h"
 
@@ -28,11 +29,18 @@ enum resource_kind { RESOURCE_QUEUE, RESOURCE_EXCHANGE };
 struct access_identity {
     struct buf user;
     struct buf tags;              /* From external backends, separated by spaces. The registry may have more. */
-    struct buf authz_data;        /* Private to the backend `authz`. It may hold a secret, and is wiped. */
+    struct buf authz_data;        /* A token's grant, or an LDAP login. It may hold a secret, and is wiped. */
     enum auth_backend_kind authn; /* The backend that authenticated the user. */
     enum auth_backend_kind authz; /* The backend that decides the user's permissions. */
     uint64_t expires_ms;          /* When the credentials expire, by the session's clock; 0: never. */
 };
+
+/* One check of an open connection, which is under way. */
+struct access_recheck;
+
+/* Calls access_recheck_read() for each queue or stream from which the connection receives, and
+ * access_recheck_binding() for each binding that the protocol has made for a subscription. It changes nothing. */
+typedef void access_list_consumers(void *arg, struct access_recheck *recheck);
 
 struct principal {
     const struct session_settings *settings;
@@ -57,6 +65,13 @@ struct principal {
     uint8_t token_result;            /* The check that it failed: enum token_result. */
     uint32_t renewals;               /* Each new secret ends the permits of the one before. */
     struct buf generated_name;       /* Of a server-named queue whose declare had to wait. */
+    bool undecided;                  /* The last AUTH_NO of an external backend was a failure, and no decision. */
+    bool owner_is_parsed;            /* A delegate's name is no longer the text of its owner. */
+    struct buf counted_as;           /* The user whose limits apply, if that name is spelled differently. */
+
+    uint64_t recheck_at_ms;                /* 0: never. */
+    access_list_consumers *list_consumers; /* May be NULL. */
+    void *list_consumers_arg;
 };
 
 /* --- The principal (access.c) --- */
@@ -158,11 +173,16 @@ enum rule_result access_authenticate(struct principal *p, const struct credentia
 enum rule_result access_login(struct principal *p, const struct credentials *credentials, uint32_t *delay_ms,
                               struct refusal *refusal);
 
-/* Returns true if such a login's user belongs to the LDAP directory, and not to the registry. */
-static inline bool access_is_directory_user(enum auth_backend_kind authn, enum auth_backend_kind authz)
+/* Returns the backend that the user belongs to. Users of the same name are the same only if this is, too. */
+static inline enum auth_backend_kind access_realm(const struct access_identity *identity)
 {
-    if (authz == AUTH_BACKEND_LDAP) return authn != AUTH_BACKEND_INTERNAL;
-    return authn == AUTH_BACKEND_LDAP && authz == AUTH_BACKEND_HTTP;
+    return auth_realm_of(identity->authn, identity->authz);
+}
+
+/* Returns the name of that backend, for session_info(). */
+static inline const char *access_realm_name(const struct principal *p)
+{
+    return auth_realm_name(access_realm(&p->identity));
 }
 
 /* Returns true if the client has logged in with an OAuth 2 token. */
@@ -173,7 +193,8 @@ static inline bool access_has_token(const struct principal *p)
 
 /* Takes a new secret on an open connection. Refuses another user's name with REFUSED_NOT_ALLOWED, and a wrong secret
  * with REFUSED_ACCESS and a delay as access_login() does. After RULE_DONE the protocol must check the vhost and all
- * consumers and publishers again. Only a token can replace a token, and it names the user itself. */
+ * consumers and publishers again, unless access_is_rechecked(). The backends of the first login decide, and a token
+ * names the user itself. If the directory cannot check a password, the connection keeps the one that it has. */
 enum rule_result access_renew(struct principal *p, const struct credentials *credentials, uint32_t *delay_ms,
                               struct refusal *refusal);
 
@@ -190,12 +211,33 @@ enum rule_result access_open_connection(struct principal *p, struct slice vhost,
 enum rule_result access_check_channel_limit(const struct principal *p, struct refusal *refusal);
 
 /* Checks that an open connection may continue. Call it when the registry changes and at access_deadline_ms(). Refuses
- * with REFUSED_ACCESS if the user is deleted or the credentials have expired, and with REFUSED_NOT_FOUND if the vhost
- * is deleted. Never waits. */
+ * with REFUSED_ACCESS if the user is deleted, the credentials have expired, or the LDAP directory has withdrawn the user,
+ * the vhost or a consumer's permission, and with REFUSED_NOT_FOUND if the vhost is deleted. Never waits. */
 enum rule_result access_check_connection(struct principal *p, uint64_t now_ms, struct refusal *refusal);
 
-/* Returns when the credentials expire, or UINT64_MAX if they never do. */
+/* Returns when access_check_connection() is due next, or UINT64_MAX. */
 uint64_t access_deadline_ms(const struct principal *p);
+
+/* --- Checking consumers again (access_recheck.c) --- */
+
+/* Tells access_check_connection() how to find the connection's consumers. Call it after access_init(). */
+static inline void access_watch_consumers(struct principal *p, access_list_consumers *list, void *arg)
+{
+    p->list_consumers = list;
+    p->list_consumers_arg = arg;
+}
+
+/* Returns true if access_check_connection() checks the vhost and the consumers regularly. */
+static inline bool access_is_rechecked(const struct principal *p)
+{
+    return p->identity.authz == AUTH_BACKEND_LDAP;
+}
+
+/* Checks that the user may still read from a queue, stream or exchange. */
+void access_recheck_read(struct access_recheck *recheck, enum resource_kind kind, struct slice name);
+
+/* Checks that the user may still read from the exchange with this binding key. */
+void access_recheck_binding(struct access_recheck *recheck, struct slice exchange, struct slice routing_key);
 
 /* --- Permissions (access_permissions.c). The checks refuse with REFUSED_ACCESS. --- */
 

@@ -41,7 +41,7 @@ static enum auth_word log_in(struct principal *p, const struct auth_ldap_questio
     if (identity->tags.size && login.tags.size) buf_put_u8(&identity->tags, ' ');
     buf_put_slice(&identity->tags, login.tags);
     if (login.needs_password) login.password = q->password;
-    if (identity->authz == AUTH_BACKEND_LDAP) auth_ldap_login_write(&identity->authz_data, &login);
+    auth_ldap_login_write(&identity->authz_data, &login);
     return AUTH_YES;
 }
 
@@ -110,6 +110,19 @@ static bool has_topic_permissions(const struct principal *p, struct slice exchan
 {
     (void)exchange;
     return !allows_all(p, AUTH_LDAP_TOPIC);
+}
+
+enum auth_word access_ldap_knows_user(struct principal *p, const char **reason)
+{
+    *reason = "is no longer in the LDAP directory";
+    if (!p->identity.authz_data.size) return AUTH_YES; /* A link whose permissions come from another backend. */
+    struct auth_ldap_login login = auth_ldap_login_read(buf_slice(&p->identity.authz_data));
+    if (!login.can_recheck) return AUTH_YES;
+    if (login.needs_password)
+        *reason = "is refused by the LDAP directory: the password has changed, or the user is removed or disabled";
+    struct auth_ldap_question q = {.kind = AUTH_LDAP_RECHECK, .user = access_user(p), .password = login.password};
+    auth_ldap_question_write(&p->query, &q);
+    return access_cached_reply(p, NULL);
 }
 
 const struct access_backend access_backend_ldap = {

@@ -1,5 +1,6 @@
 /* From the choice of a SASL mechanism to an open connection. */
-#include "node/auth/ldap_owner.h"
+#include <strings.h>
+
 #include "node/auth/scopes.h"
 #include "node/auth/token.h"
 #include "node/message/table.h"
@@ -105,42 +106,51 @@ static enum rule_result refuse_login(struct principal *p, struct slice user, str
     return result;
 }
 
-/* A delegate has no password to try. Its user is the registry's if the registry has one of that name. */
-static enum rule_result identify_delegate(struct principal *p, struct refusal *refusal)
+/* A delegate has no password to try. `name` may borrow from the principal. */
+static enum auth_word try_realm(struct principal *p, enum auth_backend_kind realm, struct slice name)
 {
     const struct auth_chain_entry *chain;
     size_t count = configured_chain(p, &chain);
     enum auth_word reply = AUTH_NO;
-    struct slice name = access_user(p), user, grant;
-    /* After these logins, its name is no longer the owner's text. */
-    if (access_has_token(p) || access_is_directory_user(p->identity.authn, p->identity.authz)) return RULE_DONE;
-    bool in_directory = auth_ldap_split_owner(name, &name);
-    if (!in_directory && scopes_split_owner(name, &user, &grant)) {
-        static const struct auth_chain_entry oauth2 = {AUTH_BACKEND_OAUTH2, AUTH_BACKEND_OAUTH2};
-        chain = &oauth2;
-        count = p->settings->tokens ? 1 : 0;
+    if (realm == AUTH_BACKEND_INTERNAL && !auth_has_user(access_auth(p), name)) return AUTH_NO;
+    /* The entries that the registry authenticates come first. */
+    for (int own = 1; own >= 0; own--)
+        for (size_t i = 0; i < count && reply == AUTH_NO; i++)
+            if ((chain[i].authn == AUTH_BACKEND_INTERNAL) == own && chain[i].authz != AUTH_BACKEND_OAUTH2 &&
+                auth_realm_of(chain[i].authn, chain[i].authz) == realm)
+                reply = try_entry(p, &chain[i], name, NULL);
+    return reply;
+}
+
+static enum rule_result identify_delegate(struct principal *p, struct refusal *refusal)
+{
+    static const struct auth_chain_entry oauth2 = {AUTH_BACKEND_OAUTH2, AUTH_BACKEND_OAUTH2};
+    struct slice owner = access_user(p), user, grant;
+    enum auth_backend_kind realm;
+    enum auth_word reply;
+    if (p->owner_is_parsed) return RULE_DONE;
+    if (auth_split_owner(owner, &user, &realm)) {
+        reply = try_realm(p, realm, user);
+    } else if (scopes_split_owner(owner, &user, &grant)) {
+        reply = p->settings->tokens ? try_entry(p, &oauth2, owner, NULL) : AUTH_NO;
+    } else {
+        /* Earlier versions stored a bare name for the users of these backends, too. */
+        reply = try_realm(p, AUTH_BACKEND_INTERNAL, owner);
+        if (reply == AUTH_NO) reply = try_realm(p, AUTH_BACKEND_HTTP, owner);
+        if (reply == AUTH_NO) reply = try_realm(p, AUTH_BACKEND_OAUTH2, owner);
     }
-    for (size_t i = 0; i < count && reply == AUTH_NO && !in_directory; i++)
-        if (chain[i].authn == AUTH_BACKEND_INTERNAL && auth_has_user(access_auth(p), access_user(p)))
-            reply = try_entry(p, &chain[i], access_user(p), NULL);
-    for (size_t i = 0; i < count && reply == AUTH_NO; i++)
-        if (chain[i].authn != AUTH_BACKEND_INTERNAL &&
-            access_is_directory_user(chain[i].authn, chain[i].authz) == in_directory)
-            reply = try_entry(p, &chain[i], name, NULL);
-    if (reply == AUTH_NO) return refuse_login(p, access_user(p), refusal);
+    if (reply == AUTH_NO) return refuse_login(p, owner, refusal);
+    p->owner_is_parsed = reply == AUTH_YES;
     return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
 }
 
-/* A renewal keeps to the kind of the first login: a token must not become a password's user, nor the reverse. */
-static enum rule_result try_chain(struct principal *p, const struct credentials *credentials, bool renews,
-                                  struct refusal *refusal)
+static enum rule_result try_chain(struct principal *p, const struct credentials *credentials, struct refusal *refusal)
 {
     const struct auth_chain_entry *chain;
     size_t count = configured_chain(p, &chain);
     buf_clear(&p->token_reason);
     for (size_t i = 0; i < count; i++) {
-        bool takes_tokens = chain[i].authn == AUTH_BACKEND_OAUTH2;
-        if ((credentials->bearer && !takes_tokens) || (renews && takes_tokens != access_has_token(p))) continue;
+        if (credentials->bearer && chain[i].authn != AUTH_BACKEND_OAUTH2) continue;
         enum auth_word reply = try_entry(p, &chain[i], credentials->user, credentials);
         if (reply == AUTH_UNKNOWN) return RULE_WAIT; /* A later backend must not overtake this one. */
         if (reply == AUTH_YES) return RULE_DONE;
@@ -159,7 +169,7 @@ enum rule_result access_authenticate(struct principal *p, const struct credentia
         p->identity = identity;
         return RULE_DONE;
     }
-    return try_chain(p, credentials, false, refusal);
+    return try_chain(p, credentials, refusal);
 }
 
 static uint32_t count_attempt(const struct principal *p, struct slice user, bool succeeded)
@@ -187,33 +197,48 @@ enum rule_result access_login(struct principal *p, const struct credentials *cre
     return result;
 }
 
-/* The user's name is known only after the check, so the connection gets its identity back if it is another. */
-static enum rule_result renew_token(struct principal *p, const struct credentials *credentials, struct refusal *refusal)
+/* What the directory has said about the user does not depend on the token, so a renewal need not reach the directory. */
+static enum auth_word renew_token_only(struct principal *p, const struct credentials *credentials,
+                                       struct access_identity *identity)
 {
-    struct access_identity other = {0};
-    access_identity_copy(&other, &p->identity);
-    enum rule_result result = try_chain(p, credentials, true, refusal);
-    if (!slice_equal(access_user(p), buf_slice(&other.user))) {
-        access_identity_copy(&p->identity, &other);
-        p->settings->tokens->log_refusal(p->settings->tokens->self, slice_str(p->peer), TOKEN_BAD_USER,
-                                         "the new token is another user's");
-        result = rule_refuse(refusal, REFUSED_NOT_ALLOWED, "cannot change the user of an open connection");
+    buf_set(&identity->tags, buf_slice(&p->identity.tags));
+    buf_set(&identity->authz_data, buf_slice(&p->identity.authz_data));
+    return access_backend_oauth2.authenticate(p, credentials, identity);
+}
+
+/* A renewal keeps to the backends of the first login. Another backend's user of this name is somebody else. */
+static enum rule_result renew(struct principal *p, const struct credentials *credentials, struct refusal *refusal)
+{
+    struct access_identity identity = {.authn = p->identity.authn, .authz = p->identity.authz};
+    buf_set(&identity.user, credentials->user);
+    buf_clear(&p->token_reason);
+    p->undecided = false;
+    enum auth_word reply = access_has_token(p) && access_is_rechecked(p) ? renew_token_only(p, credentials, &identity)
+                                                                         : identify(p, credentials, &identity);
+    bool is_same_user = slice_equal(buf_slice(&identity.user), access_user(p));
+    if (reply == AUTH_YES && is_same_user) {
+        access_identity_copy(&p->identity, &identity);
+        p->renewals++;
     }
-    access_identity_close(&other);
-    if (result == RULE_DONE) p->renewals++;
-    return result;
+    access_identity_close(&identity);
+    if (reply == AUTH_UNKNOWN) return RULE_WAIT;
+    if (reply == AUTH_NO) return p->undecided ? RULE_DONE : refuse_login(p, credentials->user, refusal);
+    if (is_same_user) return RULE_DONE;
+    p->settings->tokens->log_refusal(p->settings->tokens->self, slice_str(p->peer), TOKEN_BAD_USER,
+                                     "the new token is another user's");
+    return rule_refuse(refusal, REFUSED_NOT_ALLOWED, "cannot change the user of an open connection");
 }
 
 enum rule_result access_renew(struct principal *p, const struct credentials *credentials, uint32_t *delay_ms,
                               struct refusal *refusal)
 {
     *delay_ms = 0;
-    if (access_has_token(p)) return renew_token(p, credentials, refusal);
+    if (access_has_token(p)) return renew(p, credentials, refusal);
     /* The name comes first. Otherwise the reply would tell whether another user's password is right. */
     if (!slice_equal(credentials->user, access_user(p)))
         return rule_refuse(refusal, REFUSED_NOT_ALLOWED, "cannot change the user of an open connection");
-    enum rule_result result = p->kind == PRINCIPAL_CLIENT ? try_chain(p, credentials, true, refusal)
-                                                          : access_authenticate(p, credentials, refusal);
+    enum rule_result result =
+        p->kind == PRINCIPAL_CLIENT ? renew(p, credentials, refusal) : access_authenticate(p, credentials, refusal);
     if (result == RULE_REFUSED) *delay_ms = count_attempt(p, credentials->user, false);
     return result;
 }
@@ -266,9 +291,27 @@ static bool is_reached(const struct principal *p, enum backend_census what, stru
     return p->backend->count(p->backend->self, what, name) >= (uint64_t)limit;
 }
 
+/* A directory takes "Alice" for "alice", so all spellings share the limits that are set for one of them. */
+static void find_limits(struct principal *p)
+{
+    const struct registry_item *item;
+    struct slice user = access_user(p);
+    buf_clear(&p->counted_as);
+    if (access_realm(&p->identity) != AUTH_BACKEND_LDAP) return;
+    for (uint64_t at = 0; !p->counted_as.size && (item = registry_next(access_topology(p), REGISTRY_USER_LIMIT, &at));)
+        if (item->name.size == user.size &&
+            strncasecmp((const char *)item->name.data, (const char *)user.data, user.size) == 0)
+            buf_set(&p->counted_as, item->name);
+}
+
+static struct slice counted_user(const struct principal *p)
+{
+    return p->counted_as.size ? buf_slice(&p->counted_as) : access_user(p);
+}
+
 static enum rule_result check_connection_limits(const struct principal *p, struct slice vhost, struct refusal *refusal)
 {
-    struct slice user = access_user(p);
+    struct slice user = counted_user(p);
     int64_t of_node = (int64_t)p->settings->node_connection_max;
     int64_t of_vhost = auth_vhost_limit(access_auth(p), vhost, "max-connections");
     int64_t of_user = auth_user_limit(access_auth(p), user, "max-connections");
@@ -290,10 +333,13 @@ enum rule_result access_open_connection(struct principal *p, struct slice vhost,
 {
     if (is_refused_by_site(p, refusal)) return RULE_REFUSED;
     enum rule_result result = access_check_vhost(p, vhost, refusal);
-    if (result == RULE_DONE) result = check_connection_limits(p, vhost, refusal);
+    if (result != RULE_DONE) return result;
+    find_limits(p);
+    result = check_connection_limits(p, vhost, refusal);
     if (result != RULE_DONE) return result;
     set_vhost(p, vhost);
-    p->backend->entered(p->backend->self, access_user(p), vhost);
+    p->backend->entered(p->backend->self, counted_user(p), vhost);
+    access_recheck_start(p);
     return RULE_DONE;
 }
 
@@ -301,12 +347,12 @@ enum rule_result access_check_channel_limit(const struct principal *p, struct re
 {
     const char *node = p->settings->node_name;
     int64_t of_node = (int64_t)p->settings->node_channel_max;
-    int64_t of_user = auth_user_limit(access_auth(p), access_user(p), "max-channels");
+    int64_t of_user = auth_user_limit(access_auth(p), counted_user(p), "max-channels");
     if (of_node && is_reached(p, BACKEND_CHANNELS_OF_NODE, slice_str(node), of_node))
         return rule_refuse(refusal, REFUSED_NOT_ALLOWED,
                            "number of channels opened on node '%s' has reached the maximum allowed limit of (%lld)",
                            node, (long long)of_node);
-    if (is_reached(p, BACKEND_CHANNELS_OF_USER, access_user(p), of_user))
+    if (is_reached(p, BACKEND_CHANNELS_OF_USER, counted_user(p), of_user))
         return rule_refuse(
             refusal, REFUSED_NOT_ALLOWED,
             "number of channels opened for user '%.*s' has reached the maximum allowed user limit of (%lld)",
@@ -314,9 +360,14 @@ enum rule_result access_check_channel_limit(const struct principal *p, struct re
     return RULE_DONE;
 }
 
-uint64_t access_deadline_ms(const struct principal *p)
+static uint64_t expiry_ms(const struct principal *p)
 {
     return p->identity.expires_ms ? p->identity.expires_ms : UINT64_MAX;
+}
+
+uint64_t access_deadline_ms(const struct principal *p)
+{
+    return p->recheck_at_ms && p->recheck_at_ms < expiry_ms(p) ? p->recheck_at_ms : expiry_ms(p);
 }
 
 enum rule_result access_check_connection(struct principal *p, uint64_t now_ms, struct refusal *refusal)
@@ -325,10 +376,10 @@ enum rule_result access_check_connection(struct principal *p, uint64_t now_ms, s
     if (p->kind != PRINCIPAL_NODE && access_is_registry_user(&p->identity) &&
         !auth_has_user(access_auth(p), access_user(p)))
         return rule_refuse(refusal, REFUSED_ACCESS, "user '%.*s' is deleted", SLICE_ARG(p->identity.user));
-    if (now_ms >= access_deadline_ms(p))
+    if (now_ms >= expiry_ms(p))
         return rule_refuse(refusal, REFUSED_ACCESS, "the credentials of user '%.*s' have expired",
                            SLICE_ARG(p->identity.user));
     if (!topology_has_vhost(access_topology(p), access_vhost(p)))
         return rule_refuse(refusal, REFUSED_NOT_FOUND, "vhost '%.*s' is deleted", SLICE_ARG(p->vhost));
-    return RULE_DONE;
+    return access_recheck_if_due(p, now_ms, refusal);
 }

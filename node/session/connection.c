@@ -12,6 +12,7 @@ struct session *session_create(const struct session_settings *settings, const st
     s->settings = settings;
     s->backend = backend;
     access_init(&s->principal, settings, backend, peer, peer_is_loopback);
+    access_watch_consumers(&s->principal, session_list_consumers, s);
     s->phase = PHASE_HEADER;
     s->frame_max = settings->initial_frame_max ? settings->initial_frame_max : SESSION_INITIAL_FRAME_MAX;
     s->now_ms = s->created_ms = s->received_ms = s->sent_ms = now_ms;

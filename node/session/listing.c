@@ -6,6 +6,7 @@ void amqp_session_info(const struct amqp_session *s, struct session_info *info)
     *info = (struct session_info){.received_frames = s->counters.received_frames, .sent_frames = s->counters.sent_frames};
     info->peer = s->principal.peer;
     info->token = s->principal.connection;
+    info->realm = access_realm_name(&s->principal);
     info->user = access_user(&s->principal);
     info->vhost = access_vhost(&s->principal);
     info->client_properties = buf_slice(&s->client_properties);

@@ -130,6 +130,20 @@ static enum rule_result check_consumers(struct channel *ch)
     return RULE_DONE;
 }
 
+void session_list_consumers(void *session, struct access_recheck *recheck)
+{
+    struct amqp_session *s = session;
+    struct channel *ch;
+    const struct consumer *c;
+    uint64_t id;
+    for (uint64_t at = 0; (ch = session_walk_channels(s, &at));) {
+        for (size_t cursor = 0; ch->state == CHANNEL_OPEN && (c = map_u64_next(&ch->consumers, &cursor, &id));) {
+            const struct queue_record *queue = topology_queue_by_id(access_topology(&s->principal), c->queue);
+            if (queue) access_recheck_read(recheck, RESOURCE_QUEUE, queue->name);
+        }
+    }
+}
+
 /* As in RabbitMQ, the secret is ignored by backends whose credentials do not expire. */
 enum rule_result session_login_again(struct amqp_session *s, struct slice secret)
 {
@@ -139,10 +153,10 @@ enum rule_result session_login_again(struct amqp_session *s, struct slice secret
     uint32_t delay_ms; /* A token cannot be guessed, so its refusal is not delayed. */
     enum rule_result result = RULE_DONE;
     if (access_has_token(p)) result = access_renew(p, &(struct credentials){.password = secret}, &delay_ms, &refusal);
-    if (result == RULE_DONE) result = access_check_vhost(p, access_vhost(p), &refusal);
+    if (result == RULE_DONE && !access_is_rechecked(p)) result = access_check_vhost(p, access_vhost(p), &refusal);
     if (result == RULE_REFUSED) session_fail(s, AMQP_NOT_ALLOWED, "New secret was refused by one of the backends");
     if (result != RULE_DONE) return result;
-    for (uint64_t at = 0; (ch = session_walk_channels(s, &at));)
+    for (uint64_t at = 0; !access_is_rechecked(p) && (ch = session_walk_channels(s, &at));)
         if (ch->state == CHANNEL_OPEN && check_consumers(ch) == RULE_WAIT) return RULE_WAIT;
     struct amqp_method ok = amqp_method_of(AMQP_CONNECTION_UPDATE_SECRET_OK);
     session_handshake_send(s, &ok);

@@ -187,6 +187,7 @@ enum rule_result session_login_start(struct amqp_session *s, const struct amqp_c
 enum rule_result session_login_secure(struct amqp_session *s, struct slice response);
 /* Handles update-secret: checks the vhost and all consumers against the user's current permissions. */
 enum rule_result session_login_again(struct amqp_session *s, struct slice secret);
+access_list_consumers session_list_consumers;
 /* Tells the client that its login failed. Called at `refuse_at_ms`. */
 void session_login_refuse(struct amqp_session *s);
 

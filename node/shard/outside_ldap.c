@@ -5,7 +5,8 @@
 
 static void on_reply(void *request, const struct directory_reply *reply)
 {
-    outside_reply(request, &(struct outside_result){.word = reply->allowed ? AUTH_YES : AUTH_NO,
+    enum auth_word refusal = reply->undecided ? AUTH_FAILED : AUTH_NO;
+    outside_reply(request, &(struct outside_result){.word = reply->allowed ? AUTH_YES : refusal,
                                                     .data = reply->data,
                                                     .keep_ms = reply->keep_ms,
                                                     .warning = reply->warning});

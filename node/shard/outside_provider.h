@@ -9,7 +9,7 @@
 struct outside_request;
 
 struct outside_result {
-    enum auth_word word; /* AUTH_YES or AUTH_NO */
+    enum auth_word word; /* AUTH_YES, AUTH_NO or AUTH_FAILED */
     struct slice data;   /* What access_cached_reply() returns with it, such as tags. */
     uint64_t keep_ms;    /* How long the shard caches it. Above 0, or the waiting request would ask again. */
     const char *warning; /* A line for the log, or NULL. */

@@ -23,6 +23,7 @@ void stomp_info(const struct session *session, struct session_info *info)
         .protocol = protocols[s->websocket != NULL][s->version],
         .peer = s->principal.peer,
         .token = s->principal.connection,
+        .realm = access_realm_name(&s->principal),
         .user = access_user(&s->principal),
         .vhost = access_vhost(&s->principal),
         .client_properties = slice_of(properties, sizeof properties - 1),

@@ -201,6 +201,7 @@ struct session *stomp_session_create(const struct session_settings *settings, co
     s->settings = stomp;
     s->backend = backend;
     access_init(&s->principal, settings, backend, peer, peer_is_loopback);
+    access_watch_consumers(&s->principal, stomp_list_consumers, s);
     if (stomp->websocket) s->websocket = websocket_create(stomp->websocket);
     s->decoder.frame_max = STOMP_LOGIN_BYTES_MAX;
     s->now_ms = s->received_ms = s->sent_ms = now_ms;

@@ -65,9 +65,10 @@ struct stomp_subscription {
     uint64_t queue;
     struct buf tag; /* The consumer tag: "T_ID", or "Q_DESTINATION" if the client gave no ID. */
     struct buf queue_name, arguments;
-    uint8_t state;    /* enum stomp_subscription_state */
-    uint8_t ack_mode; /* enum stomp_ack_mode */
-    uint8_t kind;     /* enum stomp_destination_kind */
+    struct buf exchange, binding_key; /* Empty unless the destination is a topic or an exchange. */
+    uint8_t state;                    /* enum stomp_subscription_state */
+    uint8_t ack_mode;                 /* enum stomp_ack_mode */
+    uint8_t kind;                     /* enum stomp_destination_kind */
     uint16_t prefetch, counts;
     struct list unacked; /* Oldest first. */
     size_t unacked_count;
@@ -289,6 +290,7 @@ struct stomp_tag {
 struct stomp_consumer {
     struct stomp_tag tag;
     struct slice arguments;
+    struct slice exchange, binding_key; /* Empty unless the destination is a topic or an exchange. */
     uint16_t prefetch;
     uint8_t ack_mode, kind;
 };
@@ -308,6 +310,8 @@ void stomp_attached(struct stomp_session *s, struct stomp_subscription *sub);
 void stomp_subscription_remove(struct stomp_session *s, struct stomp_subscription *sub);
 /* Frees the subscription if it is detached and has no unacknowledged deliveries. */
 void stomp_subscription_release(struct stomp_subscription *sub);
+/* Names the subscriptions' queues and bindings for access_check_connection(). */
+access_list_consumers stomp_list_consumers;
 /* Frees all subscriptions, after stomp_acks_close(). */
 void stomp_subscriptions_close(struct stomp_session *s);
 /* Closes the connection because of the subscription `s->cancelled`. */

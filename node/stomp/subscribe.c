@@ -126,7 +126,7 @@ static enum stomp_progress bind_queue(struct stomp_session *s, const struct bind
 enum stomp_progress stomp_on_subscribe(struct stomp_session *s, const struct stomp_frame *f)
 {
     struct stomp_destination d;
-    struct stomp_consumer consumer;
+    struct stomp_consumer consumer = {0};
     if (s->request.step == SUBSCRIBED || !stomp_read_destination(s, f, &d) || !read_consumer(s, f, &consumer))
         return STOMP_DONE;
     if (stomp_subscription_find(s, &consumer.tag))
@@ -136,6 +136,10 @@ enum stomp_progress stomp_on_subscribe(struct stomp_session *s, const struct sto
     struct slice queue = buf_slice(&s->request.queue_name);
     struct binding binding = {.source = d.exchange, .destination = queue, .routing_key = d.key};
     consumer.kind = d.kind;
+    if (is_bound(d.kind)) {
+        consumer.exchange = d.exchange;
+        consumer.binding_key = d.key;
+    }
     switch (s->request.step) {
     case NAME_QUEUE:
         return name_queue(s, f, &d);

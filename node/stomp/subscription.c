@@ -47,6 +47,8 @@ static struct stomp_subscription *create(struct stomp_session *s, const struct s
     buf_set(&sub->tag, slice_of(consumer->tag.bytes, consumer->tag.size));
     buf_set(&sub->queue_name, queue->name);
     buf_set(&sub->arguments, consumer->arguments);
+    buf_set(&sub->exchange, consumer->exchange);
+    buf_set(&sub->binding_key, consumer->binding_key);
     map_u64_set(&s->subscriptions, sub->id, sub);
     map_str_set(&s->subscription_tags, buf_slice(&sub->tag), sub);
     s->request.subscription = sub;
@@ -105,6 +107,18 @@ void stomp_attached(struct stomp_session *s, struct stomp_subscription *sub)
     if (sub->kind != STOMP_TO_TEMP_QUEUE) stomp_send_receipt(s);
 }
 
+void stomp_list_consumers(void *session, struct access_recheck *recheck)
+{
+    const struct stomp_session *s = session;
+    const struct stomp_subscription *sub;
+    uint64_t id;
+    for (size_t at = 0; (sub = map_u64_next(&s->subscriptions, &at, &id));) {
+        access_recheck_read(recheck, RESOURCE_QUEUE, buf_slice(&sub->queue_name));
+        if (sub->exchange.size)
+            access_recheck_binding(recheck, buf_slice(&sub->exchange), buf_slice(&sub->binding_key));
+    }
+}
+
 /* --- Ending --- */
 
 static void destroy(struct stomp_subscription *sub)
@@ -113,6 +127,8 @@ static void destroy(struct stomp_subscription *sub)
     buf_close(&sub->tag);
     buf_close(&sub->queue_name);
     buf_close(&sub->arguments);
+    buf_close(&sub->exchange);
+    buf_close(&sub->binding_key);
     mem_free(sub);
 }
 

@@ -48,6 +48,7 @@ struct session *stream_session_create(const struct session_settings *settings, c
     s->stream = stream;
     s->backend = backend;
     access_init(&s->principal, settings, backend, peer, peer_is_loopback);
+    access_watch_consumers(&s->principal, stream_list_consumers, s);
     s->frame_max = STREAM_INITIAL_FRAME_MAX;
     if (settings->initial_frame_max > s->frame_max) s->frame_max = settings->initial_frame_max; /* For tokens. */
     s->deliver_version = 1;

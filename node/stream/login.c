@@ -102,6 +102,14 @@ static bool recheck_streams(struct stream_session *s)
     return true;
 }
 
+void stream_list_consumers(void *session, struct access_recheck *recheck)
+{
+    const struct stream_session *s = session;
+    for (unsigned id = 0; id < STREAM_IDS; id++)
+        if (s->subscriptions[id])
+            access_recheck_read(recheck, RESOURCE_QUEUE, stream_target_name(&s->subscriptions[id]->from));
+}
+
 static bool renew(struct stream_session *s, const struct stream_frame *f, const struct credentials *credentials)
 {
     struct principal *p = &s->principal;
@@ -113,12 +121,13 @@ static bool renew(struct stream_session *s, const struct stream_frame *f, const 
         else fail_login(s, f, delay_ms, &refusal);
         return true;
     }
-    if (result == RULE_DONE && s->phase == STREAM_RUNNING) result = access_check_vhost(p, access_vhost(p), &refusal);
+    bool checks = s->phase == STREAM_RUNNING && !access_is_rechecked(p);
+    if (result == RULE_DONE && checks) result = access_check_vhost(p, access_vhost(p), &refusal);
     if (result == RULE_REFUSED) {
         refuse(s, f, STREAM_VHOST_ACCESS_FAILURE, refusal_reason(&refusal));
         return true;
     }
-    if (result == RULE_WAIT || !recheck_streams(s)) return stream_wait(s);
+    if (result == RULE_WAIT || (checks && !recheck_streams(s))) return stream_wait(s);
     stream_answer(s, f, STREAM_OK);
     return true;
 }

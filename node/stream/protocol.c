@@ -243,6 +243,7 @@ static void info(const struct session *session, struct session_info *i)
     i->peer = s->principal.peer;
     i->token = s->principal.connection;
     i->tls = s->principal.tls;
+    i->realm = access_realm_name(&s->principal);
     i->user = access_user(&s->principal);
     i->vhost = access_vhost(&s->principal);
     i->connection_name = buf_slice(&s->connection_name);

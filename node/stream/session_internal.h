@@ -23,17 +23,17 @@ enum {
     STREAM_UNCONFIRMED_AGAIN = 37500, /* ... until so few are left */
     STREAM_BATCH_BYTES = 64 << 10,    /* a command to a log takes no further message beyond */
     STREAM_PIECE_BYTES = STREAM_CHUNK_BYTES,
-    STREAM_FILTERS_MAX = 1024,         /* values of a subscription; with more, the client gets every chunk */
-    STREAM_PROPERTIES_MAX = 64 << 10,  /* bytes of a subscription's properties in listings, which mark a cut */
-    STREAM_RESOLVE_TIMEOUT_MS = 10000, /* for the read that finds the offset of a timestamp */
+    STREAM_FILTERS_MAX = 1024,            /* values of a subscription; with more, the client gets every chunk */
+    STREAM_PROPERTIES_MAX = 64 << 10,     /* bytes of a subscription's properties in listings, which mark a cut */
+    STREAM_RESOLVE_TIMEOUT_MS = 10000,    /* for the read that finds the offset of a timestamp */
     STREAM_PROBE_READER = STREAM_IDS + 1, /* the backend's id of the reader that finds offsets and delivers nothing */
-    STREAM_OUTPUT_MAX = 4 << 20,       /* of output that waits; above, the client's input waits, too */
-    STREAM_UPDATE_TIMEOUT_MS = 60000,  /* for the client's answer to ConsumerUpdate */
-    STREAM_CLOSE_TIMEOUT_MS = 10000,   /* for the client's answer to Close */
-    STREAM_REFUSED_DELAY_MS = 3000,    /* before a client that may not come in loses its socket */
-    STREAM_IDLE_OUTPUT_MAX = 16 << 10, /* bytes of output buffer that a silent connection keeps */
-    STREAM_ASKER = 0,                  /* the backend's channel for access_wait() ... */
-    STREAM_CHANNEL = 1,                /* ... and for all else */
+    STREAM_OUTPUT_MAX = 4 << 20,          /* of output that waits; above, the client's input waits, too */
+    STREAM_UPDATE_TIMEOUT_MS = 60000,     /* for the client's answer to ConsumerUpdate */
+    STREAM_CLOSE_TIMEOUT_MS = 10000,      /* for the client's answer to Close */
+    STREAM_REFUSED_DELAY_MS = 3000,       /* before a client that may not come in loses its socket */
+    STREAM_IDLE_OUTPUT_MAX = 16 << 10,    /* bytes of output buffer that a silent connection keeps */
+    STREAM_ASKER = 0,                     /* the backend's channel for access_wait() ... */
+    STREAM_CHANNEL = 1,                   /* ... and for all else */
     STREAM_ENDED_SIZE = 512
 };
 
@@ -52,7 +52,7 @@ struct stream_target {
 struct stream_publisher {
     struct stream_target to;
     struct permit permit; /* to write to the stream */
-    uint32_t serial; /* tells it from an earlier one with the same id */
+    uint32_t serial;      /* tells it from an earlier one with the same id */
     uint8_t reference_size;
     uint8_t reference[STREAM_NAME_MAX];
     uint64_t published, confirmed, errored;
@@ -75,20 +75,20 @@ struct stream_subscription {
     uint64_t update_until_ms;   /* ... until then */
     bool unheard;               /* the answer to Subscribe is not written yet: nothing may come before */
     bool deleted;               /* the stream is deleted, and the client has not been told yet */
-    uint64_t credit;   /* chunks */
-    bool begun;        /* the broker has found its place */
-    bool asked;        /* a piece is on its way */
-    uint64_t offset;   /* of the next message that it wants */
-    uint64_t since_ms; /* nothing older is wanted; 0: whatever its age */
+    uint64_t credit;            /* chunks */
+    bool begun;                 /* the broker has found its place */
+    bool asked;                 /* a piece is on its way */
+    uint64_t offset;            /* of the next message that it wants */
+    uint64_t since_ms;          /* nothing older is wanted; 0: whatever its age */
     uint64_t consumed;
     struct run_piece piece; /* read, but not yet delivered in full; holds a reference. No lines: there is none. */
     uint32_t line;          /* the next one of the piece */
     bool converts_deaths;   /* the piece may have dead-letter histories that the client needs as JSON */
     uint64_t committed;     /* the offset at which the stream's newest chunk began when the piece was read */
-    uint64_t (*filters)[2];                  /* bits of the wanted values (node/queue/log_filter.h); owned */
-    size_t filter_count;                     /* 0: everything is wanted */
-    bool unfiltered;                         /* with filters: also what has no value */
-    struct buf properties;                   /* that it subscribed with, as a field table, for listings */
+    uint64_t (*filters)[2]; /* bits of the wanted values (node/queue/log_filter.h); owned */
+    size_t filter_count;    /* 0: everything is wanted */
+    bool unfiltered;        /* with filters: also what has no value */
+    struct buf properties;  /* that it subscribed with, as a field table, for listings */
 };
 
 /* A command with messages of one publisher, which waits for its confirm. */
@@ -111,8 +111,8 @@ struct stream_question {
 
 /* How far CreateSuperStream or DeleteSuperStream has come. */
 struct stream_progress {
-    uint32_t step; /* The next one. */
-    uint16_t code; /* The response, once the last step has been submitted or one has failed; 0 until then. */
+    uint32_t step;      /* The next one. */
+    uint16_t code;      /* The response, once the last step has been submitted or one has failed; 0 until then. */
     uint16_t undo_code; /* While a failed creation is being undone: its response. */
     bool created;       /* This request created the exchange, so it may undo the creation. */
 };
@@ -141,8 +141,8 @@ struct stream_session {
     const char *blocked; /* why publishes wait; NULL: they do not */
     uint16_t deliver_version;
     uint32_t frame_max, heartbeat_s;
-    size_t kept;               /* bytes of the last input that were not used */
-    uint8_t next_to_deliver;   /* the subscription that is served first when the output has room again */
+    size_t kept;             /* bytes of the last input that were not used */
+    uint8_t next_to_deliver; /* the subscription that is served first when the output has room again */
     uint64_t now_ms, created_ms, received_ms, sent_ms, close_deadline_ms;
     struct buf output;
     struct buf collected;   /* a large frame, as much as is there */
@@ -157,10 +157,10 @@ struct stream_session {
     struct stream_publisher *publishers[STREAM_IDS];
     struct stream_subscription *subscriptions[STREAM_IDS];
     uint32_t publisher_serial;
-    uint16_t teams_left;      /* counts the subscriptions that have left a group, and may wrap */
-    uint32_t updates;         /* ConsumerUpdates that were sent */
-    uint64_t update_until_ms; /* no answer to one is overdue before; UINT64_MAX: none is awaited */
-    bool has_unheard;         /* a subscription is */
+    uint16_t teams_left;          /* counts the subscriptions that have left a group, and may wrap */
+    uint32_t updates;             /* ConsumerUpdates that were sent */
+    uint64_t update_until_ms;     /* no answer to one is overdue before; UINT64_MAX: none is awaited */
+    bool has_unheard;             /* a subscription is */
     struct stream_batch *batches; /* a circular buffer, by tag */
     size_t batch_capacity;
     uint64_t unconfirmed; /* messages in them */
@@ -209,7 +209,7 @@ void stream_fail(struct stream_session *s, uint16_t code, const char *why);
 /* Ends the connection without a Close frame. Use it for every reason other than a protocol error: clients reconnect
  * after a lost socket, but take a Close frame as final. */
 void stream_drop(struct stream_session *s, const char *why);
-void stream_keep_waiting(struct stream_session *s, const char *why);        /* a refused client: deaf, then gone */
+void stream_keep_waiting(struct stream_session *s, const char *why); /* a refused client: deaf, then gone */
 void stream_end(struct stream_session *s);
 /* Returns true if the broker gave up waiting for a majority. A change may then still take effect, and a query has
  * learned nothing. */
@@ -226,6 +226,7 @@ uint16_t stream_advertised_port(const struct stream_session *s);
 stream_handler stream_sasl_handshake, stream_sasl_authenticate;
 /* Tells the client that its login failed. Called at `refuse_at_ms`. */
 void stream_login_refuse(struct stream_session *s);
+access_list_consumers stream_list_consumers;
 
 /* --- streams.c --- */
 stream_handler stream_create, stream_delete, stream_metadata;
@@ -264,7 +265,7 @@ void stream_unread(struct stream_session *s, uint8_t id);                       
 struct backend_reader stream_reader_from(uint32_t group, uint64_t queue, const struct stream_offset *offset);
 void stream_placed(struct stream_subscription *u, const struct backend_reply *reply); /* stream_read() was answered */
 void stream_subscribed(struct stream_session *s, const struct stream_question *q, const struct backend_reply *reply);
-void stream_heard(struct stream_session *s);   /* the output was written */
+void stream_heard(struct stream_session *s); /* the output was written */
 /* Ends a subscription, and takes it out of its single-active-consumer group. */
 void stream_end_subscription(struct stream_session *s, uint8_t id);
 void stream_readers_close(struct stream_session *s);

@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import threading
 import time
+import types
 
 import amqp
 import kit
@@ -100,7 +101,13 @@ class Directory:
         self.process.send_signal(signal.SIGSTOP if hanging else signal.SIGCONT)
 
     def remove_member(self, group: str, user: str) -> None:
-        change = f"dn: cn={group},{GROUPS}\nchangetype: modify\ndelete: member\nmember: cn={user},{PEOPLE}\n"
+        self.change(f"cn={group},{GROUPS}", f"modify\ndelete: member\nmember: cn={user},{PEOPLE}")
+
+    def set_password(self, user: str, password: str) -> None:
+        self.change(f"cn={user},{PEOPLE}", f"modify\nreplace: userPassword\nuserPassword: {password}")
+
+    def change(self, dn: str, how: str) -> None:
+        change = f"dn: {dn}\nchangetype: {how}\n"
         subprocess.run(["ldapmodify", "-x", "-H", f"ldap://127.0.0.1:{self.port}", "-D", SERVICE, "-w", "service secret"],
                        input=change, text=True, check=True, stdout=subprocess.DEVNULL)
 
@@ -125,27 +132,54 @@ def running(certificate=None, port=0):
 
 
 @contextlib.contextmanager
-def slow_searches(port):
-    """Yields the port of a proxy, and an event. Once that is set, each search for a group's member takes 0.7 s."""
-    is_slow = threading.Event()
-
-    def copy(source, target, delays):
-        with contextlib.suppress(OSError), target:
+def proxy(port, on_request=bytes, on_reply=bytes):
+    """Yields the port of a proxy that passes the bytes of each direction through a function."""
+    def copy(source, target, through):
+        with contextlib.suppress(OSError):
             while data := source.recv(65536):
-                if delays and is_slow.is_set() and b"member" in data:
-                    time.sleep(0.7)
-                target.sendall(data)
+                target.sendall(through(data))
+        with contextlib.suppress(OSError), target:
+            target.shutdown(socket.SHUT_RDWR)
 
     def accept(listener):
         with contextlib.suppress(OSError):
             while True:
-                client, server = listener.accept()[0], socket.create_connection(("127.0.0.1", port))
-                for arguments in (client, server, True), (server, client, False):
+                client, server = listener.accept()[0], socket.socket()
+                server.connect_ex(("127.0.0.1", port))      # If this fails, copy() closes the client.
+                for arguments in (client, server, on_request), (server, client, on_reply):
                     threading.Thread(target=copy, args=arguments, daemon=True).start()
 
     with socket.create_server(("127.0.0.1", 0)) as listener:
         threading.Thread(target=accept, args=(listener,), daemon=True).start()
-        yield listener.getsockname()[1], is_slow
+        yield listener.getsockname()[1]
+
+
+@contextlib.contextmanager
+def slow_searches(port):
+    """Yields the port of a proxy, and an event. Once that is set, each search for a group's member takes 0.7 s."""
+    is_slow = threading.Event()
+
+    def delay(data):
+        if is_slow.is_set() and b"member" in data:
+            time.sleep(0.7)
+        return data
+
+    with proxy(port, on_request=delay) as own:
+        yield own, is_slow
+
+
+@contextlib.contextmanager
+def failing(port):
+    """Yields a proxy with its `port`. It counts `refused_binds`, and gives each successful search the result `code`."""
+    search_done, bind_refused = b"\x65\x07\x0a\x01", b"\x61\x07\x0a\x01\x31"
+    state = types.SimpleNamespace(code=0, refused_binds=0)
+
+    def rewrite(data):
+        state.refused_binds += data.count(bind_refused)
+        return data.replace(search_done + b"\0", search_done + bytes([state.code]))
+
+    with proxy(port, on_reply=rewrite) as state.port:
+        yield state
 
 
 def advanced_config(port: int) -> str:

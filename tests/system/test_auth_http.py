@@ -166,3 +166,24 @@ def code_of(action):
     except amqp.Closed as closed:
         return closed.code
     return 0
+
+
+def test_links_of_namesakes():
+    """A link never acts for a user of the same name from another backend, even after its own user is deleted"""
+    judge = Judge()
+    usual(judge)
+    judge.rules["/user"] = lambda form: "allow policymaker" if form["password"] == "secret word" else "deny"
+    with judge.sitting(), kit.cluster(nodes=1, settings=judge.settings()) as cluster:
+        node = cluster.nodes[0]
+        api = Api(node)
+        api.put("/users/anna", {"password": "local", "tags": "policymaker"})
+        api.put("/permissions/%2F/anna", {"configure": ".*", "write": ".*", "read": ".*"})
+        for backend, password in ("internal", "local"), ("http", "secret word"):
+            Api(node, "anna", password).put(f"/parameters/shovel/%2F/{backend}", {"value": {
+                "src-uri": "amqp://", "src-queue": f"anna-{backend}", "dest-uri": "amqp://", "dest-queue": "anna-out",
+                "reconnect-delay": 1}})
+        kit.wait_for("both shovels run", lambda: [row["state"] for row in api.get("/shovels")] == ["running"] * 2)
+        kit.check(any(form["permission"] == "configure" for form in judge.about("/resource")), "the service was not asked")
+        api.delete("/users/anna")
+        kit.wait_for("the internal user's shovel is refused when it connects again", lambda: {
+            row["name"]: "ACCESS_REFUSED" in str(row.get("reason")) for row in api.get("/shovels")} == {"internal": True, "http": False})

@@ -37,6 +37,7 @@ static json_t *channel_json(struct shard *s, const struct shard_connection_info 
     json_put(o, "connection_details", connection);
     json_put(o, "number", json_integer(i->number));
     json_put(o, "user", json_slice(c->session.user));
+    if (c->session.realm) json_put(o, "auth_backend", json_string(c->session.realm));
     json_put(o, "user_who_performed_action", json_slice(c->session.user));
     json_put(o, "vhost", json_slice(c->session.vhost));
     json_put(o, "node", json_string(shard_settings(s)->name));
@@ -206,8 +207,7 @@ static json_t *channels_seen(struct request *r)
 {
     json_t *all = peers_list_view(r, channels_here(r->http, &r->view), "channels");
     for (size_t i = json_array_size(all); i-- > 0 && !caller_monitors(r);)
-        if (!slice_is(slice_json(json_object_get(json_array_get(all, i), "user")), r->caller.user))
-            json_array_remove(all, i);
+        if (!caller_owns(r, json_array_get(all, i))) json_array_remove(all, i);
     return all;
 }
 

@@ -55,6 +55,7 @@ static json_t *connection_json(struct shard *s, const struct shard_connection_in
     json_put(o, "shard", json_integer(shard_id(s)));
     json_put(o, "vhost", json_slice(i->session.vhost));
     json_put(o, "user", json_slice(i->session.user));
+    if (i->session.realm) json_put(o, "auth_backend", json_string(i->session.realm));
     json_put(o, "user_who_performed_action", json_slice(i->session.user));
     json_put(o, "state", json_string(!i->session.open ? "starting" : i->session.blocked ? "blocked" : "running"));
     json_put(o, "protocol", json_string(i->session.protocol ? i->session.protocol : "AMQP 0-9-1"));
@@ -113,8 +114,7 @@ json_t *connections_seen(struct request *r)
 {
     json_t *all = peers_list_view(r, connections_here(r->http, &r->view), "connections");
     for (size_t i = json_array_size(all); i-- > 0 && !caller_monitors(r);)
-        if (!slice_is(slice_json(json_object_get(json_array_get(all, i), "user")), r->caller.user))
-            json_array_remove(all, i);
+        if (!caller_owns(r, json_array_get(all, i))) json_array_remove(all, i);
     return all;
 }
 
@@ -196,7 +196,7 @@ static void close_by_name(struct request *r, struct slice name)
 
 bool connection_close_anywhere(struct request *r, const json_t *connection, struct answer *a)
 {
-    if (!caller_has(r, TAG_ADMINISTRATOR) && !slice_is(slice_json(json_object_get(connection, "user")), r->caller.user)) {
+    if (!caller_has(r, TAG_ADMINISTRATOR) && !caller_owns(r, connection)) {
         answer_error(a, 401, "not_authorised", "Only an administrator can close another user's connection");
         return false;
     }

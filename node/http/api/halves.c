@@ -5,6 +5,7 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/caller.h"
+#include "node/http/state/items.h"
 #include "node/http/state/operations.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
@@ -64,13 +65,23 @@ json_t *halves_here(struct http *h)
     return w.array;
 }
 
+/* A half message records only the name of its publisher, so it may be that of an internal namesake. */
+static bool name_is_own(const struct request *r)
+{
+    if (access_realm(&r->caller.identity) == AUTH_BACKEND_INTERNAL) return true;
+    json_t *namesake = item_get(r->http, (struct item_name){.kind = REGISTRY_USER, .name = slice_str(r->caller.user)});
+    bool is_own = !namesake;
+    json_decref(namesake);
+    return is_own;
+}
+
 /* Monitors see all half messages, as they see all connections. Other users see their own, and those of exchanges that they
  * may read. */
 static json_t *readable(struct request *r, json_t *halves)
 {
     if (caller_monitors(r)) return halves;
     json_t *shown = json_array(), *half, *checked = NULL;
-    bool allowed = false;
+    bool allowed = false, by_name = name_is_own(r);
     size_t i;
     halves = listing_sort(halves, "vhost,exchange"); /* one check for each exchange */
     json_array_foreach(halves, i, half)
@@ -82,7 +93,7 @@ static json_t *readable(struct request *r, json_t *halves)
             allowed = operation_check_permission(r, slice_json(vhost), AUTH_READ, RESOURCE_EXCHANGE,
                                                  slice_json(exchange), &why);
         checked = half;
-        if (allowed || slice_is(slice_json(json_object_get(half, "user")), r->caller.user))
+        if (allowed || (by_name && slice_is(slice_json(json_object_get(half, "user")), r->caller.user)))
             json_array_append(shown, half);
     }
     json_decref(halves);

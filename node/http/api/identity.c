@@ -23,8 +23,7 @@ void api_whoami_get(struct request *r, struct answer *a)
 {
     struct item_name name = {.kind = REGISTRY_USER, .name = slice_str(r->caller.user)};
     const struct access_identity *identity = &r->caller.identity;
-    bool is_external = identity->authn == AUTH_BACKEND_OAUTH2 ||
-                       (identity->authn == AUTH_BACKEND_LDAP && identity->authz != AUTH_BACKEND_INTERNAL);
+    bool is_external = identity->authn == AUTH_BACKEND_OAUTH2 || access_realm(identity) != AUTH_BACKEND_INTERNAL;
     json_t *user = is_external ? NULL : item_get(r->http, name);
     json_t *tags = json_incref(json_object_get(user, "tags"));
     answer_json(a, json_pack("{s:o, s:o, s:b}", "name", json_slice(slice_str(r->caller.user)), "tags",

@@ -148,8 +148,10 @@ void api_vhost_put(struct request *r, struct answer *a)
     }
     if (!item_set(r, name_of(name), vhost_value(r->body, before), a)) return;
     struct item_name permission = {REGISTRY_PERMISSION, name, slice_str(r->caller.user), {0}};
-    /* An internal user with the name of a token's or a directory's user is somebody else. */
-    bool external = r->caller.identity.authz == AUTH_BACKEND_OAUTH2 || r->caller.identity.authz == AUTH_BACKEND_LDAP;
+    /* An internal user with the name of another backend's user is somebody else. */
+    bool external = r->caller.identity.authz == AUTH_BACKEND_LDAP ||
+                    (r->caller.identity.authz != AUTH_BACKEND_INTERNAL &&
+                     access_realm(&r->caller.identity) != AUTH_BACKEND_INTERNAL);
     if (created && !external && !r->trusted && /* the local socket is nobody whom permissions could be given */
         !item_set(r, permission, json_pack("{s:s, s:s, s:s}", "configure", ".*", "write", ".*", "read", ".*"), a))
         return;

@@ -5,7 +5,6 @@
 #include <strings.h>
 
 #include "base/mem.h"
-#include "node/auth/ldap_owner.h"
 #include "node/auth/scopes.h"
 #include "node/http/request/base64.h"
 #include "node/http/request/json_amqp.h"
@@ -190,18 +189,38 @@ bool caller_sees(struct request *r, struct slice vhost)
     return json_object_getn(r->caller.vhosts, (const char *)vhost.data, vhost.size) != NULL;
 }
 
+/* Returns true if the owner of a link, given as a bare name, could also be taken for a user of another backend. */
+static bool bare_names_are_ambiguous(const struct request *r)
+{
+    const struct session_settings *settings = &node_settings(r->http->params.node)->session;
+    for (size_t i = 0; i < settings->auth_chain_count; i++) {
+        const struct auth_chain_entry *entry = &settings->auth_chain[i];
+        enum auth_backend_kind realm = auth_realm_of(entry->authn, entry->authz);
+        if (realm == AUTH_BACKEND_HTTP || (realm == AUTH_BACKEND_OAUTH2 && entry->authz != realm)) return true;
+    }
+    return false;
+}
+
+bool caller_owns(const struct request *r, const json_t *item)
+{
+    const json_t *realm = json_object_get(item, "auth_backend"); /* Nodes of earlier versions do not say. */
+    return slice_is(slice_json(json_object_get(item, "user")), r->caller.user) &&
+           (!realm || slice_is(slice_json(realm), auth_realm_name(access_realm(&r->caller.identity))));
+}
+
 struct slice caller_link_owner(struct request *r)
 {
     struct caller *c = &r->caller;
     struct slice name = slice_str(r->trusted ? "" : c->user), user, grant = {0};
     bool has_token = !r->trusted && c->identity.authz == AUTH_BACKEND_OAUTH2;
     buf_clear(&c->link_owner);
-    if (!r->trusted && access_is_directory_user(c->identity.authn, c->identity.authz)) {
-        buf_printf(&c->link_owner, "%s" AUTH_LDAP_OWNER_SUFFIX, c->user);
+    enum auth_backend_kind realm = access_realm(&c->identity);
+    if (!r->trusted && !has_token && (realm != AUTH_BACKEND_INTERNAL || bare_names_are_ambiguous(r))) {
+        auth_put_owner(&c->link_owner, name, realm);
         return buf_slice(&c->link_owner);
     }
-    /* A name that only looks like a token's or a directory's owner gets an empty grant, and not what it spells. */
-    if (!has_token && !scopes_split_owner(name, &user, &grant) && !auth_ldap_split_owner(name, &user)) return name;
+    /* A name that only looks like another backend's owner gets an empty grant, and not what it spells. */
+    if (!has_token && !scopes_split_owner(name, &user, &grant) && !auth_split_owner(name, &user, &realm)) return name;
     scopes_put_owner(&c->link_owner, name, has_token ? buf_slice(&c->identity.authz_data) : (struct slice){0});
     return buf_slice(&c->link_owner);
 }

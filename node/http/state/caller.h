@@ -10,6 +10,8 @@ bool caller_has(const struct request *r, enum http_tag tag);
 bool caller_monitors(const struct request *r); /* sees connections of others, too */
 /* Whether what the request is about may be shown and done in there: the caller may enter it, or only looks and monitors. */
 bool caller_sees(struct request *r, struct slice vhost);
+/* Returns true if a listed connection or channel is the caller's, and not that of a namesake from another backend. */
+bool caller_owns(const struct request *r, const json_t *item);
 /* Returns the owner of the links that the caller sets; empty for the node itself. It lives as long as the request. */
 struct slice caller_link_owner(struct request *r);
 json_t *caller_filter(struct request *r, json_t *items); /* moves; without those of vhosts not seen */

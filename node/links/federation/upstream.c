@@ -3,6 +3,7 @@
 #include <stddef.h>
 
 #include "base/mem.h"
+#include "node/auth/owner.h"
 #include "router/json.h"
 #include "router/link_owner.h"
 #include "router/pattern.h"
@@ -161,6 +162,8 @@ static json_t *parameter(const struct search *s, const char *component, struct s
 
 static bool is_administrator(const struct topology *t, struct slice user)
 {
+    enum auth_backend_kind realm;
+    if (auth_split_owner(user, &user, &realm) && realm != AUTH_BACKEND_INTERNAL) return false;
     const struct registry_item *item = registry_find(t, REGISTRY_USER, (struct slice){0}, user, (struct slice){0});
     json_t *value = item ? json_of(item->value, NULL) : NULL, *tag;
     bool found = false;

@@ -89,9 +89,30 @@ static void answers_do_not_grow_without_end(void **state)
     auth_outside_destroy(o);
 }
 
+static void background_questions_are_merged_and_take_turns(void **state)
+{
+    (void)state;
+    struct auth_outside *o = auth_outside_create();
+    struct slice question;
+    static const char *const asked[] = {"a", "b", "a", "c", "d"};
+    for (size_t i = 0; i < sizeof asked / sizeof *asked; i++) auth_outside_defer(o, slice_str(asked[i]));
+    assert_true(auth_outside_next_deferred(o, &question) && slice_is(question, "a"));
+    assert_true(auth_outside_next_deferred(o, &question) && slice_is(question, "b"));
+    assert_false(auth_outside_next_deferred(o, &question));
+    auth_outside_defer(o, S("b"));
+    put(o, "c", AUTH_YES, "", 100); /* A waiting request has asked the same. */
+    assert_false(auth_outside_next_deferred(o, &question));
+    put(o, "b", AUTH_FAILED, "", 100);
+    assert_true(auth_outside_next_deferred(o, &question) && slice_is(question, "d"));
+    put(o, "a", AUTH_NO, "", 100);
+    assert_false(auth_outside_next_deferred(o, &question));
+    auth_outside_destroy(o);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(background_questions_are_merged_and_take_turns),
         cmocka_unit_test(questions_are_forms),
         cmocka_unit_test(answers_are_read_as_rabbitmq_does),
         cmocka_unit_test(an_answer_is_good_for_its_time),

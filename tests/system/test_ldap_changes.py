@@ -1,0 +1,197 @@
+"""What changes and outages of an LDAP directory do to open connections and links, and users who share a name."""
+
+import contextlib
+import subprocess
+import time
+
+import amqp
+import directory_kit
+import kit
+import stream_client
+from directory_kit import GROUPS, decide
+from http_api import Api, name
+from oauth2_kit import bearer, signer
+from stomp_kit import frames_until_closed, logged_in, stomp_cluster
+from test_amqp10 import require_proton
+
+TEAM = '{in_group, "cn=team,%s"}' % GROUPS
+ADMINISTRATORS = {"queries.tags": "[{administrator, {constant, true}}]"}
+# Bob needs the group `team` to read from anything whose name has "team" in it, and for such a binding key.
+READING = {
+    "queries.resource_access": """{'or', [{'not', {equals, "${permission}", "read"}}, {'not', {match, "${name}", "team"}}, %s]}""" % TEAM,
+    "queries.topic_access": """{'or', [{'not', {match, "${routing_key}", "team"}}, %s]}""" % TEAM}
+SHORT_CACHE = {"auth_cache.cache_ttl": "0"}
+RECEIVER = ("import sys, proton.utils\n"
+            "c = proton.utils.BlockingConnection(sys.argv[1], user='bob', password='bob secret', allowed_mechs='PLAIN')\n"
+            "r = c.create_receiver('/queues/team')\nprint('attached', flush=True)\nr.receive(timeout=120)\n")
+
+
+def consuming(node, user, queue, password=None):
+    connection = kit.connect(node, user=user, password=password or f"{user} secret")
+    kit.declare(connection, queue)
+    connection.call(1, "basic.consume", "basic.consume-ok", queue=queue, consumer_tag="c", no_ack=True)
+    return connection
+
+
+def close_reason(connection):
+    def poll():
+        try:
+            connection.poll(0.1)
+        except amqp.Closed as closed:
+            return closed
+    closed = kit.wait_for("the broker closes the connection", poll)
+    kit.check_equal(closed.code, 320, "the reply code")
+    return closed.text
+
+
+def set_shovel(api, title, source):
+    api.put(f"/parameters/shovel/%2F/{title}", {"value": {
+        "src-uri": "amqp://", "src-queue": source, "dest-uri": "amqp://", "dest-queue": f"{title}-out", "reconnect-delay": 1}})
+    kit.wait_for("the shovel runs", lambda: shovel_state(api, title) == "running")
+
+
+def shovel_state(api, title):
+    return next((row["state"] for row in api.get("/shovels") if row["name"] == title), None)
+
+
+def test_revoked_permissions():
+    """A lost read permission ends consumers on every protocol and a shovel; so do a lost vhost and a removed user"""
+    require_proton()
+    port = directory_kit.free_port()
+    queries = {**READING, **ADMINISTRATORS, "other_bind": "anon", "queries.vhost_access": """{'or', [{equals, "${vhost}", "/"},
+               {in_group, "cn=vhost-${vhost},%s"}]}""".replace("\n", "") % GROUPS}
+    with directory_kit.running() as directory, stomp_cluster(settings={
+            **directory.settings(queries), **SHORT_CACHE, "stream.listeners.tcp.1": f"127.0.0.1:{port}"}) as cluster:
+        node = cluster.nodes[0]
+        api = Api(node)
+        api.put("/vhosts/sales")
+        api.put("/exchanges/%2F/team-news", {"type": "fanout"})
+        consumer, unaffected, leaver = consuming(node, "bob", "team"), consuming(node, "bob", "open"), consuming(node, "anna", "anna")
+        seller = kit.connect(node, user="carl", password="carl secret", vhost="sales")
+        reader = stream_client.Client("127.0.0.1", port, user="bob", password="bob secret")
+        kit.wait_for("the stream exists", lambda: reader.create("team-stream") == stream_client.OK)
+        reader.subscribe(1, "team-stream", 0)
+        subscribers = {}
+        for destination, lost in (("/amq/queue/team", "queue 'team'"), ("/topic/team.a", "topic 'team.a'"),
+                                  ("/exchange/team-news/a", "exchange 'team-news'")):
+            subscribers[lost] = logged_in(node, user="bob", password="bob secret")
+            subscribers[lost].call("SUBSCRIBE", {"id": "1", "destination": destination})
+        receiver = subprocess.Popen(["/usr/bin/python3", "-c", RECEIVER, f"127.0.0.1:{node.amqp_port}"], text=True,
+                                    stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        kit.check_equal(receiver.stdout.readline(), "attached\n", "AMQP 1.0")
+        set_shovel(Api(node, "bob", "bob secret"), "revoked", "team-in")
+        set_shovel(Api(node, "anna", "anna secret"), "left", "anna-in")
+
+        directory.remove_member("team", "bob")
+        directory.change("cn=vhost-sales," + GROUPS, "delete")
+        directory.change("cn=anna," + directory_kit.PEOPLE, "delete")
+        directory.set_password("bob", "new")
+        for connection, reason in ((consumer, "lost read access to queue 'team'"), (seller, "lost access to vhost 'sales'"),
+                                   (leaver, "no longer in the LDAP directory")):
+            kit.check(reason in close_reason(connection), reason)
+        for lost, subscriber in subscribers.items():
+            kit.check(f"lost read access to {lost}" in str(frames_until_closed(subscriber)[0].body), lost)
+        kit.check("lost read access to queue 'team'" in receiver.communicate()[0], "AMQP 1.0")
+        with contextlib.suppress(ConnectionError):
+            reader.wait_for(stream_client.CLOSE)
+        kit.wait_for("the shovels stop", lambda: all(shovel_state(api, title) != "running" for title in ("revoked", "left")))
+        kit.publish(unaffected, "anna", [b"a changed password has closed nothing"])
+
+
+def test_outage_ends_nothing():
+    """Errors of the server and a stopped directory deny new logins and permissions, but close nothing and allow renewals"""
+    queries = {**ADMINISTRATORS, "other_bind.user_dn": directory_kit.SERVICE, "other_bind.password": "service secret",
+               "queries.vhost_access": TEAM, "queries.resource_access": TEAM}
+    with directory_kit.running() as directory, directory_kit.failing(directory.port) as proxy, signer() as sign:
+        settings = {**directory.settings({**queries, "port": proxy.port}), **SHORT_CACHE, **sign.settings,
+                    "auth_backends.1": "internal", "auth_backends.2.authn": "oauth2", "auth_backends.2.authz": "ldap",
+                    "auth_backends.3": "ldap", "auth_oauth2.resource_server_id": "warren"}
+        del settings["auth_backends.2"]
+        with kit.cluster(nodes=1, settings=settings) as cluster, kit.connected(cluster.nodes[0]) as guest:
+            node = cluster.nodes[0]
+            consumer = consuming(node, "bob", "q", sign(sub="bob"))
+            publisher = kit.Publisher(kit.connect(node, user="bob", password="bob secret"))
+            set_shovel(Api(node, "bob", "bob secret"), "moves", "in")
+
+            def everything_works():
+                publisher.send("q", b"x")
+                publisher.settle()
+                kit.wait_for("a delivery", lambda: consumer.poll(0.1))
+                consumer.call(0, "connection.update-secret", "connection.update-secret-ok", new_secret=sign(sub="bob"), reason="")
+                kit.publish(guest, "in", [b"x"])
+                kit.wait_for("the shovel moves a message", lambda: kit.get(guest, "moves-out"))
+                return True
+
+            def survives(outage):
+                """Waits until the cached decisions have expired, and a check of the open connections has failed too."""
+                failures = kit.read_log(node).count("ldap_failed")
+                kit.wait_for(outage, lambda: everything_works() and kit.read_log(node).count("ldap_failed") >= failures + 2)
+
+            everything_works()
+            for proxy.code in 1, 3, 11, 53, 80:     # operationsError, timeLimitExceeded, adminLimitExceeded, unwillingToPerform, other
+                survives(f"result {proxy.code}")
+            kit.check(decide(node, "bob", "bob secret") in (403, 530), "a new connection was let in")
+            proxy.code = 0
+            directory.set_password("service", "new")
+            directory.stop()
+            survives("a stopped directory")
+            directory.start()
+            survives("a refused service account")
+            kit.check("refuses auth_ldap.other_bind" in kit.read_log(node), "the log names the cause")
+            try:
+                kit.declare(consumer, "never granted")
+                kit.check(False, "a new permission was granted")
+            except amqp.ChannelClosed as closed:
+                kit.check_equal(closed.code, 403, "a new permission")
+
+
+def test_changed_password_without_other_bind():
+    """Connections that query with their own password are closed with that reason, after one failed bind"""
+    with directory_kit.running() as directory, directory_kit.failing(directory.port) as proxy:
+        settings = {**directory.settings({"port": proxy.port, "queries.resource_access": TEAM}), **SHORT_CACHE}
+        with kit.cluster(nodes=1, settings=settings) as cluster:
+            connections = [consuming(cluster.nodes[0], "bob", f"q{number}") for number in range(8)]
+            directory.set_password("bob", "new")
+            for connection in connections:
+                kit.check("the password has changed" in close_reason(connection), "the reason")
+            kit.check(proxy.refused_binds <= 2, f"{proxy.refused_binds} failed binds")     # Two checks can run at once.
+            kit.check_equal(decide(cluster.nodes[0], "bob", "new", "/", "declare", "q0"), 0, "the new password")
+
+
+def test_slow_directory_and_a_revoked_queue():
+    """An outdated decision does not let a client read from a queue while the directory is slow"""
+    with directory_kit.running() as directory, directory_kit.slow_searches(directory.port) as (port, is_slow):
+        with kit.cluster(nodes=1, settings={**directory.settings({**READING, "other_bind": "anon", "port": port}), **SHORT_CACHE}) as made:
+            node = made.nodes[0]
+            kit.check_equal([decide(node, "bob", "bob secret", "/", action, "team") for action in ("declare", "get")], [0, 0], "a member")
+            directory.remove_member("team", "bob")
+            time.sleep(2)       # The shortest time for which a decision is cached has to pass.
+            is_slow.set()
+            kit.check_equal(decide(node, "bob", "bob secret", "/", "get", "team"), 403, "a former member")
+
+
+def test_names():
+    """Spellings of a name share its limits, and a namesake from another backend has other connections"""
+    with directory_kit.running() as directory, signer() as sign:
+        settings = {**directory.settings({"queries.tags": "[{management, {constant, true}}]"}), **sign.settings,
+                    "auth_backends.3": "oauth2", "auth_oauth2.resource_server_id": "warren"}
+        with kit.cluster(nodes=1, settings=settings) as cluster:
+            node = cluster.nodes[0]
+            api = Api(node)
+            api.put("/users/bob", {"password": "local", "tags": "management"})
+            api.put("/permissions/%2F/bob", {"configure": ".*", "write": ".*", "read": ".*"})
+            token = sign("warren.read:*/* warren.tag:management", sub="bob")
+            callers = {"internal": Api(node, "bob", "local"), "ldap": Api(node, "bob", "bob secret"), "oauth2": bearer(node, token)}
+            connections = [kit.connect(node, user="bob", password=password) for password in ("local", "bob secret", token)]
+            for backend, caller in callers.items():
+                for path in "/connections", "/channels":
+                    kit.check_equal([one["auth_backend"] for one in caller.get(path)], [backend], path)
+            callers["oauth2"].delete("/connections/" + name(callers["ldap"].get("/connections")[0]["name"]), expect=404)
+            callers["oauth2"].delete("/connections/username/bob")
+            close_reason(connections[2])
+            api.put("/user-limits/bob/max-connections", {"value": 3}, expect=204)
+            with kit.connected(node, user="BOB", password="bob secret"):
+                kit.check_equal(decide(node, "Bob", "bob secret"), 530, "a fourth connection under another spelling")
+            api.delete("/users/bob")
+            close_reason(connections[0])
+            kit.declare(connections[1], "the directory's user is still connected")
