@@ -35,6 +35,16 @@ def bare_token(text):
     return re.sub(r"(?i)^bearer\s+", "", text.strip("\ufeff \t\r\n\"'"))
 
 
+def login_of(url):
+    """Returns the options `username` and `password`, as far as a URL has them in front of its host."""
+    login = "" if url.startswith("unix:") else url.split("://", 1)[-1].split("/", 1)[0].rpartition("@")[0]
+    if not login:
+        return {}
+    from urllib.parse import unquote    # Few commands need it, and every import delays the start.
+    user, colon, password = login.partition(":")
+    return {"username": unquote(user), **({"password": unquote(password)} if colon else {})}
+
+
 def split_url(url):
     """(scheme, host, port) of a URL; anything behind the port is dropped. Of a socket of this machine: ("unix", path, 0)."""
     if url.startswith("unix:"):

@@ -16,6 +16,7 @@ def is_healthy(status: int, body: bytes) -> bool:
 
 class Call:
     def __init__(self, command, tool, words, options):
+        options = target.with_named_login(options)
         self.command, self.tool, self.words, self.options = command, tool, words, options
         self.vhost = options.get("vhost", "/")
         self.formatter = options.get("formatter")

@@ -24,6 +24,7 @@ Fork = dict[str, typing.Any]
 def fetch_fork(call: Call, timeline: int) -> Fork:
     """Asks the new primary how far it had come when it took over."""
     credentials = {key: call.option(f"primary-{key}") for key in ("username", "password") if call.option(f"primary-{key}") is not None}
+    credentials = target.with_login_of(credentials, call.option("primary"))
     shared = {**call.options, "token": None} if credentials else call.options
     api = target.open_api({**shared, **credentials, "url": call.option("primary")}, call.option("primary"), call.timeout)
     try:

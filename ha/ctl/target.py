@@ -14,7 +14,7 @@ import re
 import socket
 
 from . import layout, local_nodes, node_names, one_node
-from .api import Api, bare_token, split_url
+from .api import Api, bare_token, login_of, split_url
 from .outcome import CONFIGURATION, Failure
 
 DEFAULT_URL = "http://127.0.0.1:15672"
@@ -64,6 +64,8 @@ def locate(options, timeout, changes_one_node=False):
 
 def open_api(options, url, timeout):
     """The API at another node's URL, as the same user."""
+    if not options.get("url") and not cluster_directory(options)[1]:
+        options = with_login_of(options, os.environ.get("WARREN_URL", ""))
     return _api(options, url, timeout, {} if options.get("url") else read_settings(options))
 
 
@@ -137,7 +139,21 @@ def _token(options):
     return token
 
 
+def with_login_of(options, url):
+    """Returns the options with the login that `url` contains, unless they name a user or a token themselves."""
+    if options.get("username") or options.get("token") is not None:
+        return options
+    return {**options, **{key: value for key, value in login_of(url).items() if options.get(key) is None}}
+
+
+def with_named_login(options):
+    """The login in the URL of --url or -n also serves for the other nodes that a command asks."""
+    node = options.get("node") or ""
+    return with_login_of(options, options.get("url") or (node if node.startswith(("http://", "https://")) else ""))
+
+
 def _api(options, url, timeout, settings):
+    options = with_login_of(options, url)
     token = _token(options)
     if token:
         api = Api(url, None, None, timeout, options.get("ca-file"), not options.get("insecure"))

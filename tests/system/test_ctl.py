@@ -375,6 +375,14 @@ def test_names_and_targets():
                                                  "WARREN_URL": f"http://127.0.0.1:{cluster.nodes[0].http_port}"})):
             got = json.loads(tools.ctl(*words, "status", "--formatter", "json", **more))
             check_equal(got["pid"], node.process.pid(), f"the node that {words} {more} means")
+        tools.ctl("add_user", "a@b", "p:/@")
+        tools.ctl("set_user_tags", "a@b", "administrator")
+        right, wrong = (f"http://a%40b:{password}@{node.host}:{node.http_port}" for password in ("p%3A%2F%40", "mistaken"))
+        tools.ctl("--url", right, "list_users", WARREN_USERNAME="nobody", WARREN_TOKEN="none")
+        tools.ctl("-n", cluster.nodes[0].name, "status", WARREN_DIR="", WARREN_URL=right)
+        tools.ctl("--url", wrong, "--username", "guest", "list_users")
+        refusal = tools.ctl("--url", wrong, "list_users", code=69)
+        check("'a@b'" in refusal and "mistaken" not in refusal, refusal)
         check("knows no management address" in tools.ctl("-n", "warren@nowhere", "status", code=69), "a name that nobody has")
 
 

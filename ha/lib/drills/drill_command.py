@@ -26,6 +26,7 @@ import sites_drill
 import standby_drill
 from cluster_layout import new_layout
 from cluster_node import Problem
+from ctl.api import login_of
 from ctl.outcome import Failure
 from drill_cluster import breaks_disks, has_fault, own_cluster, refuse_beside_a_service, running_cluster
 from drill_elsewhere import Elsewhere, Login, address_of, seen_from_outside
@@ -185,8 +186,8 @@ def make_parser():
                            help="AMQP address for clients; can be repeated (default: the nodes' own listeners)")
     elsewhere.add_argument("--stomp-address", action="append", type=drill_stomp.parse_address, metavar="HOST:PORT",
                            help="STOMP address for clients, which implies --stomp; can be repeated")
-    elsewhere.add_argument("--username", default=os.environ.get("WARREN_USERNAME", "guest"), help="default: WARREN_USERNAME, or guest")
-    elsewhere.add_argument("--password", default=os.environ.get("WARREN_PASSWORD", "guest"),
+    elsewhere.add_argument("--username", help="default: the user in --url, WARREN_USERNAME, or guest")
+    elsewhere.add_argument("--password",
                            help="password; prefer WARREN_PASSWORD, because arguments are visible in the process list")
     elsewhere.add_argument("--vhost", default="/", help="virtual host for the drill's queues (default %(default)s)")
     elsewhere.add_argument("--tls", action="store_true", help="use TLS for AMQP and STOMP connections")
@@ -240,6 +241,10 @@ def kind_of(options):
 
 def check(parser, options):
     """Fills in the faults, and refuses what cannot be."""
+    in_url = {} if options.username else login_of(options.url or "")
+    for key in "username", "password":
+        if getattr(options, key) is None:
+            setattr(options, key, in_url.get(key, os.environ.get(f"WARREN_{key.upper()}", "guest")))
     options.elsewhere = bool(options.url or options.address)
     if options.fault_command is not None:       # An empty one, from an unset variable, is refused below.
         options.fault = options.fault or "command"
