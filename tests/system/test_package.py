@@ -59,6 +59,10 @@ def test_installs_below_its_prefix() -> None:
     kit.check(f"ExecStart={prefix}/bin/warrend --config {prefix}/etc/warren/warren.conf" in unit, unit)
     said = subprocess.run([prefix / "bin/warrenctl", "version"], capture_output=True, text=True, check=True).stdout
     kit.check(said.strip()[:1].isdigit(), f"the tool says {said!r}")
+    needed = subprocess.run(["readelf", "-d", prefix / "bin/warrend"], capture_output=True, text=True, check=True).stdout
+    for library, name, licence in ("libldap", "openldap", "OpenLDAP Public License"), ("libraft", "libraft", "LGPL"):
+        if f"[{library}" not in needed:
+            kit.check(licence in (prefix / f"share/doc/warren/copyright.{name}").read_text(), f"the notice of {library}")
 
 
 def test_part_of_another_project() -> None:
