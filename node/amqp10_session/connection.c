@@ -56,6 +56,16 @@ static void free_scratch(struct amqp10_connection *c)
     amqp10_received_close(&c->received);
 }
 
+static void list_consumer(const struct amqp10_link *link, struct access_recheck *recheck)
+{
+    struct amqp10_address node = link->node;
+    access_recheck_read(recheck, RESOURCE_QUEUE, amqp10_name_slice(&link->queue_name));
+    /* A subscription that was attached by its name has its topic only in the address. */
+    if (link->subscription.is_lookup && amqp10_address_parse(buf_slice(&link->address), true, &node)) return;
+    if (node.kind == AMQP10_ADDRESS_EXCHANGE)
+        access_recheck_binding(recheck, amqp10_name_slice(&node.exchange), amqp10_name_slice(&node.key));
+}
+
 static void list_consumers(void *connection, struct access_recheck *recheck)
 {
     struct amqp10_connection *c = connection;
@@ -63,7 +73,7 @@ static void list_consumers(void *connection, struct access_recheck *recheck)
         const struct amqp10_link *link;
         uint64_t id;
         for (size_t at = 0; (link = map_u64_next(&amqp10_session_at(turn)->consumers, &at, &id));)
-            access_recheck_read(recheck, RESOURCE_QUEUE, amqp10_name_slice(&link->queue_name));
+            list_consumer(link, recheck);
     }
 }
 

@@ -23,7 +23,7 @@ READING = {
 SHORT_CACHE = {"auth_cache.cache_ttl": "0"}
 RECEIVER = ("import sys, proton.utils\n"
             "c = proton.utils.BlockingConnection(sys.argv[1], user='bob', password='bob secret', allowed_mechs='PLAIN')\n"
-            "r = c.create_receiver('/queues/team')\nprint('attached', flush=True)\nr.receive(timeout=120)\n")
+            "r = c.create_receiver(sys.argv[2])\nprint('attached', flush=True)\nr.receive(timeout=120)\n")
 
 
 def consuming(node, user, queue, password=None):
@@ -76,9 +76,11 @@ def test_revoked_permissions():
                                   ("/exchange/team-news/a", "exchange 'team-news'")):
             subscribers[lost] = logged_in(node, user="bob", password="bob secret")
             subscribers[lost].call("SUBSCRIBE", {"id": "1", "destination": destination})
-        receiver = subprocess.Popen(["/usr/bin/python3", "-c", RECEIVER, f"127.0.0.1:{node.amqp_port}"], text=True,
-                                    stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        kit.check_equal(receiver.stdout.readline(), "attached\n", "AMQP 1.0")
+        receivers = {}
+        for address, lost in ("/queues/team", "queue 'team'"), ("/topic/team.a", "topic 'team.a'"):
+            receivers[lost] = subprocess.Popen(["/usr/bin/python3", "-c", RECEIVER, f"127.0.0.1:{node.amqp_port}", address], text=True,
+                                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+            kit.check_equal(receivers[lost].stdout.readline(), "attached\n", address)
         set_shovel(Api(node, "bob", "bob secret"), "revoked", "team-in")
         set_shovel(Api(node, "anna", "anna secret"), "left", "anna-in")
 
@@ -91,7 +93,8 @@ def test_revoked_permissions():
             kit.check(reason in close_reason(connection), reason)
         for lost, subscriber in subscribers.items():
             kit.check(f"lost read access to {lost}" in str(frames_until_closed(subscriber)[0].body), lost)
-        kit.check("lost read access to queue 'team'" in receiver.communicate()[0], "AMQP 1.0")
+        for lost, receiver in receivers.items():
+            kit.check(f"lost read access to {lost}" in receiver.communicate()[0], f"{lost} over AMQP 1.0")
         with contextlib.suppress(ConnectionError):
             reader.wait_for(stream_client.CLOSE)
         kit.wait_for("the shovels stop", lambda: all(shovel_state(api, title) != "running" for title in ("revoked", "left")))
@@ -99,7 +102,7 @@ def test_revoked_permissions():
 
 
 def test_outage_ends_nothing():
-    """Errors of the server and a stopped directory deny new logins and permissions, but close nothing and allow renewals"""
+    """Errors, a hang and a stopped directory deny new logins and permissions, but close nothing and allow renewals"""
     queries = {**ADMINISTRATORS, "other_bind.user_dn": directory_kit.SERVICE, "other_bind.password": "service secret",
                "queries.vhost_access": TEAM, "queries.resource_access": TEAM}
     with directory_kit.running() as directory, directory_kit.failing(directory.port) as proxy, signer() as sign:
@@ -132,6 +135,9 @@ def test_outage_ends_nothing():
                 survives(f"result {proxy.code}")
             kit.check(decide(node, "bob", "bob secret") in (403, 530), "a new connection was let in")
             proxy.code = 0
+            directory.hang()
+            survives("a directory that hangs")
+            directory.hang(False)
             directory.set_password("service", "new")
             directory.stop()
             survives("a stopped directory")
@@ -171,7 +177,7 @@ def test_slow_directory_and_a_revoked_queue():
 
 
 def test_names():
-    """Spellings of a name share its limits, and a namesake from another backend has other connections"""
+    """Spellings of a name share its limits, and a namesake from another backend has other connections and half messages"""
     with directory_kit.running() as directory, signer() as sign:
         settings = {**directory.settings({"queries.tags": "[{management, {constant, true}}]"}), **sign.settings,
                     "auth_backends.3": "oauth2", "auth_oauth2.resource_server_id": "warren"}
@@ -180,12 +186,15 @@ def test_names():
             api = Api(node)
             api.put("/users/bob", {"password": "local", "tags": "management"})
             api.put("/permissions/%2F/bob", {"configure": ".*", "write": ".*", "read": ".*"})
-            token = sign("warren.read:*/* warren.tag:management", sub="bob")
+            token = sign("warren.write:*/* warren.tag:management", sub="bob")
             callers = {"internal": Api(node, "bob", "local"), "ldap": Api(node, "bob", "bob secret"), "oauth2": bearer(node, token)}
             connections = [kit.connect(node, user="bob", password=password) for password in ("local", "bob secret", token)]
             for backend, caller in callers.items():
                 for path in "/connections", "/channels":
                     kit.check_equal([one["auth_backend"] for one in caller.get(path)], [backend], path)
+            kit.declare(connections[0], "orders")
+            kit.publish(connections[0], "orders", [b"half"], headers={"x-half-message": "order"})
+            kit.check_equal([len(callers[backend].get("/half-messages")) for backend in ("internal", "oauth2")], [1, 0], "half messages")
             callers["oauth2"].delete("/connections/" + name(callers["ldap"].get("/connections")[0]["name"]), expect=404)
             callers["oauth2"].delete("/connections/username/bob")
             close_reason(connections[2])
