@@ -95,6 +95,7 @@ static const char *parse(struct slice text, bool is_topic, struct amqp10_address
 {
     if (split_prefix(&text, "/queues/")) return parse_queues(text, a);
     if (split_prefix(&text, "/exchanges/")) return parse_exchanges(text, a);
+    a->is_version_1 = true;
     if (split_prefix(&text, "/exchange/")) {
         struct slice exchange = split_next(&text, '/');
         return set_old_exchange(exchange, text, a);
@@ -112,7 +113,7 @@ static const char *parse(struct slice text, bool is_topic, struct amqp10_address
 const char *amqp10_address_parse(struct slice text, bool is_topic, struct amqp10_address *address)
 {
     address->kind = text.size ? AMQP10_ADDRESS_QUEUE : AMQP10_ADDRESS_ANONYMOUS;
-    address->declares = address->key_is_subject = false;
+    address->is_version_1 = address->declares = address->key_is_subject = false;
     address->exchange.size = address->key.size = 0;
     const char *error = text.size ? parse(text, is_topic, address) : NULL;
     address->is_jms_topic = is_topic && address->kind == AMQP10_ADDRESS_EXCHANGE;

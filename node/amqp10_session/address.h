@@ -29,6 +29,7 @@ enum amqp10_address_kind {
 
 struct amqp10_address {
     uint8_t kind;        /* enum amqp10_address_kind */
+    bool is_version_1;   /* It has the format of RabbitMQ 3. */
     bool declares;       /* Attaching may create a queue, as it does in version 1 of the format. */
     bool key_is_subject; /* The routing key is each message's subject. */
     bool is_jms_topic;   /* A message without subscribers counts as accepted. */

@@ -110,6 +110,15 @@ static enum amqp10_progress read_subscription(const struct attaching *a)
     return amqp10_go_to(a->c, amqp10_link_is_subscription(link) ? SUBSCRIBE : DECLARE);
 }
 
+void amqp10_report_old_address(struct amqp10_connection *c, struct slice address)
+{
+    const struct amqp10_settings *settings = c->settings;
+    if (c->used_old_address || !settings->on_old_address) return;
+    c->used_old_address = true;
+    settings->on_old_address(settings->on_old_address_arg, access_user(&c->principal), buf_slice(&c->principal.vhost),
+                             address);
+}
+
 static enum amqp10_progress read_address(const struct attaching *a)
 {
     struct amqp10_link *link = a->link;
@@ -128,6 +137,8 @@ static enum amqp10_progress read_address(const struct attaching *a)
     if (error)
         return amqp10_attach_refuse(
             a, FAULT(CONDITION_INVALID_FIELD, "invalid address '%.*s': %s", SLICE_ARG(a->node.address), error));
+    bool is_jms = is_topic || amqp10_symbols_have(a->node.capabilities, "queue");
+    if (link->node.is_version_1 && !is_jms) amqp10_report_old_address(a->c, a->node.address);
     buf_set(&link->address, a->node.address);
     if (is_queue) link->queue_name = link->node.key;
     if (is_source && !is_queue) return read_subscription(a);

@@ -1,8 +1,13 @@
 /* Attaching a link to its node: declaring and binding the queue that the link needs, and consuming from it. */
+#include <ctype.h>
+
 #include "node/amqp10_session/attach.h"
 #include "node/amqp10_session/subscription.h"
 
-enum { SUBSCRIBE_ATTEMPTS_MAX = 100 };
+enum {
+    SUBSCRIBE_ATTEMPTS_MAX = 100,
+    CONTAINER_IN_NAME_MAX = 64, /* bytes of the container ID in the name of a dynamic queue */
+};
 
 /* For any result but RULE_DONE. */
 static enum amqp10_progress hold_up(const struct attaching *a, enum rule_result result, const struct refusal *refusal)
@@ -35,6 +40,17 @@ static enum amqp10_progress hold_up_for_queue(const struct attaching *a, enum ru
     return hold_up(a, result, refusal);
 }
 
+/* Appends "amq.dyn-CONTAINER-" and a NUL. Only characters that an address need not encode are kept. */
+static void put_dynamic_prefix(struct buf *out, struct slice container)
+{
+    buf_printf(out, "amq.dyn-");
+    for (size_t i = 0; i < container.size && i < CONTAINER_IN_NAME_MAX; i++) {
+        uint8_t byte = container.data[i];
+        buf_put_u8(out, isascii(byte) && (isalnum(byte) || byte == '-' || byte == '.') ? byte : '_');
+    }
+    buf_put(out, "-", sizeof "-");
+}
+
 static enum rule_result plan_queue(const struct attaching *a, struct declare_plan *plan, struct refusal *refusal)
 {
     struct principal *p = &a->c->principal;
@@ -51,8 +67,12 @@ static enum rule_result plan_queue(const struct attaching *a, struct declare_pla
     }
     request.exclusive = true;
     request.auto_delete = is_source;
-    if (a->node.dynamic) request.generated_prefix = "amq.dyn-";
-    return declare_queue(p, &request, plan, refusal);
+    struct buf prefix = {0};
+    if (a->node.dynamic) put_dynamic_prefix(&prefix, buf_slice(&a->c->container));
+    request.generated_prefix = (const char *)prefix.data;
+    enum rule_result result = declare_queue(p, &request, plan, refusal);
+    buf_close(&prefix);
+    return result;
 }
 
 /* A named queue that exists is used as it is, whatever its arguments. */

@@ -167,6 +167,8 @@ void amqp10_queues_deleted(struct session *session);
 /* --- attach.c --- */
 
 enum amqp10_progress amqp10_on_attach(struct amqp10_session *s, const struct amqp10_attach *attach);
+/* Reports that the client has used `address`, which has the format of RabbitMQ 3, unless it has reported one before. */
+void amqp10_report_old_address(struct amqp10_connection *c, struct slice address);
 
 /* --- terminus.c --- */
 
@@ -290,6 +292,8 @@ void amqp10_piece(struct session *session, uint16_t channel, uint32_t id, struct
 enum amqp10_progress amqp10_on_control(struct amqp10_link *link, struct slice payload);
 /* Returns the number in a transaction's ID, or 0, which no transaction has. */
 uint64_t amqp10_transaction_number(struct slice id);
+/* Returns true if a transaction may commit although its message to this address has no queue. */
+bool amqp10_transaction_may_drop(const struct amqp10_address *to);
 /* Holds a message until the commit. Returns false if the transactions would exceed their bound. */
 bool amqp10_transaction_hold_message(struct amqp10_transaction *t, const struct amqp10_address *to,
                                      struct slice payload);

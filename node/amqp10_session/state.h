@@ -170,6 +170,7 @@ struct amqp10_connection {
     bool stalled;                /* amqp10_resume() has work left. */
     bool entered, counted;       /* In its vhost; in `settings->connections`. */
     bool client_closed;          /* It has sent close, and would discard further deliveries. */
+    bool used_old_address;       /* `settings->on_old_address` has been called. */
     bool alarm, blocked_by_alarm;
     size_t alarm_bytes;
     struct buf mechanism, container, client_properties;

@@ -50,11 +50,19 @@ static bool reserve(struct amqp10_transaction *t, size_t bytes)
     return true;
 }
 
+/* No client can declare a queue whose name the broker has generated. A reply to a requester that has left would
+ * otherwise roll back for ever, and its request would be delivered again each time. */
+bool amqp10_transaction_may_drop(const struct amqp10_address *to)
+{
+    return to->is_jms_topic ||
+           (to->kind == AMQP10_ADDRESS_QUEUE && declare_name_is_reserved(amqp10_name_slice(&to->key)));
+}
+
 bool amqp10_transaction_hold_message(struct amqp10_transaction *t, const struct amqp10_address *to,
                                      struct slice payload)
 {
     if (!reserve(t, 3 + to->exchange.size + to->key.size + buf_varint_size(payload.size) + payload.size)) return false;
-    buf_put_u8(&t->messages, to->is_jms_topic);
+    buf_put_u8(&t->messages, amqp10_transaction_may_drop(to));
     buf_put_short(&t->messages, amqp10_name_slice(&to->exchange));
     buf_put_short(&t->messages, amqp10_name_slice(&to->key));
     buf_put_counted(&t->messages, payload);

@@ -7,11 +7,15 @@
 #include "config/config.h"
 #include "node/shard/shard.h"
 
+enum { AMQP10_OLD_ADDRESS_USERS_MAX = 1024 }; /* that are logged */
+
 /* What the node's settings point to. */
 struct amqp10_setup {
     struct websocket_settings websocket;
     const char *origins[CONFIG_LIST_MAX + 1];
     atomic_uint web_connections;
+    struct logger *logger;
+    _Atomic uint64_t old_address_users[AMQP10_OLD_ADDRESS_USERS_MAX]; /* The hashes of their names; 0: free. */
 };
 
 /* Fills the zeroed `setup`, and the members of `settings` that concern AMQP 1.0. */

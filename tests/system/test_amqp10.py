@@ -34,31 +34,35 @@ def test_proton():
         Api(cluster.nodes[0]).put("/users/subscriber", {"password": "guest", "tags": ""})
         Api(cluster.nodes[0]).put("/permissions/%2F/subscriber", {"configure": "^$", "write": ":mine:", "read": r":mine:|^amq\.topic$"})
         for case in ("messages", "credit", "outcomes", "addresses", "dynamic", "management", "streams", "transactions",
-                     "jms_destinations", "durable_subscriptions", "shared_subscriptions", "subscription_permissions"):
+                     "unroutable_in_transactions", "jms_destinations", "durable_subscriptions", "shared_subscriptions",
+                     "subscription_permissions"):
             done = subprocess.run(["/usr/bin/python3", str(CLIENTS / "proton_cases.py"), str(cluster.nodes[0].amqp_port), case],
                                   capture_output=True, text=True, check=False)
             if done.returncode:
                 failures.append(f"{case}:\n{done.stderr[-1500:]}")
         kit.check(not failures, "\n".join(failures))
+        kit.check_equal(re.findall("connection old_address (.*)", kit.read_log(cluster.nodes[0])),
+                        ['user=guest vhost=/ address="/topic/old.*"'], "the log of old addresses")
 
 
 def test_failover():
-    """Proton and rhea lose no accepted message through HAProxy while their queues' leaders and their nodes are killed"""
+    """Proton and rhea lose no accepted or committed message through HAProxy while their queues' leaders and their nodes are killed"""
     require_proton()
     require_rhea()
     with kit.cluster(nodes=3, settings={"cluster.groups": "2"}) as cluster:
         first, config = cluster.nodes[0], cluster.dir / "amqp10.cfg"
         kit.wait_for_saved_members(cluster)
-        for queue in "python", "script":
+        for queue in "python", "script", "moved":
             Api(first).put(f"/queues/%2F/{queue}", {"durable": True})
         config.write_text(output_of(ROOT / "ha/warrenctl", "-q", "--url", f"http://127.0.0.1:{first.http_port}", "haproxy-config",
                                     "--mode", "warren", "--listen", f"127.0.0.1:{cluster.base_port}"))
         with (running("haproxy", "-q", "-db", "-f", config),
               running("/usr/bin/python3", CLIENTS / "proton_client.py", cluster.base_port, "python") as python,
+              running("/usr/bin/python3", CLIENTS / "proton_transactions.py", cluster.base_port, "moved") as mover,
               running("node", CLIENTS / "rhea_client.js", cluster.base_port, "script") as script):
-            clients = python, script
+            clients = python, script, mover
             wait_for_output(clients, b"progress")
-            for queue in None, "python", "script":
+            for queue in None, "python", "script", "durable-subscription:mover:moved":
                 victim = cluster.leader(queue) if queue else first
                 kit.kill(victim)
                 for client in clients:

@@ -177,8 +177,10 @@ def case_dynamic(c, m):
         refused("amqp:resource-locked", lambda: receiver_of(other, address))
         receiver.close()
         m.call("GET", address, status="404")
-    sender = c.create_sender(None, options=Apply(lambda link: setattr(link.target, "dynamic", True)))
-    address = sender.link.remote_target.address
+    named = jms_client("ID:a/é-" + "n" * 300)
+    sender = named.create_sender(None, options=Apply(lambda link: setattr(link.target, "dynamic", True)))
+    address, m = sender.link.remote_target.address, Management(named)
+    assert address.startswith(f"/queues/amq.dyn-ID_a___-{'n' * 56}-"), address
     sender.send(Message(body=1))
     equal(m.count(address), 1)
     sender.close()
@@ -274,6 +276,19 @@ def case_transactions(c, m):
         equal((m.count(source), m.count(target)), counts)
 
 
+def case_unroutable_in_transactions(c, m):
+    requester = c.create_receiver(None, dynamic=True)
+    reply_to, anonymous = requester.link.remote_source.address, c.create_sender(None)
+    requester.close()
+    events = c.create_sender("/exchanges/amq.fanout", options=capabilities("topic"))
+    for sender, to, state in ((anonymous, reply_to, "committed"), (events, None, "committed"),
+                              (anonymous, "/queues/missing", "failed"), (anonymous, "/exchanges/amq.fanout", "failed")):
+        transaction = Transaction(c)
+        delivery = transaction.proton.send(sender.link, Message(address=to, body=1))
+        c.wait(lambda: delivery.settled)
+        equal((to, transaction.end(transaction.proton.commit)), (to, state))
+
+
 def jms_client(client_id, **options):
     container = Container()
     container.container_id = client_id
@@ -305,6 +320,12 @@ def case_jms_destinations(c, m):
     assert "SHARED-SUBS" in c.conn.remote_offered_capabilities
     c.create_sender("jms-queue", options=capabilities("queue")).send(Message(body=1, durable=True))
     equal(m.call("GET", "/queues/jms-queue")["durable"], True)
+    message = Message(body=1, address="jms-anonymous", annotations={symbol("x-opt-jms-dest"): byte(0)})
+    refusal = connect("subscriber").create_sender(None).send(message, error_states=[]).remote.condition
+    equal(refusal.name, "amqp:unauthorized-access")
+    m.call("GET", "/queues/jms-anonymous", status="404")
+    send(c, None, message, message)
+    equal([m.call("GET", "/queues/jms-anonymous")[key] for key in ("durable", "message_count")], [True, 2])
     no_local = Filter({symbol("no-local"): Described(ulong(0x468C00000003), "NoLocalFilter{}")})
     for option in Selector("colour = 'red'"), no_local, Copy():
         refused("amqp:not-implemented", lambda: receiver_of(c, "jms-queue", option))
