@@ -249,6 +249,7 @@ struct amqp10_unsettled {
     struct list order;        /* In the session's `oldest_first`. */
     struct list held;         /* In a transaction's `settlements`, or in no list. */
     struct amqp10_link *link; /* NULL: it has detached. */
+    uint64_t transaction;     /* The number of the one that holds it. */
     uint64_t dseq;
     uint32_t id, group; /* The group is 0 for a stream. */
     bool client_settled;

@@ -116,7 +116,11 @@ void amqp10_link_release_unsettled(struct amqp10_link *link)
         struct amqp10_unsettled *u = LIST_ITEM(order, struct amqp10_unsettled, order);
         if (u->link != link) continue;
         u->link = NULL;
-        if (!list_empty(&u->held)) continue;
+        if (!list_empty(&u->held)) {
+            /* The queue has taken the message back, so a commit could publish but not acknowledge. */
+            if (link->timed_out) amqp10_transaction_doom(s, u->transaction, "a delivery exceeded the consumer timeout");
+            continue;
+        }
         if (link->timed_out && s->channel)
             amqp10_send_disposition(s, false, u->id, u->id, &(struct amqp10_state){.code = AMQP10_RELEASED});
         amqp10_settle(s, u->group, u->dseq, SETTLE_RELEASE);

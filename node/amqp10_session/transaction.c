@@ -76,6 +76,7 @@ void amqp10_transaction_hold_outcome(struct amqp10_transaction *t, struct amqp10
     if (reserve(t, outcome.size)) buf_set(&u->outcome, outcome);
     else doom(t, "the open transactions are too large");
     list_append(&t->settlements, &u->held);
+    u->transaction = t->number;
     t->settlement_count++;
     t->removes |= removes;
 }

@@ -250,6 +250,17 @@ static void an_unroutable_message_rolls_the_commit_back(void **state)
     expect_rollback(*state);
 }
 
+static void a_consumer_timeout_rolls_the_commit_back(void **state)
+{
+    struct fixture *f = *state;
+    accept_in_a_transaction(f, "/queues/q");
+    transfer(f, (struct amqp10_transfer){1, amqp10_some(1), .state = BYTES(IN_TRANSACTION)}, MESSAGE);
+    fixture_turn(f, 0);
+    session_consumer_cancelled(f->h.session, 1, 1, 1, 1000);
+    expect_rollback(f);
+    assert_false(broker_got(f, "publish"));
+}
+
 static void begin_a_message_in_a_transaction(struct fixture *f)
 {
     accept_in_a_transaction(f, "/queues/q");
@@ -358,6 +369,7 @@ int main(void)
         TEST(a_commit_acknowledges_after_its_messages_are_stored),
         TEST(a_refused_message_rolls_the_commit_back),
         TEST(an_unroutable_message_rolls_the_commit_back),
+        TEST(a_consumer_timeout_rolls_the_commit_back),
         TEST(an_incomplete_message_rolls_the_commit_back),
         TEST(a_detach_within_a_message_rolls_the_commit_back),
         TEST(a_message_on_another_session_rolls_the_commit_back),
