@@ -60,7 +60,7 @@ static uint64_t purge_level(struct queue_machine *m, struct queue *q, uint8_t le
     uint64_t before = l->ready;
     for (uint64_t first = l->front / PAGE_SLOTS * PAGE_SLOTS; l->ready && first < l->next; first += PAGE_SLOTS) {
         struct page *p = level_page(l, first);
-        if (p && page_may_go_unread(p)) queue_drop_page(m, q, level, p, REMOVED_PURGED);
+        if (queue_may_drop_page(q, p)) queue_drop_page(m, q, level, p, REMOVED_PURGED);
         else if (p && p->ready) purge_page(m, q, level, first);
     }
     return before - l->ready;

@@ -33,7 +33,8 @@ static void drop_head_pages(struct queue_machine *m, struct queue *q, uint8_t le
 {
     for (; !q->settings.has_dead_letter_exchange; first += PAGE_SLOTS) {
         struct page *p = level_page(q->levels[level], first);
-        if (!p || !page_may_go_unread(p) || !over_length(&q->settings, q->ready - PAGE_SLOTS, q->ready_bytes - p->bytes)) return;
+        if (!queue_may_drop_page(q, p)) return;
+        if (!over_length(&q->settings, q->ready - PAGE_SLOTS, q->ready_bytes - page_body_bytes(p))) return;
         queue_drop_page(m, q, level, p, REMOVED_LENGTH_LIMIT);
         if (effects) m->figures.dead[false][DEAD_MAXLEN] += PAGE_SLOTS;
     }

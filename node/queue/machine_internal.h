@@ -346,7 +346,9 @@ void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effect
 struct level *queue_level(struct queue *q, uint8_t level); /* made when it is used for the first time */
 /* The next ready message: highest level first. */
 bool queue_front(struct queue_machine *m, struct queue *q, uint8_t *level, uint64_t *number, struct slot **slot);
-/* All messages of a page_may_go_unread() go, as if one by one: another replica may have it in memory. */
+/* Returns true if all messages of the page can be removed in one step. `p` may be NULL. */
+bool queue_may_drop_page(const struct queue *q, const struct page *p);
+/* Removes them, with the same result as on a replica that has the page in memory. */
 void queue_drop_page(struct queue_machine *m, struct queue *q, uint8_t level, struct page *p,
                      enum removal_reason reason);
 void queue_used(struct queue_machine *m, struct queue *q);

@@ -272,6 +272,15 @@ bool page_may_go_unread(const struct page *p)
     return p->paged_out && !p->pending && p->number * PAGE_SLOTS >= p->level->scanned;
 }
 
+uint64_t page_body_bytes(const struct page *p)
+{
+    CHECK(p->ready == PAGE_SLOTS);
+    if (p->paged_out) return p->bytes;
+    uint64_t bytes = 0;
+    for (uint16_t i = 0; i < p->count; i++) bytes += p->slots[i].content.body;
+    return bytes;
+}
+
 void level_drop_page(struct level *l, struct page *p, struct store *store)
 {
     CHECK(page_may_go_unread(p));

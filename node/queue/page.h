@@ -113,6 +113,7 @@ void level_set_ready(struct level *l, uint64_t number, struct slot *slot);   /* 
 struct stored level_take(struct level *l, uint64_t number, struct slot *slot);
 /* A page that is out goes with all its messages, and nothing is read: a deep queue has a hundred thousand of them. */
 bool page_may_go_unread(const struct page *p);
+uint64_t page_body_bytes(const struct page *p); /* Of a page whose messages are all ready. */
 void level_drop_page(struct level *l, struct page *p, struct store *store);
 /* Drops pages at the head that have nothing live. */
 void level_trim(struct level *l);

@@ -127,12 +127,35 @@ bool queue_front(struct queue_machine *m, struct queue *q, uint8_t *level, uint6
     return false;
 }
 
+/* A trace has one record for such a page. It is replicated state, so it must not depend on which pages are in memory. */
+bool queue_may_drop_page(const struct queue *q, const struct page *p)
+{
+    if (!p) return false;
+    if (!q->trace) return page_may_go_unread(p);
+    return p->ready == PAGE_SLOTS && p->number * PAGE_SLOTS >= p->level->scanned;
+}
+
+static void drop_slots(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first,
+                       enum removal_reason reason)
+{
+    for (uint64_t number = first; number < first + PAGE_SLOTS; number++) {
+        struct slot *slot = level_slot(q->levels[level], number, m->store);
+        CHECK(slot);
+        message_remove(m, q, queue_take(q, level, number, slot), reason);
+    }
+}
+
 void queue_drop_page(struct queue_machine *m, struct queue *q, uint8_t level, struct page *p,
                      enum removal_reason reason)
 {
-    ledger_remove(m, q, reason, PAGE_SLOTS);
+    CHECK(queue_may_drop_page(q, p));
     uint64_t position = trace_position(level, p->number * PAGE_SLOTS);
     if (q->trace) trace_add(m, q->trace, (struct trace_record){TRACE_PAGE_REMOVED, reason, .position = position});
+    if (!page_may_go_unread(p)) {
+        drop_slots(m, q, level, p->number * PAGE_SLOTS, reason);
+        return;
+    }
+    ledger_remove(m, q, reason, PAGE_SLOTS);
     q->ready -= PAGE_SLOTS;
     q->ready_bytes -= p->bytes;
     q->expiring -= p->expiring;
