@@ -92,7 +92,9 @@ static void add_event(void *arg, const struct trace_record *record, const struct
     c->events[c->count++] = e;
 }
 
-static void look_up(struct comparison *c, const struct message *m)
+/* Returns false if the lookup refuses the key. Overlapping replays can put more than TRACE_FOLLOWED_MAX copies of one
+ * message into a queue. */
+static bool look_up(struct comparison *c, const struct message *m)
 {
     char key[sizeof "4294967295"];
     snprintf(key, sizeof key, "%u", m->id);
@@ -100,10 +102,17 @@ static void look_up(struct comparison *c, const struct message *m)
     c->count = 0;
     for (size_t i = 0; i < c->trace_count && !c->problem; i++) {
         c->queue = c->traces[i].queue;
-        for (struct reader r = reader_of(buf_slice(&c->traces[i].blocks)); reader_left(&r);)
-            if (trace_lookup_read(&c->lookup, reader_counted(&r)) != LOOKUP_DONE) c->problem = "cannot be read";
+        for (struct reader r = reader_of(buf_slice(&c->traces[i].blocks)); reader_left(&r);) {
+            enum lookup_result result = trace_lookup_read(&c->lookup, reader_counted(&r));
+            if (result == LOOKUP_TOO_MANY && c->s->plan.uses[USE_REPLAY]) {
+                c->lookup.count = 0;
+                return false;
+            }
+            if (result != LOOKUP_DONE) c->problem = "cannot be read";
+        }
         if (c->lookup.count) c->problem = "does not say how it left a queue that is now empty";
     }
+    return true;
 }
 
 /* --- against the history --- */
@@ -188,7 +197,7 @@ bool model_check_traces(struct swarm *s, void (*tick)(struct swarm *s), struct f
     for (size_t i = 0; i < c.trace_count; i++) read_blocks(s, tick, &c.traces[i]);
     for (size_t i = 0; i < s->history.message_count && !c.problem && !s->w->failed; i++) {
         const struct message *m = s->history.messages[i];
-        look_up(&c, m);
+        if (!look_up(&c, m) && !c.problem) continue;
         if (!c.problem) c.problem = find_invented(&c, m);
         if (!c.problem) c.problem = find_missing(&c, m);
         if (!c.problem) continue;
