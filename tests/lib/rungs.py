@@ -27,7 +27,7 @@ BUILDS = {
 }
 # Rung: the build it runs in. Unit tests and the wire scripts, with all their malformed frames, run under the sanitizers.
 RUNGS = {"lint": "asan", "unit": "asan", "wire": "asan", "sim": "", "fuzz": "fuzz", "system": ""}
-TIME_LIMIT = 55 * 60   # a quiet machine with two cores needs a third of it
+TIME_LIMIT = 55 * 60   # A quiet machine with two cores needs about 45 minutes.
 PATIENT = 19           # niceness of what runs while system tests wait for elections and timers
 SYSTEM_END = 60        # seconds for system tests under way to stop their nodes when the time is over
 TEST_TIMEOUT = 900     # of one test of ctest's: it ends what hangs, and must not judge how busy the machine is
@@ -51,7 +51,7 @@ CTEST_LINE = re.compile(r"^ *\d+/\d+ Test +#\d+: (\S+) \.+ *(\**\w[\w ]*)")
 DESCRIPTION = """\
 Builds Warren, runs its test suites and prints one summary.
 
-  tests/run                 all suites: about 20 minutes on two idle cores, with a time limit of 55 minutes
+  tests/run                 all suites: about 45 minutes on two idle cores, with a time limit of 55 minutes
   tests/run quick           most unit tests, all wire tests, and a few simulations and system tests:
                             under three minutes on a built tree
   tests/run unit wire       only the named suites
