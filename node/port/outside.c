@@ -27,11 +27,14 @@ static void ask_deferred(struct broker *b)
     while (auth_outside_next_deferred(b->ports->outside, &question)) b->io->ask(b->io->self, 0, question);
 }
 
-void backend_prefetch(void *self, struct slice question)
+enum auth_word backend_prefetch(void *self, struct slice question, uint64_t since_ms)
 {
     struct broker *b = ((struct broker_connection *)self)->broker;
+    enum auth_word reply = auth_outside_find(b->ports->outside, question, since_ms, NULL);
+    if (reply != AUTH_UNKNOWN) return reply;
     auth_outside_defer(b->ports->outside, question);
     ask_deferred(b);
+    return AUTH_UNKNOWN;
 }
 
 static struct backend_channel *waiting(const struct broker *b, uint64_t id)

@@ -186,7 +186,7 @@ struct backend_channel {
 };
 
 enum auth_word backend_outside(void *self, struct slice question, struct slice *tags);
-void backend_prefetch(void *self, struct slice question);
+enum auth_word backend_prefetch(void *self, struct slice question, uint64_t since_ms);
 void backend_ask(void *self, struct backend_channel *c, struct slice question);
 
 struct port *channel_port(struct backend_channel *c, uint32_t group);

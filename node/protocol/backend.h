@@ -84,8 +84,9 @@ struct backend {
     enum auth_word (*outside)(void *self, struct slice question, struct slice *tags);
     /* Answered when outside() knows. */
     void (*ask)(void *self, struct backend_channel *c, struct slice question);
-    /* The same in the background, a few questions at a time. Not answered: the caller looks at outside() later. */
-    void (*prefetch)(void *self, struct slice question);
+    /* Returns the latest reply if it was still valid at `since_ms` or has come later. Otherwise returns AUTH_UNKNOWN and
+     * asks in the background, a few questions at a time. Not answered: the caller tries again later. */
+    enum auth_word (*prefetch)(void *self, struct slice question, uint64_t since_ms);
     /* How a login of this user from this address went; returns for how long (ms) a no shall wait. */
     uint32_t (*logged_in)(void *self, struct slice address, struct slice user, bool welcome);
     /* This shard's; who may do what. */

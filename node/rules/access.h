@@ -70,6 +70,7 @@ struct principal {
     struct buf counted_as;           /* The user whose limits apply, if that name is spelled differently. */
 
     uint64_t recheck_at_ms;                /* 0: never. */
+    uint64_t recheck_began_ms;             /* 0: no check is waiting for replies. */
     access_list_consumers *list_consumers; /* May be NULL. */
     void *list_consumers_arg;
 };

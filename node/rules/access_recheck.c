@@ -1,13 +1,11 @@
 /* Checks the open connections of LDAP users again, because the directory does not announce its changes.
  *
  * A check reads only the shard's cache, so the connection never waits. What the cache lacks is requested in the
- * background, and the check is repeated shortly. Only a definite refusal ends the connection. */
+ * background, and the check is repeated shortly. Replies that expire meanwhile still count, or a check that needs
+ * several might never have them all at once. Only a definite refusal ends the connection. */
 #include "node/rules/access_internal.h"
 
-enum {
-    INTERVAL_MS_MIN = 1000,
-    POLL_MS = 400, /* Replies are cached for a second at least, and the next poll has to find them. */
-};
+enum { INTERVAL_MS_MIN = 1000, POLL_MS = 250 };
 
 struct access_recheck {
     struct principal *principal;
@@ -20,7 +18,8 @@ struct access_recheck {
 static bool is_revoked(struct access_recheck *r, enum auth_word reply)
 {
     struct principal *p = r->principal;
-    if (reply == AUTH_UNKNOWN) p->backend->prefetch(p->backend->self, buf_slice(&p->query));
+    if (reply == AUTH_UNKNOWN)
+        reply = p->backend->prefetch(p->backend->self, buf_slice(&p->query), p->recheck_began_ms);
     r->incomplete |= reply == AUTH_UNKNOWN;
     r->refused = reply == AUTH_NO && !p->undecided;
     return r->refused;
@@ -84,7 +83,9 @@ enum rule_result access_recheck_if_due(struct principal *p, uint64_t now_ms, str
         return RULE_DONE;
     }
     struct access_recheck r = {.principal = p, .refusal = refusal};
+    if (!p->recheck_began_ms) p->recheck_began_ms = now_ms;
     check(&r);
+    if (!r.incomplete) p->recheck_began_ms = 0;
     p->recheck_at_ms = now_ms + (r.incomplete ? POLL_MS : interval_ms);
     return r.refused ? RULE_REFUSED : RULE_DONE;
 }

@@ -47,11 +47,11 @@ def close_reason(connection):
 def set_shovel(api, title, source):
     api.put(f"/parameters/shovel/%2F/{title}", {"value": {
         "src-uri": "amqp://", "src-queue": source, "dest-uri": "amqp://", "dest-queue": f"{title}-out", "reconnect-delay": 1}})
-    kit.wait_for("the shovel runs", lambda: shovel_state(api, title) == "running")
+    kit.wait_for("the shovel runs", lambda: shovel(api, title).get("state") == "running")
 
 
-def shovel_state(api, title):
-    return next((row["state"] for row in api.get("/shovels") if row["name"] == title), None)
+def shovel(api, title):
+    return next((row for row in api.get("/shovels") if row["name"] == title), {})
 
 
 def test_revoked_permissions():
@@ -97,7 +97,8 @@ def test_revoked_permissions():
             kit.check(f"lost read access to {lost}" in receiver.communicate()[0], f"{lost} over AMQP 1.0")
         with contextlib.suppress(ConnectionError):
             reader.wait_for(stream_client.CLOSE)
-        kit.wait_for("the shovels stop", lambda: all(shovel_state(api, title) != "running" for title in ("revoked", "left")))
+        for title in "revoked", "left":
+            kit.wait_for(f"the shovel '{title}' is refused", lambda: "ACCESS_REFUSED" in shovel(api, title).get("reason", ""))
         kit.publish(unaffected, "anna", [b"a changed password has closed nothing"])
 
 
@@ -143,7 +144,7 @@ def test_outage_ends_nothing():
             survives("a stopped directory")
             directory.start()
             survives("a refused service account")
-            kit.check("refuses auth_ldap.other_bind" in kit.read_log(node), "the log names the cause")
+            kit.wait_for("the log names the cause", lambda: everything_works() and "refuses auth_ldap.other_bind" in kit.read_log(node))
             try:
                 kit.declare(consumer, "never granted")
                 kit.check(False, "a new permission was granted")
@@ -176,6 +177,21 @@ def test_slow_directory_and_a_revoked_queue():
             kit.check_equal(decide(node, "bob", "bob secret", "/", "get", "team"), 403, "a former member")
 
 
+def test_replies_that_outlast_the_cache():
+    """A consumer is closed although each reply of its check has expired before the next one arrives"""
+    def delay(reply):
+        time.sleep(1.1 if is_slow else 0)
+        return reply
+
+    is_slow = False
+    with directory_kit.running() as directory, directory_kit.proxy(directory.port, on_reply=delay) as port:
+        with kit.cluster(nodes=1, settings={**directory.settings({**READING, "other_bind": "anon", "port": port}), **SHORT_CACHE}) as made:
+            consumer = consuming(made.nodes[0], "bob", "team")
+            is_slow = True
+            directory.remove_member("team", "bob")
+            kit.check("lost read access to queue 'team'" in close_reason(consumer), "the reason")
+
+
 def test_names():
     """Spellings of a name share its limits, and a namesake from another backend has other connections and half messages"""
     with directory_kit.running() as directory, signer() as sign:
@@ -198,6 +214,7 @@ def test_names():
             callers["oauth2"].delete("/connections/" + name(callers["ldap"].get("/connections")[0]["name"]), expect=404)
             callers["oauth2"].delete("/connections/username/bob")
             close_reason(connections[2])
+            kit.wait_for("the closed connection no longer counts", lambda: len(api.get("/connections")) == 2)
             api.put("/user-limits/bob/max-connections", {"value": 3}, expect=204)
             with kit.connected(node, user="BOB", password="bob secret"):
                 kit.check_equal(decide(node, "Bob", "bob secret"), 530, "a fourth connection under another spelling")
