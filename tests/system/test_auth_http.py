@@ -184,6 +184,13 @@ def test_links_of_namesakes():
                 "reconnect-delay": 1}})
         kit.wait_for("both shovels run", lambda: [row["state"] for row in api.get("/shovels")] == ["running"] * 2)
         kit.check(any(form["permission"] == "configure" for form in judge.about("/resource")), "the service was not asked")
+        kit.check_equal({row["owner"] for row in api.get("/shovels")}, {"anna (internal)", "anna (http)"}, "the owners")
+
+        def refuses_the_internal_user(why):
+            return {row["name"]: why in row.get("reason", "") for row in api.get("/shovels")} == {"internal": True, "http": False}
+
+        kit.wait_for("the consumer has started", lambda: api.get("/queues/%2F/anna-internal")["consumers"])
+        api.put("/permissions/%2F/anna", {"configure": ".*", "write": ".*", "read": ""}, expect=204)
+        kit.wait_for("a revoked permission stops the running shovel", lambda: refuses_the_internal_user("read access"))
         api.delete("/users/anna")
-        kit.wait_for("the internal user's shovel is refused when it connects again", lambda: {
-            row["name"]: "ACCESS_REFUSED" in str(row.get("reason")) for row in api.get("/shovels")} == {"internal": True, "http": False})
+        kit.wait_for("the shovel is refused when it connects again", lambda: refuses_the_internal_user("Login was refused"))

@@ -3,6 +3,7 @@
  * A session checks the read permission when a consumer starts, and not for each delivery. A link's consumer would keep
  * its old permissions for as long as the node runs. The destination needs nothing here: every publish is checked. */
 #include "base/hash.h"
+#include "node/auth/owner.h"
 #include "node/links/runner/runner_internal.h"
 
 static uint64_t add_item(uint64_t digest, const struct registry_item *item)
@@ -30,6 +31,9 @@ static void look_at_permissions(struct shard *s, void *arg)
         const struct bridge_end *source = worker_source(r->workers[i]);
         struct slice owner = slice_str(worker_owner(r->workers[i]));
         if (!owner.size || known->registry_version == registry_version(t)) continue;
+        enum auth_backend_kind realm;
+        /* The registry has permissions by the bare name, but none for a directory's user. */
+        if (auth_split_owner(owner, &owner, &realm) && realm == AUTH_BACKEND_LDAP) continue;
         uint64_t digest = 0;
         for (size_t u = 0; u < source->uri_count; u++)
             if (source->uris[u].local) digest = add_vhost(digest, t, slice_str(source->uris[u].vhost), owner);
