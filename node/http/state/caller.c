@@ -201,6 +201,14 @@ static bool bare_names_are_ambiguous(const struct request *r)
     return false;
 }
 
+static bool owner_names_realm(const struct request *r, enum auth_backend_kind realm)
+{
+    if (realm == AUTH_BACKEND_LDAP) return true;
+    if (realm == AUTH_BACKEND_INTERNAL && !bare_names_are_ambiguous(r)) return false;
+    uint16_t level = cluster_level(r->http); /* 0: a new cluster, which has no older node */
+    return !level || level >= LEVEL_OF_REALMS;
+}
+
 bool caller_owns(const struct request *r, const json_t *item)
 {
     const json_t *realm = json_object_get(item, "auth_backend"); /* Nodes of earlier versions do not say. */
@@ -215,7 +223,7 @@ struct slice caller_link_owner(struct request *r)
     bool has_token = !r->trusted && c->identity.authz == AUTH_BACKEND_OAUTH2;
     buf_clear(&c->link_owner);
     enum auth_backend_kind realm = access_realm(&c->identity);
-    if (!r->trusted && !has_token && (realm != AUTH_BACKEND_INTERNAL || bare_names_are_ambiguous(r))) {
+    if (!r->trusted && !has_token && owner_names_realm(r, realm)) {
         auth_put_owner(&c->link_owner, name, realm);
         return buf_slice(&c->link_owner);
     }
