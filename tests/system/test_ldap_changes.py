@@ -16,9 +16,9 @@ from test_amqp10 import require_proton
 
 TEAM = '{in_group, "cn=team,%s"}' % GROUPS
 ADMINISTRATORS = {"queries.tags": "[{administrator, {constant, true}}]"}
-# Bob needs the group `team` to read from anything whose name has "team" in it, and for such a binding key.
+# Bob needs the group `team` to read from anything whose name begins with "team", and for such a binding key.
 READING = {
-    "queries.resource_access": """{'or', [{'not', {equals, "${permission}", "read"}}, {'not', {match, "${name}", "team"}}, %s]}""" % TEAM,
+    "queries.resource_access": """{'or', [{'not', {equals, "${permission}", "read"}}, {'not', {match, "${name}", "^team"}}, %s]}""" % TEAM,
     "queries.topic_access": """{'or', [{'not', {match, "${routing_key}", "team"}}, %s]}""" % TEAM}
 SHORT_CACHE = {"auth_cache.cache_ttl": "0"}
 RECEIVER = ("import sys, proton.utils\n"
@@ -100,6 +100,43 @@ def test_revoked_permissions():
         for title in "revoked", "left":
             kit.wait_for(f"the shovel '{title}' is refused", lambda: "ACCESS_REFUSED" in shovel(api, title).get("reason", ""))
         kit.publish(unaffected, "anna", [b"a changed password has closed nothing"])
+
+
+def test_links_from_exchanges():
+    """Federation and a shovel work for a directory's user, and stop when that user may no longer read their source"""
+    with directory_kit.running() as directory, kit.cluster(nodes=1, settings={
+            **directory.settings({**READING, **ADMINISTRATORS, "other_bind": "anon"}), **SHORT_CACHE}) as cluster:
+        node = cluster.nodes[0]
+        api, bob = Api(node), Api(node, "bob", "bob secret")
+        api.put("/exchanges/%2F/team-news", {"type": "fanout"})
+        api.put("/queues/%2F/team-jobs", {"durable": True})
+        api.put("/vhosts/other")
+        bob.put("/exchanges/other/copy", {"type": "fanout"})
+        for queue in "jobs", "copied":
+            bob.put(f"/queues/other/{queue}", {"durable": True})
+        bob.post("/bindings/other/e/copy/q/copied", {}, expect=201)
+        bob.put("/parameters/federation-upstream/other/up", {"value": {
+            "uri": "amqp:///%2F", "exchange": "team-news", "queue": "team-jobs", "reconnect-delay": 1}})
+        bob.put("/policies/other/federated", {"pattern": "^(copy|jobs)$", "definition": {"federation-upstream": "up"}})
+        bob.put("/parameters/shovel/%2F/moves", {"value": {
+            "src-uri": "amqp://", "src-exchange": "team-news", "dest-uri": "amqp://", "dest-queue": "moved", "reconnect-delay": 1}})
+        kit.wait_for("the shovel runs", lambda: shovel(api, "moves").get("state") == "running")
+        with kit.connected(node) as guest, kit.connected(node, user="bob", password="bob secret", vhost="other") as downstream:
+            def arrives(connection, queue):
+                api.post("/exchanges/%2F/team-news/publish", {
+                    "properties": {}, "routing_key": "", "payload": "x", "payload_encoding": "string"})
+                return kit.get(connection, queue)
+
+            kit.wait_for("the shovel forwards", lambda: arrives(guest, "moved"))
+            kit.wait_for("the exchange link forwards", lambda: arrives(downstream, "copied"))
+            downstream.call(1, "basic.consume", "basic.consume-ok", queue="jobs", consumer_tag="c", no_ack=True)
+            kit.publish(guest, "team-jobs", [b"job"])
+            kit.wait_for("the queue link forwards", lambda: downstream.poll(0.1))
+            directory.remove_member("team", "bob")
+            for kind in "queue", "exchange":
+                kit.wait_for(f"the {kind} link is refused", lambda: any(
+                    row["type"] == kind and "ACCESS_REFUSED" in row.get("error", "") for row in api.get("/federation-links")))
+            kit.wait_for("the shovel is refused", lambda: "ACCESS_REFUSED" in shovel(api, "moves").get("reason", ""))
 
 
 def test_outage_ends_nothing():
