@@ -38,7 +38,7 @@ def bare_token(text):
 def login_of(url):
     """Returns the options `username` and `password`, as far as a URL has them in front of its host."""
     login = "" if url.startswith("unix:") else url.split("://", 1)[-1].split("/", 1)[0].rpartition("@")[0]
-    if not login:
+    if not login or ("://" not in url and ":" not in login):    # NAME@HOST:PORT begins with a node's name.
         return {}
     from urllib.parse import unquote    # Few commands need it, and every import delays the start.
     user, colon, password = login.partition(":")

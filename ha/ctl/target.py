@@ -148,8 +148,7 @@ def with_login_of(options, url):
 
 def with_named_login(options):
     """The login in the URL of --url or -n also serves for the other nodes that a command asks."""
-    node = options.get("node") or ""
-    return with_login_of(options, options.get("url") or (node if node.startswith(("http://", "https://")) else ""))
+    return with_login_of(options, options.get("url") or options.get("node") or "")
 
 
 def _api(options, url, timeout, settings):

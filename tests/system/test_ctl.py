@@ -381,6 +381,8 @@ def test_names_and_targets():
         tools.ctl("--url", right, "list_users", WARREN_USERNAME="nobody", WARREN_TOKEN="none")
         tools.ctl("-n", cluster.nodes[0].name, "status", WARREN_DIR="", WARREN_URL=right)
         tools.ctl("--url", wrong, "--username", "guest", "list_users")
+        tools.ctl("-n", right, "version", "--nodes", WARREN_USERNAME="nobody")
+        tools.ctl("-n", f"warren@{node.host}:{node.http_port}", "list_users")
         refusal = tools.ctl("--url", wrong, "list_users", code=69)
         check("'a@b'" in refusal and "mistaken" not in refusal, refusal)
         check("knows no management address" in tools.ctl("-n", "warren@nowhere", "status", code=69), "a name that nobody has")

@@ -5,6 +5,7 @@ import os
 import pathlib
 
 import kit
+from http_api import Api
 from kit import check, check_equal
 from test_drills_elsewhere import drill
 
@@ -32,7 +33,11 @@ def test_effects() -> None:
         steps = [{"fault": "command", "hold": 0, "command": pause, "heal": resume},
                  {"fault": "command", "hold": 0, "command": f"touch {marker}", "check": f"test -e {marker}"}]
         (folder / "plan.json").write_text(json.dumps({"steps": steps}))
-        said = drill(*login(cluster), "--plan", folder / "plan.json", "--json", folder / "report.json", "--html", folder / "report.html")
+        Api(node).put("/users/driller", {"password": "secret:@", "tags": "administrator"})
+        Api(node).put("/permissions/%2F/driller", {"configure": ".*", "write": ".*", "read": ".*"})
+        said = drill("--url", f"http://driller:secret%3A%40@127.0.0.1:{node.http_port}", "--plan", folder / "plan.json",
+                     "--json", folder / "report.json", "--html", folder / "report.html")
+        check("user=driller" in kit.read_log(node), "the drill uses the login in its URL")
         shown = pause.replace("secret", "***")
         faults = json.loads((folder / "report.json").read_text())["faults"]
         check_equal([(fault["node"], fault["command"], fault["effects"][0]) for fault in faults],

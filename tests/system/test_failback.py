@@ -216,6 +216,7 @@ def test_export_and_import() -> None:
         a.refuses("--primary is required", "export", path, code=USAGE)
         a.refuses("has not taken over", "export", path, "--primary", f"http://127.0.0.1:{a.first.http_port}")
         a.refuses("--primary-username", "export", path, "--primary", primary, "--primary-password", "wrong")
+        a.refuses("'nobody'", "export", path, "--primary", primary.replace("://", "://nobody:wrong@"))
 
         b.ctl("backup", b.made.dir / "backup")
         kit.check("older timeline" in a.ctl("backup", b.made.dir / "backup", code=DATA), "the fenced site replaces no newer backup")
