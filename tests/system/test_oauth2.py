@@ -11,12 +11,14 @@ import time
 
 import kit
 import amqp
+import rabbitmq
 import stream_client
 from http_api import Api
 from oauth2_kit import BACKENDS, EVERYTHING, MODULES, Signer, bearer, encoded, logs_in, signer
 from places import ROOT
 from stomp_kit import frames_until_closed, logged_in, stomp_cluster
 from test_amqp10 import require_proton
+from test_auth_http import Judge, usual
 from test_stream_protocol import knows_logs, settings as stream_settings
 
 SETTINGS = {**BACKENDS, "cluster.groups": "2", "auth_oauth2.additional_scopes_key": "roles realm_access.roles",
@@ -261,6 +263,34 @@ def test_token_only_identifies():
         kit.check_equal(bearer(node, sign("warren.tag:administrator")).get("/whoami")["tags"], ["monitoring"], "the tags")
         kit.check(not logs_in(node, sign(header={"kid": 'x" forged="'})), "an unknown key")
         kit.wait_for("the refusal is logged", lambda: "x? forged=?" in kit.read_log(node))
+
+
+def test_permissions_from_the_http_backend():
+    """With authz = http the service decides, the token's scopes and tags do not count, nor do a namesake's"""
+    judge = Judge()
+    usual(judge)
+    with signer() as sign, judge.sitting():
+        settings = {**judge.settings(), **sign.settings, "auth_oauth2.resource_server_id": "warren",
+                    "auth_backends.2.authn": "oauth2", "auth_backends.2.authz": "http"}
+        del settings["auth_backends.2"]
+        with kit.cluster(nodes=1, settings=settings) as cluster:
+            node, token = cluster.nodes[0], sign(f"{EVERYTHING} warren.tag:administrator", sub="anna")
+            Api(node).put("/users/anna", {"password": "local", "tags": "administrator"})
+            kit.check_equal(bearer(node, token)("GET", "/whoami").status, 401, "the HTTP API")
+            with kit.connected(node, user="ignored", password=token) as connection:
+                kit.declare(connection, "anna-1")
+                kit.check_equal(refusal(lambda: kit.declare(connection, "bob-1")), 403, "a queue that the service denies")
+            kit.check_equal(judge.about("/user"), [], "tokens that were sent to the service")
+
+
+@kit.long
+@kit.limit(400)
+def test_rabbitmq_decides_the_same():
+    """Debian's RabbitMQ gives the same decisions for the same configuration and tokens"""
+    if not rabbitmq.is_installed():
+        raise kit.Skip("RabbitMQ is not installed")
+    done = subprocess.run([ROOT / "tests" / "differential" / "tokens"], capture_output=True, text=True, check=False)
+    kit.check_equal(done.returncode, 0, done.stdout + done.stderr)
 
 
 def test_keys_that_an_earlier_version_ignored():
