@@ -53,6 +53,13 @@ struct binding_record *binding_find(struct vhost *v, struct slice source, struct
     return b;
 }
 
+bool topology_has_binding(const struct topology *t, struct slice vhost, struct slice exchange, struct slice queue,
+                          struct slice key)
+{
+    struct vhost *v = vhost_find(t, vhost);
+    return v && binding_find(v, exchange, queue, false, key, (struct slice){0});
+}
+
 void same_key_insert(struct binding_record *b, struct binding_record *before, struct binding_record *after)
 {
     b->same_key_before = before;

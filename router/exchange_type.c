@@ -5,6 +5,7 @@
 
 #include "base/field_table.h"
 #include "base/hash.h"
+#include "router/replicas.h"
 #include "router/federation.h"
 #include "router/queue_arguments.h"
 
@@ -30,6 +31,16 @@ uint32_t topology_home_group(const struct topology *t, struct slice vhost, struc
 {
     uint64_t hash = hash_bytes(exchange.data, exchange.size, hash_slice(vhost));
     return 1 + (uint32_t)(hash % t->group_count);
+}
+
+uint32_t topology_home_group_count(const struct topology *t)
+{
+    return t->group_count;
+}
+
+uint32_t topology_retained_group(const struct topology *t, struct slice vhost)
+{
+    return topology_home_group(t, vhost, slice_str("mqtt-retained"));
 }
 
 bool topology_keeps_history(const struct topology *t, struct slice vhost, struct slice exchange)

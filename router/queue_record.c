@@ -1,4 +1,5 @@
 /* The list of queues: declare, delete, and what goes with an owner. */
+#include "base/split.h"
 #include "router/members_internal.h"
 #include "router/queue_arguments.h"
 
@@ -119,6 +120,13 @@ uint32_t topology_emptiest_group(const struct topology *t, bool (*fits)(void *ar
     return best;
 }
 
+static bool is_of_mqtt_session(const struct topology *t, struct slice name)
+{
+    struct slice suffix = slice_str(TOPOLOGY_MQTT_QUEUE_SUFFIX);
+    return topology_level(t) >= LEVEL_OF_MQTT && split_prefix(&name, TOPOLOGY_MQTT_QUEUE_PREFIX) &&
+           name.size > suffix.size && slice_equal(slice_of(name.data + name.size - suffix.size, suffix.size), suffix);
+}
+
 void queue_declare(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     struct vhost *v = vhost_find(t, c->vhost);
@@ -150,6 +158,10 @@ void queue_declare(struct topology *t, const struct topology_command *c, bool ch
     replica_wish_of_queue(t, &wishes, &wish);
     r->created = true;
     r->group = topology_group_for(t, &wish, c->group, c->avoided_spares, &founds);
+    if (is_of_mqtt_session(t, c->name)) {
+        r->group = topology_home_group(t, c->vhost, c->name);
+        founds = false;
+    }
     if (!change) return;
     if (founds) placed_classify(t, r->group, &wish);
     struct queue_record record = {.id = t->last_queue_id + 1,

@@ -40,4 +40,7 @@ uint64_t topology_avoided_spares(const struct topology *t, bool (*fits)(void *ar
 uint32_t topology_group_instead(const struct topology *t, const struct queue_record *queue,
                                 bool (*fits)(void *arg, uint32_t group), void *arg);
 
+/* Returns the number of queue groups among which topology_home_group() chooses. */
+uint32_t topology_home_group_count(const struct topology *t);
+
 #endif

@@ -21,6 +21,9 @@ enum route_store_kind {
     ROUTE_STORE_DELAY = 1,   /* x-delayed-message: the message goes on from that exchange when its delay is over */
     ROUTE_STORE_HISTORY = 2, /* x-recent-history: for queues that are bound later */
     ROUTE_STORE_HALF = 3,    /* a half message waits for its transaction; no exchange leads here */
+    /* No exchange leads to those of MQTT either. */
+    ROUTE_STORE_RETAINED = 4, /* the vhost's retained messages */
+    ROUTE_STORE_ONCE = 5,     /* the publisher's session, for QoS 2; `length` is the packet ID */
 };
 struct route_store {
     uint32_t group;

@@ -125,6 +125,15 @@ uint64_t topology_version(const struct topology *t); /* grows whenever a route m
 bool topology_knows_exchange_type(struct slice type);
 /* The queue group that keeps what an exchange keeps: decided by its name, 1 to the number of groups. */
 uint32_t topology_home_group(const struct topology *t, struct slice vhost, struct slice exchange);
+/* The queue group with a vhost's retained MQTT messages. */
+uint32_t topology_retained_group(const struct topology *t, struct slice vhost);
+/* The queue of an MQTT session has its client ID between these two. From LEVEL_OF_MQTT on, a queue with such a name is
+ * created in the home group of that name, where the session is. */
+#define TOPOLOGY_MQTT_QUEUE_PREFIX "mqtt-subscription-"
+#define TOPOLOGY_MQTT_QUEUE_SUFFIX "qos1"
+/* Whether the exchange is bound to the queue with this key and no arguments. */
+bool topology_has_binding(const struct topology *t, struct slice vhost, struct slice exchange, struct slice queue,
+                          struct slice key);
 bool topology_keeps_history(const struct topology *t, struct slice vhost,
                             struct slice exchange); /* there is one that does */
 bool topology_has_vhost(const struct topology *t, struct slice vhost);

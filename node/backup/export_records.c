@@ -61,7 +61,7 @@ static int export_forwarded(struct exporter *e, const struct walked_record *reco
             code = forward_to_queue(e, reader_le64(&r), content, err);
     } else if (record->reason == DEAD_MOVED || (record->reason < DEAD_DUE && !is_composed)) {
         code = forward_to_queue(e, record->source, content, err); /* It has no way on, so it returns. */
-    } else if (record->reason != DEAD_HISTORY || !record->targets.size) {
+    } else if ((record->reason != DEAD_HISTORY && record->reason != DEAD_MQTT_COPY) || !record->targets.size) {
         json_t *line = is_composed ? export_line_to_exchange("forwarded", death.vhost, death.exchange)
                                    : export_line_to_exchange("forwarded", record->vhost, record->exchange);
         code = export_write_message(e, NULL, line, content, err);

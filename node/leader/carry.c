@@ -136,6 +136,12 @@ static bool is_promise(const struct effect *e)
     return e->type == EFFECT_REPLY || (e->type == EFFECT_APPLIED && e->code == APPLIED_CLOSE);
 }
 
+/* Its publisher is confirmed once it is in its queues (committed.c). */
+static bool is_awaited(uint8_t reason)
+{
+    return reason == DEAD_COMMITTED || reason == DEAD_MQTT_PUBLISHED || reason == DEAD_MQTT_RETAINING;
+}
+
 void carry_effects(struct host *h, struct effects *effects)
 {
     uint64_t leaver = 0; /* the port whose consumer was the last of a queue that goes */
@@ -143,7 +149,7 @@ void carry_effects(struct host *h, struct effects *effects)
     for (size_t i = 0; i < effects->count; i++) {
         struct effect *e = &effects->items[i];
         if (e->type == EFFECT_QUEUE_UNUSED) leaver = e->a;
-        if (e->type == EFFECT_DEAD_LETTER && e->code == DEAD_COMMITTED) letter = e->number;
+        if (e->type == EFFECT_DEAD_LETTER && is_awaited(e->code)) letter = e->number;
         if (e->type == EFFECT_REPLY && e->queue) { /* a declare: answered when it can make the queue anew */
             e->code = REPLY_NOT_FOUND;
             e->queue = 0;

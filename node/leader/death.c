@@ -121,6 +121,7 @@ bool death_compose_for_reason(struct death *d, uint8_t reason, struct slice name
                               const struct queue_settings *settings, struct slice content, uint64_t wall_ms)
 {
     if (reason == DEAD_MOVED) return death_compose_moved(d, content);
+    if (reason >= DEAD_MQTT_PUBLISHED) return death_compose_mqtt(d, names, content, reason, 0);
     if (reason >= DEAD_COMMITTED) return death_compose_half(d, names, content, reason, 0);
     if (reason >= DEAD_DUE) return death_compose_kept(d, names, content, reason == DEAD_DUE);
     return settings && death_compose(d, settings, content, reason, wall_ms);

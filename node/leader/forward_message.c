@@ -1,5 +1,6 @@
 #include "node/leader/forward_message.h"
 
+#include "base/mem.h"
 #include "base/hash.h"
 #include "node/leader/deaths.h"
 #include "node/leader/leader_internal.h"
@@ -32,6 +33,7 @@ static bool compose(struct forward_message *m, struct host *h, struct slice cont
 {
     const struct effect *e = m->record;
     if (e->code == DEAD_MOVED) return death_compose_moved(&m->death, content);
+    if (e->code >= DEAD_MQTT_PUBLISHED) return death_compose_mqtt(&m->death, e->text, content, e->code, e->a);
     if (e->code >= DEAD_COMMITTED) return death_compose_half(&m->death, e->text, content, e->code, e->a);
     if (e->code >= DEAD_DUE) return death_compose_kept(&m->death, e->text, content, e->code == DEAD_DUE);
     return compose_dead_letter(m, h, content);
@@ -76,12 +78,13 @@ void forward_message_publish(struct forward_message *m, struct publish *publish)
     uint8_t reason = m->record->code;
     bool was_queued =
         reason < DEAD_DUE || reason == DEAD_MOVED || m->record->redelivered || deaths_recent(d->content.bcc);
+    bool waits = reason == DEAD_DUE || (reason == DEAD_MQTT_PUBLISHED && d->persistent);
     d->marks.producer.size = 0;
     *publish =
         (struct publish){.vhost = d->vhost,
                          .content = d->content,
                          .flags = (d->persistent ? ENQUEUE_PERSISTENT : 0) | (d->at_least_once ? ENQUEUE_WHOLE : 0) |
-                                  (reason == DEAD_DUE ? ENQUEUE_WAITS : 0) | (was_queued ? ENQUEUE_JUDGED : 0),
+                                  (waits ? ENQUEUE_WAITS : 0) | (was_queued ? ENQUEUE_JUDGED : 0),
                          .priority = d->priority,
                          .ttl_ms = d->ttl_ms,
                          .marks = d->marked ? &d->marks : NULL};
@@ -150,6 +153,15 @@ static enum forward_way found_or(const struct route *route, enum removal_reason 
     return route->count || route->store_count ? FORWARD_WAY_FOUND : FORWARD_WAY_NONE;
 }
 
+static enum forward_way route_to_retained(const struct topology *t, const struct forward_message *m,
+                                          struct route *route)
+{
+    route->stores = mem_grow(route->stores, &route->store_capacity, 1, sizeof *route->stores);
+    route->stores[route->store_count++] = (struct route_store){
+        .group = topology_retained_group(t, m->death.vhost), .kind = ROUTE_STORE_RETAINED, .owner = m->owner};
+    return FORWARD_WAY_FOUND;
+}
+
 enum forward_way forward_message_route(struct forward_message *m, struct host *h, struct route *route,
                                        enum removal_reason *reason)
 {
@@ -159,11 +171,12 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     CHECK(!route->count);
     if (fixed_targets(e).size || (e->code == DEAD_HISTORY && e->a)) {
         route_to_fixed_targets(t, e, route);
-        if (route->count || e->code == DEAD_MOVED || e->code == DEAD_HISTORY)
+        if (route->count || e->code == DEAD_MOVED || e->code == DEAD_HISTORY || e->code == DEAD_MQTT_COPY)
             return found_or(route, REMOVED_QUEUE_DELETED, reason);
     }
     if (!m->composed) return found_or(route, REMOVED_UNROUTABLE, reason);
     if (!owner_exists(t, m)) return found_or(route, dead ? REMOVED_QUEUE_DELETED : REMOVED_EXCHANGE_DELETED, reason);
+    if (e->code == DEAD_MQTT_RETAINING) return route_to_retained(t, m, route);
     death_route(t, &m->death, route);
     if (route_goes_nowhere(route)) /* An exchange's history is no destination: later messages displace it. */
         return waits_for_route(t, m) ? FORWARD_WAY_LATER : found_or(route, REMOVED_UNROUTABLE, reason);

@@ -324,6 +324,18 @@ static void backend_credit(void *self, struct backend_channel *c, uint32_t group
     port_written(p);
 }
 
+static void backend_mqtt(void *self, struct backend_channel *c, uint32_t group, const struct command_mqtt *command,
+                         uint64_t tag)
+{
+    CHECK(topology_level(broker_of(self)->params.topology) >= LEVEL_OF_MQTT);
+    struct port *p = channel_port(c, group);
+    p->attended |= command->op == MQTT_OP_CONNECT;
+    command_mqtt_encode(port_write(p), command);
+    if (tag) port_tag(p, tag);
+    if (mqtt_op_is_replied(command->op)) question_ask(c, p, QUESTION_MQTT);
+    else port_written(p);
+}
+
 static void backend_limit(void *self, struct backend_channel *c, uint32_t prefetch)
 {
     struct broker *b = broker_of(self);
@@ -532,6 +544,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .settle = backend_settle,
         .modify = backend_modify,
         .credit = backend_credit,
+        .mqtt = backend_mqtt,
         .limit = backend_limit,
         .link = backend_link,
         .attach = backend_attach,

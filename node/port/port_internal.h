@@ -211,6 +211,7 @@ enum question_kind {
     QUESTION_SEEK,         /* where a reader of a log begins */
     QUESTION_RECALL,       /* what a log keeps under a name */
     QUESTION_JOIN,         /* a reader comes to its team */
+    QUESTION_MQTT,         /* node/queue/mqtt_command.h */
     QUESTION_OWNER,        /* a queue declare, while it waits for another connection's queue to go (owners.c) */
 };
 

@@ -13,6 +13,7 @@
 #include "node/queue/annotations.h"
 #include "node/queue/credit.h"
 #include "node/queue/log_command.h"
+#include "node/queue/mqtt_command.h"
 #include "node/queue/team.h"
 #include "router/route.h"
 #include "router/topology.h"
@@ -131,6 +132,11 @@ struct backend {
     /* The channel belongs to the shovel or federation link `id` (node/queue/link_port.h). A call with `ordered` also
      * resumes its publishes after a refusal. From feature level 6 on. */
     void (*link)(void *self, struct backend_channel *c, uint64_t id, bool ordered);
+
+    /* An operation of an MQTT session. It is answered if mqtt_op_is_replied(). Otherwise one session_confirm() comes for
+     * `tag`, unless that is 0. From feature level 12 on. */
+    void (*mqtt)(void *self, struct backend_channel *c, uint32_t group, const struct command_mqtt *command,
+                 uint64_t tag);
 
     /* --- answered --- */
     void (*attach)(void *self, struct backend_channel *c, uint32_t group, const struct command_attach *attach);

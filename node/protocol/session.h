@@ -54,6 +54,7 @@ struct session_tls {
     struct slice subject, issuer, validity;              /* of its certificate; empty: it has none */
     struct slice user;   /* who it is by its certificate, for EXTERNAL; size 0: nobody */
     const char *no_user; /* why, for the log */
+    struct slice client_id; /* what mqtt.ssl_cert_client_id_from selects; only in the call of session_set_tls() */
 };
 
 enum session_state {
@@ -109,7 +110,7 @@ struct session_delivery {
     uint32_t consumer; /* 0: for the get that is asked */
     uint64_t dseq;
     bool redelivered;
-    bool expires;            /* Only for consumers with credit: `ready_left` is the message's remaining time in ms. */
+    bool expires;            /* Only with ATTACH_CREDIT or ATTACH_TIME_LEFT: `ready_left` is the message's remaining time in ms. */
     uint64_t delivery_count; /* how often it came back from a client; above 0 it goes out as x-delivery-count */
     uint64_t ready_left;     /* get-ok's message-count */
     uint64_t place;          /* of the message in its queue: the same whenever it comes, no other's */

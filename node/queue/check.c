@@ -265,6 +265,7 @@ bool machine_check(void *self, struct err *err)
         unacked += m->order[i]->unacked;
     }
     if (!halves_check(m, err) || !outbox_check(&m->outbox, err) || !ledger_check(m, err)) return false;
+    if (!mqtt_state_check(m, err)) return false;
     LIST_FOR(&m->ports.order, link)
     sound = sound && check_port(m, (struct machine_port *)LIST_ITEM(link, struct port_base, link), &held, err);
     LIST_FOR(&m->ports.order, link) forget_seen(m, (struct machine_port *)LIST_ITEM(link, struct port_base, link));

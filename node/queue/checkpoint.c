@@ -430,4 +430,8 @@ void machine_checkpoint(void *self, struct checkpoint *c)
         buf_put_u8(b, SECTION_ANNOTATIONS);
         annotations_encode(m, b, f);
     }
+    if (m->mqtt.serial) {
+        buf_put_u8(b, SECTION_MQTT);
+        mqtt_state_encode(m, c, b, f);
+    }
 }

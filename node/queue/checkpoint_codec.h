@@ -23,6 +23,7 @@ enum section {
     SECTION_CLIENTS = 7,
     SECTION_TRACES = 8,
     SECTION_ANNOTATIONS = 9,
+    SECTION_MQTT = 10,
 };
 enum page_kind { PAGE_SLOTTED = 0, PAGE_INDEXED = 1, PAGE_INDEXED_KEYED = 2, PAGE_SPAN = 3 };
 enum {

@@ -11,9 +11,10 @@ bool content_decode(struct slice bytes, struct content *c)
     size = reader_u8(&r);
     c->routing_key = reader_bytes(&r, size);
     uint64_t properties = reader_varint(&r);
-    c->properties = reader_bytes(&r, properties & ~(CONTENT_HAS_BCC | CONTENT_HAS_ENVELOPE));
+    c->properties = reader_bytes(&r, properties & ~(CONTENT_HAS_BCC | CONTENT_HAS_ENVELOPE | CONTENT_HAS_MQTT));
     c->bcc = properties & CONTENT_HAS_BCC ? reader_counted(&r) : (struct slice){0};
     c->envelope = properties & CONTENT_HAS_ENVELOPE ? reader_counted(&r) : (struct slice){0};
+    c->mqtt = properties & CONTENT_HAS_MQTT ? reader_counted(&r) : (struct slice){0};
     c->body = reader_bytes(&r, reader_left(&r));
     return !r.failed;
 }
@@ -26,7 +27,8 @@ void content_encode(struct buf *b, const struct content *c)
 
 static uint64_t flagged_length(const struct content *c)
 {
-    return c->properties.size | (c->bcc.size ? CONTENT_HAS_BCC : 0) | (c->envelope.size ? CONTENT_HAS_ENVELOPE : 0);
+    return c->properties.size | (c->bcc.size ? CONTENT_HAS_BCC : 0) | (c->envelope.size ? CONTENT_HAS_ENVELOPE : 0) |
+           (c->mqtt.size ? CONTENT_HAS_MQTT : 0);
 }
 
 static size_t optional_size(struct slice part)
@@ -42,12 +44,13 @@ void content_head_encode(struct buf *b, const struct content *c)
     buf_put_slice(b, c->properties);
     if (c->bcc.size) buf_put_counted(b, c->bcc);
     if (c->envelope.size) buf_put_counted(b, c->envelope);
+    if (c->mqtt.size) buf_put_counted(b, c->mqtt);
 }
 
 size_t content_size(const struct content *c)
 {
     return 2 + c->exchange.size + c->routing_key.size + buf_varint_size(flagged_length(c)) + c->properties.size +
-           optional_size(c->bcc) + optional_size(c->envelope) + c->body.size;
+           optional_size(c->bcc) + optional_size(c->envelope) + optional_size(c->mqtt) + c->body.size;
 }
 
 /* --- chunks --- */
@@ -76,7 +79,7 @@ bool chunk_known(struct slice bytes)
 
 bool command_known(uint8_t type)
 {
-    return (type >= COMMAND_ENQUEUE && type <= COMMAND_MODIFY) || type == COMMAND_TOPOLOGY || type == COMMAND_NOTHING;
+    return (type >= COMMAND_ENQUEUE && type <= COMMAND_MQTT) || type == COMMAND_TOPOLOGY || type == COMMAND_NOTHING;
 }
 
 void chunk_cursor_init(struct chunk_cursor *c, const struct chunk *chunk)

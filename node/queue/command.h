@@ -68,6 +68,8 @@ enum command_type {
     /* from ports, from level 11 on */
     COMMAND_CREDIT = 37, /* credit.h */
     COMMAND_MODIFY = 38, /* annotations.h; not replied */
+    /* from ports, from level 12 on */
+    COMMAND_MQTT = 39, /* mqtt_command.h */
     /* meta group (node/meta): payload is a router/topology_command */
     COMMAND_TOPOLOGY = 64, /* replied */
     COMMAND_NOTHING = 65,  /* a committed round trip ("refresh"); replied */
@@ -79,9 +81,11 @@ enum { QUEUE_CLAIM_MS = 10000 };
 /* A message's content travels and is stored as one run of bytes:
  *     u8 len, exchange | u8 len, routing key | varint len, properties (flags and values, as the client sent them) |
  *     [varint len, blind copies, if CONTENT_HAS_BCC is set in the length before] |
- *     [varint len, envelope, if CONTENT_HAS_ENVELOPE is set there] | body */
+ *     [varint len, envelope, if CONTENT_HAS_ENVELOPE is set there] |
+ *     [varint len, MQTT details, if CONTENT_HAS_MQTT is set there] | body */
 #define CONTENT_HAS_BCC      (UINT64_C(1) << 32)
 #define CONTENT_HAS_ENVELOPE (UINT64_C(1) << 33)
+#define CONTENT_HAS_MQTT     (UINT64_C(1) << 34)
 struct content {
     struct slice exchange;
     struct slice routing_key;
@@ -91,6 +95,8 @@ struct content {
     struct slice bcc;
     /* What only AMQP 1.0 consumers see (node/amqp10/envelope.h). From level 11 on. */
     struct slice envelope;
+    /* What only MQTT subscribers see (node/mqtt/details.h). From level 12 on. */
+    struct slice mqtt;
 };
 bool content_decode(struct slice bytes, struct content *c);
 void content_encode(struct buf *b, const struct content *c);
@@ -152,6 +158,9 @@ enum enqueue_store_kind {
     ENQUEUE_STORE_DELAY = 1,   /* value: ms until it goes on */
     ENQUEUE_STORE_HISTORY = 2, /* value: messages kept */
     ENQUEUE_STORE_HALF = 3,    /* value: 0; enqueue_marks.half says more */
+    /* From level 12 on; each is the only store of its command (mqtt.h). */
+    ENQUEUE_STORE_RETAINED = 4, /* value: 0 */
+    ENQUEUE_STORE_ONCE = 5,     /* value: the packet ID of a publish at QoS 2 */
 };
 struct enqueue_store {
     uint8_t kind;
@@ -194,6 +203,9 @@ enum {
     ATTACH_NO_ACK = 2,      /* the session acks; never times out */
     ATTACH_TIMEOUT_OWN = 4, /* timeout_ms is the consumer's own and goes before the queue's */
     ATTACH_CREDIT = 8,      /* it gets only what it has credit for (credit.h); from level 11 on */
+    /* From level 12 on */
+    ATTACH_TIME_LEFT = 16,    /* deliveries say when their messages expire */
+    ATTACH_MQTT_SESSION = 32, /* the queue becomes that of the port's MQTT session (mqtt.h) */
 };
 struct command_attach {
     uint64_t queue;

@@ -312,6 +312,9 @@ void machine_command(void *machine, struct port_base *base, const struct command
     case COMMAND_MODIFY:
         settle_modified(m, port, command, effects);
         return;
+    case COMMAND_MQTT:
+        mqtt_apply(m, port, command, effects);
+        return;
     case COMMAND_CREDIT:
         credit_apply(m, port, command, effects);
         return;

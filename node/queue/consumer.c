@@ -53,6 +53,7 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
     struct queue *q = sound ? queue_find(m, a.queue) : NULL;
     if (q && q->unused_told && m->accounting) q = NULL; /* Its deletion is under way and cannot be called off. */
     uint8_t code = !sound ? REPLY_INVALID : !q ? REPLY_NOT_FOUND : refusal(q, &a);
+    if (!code && (a.flags & ATTACH_MQTT_SESSION) && !mqtt_queue_adopt(m, port, q, effects)) code = REPLY_EXCLUSIVE;
     port_table_reply(&port->base, command->number, code, 0, 0, (struct slice){0}, effects);
     if (code) return;
     struct consumer *c = mem_zalloc(sizeof *c);
@@ -95,7 +96,8 @@ static void now_unused(struct queue_machine *m, struct queue *q, uint64_t port, 
 {
     q->claimed = false;
     queue_used(m, q);
-    if (!q->settings.auto_delete || !q->had_consumers) return;
+    if (q->mqtt_share) timer_set(m, q);
+    if (!q->settings.auto_delete || !q->had_consumers || q->mqtt_share || q->mqtt_record) return;
     q->unused_told = true;
     if (!effects) return;
     struct effect *e = effects_add(effects, EFFECT_QUEUE_UNUSED, 0);

@@ -23,8 +23,8 @@ static uint64_t number_of(uint64_t place)
 
 const char *content_kind_name(uint8_t kind)
 {
-    static const char *const names[] = {"stream", "queued", "forwarded", "delayed", "half", "history"};
-    CHECK(kind <= CONTENT_HISTORY);
+    static const char *const names[] = {"stream", "queued", "forwarded", "delayed", "half", "history", "retained"};
+    CHECK(kind <= CONTENT_RETAINED);
     return names[kind];
 }
 
@@ -73,6 +73,13 @@ static void visit_records(const struct queue_machine *m, record_visitor visit, v
         visit(arg, &origin, m->postponed[i]);
     }
     for (size_t i = 0; i < m->halves.count; i++) visit_half(m->halves.heap[i], visit, arg);
+    LIST_FOR(&m->mqtt.vhost_order, link) {
+        const struct mqtt_vhost *v = LIST_ITEM(link, struct mqtt_vhost, link);
+        for (size_t i = 0; i < v->retained_count; i++) {
+            struct content_origin origin = {{CONTENT_RETAINED, 0, v->retained[i]->timer.serial}, v->name};
+            visit(arg, &origin, v->retained[i]->letter);
+        }
+    }
     LIST_FOR(&m->histories, at) {
         const struct history *h = LIST_ITEM(at, struct history, link);
         struct content_origin origin = {{CONTENT_HISTORY, history_name_hash(h), 0}, h->vhost, h->exchange};

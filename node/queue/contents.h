@@ -15,6 +15,7 @@ enum content_kind {
     CONTENT_POSTPONED,                         /* a delayed message, or a forwarded one that waits for its retry */
     CONTENT_HALF,
     CONTENT_HISTORY, /* `owner` is a hash of the exchange's name, and `number` the position in its history. */
+    CONTENT_RETAINED, /* an MQTT topic's retained message; from feature level 12 on */
 };
 enum { CONTENT_PRIORITY_SHIFT = 56 };
 

@@ -64,6 +64,7 @@ void dead_letter_aim(struct dead_letter_record *d, struct slice targets)
 void dead_letter_free(struct queue_machine *m, struct dead_letter_record *d)
 {
     if (d->reason == DEAD_QUESTION && m->halves.checks_pending) m->halves.checks_pending--; /* 0 in a failed restore */
+    mqtt_count_pending(m, d, false);
     stored_drop(&d->content, m->store);
     blob_unref(d->annotations);
     d->annotations = NULL;

@@ -53,7 +53,7 @@ static void tell_time_left(const struct queue_machine *m, struct machine_port *p
                            struct effect *e)
 {
     const struct consumer *c = consumer_find(port, e->consumer);
-    if (!c || !(c->flags & ATTACH_CREDIT)) return;
+    if (!c || !(c->flags & (ATTACH_CREDIT | ATTACH_TIME_LEFT))) return;
     e->code |= DELIVER_EXPIRES;
     e->a = expires_ms > m->now_ms ? expires_ms - m->now_ms : 0;
 }
@@ -74,6 +74,7 @@ void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t 
         struct fork_point fork = {m->fork.id, m->fork.previous_id, q->levels[item->level]->fork_next};
         e->number ^= fork_point_id_at(fork, item->number);
     }
+    if (port->mqtt) e->number = dedup_place(item->level, item->number) + 1; /* Its session's record has this form. */
     e->consumer = item->consumer;
     e->queue = item->queue;
     e->redelivered = slot->redelivered || item->number < q->levels[item->level]->redelivered_below;

@@ -161,6 +161,7 @@ uint64_t machine_digest_slowly(void *self, struct fiber *f)
     if (port_clients_exist(m)) port_clients_encode(m, &b);
     if (m->traces.by_queue.count) traces_encode(m, &b, f);
     if (annotations_exist(m)) annotations_encode(m, &b, f);
+    if (m->mqtt.serial) mqtt_state_encode(m, NULL, &b, f);
     uint64_t value = hash_slice(buf_slice(&b));
     buf_close(&b);
     return value;

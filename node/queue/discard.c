@@ -28,7 +28,7 @@ bool command_discard_decode(struct slice payload, struct command_discard *c)
     c->range.first = reader_le64(&r);
     c->range.count = reader_le64(&r);
     bool is_range = c->range.count && c->range.count <= UINT64_MAX - c->range.first;
-    return !r.failed && !reader_left(&r) && c->request && c->range.kind <= CONTENT_HISTORY && is_range;
+    return !r.failed && !reader_left(&r) && c->request && c->range.kind <= CONTENT_RETAINED && is_range;
 }
 
 /* --- queued messages --- */
@@ -90,6 +90,8 @@ static uint64_t discard(struct queue_machine *m, const struct command_discard *c
         return postponed_discard(m, &c->range);
     case CONTENT_HALF:
         return halves_discard(m, &c->range);
+    case CONTENT_RETAINED:
+        return mqtt_retained_discard(m, &c->range);
     case CONTENT_HISTORY:
         return histories_are_unchanged(m, c) ? history_discard(m, &c->range) : 0;
     default:

@@ -35,7 +35,7 @@ enum effect_type {
 
 /* The `code` of EFFECT_DELIVER: the ack frees a deduplication key that a publish may need, so do not defer it. */
 enum { DELIVER_ACK_AT_ONCE = 1 };
-/* Also in that `code`, for consumers with credit only: the message expires, and `a` is the time left in ms. */
+/* Also in that `code`, with ATTACH_CREDIT or ATTACH_TIME_LEFT only: the message expires, and `a` is the time left in ms. */
 enum { DELIVER_EXPIRES = 2 };
 
 enum { CREDIT_SINGLE_ACTIVE = 1, CREDIT_ACTIVE = 2 };
@@ -67,7 +67,27 @@ enum dead_letter_reason {
     DEAD_QUESTION = 8,  /* how did it end? The exchange's name is that of the queue; `a`: half_question() */
     DEAD_OUTCOME = 9,   /* to the one who said how it ended; `a`: enum half_outcome */
     DEAD_MOVED = 10,    /* an operator moves it to another queue, as it is (move.h); the names are empty */
+    /* MQTT (mqtt.h), from level 12 on. For the first two, `a` is the publisher's mqtt_client_hash(). */
+    DEAD_MQTT_PUBLISHED = 11, /* a will, or a publish that is retained or has QoS 2: to its exchange */
+    DEAD_MQTT_RETAINING = 12, /* such a message on its way to the group that retains it */
+    DEAD_MQTT_COPY = 13,      /* a retained message for a new subscription's queue; `a`: mqtt_copy_value() */
 };
+
+/* The hash of the filter that a copy is for, and the seconds until it expires; 0: never. */
+static inline uint64_t mqtt_copy_value(uint32_t filter, uint32_t left_s)
+{
+    return (uint64_t)filter << 32 | left_s;
+}
+
+static inline uint32_t mqtt_copy_filter(uint64_t value)
+{
+    return (uint32_t)(value >> 32);
+}
+
+static inline uint32_t mqtt_copy_left_s(uint64_t value)
+{
+    return (uint32_t)value;
+}
 
 /* Which question it is, and when the next one comes. */
 enum { HALF_QUESTION_BITS = 16 };

@@ -192,18 +192,21 @@ static bool all_would_take(struct queue_machine *m, const struct command_enqueue
     return true;
 }
 
-static void keep(struct queue_machine *m, const struct command_enqueue *c, const struct stored *content,
-                 const struct content *parsed)
+/* Returns false if a store refuses the message. */
+static bool keep(struct queue_machine *m, struct machine_port *port, const struct command_enqueue *c,
+                 const struct stored *content, const struct content *parsed, struct effects *effects)
 {
     struct reader r = reader_of(c->marks.stores);
     struct enqueue_store store;
     while (enqueue_store_next(&r, &store)) {
+        if (store.kind >= ENQUEUE_STORE_RETAINED) return mqtt_take(m, port, c, &store, content, effects);
         if (store.owner || store.exchange_id) machine_begin_accounting(m);
         if (store.kind != ENQUEUE_STORE_DELAY) history_keep(m, c->marks.vhost, &store, content);
         else if (!postponed_is_duplicate(m, &c->marks, &store, parsed->routing_key))
             postpone(m, c->marks.vhost, &store, content, c->flags & ENQUEUE_JUDGED);
         else ledger_discard_arrival(m, NULL, REMOVED_DUPLICATE, 1);
     }
+    return true;
 }
 
 static struct stored content_in(struct part chunk, const struct command_enqueue *c, const struct content *parsed)
@@ -284,7 +287,7 @@ void enqueue(struct queue_machine *m, struct machine_port *port, const struct co
         return;
     }
     if (c.marks.half.verb) refused = !half_take(m, &c, &content, &parsed, effects);
-    else if (c.marks.store_count) keep(m, &c, &content, &parsed);
+    else if (c.marks.store_count) refused = !keep(m, port, &c, &content, &parsed, effects);
     struct reader ids = reader_of(c.queue_ids);
     for (uint32_t i = 0; i < c.queue_count; i++) {
         struct queue *q = queue_find(m, reader_le64(&ids));
@@ -323,7 +326,7 @@ bool enqueue_forwarded(struct queue_machine *m, struct queue *q, const struct co
     struct stored content = content_in(chunk, &c, &parsed);
     if (!q) {
         if (!c.marks.store_count || c.marks.half.verb) return false;
-        keep(m, &c, &content, &parsed);
+        keep(m, NULL, &c, &content, &parsed, effects);
         return true;
     }
     bool windowed = is_windowed(&c, 0);

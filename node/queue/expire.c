@@ -29,7 +29,11 @@ static uint64_t least(uint64_t a, uint64_t b)
 /* When it goes if nobody uses it until then. */
 static uint64_t unused_until(const struct queue *q)
 {
-    if (q->consumer_count || q->unused_told) return UINT64_MAX;
+    if (q->consumer_count || q->unused_told || q->mqtt_record) return UINT64_MAX;
+    if (q->mqtt_share) {
+        uint64_t kept_s = q->mqtt_share->longest_s;
+        return kept_s == MQTT_NEVER_EXPIRES ? UINT64_MAX : q->used_ms + kept_s * 1000;
+    }
     if (q->claimed) return q->used_ms + QUEUE_CLAIM_MS;
     if (q->settings.deliveries_paused) return UINT64_MAX; /* nobody can use it; to go on counts as a use */
     return q->settings.expires_ms >= 0 ? q->used_ms + (uint64_t)q->settings.expires_ms : UINT64_MAX;
@@ -143,6 +147,7 @@ void timers_run(struct queue_machine *m, struct effects *effects)
     size_t budget = bound_or(m->bounds.expire_pages, EXPIRE_PAGES_MAX);
     postponed_due(m, effects);
     halves_due(m, effects);
+    mqtt_timers_run(m, effects);
     if (!m->timer_count || m->timers[0].at_ms > m->now_ms) return;
     collect_due(m);
     for (size_t i = 0; i < m->due_count; i++) {

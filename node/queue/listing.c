@@ -121,6 +121,12 @@ void queue_machine_figures(const struct queue_machine *m, struct queue_machine_f
     figures->timers = m->timer_count;
     figures->postponed = m->postponed_count;
     figures->halves = m->halves.count;
+    LIST_FOR(&m->mqtt.vhost_order, link) {
+        const struct mqtt_vhost *v = LIST_ITEM(link, struct mqtt_vhost, link);
+        figures->mqtt_sessions += v->sessions.count;
+        figures->mqtt_retained += v->retained_count;
+        figures->mqtt_retained_bytes += v->retained_bytes;
+    }
 }
 
 size_t queue_machine_count(const struct queue_machine *m)

@@ -13,6 +13,7 @@
 #include "node/queue/half.h"
 #include "node/queue/link_port.h"
 #include "node/queue/log.h"
+#include "node/queue/mqtt.h"
 #include "node/queue/outbox.h"
 #include "node/queue/page_span.h"
 #include "node/queue/port_client.h"
@@ -85,6 +86,8 @@ struct queue {
     struct annotated *annotated; /* NULL unless consumers have annotated some of its messages */
     struct queue_log *log;  /* NULL: neither a log queue nor one that ever kept what came */
     struct trace *trace;    /* NULL unless it is being traced */
+    struct mqtt_record *mqtt_record; /* NULL unless an MQTT session keeps it */
+    struct mqtt_share *mqtt_share;   /* NULL unless the members of a shared subscription keep it */
     uint64_t used_ms;       /* x-expires counts from here */
     uint64_t timeout_at_ms; /* no consumer has held a message for too long before; UINT64_MAX: none will */
     uint64_t timer_ms;      /* earliest time in the heap for this queue; 0: none */
@@ -135,6 +138,7 @@ struct machine_port {
     struct cancelled *cancelled; /* oldest first */
     uint32_t cancelled_count;
     struct link_port link;
+    struct mqtt_record *mqtt; /* the MQTT session that it is connected to; NULL: none */
     struct buf client; /* port_client.h; empty if unknown */
     bool lost;         /* its consumers go because their client or node was lost; set within one command only */
 };
@@ -277,6 +281,7 @@ struct queue_machine {
     struct recall delay_producers; /* the highest sequence of each producer of delayed messages */
     struct fork fork;
     struct traces traces;
+    struct mqtt_state mqtt;
     uint64_t deliver_at_ms; /* Of the COMMAND_MODIFY that is being applied; otherwise 0. */
     struct take_outcome take_outcomes[TAKE_OUTCOMES_KEPT]; /* not part of the state */
     size_t take_count;
@@ -437,6 +442,8 @@ void choose_active(struct queue *q); /* the first of the highest priority */
 void settle(struct queue_machine *m, struct machine_port *port, const struct command *command, struct effects *effects);
 void settle_modified(struct queue_machine *m, struct machine_port *port, const struct command *command,
                      struct effects *effects);
+void settle_and_deliver(struct queue_machine *m, struct machine_port *port, struct command_settle s,
+                        struct effects *effects);
 void settle_range(struct queue_machine *m, struct machine_port *port, uint64_t first, uint64_t last, uint8_t outcome,
                   struct effects *effects);
 struct unacked_item *unacked_add(struct machine_port *port, uint64_t dseq);
@@ -515,7 +522,8 @@ struct stored dead_letter_copy(struct queue_machine *m, const struct stored *s);
 /* What refuses it is tried again. */
 static inline bool dead_letter_returns(uint8_t reason)
 {
-    return reason < DEAD_DUE || reason == DEAD_COMMITTED || reason == DEAD_GIVEN_UP || reason == DEAD_MOVED;
+    return reason < DEAD_DUE || reason == DEAD_COMMITTED || reason == DEAD_GIVEN_UP || reason == DEAD_MOVED ||
+           reason == DEAD_MQTT_COPY;
 }
 
 /* move.c, replay.c */

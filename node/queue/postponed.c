@@ -94,6 +94,10 @@ void queue_machine_owners(const struct queue_machine *m, queue_owner_cb *each, v
         const struct history *h = LIST_ITEM(link, struct history, link);
         each(arg, h->vhost, h->exchange, h->owner, false);
     }
+    LIST_FOR(&m->mqtt.vhost_order, link) {
+        const struct mqtt_vhost *v = LIST_ITEM(link, struct mqtt_vhost, link);
+        each(arg, v->name, slice_str(""), v->id, false);
+    }
 }
 
 /* --- the heap --- */

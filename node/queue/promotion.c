@@ -99,7 +99,7 @@ static bool tombstones_are_empty(const struct queue_machine *m)
 bool queue_machine_is_pristine(const struct queue_machine *m)
 {
     return !m->queue_count && !m->run_number && !m->dead_number && !m->postponed_serial && halves_empty(&m->halves) &&
-           list_empty(&m->histories) && tombstones_are_empty(m) && !m->traces.by_queue.count;
+           list_empty(&m->histories) && tombstones_are_empty(m) && !m->traces.by_queue.count && !m->mqtt.serial;
 }
 
 void queue_machine_reset(struct queue_machine *m, bool is_restore)

@@ -76,6 +76,7 @@ void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effect
     ledger_remove(m, q, REMOVED_QUEUE_DELETED, queue_messages(q));
     if (q->trace) trace_end(m, q, TRACE_IS_DELETED);
     disown_unacked(m, q);
+    mqtt_queue_dropped(q);
     while (!list_empty(&q->consumers)) {
         struct consumer *c = LIST_ITEM(q->consumers.next, struct consumer, queue_link);
         consumer_tell_cancelled(c, 0, effects);

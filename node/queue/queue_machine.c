@@ -27,6 +27,7 @@ static void port_leave(void *machine, struct port_base *base, struct effects *ef
         consumer_remove(m, c, effects);
     }
     teams_part(p, effects);
+    mqtt_port_leave(m, p, effects);
 }
 
 static void port_is_lost(void *machine, struct port_base *base, struct effects *effects)
@@ -101,6 +102,7 @@ static uint64_t machine_deadline(void *self)
     struct queue_machine *m = self;
     uint64_t at_ms = postponed_time(m), half_ms = halves_time(&m->halves);
     if (half_ms < at_ms) at_ms = half_ms;
+    if (mqtt_timers_time(&m->mqtt) < at_ms) at_ms = mqtt_timers_time(&m->mqtt);
     if (m->traces.due_ms < at_ms) at_ms = m->traces.due_ms;
     if (machine_clock_deadline_ms(&m->clock) < at_ms) at_ms = machine_clock_deadline_ms(&m->clock);
     return m->timer_count && m->timers[0].at_ms < at_ms ? m->timers[0].at_ms : at_ms;
@@ -116,6 +118,7 @@ struct queue_machine *queue_machine_create(uint32_t group, struct store *store)
     halves_init(&m->halves);
     outbox_init(&m->outbox);
     traces_init(&m->traces);
+    mqtt_state_init(&m->mqtt);
     tombstones_init(&m->tombstones);
     recall_init(&m->delay_producers);
     port_table_init(&m->ports, &port_ops, m);
@@ -147,6 +150,7 @@ void machine_clear(struct queue_machine *m, bool release)
         struct machine_port *p = (struct machine_port *)LIST_ITEM(link, struct port_base, link);
         while (!list_empty(&p->consumers)) consumer_free(LIST_ITEM(p->consumers.next, struct consumer, port_link));
     }
+    mqtt_state_clear(m);
     traces_clear(m);
     while (m->queue_count) queue_drop(m, m->order[m->queue_count - 1], NULL);
     port_table_close(&m->ports);

@@ -403,6 +403,7 @@ static void restore_sections(struct queue_machine *m, struct reader *r)
         else if (section == SECTION_CLIENTS) port_clients_restore(m, r);
         else if (section == SECTION_TRACES) traces_restore(m, r);
         else if (section == SECTION_ANNOTATIONS) annotations_restore(m, r);
+        else if (section == SECTION_MQTT && m->accounting) mqtt_state_restore(m, r);
         else reader_fail(r);
     }
 }

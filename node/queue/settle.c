@@ -179,8 +179,8 @@ void settle_range(struct queue_machine *m, struct machine_port *port, uint64_t f
     }
 }
 
-static void settle_and_deliver(struct queue_machine *m, struct machine_port *port, struct command_settle s,
-                               struct effects *effects)
+void settle_and_deliver(struct queue_machine *m, struct machine_port *port, struct command_settle s,
+                        struct effects *effects)
 {
     if (s.last < port->next_dseq && s.last > port->base.received)
         port->base.received = s.last; /* what is settled was received */

@@ -60,6 +60,7 @@ void leases_restart(struct queue_machine *m)
 {
     for (size_t i = 0; i < m->queue_count; i++) lease_start(m->order[i], m->now_ms);
     halves_restart_last_checks(m);
+    mqtt_records_restart(m);
 }
 
 void sync_suspend(struct queue_machine *m)
@@ -138,6 +139,7 @@ void forget_apply(struct queue_machine *m, const struct command *command)
     c.vhost_id = reader_le64(&r);
     if (r.failed || reader_left(&r)) return;
     if (!c.exchange.size) halves_forget(m, c.vhost, c.below);
+    if (!c.exchange.size) mqtt_forget(m, c.vhost, c.below);
     postponed_forget(m, &c);
     history_forget_older(m, &c);
 }
