@@ -12,7 +12,7 @@ struct pattern {
     pcre2_match_context *limits;
 };
 
-struct pattern *pattern_create(struct slice expression, struct err *err)
+static struct pattern *compile(struct slice expression, struct err *err)
 {
     int code;
     PCRE2_SIZE offset;
@@ -25,12 +25,18 @@ struct pattern *pattern_create(struct slice expression, struct err *err)
         return NULL;
     }
     struct pattern *p = mem_zalloc(sizeof *p);
-    pcre2_jit_compile(compiled, PCRE2_JIT_COMPLETE); /* where that is not to be had, it is interpreted */
     p->code = compiled;
     p->found = pcre2_match_data_create(1, NULL);
     p->limits = pcre2_match_context_create(NULL);
     CHECK(p->found && p->limits);
     pcre2_set_match_limit(p->limits, PATTERN_STEPS_MAX);
+    return p;
+}
+
+struct pattern *pattern_create(struct slice expression, struct err *err)
+{
+    struct pattern *p = compile(expression, err);
+    if (p) pcre2_jit_compile(p->code, PCRE2_JIT_COMPLETE); /* where that is not to be had, it is interpreted */
     return p;
 }
 
@@ -47,4 +53,12 @@ bool pattern_matches(const struct pattern *p, struct slice text)
 {
     const uint8_t *subject = text.size ? text.data : (const uint8_t *)"";
     return pcre2_match(p->code, subject, text.size, 0, 0, p->found, p->limits) >= 0;
+}
+
+bool pattern_matches_once(struct slice expression, struct slice text)
+{
+    struct pattern *p = compile(expression, NULL);
+    bool matches = p && pattern_matches(p, text);
+    pattern_destroy(p);
+    return matches;
 }

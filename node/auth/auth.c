@@ -1,16 +1,21 @@
 #include "node/auth/auth.h"
 
+#include <ctype.h>
+#include <limits.h>
+
 #include "base/map.h"
 #include "base/mem.h"
 #include "router/json.h"
 #include "router/pattern.h"
 
 static const char *const permission_keys[AUTH_PERMISSION_COUNT] = {"configure", "write", "read"};
+static const char client_variable[] = "{client_id}";
 
 /* One expression; a NULL pattern that is not `all` fits nothing. */
 struct rule {
     bool all;
     struct pattern *pattern;
+    struct buf for_clients; /* The expression, if it has {client_id}. */
 };
 
 struct topic_rules {
@@ -43,11 +48,17 @@ struct auth *auth_create(const struct topology *t, bool open)
     return a;
 }
 
+static void rule_close(struct rule *rule)
+{
+    pattern_destroy(rule->pattern);
+    buf_close(&rule->for_clients);
+}
+
 static void grants_free(struct grants *g)
 {
     for (int p = 0; p < AUTH_PERMISSION_COUNT; p++) {
-        pattern_destroy(g->rules[p].pattern);
-        for (size_t i = 0; i < g->topic_count; i++) pattern_destroy(g->topics[i].rules[p].pattern);
+        rule_close(&g->rules[p]);
+        for (size_t i = 0; i < g->topic_count; i++) rule_close(&g->topics[i].rules[p]);
     }
     mem_free(g->topics);
     mem_free((void *)g->key.data);
@@ -122,7 +133,10 @@ bool auth_may_enter(const struct auth *a, struct slice user, struct slice vhost)
 static struct rule rule_of(struct slice expression)
 {
     if (slice_is(expression, ".*")) return (struct rule){.all = true};
-    return (struct rule){.pattern = pattern_create(expression.size ? expression : slice_str("^$"), NULL)};
+    struct rule rule = {.pattern = pattern_create(expression.size ? expression : slice_str("^$"), NULL)};
+    if (expression.size && memmem(expression.data, expression.size, client_variable, strlen(client_variable)))
+        buf_set(&rule.for_clients, expression);
+    return rule;
 }
 
 static bool rule_fits(const struct rule *rule, struct slice name)
@@ -147,6 +161,28 @@ static void replace(struct buf *text, const char *variable, struct slice value)
         *text = out;
         at = next;
     }
+}
+
+/* A client chooses its own ID, so no byte of it may have a meaning in the expression. An ID with a `reserved` byte
+ * matches nothing. */
+static bool rule_fits_client(const struct rule *rule, struct slice name, struct slice client_id, const char *reserved)
+{
+    if (!client_id.size || !rule->for_clients.size) return rule_fits(rule, name);
+    struct buf expression = {0}, literal = {0};
+    buf_printf(&literal, "(?:");
+    for (size_t i = 0; i < client_id.size; i++) {
+        uint8_t byte = client_id.data[i];
+        if (strchr(reserved, byte)) buf_printf(&literal, "(?!)");
+        if (byte <= SCHAR_MAX && !isalnum(byte)) buf_put_u8(&literal, '\\');
+        buf_put_u8(&literal, byte);
+    }
+    buf_put_u8(&literal, ')');
+    buf_set(&expression, buf_slice(&rule->for_clients));
+    replace(&expression, client_variable, buf_slice(&literal));
+    bool fits = pattern_matches_once(buf_slice(&expression), name);
+    buf_close(&expression);
+    buf_close(&literal);
+    return fits;
 }
 
 static void add_topics(struct grants *g, const struct auth *a, struct slice user, struct slice vhost)
@@ -200,21 +236,34 @@ static struct grants *grants_of(struct auth *a, struct slice user, struct slice 
     return g;
 }
 
-bool auth_may(struct auth *a, struct slice user, struct slice vhost, enum auth_permission permission, struct slice name)
+bool auth_client_may(struct auth *a, const struct auth_client *c, enum auth_permission permission, struct slice name)
 {
     if (a->open) return true;
-    return rule_fits(&grants_of(a, user, vhost)->rules[permission], name.size ? name : slice_str("amq.default"));
+    const struct rule *rule = &grants_of(a, c->user, c->vhost)->rules[permission];
+    return rule_fits_client(rule, name.size ? name : slice_str("amq.default"), c->id, "");
+}
+
+bool auth_client_may_topic(struct auth *a, const struct auth_client *c, enum auth_permission permission,
+                           struct slice exchange, struct slice routing_key)
+{
+    if (a->open) return true;
+    const struct grants *g = grants_of(a, c->user, c->vhost);
+    /* An ID with a separator or a wildcard would reach into the topics of other clients. */
+    for (size_t i = 0; i < g->topic_count; i++)
+        if (slice_equal(g->topics[i].exchange, exchange))
+            return rule_fits_client(&g->topics[i].rules[permission], routing_key, c->id, "/.*+#");
+    return true;
+}
+
+bool auth_may(struct auth *a, struct slice user, struct slice vhost, enum auth_permission permission, struct slice name)
+{
+    return auth_client_may(a, &(struct auth_client){user, vhost}, permission, name);
 }
 
 bool auth_may_topic(struct auth *a, struct slice user, struct slice vhost, enum auth_permission permission,
                     struct slice exchange, struct slice routing_key)
 {
-    if (a->open) return true;
-    const struct grants *g = grants_of(a, user, vhost);
-    for (size_t i = 0; i < g->topic_count; i++)
-        if (slice_equal(g->topics[i].exchange, exchange))
-            return rule_fits(&g->topics[i].rules[permission], routing_key);
-    return true;
+    return auth_client_may_topic(a, &(struct auth_client){user, vhost}, permission, exchange, routing_key);
 }
 
 bool auth_has_topics(struct auth *a, struct slice user, struct slice vhost, struct slice exchange)

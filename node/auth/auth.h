@@ -41,6 +41,13 @@ bool auth_may(struct auth *a, struct slice user, struct slice vhost, enum auth_p
  * {vhost} stand for the caller's; {client_id} is known to MQTT alone. */
 bool auth_may_topic(struct auth *a, struct slice user, struct slice vhost, enum auth_permission permission,
                     struct slice exchange, struct slice routing_key);
+/* The same two checks for a client that may have an MQTT client ID, which then stands for {client_id}. */
+struct auth_client {
+    struct slice user, vhost, id;
+};
+bool auth_client_may(struct auth *a, const struct auth_client *c, enum auth_permission permission, struct slice name);
+bool auth_client_may_topic(struct auth *a, const struct auth_client *c, enum auth_permission permission,
+                           struct slice exchange, struct slice routing_key);
 /* There are topic permissions for the exchange; false: auth_may_topic() always says yes. */
 bool auth_has_topics(struct auth *a, struct slice user, struct slice vhost, struct slice exchange);
 /* -1: none. `limit`: "max-connections", "max-channels". */

@@ -91,6 +91,11 @@ void auth_ask_topic(struct buf *q, struct slice user, struct slice tags, struct 
     field(q, "tags", tags);
 }
 
+void auth_ask_for_client(struct buf *q, struct slice client_id)
+{
+    if (client_id.size) field(q, q->data[0] == AUTH_PATH_TOPIC ? "variable_map.client_id" : "client_id", client_id);
+}
+
 /* --- answers --- */
 
 static struct slice trim(struct slice s)

@@ -32,6 +32,8 @@ void auth_ask_resource(struct buf *q, struct slice user, struct slice tags, stru
                        struct slice name, enum auth_permission permission);
 void auth_ask_topic(struct buf *q, struct slice user, struct slice tags, struct slice vhost, struct slice exchange,
                     enum auth_permission permission, struct slice routing_key);
+/* Adds an MQTT client ID, unless it is empty, to any of these questions. */
+void auth_ask_for_client(struct buf *q, struct slice client_id);
 
 /* "allow", behind a user's also tags, or "deny" and anything else. `tags` (may be NULL) borrows from the body. */
 enum auth_word auth_outside_read(bool success, struct slice body, struct slice *tags);

@@ -47,6 +47,7 @@ struct principal {
     const struct backend *backend;
     struct access_identity identity;
     struct buf vhost;        /* Empty until a vhost has been entered. */
+    struct slice client_id;  /* Of an MQTT client, for permissions. The session sets it and keeps its bytes. */
     char *peer;              /* "HOST:PORT -> HOST:PORT" */
     struct session_tls *tls; /* NULL: a plain connection. */
     uint64_t connection;     /* The token that owns this client's exclusive queues. */

@@ -1,12 +1,18 @@
 /* Users and permissions that an HTTP server decides about. node/shard/outside_http.c sends the questions. */
 #include "node/rules/access_internal.h"
 
+static enum auth_word reply_for_client(struct principal *p, struct slice *tags)
+{
+    auth_ask_for_client(&p->query, p->client_id);
+    return access_cached_reply(p, tags);
+}
+
 static enum auth_word authenticate(struct principal *p, const struct credentials *c, struct access_identity *identity)
 {
     struct slice tags = {0};
     if (!p->backend->may_come(p->backend->self, c->user, p->loopback)) return AUTH_NO;
     auth_ask_user(&p->query, c->user, c->certificate ? NULL : &c->password);
-    enum auth_word reply = access_cached_reply(p, &tags);
+    enum auth_word reply = reply_for_client(p, &tags);
     if (reply == AUTH_YES && tags.size) buf_set(&identity->tags, tags);
     return reply;
 }
@@ -20,7 +26,7 @@ static enum auth_word admit(struct principal *p, const struct credentials *c, st
 static enum auth_word may_use_vhost(struct principal *p, struct slice vhost)
 {
     auth_ask_vhost(&p->query, access_user(p), buf_slice(&p->identity.tags), vhost, access_host_of(p->peer));
-    return access_cached_reply(p, NULL);
+    return reply_for_client(p, NULL);
 }
 
 static enum auth_word may_use(struct principal *p, enum auth_permission permission, enum resource_kind kind,
@@ -28,7 +34,7 @@ static enum auth_word may_use(struct principal *p, enum auth_permission permissi
 {
     auth_ask_resource(&p->query, access_user(p), buf_slice(&p->identity.tags), access_vhost(p),
                       access_resource_name(kind), name, permission);
-    return access_cached_reply(p, NULL);
+    return reply_for_client(p, NULL);
 }
 
 static bool has_topic_permissions(const struct principal *p, struct slice exchange)
@@ -43,7 +49,7 @@ static enum auth_word may_use_topic(struct principal *p, enum auth_permission pe
     if (!has_topic_permissions(p, exchange)) return AUTH_YES;
     auth_ask_topic(&p->query, access_user(p), buf_slice(&p->identity.tags), access_vhost(p), exchange, permission,
                    routing_key);
-    return access_cached_reply(p, NULL);
+    return reply_for_client(p, NULL);
 }
 
 const struct access_backend access_backend_http = {

@@ -29,13 +29,15 @@ static enum auth_word may_use(struct principal *p, enum auth_permission permissi
                               struct slice name)
 {
     (void)kind;
-    return decide(auth_may(access_auth(p), access_user(p), access_vhost(p), permission, name));
+    struct auth_client client = {access_user(p), access_vhost(p), p->client_id};
+    return decide(auth_client_may(access_auth(p), &client, permission, name));
 }
 
 static enum auth_word may_use_topic(struct principal *p, enum auth_permission permission, struct slice exchange,
                                     struct slice routing_key)
 {
-    return decide(auth_may_topic(access_auth(p), access_user(p), access_vhost(p), permission, exchange, routing_key));
+    struct auth_client client = {access_user(p), access_vhost(p), p->client_id};
+    return decide(auth_client_may_topic(access_auth(p), &client, permission, exchange, routing_key));
 }
 
 static bool has_topic_permissions(const struct principal *p, struct slice exchange)

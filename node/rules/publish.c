@@ -266,6 +266,15 @@ enum rule_result publish_prepare(struct publisher *publisher, const struct publi
     return RULE_DONE;
 }
 
+void publish_redirect(struct publish_plan *plan, struct route_store store)
+{
+    plan->store = store;
+    plan->store.exchange = slice_str("");
+    plan->store_route = (struct route){.stores = &plan->store, .store_count = 1, .held_back = true};
+    plan->message.route = &plan->store_route;
+    plan->message.publish.marks = NULL; /* Delay and deduplication apply when the message is forwarded. */
+}
+
 void publish_plan_close(struct publish_plan *plan)
 {
     if (plan->properties.data) buf_close(&plan->properties);

@@ -56,8 +56,8 @@ struct publish_plan {
     struct amqp_marks marks;
     struct amqp_half half;
     struct enqueue_half half_command;
-    struct route_store half_store;
-    struct route half_route;
+    struct route_store store; /* Of a message that is redirected, with its route. */
+    struct route store_route;
 };
 
 /* Sets up a publisher on `channel`, which has the number `number` and stays the caller's to close. */
@@ -80,6 +80,9 @@ enum rule_result publish_check_target(struct principal *p, struct slice exchange
  * owns `plan` and must call publish_plan_close(). */
 enum rule_result publish_prepare(struct publisher *publisher, const struct publish_request *request, uint64_t now_ms,
                                  struct publish_plan *plan, struct refusal *refusal);
+
+/* Sends the planned message to one store instead of its queues. The store's group routes it when it forwards it. */
+void publish_redirect(struct publish_plan *plan, struct route_store store);
 
 /* Frees what the plan owns. */
 void publish_plan_close(struct publish_plan *plan);

@@ -120,8 +120,8 @@ void publish_half_route(const struct principal *p, const struct publish_request 
     struct enqueue_half *command = &plan->half_command;
     if (publish_is_returned(&plan->message)) {
         /* It will never be committed, so not even the history of an x-recent-history exchange may keep it. */
-        plan->half_route = (struct route){0};
-        plan->message.route = &plan->half_route;
+        plan->store_route = (struct route){0};
+        plan->message.route = &plan->store_route;
         return;
     }
     if (plan->half.verb == AMQP_HALF_KEEP) *command = hold_command(p, request->exchange, plan->half.terms);
@@ -129,12 +129,7 @@ void publish_half_route(const struct principal *p, const struct publish_request 
     command->verb = plan->half.verb;
     command->user = access_user(p);
     command->id = amqp_half_id(&plan->half);
-    plan->half_store =
-        (struct route_store){.group = topology_home_group(access_topology(p), access_vhost(p), command->id),
-                             .kind = ROUTE_STORE_HALF,
-                             .exchange = slice_str("")};
-    plan->half_route = (struct route){.stores = &plan->half_store, .store_count = 1, .held_back = true};
-    plan->message.route = &plan->half_route;
-    plan->message.publish.marks = NULL; /* Delay and deduplication apply when the transaction commits. */
+    uint32_t group = topology_home_group(access_topology(p), access_vhost(p), command->id);
+    publish_redirect(plan, (struct route_store){.group = group, .kind = ROUTE_STORE_HALF});
     plan->message.publish.half = command;
 }
