@@ -14,7 +14,7 @@ static bool is_known(const char *key)
     char space[CONFIG_TEXT_MAX];
     const char *reason;
     return config_find_key(config_other_name(key, space)) || config_settled(key, "", &reason) ||
-           config_without_effect(key) || config_stomp_owns(key);
+           config_without_effect(key) || config_protocol_of(key) != CONFIG_PROTOCOLS;
 }
 
 static void refuse(struct advanced *a, const struct err *why)
@@ -135,6 +135,8 @@ static const char *const renamed[][2] = {
     {"prometheus.ssl_config", "prometheus.ssl"},
     {"web_amqp.tcp_config", "web_amqp.tcp"},
     {"web_amqp.ssl_config", "web_amqp.ssl"},
+    {"web_mqtt.tcp_config", "web_mqtt.tcp"},
+    {"web_mqtt.ssl_config", "web_mqtt.ssl"},
     {"web_stomp.tcp_config", "web_stomp.tcp"},
     {"web_stomp.ssl_config", "web_stomp.ssl"},
 };

@@ -35,12 +35,14 @@ static void take_listeners(struct advanced *a, const char *key, const struct erl
     put_listeners(a, prefix, list);
 }
 
-static void take_stomp_listeners(struct advanced *a, const char *key, const struct erlang_term *list)
+static void take_protocol_listeners(struct advanced *a, const char *key, const struct erlang_term *list)
 {
-    bool tls = !strcmp(key, "stomp.ssl_listeners");
-    const char *prefix = tls ? "stomp.listeners.ssl" : "stomp.listeners.tcp";
-    clear_list(tls ? a->config->stomp.ssl : a->config->stomp.tcp);
-    *(tls ? a->config->stomp.ssl_none : a->config->stomp.tcp_none) = '\0';
+    char prefix[32];
+    struct config_listeners *l = &a->config->protocols[config_protocol_of(key)];
+    bool tls = strstr(key, ".ssl_") != NULL;
+    snprintf(prefix, sizeof prefix, "%.*s.listeners.%s", (int)strcspn(key, "."), key, tls ? "ssl" : "tcp");
+    clear_list(tls ? l->ssl : l->tcp);
+    *(tls ? l->ssl_none : l->tcp_none) = '\0';
     if (!list->count) advanced_put(a, list->line, prefix, "none");
     put_listeners(a, prefix, list);
 }
@@ -297,8 +299,10 @@ static const struct {
     {"ssl_listeners", take_listeners},
     {"stream.tcp_listeners", take_stream_listeners},
     {"stream.ssl_listeners", take_stream_listeners},
-    {"stomp.tcp_listeners", take_stomp_listeners},
-    {"stomp.ssl_listeners", take_stomp_listeners},
+    {"stomp.tcp_listeners", take_protocol_listeners},
+    {"stomp.ssl_listeners", take_protocol_listeners},
+    {"mqtt.tcp_listeners", take_protocol_listeners},
+    {"mqtt.ssl_listeners", take_protocol_listeners},
     {"auth_backends", take_backends},
     {"auth_mechanisms", take_mechanisms},
     {"loopback_users", take_loopback},

@@ -215,7 +215,7 @@ static int check(struct config *c, struct err *err)
     if (!listens && !*c->listeners_tcp_none) config_join_address(c->listeners_tcp[0], c->node_ip, c->node_port);
     int code = check_tls(c, err);
     if (!code) code = config_check_ports(c, err);
-    if (!code) code = config_check_stomp(c, err);
+    for (enum config_protocol p = 0; p < CONFIG_PROTOCOLS && !code; p++) code = config_check_protocol(c, p, err);
     if (!code) code = config_check_web_amqp(c, err);
     if (!code) code = check_prefix(&c->management, err);
     if (!code) code = check_samples(c->management.samples, err);
@@ -243,7 +243,7 @@ static int check(struct config *c, struct err *err)
 int config_check(struct config *c, struct err *err)
 {
     struct err own;
-    config_stomp_skip_secrets(c);
+    config_protocols_skip_secrets(c);
     config_oauth2_decide(c);
     int code = config_check_ldap(c, &own);
     if (!code) code = config_secrets_read(c, &own);

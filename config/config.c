@@ -161,20 +161,11 @@ static const char *clamp(struct config *c, const struct key *key, const char *va
     return space;
 }
 
-/* Returns `code` for keys other than STOMP's. For those, config_check_stomp() decides whether an error counts. */
-static int defer_stomp_error(struct config *c, const char *name, int code, const struct err *err)
-{
-    if (!config_stomp_owns(name)) return code;
-    c->stomp.mentioned = true;
-    if (code && !*c->stomp.error) snprintf(c->stomp.error, sizeof c->stomp.error, "%s", err->text);
-    return 0;
-}
-
 /* A key that is not in the table. */
 static int take_other(struct config *c, const char *name, const char *value, const char *where, struct err *err)
 {
     const char *reason;
-    if (!config_settled(name, value, &reason)) return defer_stomp_error(c, name, tell_unused(c, name, where, err), err);
+    if (!config_settled(name, value, &reason)) return tell_unused(c, name, where, err);
     if (reason) return (int)err_set(err, ERR_INVALID, "%s: %s = %s: %s", where, name, value, reason);
     return 0;
 }
@@ -194,12 +185,12 @@ static int assign(struct config *c, char *line, const char *where, struct err *e
     if (config_ldap_take_query(c, name, value)) return 0;
     const char *known = config_other_name(name, renamed);
     const struct key *key = config_find_key(known);
-    if (!key) return take_other(c, name, value, where, err);
+    if (!key) return config_protocol_defer_error(c, name, take_other(c, name, value, where, err), err);
     if (known == renamed) name = renamed; /* the number in a list's key is looked for there */
     config_replace_listeners(c, key);
     config_place_key(c, key);
     int code = set_value(c, key, name, clamp(c, key, value, where, space), err);
-    code = defer_stomp_error(c, key->name, code, err);
+    code = config_protocol_defer_error(c, key->name, code, err);
     code = config_ldap_defer_error(c, name, code, err);
     if (code && config_oauth2_owns(name)) { /* config_check_oauth2() decides whether the error counts. */
         if (!*c->oauth2.error) snprintf(c->oauth2.error, sizeof c->oauth2.error, "%s", err->text);

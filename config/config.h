@@ -65,7 +65,7 @@ struct config_place {
     uint32_t line;   /* 0: it has no lines */
 };
 
-enum { CONFIG_ORIGINS_MAX = 64, CONFIG_KEYS_MAX = 512, CONFIG_SECRETS_MAX = 64 };
+enum { CONFIG_ORIGINS_MAX = 64, CONFIG_KEYS_MAX = 640, CONFIG_SECRETS_MAX = 64 };
 
 enum { CONFIG_PAIRS_MAX = 256, CONFIG_PAIR_VALUE_MAX = 1024, CONFIG_SHOVEL_KEYS_MAX = 2048 };
 
@@ -90,21 +90,21 @@ struct config_management {
     struct config_pair samples[CONFIG_PAIRS_MAX]; /* management.sample_retention_policies.SET.SPAN = seconds */
 };
 
-/* In the data directory. It records that the STOMP settings take effect there; see stomp.c. */
-#define CONFIG_STOMP_FILE "stomp"
-
 struct config_stomp {
-    char enabled[CONFIG_TEXT_MAX];
-    char tcp[CONFIG_LIST_MAX][CONFIG_TEXT_MAX], ssl[CONFIG_LIST_MAX][CONFIG_TEXT_MAX];
-    char tcp_none[CONFIG_TEXT_MAX], ssl_none[CONFIG_TEXT_MAX], proxy_protocol[CONFIG_TEXT_MAX];
     char default_user[CONFIG_TEXT_MAX], default_pass[CONFIG_TEXT_MAX], default_vhost[CONFIG_TEXT_MAX];
     char topic_exchange[CONFIG_TEXT_MAX];
-    bool nack_requeue, implicit_connect, ssl_cert_login, hide_server_info, nodelay, keepalive;
-    int64_t login_timeout_ms, frame_max, connection_max, backlog, sndbuf, recbuf;
-    bool plugin;    /* enabled_plugins asks for the default port. */
-    bool mentioned; /* A key of STOMP or Web STOMP is set. */
-    bool off, awaits_consent; /* There are no listeners of either kind; the reason is an upgrade. */
-    char error[ERR_TEXT_SIZE]; /* The first invalid value, which matters only if STOMP is not off. */
+    bool nack_requeue, implicit_connect, ssl_cert_login, hide_server_info;
+    int64_t login_timeout_ms, frame_max;
+};
+
+struct config_mqtt {
+    char vhost[CONFIG_TEXT_MAX], exchange[CONFIG_TEXT_MAX];
+    char default_user[CONFIG_TEXT_MAX], default_pass[CONFIG_TEXT_MAX];
+    char client_id_from[CONFIG_TEXT_MAX], client_id_san_type[CONFIG_TEXT_MAX];
+    bool allow_anonymous, ssl_cert_login, ignores_colons, disconnect_on_unauthorized;
+    bool sparkplug, escapes_topics, annotates_client_id;
+    int64_t client_id_san_index, login_timeout_ms, connect_size_max, packet_size_max, session_expiry_max_s;
+    int64_t keepalive_max_s, prefetch, topic_alias_max, session_max, retained_max, retained_bytes_max;
 };
 
 struct config_amqp10 {
@@ -122,6 +122,27 @@ struct config_websocket {
     bool use_http_auth, plugin;
     struct config_tls tls;
     struct config_tls_rules rules;
+};
+
+/* The protocols that plugins enable; see protocols.c. */
+enum config_protocol { CONFIG_PROTOCOL_STOMP, CONFIG_PROTOCOL_MQTT, CONFIG_PROTOCOLS };
+
+/* In the data directory. They record that the protocol's settings take effect there. */
+#define CONFIG_STOMP_FILE "stomp"
+#define CONFIG_MQTT_FILE "mqtt"
+
+/* The listeners of such a protocol. */
+struct config_listeners {
+    char enabled[CONFIG_TEXT_MAX];
+    char tcp[CONFIG_LIST_MAX][CONFIG_TEXT_MAX], ssl[CONFIG_LIST_MAX][CONFIG_TEXT_MAX];
+    char tcp_none[CONFIG_TEXT_MAX], ssl_none[CONFIG_TEXT_MAX], proxy_protocol[CONFIG_TEXT_MAX];
+    int64_t connection_max, backlog, sndbuf, recbuf;
+    bool nodelay, keepalive;
+    struct config_websocket web;
+    bool plugin;               /* enabled_plugins asks for the default port. */
+    bool mentioned;            /* One of the protocol's keys is set. */
+    bool off, awaits_consent;  /* There are no listeners of either kind; the reason is an upgrade. */
+    char error[ERR_TEXT_SIZE]; /* The first invalid value, which matters only if the protocol is not off. */
 };
 
 /* In the data directory. It records that the OAuth 2 settings take effect there; see oauth2_consent.c. */
@@ -169,8 +190,10 @@ struct config {
     char stream_tcp_none[CONFIG_TEXT_MAX]; /* "none": rabbitmq_stream opens no port */
     char stream_host[CONFIG_TEXT_MAX], stream_tls_host[CONFIG_TEXT_MAX];
     int64_t stream_port, stream_tls_port, stream_frame_max;
+    struct config_listeners protocols[CONFIG_PROTOCOLS];
     struct config_stomp stomp;
-    struct config_websocket web_stomp, web_amqp;
+    struct config_mqtt mqtt;
+    struct config_websocket web_amqp;
     struct config_amqp10 amqp10;
     char listeners_tcp_none[CONFIG_TEXT_MAX]; /* "none": no plain port */
     char listeners_ssl_none[CONFIG_TEXT_MAX];

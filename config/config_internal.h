@@ -49,11 +49,15 @@ int config_check_websocket(struct config *c, struct config_websocket *w, const c
 int config_check_web_amqp(struct config *c, struct err *err); /* After the plugins are loaded. */
 bool config_web_amqp_address(const struct config *c, char address[CONFIG_TEXT_MAX]); /* See config_plugin_address(). */
 
-/* stomp.c */
-bool config_stomp_owns(const char *key);          /* It takes effect only if STOMP is enabled. */
-void config_stomp_skip_secrets(struct config *c); /* Before secrets are decrypted. */
-int config_check_stomp(struct config *c, struct err *err); /* After the plugins are loaded. */
-bool config_stomp_address(const struct config *c, bool web, char address[CONFIG_TEXT_MAX]); /* See config_plugin_address(). */
+/* protocols.c */
+enum config_protocol config_protocol_of(const char *key); /* CONFIG_PROTOCOLS: the key always takes effect. */
+/* Returns `code` for the keys that always take effect. For the others, config_check_protocol() decides whether an error
+ * counts. */
+int config_protocol_defer_error(struct config *c, const char *key, int code, const struct err *err);
+void config_protocols_skip_secrets(struct config *c); /* Before secrets are decrypted. */
+int config_check_protocol(struct config *c, enum config_protocol p, struct err *err); /* After the plugins are loaded. */
+/* See config_plugin_address(). */
+bool config_protocol_address(const struct config *c, enum config_protocol p, bool web, char address[CONFIG_TEXT_MAX]);
 
 /* oauth2_consent.c */
 bool config_oauth2_owns(const char *key);    /* It takes effect only if the OAuth 2 backend is used. */

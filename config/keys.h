@@ -27,6 +27,7 @@ struct key {
     const char *example; /* NULL: the initial value */
     const char *section; /* of the first key of a section: its title */
     bool clamped;        /* KEY_INTEGER: for more than `high`, and for 0, `high` is taken with a warning */
+    bool infinite;       /* KEY_INTEGER: `infinity` means `high` */
 };
 
 extern const struct key keys[];

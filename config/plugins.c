@@ -13,6 +13,8 @@ enum {
     STOMP = 1 << CONFIG_PLUGIN_STOMP,
     WEB_STOMP = 1 << CONFIG_PLUGIN_WEB_STOMP,
     WEB_AMQP = 1 << CONFIG_PLUGIN_WEB_AMQP,
+    MQTT = 1 << CONFIG_PLUGIN_MQTT,
+    WEB_MQTT = 1 << CONFIG_PLUGIN_WEB_MQTT,
 };
 enum { MANAGEMENT_PORT = 15672, PROMETHEUS_PORT = 15692, STREAM_PORT = 5552 };
 
@@ -36,6 +38,7 @@ static const struct plugin {
     {"rabbitmq_management", MANAGEMENT},
     {"rabbitmq_management_agent", 0},
     {"rabbitmq_message_deduplication", 0},
+    {"rabbitmq_mqtt", MQTT},
     {"rabbitmq_peer_discovery_common", 0},
     {"rabbitmq_peer_discovery_k8s", 0},
     {"rabbitmq_prometheus", PROMETHEUS},
@@ -50,6 +53,7 @@ static const struct plugin {
     {"rabbitmq_stream_management", STREAM | MANAGEMENT},
     {"rabbitmq_web_amqp", WEB_AMQP},
     {"rabbitmq_web_dispatch", 0},
+    {"rabbitmq_web_mqtt", MQTT | WEB_MQTT},
     {"rabbitmq_web_stomp", STOMP | WEB_STOMP},
 };
 enum { PLUGIN_COUNT = sizeof plugins / sizeof plugins[0] };
@@ -83,7 +87,9 @@ bool config_plugin_address(const struct config *c, enum config_plugin_port port,
 {
     if (port == CONFIG_PLUGIN_WEB_AMQP) return config_web_amqp_address(c, address);
     if (port == CONFIG_PLUGIN_STOMP || port == CONFIG_PLUGIN_WEB_STOMP)
-        return config_stomp_address(c, port == CONFIG_PLUGIN_WEB_STOMP, address);
+        return config_protocol_address(c, CONFIG_PROTOCOL_STOMP, port == CONFIG_PLUGIN_WEB_STOMP, address);
+    if (port == CONFIG_PLUGIN_MQTT || port == CONFIG_PLUGIN_WEB_MQTT)
+        return config_protocol_address(c, CONFIG_PROTOCOL_MQTT, port == CONFIG_PLUGIN_WEB_MQTT, address);
     if (port == CONFIG_PLUGIN_MANAGEMENT && !*c->management_tcp && !c->management_tcp_port && !c->management_ssl_port)
         config_join_address(address, c->management_tcp_ip, MANAGEMENT_PORT);
     else if (port == CONFIG_PLUGIN_PROMETHEUS && !c->prometheus_tcp_port && !c->prometheus_ssl_port)
@@ -130,8 +136,10 @@ static void enable(void *arg, const char *name)
     c->plugin_management |= config_plugin_needs(name, CONFIG_PLUGIN_MANAGEMENT);
     c->plugin_prometheus |= config_plugin_needs(name, CONFIG_PLUGIN_PROMETHEUS);
     c->plugin_stream |= config_plugin_needs(name, CONFIG_PLUGIN_STREAM);
-    c->stomp.plugin |= config_plugin_needs(name, CONFIG_PLUGIN_STOMP);
-    c->web_stomp.plugin |= config_plugin_needs(name, CONFIG_PLUGIN_WEB_STOMP);
+    c->protocols[CONFIG_PROTOCOL_STOMP].plugin |= config_plugin_needs(name, CONFIG_PLUGIN_STOMP);
+    c->protocols[CONFIG_PROTOCOL_STOMP].web.plugin |= config_plugin_needs(name, CONFIG_PLUGIN_WEB_STOMP);
+    c->protocols[CONFIG_PROTOCOL_MQTT].plugin |= config_plugin_needs(name, CONFIG_PLUGIN_MQTT);
+    c->protocols[CONFIG_PROTOCOL_MQTT].web.plugin |= config_plugin_needs(name, CONFIG_PLUGIN_WEB_MQTT);
     c->web_amqp.plugin |= config_plugin_needs(name, CONFIG_PLUGIN_WEB_AMQP);
     c->plugin_event_exchange |= !strcmp(name, "rabbitmq_event_exchange");
 }

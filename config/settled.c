@@ -45,6 +45,8 @@ static const struct {
     {"trust_store.refresh_interval", "*", NULL},
     {"trust_store.*", "",
      "the trust store is not supported; client certificates are verified only against ssl_options.cacertfile"},
+    /* Ignoring it would end sessions, with their messages, sooner than it asks. */
+    {"mqtt.subscription_ttl", "", "use mqtt.max_session_expiry_interval_seconds, which is in seconds"},
     /* the management port */
     {"management.cors.allow_origins", "none", "use numbered keys, such as management.cors.allow_origins.1"},
     {"management.enable_uaa", "false", "use management.oauth_enabled and the keys that belong to it"},

@@ -161,6 +161,10 @@ int config_set_key(struct config *c, const struct key *key, const char *name, co
     double decimal;
     switch (key->type) {
     case KEY_INTEGER:
+        if (key->infinite && !strcmp(value, "infinity")) {
+            *(int64_t *)place = key->high;
+            return 0;
+        }
         if (!key->low && (!strcmp(value, "infinity") || !strcmp(value, "undefined") || !strcmp(value, "false")))
             value = "0";
         if (config_parse_integer(value, &number))

@@ -181,6 +181,15 @@ static void note_end(const struct connection *c)
                   without_quotes(*info.ended ? info.ended : "closed by the client", reason, sizeof reason));
 }
 
+static enum shard_counted_as counted_as(const struct connection *c, const struct session_info *info)
+{
+    if (shard_speaks_stomp(c->speaks)) return SHARD_COUNTED_STOMP;
+    if (shard_speaks_amqp10(c->speaks)) return SHARD_COUNTED_AMQP10;
+    if (!shard_speaks_mqtt(c->speaks)) return SHARD_COUNTED_AMQP091;
+    if (strstr(info->protocol, "5-0")) return SHARD_COUNTED_MQTT50;
+    return strstr(info->protocol, "3-1-1") ? SHARD_COUNTED_MQTT311 : SHARD_COUNTED_MQTT310;
+}
+
 /* Adds what the connection has done. Of the node's own conversations neither channels nor bytes are a client's. */
 static void count(const struct connection *c, struct session_stats *stats, struct shard_traffic *traffic)
 {
@@ -195,8 +204,7 @@ static void count(const struct connection *c, struct session_stats *stats, struc
         traffic->frames_out += info.sent_frames;
     }
     session_stats_add(stats, &info.stats);
-    if (shard_speaks_stomp(c->speaks)) session_stats_add(&traffic->stomp, &info.stats);
-    if (shard_speaks_amqp10(c->speaks)) session_stats_add(&traffic->amqp10, &info.stats);
+    session_stats_add(&traffic->by_protocol[counted_as(c, &info)], &info.stats);
 }
 
 void connections_sum(const struct shard *s, struct session_stats *stats, struct shard_traffic *traffic)
@@ -251,6 +259,10 @@ static struct session *create_session(const struct connection *c, const char *pe
     if (shard_speaks_stomp(c->speaks)) {
         const struct stomp_settings *stomp = c->speaks == SHARD_SPEAKS_STOMP ? &settings->stomp : &settings->web_stomp;
         return stomp_session_create(&settings->session, stomp, backend, peer, loopback, c->accepted_ms);
+    }
+    if (shard_speaks_mqtt(c->speaks)) {
+        const struct mqtt_settings *mqtt = c->speaks == SHARD_SPEAKS_MQTT ? &settings->mqtt : &settings->web_mqtt;
+        return mqtt_session_create(&settings->session, mqtt, backend, peer, loopback, c->accepted_ms);
     }
     if (shard_speaks_amqp10(c->speaks)) {
         const struct amqp10_settings *amqp10 = c->speaks == SHARD_SPEAKS_AMQP10 ? &settings->amqp10 : &settings->web_amqp;
@@ -425,8 +437,9 @@ static void look_at_stranger(struct connection *c)
     const struct node_settings *settings = c->shard->settings;
     uint64_t waited = shard_now_ms(c->shard) - c->accepted_ms;
     bool handshake = net_socket_tls(c->socket) && !net_socket_is_secure(c->socket);
-    uint32_t timeout_ms =
-        shard_speaks_stomp(c->speaks) ? settings->stomp.login_timeout_ms : settings->session.handshake_timeout_ms;
+    uint32_t timeout_ms = settings->session.handshake_timeout_ms;
+    if (shard_speaks_stomp(c->speaks)) timeout_ms = settings->stomp.login_timeout_ms;
+    if (shard_speaks_mqtt(c->speaks)) timeout_ms = settings->mqtt.login_timeout_ms;
     if (handshake && waited >= settings->tls_handshake_timeout_ms) {
         if (net_socket_bytes_in(c->socket)) refuse(c, "TLS handshake timeout");
         c->ended = true;
@@ -491,6 +504,7 @@ bool shard_next_connection(struct shard *s, uint64_t *cursor, struct shard_conne
         info->handle = c->session;
         info->broker = c->broker;
         session_info(c->session, &info->session);
+        info->counted_as = counted_as(c, &info->session);
         info->local = net_socket_local(c->socket);
         info->bytes_in = net_socket_bytes_in(c->socket);
         info->bytes_out = net_socket_bytes_out(c->socket);

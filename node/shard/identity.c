@@ -105,13 +105,16 @@ static int create(struct node_settings *s, struct err *err)
 
 static int look_for_agent(struct node_settings *s, bool is_new, struct err *err);
 
-/* See config/stomp.c and oauth2_consent.c. If this fails, the next start tries again or asks for the key `enabled`. */
-static void record_stomp(const struct node_settings *s)
+/* See config/protocols.c and oauth2_consent.c. If this fails, the next start tries again or asks for `enabled`. */
+static void record_consent(const struct node_settings *s)
 {
     char path[512];
     path_of(s, CONFIG_STOMP_FILE, path, sizeof path);
     if (!s->stomp_awaits_consent && !fs_exists(fs_posix(), path))
         fs_write_file(fs_posix(), path, slice_str("the STOMP settings take effect\n"), NULL);
+    path_of(s, CONFIG_MQTT_FILE, path, sizeof path);
+    if (!s->mqtt_awaits_consent && !fs_exists(fs_posix(), path))
+        fs_write_file(fs_posix(), path, slice_str("the MQTT settings take effect\n"), NULL);
     path_of(s, CONFIG_LDAP_FILE, path, sizeof path);
     if (!s->ldap_awaits_consent && !fs_exists(fs_posix(), path))
         fs_write_file(fs_posix(), path, slice_str("the LDAP settings take effect\n"), NULL);
@@ -124,7 +127,7 @@ int identity_create(struct node_settings *s, uint32_t first_epoch, struct err *e
 {
     int code = first_epoch ? identity_write_epoch(s, first_epoch, err) : begin_epochs(s, err);
     if (!code) code = look_for_agent(s, true, err);
-    if (!code) record_stomp(s);
+    if (!code) record_consent(s);
     return code ? code : write_with_checksums(s, err);
 }
 
@@ -246,7 +249,7 @@ int identity_check(struct node_settings *s, struct err *err)
     code = checked_file_read(fs_posix(), path, &found, err);
     if (code == ERR_NOT_FOUND) {
         code = create(s, err);
-        if (!code) record_stomp(s);
+        if (!code) record_consent(s);
         return code ? code : look_for_agent(s, true, err);
     }
     if (code) return code;
@@ -269,7 +272,7 @@ int identity_check(struct node_settings *s, struct err *err)
         return (int)err_set(err, ERR_CORRUPT,
                             "%s: the 'data.id' line is missing or damaged; see docs/operate/recovery.md", path);
     code = take_shards(s, text, err);
-    if (!code) record_stomp(s);
+    if (!code) record_consent(s);
     return code ? code : look_for_agent(s, false, err);
 }
 

@@ -22,6 +22,7 @@ void shard_close_local_client(struct shard *s, struct broker_connection *connect
     struct session_info info;
     session_info(session, &info);
     session_stats_add(&s->closed_stats, &info.stats);
+    session_stats_add(&s->closed_traffic.by_protocol[SHARD_COUNTED_AMQP091], &info.stats);
     exchanges_keep(s, session, info.vhost);
     broker_connection_close(connection);
 }

@@ -9,7 +9,7 @@
 
 struct node;
 
-enum { NODE_LISTENERS_MAX = 16 };
+enum { NODE_LISTENERS_MAX = 32 };
 
 struct node_listeners {
     const char *addresses[NODE_LISTENERS_MAX]; /* AMQP; the settings' entrances are in the same order */

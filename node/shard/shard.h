@@ -14,6 +14,7 @@
 #include "node/logger/logger.h"
 #include "node/protocol/session.h"
 #include "node/amqp10_session/connection.h"
+#include "node/mqtt_session/session.h"
 #include "node/stomp/session.h"
 #include "node/stream/session.h"
 #include "replication/cluster/placement.h"
@@ -36,6 +37,8 @@ enum shard_speaks {
     SHARD_SPEAKS_STOMP,
     SHARD_SPEAKS_WEB_STOMP,
     SHARD_SPEAKS_WEB_AMQP,
+    SHARD_SPEAKS_MQTT,
+    SHARD_SPEAKS_WEB_MQTT,
     SHARD_SPEAKS_AMQP10, /* No entrance has it. It is that of a client on an AMQP port, once its first bytes show it. */
     SHARD_PROTOCOLS
 };
@@ -49,6 +52,22 @@ static inline bool shard_speaks_stomp(enum shard_speaks speaks)
 {
     return speaks == SHARD_SPEAKS_STOMP || speaks == SHARD_SPEAKS_WEB_STOMP;
 }
+
+static inline bool shard_speaks_mqtt(enum shard_speaks speaks)
+{
+    return speaks == SHARD_SPEAKS_MQTT || speaks == SHARD_SPEAKS_WEB_MQTT;
+}
+
+/* The protocols by which clients' statistics are told apart. The first includes the stream protocol. */
+enum shard_counted_as {
+    SHARD_COUNTED_AMQP091,
+    SHARD_COUNTED_STOMP,
+    SHARD_COUNTED_AMQP10,
+    SHARD_COUNTED_MQTT310,
+    SHARD_COUNTED_MQTT311,
+    SHARD_COUNTED_MQTT50,
+    SHARD_COUNTED_PROTOCOLS
+};
 
 /* What all shards of a node share; constant while they run. */
 struct identity_provider;
@@ -87,7 +106,9 @@ struct node_settings {
     struct stream_settings stream;
     struct stomp_settings stomp, web_stomp;
     struct amqp10_settings amqp10, web_amqp;
-    bool stomp_awaits_consent; /* See config/stomp.c. */
+    struct mqtt_settings mqtt, web_mqtt;
+    const struct certificate_login *mqtt_client_id; /* The name that a client ID has to equal; NULL: none. */
+    bool stomp_awaits_consent, mqtt_awaits_consent; /* See config/protocols.c. */
     bool ldap_awaits_consent;  /* See config/ldap.c. */
     bool witness, forbids_degraded;   /* as in engine_params */
     const char *zone;                 /* machines that share a fate; empty: unknown */
@@ -192,7 +213,8 @@ const char *shard_node_name(const struct shard *s, uint8_t node); /* "unknown" w
 const struct node_settings *shard_settings(const struct shard *s);
 
 struct shard_connection_info {
-    uint8_t speaks; /* enum shard_speaks */
+    uint8_t speaks;     /* enum shard_speaks */
+    uint8_t counted_as; /* enum shard_counted_as */
     struct session_info session;
     const struct session *handle; /* for its channels and consumers */
     const struct broker_connection *broker;
@@ -230,7 +252,7 @@ enum shard_wait {
 /* Words that clients and this node have sent. */
 struct shard_traffic {
     uint64_t bytes_in, bytes_out, frames_in, frames_out;
-    struct session_stats stomp, amqp10; /* The parts of the clients' statistics that these protocols account for. */
+    struct session_stats by_protocol[SHARD_COUNTED_PROTOCOLS];
 };
 
 struct shard_figures {

@@ -7,6 +7,9 @@
 #include "replication/sys/tls_config.h"
 
 static const char *const link_key = "cluster.ssl";
+static const char *const web_keys[SHARD_PROTOCOLS] = {[SHARD_SPEAKS_WEB_STOMP] = "web_stomp.ssl",
+                                                      [SHARD_SPEAKS_WEB_MQTT] = "web_mqtt.ssl",
+                                                      [SHARD_SPEAKS_WEB_AMQP] = "web_amqp.ssl"};
 
 static int open_clients(struct security *s, const struct config *c, struct err *err)
 {
@@ -109,34 +112,43 @@ static enum net_proxy proxy_mode(const char *setting)
     return !strcmp(setting, "true") ? NET_PROXY_NEEDED : !strcmp(setting, "auto") ? NET_PROXY_AUTO : NET_PROXY_NONE;
 }
 
-static int add_stomp(struct security *s, const struct config *c, struct node_listeners *listeners, struct err *err)
-{
-    struct net_entrance entrance = s->plain_entrances[SHARD_SPEAKS_AMQP];
-    entrance.speaks = SHARD_SPEAKS_STOMP;
-    entrance.proxy = proxy_mode(c->stomp.proxy_protocol);
-    entrance.options = &s->stomp.socket_options;
-    entrance.backlog = (int)c->stomp.backlog;
-    s->plain_entrances[SHARD_SPEAKS_STOMP] = entrance;
-    int code = add_listeners(s, c->stomp.tcp, entrance, listeners, err);
-    if (!code && !s->clients && any(c->stomp.ssl)) code = open_clients(s, c, err);
-    entrance.tls = s->clients;
-    return code ? code : add_listeners(s, c->stomp.ssl, entrance, listeners, err);
-}
-
 static int add_websocket(struct security *s, const struct config_websocket *web, enum shard_speaks speaks,
                          struct node_listeners *listeners, struct err *err)
 {
-    bool is_stomp = speaks == SHARD_SPEAKS_WEB_STOMP;
-    struct tls_context **context = is_stomp ? &s->web_stomp : &s->web_amqp;
-    const struct tls_settings tls = tls_settings_of(is_stomp ? "web_stomp.ssl" : "web_amqp.ssl", &web->tls, &web->rules);
+    const struct tls_settings tls = tls_settings_of(web_keys[speaks], &web->tls, &web->rules);
     struct net_entrance entrance = s->plain_entrances[SHARD_SPEAKS_AMQP];
     entrance.speaks = speaks;
     entrance.proxy = proxy_mode(web->proxy_protocol);
     s->plain_entrances[speaks] = entrance;
     int code = add_listener(s, web->tcp, entrance, listeners, err);
-    if (!code && *web->ssl) code = tls_context_open(context, &tls, err);
-    entrance.tls = *context;
+    if (!code && *web->ssl) code = tls_context_open(&s->web[speaks], &tls, err);
+    entrance.tls = s->web[speaks];
     return code ? code : add_listener(s, web->ssl, entrance, listeners, err);
+}
+
+/* Adds the listeners of STOMP or MQTT, and those for its WebSockets. */
+static int add_protocol(struct security *s, const struct config *c, enum config_protocol protocol,
+                        struct node_listeners *listeners, struct err *err)
+{
+    const struct config_listeners *l = &c->protocols[protocol];
+    bool is_mqtt = protocol == CONFIG_PROTOCOL_MQTT;
+    if (l->off) return 0;
+    s->socket_options[protocol] = (struct net_options){.nodelay = l->nodelay,
+                                                       .keepalive = l->keepalive,
+                                                       .send_buffer = (int)l->sndbuf,
+                                                       .receive_buffer = (int)l->recbuf};
+    struct net_entrance entrance = s->plain_entrances[SHARD_SPEAKS_AMQP];
+    entrance.speaks = is_mqtt ? SHARD_SPEAKS_MQTT : SHARD_SPEAKS_STOMP;
+    entrance.proxy = proxy_mode(l->proxy_protocol);
+    entrance.options = &s->socket_options[protocol];
+    entrance.backlog = (int)l->backlog;
+    s->plain_entrances[entrance.speaks] = entrance;
+    int code = add_listeners(s, l->tcp, entrance, listeners, err);
+    if (!code && !s->clients && any(l->ssl)) code = open_clients(s, c, err);
+    entrance.tls = s->clients;
+    if (!code) code = add_listeners(s, l->ssl, entrance, listeners, err);
+    if (code) return code;
+    return add_websocket(s, &l->web, is_mqtt ? SHARD_SPEAKS_WEB_MQTT : SHARD_SPEAKS_WEB_STOMP, listeners, err);
 }
 
 int security_open(struct security *s, const struct config *c, struct node_listeners *listeners,
@@ -159,8 +171,8 @@ int security_open(struct security *s, const struct config *c, struct node_listen
     if (!code) code = add_listeners(s, c->listeners_ssl, entrance, listeners, err);
     if (!code) code = add_listeners(s, c->stream_ssl, streams, listeners, err);
     stomp_setup_init(&s->stomp, c, settings);
-    if (!code && !c->stomp.off) code = add_stomp(s, c, listeners, err);
-    if (!code && !c->stomp.off) code = add_websocket(s, &c->web_stomp, SHARD_SPEAKS_WEB_STOMP, listeners, err);
+    if (!code) code = mqtt_setup_init(&s->mqtt, c, settings, err);
+    for (enum config_protocol p = 0; p < CONFIG_PROTOCOLS && !code; p++) code = add_protocol(s, c, p, listeners, err);
     amqp10_setup_init(&s->amqp10, c, settings);
     if (!code) code = add_websocket(s, &c->web_amqp, SHARD_SPEAKS_WEB_AMQP, listeners, err);
     if (!code && *c->cluster_ssl.certfile) code = open_links(s, c, err);
@@ -169,7 +181,8 @@ int security_open(struct security *s, const struct config *c, struct node_listen
     warn_of_ciphers(&c->ssl_options, "ssl_options", settings->logger);
     warn_of_ciphers(&c->management_rules, "management.ssl", settings->logger);
     warn_of_ciphers(&c->prometheus_rules, "prometheus.ssl", settings->logger);
-    warn_of_ciphers(&c->web_stomp.rules, "web_stomp.ssl", settings->logger);
+    warn_of_ciphers(&c->protocols[CONFIG_PROTOCOL_STOMP].web.rules, "web_stomp.ssl", settings->logger);
+    warn_of_ciphers(&c->protocols[CONFIG_PROTOCOL_MQTT].web.rules, "web_mqtt.ssl", settings->logger);
     warn_of_ciphers(&c->web_amqp.rules, "web_amqp.ssl", settings->logger);
     fill_mechanisms(s, c, settings);
     settings->entrances = s->entrances;
@@ -202,8 +215,7 @@ static void reload(struct tls_context *c, const char *key, bool all, struct logg
 void security_reload(struct security *s, bool all, struct logger *logger)
 {
     reload(s->clients, "ssl_options", all, logger);
-    reload(s->web_stomp, "web_stomp.ssl", all, logger);
-    reload(s->web_amqp, "web_amqp.ssl", all, logger);
+    for (size_t i = 0; i < SHARD_PROTOCOLS; i++) reload(s->web[i], web_keys[i], all, logger);
     reload(s->link_listener, link_key, all, logger);
     reload(s->link_dialler, link_key, all, logger);
 }
@@ -215,7 +227,9 @@ void security_close(struct security *s)
     if (s->link_dialler) tls_context_close(s->link_dialler);
     if (s->https) tls_context_close(s->https);
     if (s->metrics) tls_context_close(s->metrics);
-    if (s->web_stomp) tls_context_close(s->web_stomp);
-    if (s->web_amqp) tls_context_close(s->web_amqp);
-    s->clients = s->link_listener = s->link_dialler = s->https = s->metrics = s->web_stomp = s->web_amqp = NULL;
+    for (size_t i = 0; i < SHARD_PROTOCOLS; i++) {
+        if (s->web[i]) tls_context_close(s->web[i]);
+        s->web[i] = NULL;
+    }
+    s->clients = s->link_listener = s->link_dialler = s->https = s->metrics = NULL;
 }

@@ -9,15 +9,19 @@
 #include "node/net/net.h"
 #include "node/shard/node.h"
 #include "node/start/amqp10.h"
+#include "node/start/mqtt.h"
 #include "node/start/stomp.h"
 
 struct security {
     struct tls_context *clients;                      /* NULL: no listener with TLS */
     struct tls_context *link_listener, *link_dialler; /* NULL: links are plain */
-    struct tls_context *https, *metrics, *web_stomp, *web_amqp;  /* NULL: no such port */
+    struct tls_context *https, *metrics;              /* NULL: no such port */
+    struct tls_context *web[SHARD_PROTOCOLS];         /* of the WebSocket listeners; the same */
+    struct net_options socket_options[CONFIG_PROTOCOLS];
     struct net_range trusted[CONFIG_LIST_MAX];
     struct net_entrance entrances[NODE_LISTENERS_MAX], plain_entrances[SHARD_PROTOCOLS];
     struct stomp_setup stomp;
+    struct mqtt_setup mqtt;
     struct amqp10_setup amqp10;
     char mechanisms[128];
 };

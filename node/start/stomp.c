@@ -14,12 +14,9 @@ static void fill_websocket(struct stomp_setup *setup, const struct config_websoc
 void stomp_setup_init(struct stomp_setup *setup, const struct config *c, struct node_settings *settings)
 {
     const struct config_stomp *stomp = &c->stomp;
-    fill_websocket(setup, &c->web_stomp);
-    setup->socket_options = (struct net_options){.nodelay = stomp->nodelay,
-                                                 .keepalive = stomp->keepalive,
-                                                 .send_buffer = (int)stomp->sndbuf,
-                                                 .receive_buffer = (int)stomp->recbuf};
-    settings->stomp_awaits_consent = stomp->awaits_consent;
+    const struct config_listeners *listeners = &c->protocols[CONFIG_PROTOCOL_STOMP];
+    fill_websocket(setup, &listeners->web);
+    settings->stomp_awaits_consent = listeners->awaits_consent;
     settings->stomp = (struct stomp_settings){.default_user = stomp->default_user,
                                               .default_pass = stomp->default_pass,
                                               .default_vhost = stomp->default_vhost,
@@ -30,12 +27,12 @@ void stomp_setup_init(struct stomp_setup *setup, const struct config *c, struct 
                                               .hide_server_info = stomp->hide_server_info,
                                               .login_timeout_ms = (uint32_t)stomp->login_timeout_ms,
                                               .frame_max = (uint32_t)stomp->frame_max,
-                                              .connection_max = (uint32_t)stomp->connection_max,
+                                              .connection_max = (uint32_t)listeners->connection_max,
                                               .connections = &setup->connections};
     settings->web_stomp = settings->stomp;
     settings->web_stomp.websocket = &setup->websocket;
-    settings->web_stomp.use_http_auth = c->web_stomp.use_http_auth;
-    settings->web_stomp.connection_max = (uint32_t)c->web_stomp.connection_max;
+    settings->web_stomp.use_http_auth = listeners->web.use_http_auth;
+    settings->web_stomp.connection_max = (uint32_t)listeners->web.connection_max;
     settings->web_stomp.connections = &setup->web_connections;
     /* The Web STOMP listener may trust other authorities, whose certificates were never meant to name users. */
     settings->web_stomp.ssl_cert_login = false;

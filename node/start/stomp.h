@@ -5,12 +5,10 @@
 #define WARREN_NODE_START_STOMP_H
 
 #include "config/config.h"
-#include "node/net/net.h"
 #include "node/shard/shard.h"
 
-/* What the node's settings and listeners point to. */
+/* What the node's settings point to. */
 struct stomp_setup {
-    struct net_options socket_options;
     struct websocket_settings websocket;
     const char *origins[CONFIG_LIST_MAX + 1];
     atomic_uint connections, web_connections;

@@ -100,7 +100,8 @@ static bool is_protocol(struct slice given, const char *ours)
     static const char *const aliases[][2] = {{"amqp091", "amqp"},      {"amqp0.9.1", "amqp"},    {"amqp0-9-1", "amqp"},
                                              {"amqps", "amqp/ssl"},    {"amqp/tls", "amqp/ssl"}, {"https", "https"},
                                              {"cluster", "clustering"}, {"web-stomp", "http/web-stomp"},
-                                             {"web-amqp", "http/web-amqp"}, {"amqp10", "amqp"}, {"amqp1.0", "amqp"}};
+                                             {"web-amqp", "http/web-amqp"}, {"amqp10", "amqp"}, {"amqp1.0", "amqp"},
+                                             {"mqtts", "mqtt/ssl"}, {"web-mqtt", "http/web-mqtt"}};
     if (slice_is(given, ours)) return true;
     for (size_t i = 0; i < sizeof aliases / sizeof aliases[0]; i++)
         if (slice_is(given, aliases[i][0]) && !strcmp(aliases[i][1], ours)) return true;

@@ -91,9 +91,12 @@ static void answer_state(struct http *h, const char *save_error, struct answer *
     json_t *state = json_pack("{s:o, s:o, s:o, s:b}", "enabled", names, "available", available, "file",
                               absolute_path_json(path), "saved", !h->plugins_unsaved);
     if (save_error) json_put(state, "reason", json_slice(slice_str(save_error)));
-    if (h->params.config->stomp.off && need_port(names, CONFIG_PLUGIN_STOMP))
+    if (h->params.config->protocols[CONFIG_PROTOCOL_STOMP].off && need_port(names, CONFIG_PLUGIN_STOMP))
         json_put(state, "warning",
                  json_string("STOMP stays disabled until you set stomp.enabled = true and restart the node"));
+    if (h->params.config->protocols[CONFIG_PROTOCOL_MQTT].off && need_port(names, CONFIG_PLUGIN_MQTT))
+        json_put(state, "warning",
+                 json_string("MQTT stays disabled until you set mqtt.enabled = true and restart the node"));
     answer_json(a, state);
 }
 
@@ -122,6 +125,8 @@ static int open_port(struct http *h, enum config_plugin_port port, const char *a
     if (port == CONFIG_PLUGIN_STOMP) return node_add_listener(h->params.node, SHARD_SPEAKS_STOMP, address, err);
     if (port == CONFIG_PLUGIN_WEB_STOMP) return node_add_listener(h->params.node, SHARD_SPEAKS_WEB_STOMP, address, err);
     if (port == CONFIG_PLUGIN_WEB_AMQP) return node_add_listener(h->params.node, SHARD_SPEAKS_WEB_AMQP, address, err);
+    if (port == CONFIG_PLUGIN_MQTT) return node_add_listener(h->params.node, SHARD_SPEAKS_MQTT, address, err);
+    if (port == CONFIG_PLUGIN_WEB_MQTT) return node_add_listener(h->params.node, SHARD_SPEAKS_WEB_MQTT, address, err);
     bool metrics = port == CONFIG_PLUGIN_PROMETHEUS;
     struct MHD_Daemon *daemon = NULL;
     int code = server_open_plain(h, address, metrics, &daemon, err);

@@ -71,19 +71,43 @@ bool scrape_totals(struct scrape *s, struct exposition *e)
     return false;
 }
 
-/* `value` includes the shares of STOMP and AMQP 1.0. */
-static void expose_global(struct exposition *e, const char *name, const char *help, bool of_queues, uint64_t value,
-                          uint64_t stomp, uint64_t amqp10)
+static const char *const protocol_labels[SHARD_COUNTED_PROTOCOLS] = {
+    [SHARD_COUNTED_AMQP091] = "amqp091", [SHARD_COUNTED_STOMP] = "stomp",     [SHARD_COUNTED_AMQP10] = "amqp10",
+    [SHARD_COUNTED_MQTT310] = "mqtt310", [SHARD_COUNTED_MQTT311] = "mqtt311", [SHARD_COUNTED_MQTT50] = "mqtt50"};
+
+static void expose_by_protocol(struct exposition *e, const char *name, bool of_queues,
+                               const uint64_t values[SHARD_COUNTED_PROTOCOLS])
+{
+    char labels[96];
+    for (size_t i = 0; i < SHARD_COUNTED_PROTOCOLS; i++) {
+        snprintf(labels, sizeof labels, "{protocol=\"%s\"%s}", protocol_labels[i],
+                 of_queues ? ",queue_type=\"rabbit_quorum_queue\"" : "");
+        expose_count(e, name, slice_str(labels), values[i]);
+    }
+}
+
+/* A set of members of struct session_stats, as bits. */
+#define STAT(member) (UINT64_C(1) << offsetof(struct session_stats, member) / sizeof(uint64_t))
+
+static uint64_t sum_stats(const struct session_stats *stats, uint64_t members)
+{
+    uint64_t words[sizeof *stats / sizeof(uint64_t)], sum = 0;
+    memcpy(words, stats, sizeof words);
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) sum += members >> i & 1 ? words[i] : 0;
+    return sum;
+}
+
+/* Exposes the sum of `members` for each protocol. `of_streams` is the part of it that the stream protocol accounts for. */
+static void expose_global(struct exposition *e, const struct totals *t, const char *name, const char *help,
+                          bool of_queues, uint64_t members, uint64_t of_streams)
 {
     char whole[96];
+    uint64_t values[SHARD_COUNTED_PROTOCOLS];
+    for (size_t i = 0; i < SHARD_COUNTED_PROTOCOLS; i++) values[i] = sum_stats(&t->traffic.by_protocol[i], members);
+    values[SHARD_COUNTED_AMQP091] -= of_streams;
     snprintf(whole, sizeof whole, "global_messages_%s_total", name);
-    expose_labelled(e, whole, "counter", help,
-                    of_queues ? "{protocol=\"amqp091\",queue_type=\"rabbit_quorum_queue\"}" : "{protocol=\"amqp091\"}",
-                    value - stomp - amqp10);
-    const char *labels = of_queues ? "{protocol=\"stomp\",queue_type=\"rabbit_quorum_queue\"}" : "{protocol=\"stomp\"}";
-    expose_count(e, whole, slice_str(labels), stomp);
-    labels = of_queues ? "{protocol=\"amqp10\",queue_type=\"rabbit_quorum_queue\"}" : "{protocol=\"amqp10\"}";
-    expose_count(e, whole, slice_str(labels), amqp10);
+    expose_head(e, whole, "counter", help);
+    expose_by_protocol(e, whole, of_queues, values);
 }
 
 /* The same figure of the stream protocol stands right behind it. */
@@ -128,64 +152,52 @@ static void expose_dead_letters(struct exposition *e, const struct queue_machine
 bool scrape_globals(struct scrape *scrape, struct exposition *e)
 {
     const struct totals *t = &scrape->totals;
-    const struct session_stats *s = &t->stats, *stomp = &t->traffic.stomp, *amqp10 = &t->traffic.amqp10;
+    const struct session_stats *s = &t->stats;
     const char *protocol = "{protocol=\"amqp091\"}";
-    expose_global(e, "received", "Total number of messages received from publishers", false, s->publish - s->stream_publish,
-                  stomp->publish, amqp10->publish);
+    expose_global(e, t, "received", "Total number of messages received from publishers", false, STAT(publish),
+                  s->stream_publish);
     expose_streams(e, "messages_received_total", false, s->stream_publish);
-    expose_global(e, "received_confirm", "Total number of messages received from publishers expecting confirmations",
-                  false, s->publish_to_confirm - s->stream_publish,
-                  stomp->publish_to_confirm, amqp10->publish_to_confirm);
+    expose_global(e, t, "received_confirm", "Total number of messages received from publishers expecting confirmations",
+                  false, STAT(publish_to_confirm), s->stream_publish);
     expose_streams(e, "messages_received_confirm_total", false, s->stream_publish);
-    expose_global(e, "confirmed", "Total number of messages confirmed to publishers", false, s->confirm - s->stream_confirm,
-                  stomp->confirm, amqp10->confirm);
+    expose_global(e, t, "confirmed", "Total number of messages confirmed to publishers", false, STAT(confirm),
+                  s->stream_confirm);
     expose_streams(e, "messages_confirmed_total", false, s->stream_confirm);
-    expose_global(e, "routed", "Total number of messages routed to queues or streams", false, s->routed,
-                  stomp->routed, amqp10->routed);
-    expose_global(e, "unroutable_dropped",
+    expose_global(e, t, "routed", "Total number of messages routed to queues or streams", false, STAT(routed), 0);
+    expose_global(e, t, "unroutable_dropped",
                   "Total number of messages published as non-mandatory into an exchange and "
                   "dropped as unroutable",
-                  false, s->drop_unroutable,
-                  stomp->drop_unroutable, amqp10->drop_unroutable);
-    expose_global(e, "unroutable_returned",
+                  false, STAT(drop_unroutable), 0);
+    expose_global(e, t, "unroutable_returned",
                   "Total number of messages published as mandatory into an exchange and "
                   "returned to the publisher as unroutable",
-                  false, s->return_unroutable,
-                  stomp->return_unroutable, amqp10->return_unroutable);
-    expose_global(e, "delivered", "Total number of messages delivered to consumers", true,
-                  s->deliver + s->deliver_no_ack + s->get + s->get_no_ack - s->stream_deliver,
-                  stomp->deliver + stomp->deliver_no_ack, amqp10->deliver + amqp10->deliver_no_ack);
+                  false, STAT(return_unroutable), 0);
+    expose_global(e, t, "delivered", "Total number of messages delivered to consumers", true,
+                  STAT(deliver) | STAT(deliver_no_ack) | STAT(get) | STAT(get_no_ack), s->stream_deliver);
     expose_streams(e, "messages_delivered_total", true, s->stream_deliver);
-    expose_global(e, "delivered_consume_auto_ack",
+    expose_global(e, t, "delivered_consume_auto_ack",
                   "Total number of messages delivered to consumers using basic.consume "
                   "with automatic acknowledgment",
-                  true, s->deliver_no_ack - s->stream_deliver,
-                  stomp->deliver_no_ack, amqp10->deliver_no_ack);
-    expose_global(e, "delivered_consume_manual_ack",
+                  true, STAT(deliver_no_ack), s->stream_deliver);
+    expose_global(e, t, "delivered_consume_manual_ack",
                   "Total number of messages delivered to consumers using "
                   "basic.consume with manual acknowledgment",
-                  true, s->deliver,
-                  stomp->deliver, amqp10->deliver);
-    expose_global(e, "delivered_get_auto_ack",
+                  true, STAT(deliver), 0);
+    expose_global(e, t, "delivered_get_auto_ack",
                   "Total number of messages delivered to consumers using basic.get with "
                   "automatic acknowledgment",
-                  true, s->get_no_ack,
-                  stomp->get_no_ack, amqp10->get_no_ack);
-    expose_global(e, "delivered_get_manual_ack",
+                  true, STAT(get_no_ack), 0);
+    expose_global(e, t, "delivered_get_manual_ack",
                   "Total number of messages delivered to consumers using basic.get with "
                   "manual acknowledgment",
-                  true, s->get,
-                  stomp->get, amqp10->get);
-    expose_global(e, "get_empty", "Total number of times basic.get operations fetched no message", true, s->get_empty,
-                  stomp->get_empty, amqp10->get_empty);
-    expose_global(e, "redelivered", "Total number of messages redelivered to consumers", true, s->redeliver,
-                  stomp->redeliver, amqp10->redeliver);
-    expose_global(e, "acknowledged", "Total number of message acknowledgements received from consumers", true, s->ack,
-                  stomp->ack, amqp10->ack);
-    expose_labelled(e, "global_publishers", "gauge", "Publishers currently connected", protocol,
-                    t->publishers - t->stomp_publishers - t->amqp10_publishers);
-    expose_count(e, "global_publishers", slice_str("{protocol=\"amqp10\"}"), t->amqp10_publishers);
-    expose_count(e, "global_publishers", slice_str("{protocol=\"stomp\"}"), t->stomp_publishers);
+                  true, STAT(get), 0);
+    expose_global(e, t, "get_empty", "Total number of times basic.get operations fetched no message", true,
+                  STAT(get_empty), 0);
+    expose_global(e, t, "redelivered", "Total number of messages redelivered to consumers", true, STAT(redeliver), 0);
+    expose_global(e, t, "acknowledged", "Total number of message acknowledgements received from consumers", true,
+                  STAT(ack), 0);
+    expose_head(e, "global_publishers", "gauge", "Publishers currently connected");
+    expose_by_protocol(e, "global_publishers", false, t->publishers);
     expose_streams(e, "publishers", false, t->stream_publishers);
     expose_labelled(e, "global_consumers", "gauge", "Consumers currently connected", protocol, t->consumers);
     expose_streams(e, "consumers", false, t->stream_readers);

@@ -36,7 +36,7 @@ enum {
     HTTP_LEAVING_MAX = 64,      /* besides: those who were told to go, and have not noticed yet */
     HTTP_TIMEOUT_S = 30,
     HTTP_HEALTH_CHECKERS = 64,
-    HTTP_PLUGIN_PORTS = 6, /* of enum config_plugin_port */
+    HTTP_PLUGIN_PORTS = 8, /* of enum config_plugin_port */
 };
 
 /* A port that speaks TLS. */

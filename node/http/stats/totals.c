@@ -79,11 +79,8 @@ static void gather_connections(struct shard *s, void *arg)
         for (size_t at = 0; stream_next_publisher(info.handle, &at, &publisher);) t->stream_publishers++;
         for (size_t at = 0; stream_next_reader(info.handle, &at, &reader);) t->stream_readers++;
         struct session_channel_info channel;
-        for (uint64_t at = 0; session_next_channel(info.handle, &at, &channel);) {
-            t->publishers += channel.stats.publish != 0;
-            t->stomp_publishers += channel.stats.publish && shard_speaks_stomp(info.speaks);
-            t->amqp10_publishers += channel.stats.publish && shard_speaks_amqp10(info.speaks);
-        }
+        for (uint64_t at = 0; session_next_channel(info.handle, &at, &channel);)
+            t->publishers[info.counted_as] += channel.stats.publish != 0;
     }
 }
 

@@ -6,8 +6,7 @@
 
 /* Sums over one node; of queues, those of the groups that it leads: so nodes add up to the cluster. */
 struct totals {
-    uint64_t publishers;                      /* channels that have published */
-    uint64_t stomp_publishers, amqp10_publishers; /* of `publishers` */
+    uint64_t publishers[SHARD_COUNTED_PROTOCOLS]; /* channels that have published */
     uint64_t stream_publishers, stream_readers; /* by the stream protocol */
     uint64_t logins_failed, logins_succeeded; /* by AMQP */
     uint64_t stream_refusals[BACKEND_CODES];  /* by code of the stream protocol */

@@ -11,8 +11,11 @@
 #include "base/mem.h"
 #include "config/config_internal.h"
 
+#define STOMP protocols[CONFIG_PROTOCOL_STOMP]
+#define MQTT protocols[CONFIG_PROTOCOL_MQTT]
+
 static const char *const files[] = {"enabled_plugins", "rabbitmq.conf", "rabbitmq.config", "advanced.config",
-                                    "conf.d/10.conf"};
+                                    "conf.d/10.conf", "identity", CONFIG_STOMP_FILE, CONFIG_MQTT_FILE};
 
 struct fixture {
     struct config config;
@@ -93,11 +96,11 @@ static void without_a_configuration_file_it_is_in_data_dir(void **state)
 
 static void unknown_plugins_are_named_and_comments_are_skipped(void **state)
 {
-    put("enabled_plugins", "[rabbitmq_mqtt, % rabbitmq_stream,\n# rabbitmq_stream,\n"
+    put("enabled_plugins", "[rabbitmq_aws, % rabbitmq_stream,\n# rabbitmq_stream,\n"
                            " 'rabbitmq_shovel_management', rabbitmq_top].\n");
     const struct config *c = load(state, "rabbitmq.conf");
     assert_int_equal(c->warning_count, 2);
-    assert_non_null(strstr(c->warnings[0], "rabbitmq_mqtt"));
+    assert_non_null(strstr(c->warnings[0], "rabbitmq_aws"));
     assert_non_null(strstr(c->warnings[1], "rabbitmq_top"));
     assert_string_equal(c->stream_tcp[0], "");
     assert_string_equal(c->management_tcp, "15672");
@@ -119,19 +122,81 @@ static void configured_stream_listeners_replace_the_default(void **state)
 
 static void stomp_listeners_follow_plugins_and_both_forms_of_keys(void **state)
 {
-    assert_string_equal(load(state, "rabbitmq.conf")->stomp.tcp[0], "");
+    assert_string_equal(load(state, "rabbitmq.conf")->STOMP.tcp[0], "");
     put("enabled_plugins", "[rabbitmq_web_stomp].\n");
     struct config *c = load(state, "rabbitmq.conf");
-    assert_string_equal(c->stomp.tcp[0], "61613");
-    assert_string_equal(c->web_stomp.tcp, "15674");
+    assert_string_equal(c->STOMP.tcp[0], "61613");
+    assert_string_equal(c->STOMP.web.tcp, "15674");
     put("advanced.config", "[{rabbitmq_stomp, [{tcp_listeners, []}, {default_user, [{login, \"ann\"}]}]},\n"
                            " {rabbitmq_web_stomp, [{tcp_config, [{ip, \"::1\"}, {port, 80}]}]}].\n");
     c = load(state, "rabbitmq.conf");
-    assert_string_equal(c->stomp.tcp[0], "");
+    assert_string_equal(c->STOMP.tcp[0], "");
     assert_string_equal(c->stomp.default_user, "ann");
-    assert_string_equal(c->web_stomp.tcp, "[::1]:80");
+    assert_string_equal(c->STOMP.web.tcp, "[::1]:80");
     assert_int_equal(config_set(c, "stomp.login_timeout=soon", NULL), 0);
     assert_int_equal(config_check(c, NULL), ERR_INVALID);
+}
+
+static void mqtt_listeners_follow_plugins_and_both_forms_of_keys(void **state)
+{
+    assert_string_equal(load(state, "rabbitmq.conf")->MQTT.tcp[0], "");
+    put("enabled_plugins", "[rabbitmq_web_mqtt].\n");
+    const struct config *c = load(state, "rabbitmq.conf");
+    assert_string_equal(c->MQTT.tcp[0], "1883");
+    assert_string_equal(c->MQTT.web.tcp, "15675");
+    assert_string_equal(c->STOMP.tcp[0], "");
+    put("rabbitmq.conf", "mqtt.listeners.tcp.default = 1884\nweb_mqtt.tcp.listener = none\n");
+    c = load(state, "rabbitmq.conf");
+    assert_string_equal(c->MQTT.tcp[0], "1884");
+    assert_string_equal(c->MQTT.web.tcp, "");
+    put("rabbitmq.conf", "");
+    put("advanced.config", "[{rabbitmq_mqtt, [{tcp_listeners, [{\"::1\", 1885}]}, {vhost, <<\"iot\">>},\n"
+                           "  {max_session_expiry_interval_seconds, infinity}, {tcp_listen_options, [{backlog, 9}]}]},\n"
+                           " {rabbitmq_web_mqtt, [{tcp_config, [{port, 80}]}]}].\n");
+    c = load(state, "rabbitmq.conf");
+    assert_int_equal(c->warning_count, 0);
+    assert_string_equal(c->MQTT.tcp[0], "");
+    assert_string_equal(c->MQTT.tcp[1], "[::1]:1885");
+    assert_string_equal(c->MQTT.web.tcp, "80");
+    assert_string_equal(c->mqtt.vhost, "iot");
+    assert_int_equal(c->mqtt.session_expiry_max_s, UINT32_MAX);
+    assert_int_equal(c->MQTT.backlog, 9);
+}
+
+static void mqtt_keys_without_effect_say_why(void **state)
+{
+    put("rabbitmq.conf", "mqtt.num_acceptors.ssl = 4\nmqtt.retained_message_store = dets\n"
+                         "mqtt.durable_queue_type = quorum\nweb_mqtt.ssl.backlog = 5\n"
+                         "mqtt.max_session_expiry_interval_seconds = 0\n");
+    const struct config *c = load(state, "rabbitmq.conf");
+    assert_int_equal(c->warning_count, 4);
+    for (size_t i = 0; i < c->warning_count; i++) assert_non_null(strstr(c->warnings[i], "has no effect"));
+    assert_int_equal(c->mqtt.session_expiry_max_s, 0);
+}
+
+static void an_upgrade_neither_opens_mqtt_ports_nor_fails(void **state)
+{
+    static const char *const mistakes[] = {"mqtt.subscription_ttl=1000", "mqtt.prefetch=many", "mqtt.listeners.ssl.1=8883",
+                                           "web_mqtt.ws_path=ws", "mqtt.alow_anonymous_users=false"};
+    struct config *c = &((struct fixture *)*state)->config;
+    put("enabled_plugins", "[rabbitmq_mqtt, rabbitmq_stomp].\n");
+    put("identity", "");
+    put(CONFIG_STOMP_FILE, "");
+    for (size_t i = 0; i < sizeof mistakes / sizeof mistakes[0]; i++) {
+        for (int consents = 0; consents < 2; consents++) {
+            config_init(c);
+            assert_int_equal(config_set(c, "data_dir=.", NULL), 0);
+            assert_int_equal(config_set(c, mistakes[i], NULL), 0);
+            if (consents) assert_int_equal(config_set(c, "mqtt.enabled=true", NULL), 0);
+            assert_int_equal(config_check(c, NULL), consents ? ERR_INVALID : 0);
+            assert_int_equal(c->MQTT.awaits_consent, !consents);
+            assert_string_equal(c->STOMP.tcp[0], "61613");
+            if (!consents) assert_string_equal(c->MQTT.tcp[0], "");
+        }
+    }
+    put(CONFIG_MQTT_FILE, "");
+    put("rabbitmq.conf", "data_dir = .\n");
+    assert_string_equal(load(state, "rabbitmq.conf")->MQTT.tcp[0], "1883");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -143,6 +208,9 @@ int main(void)
         TEST(without_a_configuration_file_it_is_in_data_dir),  TEST(unknown_plugins_are_named_and_comments_are_skipped),
         TEST(configured_stream_listeners_replace_the_default),
         TEST(stomp_listeners_follow_plugins_and_both_forms_of_keys),
+        TEST(mqtt_listeners_follow_plugins_and_both_forms_of_keys),
+        TEST(mqtt_keys_without_effect_say_why),
+        TEST(an_upgrade_neither_opens_mqtt_ports_nor_fails),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -37,7 +37,7 @@ static const char *path_in(const struct bench *b, const char *name)
 static void bench_close(struct bench *b)
 {
     static const char *const names[] = {"agent", "epoch", "identity", "removed",   "shards",
-                                        "stomp", "ldap",  "oauth2",   "reached-0", "reached-1"};
+                                        "stomp", "mqtt", "ldap",  "oauth2",   "reached-0", "reached-1"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) unlink(path_in(b, names[i]));
     rmdir(path_in(b, "shard-0"));
     assert_int_equal(rmdir(b->folder), 0);
