@@ -3,10 +3,14 @@
 import contextlib
 
 import kit
+import amqp
 import mqtt_codec as codec
 import stomp_kit
 from mqtt_client import Connection
+from mqtt_codec import Packet
 from ports import free_base_port
+
+PERSISTENT = {"clean": False, "session_expiry": 3600}
 
 
 def listeners():
@@ -40,6 +44,51 @@ def logged_in(node, client_id="", web=False, version=codec.V5, **login):
         connection.abort()
         raise
     return connection
+
+
+def send(client, packet_id, topic, payload=b"", qos=1, **fields):
+    """Sends PUBLISH without waiting for a reply."""
+    client.write(codec.publish(client.version, Packet(codec.PUBLISH, packet_id, topic=topic, payload=payload, qos=qos, **fields)))
+
+
+def will_for(topic, payload=b"gone", qos=1, retain=False, **properties):
+    return Packet(codec.PUBLISH, topic=topic, payload=payload, qos=qos, retain=retain, properties=properties)
+
+
+def ping(client):
+    """Returns the packets that arrive before PINGRESP."""
+    client.write(codec.packet(codec.PINGREQ))
+    packets = []
+    while (packet := client.next()).type != codec.PINGRESP:
+        packets.append(packet)
+    return packets
+
+
+def check_nothing_more(client):
+    """Checks that no message is in the session's queue before a new one."""
+    topic = f"$last/{id(client)}"
+    client.subscribe(topic)
+    client.publish(topic, b"")
+    kit.check_equal(client.receive().topic, topic, "the next message")
+    client.unsubscribe(topic)
+
+
+def code_of(action):
+    """Returns the reason code with which the action fails, or None."""
+    try:
+        action()
+    except amqp.Closed as error:
+        return error.code
+    return None
+
+
+def end_of(client):
+    """Reads until the broker closes the connection. Returns the reason code of DISCONNECT, or 0 if there is none."""
+    return code_of(lambda: client.wait_for(codec.CONNECT))
+
+
+def queue_names(node):
+    return [queue["name"] for queue in node.get_json("/api/queues")]
 
 
 class WebConnection(Connection):
