@@ -14,6 +14,7 @@
  *
  * Other tables, arrays and decimals in headers, and the cluster id, have no place: several clients of the stream protocol fail
  * on a message with lists or maps in its annotations. Integers are an int wherever they fit, which all of them read.
+ * Deliveries from other queues (outgoing.h) keep the types of integers.
  *
  * Pure; any thread; no allocation but for the growth of the buf. */
 #ifndef WARREN_NODE_AMQP10_CONTENT_H

@@ -13,6 +13,7 @@
 #define ANNOTATION_TYPE "x-basic-type"
 #define HEADER_MESSAGE_ID "x-message-id" /* for ids that do not fit into the property */
 #define HEADER_CORRELATION_ID "x-correlation-id"
+#define HEADER_CREATION_TIME "x-creation-time" /* for a time before 1970 */
 #define QUEUE_ADDRESS "/queues/"
 #define ENCODED_BODY_TYPE "amqp-1.0" /* the body is a sequence or a value of AMQP 1.0, encoded */
 #define UUID_PREFIX "urn:uuid:"
@@ -23,7 +24,8 @@
  * properties named CC or BCC are left out. */
 void amqp10_content_convert(const struct amqp10_message *m, struct buf *scratch, struct amqp10_content *c);
 
-/* Appends `value` to a field table. */
+/* Appends `value` to a field table. A ulong that does not fit into a long becomes its digits, and a timestamp before
+ * 1970 a long of seconds. */
 void amqp10_header_put(struct buf *headers, struct slice key, const struct amqp10_value *value);
 
 /* --- content_put.c --- */
@@ -37,7 +39,8 @@ bool amqp10_body_is_encoded(const struct amqp_properties *p, struct slice body);
 /* Appends the bare message for an AMQP 1.0 consumer of a message from another protocol. */
 void amqp10_bare_put(struct buf *b, const struct amqp_properties *p, struct slice body);
 
-/* Appends the value of a header. Tables become maps, arrays lists, and values without a counterpart null. */
+/* Appends the value of a header. Integers keep their types. Tables become maps, arrays lists, and values without a
+ * counterpart null. */
 struct amqp_value;
 void amqp10_header_value_put(struct buf *b, const struct amqp_value *value);
 

@@ -44,9 +44,15 @@ static bool is_reserved(struct slice key)
            slice_is(key, ANNOTATION_TYPE) || slice_is(key, ANNOTATION_DEATHS);
 }
 
+/* Timestamps are unsigned in AMQP 0-9-1, but Java's client writes a time before 1970 as a negative number. */
+static bool is_time(int64_t seconds)
+{
+    return seconds <= INT64_MAX / SECOND_MS && seconds >= INT64_MIN / SECOND_MS;
+}
+
 static bool has_place(struct slice key, const struct amqp_value *v)
 {
-    if (v->type == 'T') return v->integer <= INT64_MAX / SECOND_MS && v->integer >= INT64_MIN / SECOND_MS;
+    if (v->type == 'T') return is_time(v->integer);
     if (v->type == 'F' || v->type == 'A' || v->type == 'D') return false;
     return is_annotation(key) ? is_ascii(key) && !is_reserved(key) : is_text(key);
 }
@@ -58,7 +64,20 @@ static void put_integer(struct buf *b, const struct amqp_value *v, unsigned *los
     if (v->type != (fits ? 'I' : 'l')) *loss |= AMQP10_CHANGED;
 }
 
-static void put_value(struct buf *b, const struct amqp_value *v, unsigned *loss)
+/* Typed clients cast an integer to the type that its sender gave it. */
+static void put_exact_integer(struct buf *b, const struct amqp_value *v)
+{
+    if (v->type == 'b') amqp10_put_byte(b, (int8_t)v->integer);
+    else if (v->type == 'B') amqp10_put_ubyte(b, (uint8_t)v->integer);
+    else if (v->type == 's') amqp10_put_short(b, (int16_t)v->integer);
+    else if (v->type == 'u') amqp10_put_ushort(b, (uint16_t)v->integer);
+    else if (v->type == 'i') amqp10_put_uint(b, (uint32_t)v->integer);
+    else if (v->type == 'l' || v->type == 'L') amqp10_put_long(b, v->integer);
+    else amqp10_put_integer(b, v->integer);
+}
+
+/* `exact` is false for the entries of a stream, which clients of the stream protocol have to read. */
+static void put_value(struct buf *b, const struct amqp_value *v, bool exact, unsigned *loss)
 {
     switch (v->type) {
     case 't':
@@ -72,6 +91,7 @@ static void put_value(struct buf *b, const struct amqp_value *v, unsigned *loss)
         break;
     case 'T':
         amqp10_put_timestamp(b, v->integer * SECOND_MS);
+        if (v->integer < 0) *loss |= AMQP10_CHANGED;
         break;
     case 'S':
         put_text(b, v->bytes, loss);
@@ -83,7 +103,8 @@ static void put_value(struct buf *b, const struct amqp_value *v, unsigned *loss)
         amqp10_put_null(b);
         break;
     default:
-        put_integer(b, v, loss);
+        if (exact) put_exact_integer(b, v);
+        else put_integer(b, v, loss);
     }
 }
 
@@ -100,7 +121,7 @@ void amqp10_header_value_put(struct buf *b, const struct amqp_value *value)
     unsigned loss = 0;
     uint32_t count = 0;
     if (value->type != 'F' && value->type != 'A') {
-        if (has_place(key, value)) put_value(b, value, &loss);
+        if (has_place(key, value)) put_value(b, value, true, &loss);
         else amqp10_put_null(b);
         return;
     }
@@ -116,7 +137,7 @@ void amqp10_header_value_put(struct buf *b, const struct amqp_value *value)
 }
 
 /* Those headers that are annotations, or those that are not; returns how many. */
-static uint32_t put_headers(struct buf *b, struct slice headers, bool annotations, unsigned *loss)
+static uint32_t put_headers(struct buf *b, struct slice headers, bool annotations, bool exact, unsigned *loss)
 {
     struct reader r = reader_of(headers);
     struct slice key;
@@ -130,7 +151,7 @@ static uint32_t put_headers(struct buf *b, struct slice headers, bool annotation
         }
         if (annotations) amqp10_put_symbol(b, key);
         else amqp10_put_string(b, key);
-        put_value(b, &v, loss);
+        put_value(b, &v, exact, loss);
         count++;
     }
     return count;
@@ -191,7 +212,7 @@ static void put_annotations(struct buf *b, const struct amqp10_content *c, const
         put_text(b, p->type, loss);
         count++;
     }
-    count += put_headers(b, p->headers, true, loss);
+    count += put_headers(b, p->headers, true, false, loss);
     count += amqp10_deaths_put(b, p->headers);
     amqp10_close(b, at, 2 * count);
 }
@@ -254,11 +275,12 @@ static bool put_property(struct buf *b, enum amqp10_property which, const struct
     if (!(p->flags & places[which].flag)) return false;
     const struct slice *text = (const void *)((const char *)p + places[which].offset);
     bool is_symbol = which == AMQP10_CONTENT_TYPE || which == AMQP10_CONTENT_ENCODING;
-    bool fits = which == AMQP10_CREATION_TIME ? p->timestamp <= INT64_MAX / SECOND_MS : !is_symbol || is_ascii(*text);
+    bool fits = which == AMQP10_CREATION_TIME ? is_time((int64_t)p->timestamp) : !is_symbol || is_ascii(*text);
     if (!fits) {
         *loss |= AMQP10_LOST;
         return false;
     }
+    if (which == AMQP10_CREATION_TIME && p->timestamp > INT64_MAX) *loss |= AMQP10_CHANGED;
     if (uuids && (which == AMQP10_MESSAGE_ID || which == AMQP10_CORRELATION_ID) && put_uuid(b, *text)) return true;
     if (which == AMQP10_CREATION_TIME) amqp10_put_timestamp(b, (int64_t)p->timestamp * SECOND_MS);
     else if (which == AMQP10_REPLY_TO) put_reply_to(b, *text);
@@ -288,13 +310,13 @@ static void put_properties(struct buf *b, const struct amqp_properties *p, bool 
     amqp10_close(b, at, count);
 }
 
-static void put_application_properties(struct buf *b, const struct amqp_properties *p, unsigned *loss)
+static void put_application_properties(struct buf *b, const struct amqp_properties *p, bool exact, unsigned *loss)
 {
     size_t start = b->size;
     if (!p->headers.size) return;
     amqp10_put_descriptor(b, AMQP10_APPLICATION_PROPERTIES);
     size_t at = amqp10_open_map(b);
-    uint32_t count = put_headers(b, p->headers, false, loss);
+    uint32_t count = put_headers(b, p->headers, false, exact, loss);
     if (count) amqp10_close(b, at, 2 * count);
     else b->size = start;
 }
@@ -320,7 +342,7 @@ void amqp10_bare_put(struct buf *b, const struct amqp_properties *p, struct slic
 {
     unsigned loss = 0;
     put_properties(b, p, true, &loss);
-    put_application_properties(b, p, &loss);
+    put_application_properties(b, p, true, &loss);
     put_body(b, body, amqp10_body_is_encoded(p, body));
 }
 
@@ -343,7 +365,7 @@ unsigned amqp10_content_put(struct buf *b, const struct amqp10_content *c)
     put_header(b, &p, &loss);
     put_annotations(b, c, &p, &loss);
     put_properties(b, &p, false, &loss);
-    put_application_properties(b, &p, &loss);
+    put_application_properties(b, &p, false, &loss);
     put_body(b, c->body, encoded);
     return loss;
 }

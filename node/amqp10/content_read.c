@@ -43,12 +43,19 @@ static void put_plain(struct buf *b, const struct amqp10_value *v)
         [AMQP10_DECIMAL] = 'V', [AMQP10_CHAR] = 'i',    [AMQP10_TIMESTAMP] = 'T', [AMQP10_UUID] = 'x',
         [AMQP10_BINARY] = 'x',  [AMQP10_STRING] = 'S',  [AMQP10_SYMBOL] = 'S',
     };
+    char digits[sizeof "18446744073709551615"];
     struct amqp_value value = {.type = (uint8_t)letters[v->type]};
     if (v->type == AMQP10_BOOLEAN) value.boolean = v->boolean;
     else if (v->type == AMQP10_FLOAT || v->type == AMQP10_DOUBLE) value.real = v->real;
-    else if (v->type == AMQP10_TIMESTAMP) value.integer = v->integer / SECOND_MS;
+    else if (v->type == AMQP10_TIMESTAMP) value.integer = v->integer / SECOND_MS - (v->integer % SECOND_MS < 0);
     else if (v->type >= AMQP10_UUID) value.bytes = v->bytes;
     else if (value.type != 'V') value.integer = v->integer;
+    /* AMQP 0-9-1 has no unsigned long. Its timestamp is unsigned, and a negative one makes pika drop its connection. */
+    if (v->type == AMQP10_ULONG && v->number > INT64_MAX) {
+        snprintf(digits, sizeof digits, "%" PRIu64, v->number);
+        value = (struct amqp_value){.type = 'S', .bytes = slice_str(digits)};
+    }
+    if (v->type == AMQP10_TIMESTAMP && v->integer < 0) value.type = 'l';
     amqp_array_put_value(b, &value);
 }
 
@@ -204,6 +211,17 @@ static void read_reply_to(struct amqp_properties *p, const struct amqp10_value *
     p->reply_to = slice_of(made->reply_to, size);
 }
 
+static void read_creation_time(struct amqp_properties *p, const struct amqp10_value *v, struct buf *headers)
+{
+    if (v->type != AMQP10_TIMESTAMP) return;
+    if (v->integer < 0) {
+        amqp10_header_put(headers, slice_str(HEADER_CREATION_TIME), v);
+        return;
+    }
+    p->flags |= AMQP_HAS_TIMESTAMP;
+    p->timestamp = (uint64_t)v->integer / SECOND_MS;
+}
+
 static void read_properties(struct slice properties, struct buf *headers, struct amqp_properties *p, struct made *made)
 {
     struct reader r = reader_of(properties);
@@ -233,9 +251,7 @@ static void read_properties(struct slice properties, struct buf *headers, struct
             take_short(p, AMQP_HAS_APP_ID, &p->app_id, &v);
             break;
         case AMQP10_CREATION_TIME:
-            if (v.type != AMQP10_TIMESTAMP || v.integer < 0) break;
-            p->flags |= AMQP_HAS_TIMESTAMP;
-            p->timestamp = (uint64_t)v.integer / SECOND_MS;
+            read_creation_time(p, &v, headers);
             break;
         default:
             break; /* 0-9-1 has no such property */

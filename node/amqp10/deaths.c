@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/utf8.h"
+#include "node/amqp10/content_internal.h"
 #include "node/amqp10/message.h"
 #include "node/message/table.h"
 
@@ -130,9 +131,9 @@ static void read_field(struct buf *table, struct slice key, const struct amqp10_
         if (slice_is(key, "queue") || slice_is(key, "reason") || slice_is(key, "exchange"))
             amqp_table_put_value(table, key, &(struct amqp_value){.type = 'S', .bytes = v->bytes});
     } else if (v->type == AMQP10_ULONG && slice_is(key, "count")) {
-        amqp_table_put_value(table, key, &(struct amqp_value){.type = 'l', .integer = v->integer});
+        amqp10_header_put(table, key, v);
     } else if (v->type == AMQP10_TIMESTAMP && slice_is(key, "first-time")) {
-        amqp_table_put_timestamp(table, "time", (uint64_t)(v->integer / SECOND_MS));
+        amqp10_header_put(table, slice_str("time"), v);
     } else if (v->type == AMQP10_UINT && slice_is(key, "ttl")) {
         snprintf(digits, sizeof digits, "%" PRIu64, v->number);
         amqp_table_put_string(table, "original-expiration", slice_str(digits));

@@ -325,6 +325,24 @@ void amqp10_put_ulong(struct buf *b, uint64_t v)
     else if (v) buf_put_u8(b, (uint8_t)v);
 }
 
+void amqp10_put_byte(struct buf *b, int8_t v)
+{
+    buf_put_u8(b, CODE_BYTE);
+    buf_put_u8(b, (uint8_t)v);
+}
+
+void amqp10_put_short(struct buf *b, int16_t v)
+{
+    buf_put_u8(b, CODE_SHORT);
+    buf_put_be16(b, (uint16_t)v);
+}
+
+void amqp10_put_long(struct buf *b, int64_t v)
+{
+    buf_put_u8(b, CODE_LONG);
+    buf_put_be64(b, (uint64_t)v);
+}
+
 void amqp10_put_integer(struct buf *b, int64_t v)
 {
     bool is_small = v >= INT8_MIN && v <= INT8_MAX, is_int = v >= INT32_MIN && v <= INT32_MAX;

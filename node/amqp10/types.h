@@ -78,6 +78,9 @@ void amqp10_put_ubyte(struct buf *b, uint8_t v);
 void amqp10_put_ushort(struct buf *b, uint16_t v);
 void amqp10_put_uint(struct buf *b, uint32_t v);
 void amqp10_put_ulong(struct buf *b, uint64_t v);
+void amqp10_put_byte(struct buf *b, int8_t v);
+void amqp10_put_short(struct buf *b, int16_t v);
+void amqp10_put_long(struct buf *b, int64_t v);
 void amqp10_put_integer(struct buf *b, int64_t v); /* an int where it fits, else a long */
 void amqp10_put_float(struct buf *b, float v);
 void amqp10_put_double(struct buf *b, double v);

@@ -1,5 +1,6 @@
 /* Links on which the client receives: their consumers and their credit. */
 #include "base/utf8.h"
+#include "node/amqp10/table.h"
 #include "node/amqp10_session/internal.h"
 #include "node/message/table.h"
 #include "node/queue/credit.h"
@@ -19,12 +20,12 @@ void amqp10_consumer_register(struct amqp10_link *link)
     map_u64_set(&s->consumers, link->consumer, link);
 }
 
-/* A value that is no integer becomes a boolean, which the rules then refuse by the argument's name. */
+/* The rules refuse a value that is no integer by the argument's name. */
 static void copy_property(struct buf *arguments, const char *argument, struct slice properties, const char *property)
 {
     struct amqp10_value v;
     if (!amqp10_fields_find(properties, property, &v) || v.type == AMQP10_NULL) return;
-    if (v.type >= AMQP10_UBYTE && v.type <= AMQP10_LONG) amqp_table_put_integer(arguments, argument, v.integer);
+    if (v.type >= AMQP10_UBYTE && v.type <= AMQP10_LONG) amqp10_table_put(arguments, slice_str(argument), &v);
     else amqp_table_put_bool(arguments, argument, false);
 }
 

@@ -228,6 +228,47 @@ static void a_message_of_another_protocol_is_converted(void **state)
     assert_true(slice_is(f->message.data, "body"));
 }
 
+static void integers_of_another_protocol_keep_their_types(void **state)
+{
+    struct fixture *f = *state;
+    struct slice headers = BYTES("\1kb\xff\1kB\1\1ks\xff\xfe\1ku\0\1\1ki\0\0\0\1\1kI\0\0\0\1\1kl\0\0\0\0\0\0\0\1");
+    publish_over_0_9_1(f, (struct amqp_properties){AMQP_HAS_HEADERS, .headers = headers});
+    deliver(f);
+    assert_true(slice_equal(f->message.application_properties,
+                            BYTES("\xa1\1k\x51\xff\xa1\1k\x50\1\xa1\1k\x61\xff\xfe\xa1\1k\x60\0\1\xa1\1k\x52\1"
+                                  "\xa1\1k\x54\1\xa1\1k\x81\0\0\0\0\0\0\0\1")));
+}
+
+#define MINUS_1500 "\xff\xff\xff\xff\xff\xff\xfa\x24"
+#define MINUS_2 "\xff\xff\xff\xff\xff\xff\xff\xfe"
+#define NINE_NULLS "\x40\x40\x40\x40\x40\x40\x40\x40\x40"
+
+static void large_ulongs_and_times_before_1970_keep_their_values(void **state)
+{
+    struct fixture *f = *state;
+    publish(f, BYTES("\0\x53\x73\xc0\x13\x0a" NINE_NULLS "\x83" MINUS_1500 "\0\x53\x74\xc1\x25\6\xa1\1u\x80" MINUS_2
+                     "\xa1\1m\x80\x7f\xff\xff\xff\xff\xff\xff\xff\xa1\1t\x83" MINUS_1500 DATA));
+    assert_false(f->received.brief.flags & AMQP_HAS_TIMESTAMP);
+    assert_true(slice_equal(f->received.brief.headers, BYTES("\x0fx-creation-timel" MINUS_2 "\1uS\0\0\0\x14"
+                                                             "18446744073709551614\1ml\x7f\xff\xff\xff\xff\xff\xff\xff"
+                                                             "\1tl" MINUS_2)));
+}
+
+static void a_time_before_1970_of_another_protocol_is_converted(void **state)
+{
+    struct fixture *f = *state;
+    const struct amqp_properties cases[] = {{AMQP_HAS_HEADERS, .headers = BYTES("\1tT" MINUS_2)},
+                                            {AMQP_HAS_TIMESTAMP, .timestamp = (uint64_t)-2}};
+    for (size_t i = 0; i < 2; i++) {
+        buf_clear(&f->stored);
+        const struct content *c = publish_over_0_9_1(f, cases[i]);
+        assert_int_equal(amqp10_content_put(&f->scratch, &(struct amqp10_content){.properties = c->properties}),
+                         AMQP10_CHANGED);
+    }
+    deliver(f);
+    assert_true(slice_equal(f->message.properties, BYTES(NINE_NULLS "\x83\xff\xff\xff\xff\xff\xff\xf8\x30")));
+}
+
 static void annotate(struct fixture *f, struct slice items)
 {
     buf_clear(&f->out);
@@ -277,6 +318,9 @@ int main(void)
         TEST(invalid_messages_are_refused),
         TEST(an_envelope_from_outside_must_match_its_message),
         TEST(a_message_of_another_protocol_is_converted),
+        TEST(integers_of_another_protocol_keep_their_types),
+        TEST(large_ulongs_and_times_before_1970_keep_their_values),
+        TEST(a_time_before_1970_of_another_protocol_is_converted),
         TEST(a_consumer_annotates_a_message_but_cannot_route_it),
         TEST(an_annotation_keeps_its_type_on_a_message_of_another_protocol),
         TEST(any_bytes_in_a_stream_become_a_message),
