@@ -8,6 +8,7 @@
 
 #define ANNOTATION_CC "x-cc"
 #define ANNOTATION_STREAM_OFFSET "x-stream-offset"
+#define ANNOTATION_DELIVERY_COUNT "x-delivery-count"
 #define ANNOTATION_EXCHANGE "x-exchange"
 #define ANNOTATION_ROUTING_KEY "x-routing-key"
 #define ANNOTATION_TYPE "x-basic-type"

@@ -9,7 +9,8 @@
 struct annotations {
     struct buf *out;
     size_t at;
-    uint32_t count; /* of keys */
+    uint32_t count;      /* of keys */
+    const char *counter; /* The key that the broker has added, and that the message's own must not repeat, or NULL. */
 };
 
 static bool has_prefix(struct slice text, const char *prefix)
@@ -41,7 +42,7 @@ bool amqp10_annotations_have(struct slice items, struct slice key)
 static struct annotations open_annotations(struct buf *b)
 {
     amqp10_put_descriptor(b, AMQP10_MESSAGE_ANNOTATIONS);
-    return (struct annotations){b, amqp10_open_map(b), 0};
+    return (struct annotations){b, amqp10_open_map(b), 0, NULL};
 }
 
 static void put_annotation(struct annotations *a, struct slice key, const struct amqp_value *value)
@@ -57,22 +58,19 @@ static void put_text(struct annotations *a, const char *key, struct slice text)
 }
 
 /* Always a long, because clients cast it to one. */
-static void put_offset(struct annotations *a, uint64_t offset)
+static void put_counter(struct annotations *a, const char *key, uint64_t value)
 {
-    enum { LONG_CODE = 0x81 };
-    amqp10_put_symbol(a->out, slice_str(ANNOTATION_STREAM_OFFSET));
-    buf_put_u8(a->out, LONG_CODE);
-    buf_put_be64(a->out, offset);
-    a->count++;
+    put_annotation(a, slice_str(key), &(struct amqp_value){.type = 'l', .integer = (int64_t)value});
+    a->counter = key;
 }
 
-static void copy_annotations(struct annotations *a, struct slice items, bool without_derived, bool without_offset)
+static void copy_annotations(struct annotations *a, struct slice items, bool without_derived)
 {
     struct reader r = reader_of(items);
     struct amqp10_value key, value;
     for (const uint8_t *start = r.at; amqp10_next(&r, &key) && amqp10_next(&r, &value); start = r.at) {
         if (without_derived && amqp10_annotation_is_derived(name_of(&key))) continue;
-        if (without_offset && slice_is(name_of(&key), ANNOTATION_STREAM_OFFSET)) continue;
+        if (a->counter && slice_is(name_of(&key), a->counter)) continue;
         buf_put(a->out, start, (size_t)(r.at - start));
         a->count++;
     }
@@ -80,15 +78,14 @@ static void copy_annotations(struct annotations *a, struct slice items, bool wit
 
 /* The headers of a message from an AMQP 1.0 publisher repeat its annotations and application properties, so only those
  * that the broker may have changed are taken from them. */
-static void convert_headers(struct annotations *a, struct slice headers, const struct amqp10_envelope *envelope,
-                            bool without_offset)
+static void convert_headers(struct annotations *a, struct slice headers, const struct amqp10_envelope *envelope)
 {
     struct slice key;
     struct amqp_value value;
     for (struct reader r = reader_of(headers); amqp_table_next(&r, &key, &value);) {
         if (slice_is(key, "CC") && value.type == 'A') put_annotation(a, slice_str(ANNOTATION_CC), &value);
         if (!amqp10_header_is_annotation(key) || slice_is(key, "x-death") || slice_is(key, ANNOTATION_CC)) continue;
-        if (without_offset && slice_is(key, ANNOTATION_STREAM_OFFSET)) continue;
+        if (a->counter && slice_is(key, a->counter)) continue;
         if (amqp10_annotation_is_derived(key) ||
             (!envelope->pieces.size && !amqp10_annotations_have(envelope->annotations, key)))
             put_annotation(a, key, &value);
@@ -125,12 +122,14 @@ void amqp10_outgoing_put(struct buf *b, const struct amqp10_content *content, co
     struct annotations a = open_annotations(b);
     put_text(&a, ANNOTATION_EXCHANGE, content->exchange);
     put_text(&a, ANNOTATION_ROUTING_KEY, content->routing_key);
-    if (outgoing->is_from_stream) put_offset(&a, outgoing->stream_offset);
+    if (outgoing->is_from_stream) put_counter(&a, ANNOTATION_STREAM_OFFSET, outgoing->stream_offset);
+    if (outgoing->is_redelivered) /* Queues do not count releases, but clients look for this on every redelivery. */
+        put_counter(&a, ANNOTATION_DELIVERY_COUNT, outgoing->delivery_count ? outgoing->delivery_count : 1);
     if (!envelope.pieces.size && (p.flags & AMQP_HAS_TYPE) && !amqp10_body_is_encoded(&p, content->body))
         put_text(&a, ANNOTATION_TYPE, p.type);
-    copy_annotations(&a, envelope.annotations, true, outgoing->is_from_stream);
+    copy_annotations(&a, envelope.annotations, true);
     if (p.headers.size) {
-        convert_headers(&a, p.headers, &envelope, outgoing->is_from_stream);
+        convert_headers(&a, p.headers, &envelope);
         a.count += amqp10_deaths_put(b, p.headers);
     }
     amqp10_close(b, a.at, 2 * a.count);
@@ -161,12 +160,12 @@ void amqp10_outgoing_put_entry(struct buf *b, struct slice entry, struct slice s
     put_header_of_entry(b, m.header);
 
     struct annotations a = open_annotations(b);
-    put_offset(&a, offset);
+    put_counter(&a, ANNOTATION_STREAM_OFFSET, offset);
     if (!amqp10_annotations_have(m.message_annotations, slice_str(ANNOTATION_EXCHANGE)))
         put_text(&a, ANNOTATION_EXCHANGE, slice_str(""));
     if (!amqp10_annotations_have(m.message_annotations, slice_str(ANNOTATION_ROUTING_KEY)))
         put_text(&a, ANNOTATION_ROUTING_KEY, stream);
-    copy_annotations(&a, m.message_annotations, false, true);
+    copy_annotations(&a, m.message_annotations, false);
     amqp10_close(b, a.at, 2 * a.count);
 
     if (is_message) buf_put_slice(b, m.bare);

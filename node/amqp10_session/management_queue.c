@@ -16,10 +16,12 @@ static void put_queue(struct amqp10_call *call, const struct queue_record *queue
 {
     enum { ENTRIES = 11 };
     struct slice node = slice_str(call->connection->principal.settings->node_name);
+    /* Durability means nothing for an exclusive queue, and is not stored. RabbitMQ's clients always ask for it. */
+    bool is_durable = queue->durable || (queue->exclusive && !declare_name_is_reserved(queue->name));
     size_t map = amqp10_open_map(&call->body);
     amqp10_text_put(amqp10_call_put_key(call, "name"), queue->name);
     amqp10_text_put(amqp10_call_put_key(call, "vhost"), queue->vhost);
-    amqp10_put_boolean(amqp10_call_put_key(call, "durable"), queue->durable);
+    amqp10_put_boolean(amqp10_call_put_key(call, "durable"), is_durable);
     amqp10_put_boolean(amqp10_call_put_key(call, "auto_delete"), queue->auto_delete);
     amqp10_put_boolean(amqp10_call_put_key(call, "exclusive"), queue->exclusive);
     amqp10_text_put(amqp10_call_put_key(call, "type"), type_of(queue));
@@ -79,7 +81,9 @@ enum amqp10_progress amqp10_put_queue(struct amqp10_call *call)
     if (!amqp10_call_read_body(call, keys)) return AMQP10_DONE;
     request.arguments = buf_slice(&call->arguments);
     enum rule_result result = declare_queue(&call->connection->principal, &request, &plan, &refusal);
-    return amqp10_call_follow(call, amqp10_submit(call->link->session, result, &plan), &refusal);
+    if (amqp10_submit(call->link->session, result, &plan) == RULE_REFUSED && refusal.code == REFUSED_NOT_IMPLEMENTED)
+        return amqp10_call_fail(call, STATUS_CONFLICT, "not supported: %s", refusal_reason(&refusal));
+    return amqp10_call_follow(call, result, &refusal);
 }
 
 static enum amqp10_progress report_count(struct amqp10_call *call, bool deleting)

@@ -161,6 +161,21 @@ static void the_broker_writes_the_header_and_its_own_annotations(void **state)
     assert_int_equal(annotation(f, "x-p").type, AMQP10_NULL);
 }
 
+static void a_redelivery_has_the_count_of_this_queue(void **state)
+{
+    struct fixture *f = *state;
+    publish(f, BYTES(DATA));
+    deliver(f);
+    assert_int_equal(annotation(f, "x-delivery-count").type, AMQP10_NULL);
+    publish(f, BYTES("\0\x53\x72\xc1\x15\2\xa3\x10x-delivery-count\x55\x09" DATA));
+    f->delivery.redelivered = true;
+    for (f->delivery.delivery_count = 0; f->delivery.delivery_count < 3; f->delivery.delivery_count++) {
+        deliver(f);
+        assert_int_equal(annotation(f, "x-delivery-count").type, AMQP10_LONG);
+        assert_int_equal(annotation(f, "x-delivery-count").integer, f->delivery.delivery_count < 2 ? 1 : 2);
+    }
+}
+
 static void x_cc_routes_as_the_header_cc(void **state)
 {
     struct fixture *f = *state;
@@ -314,6 +329,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(every_kind_of_bare_message_is_kept_in_queues_streams_and_replays),
         TEST(the_broker_writes_the_header_and_its_own_annotations),
+        TEST(a_redelivery_has_the_count_of_this_queue),
         TEST(x_cc_routes_as_the_header_cc),
         TEST(invalid_messages_are_refused),
         TEST(an_envelope_from_outside_must_match_its_message),
