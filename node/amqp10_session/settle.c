@@ -123,6 +123,7 @@ void amqp10_link_release_unsettled(struct amqp10_link *link)
         }
         if (link->timed_out && s->channel)
             amqp10_send_disposition(s, false, u->id, u->id, &(struct amqp10_state){.code = AMQP10_RELEASED});
+        s->has_taken_back |= u->group != 0;
         amqp10_settle(s, u->group, u->dseq, SETTLE_RELEASE);
         forget(s, u);
     }
@@ -149,20 +150,24 @@ static void dispose(const struct disposing *d, struct amqp10_unsettled *u)
     else if (d->settled) apply(d->s, u, &(struct outcome){.settlement = SETTLE_RELEASE});
 }
 
-static void dispose_range(const struct disposing *d, uint32_t first, uint32_t span)
+/* Returns false if a delivery in the range is not unsettled. */
+static bool dispose_range(const struct disposing *d, uint32_t first, uint32_t span)
 {
     struct amqp10_session *s = d->s;
+    uint64_t found = 0;
     if (span < s->unsettled.count) {
         for (uint32_t i = 0; i <= span; i++) {
             struct amqp10_unsettled *u = map_u64_get(&s->unsettled, (uint32_t)(first + i));
+            found += u != NULL;
             if (u) dispose(d, u);
         }
-        return;
+        return found > span;
     }
     LIST_FOR_SAFE(&s->oldest_first, order) {
         struct amqp10_unsettled *u = LIST_ITEM(order, struct amqp10_unsettled, order);
         if (u->id - first <= span) dispose(d, u);
     }
+    return false; /* The range is larger than the number of unsettled deliveries. */
 }
 
 enum amqp10_progress amqp10_on_disposition(struct amqp10_session *s, const struct amqp10_disposition *disposition)
@@ -186,7 +191,9 @@ enum amqp10_progress amqp10_on_disposition(struct amqp10_session *s, const struc
         amqp10_session_end(
             s, (struct amqp10_fault){is_known ? CONDITION_INVALID_FIELD : CONDITION_NOT_IMPLEMENTED, error});
     } else {
-        dispose_range(&d, first, last - first);
+        if (!dispose_range(&d, first, last - first) && d.transaction && d.is_terminal && s->has_taken_back)
+            amqp10_transaction_doom(s, amqp10_transaction_number(state.txn_id),
+                                    "a delivery had returned to its queue, for example after the consumer timeout");
         if (!d.settled && d.is_terminal && !d.is_transactional)
             amqp10_send_disposition(s, false, first, last, &(struct amqp10_state){.code = d.outcome.state.code});
     }

@@ -140,6 +140,7 @@ struct amqp10_session {
     struct list readers, changed_credit;
     struct map_u64 unsettled; /* By delivery ID. */
     struct list oldest_first; /* The same deliveries. */
+    bool has_taken_back;      /* A link has detached with deliveries that the client may still try to settle. */
     struct amqp10_settlement settlement;
     struct map_u64 transactions;
 

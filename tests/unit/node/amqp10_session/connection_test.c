@@ -193,7 +193,7 @@ static void a_client_that_does_not_read_is_not_read_either(void **state)
 }
 
 /* Handle 1 publishes to `target`, and handle 2 is the controller. */
-static void accept_in_a_transaction(struct fixture *f, const char *target)
+static void receive_and_declare(struct fixture *f, const char *target)
 {
     attach(f, 0, AMQP10_SOURCE, AMQP10_SEND_UNSETTLED);
     attach_to(f, 1, AMQP10_TARGET, AMQP10_SEND_MIXED, target);
@@ -201,6 +201,11 @@ static void accept_in_a_transaction(struct fixture *f, const char *target)
     grant(f, 100, 1);
     harness_deliver(&f->h, 1, 1, 1, "body");
     transfer(f, (struct amqp10_transfer){2, amqp10_some(0)}, BYTES("\0\x53\x77\0\x53\x31\x45"));
+}
+
+static void accept_in_a_transaction(struct fixture *f, const char *target)
+{
+    receive_and_declare(f, target);
     SAY(f, AMQP10_DISPOSITION, .disposition = {true, 0, .settled = true, .state = BYTES(IN_TRANSACTION)});
     expect_frames(f, 0, "transfer, disposition 0 0x33");
 }
@@ -258,6 +263,21 @@ static void a_consumer_timeout_rolls_the_commit_back(void **state)
     fixture_turn(f, 0);
     session_consumer_cancelled(f->h.session, 1, 1, 1, 1000);
     expect_rollback(f);
+    assert_false(broker_got(f, "publish"));
+}
+
+static void an_accept_after_the_consumer_timeout_rolls_the_commit_back(void **state)
+{
+    struct fixture *f = *state;
+    receive_and_declare(f, "/queues/q");
+    fixture_turn(f, 0);
+    session_consumer_cancelled(f->h.session, 1, 1, 1, 1000);
+    SAY(f, AMQP10_DISPOSITION, .disposition = {true, 0, .settled = true, .state = BYTES(IN_TRANSACTION)});
+    transfer(f, (struct amqp10_transfer){1, amqp10_some(1), .state = BYTES(IN_TRANSACTION)}, MESSAGE);
+    fixture_turn(f, 0);
+    buf_clear(&f->output);
+    transfer(f, (struct amqp10_transfer){2, amqp10_some(2)}, COMMIT);
+    expect_frames(f, 0, "disposition 2 0x25, flow credit=4");
     assert_false(broker_got(f, "publish"));
 }
 
@@ -370,6 +390,7 @@ int main(void)
         TEST(a_refused_message_rolls_the_commit_back),
         TEST(an_unroutable_message_rolls_the_commit_back),
         TEST(a_consumer_timeout_rolls_the_commit_back),
+        TEST(an_accept_after_the_consumer_timeout_rolls_the_commit_back),
         TEST(an_incomplete_message_rolls_the_commit_back),
         TEST(a_detach_within_a_message_rolls_the_commit_back),
         TEST(a_message_on_another_session_rolls_the_commit_back),
