@@ -36,6 +36,8 @@ void amqp10_settle(struct amqp10_session *s, uint32_t group, uint64_t dseq, uint
 void amqp10_unsettled_add(struct amqp10_link *link, uint32_t id, uint32_t group, uint64_t dseq)
 {
     struct amqp10_session *s = link->session;
+    /* An outcome changes nothing in a stream, so some clients never send one, and no consumer timeout stops them. */
+    if (!group && s->unsettled.count >= AMQP10_STREAM_UNSETTLED_MAX) return;
     struct amqp10_unsettled *u = mem_alloc(sizeof *u);
     *u = (struct amqp10_unsettled){.link = link, .dseq = dseq, .id = id, .group = group};
     list_init(&u->held);

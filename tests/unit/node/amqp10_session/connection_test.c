@@ -182,6 +182,21 @@ static void deliveries_respect_window_and_credit(void **state)
     assert_true(broker_got(f, "2..2 ack") && !session_is_holding(f->h.session, 1));
 }
 
+/* The group 0 stands for a stream. */
+static void a_reader_that_never_settles_costs_bounded_memory(void **state)
+{
+    struct fixture *f = *state;
+    struct session_channel_info info;
+    attach(f, 0, AMQP10_SOURCE, AMQP10_SEND_UNSETTLED);
+    grant(f, 100000, 100000);
+    for (int i = 0; i < 70000; i++) {
+        harness_deliver(&f->h, 1, i == 69999, 1, "");
+        buf_clear(session_output(f->h.session));
+    }
+    assert_true(session_next_channel(f->h.session, &(uint64_t){0}, &info));
+    assert_int_equal(info.unacked, 65536 + 1);
+}
+
 static void a_client_that_does_not_read_is_not_read_either(void **state)
 {
     struct fixture *f = *state;
@@ -385,6 +400,7 @@ int main(void)
         TEST(an_aborted_message_is_dropped),
         TEST(an_alarm_closes_the_window_of_publishers_only),
         TEST(deliveries_respect_window_and_credit),
+        TEST(a_reader_that_never_settles_costs_bounded_memory),
         TEST(a_client_that_does_not_read_is_not_read_either),
         TEST(a_commit_acknowledges_after_its_messages_are_stored),
         TEST(a_refused_message_rolls_the_commit_back),
