@@ -11,6 +11,14 @@ static struct slice type_of(const struct queue_record *queue)
     return slice_str(queue->is_log ? "stream" : "classic");
 }
 
+/* RabbitMQ's JavaScript client compares these with the number 1, which rhea makes only of the two-byte encoding. */
+static void put_flag(struct amqp10_call *call, const char *key, bool value)
+{
+    enum { BOOLEAN_CODE = 0x56 };
+    buf_put_u8(amqp10_call_put_key(call, key), BOOLEAN_CODE);
+    buf_put_u8(&call->body, value);
+}
+
 /* Every node serves every queue. Clients that look for the leader's node are told that they have found it. */
 static void put_queue(struct amqp10_call *call, const struct queue_record *queue, const struct backend_reply *counts)
 {
@@ -21,9 +29,9 @@ static void put_queue(struct amqp10_call *call, const struct queue_record *queue
     size_t map = amqp10_open_map(&call->body);
     amqp10_text_put(amqp10_call_put_key(call, "name"), queue->name);
     amqp10_text_put(amqp10_call_put_key(call, "vhost"), queue->vhost);
-    amqp10_put_boolean(amqp10_call_put_key(call, "durable"), is_durable);
-    amqp10_put_boolean(amqp10_call_put_key(call, "auto_delete"), queue->auto_delete);
-    amqp10_put_boolean(amqp10_call_put_key(call, "exclusive"), queue->exclusive);
+    put_flag(call, "durable", is_durable);
+    put_flag(call, "auto_delete", queue->auto_delete);
+    put_flag(call, "exclusive", queue->exclusive);
     amqp10_text_put(amqp10_call_put_key(call, "type"), type_of(queue));
     amqp10_table_to_map(amqp10_call_put_key(call, "arguments"), queue->arguments);
     amqp10_put_ulong(amqp10_call_put_key(call, "message_count"), counts->a);

@@ -62,4 +62,4 @@ class Client(amqp10_client.Link):
 
     def take(self, performative, payload):
         if performative.code == codec.TRANSFER:
-            self.response = codec.sections(payload)
+            self.response, self.payload = codec.sections(payload), payload

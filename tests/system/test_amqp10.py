@@ -43,6 +43,9 @@ def test_proton():
         kit.check(not failures, "\n".join(failures))
         kit.check_equal(re.findall("connection old_address (.*)", kit.read_log(cluster.nodes[0])),
                         ['user=guest vhost=/ address="/topic/old.*"'], "the log of old addresses")
+        with contextlib.closing(Client("127.0.0.1", cluster.nodes[0].amqp_port)) as client:
+            client.request("PUT", "/queues/flags", {})
+            kit.check(b"durable\x56\x01" in client.payload, "RabbitMQ's JavaScript client needs the two-byte encoding of true")
 
 
 def test_failover():
