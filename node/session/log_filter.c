@@ -121,7 +121,8 @@ bool log_filter_takes(const struct log_filter *f, struct slice headers, bool hid
     if (f->another.type == 'F' && !route_headers_match(f->another.bytes, headers)) return false;
     if (!f->tags.type && f->another.type == 'F') return true;
     bool tagged = table_find(headers, slice_str("x-stream-filter-value"), &tag) && tag.type == 'S';
-    if (f->tags.type && !(tagged ? has_tag(&f->tags, tag.bytes) : f->unfiltered || hidden)) return false;
+    bool unfiltered = f->unfiltered && (!tagged || !tag.bytes.size); /* As in RabbitMQ, an empty tag counts as none. */
+    if (f->tags.type && !unfiltered && !(tagged ? has_tag(&f->tags, tag.bytes) : hidden)) return false;
     return !f->another.type || f->another.type == 'F' || (tagged && has_tag(&f->another, tag.bytes));
 }
 
@@ -144,6 +145,7 @@ static bool may_have_any(const uint64_t bits[2], const struct table_value *wante
 
 bool log_filter_fits(const struct log_filter *f, const uint64_t bits[2], bool some_untagged)
 {
-    if (f->tags.type && !(f->unfiltered && some_untagged) && !may_have_any(bits, &f->tags)) return false;
+    bool unfiltered = f->unfiltered && (some_untagged || may_have(bits, slice_str("")));
+    if (f->tags.type && !unfiltered && !may_have_any(bits, &f->tags)) return false;
     return !f->another.type || f->another.type == 'F' || may_have_any(bits, &f->another);
 }

@@ -236,6 +236,9 @@ def case_streams(c, m):
     equal(bodies(read(**{"amqp:sql-filter": "n > 2 AND properties.subject = 'even'"})), [4])
     refused("amqp:invalid-field", lambda: read(**{"amqp:sql-filter": "n >"}))
     refused("amqp:invalid-field", lambda: read("sometime"))
+    send(c, stream, Message(body=6, annotations={symbol("x-stream-filter-value"): ""}), 7)
+    equal(bodies(read(**{"rabbitmq:stream-filter": "v1"})), [1, 4])
+    equal(bodies(read(**{"rabbitmq:stream-filter": "v1", "rabbitmq:stream-match-unfiltered": True})), [1, 4, 6, 7])
 
 
 class Transaction(TransactionHandler):
