@@ -8,6 +8,7 @@
 #include "replication/sys/tls_config.h"
 
 enum { NO_ANSWER_KEPT_MS = 1000 /* how long a server that fails means no */, SLACK_MS = 1000, WARNING_SIZE = 512 };
+enum { FIRST_SERVER_ERROR = 500 };
 
 struct http_provider {
     const struct config *config;
@@ -20,6 +21,7 @@ struct ask {
     struct outside_request *request;
     const char *path; /* the configuration's */
     uint64_t keep_ms;
+    bool is_login;
 };
 
 static int open_provider(void **self, const struct config *c, struct node_settings *settings, struct err *err)
@@ -83,6 +85,8 @@ static void on_answer(void *arg, const struct fetch_answer *got)
     struct slice said;
     bool success = fetch_is_success(got->status);
     enum auth_word word = auth_outside_read(success, got->body, &said);
+    /* A server that is down or broken has withdrawn no permission. A password that it cannot check is still wrong. */
+    if (!ask->is_login && (!got->status || got->status >= FIRST_SERVER_ERROR)) word = AUTH_FAILED;
     for (size_t i = 0; i < said.size; i++) buf_put_u8(&tags, (uint8_t)tolower(said.data[i])); /* ADMINISTRATOR */
     if (!success)
         snprintf(warning, sizeof warning, "auth http_failed path=%s status=%d error=\"%s\"", ask->path, got->status,
@@ -101,6 +105,7 @@ static void send_question(void *self, struct slice question, struct outside_requ
     struct buf url = {0}, form = {0};
     struct ask *ask = mem_alloc(sizeof *ask);
     *ask = (struct ask){.request = request, .path = path_of(o, question), .keep_ms = o->keep_ms};
+    ask->is_login = question.data[0] == AUTH_PATH_USER;
     struct fetch_request http = request_of(o, question, &url, &form);
     fetch_start(o->fetch, &http, on_answer, ask);
     buf_close(&url);
