@@ -1,0 +1,232 @@
+"""MQTT sessions neither get stuck nor lose messages when operators, clients and nodes misbehave."""
+
+import signal
+import socket
+import time
+
+import kit
+import mqtt_codec as codec
+from http_api import Api
+from kit import check, check_equal
+from mqtt_client import Connection
+from mqtt_codec import Packet
+from mqtt_kit import (PERSISTENT, check_nothing_more, code_of, end_of, logged_in, mqtt_cluster, ping, queue_names, send,
+                      will_for)
+
+ADMINISTRATIVE_ACTION = 0x98
+
+
+def publishes(topic, payloads, qos=0):
+    return b"".join(codec.publish(codec.V5, Packet(codec.PUBLISH, 1, topic=topic, payload=payload, qos=qos)) for payload in payloads)
+
+
+def check_deletions(node, api):
+    client = logged_in(node, "robbed", **PERSISTENT)
+    client.subscribe("robbed")
+    for path in "/queues/%2F/mqtt-subscription-robbedqos1", "/bindings/%2F/e/amq.topic/q/mqtt-subscription-robbedqos1/robbed":
+        api.delete(path)
+        if "bindings" in path:
+            client.write(codec.packet(codec.PINGREQ))
+        check_equal(end_of(client), ADMINISTRATIVE_ACTION, f"after DELETE {path}")
+        client = logged_in(node, "robbed", **PERSISTENT)
+        client.publish("robbed", b"restored")
+        check_equal(client.receive().payload, b"restored", "the subscription")
+
+
+def check_consumer_timeout(node, api):
+    api.put("/policies/%2F/slow", {"pattern": "slow", "definition": {"consumer-timeout": 300}, "apply-to": "queues"})
+    client = logged_in(node, "slow", **PERSISTENT)
+    client.subscribe("slow", 2)
+    logged_in(node).publish("slow", b"", 2)
+    first = client.wait_for(codec.PUBLISH)
+    check_equal(end_of(client), codec.FIRST_ERROR, "the consumer timeout")
+    again = logged_in(node, "slow", **PERSISTENT).wait_for(codec.PUBLISH)
+    check_equal((again.id, again.dup), (first.id, True), "the message")
+
+
+def check_vanished_messages(node, api):
+    """The client holds the ID of a message at QoS 2 that it can no longer get."""
+    publisher, client = logged_in(node), logged_in(node, "holder", **PERSISTENT)
+    client.subscribe("held", 2)
+    for purges in True, False:
+        publisher.publish("held", b"x" * 1000, 2)
+        held = client.wait_for(codec.PUBLISH)
+        client.close()
+        if purges:
+            api.delete("/queues/%2F/mqtt-subscription-holderqos1/contents")
+        client = logged_in(node, "holder", maximum_packet_size=2000 if purges else 100, **PERSISTENT)
+        client.wait_for(codec.PUBREL, held.id)
+        client.acknowledge(codec.PUBCOMP, held.id)
+    for _ in range(20):
+        publisher.publish("held", b"x" * 1000)
+    check_nothing_more(client)
+
+
+def check_packet_ids(node, api):
+    """IDs follow from positions in the queue, and wrap around while one message stays unacknowledged."""
+    publisher, client = logged_in(node), logged_in(node, "wrapped", **PERSISTENT)
+    client.subscribe("wrapped", 1)
+    client.subscribe("skipped", 0 | 4)
+    publisher.publish("wrapped", b"old")
+    old = client.wait_for(codec.PUBLISH)
+    client.subscribe("wrapped", 0)
+    client.write(publishes("skipped", [b""] * 65533))    # No Local drops these.
+    client.publish("wrapped", b"last at QoS 0", 0)
+    client.wait_for(codec.PUBLISH)
+    client.subscribe("wrapped", 1)
+    publisher.publish("wrapped", b"new")
+    check(client.wait_for(codec.PUBLISH).id != old.id, "two messages have the same ID")
+
+
+def check_vanishing_clients(node, api):
+    connect = codec.connect(codec.V5, "fleeting", "guest", "guest", True, 0, None, {})
+    subscribe = codec.packet(codec.SUBSCRIBE, b"\0\1\0" + codec.string("fleeting") + b"\1")
+    clients = [Connection(*node.mqtt) for _ in range(30)]
+    for number, client in enumerate(clients):
+        client.write(connect + subscribe)
+        code_of(lambda: client.poll(number / 2000))
+        if number % 2:
+            client.abort()
+
+    def works():
+        client = logged_in(node, "fleeting")
+        client.subscribe("fleeting")
+        client.publish("fleeting", b"works")
+        return client.receive().payload == b"works" and client
+    kit.wait_for("a last connection that no earlier one takes over", works).close()
+    kit.wait_for("the queue is deleted", lambda: "mqtt-subscription-fleetingqos1" not in queue_names(node))
+
+
+def check_alarm(node, api):
+    def limit_memory(size):
+        api.put("/this-node/limits", {"vm_memory_high_watermark": {"absolute": size}}, expect=204)
+
+    publisher, client = logged_in(node), logged_in(node, receive_maximum=1)
+    client.subscribe("alarm")
+    for number in range(3):
+        publisher.publish("alarm", b"%d" % number)
+    limit_memory(1000000)
+    kit.wait_for("the alarm", lambda: any(one["mem_alarm"] for one in api.get("/nodes")))
+    send(client, 9, "alarm", b"3")
+    check_equal([client.receive().payload for _ in range(3)], [b"0", b"1", b"2"], "messages whose acknowledgements follow a PUBLISH")
+    check_equal(ping(client), [], "during the alarm")
+    limit_memory(1 << 40)
+    client.wait_for(codec.PUBACK, 9)
+    check_equal(client.receive().payload, b"3", "after the alarm")
+
+
+def test_stuck_sessions():
+    """A session goes on after its queue or binding is deleted, a timeout, a purge, a message that is too large, or an alarm"""
+    with mqtt_cluster() as cluster:
+        for case in (check_deletions, check_consumer_timeout, check_vanished_messages, check_packet_ids, check_vanishing_clients,
+                     check_alarm):
+            case(cluster.nodes[0], Api(cluster.nodes[0]))
+
+
+def check_last_publishes(node, api):
+    client, payloads = logged_in(node), kit.numbered(100)
+    client.subscribe("last", 0)
+    connect = codec.connect(codec.V5, "", "guest", "guest", True, 0, None, {})
+    for ending in codec.packet(codec.DISCONNECT), b"":
+        hasty = Connection(*node.mqtt)
+        hasty.write(connect + publishes("last", payloads) + ending)
+        hasty.socket.shutdown(socket.SHUT_WR)
+        check_equal([client.receive().payload for _ in payloads], payloads, f"the messages before {ending} and a half-close")
+
+
+def check_full_queue(node, api):
+    api.put("/policies/%2F/full", {"pattern": "full", "definition": {"max-length": 1, "overflow": "reject-publish"}, "apply-to": "queues"})
+    client, publisher = logged_in(node, "full", **PERSISTENT), logged_in(node)
+    client.subscribe("full", 2)
+    client.close()
+    publisher.publish("full", b"fits")
+    check_equal([code_of(lambda: one.publish("full", b"refused")) for one in (publisher, logged_in(node, version=codec.V311))], [0x97, 0],
+                "PUBACK in MQTT 5, and none in MQTT 3")
+    publisher.publish("full", b"waits", 2)
+    client = logged_in(node, "full", **PERSISTENT)
+    check_equal([client.receive().payload for _ in range(2)], [b"fits", b"waits"], "what was acknowledged")
+
+
+def check_unsent_messages(node, api):
+    """The queue has delivered more than the connection could send, because an unfinished exchange at QoS 2 fills the window."""
+    publisher = logged_in(node)
+    for takes_over in False, True:
+        client = logged_in(node, "behind", receive_maximum=1, session_expiry=3600)
+        client.subscribe("behind", 2)
+        for payload, qos in (b"first", 2), (b"second", 1), (b"third", 0):
+            publisher.publish("behind", payload, qos)
+        first = client.wait_for(codec.PUBLISH)
+        client.acknowledge(codec.PUBREC, first.id)
+        client.wait_for(codec.PUBREL)
+        if not takes_over:
+            client.close()
+        client = logged_in(node, "behind", **PERSISTENT)
+        second, third = client.receive(), client.receive()
+        check_equal((second.payload, third.payload, third.dup), (b"second", b"third", False), "the messages")
+        check(takes_over or not second.dup, "a message that was never sent has DUP")
+
+
+def test_lost_messages():
+    """Publishes right before a close arrive, a refused one is not acknowledged, and unsent ones stay in the session"""
+    with mqtt_cluster() as cluster:
+        for case in check_last_publishes, check_full_queue, check_unsent_messages:
+            case(cluster.nodes[0], Api(cluster.nodes[0]))
+
+
+def meta_leader(cluster):
+    number = next(group["leader"] for group in cluster.nodes[0].get_json("/api/cluster/groups") if group["group"] == 0)
+    return cluster.node(number)
+
+
+@kit.limit(180)
+def test_failing_nodes():
+    """A will survives its node, and never follows the client's next message; without a majority nothing is acknowledged"""
+    with mqtt_cluster(nodes=3, settings={"cluster.groups": 3, "publish_timeout_ms": 5000}) as cluster:
+        kit.wait_for_saved_members(cluster)
+        kit.wait_for_preferred_leaders(cluster)
+        frozen = meta_leader(cluster)
+        first, second = kit.others(cluster, frozen)
+        watcher, names = logged_in(second), [f"d{number}" for number in range(8)]
+        watcher.subscribe("status/+")
+        older = [logged_in(frozen, name, will=will_for(f"status/{name}", b"offline")) for name in names]
+        frozen.process.send(signal.SIGSTOP)
+        newer = [Connection(*first.mqtt) for _ in names]
+        for name, client in zip(names, newer):
+            client.write(codec.connect(codec.V5, name, "guest", "guest", True, 0, will_for(f"status/{name}", b"dead"), {}))
+            send(client, 1, f"status/{name}", b"online")
+        messages = [watcher.receive() for _ in names * 2]
+        for name in names:
+            check_equal([one.payload for one in messages if one.topic == f"status/{name}"], [b"offline", b"online"], name)
+        frozen.process.send(signal.SIGCONT)
+        check(all(end_of(client) in (0x8e, ADMINISTRATIVE_ACTION) for client in older), "the older connections end")
+
+        kit.kill(first)
+        check_equal(sorted((one.topic, one.payload) for one in (watcher.receive() for _ in names)),
+                    [(f"status/{name}", b"dead") for name in names], "the wills of a dead node's clients")
+        kit.kill(frozen)
+        kit.wait_for("the node misses its peers", lambda: sum(one["running"] for one in second.get_json("/api/nodes")) == 1)
+        kit.wait_for("the meta group has no leader", lambda: not second.get_json("/api/cluster/groups")[0]["leader"])
+        check_equal(code_of(lambda: watcher.publish("unknown", b"")), codec.FIRST_ERROR, "a publish that seems to have no subscribers")
+
+
+@kit.limit(120)
+def test_downtime():
+    """The expiry of a session counts neither the time for which its client was connected to a node that died, nor an outage"""
+    with mqtt_cluster() as cluster:
+        node, expiry = cluster.nodes[0], round(3 * kit.busyness())
+        login = {"clean": False, "session_expiry": expiry}
+        connected = logged_in(node, "connected", **login)
+        connected.subscribe("kept")
+        check_equal(connected.poll(expiry), None, "a packet for an idle client")
+        offline = logged_in(node, "offline", **login)
+        offline.subscribe("kept")
+        offline.close()
+        logged_in(node).publish("kept", b"kept")
+        kit.kill(node)
+        expired_at = time.monotonic() + expiry + 1
+        kit.wait_for("the outage outlasts the expiry", lambda: time.monotonic() > expired_at, expiry + 10)
+        kit.start(cluster, node)
+        for name in "offline", "connected":
+            client = logged_in(node, name, **login)
+            check(client.connack.session_present, f"the session {name} has expired")
+            check_equal(client.receive().payload, b"kept", name)
