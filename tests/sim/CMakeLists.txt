@@ -10,8 +10,9 @@ target_link_libraries(sim_cluster sim_disk node_stream node_engine replication_l
 add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swarm/publisher.c swarm/consumer.c
     swarm/operator.c swarm/mover.c swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c
     swarm/inspector.c swarm/model_trace.c swarm/model_dispatch.c swarm/stomp_gateway.c swarm/amqp10_gateway.c
-    swarm/amqp10_message.c)
-target_link_libraries(sim_swarm sim_cluster node_stomp node_amqp10_session)
+    swarm/amqp10_message.c mqtt/device.c mqtt/fleet.c mqtt/leftovers.c mqtt/model_deliveries.c
+    mqtt/model_retained.c mqtt/model_sessions.c mqtt/packets.c mqtt/socket.c mqtt/traffic.c mqtt/transcript.c)
+target_link_libraries(sim_swarm sim_cluster node_stomp node_amqp10_session node_mqtt_session)
 
 add_executable(warren-sim main.c swarm/run.c)
 target_link_libraries(warren-sim sim_swarm sim_cluster)
@@ -34,9 +35,11 @@ add_test(NAME sim/witness COMMAND warren-sim --swarm --witness --seeds 201-280)
 add_test(NAME sim/stomp COMMAND warren-sim --swarm --stomp --seeds 301-325)
 add_test(NAME sim/amqp10 COMMAND warren-sim --swarm --amqp10 --seeds 401-430)
 add_test(NAME sim/pair-amqp10 COMMAND warren-pair-sim --amqp10 --seeds 1-4)
+add_test(NAME sim/mqtt COMMAND warren-sim --swarm --mqtt --seeds 1-30)
+add_test(NAME sim/pair-mqtt COMMAND warren-pair-sim --mqtt --seeds 1-4)
 add_test(NAME sim/wipes COMMAND warren-sim --swarm --seeds 1-8 --wipes 20)
 add_test(NAME sim/wipes-1000 COMMAND warren-sim --swarm --seeds 6-6 --wipes 1000)
-set_tests_properties(sim/witness sim/stomp sim/amqp10 sim/pair-amqp10 sim/wipes sim/wipes-1000 PROPERTIES LABELS sim TIMEOUT 900)
+set_tests_properties(sim/witness sim/stomp sim/amqp10 sim/pair-amqp10 sim/mqtt sim/pair-mqtt sim/wipes sim/wipes-1000 PROPERTIES LABELS sim TIMEOUT 900)
 add_test(NAME sim/links-short COMMAND warren-link-sim --seeds 1-40)
 add_test(NAME sim/links COMMAND warren-link-sim --seeds 41-100)
 add_test(NAME sim/pair COMMAND warren-pair-sim --seeds 1-25)

@@ -17,11 +17,12 @@ static const char help[] = "usage: warren-sim [OPTIONS]\n\n"
                            "  --settle MS      time allowed for recovery (default 40000)\n"
                            "  --swarm          each seed draws its own features, faults, cluster and bounds; combines\n"
                            "                   only with --seeds, --forever, --run, --wipes, --witness, --stomp, --amqp10,\n"
-                           "                   --keep-going and -v\n"
+                           "                   --mqtt, --keep-going and -v\n"
                            "  --keep-going     with --swarm: reports a finding in one line and continues\n"
                            "  --witness        with --swarm: every seed has zones, and most have a witness\n"
                            "  --stomp          with --swarm: the publishers and some consumers speak STOMP\n"
                            "  --amqp10         with --swarm: the publishers and most consumers speak AMQP 1.0\n"
+                           "  --mqtt           with --swarm: there are MQTT clients too, with their own model\n"
                            "  --wipes N        with --swarm: a light load that lasts until N wiped nodes have rejoined\n"
                            "  --calm           no faults\n"
                            "  --membership     five nodes; replicas come and go, too\n"
@@ -151,6 +152,7 @@ int main(int argc, char **argv)
         {"slow-disks", no_argument, NULL, 'D'},  {"bad-syncs", no_argument, NULL, 'B'},
         {"witness", no_argument, NULL, 'Z'},     {"stomp", no_argument, NULL, 'O'},
         {"wipes", required_argument, NULL, 'I'}, {"amqp10", no_argument, NULL, 'A'},
+        {"mqtt", no_argument, NULL, 'Q'},
         {"swarm", no_argument, NULL, 'W'},       {"keep-going", no_argument, NULL, 'K'}, {0}};
     struct course c = {.options = {.run_ms = 12000, .settle_ms = 40000, .shards = 1}, .first = 1, .last = 20};
     unsigned long long first, last;
@@ -180,6 +182,9 @@ int main(int argc, char **argv)
             break;
         case 'A':
             c.options.amqp10 = true;
+            break;
+        case 'Q':
+            c.options.mqtt = true;
             break;
         case 'Z':
             c.options.witness = true;

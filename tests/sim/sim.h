@@ -90,6 +90,7 @@ struct sim_options {
     unsigned wipes;         /* with `swarm`: the load lasts until so many wiped nodes have rejoined */
     bool stomp;             /* with `swarm`: the publishers and some consumers speak STOMP */
     bool amqp10;            /* with `swarm`: the publishers and most consumers speak AMQP 1.0 */
+    bool mqtt;              /* with `swarm`: there are MQTT clients too (mqtt/) */
     bool witness;           /* with `swarm`: every seed has zones, and most have a witness */
     struct sim_bugs bugs;
 };

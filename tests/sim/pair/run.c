@@ -5,6 +5,7 @@
 #include <stdarg.h>
 
 #include "router/members.h"
+#include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/swarm/hooks.h"
 
 enum {
@@ -63,6 +64,7 @@ void swarm_print_plan(const struct sim_options *options)
 {
     struct scenario scenario;
     scenario_draw(&scenario, options->seed);
+    if (options->mqtt) plan_for_mqtt(&scenario.plans[0]);
     scenario_print(&scenario, stdout);
 }
 
@@ -89,6 +91,7 @@ static struct run *create(const struct sim_options *options)
     r->random.state = random_u64(&(struct random){~options->seed});
     r->now_ms = 1000;
     scenario_draw(&r->scenario, options->seed);
+    if (options->mqtt) plan_for_mqtt(&r->scenario.plans[0]);
     for (unsigned site = 0; site < PAIRED_SITES; site++) site_open(r, site);
     create_clients(r);
     r->wan = wan_create(r);
@@ -225,12 +228,13 @@ static void judge(struct run *r, struct tally *tally, struct finding *finding)
 {
     struct history *h = &r->clients.history;
     if (!model_check_losses(h, tally, finding) || !model_check_origins(h, finding) || !model_check_order(h, finding) ||
-        !model_check_flags(h, finding))
+        !model_check_flags(h, finding) || !fleet_judge(r->clients.fleet, finding))
         run_fail(r, "%s", finding->text);
 }
 
 static void print_finding(struct run *r, const struct finding *finding)
 {
+    fleet_print(r->clients.fleet, stdout);
     FOR_OPEN_SITES(s, r) site_print(s, stdout);
     if (finding->other) history_print_message(finding->other, stdout);
     history_print(&r->clients.history, finding->message, stdout);
@@ -258,6 +262,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
             "%u switchovers, %u failovers, %u base copies, %u backups, %u restores, %u messages confirmed, %u excused",
             r->switchovers, r->failovers, r->base_copies, r->backup_count, r->restores, tally.confirmed, tally.excused);
     else snprintf(text, text_size, "%s", r->finding);
+    if (passed) fleet_summarize(r->clients.fleet, text, text_size);
     if (!passed) print_finding(r, &finding);
     destroy(r);
     return passed;

@@ -1,6 +1,7 @@
 /* Runs the cluster of each site with its own faults, and moves the clients from one to another. */
 #include <inttypes.h>
 
+#include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/pair/run.h"
 
 enum { OUTAGE_MAX_MS = 20000 }; /* under load; the other site runs meanwhile, so an hour would take too long */
@@ -187,6 +188,7 @@ void sites_move_clients(struct run *r, struct sim_site *to, const struct cut_tim
         run_trace(r, "the clients move to site %c, which has the cut taken between %" PRIu64 " and %" PRIu64,
                   site_letter(to->id), fork->from_ms, fork->until_ms);
         model_note_fork(&clients->history, *fork);
+        fleet_note_fork(clients->fleet, *fork);
         backups_note_fork(r->backups, *fork);
         leave_stray_publisher(from);
     } else {

@@ -1,5 +1,6 @@
 /* All clients of a run together. They use the cluster in `s->w`, which the pair simulator (../pair) changes. */
 #include "node/protocol/session.h"
+#include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/swarm/connection.h"
 
 void clients_create(struct swarm *s)
@@ -13,6 +14,7 @@ void clients_create(struct swarm *s)
     for (unsigned p = 0; p < plan->publishers; p++) s->publishers[p] = publisher_create(s, p);
     for (unsigned q = 0; q < plan->queue_count; q++)
         for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) s->consumers[q][c] = consumer_create(s, q, c);
+    if (s->w->options.mqtt) s->fleet = fleet_create(s);
 }
 
 void clients_stop(struct swarm *s)
@@ -23,6 +25,8 @@ void clients_stop(struct swarm *s)
         for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) consumer_destroy(s->consumers[q][c]);
     for (unsigned v = 0; v < plan->vhosts; v++) mover_destroy(s->movers[v]);
     inspector_destroy(s->inspector);
+    fleet_destroy(s->fleet);
+    s->fleet = NULL;
     while (!list_empty(&s->connections)) connection_drop(LIST_ITEM(s->connections.next, struct connection, link));
 }
 
@@ -43,6 +47,7 @@ void clients_tick(struct swarm *s)
     for (unsigned q = 0; q < plan->queue_count; q++)
         for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) consumer_tick(s->consumers[q][c]);
     for (unsigned i = 0; i < s->w->log_client_count; i++) log_client_tick(s->w->log_clients[i]);
+    fleet_tick(s->fleet);
 }
 
 void clients_turn_end(struct swarm *s, const struct sim_shard *shard)
@@ -51,6 +56,7 @@ void clients_turn_end(struct swarm *s, const struct sim_shard *shard)
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->node == shard->node->id && c->shard == shard->id) session_turn_end(c->session, swarm_now_ms(s));
     }
+    fleet_turn_end(s->fleet, shard);
 }
 
 void clients_node_gone(struct swarm *s, uint8_t node)
@@ -61,6 +67,7 @@ void clients_node_gone(struct swarm *s, uint8_t node)
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->node == node) connection_node_gone(c);
     }
+    fleet_node_gone(s->fleet, node);
 }
 
 const char *clients_unfinished(const struct swarm *s)
@@ -77,5 +84,6 @@ const char *clients_unfinished(const struct swarm *s)
             if (!consumer_is_done(s->consumers[q][c])) return "a consumer cannot subscribe or finish";
     for (unsigned i = 0; i < s->w->log_client_count; i++)
         if (!log_client_content(s->w->log_clients[i])) return "a client of the stream protocol does not finish";
-    return health_backlog(s) ? "messages are never delivered or forwarded" : NULL;
+    if (health_backlog(s)) return "messages are never delivered or forwarded";
+    return fleet_unfinished(s->fleet);
 }

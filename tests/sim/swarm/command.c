@@ -56,6 +56,7 @@ int swarm_command(const char *program, const struct sim_options *options, uint64
                one.run_ms);
         if (one.stomp) printf(" --stomp");
         if (one.amqp10) printf(" --amqp10");
+        if (one.mqtt) printf(" --mqtt");
         if (one.witness) printf(" --witness");
         if (one.wipes) printf(" --wipes %u", one.wipes);
         printf("\n");
@@ -85,7 +86,7 @@ int swarm_main(const char *program, const char *help, uint64_t run_ms, int argc,
         {"seeds", required_argument, NULL, 's'}, {"forever", no_argument, NULL, 'f'},
         {"run", required_argument, NULL, 'r'},   {"keep-going", no_argument, NULL, 'k'},
         {"help", no_argument, NULL, 'h'},        {"amqp10", no_argument, NULL, 'a'},
-        {0}};
+        {"mqtt", no_argument, NULL, 'm'},        {0}};
     struct sim_options options = {.swarm = true, .run_ms = run_ms};
     uint64_t first = 1, last = 20;
     bool forever = false, keep_going = false;
@@ -97,6 +98,7 @@ int swarm_main(const char *program, const char *help, uint64_t run_ms, int argc,
         if (option == '?') return usage(program, "unknown option");
         if (option == 'h') return fputs(help, stdout) < 0;
         options.amqp10 |= option == 'a';
+        options.mqtt |= option == 'm';
         forever |= option == 'f';
         keep_going |= option == 'k';
         options.verbose += option == 'v';

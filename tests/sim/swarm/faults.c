@@ -413,6 +413,13 @@ void faults_inject(struct faults *f, enum fault fault)
     }
 }
 
+void faults_break_connection(struct faults *f, uint8_t node, uint8_t other)
+{
+    if (pair_is_damaged(f)) return;
+    record(f, FAULT_BROKEN_CONNECTION);
+    net_break(f->w, node, other);
+}
+
 static void inject_any(struct faults *f)
 {
     unsigned count = 0;

@@ -360,6 +360,13 @@ void plan_for_many_wipes(struct plan *plan)
     plan->operation_gap_ms = plan->move_gap_ms = 30000;
 }
 
+void plan_for_mqtt(struct plan *plan)
+{
+    plan->uses[USE_STREAM_PROTOCOL] = false;
+    plan->burst = 0;
+    plan->publish_gap_ms *= 4;
+}
+
 /* --- printing --- */
 
 static void print_number(FILE *out, const char *name, int64_t value)

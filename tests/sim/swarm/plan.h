@@ -160,6 +160,8 @@ struct plan {
 
 /* Changes the plan for a long run with one wipe after another. */
 void plan_for_many_wipes(struct plan *plan);
+/* Lightens the load of the other clients, so that a run spends its time on those of MQTT. */
+void plan_for_mqtt(struct plan *plan);
 void plan_draw(struct plan *plan, uint64_t seed);
 /* With a chance of `percent`, spreads the cluster over zones, and usually makes one node the witness. */
 void plan_draw_zones(struct plan *plan, unsigned percent);

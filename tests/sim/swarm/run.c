@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "router/members.h"
+#include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/model.h"
 #include "tests/sim/swarm/swarm.h"
@@ -129,7 +130,7 @@ static void judge(struct swarm *s, struct tally *tally, struct finding *finding)
     for (unsigned i = 0; i < SIM_LOGS && s->w->log_client_count; i++) log_book_judge(s->w->log_books[i]);
     if (!model_check_losses(&s->history, tally, finding) || !model_check_origins(&s->history, finding) ||
         !model_check_order(&s->history, finding) || !model_check_dispatch(&s->history, finding) ||
-        !model_check_traces(s, tick, finding))
+        !fleet_judge(s->fleet, finding) || !model_check_traces(s, tick, finding))
         world_fail(s->w, "%s", finding->text);
 }
 
@@ -137,6 +138,7 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
 {
     plan_draw(plan, options->seed);
     if (options->wipes) plan_for_many_wipes(plan);
+    if (options->mqtt) plan_for_mqtt(plan);
     plan_draw_zones(plan, options->witness ? 100 : options->wipes ? 0 : ZONES_PERCENT);
 }
 
@@ -182,6 +184,8 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     if (passed && s->plan.witness)
         snprintf(text + strlen(text), text_size - strlen(text), "; %u entries with all copies, %u in degraded mode",
                  s->full_confirms, s->degraded_confirms);
+    if (passed) fleet_summarize(s->fleet, text, text_size);
+    if (!passed) fleet_print(s->fleet, stdout);
     if (!passed) health_print(s, stdout);
     if (finding.other) history_print_message(finding.other, stdout);
     if (!passed) history_print(&s->history, finding.message, stdout);

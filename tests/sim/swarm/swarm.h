@@ -33,6 +33,7 @@ struct swarm {
     struct vhost_operator *operators[PLAN_VHOSTS_MAX];
     struct mover_client *movers[PLAN_VHOSTS_MAX];
     struct inspector *inspector;
+    struct fleet *fleet; /* the MQTT clients; NULL without --mqtt */
     struct faults *faults;
     struct wipes *wipes;
     uint64_t last_index[SIM_GROUPS], term[SIM_GROUPS]; /* of each leader at the last health check */
@@ -157,6 +158,7 @@ struct faults *faults_create(struct swarm *s);
 void faults_destroy(struct faults *f);
 void faults_tick(struct faults *f);
 void faults_inject(struct faults *f, enum fault fault);
+void faults_break_connection(struct faults *f, uint8_t node, uint8_t other); /* FAULT_BROKEN_CONNECTION, aimed */
 /* A wrong clock after an outage can lengthen a delay by the clock's error or by the downtime
  * (docs/internals/decisions/0024-two-clocks.md). Lets that much time pass in an outage with correct clocks. Returns
  * false if the time has passed already. */

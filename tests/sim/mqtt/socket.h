@@ -1,0 +1,33 @@
+/* The connection of an MQTT client to a real session on a random node. Each direction stalls now and then, and loses
+ * what is on its way when the connection breaks. */
+#ifndef WARREN_TESTS_SIM_MQTT_SOCKET_H
+#define WARREN_TESTS_SIM_MQTT_SOCKET_H
+
+#include "node/mqtt_session/session.h"
+#include "tests/sim/mqtt/packets.h"
+#include "tests/sim/swarm/swarm.h"
+
+struct sim_socket {
+    struct swarm *s;
+    struct transcript_connection *record; /* The owner sets it before the first tick. */
+    uint8_t node;
+    uint16_t shard;
+    struct broker_connection *broker;
+    struct session *session;
+    struct buf input; /* that the session has not taken yet */
+    uint64_t writes_from_ms, reads_from_ms;
+    bool blocked;
+};
+
+/* Returns NULL if the node that it has drawn accepts no clients. `settings` must outlive the socket. */
+struct sim_socket *sim_socket_open(struct swarm *s, const struct mqtt_settings *settings);
+
+/* Breaks the connection, and records its end. */
+void sim_socket_close(struct sim_socket *socket);
+
+/* Passes the input to the session, and each packet of its output to `receive`, which must not close the socket. Returns
+ * false once the broker has closed the connection. */
+bool sim_socket_tick(struct sim_socket *socket, void (*receive)(void *owner, const struct packet_seen *packet),
+                     void *owner);
+
+#endif
