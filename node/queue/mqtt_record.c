@@ -201,9 +201,8 @@ void mqtt_record_leave(struct queue_machine *m, struct mqtt_record *s, uint64_t 
     struct mqtt_vhost *v = s->timer.vhost;
     LIST_FOR_SAFE(&s->port->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, port_link);
-        if (c->queue->id != s->queue) continue;
-        stir(m, c->queue);
-        consumer_remove(m, c, effects);
+        stir(m, c->queue); /* A shared subscription's consumer gains the prefetch that the session's had used. */
+        if (c->queue->id == s->queue) consumer_remove(m, c, effects);
     }
     go_offline(m, s, last_sent, effects);
     mqtt_vhost_release(m, v);
