@@ -21,7 +21,7 @@ struct totals {
     struct store_figures stores;
     uint64_t waits[SHARD_WAITS];           /* of clients, by cause */
     struct group_figures groups;           /* of all replicas */
-    struct queue_machine_figures machines; /* of all replicas; timers and postponed of those led */
+    struct queue_machine_figures machines; /* of all replicas; timers, postponed and mqtt_* of those led */
     uint64_t groups_led;
     bool disk_alarm, memory_alarm; /* of this node */
 };
