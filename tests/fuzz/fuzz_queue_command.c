@@ -39,25 +39,6 @@ static struct blob *chunk_of(struct slice commands, uint8_t kind, uint64_t recei
     return blob;
 }
 
-/* What is restored from the disk must be what the machine was. */
-static void check_restore(struct queue_bench *b)
-{
-    struct queue_bench again;
-    struct store_manifest m;
-    struct err err;
-    uint64_t digest = b->machine.ops->digest(b->machine.self);
-    queue_bench_checkpoint(b);
-    queue_bench_open(&again, disk_after_crash(b->disk, 1));
-    store_manifest(again.store, &m);
-    if (again.machine.ops->restore(again.machine.self, m.machine, &err)) {
-        fprintf(stderr, "restore: %s\n", err.text);
-        UNREACHABLE();
-    }
-    CHECK(again.machine.ops->digest(again.machine.self) == digest);
-    queue_bench_check(&again);
-    queue_bench_close(&again);
-}
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct queue_bench b;
@@ -73,7 +54,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                              : chunk_of(bytes, kind, more & 1 ? UINT64_MAX : 0, sent);
         queue_bench_apply(&b, chunk, !(kind & KIND_FOLLOWER));
     }
-    check_restore(&b);
+    queue_bench_check_restore(&b);
     queue_bench_close(&b);
     return 0;
 }

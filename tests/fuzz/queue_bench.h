@@ -92,4 +92,23 @@ static inline void queue_bench_checkpoint(struct queue_bench *b)
     queue_bench_check(b);
 }
 
+/* What is restored from the disk must be what the machine was. */
+static inline void queue_bench_check_restore(struct queue_bench *b)
+{
+    struct queue_bench again;
+    struct store_manifest m;
+    struct err err;
+    uint64_t digest = b->machine.ops->digest(b->machine.self);
+    queue_bench_checkpoint(b);
+    queue_bench_open(&again, disk_after_crash(b->disk, 1));
+    store_manifest(again.store, &m);
+    if (again.machine.ops->restore(again.machine.self, m.machine, &err)) {
+        fprintf(stderr, "restore: %s\n", err.text);
+        UNREACHABLE();
+    }
+    CHECK(again.machine.ops->digest(again.machine.self) == digest);
+    queue_bench_check(&again);
+    queue_bench_close(&again);
+}
+
 #endif
