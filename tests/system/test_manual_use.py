@@ -35,6 +35,11 @@ def test_stomp() -> None:
     check_output(run_pages({"docs/use/stomp.md": {}}), ["order 1 from ann"])
 
 
+def test_mqtt() -> None:
+    """The example in docs/use/mqtt.md prints what the page says"""
+    check_output(run_pages({"docs/use/mqtt.md": {}}), ["sensors/hall/temperature 21.5"])
+
+
 def test_amqp10() -> None:
     """The example in docs/use/amqp10.md prints what the page says"""
     check_output(run_pages({"docs/use/amqp10.md": {}}), ["order 1 from ann"])
