@@ -57,17 +57,6 @@ static inline void fixture_stream_end(void *self, struct backend_channel *c, uin
     fake_question(self, c, &(struct backend_reply){0});
 }
 
-static inline void fixture_set_level(struct harness *h, uint16_t level)
-{
-    struct slice none = {0};
-    struct topology_result result;
-    struct topology_command tell = member_tell_command(1, slice_str("warren@test"), none, none, none);
-    struct topology_command raise = members_level_command(level);
-    tell.group = level;
-    harness_apply(h, &tell, &result);
-    harness_apply(h, &raise, &result);
-}
-
 /* The cluster has the feature level `level`, and the queue "q". */
 static inline void fixture_init(struct fixture *f, const struct websocket_settings *websocket, uint16_t level)
 {
@@ -82,7 +71,7 @@ static inline void fixture_init(struct fixture *f, const struct websocket_settin
                                        .websocket = websocket}};
     harness_init(h, true);
     session_destroy(h->session);
-    fixture_set_level(h, level);
+    harness_set_level(h, level);
     harness_queue(h, "q");
     h->backend.settle = fixture_settle;
     h->backend.credit = fixture_credit;

@@ -13,6 +13,7 @@
 #include "node/message/table.h"
 #include "node/queue/effect.h"
 #include "node/session/session.h"
+#include "router/members.h"
 
 struct harness {
     struct backend backend;
@@ -261,6 +262,17 @@ static inline void harness_apply(struct harness *h, const struct topology_comman
                                  struct topology_result *result)
 {
     topology_apply(h->topology, ++h->topology_index, command, result);
+}
+
+static inline void harness_set_level(struct harness *h, uint16_t level)
+{
+    struct slice none = {0};
+    struct topology_result result;
+    struct topology_command tell = member_tell_command(1, slice_str("warren@test"), none, none, none);
+    struct topology_command raise = members_level_command(level);
+    tell.group = level;
+    harness_apply(h, &tell, &result);
+    harness_apply(h, &raise, &result);
 }
 
 static inline void fake_change(void *self, struct backend_channel *c, const struct topology_command *command,
