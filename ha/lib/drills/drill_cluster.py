@@ -54,6 +54,8 @@ def own_cluster(options, say):
                                  netns=namespaces and namespaces.names)
         if options.stomp:
             cluster.serve_stomp(free_base_port())
+        if options.mqtt:
+            cluster.serve_mqtt(free_base_port())
         for node in cluster.nodes:
             node.start()
         cluster.wait_serving(START_TIMEOUT)

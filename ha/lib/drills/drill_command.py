@@ -166,6 +166,7 @@ def make_parser():
     parser.add_argument("--size", type=int, default=128, help="message body size in bytes (default %(default)s)")
     parser.add_argument("--stomp", action="store_true", help="let half of the publishers and consumers use STOMP")
     parser.add_argument("--amqp10", action="store_true", help="let half of the publishers and consumers use AMQP 1.0")
+    parser.add_argument("--mqtt", action="store_true", help="add MQTT publishers and subscribers with QoS 1 and QoS 2")
     parser.add_argument("--dir", help="directory of a cluster that ha/cluster started (default: start a temporary cluster)")
     parser.add_argument("--nodes", type=int, help="number of servers in a temporary cluster (default 3, or 2 with a witness)")
     parser.add_argument("--witness", action="store_true", help="add a witness to a temporary cluster of two or four servers")
@@ -186,11 +187,13 @@ def make_parser():
                            help="AMQP address for clients; can be repeated (default: the nodes' own listeners)")
     elsewhere.add_argument("--stomp-address", action="append", type=drill_stomp.parse_address, metavar="HOST:PORT",
                            help="STOMP address for clients, which implies --stomp; can be repeated")
+    elsewhere.add_argument("--mqtt-address", action="append", type=drill_stomp.parse_address, metavar="HOST:PORT",
+                           help="MQTT address for clients, which implies --mqtt; can be repeated")
     elsewhere.add_argument("--username", help="default: the user in --url, WARREN_USERNAME, or guest")
     elsewhere.add_argument("--password",
                            help="password; prefer WARREN_PASSWORD, because arguments are visible in the process list")
     elsewhere.add_argument("--vhost", default="/", help="virtual host for the drill's queues (default %(default)s)")
-    elsewhere.add_argument("--tls", action="store_true", help="use TLS for AMQP and STOMP connections")
+    elsewhere.add_argument("--tls", action="store_true", help="use TLS for AMQP, STOMP and MQTT connections")
     elsewhere.add_argument("--ca-file", help="CA certificates for verifying the nodes (default: the system's trust store)")
     elsewhere.add_argument("--insecure", action="store_true", help="do not verify the nodes' certificates")
     breaks = parser.add_argument_group("faults caused by a command or by HAProxy")
@@ -270,10 +273,14 @@ def check(parser, options):
         parser.error(f"{inside[0] if inside else '--sites 2'} requires a local cluster and cannot be used with --url or "
                      "--address; for a deployed cluster, use --fault-command or --haproxy")
     options.stomp = options.stomp or bool(options.stomp_address)
-    if (options.stomp or options.amqp10) and (kind_of(options) is not drill_rounds or has_fault(options, drill_proxies.FAULTS)):
-        parser.error("--stomp and --amqp10 cannot be combined with --fault random, two sites, a standby or the faults of proxies")
+    options.mqtt = options.mqtt or bool(options.mqtt_address)
+    has_other_protocols = options.stomp or options.amqp10 or options.mqtt
+    if has_other_protocols and (kind_of(options) is not drill_rounds or has_fault(options, drill_proxies.FAULTS)):
+        parser.error("--stomp, --amqp10 and --mqtt cannot be combined with --fault random, two sites, a standby or the faults of proxies")
     if options.stomp and options.elsewhere != bool(options.stomp_address):
         parser.error("use --stomp-address for a deployed cluster (--url or --address), and --stomp for a local one")
+    if options.mqtt and options.elsewhere != bool(options.mqtt_address):
+        parser.error("use --mqtt-address for a deployed cluster (--url or --address), and --mqtt for a local one")
     choose_layout(options)
     if has_fault(options, drill_proxies.FAULTS):
         if options.direct or options.keep:

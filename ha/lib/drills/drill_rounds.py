@@ -14,6 +14,7 @@ from cluster_node import Problem
 from drill_cluster import has_fault
 from drill_faults import FAULTS, Faults
 from drill_ledger import Ledger
+from drill_mqtt import MqttTraffic
 from drill_outside import CannotBreak, OutsideFaults
 from drill_plan import OUTSIDE
 from drill_timeline import merge, percentile
@@ -45,11 +46,14 @@ def run_traffic(cluster, namespaces, proxies, options, say):
         addresses = [(node.host, node.amqp_port) for node in cluster.servers]
     ledger = Ledger()
     queues = [f"drill.{os.getpid()}.{at + 1}" for at in range(options.queues)]
-    traffic = Traffic(ledger, addresses, queues, options.rate, options.size, getattr(cluster, "options", None))
+    kind = MqttTraffic if options.mqtt else Traffic
+    traffic = kind(ledger, addresses, queues, options.rate, options.size, getattr(cluster, "options", None))
     if options.stomp:
         drill_stomp.use_stomp(traffic, options.stomp_address or cluster.stomp_addresses(options.direct))
     if options.amqp10:
         drill_amqp10.use_amqp10(traffic, beside_stomp=options.stomp)
+    if options.mqtt:
+        traffic.use_mqtt(options.mqtt_address or cluster.mqtt_addresses(options.direct))
     outside = OutsideFaults(cluster, traffic, options.haproxy, say)
     outside.validate(options.steps)
     injectors = {**dict.fromkeys(FAULTS, Faults(cluster, namespaces, say)), **dict.fromkeys(OUTSIDE, outside),
@@ -69,7 +73,7 @@ def run_traffic(cluster, namespaces, proxies, options, say):
     traffic.finish_consuming(END_TIMEOUT)
     try:
         traffic.drain()
-        traffic.administer("queue.delete")
+        traffic.remove()
     except amqp.LOSSES as error:
         troubles.append(f"the queues could not be read to the end: {error}")
     if unable:
@@ -102,7 +106,7 @@ class Rounds:
         self.traffic.take_pauses()
         began, record = time.monotonic(), {}
         try:
-            self.injectors[step.fault].inject(step, self.traffic.queues[0], record)
+            self.injectors[step.fault].inject(step, self.traffic.target, record)
             if not self.traffic.wait_steady(STEADY_TIMEOUT):
                 raise Problem(f"{what}: confirms did not resume after the fault: " + self.traffic.problems())
         finally:

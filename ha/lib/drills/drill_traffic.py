@@ -290,6 +290,7 @@ class Traffic(Crowd):
 
     def __init__(self, ledger, addresses, queues, rate, size, login=None):
         self.ledger, self.addresses, self.queues, self.login = ledger, addresses, queues, login
+        self.target = queues[0]     # Faults aim at this queue's leader.
         self.publishers = [Publisher(at, queue, rate / len(queues), size, addresses, ledger, login)
                            for at, queue in enumerate(queues)]
         self.consumers = [Consumer(at, queue, addresses, ledger, login) for at, queue in enumerate(queues)]
@@ -309,6 +310,10 @@ class Traffic(Crowd):
     def start(self):
         self.administer("queue.declare", durable=True)
         super().start()
+
+    def remove(self):
+        """Deletes what start() has created."""
+        self.administer("queue.delete")
 
     def take_pauses(self):
         pauses = [publisher.take_pauses() for publisher in self.publishers]
