@@ -13,3 +13,8 @@ set_target_properties(warren-crowd PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_B
 add_executable(warren-floor floor/floor.c)
 target_link_libraries(warren-floor base)
 set_target_properties(warren-floor PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+
+# build/warren-mqtt-load: the MQTT clients of tests/bench/protocols.
+add_executable(warren-mqtt-load mqtt/main.c mqtt/client.c)
+target_link_libraries(warren-mqtt-load base)
+set_target_properties(warren-mqtt-load PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})

@@ -87,7 +87,8 @@ def targets_of(build):
         return FUZZERS
     if build == "asan":
         return ["warrend", "unit", *([] if clang_can_fuzz() else FUZZERS)]
-    return ["warrend", "warren-bench", "warren-crowd", "warren-floor", "warren-sim", "warren-link-sim", "warren-pair-sim"]
+    return ["warrend", "warren-bench", "warren-crowd", "warren-floor", "warren-mqtt-load", "warren-sim", "warren-link-sim",
+            "warren-pair-sim"]
 
 
 class Run:
