@@ -17,7 +17,8 @@ WILDCARDS = ("0.0.0.0", "::", "")
 AMQP_KINDS = {"amqp": 5672, "amqp/ssl": 5671}   # listeners' protocols, and where clients expect them
 HTTP_KINDS = ("http", "https")
 OTHER_KINDS = {"stomp": ("stomp", "stomp/ssl"), "web-stomp": ("http/web-stomp", "https/web-stomp"),     # by their option
-               "web-amqp": ("http/web-amqp", "https/web-amqp")}
+               "web-amqp": ("http/web-amqp", "https/web-amqp"), "mqtt": ("mqtt", "mqtt/ssl"),
+               "web-mqtt": ("http/web-mqtt", "https/web-mqtt")}
 
 
 # --- HAProxy ---
@@ -29,10 +30,10 @@ def check_mode(call):
 
 @command("haproxy-config", "[--mode <balance | warren>] [--listen <host:port>] [--listen-http <host:port>] [--other-site <hosts>] "
                            "[--listen-stomp <host:port>] [--listen-web-stomp <host:port>] [--listen-web-amqp <host:port>] "
-                           "[--zone <zone>] [--keepalived]",
+                           "[--listen-mqtt <host:port>] [--listen-web-mqtt <host:port>] [--zone <zone>] [--keepalived]",
          "Prints an HAProxy configuration for the nodes of the cluster", "Cluster", OWN,
          switches={"mode": str, "listen": str, "listen-http": str, "other-site": str, "zone": str, "keepalived": bool,
-                   "listen-stomp": str, "listen-web-stomp": str, "listen-web-amqp": str}, check=check_mode,
+                   **{f"listen-{name}": str for name in OTHER_KINDS}}, check=check_mode,
          details=[("--mode balance", "send each new connection to the node with the fewest connections (default)"),
                   ("--mode warren", "send all connections to one node (the preferred leader, if any), and keep the other nodes on standby"),
                   ("--listen <host:port>", "address for AMQP clients (default: *:5672, or *:5671 if the nodes accept only TLS)"),
@@ -40,6 +41,8 @@ def check_mode(call):
                   ("--listen-stomp <host:port>", "address for STOMP clients (default: none)"),
                   ("--listen-web-stomp <host:port>", "address for Web STOMP clients (default: none)"),
                   ("--listen-web-amqp <host:port>", "address for AMQP 1.0 clients over WebSocket (default: none)"),
+                  ("--listen-mqtt <host:port>", "address for MQTT clients (default: none)"),
+                  ("--listen-web-mqtt <host:port>", "address for MQTT clients over WebSocket (default: none)"),
                   ("--zone <zone>", "use the nodes of this zone, and those of other zones only as backups"),
                   ("--keepalived", "prepare HAProxy for a floating address; see docs/operate/redundant-proxy.md"),
                   ("--other-site <hosts>", "the nodes of the other site of a primary and standby pair, separated by commas, each as "

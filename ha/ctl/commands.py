@@ -92,6 +92,7 @@ FAMILIES = {
     "stream_clients": (
         "activate_stream_consumer list_stream_connections list_stream_consumer_groups list_stream_consumers "
         "list_stream_group_consumers list_stream_publishers"),
+    "mqtt_clients": "list_mqtt_connections",
     "unsupported": (
         "disable_auth_attempt_source_tracking enable_auth_attempt_source_tracking eval eval_file exec hipe_compile"),
 }

@@ -4,13 +4,16 @@ import {button, bytes, count, facts, h, plain, rate, table, tags, when} from "./
 import {paged} from "./paging.js";
 
 const link = name => h("a", {href: `#/connection/${encodeURIComponent(name)}`}, name);
+const isMqtt = c => /MQTT/.test(c.protocol ?? "");
+const clientId = c => (isMqtt(c) ? c.client_properties?.client_id : undefined);
+const clientName = c => c.user_provided_name || clientId(c);
 
 const CONNECTION_COLUMNS = [
     {
         title: "Name",
         sort: "name",
         name: true,
-        cell: c => [link(c.name), c.user_provided_name ? h("div", {className: "quiet"}, c.user_provided_name) : ""],
+        cell: c => [link(c.name), clientName(c) ? h("div", {className: "quiet"}, clientName(c)) : ""],
     },
     {title: "Virtual host", sort: "vhost", cell: c => c.vhost},
     {title: "User name", sort: "user", cell: c => c.user},
@@ -106,6 +109,7 @@ export async function connection([name], context) {
         h("h1", {}, `Connection ${c.name}`),
         facts({
             "Client-provided name": c.user_provided_name,
+            "Client ID": clientId(c),
             Node: c.node,
             "User name": c.user,
             "Virtual host": c.vhost,
@@ -115,7 +119,7 @@ export async function connection([name], context) {
             TLS: c.ssl ? `${c.ssl_protocol ?? ""} ${c.ssl_cipher ?? ""}` : "no",
             "Peer certificate subject": c.peer_cert_subject,
             "Connected at": when(c.connected_at),
-            Heartbeat: c.timeout ? `${c.timeout} s` : "none",
+            [isMqtt(c) ? "Keep-alive" : "Heartbeat"]: c.timeout ? `${c.timeout} s` : "none",
             "Frame max": bytes(c.frame_max),
             Channels: `${count(c.channels)} of ${count(c.channel_max)}`,
             "From client": bytes(c.recv_oct),
