@@ -32,6 +32,7 @@ BUILT_IN = {
     "rabbitmq_management": "Management API and page",
     "rabbitmq_management_agent": "Metrics of a node for the management API",
     "rabbitmq_message_deduplication": "Message deduplication",
+    "rabbitmq_mqtt": "MQTT",
     "rabbitmq_peer_discovery_common": "Peer discovery",
     "rabbitmq_peer_discovery_k8s": "Peer discovery on Kubernetes",
     "rabbitmq_prometheus": "Metrics for Prometheus",
@@ -46,12 +47,13 @@ BUILT_IN = {
     "rabbitmq_stream_management": "Stream connections in the management API",
     "rabbitmq_web_amqp": "AMQP 1.0 over WebSocket",
     "rabbitmq_web_dispatch": "HTTP server",
+    "rabbitmq_web_mqtt": "MQTT over WebSocket",
     "rabbitmq_web_stomp": "STOMP over WebSocket",
 }
 # RabbitMQ ships these, so playbooks enable them. They are kept in the list, with a warning, and never run.
 LACKING = frozenset(f"rabbitmq_{name}" for name in (
-    "auth_backend_internal_loopback aws jms_topic_exchange mqtt peer_discovery_aws "
-    "peer_discovery_consul peer_discovery_etcd top tracing trust_store web_mqtt web_mqtt_examples web_stomp_examples").split())
+    "auth_backend_internal_loopback aws jms_topic_exchange peer_discovery_aws "
+    "peer_discovery_consul peer_discovery_etcd top tracing trust_store web_mqtt_examples web_stomp_examples").split())
 SWITCHES = {"enabled": bool, "implicitly-enabled": bool, "minimal": bool, "verbose": bool, "output": str, "online": bool}
 LETTERS = {"E": "enabled", "e": "implicitly-enabled", "m": "minimal", "v": "verbose", "o": "output"}
 WHERE = {"offline": bool, "online": bool, "all": bool}

@@ -424,7 +424,7 @@ def test_plugins_and_rest():
         tools.run("rabbitmq-plugins", "enable", "rabbitmq_management", "rabbitmq_shovel")
         tools.run("rabbitmq-plugins", "enable", "rabbitmq_nonsense", code=70)
         tools.run("rabbitmq-plugins", "is_enabled", "rabbitmq_prometheus")
-        tools.run("rabbitmq-plugins", "is_enabled", "rabbitmq_mqtt", code=69)
+        tools.run("rabbitmq-plugins", "is_enabled", "rabbitmq_top", code=69)
         check("rabbitmq_federation" in tools.run("rabbitmq-plugins", "list", "-m", "-q"), "list of plugins")
         tools.ctl("enable_feature_flag", "all")
         tools.ctl("enable_feature_flag", "nonsense", code=64)

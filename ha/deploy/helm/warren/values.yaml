@@ -120,8 +120,8 @@ advancedConfiguration: ""
 advancedConfigurationExistingSecret: ""
 
 # Plugin names, separated by spaces. All of Warren's plugins are built in, but rabbitmq_stream opens port 5552.
-# rabbitmq_stomp, rabbitmq_web_stomp and rabbitmq_web_amqp open their ports, and add them to the services and the
-# network policy.
+# rabbitmq_stomp, rabbitmq_web_stomp, rabbitmq_mqtt, rabbitmq_web_mqtt and rabbitmq_web_amqp open their ports, and
+# add them to the services and the network policy.
 plugins: rabbitmq_management rabbitmq_peer_discovery_k8s
 extraPlugins: ""
 
@@ -150,6 +150,9 @@ containerPorts:
   stompTls: 61614
   webStomp: 15674
   webAmqp: 15678
+  mqtt: 1883
+  mqttTls: 8883
+  webMqtt: 15675
   # Connections between the nodes.
   dist: 25672
   manager: 15672
@@ -320,6 +323,9 @@ service:
     stompTls: 61614
     webStomp: 15674
     webAmqp: 15678
+    mqtt: 1883
+    mqttTls: 8883
+    webMqtt: 15675
     dist: 25672
     manager: 15672
     metrics: 9419
@@ -330,6 +336,9 @@ service:
     stompTls: stomp-tls
     webStomp: web-stomp
     webAmqp: web-amqp
+    mqtt: mqtt
+    mqttTls: mqtt-tls
+    webMqtt: web-mqtt
     dist: dist
     manager: http-stats
     metrics: metrics
@@ -340,6 +349,9 @@ service:
     stompTls: ""
     webStomp: ""
     webAmqp: ""
+    mqtt: ""
+    mqttTls: ""
+    webMqtt: ""
     dist: ""
     manager: ""
     metrics: ""

@@ -14,6 +14,7 @@
 - rabbitmq_management
 - rabbitmq_management_agent
 - rabbitmq_message_deduplication
+- rabbitmq_mqtt
 - rabbitmq_peer_discovery_common
 - rabbitmq_peer_discovery_k8s
 - rabbitmq_prometheus
@@ -28,4 +29,5 @@
 - rabbitmq_stream_management
 - rabbitmq_web_amqp
 - rabbitmq_web_dispatch
+- rabbitmq_web_mqtt
 - rabbitmq_web_stomp

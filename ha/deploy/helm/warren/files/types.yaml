@@ -80,6 +80,9 @@ containerPorts:
   stompTls: scalar
   webStomp: scalar
   webAmqp: scalar
+  mqtt: scalar
+  mqttTls: scalar
+  webMqtt: scalar
   dist: scalar
   manager: scalar
   metrics: scalar
@@ -172,6 +175,9 @@ service:
     stompTls: scalar
     webStomp: scalar
     webAmqp: scalar
+    mqtt: scalar
+    mqttTls: scalar
+    webMqtt: scalar
     dist: scalar
     manager: scalar
     metrics: scalar
@@ -182,6 +188,9 @@ service:
     stompTls: scalar
     webStomp: scalar
     webAmqp: scalar
+    mqtt: scalar
+    mqttTls: scalar
+    webMqtt: scalar
     dist: scalar
     manager: scalar
     metrics: scalar
@@ -192,6 +201,9 @@ service:
     stompTls: scalar
     webStomp: scalar
     webAmqp: scalar
+    mqtt: scalar
+    mqttTls: scalar
+    webMqtt: scalar
     dist: scalar
     manager: scalar
     metrics: scalar

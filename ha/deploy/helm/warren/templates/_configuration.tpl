@@ -66,6 +66,17 @@ web_stomp.tcp.port = {{ int $v.containerPorts.webStomp }}
 {{- if has "rabbitmq_web_amqp" $plugins }}
 web_amqp.tcp.port = {{ int $v.containerPorts.webAmqp }}
 {{- end }}
+{{- if or (has "rabbitmq_mqtt" $plugins) (has "rabbitmq_web_mqtt" $plugins) }}
+
+mqtt.enabled = true
+mqtt.listeners.tcp.1 = {{ int $v.containerPorts.mqtt }}
+{{- if $v.auth.tls.enabled }}
+mqtt.listeners.ssl.1 = {{ int $v.containerPorts.mqttTls }}
+{{- end }}
+{{- end }}
+{{- if has "rabbitmq_web_mqtt" $plugins }}
+web_mqtt.tcp.port = {{ int $v.containerPorts.webMqtt }}
+{{- end }}
 
 queue_leader_locator = {{ $v.queue_leader_locator }}
 {{- if $v.loadDefinition.enabled }}

@@ -95,6 +95,8 @@ amqpTls: amqp-tls
 {{- end }}
 {{- $stomp := has "rabbitmq_stomp" $plugins }}
 {{- $wanted := dict "stomp" $stomp "stompTls" (and $stomp .Values.auth.tls.enabled) "webStomp" (has "rabbitmq_web_stomp" $plugins) "webAmqp" (has "rabbitmq_web_amqp" $plugins) }}
+{{- $mqtt := has "rabbitmq_mqtt" $plugins }}
+{{- $wanted = merge $wanted (dict "mqtt" $mqtt "mqttTls" (and $mqtt .Values.auth.tls.enabled) "webMqtt" (has "rabbitmq_web_mqtt" $plugins)) }}
 {{- range $port, $enabled := $wanted }}
 {{- if and $enabled (not (has (get $.Values.containerPorts $port | int) $listed)) }}
 {{ $port }}: {{ kebabcase $port }}

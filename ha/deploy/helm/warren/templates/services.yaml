@@ -1,7 +1,7 @@
 {{- $service := .Values.service -}}
 {{- $ports := include "warren.ports" . | fromYaml -}}
 {{- $external := has $service.type (list "NodePort" "LoadBalancer") -}}
-{{- $enabled := dict "amqp" $service.portEnabled "manager" $service.managerPortEnabled "dist" $service.distPortEnabled "amqpTls" true "metrics" true "stomp" true "stompTls" true "webStomp" true "webAmqp" true -}}
+{{- $enabled := dict "amqp" $service.portEnabled "manager" $service.managerPortEnabled "dist" $service.distPortEnabled "amqpTls" true "metrics" true "stomp" true "stompTls" true "webStomp" true "webAmqp" true "mqtt" true "mqttTls" true "webMqtt" true -}}
 apiVersion: v1
 kind: Service
 metadata: {{- include "warren.metadata" (dict "root" . "labels" $service.labels "annotations" $service.annotations) | nindent 2 }}

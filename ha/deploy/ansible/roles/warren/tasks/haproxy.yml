@@ -12,6 +12,8 @@
       + (['--listen-stomp', warren_haproxy_listen_stomp] if warren_haproxy_listen_stomp else [])
       + (['--listen-web-stomp', warren_haproxy_listen_web_stomp] if warren_haproxy_listen_web_stomp else [])
       + (['--listen-web-amqp', warren_haproxy_listen_web_amqp] if warren_haproxy_listen_web_amqp else [])
+      + (['--listen-mqtt', warren_haproxy_listen_mqtt] if warren_haproxy_listen_mqtt else [])
+      + (['--listen-web-mqtt', warren_haproxy_listen_web_mqtt] if warren_haproxy_listen_web_mqtt else [])
       + ['--mode', hostvars[warren_first_server].warren_own_mode | default(hostvars[warren_first_server].warren_mode)
          | default(warren_mode) | lower]
       + (['--zone', warren_haproxy_zone | string] if warren_haproxy_zone | string else [])

@@ -31,6 +31,8 @@ warren_transport: "{{ 'ssl' if warren_tls_certificate else 'tcp' }}"
 warren_has_stomp: "{{ true if warren_stomp_port or warren_web_stomp_port else false }}"
 warren_web_stomp_has_tls: "{{ true if warren_web_stomp_port and warren_tls_certificate else false }}"
 warren_web_amqp_has_tls: "{{ true if warren_web_amqp_port and warren_tls_certificate else false }}"
+warren_has_mqtt: "{{ true if warren_mqtt_port or warren_web_mqtt_port else false }}"
+warren_web_mqtt_has_tls: "{{ true if warren_web_mqtt_port and warren_tls_certificate else false }}"
 warren_zone_name: "{{ warren_zone | string }}"
 warren_leaders: >-
   {{ warren_servers | map('regex_replace', '^', 'warren@') | join(',') if hostvars[warren_servers[0]].warren_own_mode == 'warren' else '' }}
