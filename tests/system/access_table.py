@@ -8,7 +8,7 @@ Over HTTP a user without a tag is always refused. Names in braces are filled in 
 
 import typing
 
-TEAM, OTHER, NOTHING = r"^(team|amq\.default$)", "^other", "^$"
+TEAM, OTHER, NOTHING = r"^(team|mqtt-subscription-team|amq\.default$)", "^other", "^$"
 
 
 class User(typing.NamedTuple):
@@ -43,7 +43,7 @@ NAMES = {"v": "shop", "q": "team.queue", "s": "team.stream", "x": "team.exchange
 DEFINITIONS = {
     "queues": [{"name": "team.queue"}, {"name": "team.target"}, {"name": "other.queue"},
                {"name": "team.stream", "arguments": {"x-queue-type": "stream"}}],
-    "exchanges": [{"name": "team.exchange", "type": "direct"}],
+    "exchanges": [{"name": "team.exchange", "type": "direct"}, {"name": "team.topic", "type": "topic"}],
     "bindings": [{"source": "team.exchange", "destination": "team.queue", "destination_type": "queue", "routing_key": "k"}],
 }
 
@@ -56,6 +56,7 @@ class Row(typing.NamedTuple):
     stream: tuple[str, str] | None = None               # command and stream
     stomp: tuple[str, dict[str, str]] | None = None     # command and headers
     amqp10: tuple[typing.Any, ...] | None = None        # "send" or "receive" and an address, or a management request
+    mqtt: tuple[str, str] | None = None                 # an action and the beginning of the client ID; the exchange is team.topic
     succeeds: bool = True       # False: the request names nothing that exists, so that it changes nothing; it only must not be refused
     public: bool = False        # no login is needed
 
@@ -139,6 +140,14 @@ TABLE = [
     Row(frozenset(), stomp=("SUBSCRIBE", {"destination": "/exchange/{x}/k", "x-queue-name": "other.queue"})),
     Row(frozenset(), stomp=("SEND", {"destination": "/amq/queue/{q}", "reply-to": "/temp-queue/r"})),
     Row(frozenset(), stomp=("SEND", {"destination": "/queue/team.new", "x-dead-letter-exchange": "other"})),
+    Row(MEMBERS, mqtt=("connect", "any")),
+    Row(WRITE, mqtt=("publish", "any")),
+    Row(WRITE, mqtt=("publish with QoS 2", "any")),
+    Row(WRITE, mqtt=("retain", "any")),
+    Row(FULL, mqtt=("subscribe", "team")),
+    Row(frozenset(), mqtt=("subscribe", "any")),
+    Row(CONFIGURE & READ, mqtt=("take over", "team")),      # the session of another user
+    Row(frozenset(), mqtt=("take over", "any")),
 
     # A tag and permissions are both needed.
     Row(POLICYMAKERS & CONFIGURE, ACTIONS, {"action": "pause"}),

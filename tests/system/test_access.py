@@ -1,4 +1,4 @@
-"""Runs the table of access_table.py against every listener: AMQP 0-9-1 and 1.0, streams, STOMP and HTTP, each plain and over TLS."""
+"""Runs the table of access_table.py against every listener: AMQP 0-9-1 and 1.0, streams, STOMP, MQTT and HTTP, plain and over TLS."""
 
 import base64
 import contextlib
@@ -14,6 +14,8 @@ import typing
 import amqp
 import amqp10_kit
 import kit
+import mqtt_client
+import mqtt_kit
 import stomp_client
 import stream_client as wire
 from access_table import DEFINITIONS, NAMES, TABLE, USERS, Row
@@ -26,6 +28,7 @@ from stomp_kit import WebConnection
 ROUTE_TABLE = pathlib.Path(__file__).resolve().parents[2] / "node/http/route_table.c"
 ABSENT = {key: name + "-absent" for key, name in NAMES.items()}
 STREAM_EXISTS, STREAM_VHOST_REFUSED, STREAM_NO_OFFSET = 5, 12, 19
+MQTT_NOT_AUTHORIZED = 0x87
 
 
 class Outcome(typing.NamedTuple):
@@ -84,6 +87,25 @@ def over_amqp10(web: bool) -> Attempt:
                     client.request(verb, *rest)
         except amqp.Closed as error:
             return Outcome(error.text.startswith("amqp:unauthorized-access"), False, error.text)
+        return Outcome(False, True, "")
+    return attempt
+
+
+def over_mqtt(connection_type: type[mqtt_client.Connection]) -> Attempt:
+    def attempt(listener: Listener, user: str, row: Row, names: dict[str, str]) -> Outcome:
+        action, client_id = row.mqtt[0], f"{row.mqtt[1]}.{row.mqtt[0]}.{user}".replace(" ", "-")
+        if action == "take over":
+            with contextlib.closing(connection_type(*listener)) as owner:
+                owner.log_in(client_id, f"{names['v']}:guest", session_expiry=600)
+        with contextlib.closing(connection_type(*listener)) as connection:
+            try:
+                connection.log_in(client_id, f"{names['v']}:{user}", user)
+                if action == "subscribe":
+                    connection.subscribe("subscribed")
+                elif action not in ("connect", "take over"):
+                    connection.publish("k", b"x", qos=2 if action == "publish with QoS 2" else 1, retain=action == "retain")
+            except amqp.Closed as error:
+                return Outcome(error.code == MQTT_NOT_AUTHORIZED, False, error.text)
         return Outcome(False, True, "")
     return attempt
 
@@ -185,6 +207,11 @@ def run_table(protocol: str, attempt: Attempt) -> None:
         "stomp": {"stomp.listeners.tcp.1": f"127.0.0.1:{stream}", "stomp.listeners.ssl.1": f"127.0.0.1:{secure}"},
         "web stomp": {"web_stomp.tcp.port": stream, "web_stomp.tcp.ip": "127.0.0.1", "web_stomp.ssl.port": secure,
                       "web_stomp.ssl.ip": "127.0.0.1", "web_stomp.ssl.certfile": certificate, "web_stomp.ssl.keyfile": key},
+        "mqtt": {"mqtt.listeners.tcp.1": f"127.0.0.1:{stream}", "mqtt.listeners.ssl.1": f"127.0.0.1:{secure}",
+                 "mqtt.exchange": "team.topic"},
+        "web mqtt": {"web_mqtt.tcp.port": stream, "web_mqtt.tcp.ip": "127.0.0.1", "web_mqtt.ssl.port": secure,
+                     "web_mqtt.ssl.ip": "127.0.0.1", "web_mqtt.ssl.certfile": certificate, "web_mqtt.ssl.keyfile": key,
+                     "mqtt.exchange": "team.topic"},
         "http": {"management.ssl.port": secure, "management.ssl.ip": "127.0.0.1", "management.ssl.certfile": certificate,
                  "management.ssl.keyfile": key}}[protocol]}
     with kit.cluster(nodes=1, settings=settings) as cluster:
@@ -218,6 +245,12 @@ def test_stomp() -> None:
     """The table of access cases holds over STOMP and Web STOMP, plain and over TLS"""
     run_table("stomp", over_stomp(stomp_client.Connection))
     run_table("web stomp", over_stomp(WebConnection))
+
+
+def test_mqtt() -> None:
+    """The table of access cases holds over MQTT and Web MQTT, plain and over TLS"""
+    run_table("mqtt", over_mqtt(mqtt_client.Connection))
+    run_table("web mqtt", over_mqtt(mqtt_kit.WebConnection))
 
 
 def test_http() -> None:

@@ -1,0 +1,288 @@
+"""MQTT together with the other protocols, backups, the standby, federation, definitions, external logins and upgrades."""
+
+import contextlib
+import time
+
+import kit
+import amqp
+import amqp10_codec
+import backup_kit
+import directory_kit
+import mqtt_codec as codec
+import mqtt_kit
+import places
+import stomp_kit
+from amqp10_codec import symbol
+from http_api import Api
+from kit import check_equal
+from mqtt_codec import Packet
+from mqtt_kit import logged_in, mqtt_cluster
+from oauth2_kit import BACKENDS, signer
+from ports import free_base_port
+from test_amqp10_messages import receive, sections, send
+from test_ldap import ALL_QUERIES
+from test_releases import LAST_RELEASE, level_of, released_program
+from test_standby import pair, prepared_site, wait_caught_up
+from test_standby_links import fail_over
+
+LEVEL_OF_MQTT = 12
+BAD_LOGIN, NOT_AUTHORIZED, UNAVAILABLE, UNAVAILABLE_V3, TOKEN_EXPIRED = 0x86, 0x87, 0x88, 3, 0xa0
+PERSISTENT = {"clean": False, "session_expiry": 3600}
+
+
+def code_of(action):
+    """Returns the reason code with which the action fails, or None."""
+    try:
+        action()
+    except amqp.Closed as error:
+        return error.code
+    return None
+
+
+@contextlib.contextmanager
+def node_with_all_protocols():
+    port = free_base_port()
+    with mqtt_cluster(settings={"stomp.listeners.tcp.1": f"127.0.0.1:{port}"}) as cluster, kit.connected(cluster.nodes[0]) as channel:
+        cluster.nodes[0].stomp = "127.0.0.1", port
+        yield cluster.nodes[0], channel
+
+
+def bound_queue(channel, queue, key, exchange="amq.topic"):
+    kit.declare(channel, queue)
+    channel.call(1, "queue.bind", queue=queue, exchange=exchange, routing_key=key)
+
+
+def in_amqp10(body, headers=None, reply_to=None):
+    return sections((amqp10_codec.HEADER, [True]), (amqp10_codec.PROPERTIES, [*[None] * 4, reply_to, "id", symbol("text/plain")]),
+                    (amqp10_codec.APPLICATION_PROPERTIES, headers or {}), (amqp10_codec.DATA, body))
+
+
+def as_text(value):
+    return value.decode() if isinstance(value, bytes) else value
+
+
+def test_every_pair_of_protocols():
+    """A message crosses amq.topic between MQTT, AMQP 0-9-1, AMQP 1.0 and STOMP with its headers and properties"""
+    with node_with_all_protocols() as (node, channel):
+        origins = "MQTT", "091", "10", "STOMP"
+        subscriber, stomp = logged_in(node, "subscriber"), stomp_kit.logged_in(node)
+        subscriber.subscribe("from/+")
+        for queue in "for-091", "for-10", "for-stomp":
+            bound_queue(channel, queue, "from.*")
+
+        logged_in(node).publish("from/MQTT", b"MQTT", user_properties=[("from", "MQTT")], correlation_data=b"id", content_type="text/plain")
+        kit.publish(channel, "from.091", [b"091"], "amq.topic", headers={"from": "091"}, correlation_id="id", content_type="text/plain")
+        send(node, "/exchanges/amq.topic/from.10", [in_amqp10(b"10", {"from": "10"})])
+        stomp.call("SEND", {"destination": "/topic/from.STOMP", "from": "STOMP", "correlation-id": "id", "content-type": "text/plain",
+                            "persistent": "true"}, b"STOMP")
+
+        def check(protocol, messages):
+            """Each message is its key, body, correlation ID, content type and headers. Private headers must not appear."""
+            messages[-1][-1].pop("receipt", None)   # As in RabbitMQ, it stays among the headers of a STOMP message.
+            check_equal(messages, [(f"from.{name}", name.encode(), "id", "text/plain", {"from": name}) for name in origins], protocol)
+
+        check("MQTT", [(one.topic.replace("/", "."), one.payload, one.properties["correlation_data"].decode(),
+                        one.properties["content_type"], dict(one.properties["user_properties"]))
+                       for one in (subscriber.receive() for _ in origins)])
+        check("AMQP 0-9-1", [(one.fields["routing_key"], one.body, one.properties["correlation_id"], one.properties["content_type"],
+                              one.properties["headers"]) for one in kit.consume(channel, "for-091", len(origins))])
+        check("AMQP 1.0", [(one[amqp10_codec.MESSAGE_ANNOTATIONS].value["x-routing-key"], one[amqp10_codec.DATA].value,
+                            as_text(one[amqp10_codec.PROPERTIES].field(5)), one[amqp10_codec.PROPERTIES].field(6),
+                            one[amqp10_codec.APPLICATION_PROPERTIES].value)
+                           for one in map(amqp10_codec.sections, receive(node, "for-10", len(origins)))])
+        stomp.call("SUBSCRIBE", {"destination": "/amq/queue/for-stomp"})
+        own = "subscription", "destination", "message-id", "redelivered", "persistent", "correlation-id", "content-type", "content-length"
+        check("STOMP", [(one.headers["destination"].removeprefix("/topic/"), one.body, one.headers["correlation-id"],
+                         one.headers["content-type"], {name: value for name, value in one.headers.items() if name not in own})
+                        for one in (stomp.next() for _ in origins)])
+
+
+def test_request_and_response():
+    """Services on AMQP 0-9-1, AMQP 1.0 and STOMP reply to an MQTT request, and an MQTT service replies to AMQP requests"""
+    with node_with_all_protocols() as (node, channel):
+        client, stomp = logged_in(node, "client"), stomp_kit.logged_in(node)
+        client.subscribe("replies/client")
+        for queue in "for-091", "for-10", "for-stomp":
+            bound_queue(channel, queue, "requests")
+        client.publish("requests", b"?", response_topic="replies/client", correlation_data=b"id")
+
+        request = kit.consume(channel, "for-091", 1)[0].properties
+        kit.publish(channel, request["headers"]["x-reply-to-topic"], [b"091"], "amq.topic", correlation_id=request["correlation_id"])
+        request = amqp10_codec.sections(receive(node, "for-10", 1)[0])[amqp10_codec.PROPERTIES]
+        send(node, request.field(4), [in_amqp10(b"10")])
+        stomp.call("SUBSCRIBE", {"destination": "/amq/queue/for-stomp"})
+        request = stomp.next().headers
+        stomp.call("SEND", {"destination": f"/topic/{request['x-reply-to-topic']}", "correlation-id": request["correlation-id"]}, b"STOMP")
+        check_equal([(one.payload, one.properties["correlation_data"]) for one in (client.receive() for _ in range(3))],
+                    [(b"091", b"id"), (b"10", b"id"), (b"STOMP", b"id")], "the replies")
+
+        client.subscribe("service")
+        bound_queue(channel, "replies", "replies.amqp")
+        kit.publish(channel, "service", [b"091"], "amq.topic", headers={"x-reply-to-topic": "replies.amqp"}, correlation_id="id")
+        send(node, "/exchanges/amq.topic/service", [in_amqp10(b"10", reply_to="/exchanges/amq.topic/replies.amqp")])
+        for request in client.receive(), client.receive():
+            kit.check("response_topic" in request.properties, f"no Response Topic in {request}")
+            client.publish(request.properties["response_topic"], request.payload, correlation_data=request.properties["correlation_data"])
+        check_equal([(one.body, one.properties["correlation_id"]) for one in kit.consume(channel, "replies", 2)],
+                    [(b"091", "id"), (b"10", "id")], "the replies of the MQTT service")
+
+
+def leave_state(node):
+    """Leaves a retained message, a session with queued messages, and a QoS 2 exchange that is unfinished in each direction."""
+    subscriber, publisher = logged_in(node, "subscriber", **PERSISTENT), logged_in(node, "publisher", **PERSISTENT)
+    subscriber.subscribe("live/#", 2, subscription_ids=[7])
+    publisher.publish("kept/a", b"retained", retain=True, user_properties=[("unit", "K")])
+    publisher.publish("live/received", b"", qos=2)
+    received = subscriber.wait_for(codec.PUBLISH)
+    subscriber.acknowledge(codec.PUBREC, received.id)
+    subscriber.wait_for(codec.PUBREL)
+    subscriber.close()
+    publisher.publish("live/queued", b"")
+    publisher.write(codec.publish(codec.V5, Packet(codec.PUBLISH, 99, topic="live/unreleased", qos=2)))
+    publisher.wait_for(codec.PUBREC)
+    publisher.close()
+    return received.id
+
+
+def check_state(node, unreleased_id):
+    subscriber, publisher = logged_in(node, "subscriber", **PERSISTENT), logged_in(node, "publisher", **PERSISTENT)
+    check_equal([one.connack.session_present for one in (subscriber, publisher)], [True, True], "Session Present")
+    subscriber.wait_for(codec.PUBREL, unreleased_id)
+    subscriber.acknowledge(codec.PUBCOMP, unreleased_id)
+    publisher.write(codec.publish(codec.V5, Packet(codec.PUBLISH, 99, topic="live/unreleased", qos=2, dup=True)))
+    publisher.wait_for(codec.PUBREC)
+    publisher.acknowledge(codec.PUBREL, 99)
+    publisher.publish("live/new", b"", qos=2)
+    check_equal([(one.topic, one.qos, one.properties["subscription_ids"]) for one in (subscriber.receive() for _ in range(3))],
+                [("live/queued", 1, [7]), ("live/unreleased", 2, [7]), ("live/new", 2, [7])], "the session's messages")
+    subscriber.subscribe("kept/#")
+    kept = subscriber.receive()
+    check_equal((kept.topic, kept.payload, kept.retain, kept.properties["user_properties"]), ("kept/a", b"retained", True, [("unit", "K")]),
+                "the retained message")
+
+
+def test_backup():
+    """Retained messages, persistent sessions and unfinished QoS 2 exchanges survive a backup and a restore"""
+    with mqtt_cluster() as source, backup_kit.cluster(1, {**mqtt_kit.listeners(), "cluster.groups": 2}, "other") as target:
+        mqtt_kit.add_addresses(target)
+        unreleased_id = leave_state(source.nodes[0])
+        backup_kit.back_up(source.nodes[0], source.dir / "backup")
+        backup_kit.restore_and_resume(target.nodes[0], source.dir / "backup")
+        check_state(target.nodes[0], unreleased_id)
+
+
+def test_standby():
+    """A standby refuses MQTT clients; after a failover it has the retained messages and the persistent sessions"""
+    with prepared_site(1, **mqtt_kit.listeners()) as a, prepared_site(1, **mqtt_kit.listeners()) as b:
+        for site in a, b:
+            mqtt_kit.add_addresses(site.made)
+            site.start()
+            site.wait_healthy()
+        pair(a, b)
+        unreleased_id = leave_state(a.first)
+        wait_caught_up(a, b)
+        check_equal(code_of(lambda: logged_in(b.first)), UNAVAILABLE, "CONNECT at the standby")
+        fail_over(a, b)
+        check_state(b.first, unreleased_id)
+
+
+def test_federation():
+    """A subscription gets messages from the upstream of a federated amq.topic, and its options do not disturb the link"""
+    with mqtt_cluster() as upstream, mqtt_cluster() as downstream:
+        there, here = upstream.nodes[0], downstream.nodes[0]
+        api, subscriber = Api(here), logged_in(here, "same-id")
+
+        def upstream_keys():
+            return {one["routing_key"] for one in Api(there).get("/exchanges/%2F/amq.topic/bindings/source")}
+
+        subscriber.subscribe("early/+", 2 | 4, subscription_ids=[1])    # 4 is No Local, which must not match another cluster's client.
+        api.put("/parameters/federation-upstream/%2F/up", {"value": {"uri": f"amqp://guest:guest@127.0.0.1:{there.amqp_port}"}})
+        api.put("/policies/%2F/federate", {"pattern": r"^amq\.topic$", "definition": {"federation-upstream": "up"},
+                                           "apply-to": "exchanges"})
+        kit.wait_for("the first binding upstream", lambda: upstream_keys() == {"early.*"})
+        subscriber.subscribe("late/#", 1, subscription_ids=[2])
+        kit.wait_for("the second binding upstream", lambda: upstream_keys() == {"early.*", "late.#"})
+        publisher = logged_in(there, "same-id")
+        for topic, identifier in ("early/a", 1), ("late/b/c", 2):
+            publisher.publish(topic, b"federated", user_properties=[("site", "there")])
+            message = subscriber.receive()
+            check_equal((message.topic, message.qos, message.properties["subscription_ids"]), (topic, 1, [identifier]), "the message")
+            kit.check(("site", "there") in message.properties["user_properties"], f"the properties: {message.properties}")
+        subscriber.close()
+        kit.wait_for("the bindings upstream are removed", lambda: not upstream_keys())
+        check_equal([link["status"] for link in api.get("/federation-links")], ["running"], "the link")
+
+
+def test_definitions():
+    """Definitions that were exported beside MQTT sessions can be imported, and disturb no session in either cluster"""
+    with mqtt_cluster() as source, mqtt_cluster() as target:
+        node, other = source.nodes[0], target.nodes[0]
+        connected, shared = logged_in(node, "connected"), logged_in(node, "member")
+        connected.subscribe("other/#")
+        shared.subscribe("$share/team/other/#")
+        unreleased_id = leave_state(node)
+        definitions = Api(node).get("/definitions")
+        for each in node, other:
+            Api(each).post("/definitions", definitions, expect=204)
+        check_state(node, unreleased_id)
+        logged_in(node).publish("other/a", b"still subscribed")
+        check_equal([one.receive().payload for one in (connected, shared)], [b"still subscribed"] * 2, "after the import")
+        for client_id in "subscriber", "connected":
+            client = logged_in(other, client_id, **PERSISTENT)
+            client.subscribe("live/#")
+            client.publish(f"live/{client_id}", b"")
+            check_equal(client.receive().topic, f"live/{client_id}", "in the cluster that imported the definitions")
+
+
+def test_oauth2():
+    """An MQTT client logs in with a token as its password, gets the token's permissions, and is disconnected when it expires"""
+    with signer() as sign, mqtt_cluster(settings={**BACKENDS, **sign.settings}) as cluster:
+        node = cluster.nodes[0]
+        scopes = "warren.configure:*/mqtt-* warren.write:*/mqtt-* warren.write:*/amq.topic/eu.* warren.read:*/*/*"
+        client = logged_in(node, "device", user="any", password=sign(scopes, padding="x" * 20000))
+        client.subscribe("eu/+")
+        client.publish("eu/1", b"allowed")
+        check_equal(client.receive().payload, b"allowed", "the message")
+        check_equal(code_of(lambda: client.publish("us/1", b"")), NOT_AUTHORIZED, "a topic outside the scope")
+        check_equal(code_of(lambda: logged_in(node, user="any", password=sign(aud="other"))), BAD_LOGIN, "a token for another audience")
+        lifetime = round(3 * kit.busyness()) + 1
+        expiry, short = time.time() + lifetime, logged_in(node, user="any", password=sign(lifetime=lifetime))
+        check_equal(short.wait_for(codec.DISCONNECT).codes, [TOKEN_EXPIRED], "the end of the token")
+        kit.check(time.time() > expiry - 2, "the client was disconnected before its token expired")
+
+
+def test_ldap():
+    """An MQTT client logs in, publishes and subscribes by the decisions of an LDAP directory"""
+    queries = {**ALL_QUERIES, "queries.resource_access": f'{{in_group, "cn=admins,{directory_kit.GROUPS}"}}'}
+    with directory_kit.running() as directory, mqtt_cluster(settings=directory.settings(queries)) as cluster:
+        def log_in(user, password=None):
+            return logged_in(cluster.nodes[0], user, user=user, password=password or f"{user} secret")
+
+        anna = log_in("anna")
+        anna.subscribe("anna-id")
+        anna.publish("anna-id", b"allowed")
+        check_equal(anna.receive().payload, b"allowed", "the message")
+        check_equal([code_of(lambda: anna.publish("bob-id", b"")), code_of(lambda: log_in("bob").subscribe("bob-id")),
+                     code_of(lambda: log_in("carl")), code_of(lambda: log_in("bob", "wrong"))],
+                    [NOT_AUTHORIZED, NOT_AUTHORIZED, NOT_AUTHORIZED, BAD_LOGIN], "a topic, a queue, a vhost and a password")
+
+
+@kit.limit(600)
+@kit.heavy
+def test_feature_level():
+    """MQTT clients are refused while a node runs an older version, and accepted once all nodes are upgraded"""
+    with places.prepared_cluster(binary=str(released_program(LAST_RELEASE)), settings={"cluster.groups": 2}) as cluster:
+        with kit.explained(cluster):
+            kit.start(cluster, *cluster.nodes)
+            kit.wait_for_saved_members(cluster)
+            cluster.binary, cluster.settings = str(kit.binary()), {**cluster.settings, **mqtt_kit.listeners()}
+            mqtt_kit.add_addresses(cluster)
+            first = cluster.nodes[0]
+            for node in cluster.nodes:
+                if node is not first:
+                    check_equal([code_of(lambda: logged_in(first, "a", version=version)) for version in (codec.V5, codec.V311)],
+                                [UNAVAILABLE, UNAVAILABLE_V3], f"CONNECT before the upgrade of {node.name}")
+                kit.terminate(node)
+                kit.start(cluster, node)
+            kit.wait_for("the feature level", lambda: level_of(cluster) >= LEVEL_OF_MQTT)
+            check_state(first, leave_state(first))
