@@ -146,7 +146,7 @@ static enum mqtt_progress taken(struct mqtt_session *s, const struct mqtt_connec
     buf_put_slice(&s->subscriptions, reader_counted(&r));
     buf_put_slice(&s->inbound.received, reader_counted(&r));
     buf_put_slice(&s->request.kept, reader_counted(&r));
-    s->request.is_present = reply->a & MQTT_CONNECTED_PRESENT;
+    s->is_resumed = reply->a & MQTT_CONNECTED_PRESENT;
     s->request.has_queue = reply->b != 0;
     /* The will of the previous connection must not follow this one's first message. If that will was retained, it may
      * have left the session's group without having reached its queues. */
@@ -217,7 +217,7 @@ static enum mqtt_progress send_connack(struct mqtt_session *s, const struct mqtt
     size_t start = s->output.bytes.size;
     buf_clear(&s->properties);
     put_properties(&s->properties, s, c);
-    mqtt_put_connack(&s->output.bytes, s->version, s->request.is_present, MQTT_SUCCESS, buf_slice(&s->properties));
+    mqtt_put_connack(&s->output.bytes, s->version, s->is_resumed, MQTT_SUCCESS, buf_slice(&s->properties));
     mqtt_emit(s, start);
     s->phase = MQTT_RUNNING;
     mqtt_flights_restore(s, buf_slice(&s->request.kept));

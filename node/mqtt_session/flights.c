@@ -155,7 +155,7 @@ enum mqtt_progress mqtt_on_ack(struct mqtt_session *s, const struct mqtt_packet 
 {
     struct mqtt_flight *f = map_u64_get(&s->sending.flights, p->id);
     if (p->type == MQTT_PUBREC && p->reason < MQTT_ERROR && (!f || f->state == MQTT_AWAITS_PUBCOMP))
-        mqtt_send_ack(s, MQTT_PUBREL, p->id, f ? MQTT_SUCCESS : MQTT_ID_NOT_FOUND);
+        mqtt_send_ack(s, MQTT_PUBREL, p->id, f || s->is_resumed ? MQTT_SUCCESS : MQTT_ID_NOT_FOUND);
     if (!f) return MQTT_DONE;
     bool is_qos_1 = f->state == MQTT_AWAITS_PUBACK;
     if (f->state != MQTT_RESERVED && is_qos_1 != (p->type == MQTT_PUBACK))

@@ -146,7 +146,8 @@ enum mqtt_progress mqtt_on_pubrel(struct mqtt_session *s, const struct mqtt_pack
 {
     struct confirms *confirms = &s->publisher.confirms;
     if (confirms_full(confirms)) return MQTT_BLOCKED;
-    bool is_known = mqtt_ids_remove(&s->inbound.received, p->id);
+    /* The standard allows 0x92 for a repeat too, but MQTT.js then reports that the delivered message has failed. */
+    bool is_known = mqtt_ids_remove(&s->inbound.received, p->id) || s->is_resumed;
     struct mqtt_answer answer = {p->id, MQTT_PUBCOMP, is_known ? MQTT_SUCCESS : MQTT_ID_NOT_FOUND};
     mqtt_expect_answer(s, answer);
     uint64_t tag = confirms_add(confirms, s->now_ms, 0, 0, false);

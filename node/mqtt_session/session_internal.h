@@ -56,7 +56,7 @@ struct mqtt_request {
     uint8_t tries;              /* Of what the stage or the step repeats. */
     uint8_t result;             /* The reason code for the subscription in hand. */
     bool existed;               /* That subscription replaces one. */
-    bool is_present, has_queue; /* What CONNECT has learned of the session. */
+    bool has_queue; /* CONNECT has found that the session has one. */
     bool awaits_reply, asked_pending, holds_deliveries;
     size_t cursor;                    /* The offset of the subscription in hand. */
     uint64_t retry_at_ms, give_up_ms; /* 0: the request is not waiting for a time. */
@@ -160,6 +160,7 @@ struct mqtt_session {
     uint8_t version;                 /* enum mqtt_version; 0: not known yet */
     bool stalled;                    /* mqtt_resume() has work left, such as a packet that waits. */
     bool counted;                    /* In `settings->connections`. */
+    bool is_resumed;                 /* An earlier connection may have completed a packet ID that the client repeats. */
     bool by_certificate, by_token, alarm, blocked_by_alarm;
     uint8_t ending_reason;   /* See mqtt_fail_soon(). */
     const char *ending_text; /* NULL: the connection goes on. */

@@ -144,6 +144,8 @@ def check_resume(first, second):
     publisher.wait_for(codec.PUBREC, 7)
     publisher.acknowledge(codec.PUBREL, 7)
     check_equal(publisher.wait_for(codec.PUBCOMP, 7).codes, [0], "PUBCOMP")
+    publisher.acknowledge(codec.PUBREL, 7)
+    check_equal(publisher.wait_for(codec.PUBCOMP, 7).codes, [0], "PUBCOMP for a repeat in a resumed session")
     send(publisher, 7, "r", b"sent", 2)
     publisher.publish("r", b"once or more")
     released, sent, plain = (client.wait_for(codec.PUBLISH) for _ in range(3))
