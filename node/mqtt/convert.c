@@ -1,5 +1,6 @@
 #include "node/mqtt/convert.h"
 
+#include <ctype.h>
 #include <stdio.h>
 
 #include "base/split.h"
@@ -108,16 +109,46 @@ static bool text_of(const struct amqp_value *value, char space[static NUMBER_SIZ
     return true;
 }
 
-static void put_response_topic(struct buf *out, struct slice headers, unsigned style)
+static int hex_digit(uint8_t letter)
 {
-    struct mqtt_name space;
-    struct slice key;
-    if (!amqp_table_find_string(headers, reply_header, &key) || key.size > MQTT_KEY_MAX) return;
+    static const char digits[] = "0123456789abcdef";
+    const char *at = memchr(digits, tolower(letter), sizeof digits - 1);
+    return at ? (int)(at - digits) : -1;
+}
+
+/* Decodes a part of an AMQP 1.0 address, which has at most MQTT_KEY_MAX bytes. */
+static struct slice percent_decode(struct slice text, struct mqtt_name *space)
+{
+    size_t size = 0;
+    for (size_t at = 0; at < text.size; at++) {
+        int high = text.data[at] == '%' && at + 2 < text.size ? hex_digit(text.data[at + 1]) : -1;
+        int low = high >= 0 ? hex_digit(text.data[at + 2]) : -1;
+        space->bytes[size++] = low >= 0 ? (uint8_t)(high * 16 + low) : text.data[at];
+        if (low >= 0) at += 2;
+    }
+    return slice_of(space->bytes, size);
+}
+
+/* Returns the routing key that replies go to, or nothing. AMQP 1.0 names it as /exchanges/EXCHANGE/KEY. */
+static struct slice reply_key(const struct amqp_properties *p, struct slice exchange, struct mqtt_name *space)
+{
+    struct slice key, address = p->reply_to;
+    if (amqp_table_find_string(p->headers, reply_header, &key)) return key;
+    if (!(p->flags & AMQP_HAS_REPLY_TO) || !split_prefix(&address, "/exchanges/")) return (struct slice){0};
+    if (!slice_equal(percent_decode(split_next(&address, '/'), space), exchange)) return (struct slice){0};
+    return percent_decode(address, space);
+}
+
+static void put_response_topic(struct buf *out, const struct amqp_properties *p, struct slice exchange, unsigned style)
+{
+    struct mqtt_name key_space, space;
+    struct slice key = reply_key(p, exchange, &key_space);
+    if (key.size > MQTT_KEY_MAX) return;
     struct slice topic = mqtt_key_to_topic(key, style, &space);
     if (mqtt_is_string(topic) && mqtt_topic_is_valid(topic)) mqtt_put_text(out, MQTT_RESPONSE_TOPIC, topic);
 }
 
-void mqtt_convert_from_stored(struct buf *out, const struct amqp_properties *p, unsigned style)
+void mqtt_convert_from_stored(struct buf *out, const struct amqp_properties *p, struct slice exchange, unsigned style)
 {
     struct amqp_value value;
     struct slice name, text;
@@ -128,7 +159,7 @@ void mqtt_convert_from_stored(struct buf *out, const struct amqp_properties *p, 
     else if (amqp_table_find(p->headers, correlation_header, &value) && (value.type == 'x' || value.type == 'S') &&
              value.bytes.size <= UINT16_MAX)
         mqtt_put_text(out, MQTT_CORRELATION_DATA, value.bytes);
-    put_response_topic(out, p->headers, style);
+    put_response_topic(out, p, exchange, style);
     for (struct reader r = reader_of(p->headers); amqp_table_next(&r, &name, &value);)
         if (!is_reserved(name) && mqtt_is_string(name) && text_of(&value, space, &text))
             mqtt_put_user_property(out, name, text);

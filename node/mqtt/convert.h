@@ -19,7 +19,9 @@ void mqtt_convert_annotated(struct buf *out, const struct mqtt_message *message,
 /* Appends those properties of a PUBLISH or a will that subscribers get unchanged. */
 void mqtt_convert_forwarded(struct buf *out, const struct mqtt_properties *properties);
 
-/* Appends the MQTT properties of a message from another protocol, except for its expiry. */
-void mqtt_convert_from_stored(struct buf *out, const struct amqp_properties *stored, unsigned style);
+/* Appends the MQTT properties of a message from another protocol, except for its expiry. `exchange` is the one to
+ * which MQTT clients publish. */
+void mqtt_convert_from_stored(struct buf *out, const struct amqp_properties *stored, struct slice exchange,
+                              unsigned style);
 
 #endif

@@ -75,7 +75,7 @@ static bool is_addressed(const struct mqtt_session *s, const struct content *con
 static void put_properties(struct mqtt_session *s, const struct session_delivery *delivery, const struct delivered *d)
 {
     uint64_t left_s = (delivery->ready_left + MQTT_SECOND_MS - 1) / MQTT_SECOND_MS;
-    if (d->is_foreign) mqtt_convert_from_stored(&s->properties, &d->stored, s->settings->key_style);
+    if (d->is_foreign) mqtt_convert_from_stored(&s->properties, &d->stored, mqtt_exchange(s), s->settings->key_style);
     else buf_put_slice(&s->properties, d->details.properties);
     if (delivery->expires)
         mqtt_put_number(&s->properties, MQTT_MESSAGE_EXPIRY, left_s < UINT32_MAX ? (uint32_t)left_s : UINT32_MAX);

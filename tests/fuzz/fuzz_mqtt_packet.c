@@ -23,7 +23,7 @@ static void check_conversion(const struct mqtt_message *m, unsigned style)
     struct mqtt_properties again;
     mqtt_convert_to_stored(&stored, m, style);
     CHECK(!amqp_properties_decode(buf_slice(&stored), &properties));
-    mqtt_convert_from_stored(&list, &properties, style);
+    mqtt_convert_from_stored(&list, &properties, slice_str("amq.topic"), style);
     buf_put_counted(&counted, buf_slice(&list));
     struct reader r = reader_of(buf_slice(&counted));
     CHECK(!mqtt_properties_read(&r, MQTT_PUBLISH, &again));

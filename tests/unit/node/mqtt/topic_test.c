@@ -90,6 +90,26 @@ static void user_properties_cannot_route_or_begin_a_transaction(void **state)
     buf_close(&stored);
 }
 
+static void an_address_of_the_exchange_becomes_the_response_topic(void **state)
+{
+    static const char *const cases[][2] = {{"/exchanges/amq%2Etopic/a.b%20c%", "a/b c%"},
+                                           {"/exchanges/other/a", ""},
+                                           {"/exchanges/amq.topic", ""},
+                                           {"/exchanges/amq.topic/%23", ""},
+                                           {"queue", ""}};
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct amqp_properties p = {.flags = AMQP_HAS_REPLY_TO, .reply_to = slice_str(cases[i][0])};
+        struct mqtt_property topic = {0};
+        struct buf list = {0};
+        mqtt_convert_from_stored(&list, &p, slice_str("amq.topic"), 0);
+        struct reader r = reader_of(buf_slice(&list));
+        assert_int_equal(mqtt_property_next(&r, &topic), *cases[i][1] != '\0');
+        assert_true(slice_is(topic.value, cases[i][1]));
+        buf_close(&list);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -97,6 +117,7 @@ int main(void)
         cmocka_unit_test(filters_match_as_the_standard_says),
         cmocka_unit_test(topics_become_keys_and_back),
         cmocka_unit_test(user_properties_cannot_route_or_begin_a_transaction),
+        cmocka_unit_test(an_address_of_the_exchange_becomes_the_response_topic),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
