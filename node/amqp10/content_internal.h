@@ -16,6 +16,7 @@
 #define HEADER_CORRELATION_ID "x-correlation-id"
 #define HEADER_CREATION_TIME "x-creation-time" /* for a time before 1970 */
 #define QUEUE_ADDRESS "/queues/"
+#define EXCHANGE_ADDRESS "/exchanges/"
 #define ENCODED_BODY_TYPE "amqp-1.0" /* the body is a sequence or a value of AMQP 1.0, encoded */
 #define UUID_PREFIX "urn:uuid:"
 
@@ -38,7 +39,7 @@ bool amqp10_ttl_read(const struct amqp_properties *p, uint32_t *ttl);
 bool amqp10_body_is_encoded(const struct amqp_properties *p, struct slice body);
 
 /* Appends the bare message for an AMQP 1.0 consumer of a message from another protocol. */
-void amqp10_bare_put(struct buf *b, const struct amqp_properties *p, struct slice body);
+void amqp10_bare_put(struct buf *b, const struct amqp_properties *p, struct slice exchange, struct slice body);
 
 /* Appends the value of a header. Integers keep their types. Tables become maps, arrays lists, and values without a
  * counterpart null. */

@@ -217,23 +217,50 @@ static void put_annotations(struct buf *b, const struct amqp10_content *c, const
     amqp10_close(b, at, 2 * count);
 }
 
-static void put_reply_to(struct buf *b, struct slice queue)
+enum { ENCODED_NAME_MAX = 3 * UINT8_MAX };
+
+/* Percent-encodes a name of at most 255 bytes for an address, and returns the size of the result. */
+static size_t encode_name(char *to, struct slice name)
 {
     static const char hex[] = "0123456789ABCDEF";
     static const char plain[] = "-._~";
-    char address[sizeof QUEUE_ADDRESS + 3 * UINT8_MAX] = QUEUE_ADDRESS;
-    size_t size = sizeof QUEUE_ADDRESS - 1;
-    for (size_t i = 0; i < queue.size; i++) {
-        uint8_t letter = queue.data[i], lower = letter | 0x20;
+    size_t size = 0;
+    for (size_t i = 0; i < name.size; i++) {
+        uint8_t letter = name.data[i], lower = letter | 0x20;
         if ((lower >= 'a' && lower <= 'z') || (letter >= '0' && letter <= '9') || (letter && strchr(plain, letter))) {
-            address[size++] = (char)letter;
+            to[size++] = (char)letter;
             continue;
         }
-        address[size++] = '%';
-        address[size++] = hex[letter >> 4];
-        address[size++] = hex[letter & 15];
+        to[size++] = '%';
+        to[size++] = hex[letter >> 4];
+        to[size++] = hex[letter & 15];
     }
-    amqp10_put_string(b, slice_of(address, size));
+    return size;
+}
+
+static void put_reply_to(struct buf *b, struct slice queue)
+{
+    char address[sizeof QUEUE_ADDRESS + ENCODED_NAME_MAX] = QUEUE_ADDRESS;
+    size_t size = sizeof QUEUE_ADDRESS - 1;
+    amqp10_put_string(b, slice_of(address, size + encode_name(address + size, queue)));
+}
+
+/* An MQTT request expects its reply on the exchange that it was published to. A dead letter has left that exchange. */
+static bool find_reply_topic(const struct amqp_properties *p, struct slice exchange, struct slice *key)
+{
+    struct amqp_value deaths;
+    return exchange.size && !(p->flags & AMQP_HAS_REPLY_TO) &&
+           amqp_table_find_string(p->headers, "x-reply-to-topic", key) && key->size <= UINT8_MAX &&
+           !amqp_table_find(p->headers, "x-death", &deaths);
+}
+
+static void put_reply_topic(struct buf *b, struct slice exchange, struct slice key)
+{
+    char address[sizeof EXCHANGE_ADDRESS + ENCODED_NAME_MAX + ENCODED_NAME_MAX] = EXCHANGE_ADDRESS;
+    size_t size = sizeof EXCHANGE_ADDRESS - 1;
+    size += encode_name(address + size, exchange);
+    address[size++] = '/';
+    amqp10_put_string(b, slice_of(address, size + encode_name(address + size, key)));
 }
 
 /* Reverses the conversion of a UUID, so that a reply from another protocol has the ID of the request. */
@@ -290,16 +317,22 @@ static bool put_property(struct buf *b, enum amqp10_property which, const struct
     return true;
 }
 
-static void put_properties(struct buf *b, const struct amqp_properties *p, bool uuids, unsigned *loss)
+/* `exchange` is empty unless the reply topic of an MQTT request is to become the reply-to address. */
+static void put_properties(struct buf *b, const struct amqp_properties *p, bool uuids, struct slice exchange,
+                           unsigned *loss)
 {
+    struct slice key = {0};
+    bool has_reply_topic = find_reply_topic(p, exchange, &key);
     uint16_t wanted = AMQP_HAS_MESSAGE_ID | AMQP_HAS_USER_ID | AMQP_HAS_REPLY_TO | AMQP_HAS_CORRELATION_ID |
                       AMQP_HAS_CONTENT_TYPE | AMQP_HAS_CONTENT_ENCODING | AMQP_HAS_TIMESTAMP | AMQP_HAS_APP_ID;
-    if (!(p->flags & wanted)) return;
+    if (!(p->flags & wanted) && !has_reply_topic) return;
     amqp10_put_descriptor(b, AMQP10_PROPERTIES);
     size_t at = amqp10_open_list(b), end = b->size;
     uint32_t count = 0;
     for (unsigned i = 0; i < AMQP10_PROPERTY_COUNT; i++) {
-        if (put_property(b, i, p, uuids, loss)) {
+        bool is_reply_topic = has_reply_topic && i == AMQP10_REPLY_TO;
+        if (is_reply_topic) put_reply_topic(b, exchange, key);
+        if (is_reply_topic || put_property(b, i, p, uuids, loss)) {
             count = i + 1;
             end = b->size;
         } else {
@@ -338,10 +371,10 @@ static void put_body(struct buf *b, struct slice body, bool is_encoded)
     }
 }
 
-void amqp10_bare_put(struct buf *b, const struct amqp_properties *p, struct slice body)
+void amqp10_bare_put(struct buf *b, const struct amqp_properties *p, struct slice exchange, struct slice body)
 {
     unsigned loss = 0;
-    put_properties(b, p, true, &loss);
+    put_properties(b, p, true, exchange, &loss);
     put_application_properties(b, p, true, &loss);
     put_body(b, body, amqp10_body_is_encoded(p, body));
 }
@@ -364,7 +397,7 @@ unsigned amqp10_content_put(struct buf *b, const struct amqp10_content *c)
     if (encoded) p.flags &= (uint16_t)~AMQP_HAS_TYPE;
     put_header(b, &p, &loss);
     put_annotations(b, c, &p, &loss);
-    put_properties(b, &p, false, &loss);
+    put_properties(b, &p, false, (struct slice){0}, &loss);
     put_application_properties(b, &p, false, &loss);
     put_body(b, c->body, encoded);
     return loss;

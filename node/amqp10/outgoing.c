@@ -135,7 +135,7 @@ void amqp10_outgoing_put(struct buf *b, const struct amqp10_content *content, co
     amqp10_close(b, a.at, 2 * a.count);
 
     if (envelope.pieces.size) amqp10_envelope_put_bare(b, &envelope, content->body);
-    else amqp10_bare_put(b, &p, content->body);
+    else amqp10_bare_put(b, &p, content->exchange, content->body);
 }
 
 /* Keeps durable, priority and ttl. What a publisher has said about deliveries does not apply to this one. */
@@ -169,5 +169,5 @@ void amqp10_outgoing_put_entry(struct buf *b, struct slice entry, struct slice s
     amqp10_close(b, a.at, 2 * a.count);
 
     if (is_message) buf_put_slice(b, m.bare);
-    else amqp10_bare_put(b, &(struct amqp_properties){0}, entry);
+    else amqp10_bare_put(b, &(struct amqp_properties){0}, (struct slice){0}, entry);
 }
