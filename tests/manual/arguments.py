@@ -10,7 +10,8 @@ from collections.abc import Iterator
 PAGE = "docs/reference/arguments.md"
 POLICY_KEYS = "router/policy_check.c"
 UNDOCUMENTED = {
-    "x-half-",    # a prefix
+    "x-half", "x-half-",    # prefixes
+    "x-opt-mqtt-client-id", "x-reply-to-topic",     # docs/use/mqtt.md describes them
     "x-queue-name",     # a header of STOMP frames, which docs/use/stomp.md describes
     "x-cc", "x-first-death-", "x-last-death-", "x-opt-delivery-time",   # annotations, which docs/use/amqp10.md describes
     "x-opt-jms-dest", "x-subscription-topic",   # docs/use/jms.md describes them

@@ -18,7 +18,7 @@ FUNCTION = re.compile(r"^(?:static )?(?:const struct \w+|void|bool) (\w+)[(\[ ]"
 # The ways in which the source defines a metric: a pattern, and templates for the name, the type and the HELP text.
 FORMS = (
     (rf'(?:\{{"(?P<families>[a-z_,-]+)", |\(&?\w+, ){NAME}, {TYPE}, {HELP}', "{name}", "{type}", "{help}"),
-    (rf"expose_global\(e, {NAME}, {HELP}", "global_messages_{name}_total", "counter", "{help}"),
+    (rf"expose_global\(e, t, {NAME}, {HELP}", "global_messages_{name}_total", "counter", "{help}"),
     (rf"\[DEAD_\w+\] = \{{ ?{NAME}, {HELP}", "global_messages_dead_lettered_{name}_total", "counter", "{help}"),
     (rf"\{{STREAM_\w+, {NAME}, {HELP}", "global_stream_error_{name}_total", "counter", "Stream protocol error responses: {help}"),
     (rf'\{{{NAME}, {HELP}, "auth_attempts', "{name}", "counter", "{help}"),
