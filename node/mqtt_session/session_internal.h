@@ -51,11 +51,11 @@ enum mqtt_progress {
 
 /* The packet that is being processed. All of it is zero when a packet begins. */
 struct mqtt_request {
-    uint8_t step;               /* The handler's own. */
-    uint8_t stage;              /* Of the subscription in hand. */
-    uint8_t tries;              /* Of what the stage or the step repeats. */
-    uint8_t result;             /* The reason code for the subscription in hand. */
-    bool existed;               /* That subscription replaces one. */
+    uint8_t step;   /* The handler's own. */
+    uint8_t stage;  /* Of the subscription in hand. */
+    uint8_t tries;  /* Of what the stage or the step repeats. */
+    uint8_t result; /* The reason code for the subscription in hand. */
+    bool existed;   /* That subscription replaces one. */
     bool has_queue; /* CONNECT has found that the session has one. */
     bool awaits_reply, asked_pending, holds_deliveries;
     size_t cursor;                    /* The offset of the subscription in hand. */

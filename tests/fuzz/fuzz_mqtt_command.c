@@ -63,8 +63,8 @@ static void put_declare(struct chunk_writer *w, uint64_t queue, uint8_t b)
 static void put_action(struct chunk_writer *w, uint8_t action, uint8_t a, uint8_t b)
 {
     const struct content content = {.properties = slice_of("\0\0", 2), .body = slice_str("body")};
-    const struct test_message m = {names[a % 5], b & 1 ? "body" : "", !(b & 2) || (b & 4), b & 2 ? 1 + a % 3 : 0,
-                                   TEST_VHOST_ID + (a >> 5 & 1), b & 8 ? 900 : 0};
+    const struct test_message m = {names[a % 5],          b & 1 ? "body" : "",          !(b & 2) || (b & 4),
+                                   b & 2 ? 1 + a % 3 : 0, TEST_VHOST_ID + (a >> 5 & 1), b & 8 ? 900 : 0};
     const struct command_attach attach = {
         .queue = 1 + a % QUEUES, .consumer = 1 + b % 2, .flags = b & 2 ? 0 : ATTACH_MQTT_SESSION | ATTACH_TIME_LEFT};
     const struct command_forget forget = {.vhost = slice_str("/"), .below = TEST_VHOST_ID + a % 3};
@@ -94,7 +94,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (size_t at = 0; at + 4 <= size && at / 4 < STEPS_MAX; at += 4) {
         uint8_t action = data[at] % ACTIONS, port = data[at + 1] % PORTS;
         bool has_port = action < FORWARDED;
-        chunk_writer_begin(&w, has_port ? port_id(1, 1, port + PORTS * closed[port]) : 0, has_port ? sent[port]++ : 0, 0);
+        chunk_writer_begin(&w, has_port ? port_id(1, 1, port + PORTS * closed[port]) : 0, has_port ? sent[port]++ : 0,
+                           0);
         put_action(&w, action, data[at + 2], data[at + 3]);
         struct blob *chunk = chunk_writer_finish(&w, 0);
         leader.now_ms = follower.now_ms += (uint64_t)(data[at + 1] >> TIME_SHIFT) * TIME_STEP_MS;

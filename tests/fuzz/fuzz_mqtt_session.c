@@ -46,7 +46,8 @@ static void deliver(struct harness *h, const struct session_consumer_info *consu
     d.place = d.dseq;
     d.expires = d.dseq % 5 == 0;
     d.ready_left = 300;
-    if (d.dseq % 4) mqtt_details_put(&details, &(struct mqtt_details){.qos = (uint8_t)(3 - d.dseq % 4), .publisher = 1});
+    if (d.dseq % 4)
+        mqtt_details_put(&details, &(struct mqtt_details){.qos = (uint8_t)(3 - d.dseq % 4), .publisher = 1});
     d.content = (struct content){.exchange = slice_str("amq.topic"),
                                  .routing_key = slice_str("a.b"),
                                  .properties = slice_of("\x10\0\2", 3),

@@ -15,7 +15,7 @@
 #define MQTT protocols[CONFIG_PROTOCOL_MQTT]
 
 static const char *const files[] = {"enabled_plugins", "rabbitmq.conf", "rabbitmq.config", "advanced.config",
-                                    "conf.d/10.conf", "identity", CONFIG_STOMP_FILE, CONFIG_MQTT_FILE};
+                                    "conf.d/10.conf",  "identity",      CONFIG_STOMP_FILE, CONFIG_MQTT_FILE};
 
 struct fixture {
     struct config config;
@@ -150,9 +150,10 @@ static void mqtt_listeners_follow_plugins_and_both_forms_of_keys(void **state)
     assert_string_equal(c->MQTT.tcp[0], "1884");
     assert_string_equal(c->MQTT.web.tcp, "");
     put("rabbitmq.conf", "");
-    put("advanced.config", "[{rabbitmq_mqtt, [{tcp_listeners, [{\"::1\", 1885}]}, {vhost, <<\"iot\">>},\n"
-                           "  {max_session_expiry_interval_seconds, infinity}, {tcp_listen_options, [{backlog, 9}]}]},\n"
-                           " {rabbitmq_web_mqtt, [{tcp_config, [{port, 80}]}]}].\n");
+    put("advanced.config",
+        "[{rabbitmq_mqtt, [{tcp_listeners, [{\"::1\", 1885}]}, {vhost, <<\"iot\">>},\n"
+        "  {max_session_expiry_interval_seconds, infinity}, {tcp_listen_options, [{backlog, 9}]}]},\n"
+        " {rabbitmq_web_mqtt, [{tcp_config, [{port, 80}]}]}].\n");
     c = load(state, "rabbitmq.conf");
     assert_int_equal(c->warning_count, 0);
     assert_string_equal(c->MQTT.tcp[0], "");
@@ -176,8 +177,9 @@ static void mqtt_keys_without_effect_say_why(void **state)
 
 static void an_upgrade_neither_opens_mqtt_ports_nor_fails(void **state)
 {
-    static const char *const mistakes[] = {"mqtt.subscription_ttl=1000", "mqtt.prefetch=many", "mqtt.listeners.ssl.1=8883",
-                                           "web_mqtt.ws_path=ws", "mqtt.alow_anonymous_users=false"};
+    static const char *const mistakes[] = {"mqtt.subscription_ttl=1000", "mqtt.prefetch=many",
+                                           "mqtt.listeners.ssl.1=8883", "web_mqtt.ws_path=ws",
+                                           "mqtt.alow_anonymous_users=false"};
     struct config *c = &((struct fixture *)*state)->config;
     put("enabled_plugins", "[rabbitmq_mqtt, rabbitmq_stomp].\n");
     put("identity", "");
@@ -204,8 +206,10 @@ static void an_upgrade_neither_opens_mqtt_ports_nor_fails(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(it_is_read_beside_every_form_of_configuration),   TEST(it_is_read_beside_what_the_environment_names),
-        TEST(without_a_configuration_file_it_is_in_data_dir),  TEST(unknown_plugins_are_named_and_comments_are_skipped),
+        TEST(it_is_read_beside_every_form_of_configuration),
+        TEST(it_is_read_beside_what_the_environment_names),
+        TEST(without_a_configuration_file_it_is_in_data_dir),
+        TEST(unknown_plugins_are_named_and_comments_are_skipped),
         TEST(configured_stream_listeners_replace_the_default),
         TEST(stomp_listeners_follow_plugins_and_both_forms_of_keys),
         TEST(mqtt_listeners_follow_plugins_and_both_forms_of_keys),

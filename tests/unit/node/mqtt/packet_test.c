@@ -71,14 +71,14 @@ static void connect_is_checked(void **state)
         {BYTES("\0\4MQTT\6\2\0\0\0\1i"), MQTT_UNSUPPORTED_VERSION},
         {BYTES("\0\6MQIsdp\4\2\0\0\0\1i"), MQTT_UNSUPPORTED_VERSION},
         {BYTES("\0\4HTTP\4\2\0\0\0\1i"), MQTT_MALFORMED},
-        {BYTES("\0\4MQTT\4\3\0\0\0\1i"), MQTT_MALFORMED},             /* the reserved flag */
-        {BYTES("\0\4MQTT\4\x0a\0\0\0\1i"), MQTT_MALFORMED},           /* a will's QoS without a will */
-        {BYTES("\0\4MQTT\4\x1e\0\0\0\1i\0\1w\0\0"), MQTT_MALFORMED},  /* QoS 3 */
-        {BYTES("\0\4MQTT\4\x42\0\0\0\1i\0\1p"), MQTT_MALFORMED},      /* a password without a user */
-        {BYTES("\0\4MQTT\5\x42\0\0\0\0\1i\0\1p"), MQTT_SUCCESS},      /* which MQTT 5 allows */
-        {BYTES("\0\4MQTT\4\2\0\0\0\1\xff"), MQTT_MALFORMED},          /* not UTF-8 */
-        {BYTES("\0\4MQTT\4\2\0\0\0\1ix"), MQTT_MALFORMED},            /* a byte too many */
-        {BYTES("\0\4MQTT\4\2\0\0\0\2i"), MQTT_MALFORMED},             /* a byte too few */
+        {BYTES("\0\4MQTT\4\3\0\0\0\1i"), MQTT_MALFORMED},                /* the reserved flag */
+        {BYTES("\0\4MQTT\4\x0a\0\0\0\1i"), MQTT_MALFORMED},              /* a will's QoS without a will */
+        {BYTES("\0\4MQTT\4\x1e\0\0\0\1i\0\1w\0\0"), MQTT_MALFORMED},     /* QoS 3 */
+        {BYTES("\0\4MQTT\4\x42\0\0\0\1i\0\1p"), MQTT_MALFORMED},         /* a password without a user */
+        {BYTES("\0\4MQTT\5\x42\0\0\0\0\1i\0\1p"), MQTT_SUCCESS},         /* which MQTT 5 allows */
+        {BYTES("\0\4MQTT\4\2\0\0\0\1\xff"), MQTT_MALFORMED},             /* not UTF-8 */
+        {BYTES("\0\4MQTT\4\2\0\0\0\1ix"), MQTT_MALFORMED},               /* a byte too many */
+        {BYTES("\0\4MQTT\4\2\0\0\0\2i"), MQTT_MALFORMED},                /* a byte too few */
         {BYTES("\0\4MQTT\5\2\0\0\3\x21\0\0\0\1i"), MQTT_PROTOCOL_ERROR}, /* Receive Maximum 0 */
         {BYTES("\0\4MQTT\5\2\0\0\3\x16\0\0\0\1i"), MQTT_PROTOCOL_ERROR}, /* data without a method */
     };
@@ -97,17 +97,17 @@ static void other_packets_are_checked(void **state)
         uint8_t version, reason;
     } cases[] = {
         {BYTES("\x32\6\0\1t\0\1x"), MQTT_3_1_1, MQTT_SUCCESS},
-        {BYTES("\x32\5\0\1t\0\0"), MQTT_3_1_1, MQTT_PROTOCOL_ERROR},       /* packet ID 0 */
-        {BYTES("\x36\5\0\1t\0\1"), MQTT_3_1_1, MQTT_MALFORMED},            /* QoS 3 */
-        {BYTES("\x38\3\0\1t"), MQTT_3_1_1, MQTT_MALFORMED},                /* DUP at QoS 0 */
-        {BYTES("\x30\3\0\1\0"), MQTT_3_1_1, MQTT_MALFORMED},               /* U+0000 */
-        {BYTES("\x30\5\0\3\xed\xa0\x80"), MQTT_3_1_1, MQTT_MALFORMED},     /* a surrogate */
-        {BYTES("\x30\x08\0\1t\4\1\1\1\1"), MQTT_5, MQTT_PROTOCOL_ERROR},   /* a property twice */
-        {BYTES("\x30\6\0\1t\2\1\2"), MQTT_5, MQTT_PROTOCOL_ERROR},         /* a flag of 2 */
-        {BYTES("\x30\6\0\1t\2\x0b\1"), MQTT_5, MQTT_PROTOCOL_ERROR},       /* a subscription identifier */
-        {BYTES("\x30\7\0\1t\3\x21\0\1"), MQTT_5, MQTT_MALFORMED},          /* a property of CONNECT */
-        {BYTES("\x30\6\0\1t\2\x7f\0"), MQTT_5, MQTT_MALFORMED},            /* an unknown property */
-        {BYTES("\x30\5\0\1t\x80\0"), MQTT_5, MQTT_MALFORMED},              /* a length that is not minimal */
+        {BYTES("\x32\5\0\1t\0\0"), MQTT_3_1_1, MQTT_PROTOCOL_ERROR},     /* packet ID 0 */
+        {BYTES("\x36\5\0\1t\0\1"), MQTT_3_1_1, MQTT_MALFORMED},          /* QoS 3 */
+        {BYTES("\x38\3\0\1t"), MQTT_3_1_1, MQTT_MALFORMED},              /* DUP at QoS 0 */
+        {BYTES("\x30\3\0\1\0"), MQTT_3_1_1, MQTT_MALFORMED},             /* U+0000 */
+        {BYTES("\x30\5\0\3\xed\xa0\x80"), MQTT_3_1_1, MQTT_MALFORMED},   /* a surrogate */
+        {BYTES("\x30\x08\0\1t\4\1\1\1\1"), MQTT_5, MQTT_PROTOCOL_ERROR}, /* a property twice */
+        {BYTES("\x30\6\0\1t\2\1\2"), MQTT_5, MQTT_PROTOCOL_ERROR},       /* a flag of 2 */
+        {BYTES("\x30\6\0\1t\2\x0b\1"), MQTT_5, MQTT_PROTOCOL_ERROR},     /* a subscription identifier */
+        {BYTES("\x30\7\0\1t\3\x21\0\1"), MQTT_5, MQTT_MALFORMED},        /* a property of CONNECT */
+        {BYTES("\x30\6\0\1t\2\x7f\0"), MQTT_5, MQTT_MALFORMED},          /* an unknown property */
+        {BYTES("\x30\5\0\1t\x80\0"), MQTT_5, MQTT_MALFORMED},            /* a length that is not minimal */
         {BYTES("\x40\2\0\1"), MQTT_5, MQTT_SUCCESS},
         {BYTES("\x40\3\0\1\x80"), MQTT_5, MQTT_SUCCESS},
         {BYTES("\x40\3\0\1\x80"), MQTT_3_1_1, MQTT_MALFORMED},

@@ -13,8 +13,8 @@
 static void filters_are_checked(void **state)
 {
     static const char *const valid[] = {"#", "+", "/", "a//b", "+/+/#", "$SYS/#", "$share/g/#", "$share", "$share/g//"};
-    static const char *const invalid[] = {"", "a#", "#/a", "a/+b", "$share/", "$share/g", "$share/g/", "$share//a",
-                                          "$share/+/a"};
+    static const char *const invalid[] = {"",         "a#",        "#/a",       "a/+b",      "$share/",
+                                          "$share/g", "$share/g/", "$share//a", "$share/+/a"};
     (void)state;
     for (size_t i = 0; i < sizeof valid / sizeof *valid; i++)
         if (!mqtt_filter_is_valid(slice_str(valid[i]))) fail_msg("%s is refused", valid[i]);
@@ -28,9 +28,9 @@ static void filters_match_as_the_standard_says(void **state)
     static const struct {
         const char *filter, *topic;
         bool matches;
-    } cases[] = {{"a/#", "a", true},     {"a/#", "a/", true},  {"a/#", "a/b/c", true}, {"a/#", "ab", false},
-                 {"a/+", "a", false},    {"a/+", "a/", true},  {"a/+", "a/b/c", false}, {"+/+", "/a", true},
-                 {"+", "/a", false},     {"a/+/#", "a/b", true}, {"a/+/b", "a//b", true}, {"a/b", "a.b", false},
+    } cases[] = {{"a/#", "a", true},     {"a/#", "a/", true},      {"a/#", "a/b/c", true},     {"a/#", "ab", false},
+                 {"a/+", "a", false},    {"a/+", "a/", true},      {"a/+", "a/b/c", false},    {"+/+", "/a", true},
+                 {"+", "/a", false},     {"a/+/#", "a/b", true},   {"a/+/b", "a//b", true},    {"a/b", "a.b", false},
                  {"#", "$SYS/a", false}, {"+/a", "$SYS/a", false}, {"$SYS/#", "$SYS/a", true}, {"a/+", "a/$b", true}};
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
@@ -84,7 +84,8 @@ static void user_properties_cannot_route_or_begin_a_transaction(void **state)
     assert_true(slice_is(p.expiration, "3000"));
     assert_true(amqp_table_find_string(p.headers, "a", &text) && slice_is(text, "1"));
     assert_true(amqp_table_find_string(p.headers, "x-reply-to-topic", &text) && slice_is(text, "r.1"));
-    for (size_t i = 2; i < sizeof pairs / sizeof *pairs; i++) assert_false(amqp_table_find(p.headers, pairs[i][0], &value));
+    for (size_t i = 2; i < sizeof pairs / sizeof *pairs; i++)
+        assert_false(amqp_table_find(p.headers, pairs[i][0], &value));
     buf_close(&list);
     buf_close(&counted);
     buf_close(&stored);

@@ -10,7 +10,7 @@ enum { TEST_VHOST_ID = 5, TEST_RETAINED_MAX = 4, TEST_RETAINED_BYTES_MAX = 400 }
 struct test_message {
     const char *topic, *body;
     bool retain;
-    uint16_t once; /* The packet ID of a publish at QoS 2; otherwise 0. */
+    uint16_t once;             /* The packet ID of a publish at QoS 2; otherwise 0. */
     uint64_t vhost_id, ttl_ms; /* 0: TEST_VHOST_ID; none. */
 };
 

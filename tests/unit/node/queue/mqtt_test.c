@@ -343,7 +343,8 @@ static void a_deleted_vhost_takes_only_its_own_state_along(void **state)
     retain(b, "t", "old");
     send_message(b, 0, (struct test_message){"t", "new", .retain = true, .vhost_id = TEST_VHOST_ID + 1});
     uint64_t before = digest(b);
-    command_forget_encode(begin_system(b), &(struct command_forget){.vhost = slice_str("/"), .below = TEST_VHOST_ID + 1});
+    command_forget_encode(begin_system(b),
+                          &(struct command_forget){.vhost = slice_str("/"), .below = TEST_VHOST_ID + 1});
     end_system(b);
     assert_int_not_equal(digest(b), before);
     restart(b);
