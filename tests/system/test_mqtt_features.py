@@ -27,6 +27,7 @@ from test_standby_links import fail_over
 
 LEVEL_OF_MQTT = 12
 BAD_LOGIN, NOT_AUTHORIZED, UNAVAILABLE, UNAVAILABLE_V3, TOKEN_EXPIRED = 0x86, 0x87, 0x88, 3, 0xa0
+QUOTA_EXCEEDED = 0x97
 PERSISTENT = {"clean": False, "session_expiry": 3600}
 
 
@@ -125,6 +126,28 @@ def test_request_and_response():
             client.publish(request.properties["response_topic"], request.payload, correlation_data=request.properties["correlation_data"])
         check_equal([(one.body, one.properties["correlation_id"]) for one in kit.consume(channel, "replies", 2)],
                     [(b"091", "id"), (b"10", "id")], "the replies of the MQTT service")
+
+
+def test_policies():
+    """A session's full queue refuses QoS 1 but keeps QoS 2 and retained messages waiting, and a rejected delivery is dead-lettered"""
+    with mqtt_cluster() as cluster, kit.connected(cluster.nodes[0]) as channel:
+        node = cluster.nodes[0]
+        kit.declare(channel, "dead")
+        definition = {"max-length": 1, "overflow": "reject-publish", "dead-letter-exchange": "", "dead-letter-routing-key": "dead"}
+        Api(node).put("/policies/%2F/sessions", {"pattern": "^mqtt-subscription-", "definition": definition})
+        subscriber = logged_in(node, "subscriber", **PERSISTENT)
+        subscriber.subscribe("t")
+        subscriber.close()
+        publisher = logged_in(node)
+        publisher.publish("t", b"first")
+        check_equal(code_of(lambda: publisher.publish("t", b"refused")), QUOTA_EXCEEDED, "QoS 1")
+        publisher.publish("t", b"once", qos=2)
+        logged_in(node).publish("t", b"retained", retain=True)
+        subscriber = logged_in(node, "subscriber", **PERSISTENT)
+        first = subscriber.wait_for(codec.PUBLISH)
+        subscriber.write(codec.packet(codec.PUBACK, first.id.to_bytes(2, "big") + bytes([codec.FIRST_ERROR])))
+        check_equal({subscriber.receive().payload for _ in range(2)}, {b"once", b"retained"}, "the messages that have waited")
+        check_equal(kit.consume(channel, "dead", 1)[0].body, b"first", "the dead letter")
 
 
 def leave_state(node):
