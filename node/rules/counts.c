@@ -97,6 +97,10 @@ uint16_t counts_number(struct counts *c, uint64_t queue)
     for (size_t i = 0; i < c->queue_count; i++)
         if (c->queues[i].queue == queue) return (uint16_t)(i + 1);
     if (c->queue_count == COUNTS_QUEUES_MAX) return 0;
+    if (!c->queue_capacity) { /* Most channels have one queue, and there may be very many of them. */
+        c->queues = mem_alloc(sizeof *c->queues);
+        c->queue_capacity = 1;
+    }
     c->queues = mem_grow(c->queues, &c->queue_capacity, c->queue_count + 1, sizeof *c->queues);
     c->queues[c->queue_count++] = (struct session_queue_counts){.queue = queue};
     return (uint16_t)c->queue_count;
