@@ -7,6 +7,8 @@
 /* Marks a tag that is a packet ID, and not the publisher's. */
 #define FLIGHT_TAG (UINT64_C(1) << 63)
 
+enum { DEFERRED_ACKS_MAX = 32, DEFERRED_ACKS_MS = 1000 };
+
 /* --- Settlements --- */
 
 /* Returns how many acknowledgements the backend may hold back for batching before the consumers run dry. */
@@ -19,8 +21,20 @@ static uint32_t spare_acks(const struct mqtt_session *s)
 void mqtt_flush_settlements(struct mqtt_session *s)
 {
     struct mqtt_settlement p = s->sending.settlement;
-    s->sending.settlement.group = 0;
+    s->sending.settlement = (struct mqtt_settlement){0};
     if (p.group) s->backend->settle(s->backend->self, s->channel, p.group, p.first, p.last, p.outcome, spare_acks(s));
+}
+
+/* In a fan-out at QoS 0, a command for each subscriber costs as much as the deliveries. A late acknowledgement cannot
+ * repeat a message if the session ends with its connection, and no other consumer shares its queue. */
+void mqtt_flush_or_defer_settlements(struct mqtt_session *s)
+{
+    struct mqtt_settlement *p = &s->sending.settlement;
+    bool is_harmless = !s->expiry_s && s->consumer_count == 1 && !s->consumers[0].share.size;
+    bool has_room = s->sending.limit >= MQTT_QOS_0_PREFETCH && p->last - p->first < DEFERRED_ACKS_MAX;
+    if (!p->group) return;
+    if (!p->due_ms) p->due_ms = s->now_ms + DEFERRED_ACKS_MS;
+    if (!is_harmless || !has_room || s->stats.deliver || s->now_ms >= p->due_ms) mqtt_flush_settlements(s);
 }
 
 void mqtt_settle(struct mqtt_session *s, uint32_t group, uint64_t dseq, uint8_t outcome)
@@ -31,7 +45,7 @@ void mqtt_settle(struct mqtt_session *s, uint32_t group, uint64_t dseq, uint8_t 
         return;
     }
     mqtt_flush_settlements(s);
-    *pending = (struct mqtt_settlement){dseq, dseq, group, outcome};
+    *pending = (struct mqtt_settlement){.first = dseq, .last = dseq, .group = group, .outcome = outcome};
 }
 
 /* --- Packet IDs --- */

@@ -23,8 +23,12 @@ static uint64_t deadline_ms(const struct session *session)
 {
     const struct mqtt_session *s = mqtt_of(session);
     if (s->phase != MQTT_RUNNING) return s->phase == MQTT_CLOSED ? UINT64_MAX : s->phase_ends_ms;
-    const uint64_t timers[] = {silence_limit_ms(s), unless_zero(s->inbound.check_at_ms), unless_zero(s->trim_at_ms),
-                               unless_zero(s->request.retry_at_ms), access_deadline_ms(&s->principal)};
+    const uint64_t timers[] = {silence_limit_ms(s),
+                               unless_zero(s->inbound.check_at_ms),
+                               unless_zero(s->trim_at_ms),
+                               unless_zero(s->request.retry_at_ms),
+                               unless_zero(s->sending.settlement.due_ms),
+                               access_deadline_ms(&s->principal)};
     uint64_t first = UINT64_MAX;
     for (size_t i = 0; i < sizeof timers / sizeof *timers; i++)
         if (timers[i] < first) first = timers[i];
@@ -49,6 +53,7 @@ static void tick_running(struct mqtt_session *s)
         mqtt_reset_publisher(s);
         s->trim_at_ms = 0;
     }
+    mqtt_flush_or_defer_settlements(s);
     if (s->now_ms >= s->request.retry_at_ms) s->request.retry_at_ms = 0;
     if (s->now_ms >= unless_zero(s->inbound.check_at_ms)) mqtt_check_publishes(s);
     if (s->now_ms >= access_deadline_ms(&s->principal)) mqtt_registry_changed(&s->session, s->now_ms);
@@ -75,7 +80,7 @@ static void turn_end(struct session *session, uint64_t now_ms)
     s->now_ms = now_ms;
     mqtt_flush_answers(s);
     mqtt_send_waiting(s);
-    if (s->channel) mqtt_flush_settlements(s);
+    if (s->channel) mqtt_flush_or_defer_settlements(s);
     bool has_buffers = s->input.bytes.capacity || s->output.bytes.capacity || s->writing.capacity;
     if (has_buffers && !s->trim_at_ms) s->trim_at_ms = now_ms + TRIM_INTERVAL_MS;
 }

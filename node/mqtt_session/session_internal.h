@@ -132,7 +132,8 @@ struct mqtt_flight {
 /* Deliveries with consecutive numbers that are settled in the same way. */
 struct mqtt_settlement {
     uint64_t first, last;
-    uint32_t group; /* 0: there are none. */
+    uint64_t due_ms; /* 0: they have not been deferred. */
+    uint32_t group;  /* 0: there are none. */
     uint8_t outcome;
 };
 
@@ -403,6 +404,8 @@ bool mqtt_flight_confirm(struct mqtt_session *s, uint64_t tag, bool ok);
 /* Settles a delivery at the next mqtt_flush_settlements(), or earlier. */
 void mqtt_settle(struct mqtt_session *s, uint32_t group, uint64_t dseq, uint8_t outcome);
 void mqtt_flush_settlements(struct mqtt_session *s);
+/* The same at the end of a turn, unless they can wait until `sending.settlement.due_ms`. */
+void mqtt_flush_or_defer_settlements(struct mqtt_session *s);
 /* Frees the tables that are empty, or everything. */
 void mqtt_flights_free(struct mqtt_session *s, bool all);
 
