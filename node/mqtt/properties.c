@@ -15,7 +15,7 @@ enum {
 };
 
 static const struct {
-    uint8_t kind;
+    enum property_kind kind;
     uint16_t packets; /* in which a client may send it */
     bool is_never_zero;
 } definitions[MQTT_PROPERTY_IDS] = {
@@ -77,9 +77,9 @@ void mqtt_put_string(struct buf *out, struct slice text)
 bool mqtt_property_next(struct reader *r, struct mqtt_property *p)
 {
     const uint8_t *start = r->at;
-    if (!reader_left(r)) return false;
+    if (!start || !reader_left(r)) return false;
     *p = (struct mqtt_property){.id = reader_u8(r)};
-    uint8_t kind = p->id < MQTT_PROPERTY_IDS ? definitions[p->id].kind : UNKNOWN;
+    enum property_kind kind = p->id < MQTT_PROPERTY_IDS ? definitions[p->id].kind : UNKNOWN;
     if (kind == PAIR) p->name = mqtt_read_string(r);
     if (kind == FLAG) p->number = reader_u8(r);
     else if (kind == TWO_BYTES) p->number = reader_be16(r);
@@ -130,7 +130,7 @@ struct slice mqtt_text(const struct mqtt_properties *properties, enum mqtt_prope
 
 void mqtt_put_number(struct buf *out, enum mqtt_property_id id, uint32_t value)
 {
-    uint8_t kind = definitions[id].kind;
+    enum property_kind kind = definitions[id].kind;
     buf_put_u8(out, (uint8_t)id);
     if (kind == FLAG) buf_put_u8(out, (uint8_t)value);
     else if (kind == TWO_BYTES) buf_put_be16(out, (uint16_t)value);
