@@ -117,6 +117,14 @@ static void settle_delivery(struct stomp_session *s, struct unacked_delivery *u,
     if (!u->group) s->backend->count_reads(s->backend->self, sub->queue, &(struct backend_reads){.ack = 1});
 }
 
+void stomp_acks_forget(struct stomp_session *s, struct stomp_subscription *sub)
+{
+    CHECK(sub->reader);
+    if (sub->unacked_count) s->acks.forgotten = s->acks.last_number;
+    LIST_FOR_SAFE(&sub->unacked, link)
+        settle_delivery(s, LIST_ITEM(link, struct unacked_delivery, link), SETTLE_REQUEUE);
+}
+
 /* --- Frames --- */
 
 /* Parses "TAG@@SESSION@@NUMBER". An ID from an earlier connection must not settle another message on this one. */
@@ -142,6 +150,7 @@ static enum stomp_progress acknowledge(struct stomp_session *s, const struct sto
     struct unacked_delivery *u = map_u64_get(&s->acks.unacked, (uint64_t)number);
     /* A cumulative ACK earlier in the same transaction may have covered this one. */
     if (!u && s->transactions.committing && (uint64_t)number <= s->acks.last_number) return STOMP_DONE;
+    if (!u && number && (uint64_t)number <= s->acks.forgotten) return STOMP_DONE;
     if (!u) return stomp_reject(s, "Message not found", NULL, "unknown delivery tag %lld\n", (long long)number);
     struct stomp_subscription *sub = u->subscription;
     while (sub->ack_mode == STOMP_ACK_CUMULATIVE && sub->unacked.next != &u->link)

@@ -109,6 +109,7 @@ struct stomp_settlement {
 
 struct stomp_acks {
     uint64_t last_number;   /* Of the last delivery. */
+    uint64_t forgotten;     /* Deliveries up to this number may have been dropped by stomp_acks_forget(). */
     struct map_u64 unacked; /* By the delivery's number. */
     struct list unused;     /* Records of deliveries, for reuse. */
     struct stomp_settlement pending;
@@ -331,6 +332,8 @@ void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub,
 
 /* Records the delivery with the number `acks.last_number`, or acknowledges it if the subscription is automatic. */
 void stomp_acks_track(struct stomp_session *s, struct stomp_subscription *sub, const struct session_delivery *d);
+/* Drops the unacknowledged deliveries of a subscription to a stream. No consumer timeout would ever free them. */
+void stomp_acks_forget(struct stomp_session *s, struct stomp_subscription *sub);
 /* Returns a delivery to its queue that arrived after its subscription had ended. */
 void stomp_acks_give_back(struct stomp_session *s, const struct session_delivery *d);
 /* Returns true if the frame is a NACK that returns its message to the queue. */

@@ -141,6 +141,7 @@ void stomp_subscription_remove(struct stomp_session *s, struct stomp_subscriptio
 {
     map_u64_remove(&s->subscriptions, sub->id);
     map_str_remove(&s->subscription_tags, buf_slice(&sub->tag));
+    if (sub->reader) stomp_acks_forget(s, sub);
     stomp_reader_close(sub);
     sub->state = STOMP_DETACHED;
     stomp_subscription_release(sub);

@@ -229,6 +229,18 @@ def test_other_protocols():
             check_equal([kit.metric(node, f'rabbitmq_global_{name}{{protocol="{one}"}}') for one in ("stomp", "amqp091")], wanted, name)
 
 
+def test_unsubscribe_from_a_stream():
+    """UNSUBSCRIBE frees a stream's unacknowledged deliveries, and a later ACK for one of them is no error"""
+    with stomp_cluster() as cluster, contextlib.closing(logged_in(cluster.nodes[0])) as client:
+        for _ in range(2):
+            client.call("SEND", {"destination": "/queue/s", "x-queue-type": "stream"})
+        client.call("SUBSCRIBE", {"destination": "/queue/s", "id": 1, "ack": "client", "prefetch-count": 2, "x-stream-offset": "first"})
+        first, _ = client.next(), client.next()
+        client.call("UNSUBSCRIBE", {"id": 1})
+        client.call("ACK", {"id": first.headers["ack"]})
+        check_equal([one["messages_unacknowledged"] for one in Api(cluster.nodes[0]).get("/channels")], [0], "the deliveries")
+
+
 def test_websocket():
     """The handshake, fragments, pings and message types follow RFC 6455, and invalid input ends only its own connection"""
     settings = {"web_stomp.allow_origins.1": "https://shop.example", "web_stomp.use_http_auth": "true"}
