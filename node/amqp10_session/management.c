@@ -133,6 +133,18 @@ bool amqp10_call_read_body(struct amqp10_call *call, const struct amqp10_call_ke
 
 /* --- Tokens --- */
 
+/* The address of a subscriber names an exchange and a key, and its queue is only a means. */
+static enum rule_result check_consumer(struct principal *p, const struct amqp10_link *link, struct refusal *refusal)
+{
+    struct slice queue = amqp10_name_slice(&link->queue_name), exchange = amqp10_name_slice(&link->node.exchange);
+    if (topology_is_reply_queue(queue)) return RULE_DONE;
+    enum rule_result result = access_check(p, AUTH_READ, RESOURCE_QUEUE, queue, refusal);
+    if (result != RULE_DONE || link->node.kind != AMQP10_ADDRESS_EXCHANGE) return result;
+    result = access_check(p, AUTH_READ, RESOURCE_EXCHANGE, exchange, refusal);
+    if (result != RULE_DONE) return result;
+    return access_check_topic(p, AUTH_READ, exchange, amqp10_name_slice(&link->node.key), refusal);
+}
+
 static enum rule_result check_consumers(struct amqp10_connection *c, struct refusal *refusal)
 {
     if (access_is_rechecked(&c->principal)) return RULE_DONE;
@@ -141,11 +153,8 @@ static enum rule_result check_consumers(struct amqp10_connection *c, struct refu
         const struct amqp10_link *link;
         uint64_t id;
         for (size_t at = 0;
-             result == RULE_DONE && (link = map_u64_next(&amqp10_session_at(turn)->consumers, &at, &id));) {
-            struct slice name = amqp10_name_slice(&link->queue_name);
-            if (!topology_is_reply_queue(name))
-                result = access_check(&c->principal, AUTH_READ, RESOURCE_QUEUE, name, refusal);
-        }
+             result == RULE_DONE && (link = map_u64_next(&amqp10_session_at(turn)->consumers, &at, &id));)
+            result = check_consumer(&c->principal, link, refusal);
     }
     return result;
 }

@@ -11,6 +11,7 @@ import time
 
 import kit
 import amqp
+import amqp10_kit
 import rabbitmq
 import stream_client
 from http_api import Api
@@ -224,13 +225,23 @@ def test_renewal_and_expiry():
 
 
 def test_amqp10():
-    """An AMQP 1.0 client logs in with a large token, gets the permissions of a new one, and is closed when that expires"""
+    """An AMQP 1.0 client logs in with a large token, gets the permissions of a new one, and is closed if that expires or lacks its topic"""
     require_proton()
     with signer() as sign, kit.cluster(nodes=1, settings={**SETTINGS, **sign.settings}) as cluster:
         tokens = [sign(padding="x" * 10000), sign("warren.read:*/*"), sign(lifetime=round(4 * kit.busyness()) + 2)]
         done = subprocess.run(["/usr/bin/python3", kit.HERE / "clients" / "proton_tokens.py", str(cluster.nodes[0].amqp_port), *tokens],
                               capture_output=True, text=True, check=False)
         kit.check("have expired" in done.stdout, done.stdout + done.stderr[-2000:])
+
+        node, wide = cluster.nodes[0], sign("warren.configure:*/* warren.write:*/* warren.read:*/*/*")
+        with contextlib.closing(amqp10_kit.Client(node.host, node.amqp_port, password=wide)) as client:
+            client.link(2, "/topic/eu", receives=True)
+            client.request("PUT", "/auth/tokens", sign("warren.read:*/*/eu").encode())
+            try:
+                client.request("PUT", "/auth/tokens", sign("warren.read:*/*/us").encode())
+                kit.check(False, "a subscriber keeps a topic that its new token does not allow")
+            except amqp.Closed as error:
+                kit.check("read access to topic 'eu'" in str(error), str(error))
 
 
 def test_exchange_becomes_a_topic_exchange():
