@@ -111,6 +111,11 @@ void amqp10_unsettled_discharge(struct amqp10_session *s, struct amqp10_unsettle
     buf_close(&encoded);
 }
 
+static bool may_be_taken_back(const struct amqp10_session *s, uint32_t id)
+{
+    return s->has_taken_back && s->last_taken_back - id <= INT32_MAX;
+}
+
 void amqp10_link_release_unsettled(struct amqp10_link *link)
 {
     struct amqp10_session *s = link->session;
@@ -125,7 +130,10 @@ void amqp10_link_release_unsettled(struct amqp10_link *link)
         }
         if (link->timed_out && s->channel)
             amqp10_send_disposition(s, false, u->id, u->id, &(struct amqp10_state){.code = AMQP10_RELEASED});
-        s->has_taken_back |= u->group != 0;
+        if (u->group && !may_be_taken_back(s, u->id)) {
+            s->has_taken_back = true;
+            s->last_taken_back = u->id;
+        }
         amqp10_settle(s, u->group, u->dseq, SETTLE_RELEASE);
         forget(s, u);
     }
@@ -193,7 +201,7 @@ enum amqp10_progress amqp10_on_disposition(struct amqp10_session *s, const struc
         amqp10_session_end(
             s, (struct amqp10_fault){is_known ? CONDITION_INVALID_FIELD : CONDITION_NOT_IMPLEMENTED, error});
     } else {
-        if (!dispose_range(&d, first, last - first) && d.transaction && d.is_terminal && s->has_taken_back)
+        if (!dispose_range(&d, first, last - first) && d.transaction && d.is_terminal && may_be_taken_back(s, first))
             amqp10_transaction_doom(s, amqp10_transaction_number(state.txn_id),
                                     "a delivery had returned to its queue, for example after the consumer timeout");
         if (!d.settled && d.is_terminal && !d.is_transactional)

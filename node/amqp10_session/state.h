@@ -141,7 +141,9 @@ struct amqp10_session {
     struct list readers, changed_credit;
     struct map_u64 unsettled; /* By delivery ID. */
     struct list oldest_first; /* The same deliveries. */
-    bool has_taken_back;      /* A link has detached with deliveries that the client may still try to settle. */
+    /* The newest delivery that a detach has returned to its queue. The client may still try to settle it. */
+    bool has_taken_back;
+    uint32_t last_taken_back;
     struct amqp10_settlement settlement;
     struct map_u64 transactions;
 

@@ -296,6 +296,23 @@ static void an_accept_after_the_consumer_timeout_rolls_the_commit_back(void **st
     assert_false(broker_got(f, "publish"));
 }
 
+/* The range includes a delivery that is settled already, which the standard allows. */
+static void an_earlier_detach_does_not_roll_a_later_commit_back(void **state)
+{
+    struct fixture *f = *state;
+    receive_and_declare(f, "/queues/q");
+    SAY(f, AMQP10_DETACH);
+    expect_frames(f, 0, "transfer, disposition 0 0x33, detach ");
+    attach(f, 0, AMQP10_SOURCE, AMQP10_SEND_UNSETTLED);
+    grant(f, 100, 2);
+    for (int i = 0; i < 2; i++) harness_deliver(&f->h, 1, 1, 2, "body");
+    SAY(f, AMQP10_DISPOSITION, .disposition = {true, 1, .settled = true});
+    SAY(f, AMQP10_DISPOSITION, .disposition = {true, 1, amqp10_some(2), true, .state = BYTES(IN_TRANSACTION)});
+    transfer(f, (struct amqp10_transfer){2, amqp10_some(1)}, COMMIT);
+    expect_frames(f, 0, "transfer, transfer, disposition 1 0x24, flow credit=4");
+    assert_true(broker_got(f, "3..3 ack"));
+}
+
 static void begin_a_message_in_a_transaction(struct fixture *f)
 {
     accept_in_a_transaction(f, "/queues/q");
@@ -407,6 +424,7 @@ int main(void)
         TEST(an_unroutable_message_rolls_the_commit_back),
         TEST(a_consumer_timeout_rolls_the_commit_back),
         TEST(an_accept_after_the_consumer_timeout_rolls_the_commit_back),
+        TEST(an_earlier_detach_does_not_roll_a_later_commit_back),
         TEST(an_incomplete_message_rolls_the_commit_back),
         TEST(a_detach_within_a_message_rolls_the_commit_back),
         TEST(a_message_on_another_session_rolls_the_commit_back),
