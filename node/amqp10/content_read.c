@@ -59,8 +59,15 @@ static void put_plain(struct buf *b, const struct amqp10_value *v)
     amqp_array_put_value(b, &value);
 }
 
+static void put_entry(struct buf *b, struct slice key, const struct amqp10_value *v, bool keeps_times)
+{
+    if (keeps_times && v->type == AMQP10_TIMESTAMP)
+        amqp_table_put_value(b, key, &(struct amqp_value){.type = 'T', .integer = v->integer / SECOND_MS});
+    else amqp10_header_put(b, key, v);
+}
+
 /* Only texts can be keys of a table. */
-static void put_entries(struct buf *b, struct slice items, bool binary_as_text, bool is_routed)
+static void put_entries(struct buf *b, struct slice items, bool binary_as_text, bool is_routed, bool keeps_times)
 {
     struct reader r = reader_of(items);
     struct amqp10_value key, v;
@@ -68,8 +75,7 @@ static void put_entries(struct buf *b, struct slice items, bool binary_as_text, 
         if (!is_short(&key)) continue;
         if (is_routed && (slice_is(key.bytes, "CC") || slice_is(key.bytes, "BCC"))) continue;
         if (binary_as_text && v.type == AMQP10_BINARY) v.type = AMQP10_STRING;
-        buf_put_short(b, key.bytes);
-        put_item(b, &v);
+        put_entry(b, key.bytes, &v, keeps_times);
     }
 }
 
@@ -85,7 +91,7 @@ static void put_item(struct buf *b, const struct amqp10_value *v)
     size_t at = b->size;
     buf_put_be32(b, 0);
     if (v->type == AMQP10_MAP) {
-        put_entries(b, v->bytes, false, false);
+        put_entries(b, v->bytes, false, false, false);
     } else if (v->type == AMQP10_LIST) {
         struct reader r = reader_of(v->bytes);
         while (amqp10_next(&r, &item)) put_item(b, &item);
@@ -117,10 +123,20 @@ static bool binary_is_text(const struct amqp10_content *c)
     return !c->exchange.data && !c->routing_key.data;
 }
 
-static void read_annotations(struct slice annotations, struct buf *headers, struct amqp_properties *p,
+/* Earlier releases stored a time before 1970 from AMQP 0-9-1 without the original properties, and it has to come back as
+ * a timestamp. Such an entry names its exchange, and unlike one from AMQP 1.0 it has no place for a ttl that it lacks. */
+static bool is_from_0_9_1(const struct amqp10_message *m, const struct amqp10_content *c, bool is_routed)
+{
+    struct reader r = reader_of(m->header);
+    struct amqp10_value durable, priority;
+    if (is_routed || binary_is_text(c)) return false;
+    return !amqp10_next(&r, &durable) || !amqp10_next(&r, &priority) || !reader_left(&r);
+}
+
+static void read_annotations(const struct amqp10_message *m, struct buf *headers, struct amqp_properties *p,
                              struct amqp10_content *c, bool is_routed)
 {
-    struct reader r = reader_of(annotations);
+    struct reader r = reader_of(m->message_annotations);
     struct amqp10_value key, v;
     while (amqp10_next(&r, &key) && amqp10_next(&r, &v)) {
         if (!is_short(&key)) continue;
@@ -134,7 +150,7 @@ static void read_annotations(struct slice annotations, struct buf *headers, stru
             amqp10_header_put(headers, slice_str("CC"), &v);
         } else if (!slice_is(key.bytes, ANNOTATION_DEATHS) || !amqp10_deaths_read(headers, &v)) {
             if (v.type == AMQP10_BINARY && binary_is_text(c)) v.type = AMQP10_STRING;
-            amqp10_header_put(headers, key.bytes, &v);
+            put_entry(headers, key.bytes, &v, v.type == AMQP10_TIMESTAMP && is_from_0_9_1(m, c, is_routed));
         }
     }
 }
@@ -285,9 +301,9 @@ static void convert(const struct amqp10_message *m, struct slice more_headers, b
     read_header(m->header, &p, &made);
     read_properties(m->properties, scratch, &p, &made);
     struct slice type = p.type;
-    read_annotations(m->message_annotations, scratch, &p, c, is_routed);
+    read_annotations(m, scratch, &p, c, is_routed);
     if (type.data) p.type = type;
-    put_entries(scratch, m->application_properties, binary_is_text(c), is_routed);
+    put_entries(scratch, m->application_properties, binary_is_text(c), is_routed, is_from_0_9_1(m, c, is_routed));
     size_t at = scratch->size;
     buf_reserve(scratch, at - joined + TEXTS_MAX); /* so that the headers stay where they are while they are copied */
     p.headers = slice_of(scratch->data + joined, at - joined);

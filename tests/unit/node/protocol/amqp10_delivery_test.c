@@ -284,6 +284,28 @@ static void a_time_before_1970_of_another_protocol_is_converted(void **state)
     assert_true(slice_equal(f->message.properties, BYTES(NINE_NULLS "\x83\xff\xff\xff\xff\xff\xff\xf8\x30")));
 }
 
+/* Earlier releases stored such an entry without its original properties. */
+static void a_stream_returns_a_time_before_1970_to_the_protocol_that_sent_it(void **state)
+{
+    struct fixture *f = *state;
+    struct slice headers = BYTES("\3x-tT" MINUS_2 "\1tT" MINUS_2);
+    struct amqp10_content read;
+    struct amqp_properties_brief brief;
+    for (int is_amqp10 = 0; is_amqp10 < 2; is_amqp10++) {
+        buf_clear(&f->stored);
+        buf_clear(&f->out);
+        const struct content *c =
+            is_amqp10 ? publish(f, BYTES("\0\x53\x74\xc1\x0d\2\xa1\1t\x83" MINUS_1500 DATA))
+                      : publish_over_0_9_1(
+                            f, (struct amqp_properties){AMQP_HAS_HEADERS | AMQP_HAS_PRIORITY, .headers = headers});
+        amqp10_content_put(&f->out,
+                           &(struct amqp10_content){c->exchange, c->routing_key, c->properties, c->body, c->envelope});
+        amqp10_content_read(buf_slice(&f->out), (struct slice){0}, &f->scratch, &read);
+        assert_int_equal(amqp_properties_brief(read.properties, &brief), 0);
+        assert_true(slice_equal(brief.headers, is_amqp10 ? BYTES("\1tl" MINUS_2) : headers));
+    }
+}
+
 static void annotate(struct fixture *f, struct slice items)
 {
     buf_clear(&f->out);
@@ -337,6 +359,7 @@ int main(void)
         TEST(integers_of_another_protocol_keep_their_types),
         TEST(large_ulongs_and_times_before_1970_keep_their_values),
         TEST(a_time_before_1970_of_another_protocol_is_converted),
+        TEST(a_stream_returns_a_time_before_1970_to_the_protocol_that_sent_it),
         TEST(a_consumer_annotates_a_message_but_cannot_route_it),
         TEST(an_annotation_keeps_its_type_on_a_message_of_another_protocol),
         TEST(any_bytes_in_a_stream_become_a_message),
