@@ -16,11 +16,19 @@ struct range {
     struct slice entries;
 };
 
+/* Other protocols store an empty filter value as a value. */
+static bool may_have_unvalued(const struct run_line *line)
+{
+    uint64_t empty[2] = {0};
+    log_filter_add(empty, slice_str(""));
+    return (line->flags & RUN_UNVALUED) || log_filter_may_have(line->filter, empty);
+}
+
 static bool is_wanted(const struct stream_subscription *u, const struct run_line *line)
 {
     if (line->ms < u->since_ms || line->first + line->messages <= u->offset) return false;
     if (!u->filter_count || !(line->flags & RUN_FILTERED)) return true;
-    if (u->unfiltered && line->flags & RUN_UNVALUED) return true;
+    if (u->unfiltered && may_have_unvalued(line)) return true;
     for (size_t i = 0; i < u->filter_count; i++)
         if (log_filter_may_have(line->filter, u->filters[i])) return true;
     return false;

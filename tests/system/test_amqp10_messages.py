@@ -189,3 +189,18 @@ def test_every_pair_of_protocols():
         while len(messages) < len(wanted):
             messages += [from_amqp10(message.body) for message in native.messages()]
         check_equal(messages, wanted, "the stream by the stream protocol")
+
+
+def test_empty_filter_value():
+    """With match-unfiltered, a client of the stream protocol gets an AMQP 1.0 message whose filter value is empty"""
+    port = free_base_port()
+    with kit.cluster(nodes=1, settings={**SMALL, "stream.listeners.tcp.1": f"127.0.0.1:{port}"}) as cluster:
+        node = cluster.nodes[0]
+        wait_for_level(node)
+        with contextlib.closing(stream_client.Client("127.0.0.1", port)) as native:
+            native.create("stream")
+            for value in "other", "", "wanted":
+                send(node, "/queues/stream", [sections((codec.MESSAGE_ANNOTATIONS, {symbol("x-stream-filter-value"): value}),
+                                                       (codec.DATA, value.encode()))])
+            native.subscribe(1, "stream", 0, **{"filter.0": "wanted", "match-unfiltered": "true"})
+            check_equal(codec.sections(native.messages()[0].body)[codec.DATA].value, b"", "the first message")
