@@ -7,8 +7,8 @@ static void fill_websocket(struct mqtt_setup *setup, const struct config_websock
     size_t count = 0;
     for (int i = 0; i < CONFIG_LIST_MAX; i++)
         if (*web->origins[i]) setup->origins[count++] = web->origins[i];
-    setup->websocket =
-        (struct websocket_settings){.path = web->path, .subprotocols = mqtt_subprotocols, .origins = setup->origins};
+    setup->websocket = (struct websocket_settings){
+        .path = web->path, .subprotocols = mqtt_subprotocols, .origins = setup->origins, .is_strict = true};
 }
 
 /* RabbitMQ had mqtt.default_user and mqtt.default_pass up to 3.13, and has had anonymous_login_* since. */

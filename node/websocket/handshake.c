@@ -62,14 +62,16 @@ static const char *upgrade(const struct websocket_settings *settings, struct sli
     uint8_t text[KEY_SIZE + sizeof guid], digest[SHA_DIGEST_LENGTH], accept[ACCEPT_SIZE + 1];
     struct slice key = header(headers, "Sec-WebSocket-Key");
     if (key.size != KEY_SIZE) return refuse(output, "400 Bad Request", "Sec-WebSocket-Key is missing or invalid");
+    const char *const *subprotocol = settings->subprotocols;
+    while (*subprotocol && !header_has(headers, "Sec-WebSocket-Protocol", *subprotocol)) subprotocol++;
+    if (!*subprotocol && settings->is_strict)
+        return refuse(output, "400 Bad Request", "Sec-WebSocket-Protocol does not name the protocol of this port");
     memcpy(text, key.data, KEY_SIZE);
     memcpy(text + KEY_SIZE, guid, sizeof guid);
     if (!EVP_Digest(text, sizeof text - 1, digest, NULL, EVP_sha1(), NULL))
         return refuse(output, "500 Internal Server Error", "OpenSSL does not provide SHA-1, which WebSocket requires");
     EVP_EncodeBlock(accept, digest, sizeof digest);
     buf_printf(output, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n");
-    const char *const *subprotocol = settings->subprotocols;
-    while (*subprotocol && !header_has(headers, "Sec-WebSocket-Protocol", *subprotocol)) subprotocol++;
     if (*subprotocol) buf_printf(output, "Sec-WebSocket-Protocol: %s\r\n", *subprotocol);
     buf_printf(output, "Sec-WebSocket-Accept: %s\r\n\r\n", (const char *)accept);
     return NULL;

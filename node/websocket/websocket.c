@@ -10,6 +10,8 @@
 
 enum { FINAL_FRAGMENT = 0x80, LENGTH_IN_16_BITS = 126, LENGTH_IN_64_BITS = 127, HEADER_MIN = 2 };
 
+static const char text_refused[] = "the client sent a text message, but its protocol allows only binary ones";
+
 struct websocket {
     const struct websocket_settings *settings;
     wslay_event_context_ptr frames; /* NULL until the handshake has succeeded. */
@@ -50,13 +52,14 @@ static void on_frame(wslay_event_context_ptr frames, const struct wslay_event_on
     struct websocket *w = arg;
     (void)frames;
     w->in_control_frame = wslay_is_ctrl_frame(frame->opcode);
+    if (frame->opcode == WSLAY_TEXT_FRAME && w->settings->is_strict) w->ended = text_refused;
 }
 
 static void on_chunk(wslay_event_context_ptr frames, const struct wslay_event_on_frame_recv_chunk_arg *chunk, void *arg)
 {
     struct websocket *w = arg;
     (void)frames;
-    if (!w->in_control_frame) buf_put(w->payload, chunk->data, chunk->data_length);
+    if (!w->in_control_frame && !w->ended) buf_put(w->payload, chunk->data, chunk->data_length);
 }
 
 static void start_frames(struct websocket *w)
@@ -145,7 +148,8 @@ void websocket_close(struct websocket *w, struct buf *output)
 {
     if (!w->frames) return;
     w->output = output;
+    uint16_t code = w->ended == text_refused ? WSLAY_CODE_UNSUPPORTED_DATA : WSLAY_CODE_NORMAL_CLOSURE;
     /* This does nothing if wslay has already queued its answer to a close frame or to an invalid frame. */
-    wslay_event_queue_close(w->frames, WSLAY_CODE_NORMAL_CLOSURE, NULL, 0);
+    wslay_event_queue_close(w->frames, code, NULL, 0);
     wslay_event_send(w->frames);
 }

@@ -13,9 +13,10 @@ enum { WEBSOCKET_REQUEST_MAX = 32 << 10 /* bytes of the HTTP request, which incl
 
 struct websocket_settings {
     const char *path;
-    const char *const *subprotocols; /* The preferred one first; ends with NULL. A client need not offer any. */
+    const char *const *subprotocols; /* The preferred one first; ends with NULL. */
     const char *const *origins;      /* The allowed values of Origin; ends with NULL. An empty list allows all. */
     bool text;                       /* Messages that are valid UTF-8 are sent as text. All others are binary. */
+    bool is_strict;                  /* A client must offer one of the subprotocols, and send only binary messages. */
 };
 
 struct websocket;

@@ -4,6 +4,7 @@ import struct
 
 import kit
 import mqtt_codec as codec
+import stomp_kit
 from kit import check, check_equal
 from mqtt_client import Connection
 from mqtt_codec import Packet
@@ -54,6 +55,15 @@ def check_filters(node):
     client.unsubscribe("a.b")
     check_equal([publisher.publish("a/b", b"same binding"), publisher.publish("b", b"")], [0, 0x10], "PUBACK")
     check_equal(client.receive().payload, b"same binding", "after a filter with the same routing key has ended")
+
+
+def check_websocket(node):
+    for headers in "", "Sec-WebSocket-Protocol: v12.stomp\r\n":
+        check_equal(stomp_kit.WebConnection(*node.web_mqtt, headers=headers).response.split()[1], "400", "without MQTT's subprotocol")
+    client = logged_in(node, web=True)
+    client.socket.sendall(stomp_kit.websocket_frame(stomp_kit.TEXT, codec.publish(codec.V5, will_for("text", qos=0))))
+    end_of(client)
+    check_equal(client.web.received[-1][1], struct.pack(">H", 1003), "the close code after a text message")
 
 
 def check_options(node):
@@ -128,7 +138,7 @@ def check_errors(node):
 def test_packets():
     """Filters, subscription options, properties, aliases and flow control work as the standard says, and errors get their codes"""
     with mqtt_cluster() as cluster:
-        for case in check_filters, check_options, check_properties, check_receive_maximum, check_errors:
+        for case in check_filters, check_websocket, check_options, check_properties, check_receive_maximum, check_errors:
             case(cluster.nodes[0])
 
 
