@@ -317,22 +317,33 @@ static bool put_property(struct buf *b, enum amqp10_property which, const struct
     return true;
 }
 
+/* MQTT's Correlation Data is stored in a header unless it is a short text. */
+static bool find_binary_correlation(const struct amqp_properties *p, struct amqp_value *id)
+{
+    return !(p->flags & AMQP_HAS_CORRELATION_ID) && amqp_table_find(p->headers, HEADER_CORRELATION_ID, id) &&
+           id->type == 'S' && (id->bytes.size > UINT8_MAX || !is_text(id->bytes));
+}
+
 /* `exchange` is empty unless the reply topic of an MQTT request is to become the reply-to address. */
 static void put_properties(struct buf *b, const struct amqp_properties *p, bool uuids, struct slice exchange,
                            unsigned *loss)
 {
     struct slice key = {0};
     bool has_reply_topic = find_reply_topic(p, exchange, &key);
+    struct amqp_value id = {0};
+    bool has_binary_id = uuids && find_binary_correlation(p, &id);
     uint16_t wanted = AMQP_HAS_MESSAGE_ID | AMQP_HAS_USER_ID | AMQP_HAS_REPLY_TO | AMQP_HAS_CORRELATION_ID |
                       AMQP_HAS_CONTENT_TYPE | AMQP_HAS_CONTENT_ENCODING | AMQP_HAS_TIMESTAMP | AMQP_HAS_APP_ID;
-    if (!(p->flags & wanted) && !has_reply_topic) return;
+    if (!(p->flags & wanted) && !has_reply_topic && !has_binary_id) return;
     amqp10_put_descriptor(b, AMQP10_PROPERTIES);
     size_t at = amqp10_open_list(b), end = b->size;
     uint32_t count = 0;
     for (unsigned i = 0; i < AMQP10_PROPERTY_COUNT; i++) {
         bool is_reply_topic = has_reply_topic && i == AMQP10_REPLY_TO;
+        bool is_binary_id = has_binary_id && i == AMQP10_CORRELATION_ID;
         if (is_reply_topic) put_reply_topic(b, exchange, key);
-        if (is_reply_topic || put_property(b, i, p, uuids, loss)) {
+        if (is_binary_id) amqp10_put_binary(b, id.bytes);
+        if (is_reply_topic || is_binary_id || put_property(b, i, p, uuids, loss)) {
             count = i + 1;
             end = b->size;
         } else {

@@ -13,6 +13,7 @@ enum { DELIVERY_TRANSIENT = 1, NUMBER_SIZE = 32 };
 static const char reply_header[] = "x-reply-to-topic";
 static const char correlation_header[] = "x-correlation-id";
 static const char client_header[] = "x-opt-mqtt-client-id";
+static const char encoded_body_type[] = "amqp-1.0"; /* The body is a value or sequence of AMQP 1.0, still encoded. */
 
 static void put_header(struct buf *headers, struct slice name, uint8_t type, struct slice value)
 {
@@ -53,7 +54,7 @@ static void convert_texts(struct amqp_properties *p, struct buf *headers, const 
     p->correlation_id = mqtt_text(from, MQTT_CORRELATION_DATA);
     if (!p->correlation_id.data) return;
     if (p->correlation_id.size <= UINT8_MAX && mqtt_is_string(p->correlation_id)) p->flags |= AMQP_HAS_CORRELATION_ID;
-    else put_header(headers, slice_str(correlation_header), 'x', p->correlation_id);
+    else put_header(headers, slice_str(correlation_header), 'S', p->correlation_id);
 }
 
 void mqtt_convert_to_stored(struct buf *out, const struct mqtt_message *m, unsigned style)
@@ -153,7 +154,9 @@ void mqtt_convert_from_stored(struct buf *out, const struct amqp_properties *p, 
     struct amqp_value value;
     struct slice name, text;
     char space[NUMBER_SIZE];
-    if ((p->flags & AMQP_HAS_CONTENT_TYPE) && mqtt_is_string(p->content_type))
+    if ((p->flags & AMQP_HAS_TYPE) && slice_is(p->type, encoded_body_type))
+        mqtt_put_text(out, MQTT_CONTENT_TYPE, slice_str("message/vnd.rabbitmq.amqp"));
+    else if ((p->flags & AMQP_HAS_CONTENT_TYPE) && mqtt_is_string(p->content_type))
         mqtt_put_text(out, MQTT_CONTENT_TYPE, p->content_type);
     if (p->flags & AMQP_HAS_CORRELATION_ID) mqtt_put_text(out, MQTT_CORRELATION_DATA, p->correlation_id);
     else if (amqp_table_find(p->headers, correlation_header, &value) && (value.type == 'x' || value.type == 'S') &&

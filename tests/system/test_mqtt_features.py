@@ -26,6 +26,7 @@ from test_standby import pair, prepared_site, wait_caught_up
 from test_standby_links import fail_over
 
 LEVEL_OF_MQTT = 12
+AMQP_VALUE = 0x77
 BAD_LOGIN, NOT_AUTHORIZED, UNAVAILABLE, UNAVAILABLE_V3, TOKEN_EXPIRED = 0x86, 0x87, 0x88, 3, 0xa0
 QUOTA_EXCEEDED = 0x97
 PERSISTENT = {"clean": False, "session_expiry": 3600}
@@ -126,6 +127,12 @@ def test_request_and_response():
             client.publish(request.properties["response_topic"], request.payload, correlation_data=request.properties["correlation_data"])
         check_equal([(one.body, one.properties["correlation_id"]) for one in kit.consume(channel, "replies", 2)],
                     [(b"091", "id"), (b"10", "id")], "the replies of the MQTT service")
+
+        client.publish("requests", b"?", response_topic="replies/client", correlation_data=b"\xff\0")
+        request = amqp10_codec.sections(receive(node, "for-10", 1)[0])[amqp10_codec.PROPERTIES]
+        send(node, request.field(4), [sections((amqp10_codec.PROPERTIES, [*[None] * 5, request.field(5)]), (AMQP_VALUE, "text"))])
+        check_equal(client.receive().properties, {"correlation_data": b"\xff\0", "content_type": "message/vnd.rabbitmq.amqp"},
+                    "a reply with a binary correlation ID and a value as its body")
 
 
 def test_policies():
