@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/split.h"
 #include "base/table_index.h"
 #include "router/federation.h"
 #include "router/topology_internal.h"
@@ -116,9 +117,20 @@ static void by_key(struct walk *w, struct exchange_record *x, struct slice key)
     }
 }
 
+/* MQTT's `+` matches a level with dots. For all other queues, `*` stays one word. */
+static void take_for_mqtt(void *arg, struct binding_record *b)
+{
+    if (!b->to_queue) return;
+    struct slice name = b->to_queue->base.name;
+    if (split_prefix(&name, TOPOLOGY_MQTT_QUEUE_PREFIX) || split_prefix(&name, TOPOLOGY_MQTT_SHARE_PREFIX))
+        take(arg, b);
+}
+
 static void by_keys(struct walk *w, struct exchange_record *x)
 {
     by_key(w, x, w->query->routing_key);
+    if (w->query->mqtt_topic.size && x->kind == EXCHANGE_TOPIC)
+        topic_match_levels(x->topics, w->query->routing_key, w->query->mqtt_topic, take_for_mqtt, w);
     for (size_t i = 0; i < ROUTE_FURTHER; i++) {
         struct reader r = reader_of(w->query->further[i]);
         struct table_value key;

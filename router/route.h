@@ -77,6 +77,7 @@ struct route_query {
     struct slice properties;             /* flags and values as in a header frame; empty if none */
     struct slice further[ROUTE_FURTHER]; /* arrays as in field tables (CC, BCC): strings in them are routing keys, too.
                                             Exchanges that hash look at routing_key alone, as RabbitMQ's do */
+    struct slice mqtt_topic; /* The topic that routing_key was made from; may be empty unless it has a dot. */
     uint64_t random; /* what is left to chance is a function of this and of the exchange's name: another number for each
                         message */
     bool (*is_local)(void *arg, uint32_t group); /* led by this node: what x-local-random prefers. NULL: not known */
@@ -93,7 +94,8 @@ bool route_message(struct topology *t, struct slice vhost, struct slice exchange
 
 /* The rule of headers exchanges alone: `wanted` are the arguments of a binding. */
 bool route_headers_match(struct slice wanted, struct slice headers);
-bool route_headers_may_match(struct slice wanted, struct topology_result *r); /* false: `r` says what is wrong with them */
+bool route_headers_may_match(struct slice wanted,
+                             struct topology_result *r); /* false: `r` says what is wrong with them */
 
 /* The topic rule alone: words between dots, `*` one word, `#` none or more. For tests and filters. */
 bool route_topic_matches(struct slice pattern, struct slice routing_key);

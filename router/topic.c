@@ -5,6 +5,7 @@
  * reached, each once. So its cost is bounded by the words of the key times the nodes met, whatever patterns a client
  * binds; one way after the other would be exponential for `#.a.#.a.#.a...`. Source: AMQP 0-9-1 section 3.1.3.3;
  * RabbitMQ for the empty key. */
+#include "base/split.h"
 #include "router/route.h"
 #include "router/topology_internal.h"
 
@@ -131,29 +132,75 @@ static void reach(struct topic_set *set, uint64_t step, struct topic_node *node)
     }
 }
 
+/* Returns the node that has exactly these words after `node`, or NULL. */
+static struct topic_node *below(struct topic_node *node, struct slice words)
+{
+    struct slice word;
+    while (node && next_word(&words, &word)) node = map_str_get(&node->children, word);
+    return node;
+}
+
+static void begin_match(struct topic_index *index)
+{
+    index->now.count = 0;
+    reach(&index->now, ++index->step, &index->root);
+}
+
+/* Goes on by one or more words, which a single `*` takes together. */
+static void take_words(struct topic_index *index, struct slice words)
+{
+    struct topic_set now = index->now, *next = &index->next;
+    next->count = 0;
+    index->step++;
+    for (size_t i = 0; i < now.count; i++) {
+        struct topic_node *node = now.nodes[i];
+        if (slice_is(node->word, "#")) reach(next, index->step, node); /* it takes these words too */
+        reach(next, index->step, map_str_get(&node->children, slice_str("*")));
+        reach(next, index->step, below(node, words));
+    }
+    index->now = *next;
+    *next = now;
+}
+
+static void end_match(const struct topic_index *index, void (*each)(void *arg, struct binding_record *b), void *arg)
+{
+    for (size_t i = 0; i < index->now.count; i++)
+        for (struct binding_record *b = index->now.nodes[i]->bindings; b; b = b->same_key) each(arg, b);
+}
+
 void topic_match(struct topic_index *index, struct slice key, void (*each)(void *arg, struct binding_record *b),
                  void *arg)
 {
     if (!index) return;
     struct slice rest = words_of(key), word;
-    struct topic_set *now = &index->now, *next = &index->next;
-    now->count = 0;
-    reach(now, ++index->step, &index->root);
-    while (now->count && next_word(&rest, &word)) {
-        next->count = 0;
-        index->step++;
-        for (size_t i = 0; i < now->count; i++) {
-            struct topic_node *node = now->nodes[i];
-            if (slice_is(node->word, "#")) reach(next, index->step, node); /* it takes this word too */
-            reach(next, index->step, map_str_get(&node->children, slice_str("*")));
-            reach(next, index->step, map_str_get(&node->children, word));
+    begin_match(index);
+    while (index->now.count && next_word(&rest, &word)) take_words(index, word);
+    end_match(index, each, arg);
+}
+
+static size_t count_of(struct slice text, uint8_t letter)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < text.size; i++) count += text.data[i] == letter;
+    return count;
+}
+
+void topic_match_levels(struct topic_index *index, struct slice key, struct slice topic,
+                        void (*each)(void *arg, struct binding_record *b), void *arg)
+{
+    size_t separators = count_of(key, '.'), slashes = count_of(topic, '/'), dots = count_of(topic, '.');
+    if (!index || separators <= slashes || separators > slashes + dots) return;
+    size_t escaped = slashes + dots - separators; /* A key can lack the topic's first dots, as with mqtt.sparkplug. */
+    begin_match(index);
+    while (index->now.count && topic.data) {
+        struct slice words = split_next(&key, '.');
+        for (size_t left = count_of(split_next(&topic, '/'), '.'); left > 0; left--) {
+            if (escaped) escaped--;
+            else words.size += 1 + split_next(&key, '.').size;
         }
-        struct topic_set *other = now;
-        now = next;
-        next = other;
+        take_words(index, words);
     }
-    for (size_t i = 0; i < now->count; i++)
-        for (struct binding_record *b = now->nodes[i]->bindings; b; b = b->same_key) each(arg, b);
+    end_match(index, each, arg);
 }
 
 /* When the words differ, the last `#` takes one more: earlier ones need not be tried again. */

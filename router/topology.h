@@ -131,6 +131,8 @@ uint32_t topology_retained_group(const struct topology *t, struct slice vhost);
  * created in the home group of that name, where the session is. */
 #define TOPOLOGY_MQTT_QUEUE_PREFIX "mqtt-subscription-"
 #define TOPOLOGY_MQTT_QUEUE_SUFFIX "qos1"
+/* The queue of a shared subscription has this prefix. */
+#define TOPOLOGY_MQTT_SHARE_PREFIX "mqtt-share-"
 /* Whether the exchange is bound to the queue with this key and no arguments. */
 bool topology_has_binding(const struct topology *t, struct slice vhost, struct slice exchange, struct slice queue,
                           struct slice key);

@@ -236,6 +236,10 @@ void topic_remove(struct topic_index **index, struct binding_record *b);
 void topic_free(struct topic_index *index);
 void topic_match(struct topic_index *index, struct slice key, void (*each)(void *arg, struct binding_record *b),
                  void *arg);
+/* Like topic_match(), but `*` takes a whole level of the MQTT topic that `key` was made from. Finds nothing if each
+ * level is one word. */
+void topic_match_levels(struct topic_index *index, struct slice key, struct slice topic,
+                        void (*each)(void *arg, struct binding_record *b), void *arg);
 
 /* choice.c. The checks are of a new exchange or binding; false: `r` says why. */
 bool choice_check_exchange(int kind, struct slice arguments, struct topology_result *r);

@@ -4,6 +4,7 @@
 #include "node/leader/deaths.h"
 #include "node/message/properties.h"
 #include "node/message/table.h"
+#include "node/mqtt/details.h"
 
 static const char *reason_name(uint8_t reason)
 {
@@ -104,6 +105,7 @@ bool death_route(struct topology *t, const struct death *d, struct route *route)
                                 .routing_key = d->content.routing_key,
                                 .headers = d->headers,
                                 .properties = d->content.properties,
+                                .mqtt_topic = mqtt_details_topic(d->content.mqtt),
                                 .random = d->random};
     struct amqp_value cc;
     if (d->uses_cc && amqp_table_find(d->headers, "CC", &cc) && cc.type == 'A') query.further[0] = cc.bytes;

@@ -35,6 +35,12 @@ bool mqtt_details_read(struct slice bytes, struct mqtt_details *d)
     return !r.failed && flags <= DETAILS_FLAGS && d->qos <= 2 && d->publisher && (d->topic.size || !d->retain);
 }
 
+struct slice mqtt_details_topic(struct slice bytes)
+{
+    struct mqtt_details d;
+    return bytes.size && mqtt_details_read(bytes, &d) ? d.topic : (struct slice){0};
+}
+
 uint64_t mqtt_client_hash(struct slice client_id)
 {
     return hash_slice(client_id) | 1;

@@ -29,6 +29,9 @@ void mqtt_details_put(struct buf *out, const struct mqtt_details *details);
 /* Returns false if `bytes` is empty or malformed. */
 bool mqtt_details_read(struct slice bytes, struct mqtt_details *details);
 
+/* Returns the topic of encoded details. It is empty if the routing key tells it, or if there are no details. */
+struct slice mqtt_details_topic(struct slice bytes);
+
 /* Returns a number that stands for a client ID, and is never 0. */
 uint64_t mqtt_client_hash(struct slice client_id);
 

@@ -99,6 +99,7 @@ static enum mqtt_progress publish(struct mqtt_session *s, const struct mqtt_pack
     mqtt_make_content(s, m, key, &content);
     CHECK(!amqp_properties_brief(content.properties, &brief));
     struct publish_request request = {content.exchange, key, content.properties, content.body, &brief};
+    request.mqtt_topic = mqtt_details_topic(content.mqtt);
     enum rule_result result = publish_prepare(&s->publisher, &request, s->now_ms, &plan, &refusal);
     if (result != RULE_DONE) return result == RULE_WAIT ? mqtt_follow(s, result, &refusal) : refuse(s, p, &refusal);
     plan.message.publish.content.mqtt = content.mqtt;

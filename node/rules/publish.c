@@ -17,7 +17,7 @@ struct publish_cache {
     struct cached_name permitted;
 
     uint64_t topology_version; /* For which `route` is valid; 0: none. */
-    struct cached_name exchange, routing_key;
+    struct cached_name exchange, routing_key, mqtt_topic;
     struct route route;
     uint64_t random; /* 0: not drawn yet. */
 };
@@ -148,7 +148,8 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
     struct slice bcc = publish_copy_keys(request->brief->headers, "BCC");
     bool has_copies = cc.size || bcc.size;
     if (!has_copies && cache->topology_version == topology_version(topology) &&
-        name_is(&cache->routing_key, request->routing_key) && name_is(&cache->exchange, request->exchange))
+        name_is(&cache->routing_key, request->routing_key) && name_is(&cache->exchange, request->exchange) &&
+        name_is(&cache->mqtt_topic, request->mqtt_topic))
         return accept_route(p, &cache->route);
 
     cache->topology_version = 0;
@@ -160,6 +161,7 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
         .headers = request->brief->headers,
         .properties = request->properties,
         .further = {cc, bcc},
+        .mqtt_topic = request->mqtt_topic,
         .random = next_random(publisher),
         .is_local = p->backend->leads,
         .is_local_arg = p->backend->self,
@@ -173,6 +175,7 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
         cache->topology_version = topology_version(topology);
         name_set(&cache->exchange, request->exchange);
         name_set(&cache->routing_key, request->routing_key);
+        name_set(&cache->mqtt_topic, request->mqtt_topic);
     }
     return RULE_DONE;
 }

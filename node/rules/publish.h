@@ -37,8 +37,9 @@ struct publish_request {
     struct slice reply_queue;                  /* The client's direct reply-to queue; empty: it has none. */
     struct blob *space;                        /* See struct publish. */
     bool mandatory;
-    bool transactional; /* The message will be held until a transaction commits. */
-    struct slice envelope; /* See struct content. Empty unless the client speaks AMQP 1.0. */
+    bool transactional;      /* The message will be held until a transaction commits. */
+    struct slice envelope;   /* See struct content. Empty unless the client speaks AMQP 1.0. */
+    struct slice mqtt_topic; /* See struct route_query. At most 255 bytes long. */
 };
 
 /* A checked message and its route. */

@@ -1,5 +1,6 @@
 #include "node/rules/publish_import.h"
 
+#include "node/mqtt/details.h"
 #include "node/protocol/amqp10_content.h"
 #include "node/rules/declare.h"
 #include "node/rules/publish_internal.h"
@@ -24,8 +25,8 @@ static enum rule_result check_content(struct import *i, struct refusal *refusal)
     if (amqp_properties_brief(content->properties, &i->brief))
         return rule_refuse(refusal, REFUSED_PRECONDITION, "cannot decode the properties of the message");
     if (content->envelope.size && topology_level(access_topology(p)) < LEVEL_OF_AMQP10)
-        return rule_refuse(refusal, REFUSED_PRECONDITION, "an AMQP 1.0 message needs feature level %d: upgrade all nodes",
-                           LEVEL_OF_AMQP10);
+        return rule_refuse(refusal, REFUSED_PRECONDITION,
+                           "an AMQP 1.0 message needs feature level %d: upgrade all nodes", LEVEL_OF_AMQP10);
     if (content->envelope.size && !content_envelope_is_valid(content))
         return rule_refuse(refusal, REFUSED_PRECONDITION,
                            "the AMQP 1.0 envelope of the message does not match its body or its user_id");
@@ -68,6 +69,7 @@ static enum rule_result route_by_exchange(struct import *i, struct refusal *refu
                                 .headers = i->brief.headers,
                                 .properties = m->content.properties,
                                 .further = {publish_copy_keys(i->brief.headers, "CC"), m->content.bcc},
+                                .mqtt_topic = mqtt_details_topic(m->content.mqtt),
                                 .delayed = i->plan.marks.delay_ms > 0,
                                 .no_store = i->plan.marks.no_store};
     enum rule_result result = RULE_DONE;

@@ -57,6 +57,19 @@ def check_filters(node):
     check_equal(client.receive().payload, b"same binding", "after a filter with the same routing key has ended")
 
 
+def check_dots(node):
+    """A level with dots is several words of the routing key, on each way that a message can take."""
+    publisher, client = logged_in(node, will=will_for("hosts/a.b/up")), logged_in(node)
+    client.subscribe("hosts/+/up")
+    for qos, retain in (0, False), (1, False), (2, False), (1, True):
+        publisher.publish("hosts/10/1/up", b"the same key", qos)
+        publisher.publish("hosts/10.1/up", b"%d" % qos, qos, retain)
+        check_equal(received(client, 1, "topic", "payload"), [("hosts/10.1/up", b"%d" % qos)], "the message")
+    publisher.abort()
+    check_equal(client.receive().topic, "hosts/a.b/up", "the will")
+    client.publish("hosts/10.1/up", b"", retain=True)
+
+
 def check_websocket(node):
     for headers in "", "Sec-WebSocket-Protocol: v12.stomp\r\n":
         check_equal(stomp_kit.WebConnection(*node.web_mqtt, headers=headers).response.split()[1], "400", "without MQTT's subprotocol")
@@ -138,7 +151,7 @@ def check_errors(node):
 def test_packets():
     """Filters, subscription options, properties, aliases and flow control work as the standard says, and errors get their codes"""
     with mqtt_cluster() as cluster:
-        for case in check_filters, check_websocket, check_options, check_properties, check_receive_maximum, check_errors:
+        for case in check_filters, check_dots, check_websocket, check_options, check_properties, check_receive_maximum, check_errors:
             case(cluster.nodes[0])
 
 

@@ -213,6 +213,45 @@ static void the_trie_agrees_with_a_naive_matcher(void **state)
     topology_destroy(t);
 }
 
+static void a_star_of_an_mqtt_queue_takes_a_level_with_dots(void **state)
+{
+    (void)state;
+    static const char *const names[] = {"mqtt-subscription-aqos1", "mqtt-share-a/b", "other"};
+    static const struct {
+        const char *pattern, *topic, *key;
+        size_t queues;
+    } cases[] = {
+        {"*", "a.b", "a.b", 2},
+        {"h.*.t", "h/10.0.0.1/t", "h.10.0.0.1.t", 2},
+        {"h.*.t", "h/a/b.c/t", "h.a.b.c.t", 0},
+        {"a.b.*", "a.b/c.d", "a.b.c.d", 2},
+        {"*.c.d.#", "a.b/c.d", "a.b.c.d", 2},
+        {"*.*.*", "/../", "....", 2},
+        {"a.#", "a/b.c", "a.b.c", 3},
+        {"spBv1___0.*.c", "spBv1.0/a.b/c", "spBv1___0.a.b.c", 2},
+        {"*.c", "a.b/c", "a%2Eb.c", 3},
+        {"*", "a.b/c.d", "not.made.from.this.topic", 0},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct topology *t = topology_create(HARNESS_GROUPS);
+        struct topology_result result;
+        struct route route = {0};
+        for (size_t n = 0; n < sizeof names / sizeof *names; n++) {
+            struct topology_command c = {.type = TOPOLOGY_BIND, .vhost = S("/"), .source = S("amq.topic")};
+            c.name = S(names[n]);
+            c.routing_key = S(cases[i].pattern);
+            declare_queue(t, names[n]);
+            topology_apply(t, topology_index(t) + 1, &c, &result);
+        }
+        struct route_query query = {
+            .vhost = S("/"), .exchange = S("amq.topic"), .routing_key = S(cases[i].key), .mqtt_topic = S(cases[i].topic)};
+        assert_true(route_find(t, &query, &route));
+        if (route.count != cases[i].queues) fail_msg("topic \"%s\" reaches %zu queues", cases[i].topic, route.count);
+        route_close(&route);
+        topology_destroy(t);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -220,6 +259,7 @@ int main(void)
         cmocka_unit_test(patterns_that_share_words_do_not_disturb_each_other),
         cmocka_unit_test(patterns_full_of_wildcards_are_matched_at_once),
         cmocka_unit_test(the_trie_agrees_with_a_naive_matcher),
+        cmocka_unit_test(a_star_of_an_mqtt_queue_takes_a_level_with_dots),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
