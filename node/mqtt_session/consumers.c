@@ -9,7 +9,7 @@ struct slice mqtt_queue_of(const struct mqtt_session *s, struct slice filter, st
     size_t size = sizeof shared_prefix - 1;
     if (!mqtt_filter_is_shared(filter)) return buf_slice(&s->queue_name);
     split_next(&filter, '/');
-    if (size + filter.size > sizeof space->bytes) return (struct slice){0};
+    if (!filter.data || size + filter.size > sizeof space->bytes) return (struct slice){0};
     if (memchr(filter.data, '\r', filter.size) || memchr(filter.data, '\n', filter.size)) return (struct slice){0};
     memcpy(space->bytes, shared_prefix, size);
     memcpy(space->bytes + size, filter.data, filter.size);

@@ -38,7 +38,7 @@ bool command_mqtt_decode(struct slice payload, struct command_mqtt *c)
 
 bool mqtt_outbound_next(struct reader *r, struct mqtt_outbound *outbound)
 {
-    if (!reader_left(r)) return false;
+    if (!r->at || !reader_left(r)) return false;
     outbound->id = reader_le16(r);
     outbound->place = reader_varint(r);
     return !r->failed;
