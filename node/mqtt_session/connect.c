@@ -147,7 +147,7 @@ static enum mqtt_progress taken(struct mqtt_session *s, const struct mqtt_connec
     buf_put_slice(&s->inbound.received, reader_counted(&r));
     buf_put_slice(&s->request.kept, reader_counted(&r));
     s->is_resumed = reply->a & MQTT_CONNECTED_PRESENT;
-    s->request.has_queue = reply->b != 0;
+    s->request.queue = reply->b;
     /* The will of the previous connection must not follow this one's first message. If that will was retained, it may
      * have left the session's group without having reached its queues. */
     if (c->has_will && c->will.retain) s->inbound.path = MQTT_VIA_RETAINED;
@@ -194,7 +194,7 @@ static enum mqtt_progress end_subscription(struct mqtt_session *s)
 /* A queue without subscriptions may still have messages that were begun at QoS 2, and others that are to be dropped. */
 static enum mqtt_progress drain(struct mqtt_session *s)
 {
-    if (!s->request.has_queue) return go_to(s, ACCEPT);
+    if (!s->request.queue) return go_to(s, ACCEPT);
     enum mqtt_progress progress = mqtt_restore_subscription(s, &(struct mqtt_subscription){0});
     return progress == MQTT_DONE && s->phase == MQTT_CONNECTING ? go_to(s, ACCEPT) : progress;
 }
@@ -220,7 +220,7 @@ static enum mqtt_progress send_connack(struct mqtt_session *s, const struct mqtt
     mqtt_put_connack(&s->output.bytes, s->version, s->is_resumed, MQTT_SUCCESS, buf_slice(&s->properties));
     mqtt_emit(s, start);
     s->phase = MQTT_RUNNING;
-    mqtt_flights_restore(s, buf_slice(&s->request.kept));
+    mqtt_flights_restore(s, buf_slice(&s->request.kept), s->request.queue);
     return MQTT_DONE;
 }
 

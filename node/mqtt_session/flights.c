@@ -63,10 +63,12 @@ static struct mqtt_flight *add(struct mqtt_session *s, uint16_t id, uint64_t pla
     return f;
 }
 
-void mqtt_flights_restore(struct mqtt_session *s, struct slice recorded)
+void mqtt_flights_restore(struct mqtt_session *s, struct slice recorded, uint64_t queue)
 {
+    const struct mqtt_consumer *c = mqtt_consumer_of(s, (struct slice){0});
     struct mqtt_outbound o;
     for (struct reader r = reader_of(recorded); mqtt_outbound_next(&r, &o);) {
+        if (c && c->queue != queue) o.place = 0; /* A new queue has other messages in these places. */
         struct mqtt_flight *f = add(s, o.id, o.place, o.place ? MQTT_RESERVED : MQTT_AWAITS_PUBCOMP);
         if (o.place) map_u64_set(&s->sending.reserved, o.place, f);
         else mqtt_send_ack(s, MQTT_PUBREL, o.id, MQTT_SUCCESS);

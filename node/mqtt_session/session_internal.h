@@ -56,8 +56,8 @@ struct mqtt_request {
     uint8_t tries;  /* Of what the stage or the step repeats. */
     uint8_t result; /* The reason code for the subscription in hand. */
     bool existed;   /* That subscription replaces one. */
-    bool has_queue; /* CONNECT has found that the session has one. */
     bool awaits_reply, asked_pending, holds_deliveries;
+    uint64_t queue;                   /* The session's, as CONNECT has found it; 0: it has none. */
     size_t cursor;                    /* The offset of the subscription in hand. */
     uint64_t retry_at_ms, give_up_ms; /* 0: the request is not waiting for a time. */
     struct backend_reply reply;       /* The last one. Its text borrows from `text`. */
@@ -390,8 +390,9 @@ void mqtt_deliveries_close(struct mqtt_session *s);
 
 /* --- flights.c --- */
 
-/* Takes over the packet IDs of the session's record, and sends PUBREL for those that have been released. */
-void mqtt_flights_restore(struct mqtt_session *s, struct slice recorded);
+/* Takes over the packet IDs of the session's record, and sends PUBREL for those that have been released.
+ * `queue` is the one that the record had. */
+void mqtt_flights_restore(struct mqtt_session *s, struct slice recorded, uint64_t queue);
 /* Returns the number of messages that count against the client's Receive Maximum. */
 size_t mqtt_in_flight(const struct mqtt_session *s);
 /* Gives a delivery its packet ID. `reserved` is the one that it had on an earlier connection, or NULL. */
