@@ -109,6 +109,13 @@ static bool is_revoked(const struct mqtt_session *s, enum rule_result result)
     return result == RULE_REFUSED && !s->principal.undecided;
 }
 
+static void revoke_will(struct mqtt_session *s)
+{
+    if (!s->group || !s->will_key.size) return;
+    buf_close(&s->will_key);
+    mqtt_tell(s, &(struct command_mqtt){.op = MQTT_OP_UPDATE, .flags = MQTT_DROPS_WILL, .expiry_s = s->expiry_s}, 0);
+}
+
 /* Returns RULE_WAIT or RULE_DONE. */
 static enum rule_result recheck_will(struct mqtt_session *s)
 {
@@ -117,11 +124,7 @@ static enum rule_result recheck_will(struct mqtt_session *s)
     if (!key.size) return RULE_DONE;
     s->principal.undecided = false;
     enum rule_result result = publish_check_target(&s->principal, mqtt_exchange(s), &key, NULL, &refusal);
-    if (is_revoked(s, result) && refusal.code == REFUSED_ACCESS) {
-        buf_close(&s->will_key);
-        mqtt_tell(s, &(struct command_mqtt){.op = MQTT_OP_UPDATE, .flags = MQTT_DROPS_WILL, .expiry_s = s->expiry_s},
-                  0);
-    }
+    if (is_revoked(s, result) && refusal.code == REFUSED_ACCESS) revoke_will(s);
     return result == RULE_WAIT ? RULE_WAIT : RULE_DONE;
 }
 
@@ -137,6 +140,7 @@ void mqtt_registry_changed(struct session *session, uint64_t now_ms)
     if (access_check_connection(p, now_ms, &refusal) != RULE_DONE) {
         uint8_t reason = refusal.code == REFUSED_ACCESS ? MQTT_NOT_AUTHORIZED : MQTT_ADMINISTRATIVE_ACTION;
         if (has_expired && s->phase == MQTT_RUNNING) reason = MQTT_MAXIMUM_CONNECT_TIME;
+        if (p->is_withdrawn) revoke_will(s);
         mqtt_fail(s, reason, "%s", refusal_reason(&refusal));
     } else if (topology_vhost_id(access_topology(p), access_vhost(p)) != s->vhost_id) {
         mqtt_fail(s, MQTT_ADMINISTRATIVE_ACTION, "vhost '%.*s' was deleted", SLICE_ARG(p->vhost));
@@ -145,9 +149,15 @@ void mqtt_registry_changed(struct session *session, uint64_t now_ms)
 
 void mqtt_list_consumers(void *session, struct access_recheck *recheck)
 {
-    const struct mqtt_session *s = session;
+    struct mqtt_session *s = session;
     struct mqtt_subscription sub;
     struct mqtt_name space;
+    /* The will comes first, because a lost subscription ends the connection, which publishes it. */
+    if (s->will_key.size) {
+        enum auth_word reply = access_recheck_publish(recheck, mqtt_exchange(s), buf_slice(&s->will_key));
+        if (reply == AUTH_UNKNOWN) return;
+        if (reply == AUTH_NO) revoke_will(s);
+    }
     for (struct reader r = reader_of(buf_slice(&s->subscriptions)); mqtt_subscription_next(&r, &sub);) {
         access_recheck_read(recheck, RESOURCE_QUEUE, mqtt_queue_of(s, sub.filter, &space));
         access_recheck_binding(recheck, mqtt_exchange(s), mqtt_key_of(s, sub.filter, &space));

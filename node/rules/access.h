@@ -39,7 +39,7 @@ struct access_identity {
 struct access_recheck;
 
 /* Calls access_recheck_read() for each queue or stream from which the connection receives, and
- * access_recheck_binding() for each binding that the protocol has made for a subscription. It changes nothing. */
+ * access_recheck_binding() for each binding that the protocol has made for a subscription. It ends none of them. */
 typedef void access_list_consumers(void *arg, struct access_recheck *recheck);
 
 struct principal {
@@ -67,6 +67,7 @@ struct principal {
     uint32_t renewals;               /* Each new secret ends the permits of the one before. */
     struct buf generated_name;       /* Of a server-named queue whose declare had to wait. */
     bool undecided;                  /* The last AUTH_NO of an external backend was a failure, and no decision. */
+    bool is_withdrawn;               /* The directory no longer accepts the user, or not in this vhost. */
     bool owner_is_parsed;            /* A delegate's name is no longer the text of its owner. */
     struct buf counted_as;           /* The user whose limits apply, if that name is spelled differently. */
 
@@ -240,6 +241,10 @@ void access_recheck_read(struct access_recheck *recheck, enum resource_kind kind
 
 /* Checks that the user may still read from the exchange with this binding key. */
 void access_recheck_binding(struct access_recheck *recheck, struct slice exchange, struct slice routing_key);
+
+/* Returns whether the user may still publish to the exchange with this key. AUTH_NO is definite, but does not end the
+ * connection. After AUTH_UNKNOWN the check is repeated shortly. */
+enum auth_word access_recheck_publish(struct access_recheck *recheck, struct slice exchange, struct slice routing_key);
 
 /* --- Permissions (access_permissions.c). The checks refuse with REFUSED_ACCESS. --- */
 

@@ -14,15 +14,26 @@ struct access_recheck {
     bool incomplete; /* A reply is outstanding. */
 };
 
-/* Takes the reply to the principal's last query. Returns true if it is a definite refusal. */
-static bool is_revoked(struct access_recheck *r, enum auth_word reply)
+/* Takes the reply to the principal's last query. A failure of the directory revokes nothing, so it counts as AUTH_YES. */
+static enum auth_word take_reply(struct access_recheck *r, enum auth_word reply)
 {
     struct principal *p = r->principal;
     if (reply == AUTH_UNKNOWN)
         reply = p->backend->prefetch(p->backend->self, buf_slice(&p->query), p->recheck_began_ms);
     r->incomplete |= reply == AUTH_UNKNOWN;
-    r->refused = reply == AUTH_NO && !p->undecided;
+    return reply == AUTH_FAILED || (reply == AUTH_NO && p->undecided) ? AUTH_YES : reply;
+}
+
+static bool is_revoked(struct access_recheck *r, enum auth_word reply)
+{
+    r->refused = take_reply(r, reply) == AUTH_NO;
     return r->refused;
+}
+
+static bool is_topic_exchange(const struct principal *p, struct slice name)
+{
+    const struct exchange *x = topology_exchange(access_topology(p), access_vhost(p), name);
+    return x && slice_is(x->type, "topic");
 }
 
 /* With authz = internal, as for any internal user, a revoked permission does not end what is running. */
@@ -44,12 +55,20 @@ void access_recheck_binding(struct access_recheck *r, struct slice exchange, str
 {
     struct principal *p = r->principal;
     access_recheck_read(r, RESOURCE_EXCHANGE, exchange);
-    const struct exchange *x = topology_exchange(access_topology(p), access_vhost(p), exchange);
-    if (!continues(r) || !x || !slice_is(x->type, "topic")) return;
+    if (!continues(r) || !is_topic_exchange(p, exchange)) return;
     if (is_revoked(r, access_backend_ldap.may_use_topic(p, AUTH_READ, exchange, routing_key)))
         rule_refuse(r->refusal, REFUSED_ACCESS,
                     "user '%.*s' has lost read access to topic '%.*s' in exchange '%.*s' in vhost '%.*s'",
                     SLICE_ARG(p->identity.user), SLICE_ARG(routing_key), SLICE_ARG(exchange), SLICE_ARG(p->vhost));
+}
+
+enum auth_word access_recheck_publish(struct access_recheck *r, struct slice exchange, struct slice routing_key)
+{
+    struct principal *p = r->principal;
+    if (!continues(r)) return AUTH_YES;
+    enum auth_word reply = take_reply(r, access_backend_ldap.may_use(p, AUTH_WRITE, RESOURCE_EXCHANGE, exchange));
+    if (reply != AUTH_YES || !is_topic_exchange(p, exchange)) return reply;
+    return take_reply(r, access_backend_ldap.may_use_topic(p, AUTH_WRITE, exchange, routing_key));
 }
 
 static void check(struct access_recheck *r)
@@ -58,12 +77,14 @@ static void check(struct access_recheck *r)
     const char *reason;
     if (is_revoked(r, access_ldap_knows_user(p, &reason)))
         rule_refuse(r->refusal, REFUSED_ACCESS, "user '%.*s' %s", SLICE_ARG(p->identity.user), reason);
+    p->is_withdrawn = r->refused;
     /* The other queries may bind with the user's password, so they wait until it is known to be valid still. */
     if (r->incomplete || !continues(r)) return;
     if (is_revoked(r, access_backend_ldap.may_use_vhost(p, access_vhost(p))))
         rule_refuse(r->refusal, REFUSED_ACCESS, "user '%.*s' has lost access to vhost '%.*s'",
                     SLICE_ARG(p->identity.user), SLICE_ARG(p->vhost));
-    else if (p->list_consumers) p->list_consumers(p->list_consumers_arg, r);
+    p->is_withdrawn = r->refused;
+    if (!r->refused && p->list_consumers) p->list_consumers(p->list_consumers_arg, r);
 }
 
 void access_recheck_start(struct principal *p)

@@ -7,6 +7,7 @@ import time
 import amqp
 import directory_kit
 import kit
+import mqtt_kit
 import stream_client
 from directory_kit import GROUPS, decide
 from http_api import Api, name
@@ -100,6 +101,41 @@ def test_revoked_permissions():
         for title in "revoked", "left":
             kit.wait_for(f"the shovel '{title}' is refused", lambda: "ACCESS_REFUSED" in shovel(api, title).get("reason", ""))
         kit.publish(unaffected, "anna", [b"a changed password has closed nothing"])
+
+
+def test_mqtt():
+    """MQTT clients outlast an outage; a revocation ends their subscriptions, and a will that is no longer allowed is dropped"""
+    not_authorized, unavailable = 0x87, 0x88
+    topics = """{'or', [{match, "${routing_key}", "open"}, {for, [{permission, write, %s},
+                {permission, read, {exists, "cn=vhost-sales,%s"}}]}]}""".replace("\n", "") % (TEAM, GROUPS)
+    with directory_kit.running() as directory, directory_kit.failing(directory.port) as proxy, mqtt_kit.mqtt_cluster(settings={
+            **directory.settings({"queries.topic_access": topics, "other_bind": "anon", "port": proxy.port}), **SHORT_CACHE}) as cluster:
+        def log_in(user, will):
+            return mqtt_kit.logged_in(node, user=user, password=f"{user} secret", will=mqtt_kit.will_for(will))
+
+        node = cluster.nodes[0]
+        watcher = mqtt_kit.logged_in(node)
+        watcher.subscribe("will/#")
+        forbidden, allowed, leaver = log_in("bob", "will/team"), log_in("bob", "will/open"), log_in("anna", "will/open/anna")
+        for client in forbidden, allowed:
+            client.subscribe("open")
+
+        proxy.code = 80
+        kit.wait_for("the outage", lambda: kit.read_log(node).count("ldap_failed") >= 2)
+        kit.check_equal(mqtt_kit.code_of(lambda: log_in("carl", "will/team")), unavailable, "a login during the outage")
+        watcher.publish("open", b"x")
+        kit.check_equal([client.receive().topic for client in (forbidden, allowed)], ["open"] * 2, "deliveries during the outage")
+        proxy.code = 0
+
+        directory.remove_member("team", "bob")
+        # These permissions are cached later than that of the will, so they do not expire before it.
+        for client, topic in (forbidden, "sales/a"), (allowed, "sales/b"):
+            client.subscribe(topic)
+        directory.change("cn=vhost-sales," + GROUPS, "delete")
+        directory.change("cn=anna," + directory_kit.PEOPLE, "delete")
+        kit.check_equal([mqtt_kit.end_of(client) for client in (forbidden, allowed, leaver)], [not_authorized] * 3, "the reason codes")
+        kit.check_equal(watcher.receive().topic, "will/open", "the first will")
+        mqtt_kit.check_nothing_more(watcher)
 
 
 def test_links_from_exchanges():
