@@ -6,6 +6,7 @@ const PENDING = "warren.sign-on";
 const FAILURE = "warren.sign-on-failure";
 const RENEW_AFTER = 0.6; // of a token's lifetime
 const DEFAULT_LIFETIME_S = 60;
+const WAIT_WITHIN_MS = 30000; // So close to its expiry, a token is used only if its renewal has failed.
 
 const ROOT = new URL("..", import.meta.url); // It includes management.path_prefix.
 const CALLBACK = new URL("js/oidc-oauth/login-callback.html", ROOT).href;
@@ -28,8 +29,9 @@ async function request(path, body) {
 
 // A provider may leave out the tokens that it does not replace.
 function keep(reply, earlier = {}) {
-    const renewAt = Date.now() + 1000 * RENEW_AFTER * (Number(reply.expires_in) || DEFAULT_LIFETIME_S);
-    sessionStorage.setItem(TOKENS, JSON.stringify({...earlier, ...reply, renewAt}));
+    const lifetimeMs = 1000 * (Number(reply.expires_in) || DEFAULT_LIFETIME_S);
+    const times = {renewAt: Date.now() + RENEW_AFTER * lifetimeMs, expiresAt: Date.now() + lifetimeMs};
+    sessionStorage.setItem(TOKENS, JSON.stringify({...earlier, ...reply, ...times}));
 }
 
 export const hasToken = () => stored(TOKENS) !== null;
@@ -74,12 +76,13 @@ async function renew(tokens) {
 
 let renewal = null; // One at a time, because a provider may accept each refresh token only once.
 
-/** Returns the access token, which is renewed before it expires. */
+/** Returns the access token, which is renewed in the background, so that a provider that hangs does not stall the page. */
 export async function accessToken() {
     const tokens = stored(TOKENS);
     if (tokens?.refresh_token && Date.now() >= tokens.renewAt) {
         renewal ??= renew(tokens).finally(() => (renewal = null));
-        await renewal;
+        const hasTime = Date.now() < tokens.expiresAt - WAIT_WITHIN_MS;
+        if (!hasTime) await renewal;
     }
     return stored(TOKENS)?.access_token ?? "";
 }

@@ -8,6 +8,15 @@ from selenium.webdriver.common.by import By
 
 from page_tour import Tour
 
+# A token that is due for renewal but far from its expiry, and a provider that never replies.
+WHILE_THE_PROVIDER_HANGS = """
+    const tokens = {access_token: "valid", refresh_token: "any", renewAt: 0, expiresAt: Date.now() + 3600000};
+    let requests = 0;
+    sessionStorage.setItem("warren.tokens", JSON.stringify(tokens));
+    window.fetch = url => new Promise(() => (requests += String(url).endsWith("/oauth2/token")));
+    return import("/page/sign_on.js").then(async page => [await page.accessToken(), await page.accessToken(), requests]);
+"""
+
 
 def main() -> None:
     tour = Tour(sys.argv[1], None)
@@ -40,6 +49,7 @@ def main() -> None:
         click("button[name=logout]")
         tour.shows("Log in with single sign-on")
         assert browser.execute_script("return sessionStorage.getItem('warren.tokens')") is None
+        assert browser.execute_script(WHILE_THE_PROVIDER_HANGS) == ["valid", "valid", 1]
     except BaseException:
         print(browser.current_url, tour.text(), browser.get_log("browser"), file=sys.stderr)
         raise
