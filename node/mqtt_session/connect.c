@@ -219,6 +219,7 @@ static enum mqtt_progress send_connack(struct mqtt_session *s, const struct mqtt
     put_properties(&s->properties, s, c);
     mqtt_put_connack(&s->output.bytes, s->version, s->is_resumed, MQTT_SUCCESS, buf_slice(&s->properties));
     mqtt_emit(s, start);
+    if (s->output.bytes.size == start) return MQTT_AGAIN; /* It is too large, so the connection is refused. */
     s->phase = MQTT_RUNNING;
     mqtt_flights_restore(s, buf_slice(&s->request.kept), s->request.queue);
     return MQTT_DONE;

@@ -2,7 +2,7 @@
 #include "base/split.h"
 #include "node/mqtt_session/session_internal.h"
 
-static const char shared_prefix[] = "mqtt-share-";
+static const char shared_prefix[] = TOPOLOGY_MQTT_SHARE_PREFIX;
 
 struct slice mqtt_queue_of(const struct mqtt_session *s, struct slice filter, struct mqtt_name *space)
 {

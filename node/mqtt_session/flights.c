@@ -9,6 +9,9 @@
 
 enum { DEFERRED_ACKS_MAX = 32, DEFERRED_ACKS_MS = 1000 };
 
+/* All queues count their places from 1. A shared message should not take the ID of one in the session's queue. */
+enum { SHARED_ID_OFFSET = 1 << 15 };
+
 /* --- Settlements --- */
 
 /* Returns how many acknowledgements the backend may hold back for batching before the consumers run dry. */
@@ -98,7 +101,8 @@ struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_
         map_u64_remove(&s->sending.reserved, f->place);
         f->state = MQTT_AWAITS_PUBREC;
     } else {
-        f = add(s, choose_id(s, d->place), d->place, qos == 1 ? MQTT_AWAITS_PUBACK : MQTT_RECORDING_ID);
+        uint64_t offset = c->share.size ? SHARED_ID_OFFSET : 0;
+        f = add(s, choose_id(s, d->place + offset), d->place, qos == 1 ? MQTT_AWAITS_PUBACK : MQTT_RECORDING_ID);
     }
     f->dseq = d->dseq;
     f->group = d->group;

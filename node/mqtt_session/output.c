@@ -34,6 +34,11 @@ bool mqtt_wants_deliveries(const struct session *session)
 
 void mqtt_emit(struct mqtt_session *s, size_t start)
 {
+    if (s->output.bytes.size - start > s->sending.packet_size_max) { /* Never a PUBLISH, which is dropped earlier. */
+        s->output.bytes.size = start;
+        mqtt_fail_soon(s, MQTT_TOO_LARGE, "a reply is larger than the client's Maximum Packet Size");
+        return;
+    }
     if (s->websocket) websocket_wrap(s->websocket, &s->output.bytes, start);
     s->sent_packets++;
 }

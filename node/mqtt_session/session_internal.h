@@ -262,7 +262,8 @@ struct buf *mqtt_output(struct session *session);
 bool mqtt_wants_deliveries(const struct session *session);
 /* Returns the number of bytes that the client has not been sent yet. */
 size_t mqtt_output_size(const struct mqtt_session *s);
-/* Completes the packet that was appended to `output.bytes` from `start` on. */
+/* Completes the packet that was appended to `output.bytes` from `start` on. If it is too large for the client, it is
+ * removed, and the connection ends. */
 void mqtt_emit(struct mqtt_session *s, size_t start);
 /* Sends PUBACK, PUBREC, PUBREL or PUBCOMP. */
 void mqtt_send_ack(struct mqtt_session *s, uint8_t type, uint16_t id, uint8_t reason);

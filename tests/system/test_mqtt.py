@@ -79,6 +79,23 @@ def check_websocket(node):
     check_equal(client.web.received[-1][1], struct.pack(">H", 1003), "the close code after a text message")
 
 
+def check_replies_that_do_not_fit(node):
+    check_equal([code_of(lambda: logged_in(node, "small", maximum_packet_size=size)) for size in (2, 5)], [0, 0x95], "CONNACK")
+    client = logged_in(node, "small", maximum_packet_size=20)
+    client.write(codec.packet(codec.UNSUBSCRIBE, b"\0\1\0" + (codec.string("a") * 20)))
+    check_equal(client.next().codes, [0x95], "the reply to many filters")
+
+
+def check_packet_id_of_a_repeat(node):
+    client, publisher = logged_in(node, "repeats", **PERSISTENT), logged_in(node)
+    for topic_filter, topic in ("$share/repeats/shared", "shared"), ("own", "own"):
+        client.subscribe(topic_filter)
+        publisher.publish(topic, b"")
+        sent = client.wait_for(codec.PUBLISH)
+    client.unsubscribe("$share/repeats/shared")
+    check_equal(received(logged_in(node, "repeats", clean=False), 1, "topic", "id"), [("own", sent.id)], "the repeat")
+
+
 def check_options(node):
     client, other = logged_in(node), logged_in(node)
     client.subscribe("o/+", 0 | NO_LOCAL, subscription_ids=[1])
@@ -151,7 +168,8 @@ def check_errors(node):
 def test_packets():
     """Filters, subscription options, properties, aliases and flow control work as the standard says, and errors get their codes"""
     with mqtt_cluster() as cluster:
-        for case in check_filters, check_dots, check_websocket, check_options, check_properties, check_receive_maximum, check_errors:
+        for case in (check_filters, check_dots, check_websocket, check_replies_that_do_not_fit, check_packet_id_of_a_repeat,
+                     check_options, check_properties, check_receive_maximum, check_errors):
             case(cluster.nodes[0])
 
 
