@@ -127,18 +127,15 @@ static void take_settle(struct channel *ch, struct unacked_entry *e, uint8_t out
 void channel_acks_settle(struct channel *ch, uint64_t tag, bool multiple, uint8_t outcome)
 {
     struct unacked *u = &ch->unacked;
-    if (!tag && multiple) {
-        for (size_t i = u->head; i < u->tail; i++) take_settle(ch, &u->entries[i], outcome);
-        trim(u);
-        if (channel_tx_fits(ch)) channel_held_show(ch);
-        return;
-    }
     size_t at = find(u, tag);
-    if (at == u->tail || u->entries[at].settled) {
+    bool is_unacked = at < u->tail && !u->entries[at].settled;
+    if (!is_unacked && (tag ? tag > ch->forgotten_tag : !multiple)) {
         channel_fail(ch, AMQP_PRECONDITION_FAILED, "unknown delivery tag %llu", (unsigned long long)tag);
         return;
     }
-    for (size_t i = multiple ? u->head : at; i <= at; i++) take_settle(ch, &u->entries[i], outcome);
+    uint64_t last = tag ? tag : UINT64_MAX;
+    for (size_t i = multiple ? u->head : at; i < u->tail && u->entries[i].tag <= last; i++)
+        take_settle(ch, &u->entries[i], outcome);
     trim(u);
     if (channel_tx_fits(ch)) channel_held_show(ch);
 }
@@ -150,6 +147,28 @@ void channel_acks_requeue_all(struct channel *ch)
     trim(u);
     channel_settle_flush(ch);
     channel_held_show(ch);
+}
+
+/* The lower half of a log delivery's number is its consumer. */
+static bool is_abandoned(struct channel *ch, const struct unacked_entry *e)
+{
+    return !e->settled && !e->group && !channel_consumer_by_id(ch, (uint32_t)e->dseq);
+}
+
+void channel_acks_forget_abandoned(struct channel *ch)
+{
+    struct unacked *u = &ch->unacked;
+    size_t count = 0;
+    if (u->live <= SESSION_ABANDONED_MAX) return;
+    for (size_t i = u->head; i < u->tail; i++) count += is_abandoned(ch, &u->entries[i]);
+    if (count <= SESSION_ABANDONED_MAX) return;
+    for (size_t i = u->head; i < u->tail; i++) {
+        struct unacked_entry *e = &u->entries[i];
+        if (!is_abandoned(ch, e)) continue;
+        if (e->tag > ch->forgotten_tag) ch->forgotten_tag = e->tag;
+        settle_entry(ch, e, SETTLE_REQUEUE); /* A stored offset must stay before it. */
+    }
+    trim(u);
 }
 
 void channel_settle_add(struct channel *ch, uint32_t group, uint64_t dseq, uint8_t outcome)

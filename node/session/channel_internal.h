@@ -107,6 +107,8 @@ void channel_unacked_restore(struct unacked *u, struct tx_settle *settles, size_
 /* Settles what the client names, at once or at tx.commit; 406 for an unknown tag. */
 void channel_acks_settle(struct channel *ch, uint64_t tag, bool multiple, uint8_t outcome);
 void channel_acks_requeue_all(struct channel *ch);
+/* Drops the unacked deliveries of cancelled log consumers if there are too many. No timeout would free them. */
+void channel_acks_forget_abandoned(struct channel *ch);
 void channel_acks_count(struct channel *ch, uint16_t counts); /* an ack of a message of that queue */
 void channel_settle_add(struct channel *ch, uint32_t group, uint64_t dseq, uint8_t outcome);
 void channel_settle_flush(struct channel *ch); /* before every question, and at the end of the turn */

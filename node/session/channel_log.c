@@ -144,6 +144,7 @@ void channel_log_consume(struct channel *ch, const struct amqp_method *m, const 
     if (!find_offset(ch, consume->arguments, name, &reader) || !check_filter(ch, consume->arguments, name) ||
         !find_reference(ch, consume->arguments, name, &reader.name) || (q->is_log && !check_method(ch, consume, name)))
         return;
+    channel_acks_forget_abandoned(ch);
     struct slice tag = consume->consumer_tag;
     if (!tag.size) tag = declare_generate_name(&ch->session->principal, "amq.ctag-", space);
     struct consumer *c = channel_consumer_create(ch, tag);

@@ -63,6 +63,7 @@ void log_places_settled(struct channel *ch, uint32_t consumer, uint32_t offset, 
         if (!channel_unacked_take(&p->waiting, whole)) return;
         p->settled |= !requeued;
         if (requeued && whole < p->requeued) p->requeued = whole;
+        if (p->left) log_place_left(p); /* Later settlements need not walk over a finished place. */
         return;
     }
 }

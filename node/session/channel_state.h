@@ -16,6 +16,7 @@ enum {
     SESSION_CONSUMERS_MAX = 65536,      /* of one channel */
     SESSION_TX_BYTES_MAX = 64 << 20,    /* what a channel holds until tx.commit, with its bookkeeping */
     SESSION_CONTENT_KEPT_MAX = 1 << 20, /* bytes of a content buffer that a channel keeps for its next message */
+    SESSION_ABANDONED_MAX = 65536,      /* unacked deliveries of a channel's cancelled log consumers */
     SESSION_DECLARES_AHEAD_MAX =
         256,          /* queue.declare with no-wait of one channel, without an answer; above, the input waits */
     SETTLE_RUNS = 16, /* groups whose settlements are gathered side by side */
@@ -167,6 +168,7 @@ struct channel {
     struct map_str consumer_tags; /* the same, by tag */
     struct consumer *last_consumer;
     struct unacked unacked;
+    uint64_t forgotten_tag;  /* Deliveries up to it may have been dropped by channel_acks_forget_abandoned(). */
     struct settle_run *runs; /* SETTLE_RUNS; NULL until it settles */
     unsigned runs_open;
     struct publisher publisher;

@@ -2,6 +2,7 @@
 
 import amqp
 import kit
+from http_api import Api
 
 STREAM = {"x-queue-type": "stream"}
 
@@ -50,6 +51,38 @@ def test_read_again():
         with kit.connected(node) as connection:
             kit.publish(connection, "log", [b"one more"])
             kit.check_equal(kit.bodies_of(read(node, "log", 1001)), kit.numbered(1000) + [b"one more"], "after a restart")
+
+
+def test_cancel_without_acks():
+    """A channel forgets the deliveries of cancelled readers once they are too many, and late acks for them are no error"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        def unacked():
+            return [channel["messages_unacknowledged"] for channel in Api(cluster.nodes[0]).get("/channels")]
+
+        def read_without_acks(count):
+            arguments = {"x-stream-offset": "first", "x-stream-reference": "r"}
+            connection.call(1, "basic.qos", prefetch_count=count)
+            connection.call(1, "basic.consume", queue="log", consumer_tag="c", arguments=arguments)
+            events = [connection.poll(kit.PATIENCE) for _ in range(count)]
+            connection.call(1, "basic.cancel", consumer_tag="c")
+            return events
+
+        knows_logs(cluster)
+        kit.declare(connection, "log", arguments=STREAM)
+        kit.declare(connection, "queue")
+        kit.publish(connection, "log", kit.numbered(2048))
+        kit.publish(connection, "queue", [b"held"])
+        kit.get(connection, "queue", no_ack=False)
+        for _ in range(32):
+            last = read_without_acks(2048)[-1].fields["delivery_tag"]
+        read_without_acks(1)
+        kit.check_equal(unacked(), [1 + 65536 + 1], "the deliveries up to the limit")
+        kit.check_equal(offsets_of(read_without_acks(1)), [0], "the next reader's offset")
+        kit.check_equal(unacked(), [2], "the queue's delivery and the last reader's")
+        connection.ack(1, last - 1)
+        connection.ack(1, last, multiple=True)
+        kit.check_equal(offsets_of(read_without_acks(1)), [0], "the offset after the late acks")
+        kit.check_equal(unacked(), [2], "the deliveries of the last two readers")
 
 
 class Reader:
