@@ -117,11 +117,7 @@ static void say_goodbye(struct device *d)
 /* The former connection can do harm only while it has not heard of the takeover. */
 static void may_ambush(struct device *d)
 {
-    struct swarm *s = d->s;
-    struct world *w = s->w;
-    uint8_t other = (uint8_t)(1 + random_below(s->random, w->node_count));
-    if (!random_percent(s->random, d->plan.ambush_percent) || other == d->former->node) return;
-    faults_break_connection(s->faults, d->former->node, other);
+    if (random_percent(d->s->random, d->plan.ambush_percent)) faults_isolate_briefly(d->s->faults, d->former->node);
 }
 
 static void leave(struct device *d)

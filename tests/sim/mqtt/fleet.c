@@ -45,7 +45,7 @@ static struct device_plan draw_device(unsigned number, struct random *random)
     p.publish_gap_ms = (unsigned)DRAW(random, 0, 150, 150, 500);
     p.leave_gap_ms = (unsigned)DRAW(random, 0, 400, 1500, 4000);
     p.change_gap_ms = number ? (unsigned)DRAW(random, 0, 500, 3000) : 0;
-    p.ambush_percent = (unsigned)DRAW(random, 0, 0, 0, 50);
+    p.ambush_percent = (unsigned)DRAW(random, 0, 0, 70);
     return p;
 }
 

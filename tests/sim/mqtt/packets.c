@@ -146,8 +146,8 @@ static void read_body(struct reader *r, uint8_t flags, uint8_t version, struct p
 size_t packets_read(struct slice input, uint8_t version, struct packet_seen *packet)
 {
     if (input.size < 2) return 0;
-    struct reader r = reader_of(input);
-    uint8_t first = reader_u8(&r);
+    struct reader r = reader_of(slice_of(input.data + 1, input.size - 1));
+    uint8_t first = input.data[0];
     struct reader body = reader_of(reader_counted(&r));
     if (r.failed) return 0;
     *packet = (struct packet_seen){.type = first >> 4};

@@ -413,11 +413,13 @@ void faults_inject(struct faults *f, enum fault fault)
     }
 }
 
-void faults_break_connection(struct faults *f, uint8_t node, uint8_t other)
+void faults_isolate_briefly(struct faults *f, uint8_t node)
 {
-    if (pair_is_damaged(f)) return;
-    record(f, FAULT_BROKEN_CONNECTION);
-    net_break(f->w, node, other);
+    if (pair_is_damaged(f) || f->heal_ms || f->w->node_count == 1) return;
+    record(f, FAULT_PARTITION);
+    FOR_NODES(other, f)
+        if (other->id != node) net_cut(f->w, node, other->id, false, true);
+    f->heal_ms = swarm_soon_ms(f->s, 200);
 }
 
 static void inject_any(struct faults *f)

@@ -158,7 +158,8 @@ struct faults *faults_create(struct swarm *s);
 void faults_destroy(struct faults *f);
 void faults_tick(struct faults *f);
 void faults_inject(struct faults *f, enum fault fault);
-void faults_break_connection(struct faults *f, uint8_t node, uint8_t other); /* FAULT_BROKEN_CONNECTION, aimed */
+/* Delays everything to and from the node, unless a partition is under way. */
+void faults_isolate_briefly(struct faults *f, uint8_t node);
 /* A wrong clock after an outage can lengthen a delay by the clock's error or by the downtime
  * (docs/internals/decisions/0024-two-clocks.md). Lets that much time pass in an outage with correct clocks. Returns
  * false if the time has passed already. */
