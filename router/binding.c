@@ -171,11 +171,20 @@ void binding_declare(struct topology *t, const struct topology_command *c, bool 
 {
     struct ends e;
     if (!find_ends(t, c, &e, r)) return;
-    if (binding_find(e.vhost, c->source, c->name, c->to_exchange, c->routing_key, c->arguments)) return;
-    if (e.source->kind == EXCHANGE_HEADERS && !headers_check(c->arguments, r)) return;
-    if (!choice_check_binding(e.source->kind, c->to_exchange, c->routing_key, r)) return;
-    r->created = true;
-    if (change) binding_create(t, e.source, e.to_exchange, e.to_queue, c->routing_key, c->arguments);
+    if (!binding_find(e.vhost, c->source, c->name, c->to_exchange, c->routing_key, c->arguments)) {
+        if (e.source->kind == EXCHANGE_HEADERS && !headers_check(c->arguments, r)) return;
+        if (!choice_check_binding(e.source->kind, c->to_exchange, c->routing_key, r)) return;
+        r->created = true;
+        if (change) binding_create(t, e.source, e.to_exchange, e.to_queue, c->routing_key, c->arguments);
+    }
+    if (change && e.to_queue && !e.to_queue->base.exclusive && queue_is_of_mqtt_session(t, c->name))
+        e.to_queue->base.binds++;
+}
+
+/* The UNBIND of an MQTT connection can arrive after the client has subscribed again through another one. */
+static bool is_overtaken(const struct topology_command *c, const struct queue_entry *q)
+{
+    return c->queue_id && (!q || q->base.id != c->queue_id || (uint32_t)q->base.binds != c->epoch);
 }
 
 void binding_delete(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
@@ -189,5 +198,5 @@ void binding_delete(struct topology *t, const struct topology_command *c, bool c
         if (r->reply_code == 404 || (r->reply_code == 405 && !b)) *r = (struct topology_result){0};
         return;
     }
-    if (b && change) binding_remove(t, b);
+    if (b && change && !is_overtaken(c, e.to_queue)) binding_remove(t, b);
 }

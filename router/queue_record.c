@@ -120,7 +120,7 @@ uint32_t topology_emptiest_group(const struct topology *t, bool (*fits)(void *ar
     return best;
 }
 
-static bool is_of_mqtt_session(const struct topology *t, struct slice name)
+bool queue_is_of_mqtt_session(const struct topology *t, struct slice name)
 {
     struct slice suffix = slice_str(TOPOLOGY_MQTT_QUEUE_SUFFIX);
     return topology_level(t) >= LEVEL_OF_MQTT && split_prefix(&name, TOPOLOGY_MQTT_QUEUE_PREFIX) &&
@@ -158,7 +158,7 @@ void queue_declare(struct topology *t, const struct topology_command *c, bool ch
     replica_wish_of_queue(t, &wishes, &wish);
     r->created = true;
     r->group = topology_group_for(t, &wish, c->group, c->avoided_spares, &founds);
-    if (is_of_mqtt_session(t, c->name)) {
+    if (queue_is_of_mqtt_session(t, c->name)) {
         r->group = topology_home_group(t, c->vhost, c->name);
         founds = false;
     }

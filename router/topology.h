@@ -41,6 +41,7 @@ struct queue_record {
     uint64_t owner;         /* exclusive: the connection (a port_id-like number); else 0 */
     struct slice arguments; /* field table without its length, as declared */
     bool is_log;            /* by its arguments: a log queue */
+    uint64_t binds;         /* of an MQTT session: how many BIND commands it has had, even without effect */
 };
 
 struct binding {
@@ -79,7 +80,7 @@ struct topology_command {
     bool compares_labels; /* QUEUE_DECLARE: of a queue that is there, arguments without effect count, too */
     uint64_t connection;  /* the caller, for exclusive queues; also the owner of a new one; OWNERS_GONE: the one */
     union {
-        uint64_t queue_id;       /* QUEUE_DELETE: 0 = by name */
+        uint64_t queue_id;       /* QUEUE_DELETE: 0 = by name; UNBIND: 0, or only while it has `epoch` binds */
         uint64_t avoided_spares; /* QUEUE_DECLARE: see topology_avoided_spares() */
     };
     uint32_t group;           /* QUEUE_DECLARE: one that the declarer prefers; 0: none (topology_group_for()) */

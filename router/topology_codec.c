@@ -93,7 +93,7 @@ static void encode_with_site(const struct topology *t, const struct site *site, 
                           pause_flags(q->base.paused));
         buf_put_le64(b, q->base.id);
         buf_put_le32(b, q->base.group);
-        buf_put_le64(b, q->base.owner);
+        buf_put_le64(b, q->base.exclusive ? q->base.owner : q->base.binds);
         buf_put_counted(b, q->vhost->name);
         buf_put_counted(b, q->base.name);
         buf_put_counted(b, q->base.arguments);
@@ -169,7 +169,8 @@ static bool restore_queue(struct topology *t, struct reader *r, uint64_t last_qu
     q.paused = pause_of(flags);
     q.id = reader_le64(r);
     q.group = reader_le32(r);
-    q.owner = reader_le64(r);
+    if (q.exclusive) q.owner = reader_le64(r);
+    else q.binds = reader_le64(r);
     struct vhost *v = vhost_find(t, read_name(r));
     q.name = read_name(r);
     q.arguments = reader_counted(r);

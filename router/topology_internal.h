@@ -197,6 +197,7 @@ void exchange_set_id(struct exchange_record *x, uint64_t id);
 void exchange_give_id(struct topology *t, struct exchange_record *x); /* a new one, if the feature level has IDs */
 void exchange_remove(struct topology *t, struct exchange_record *x);
 int exchange_kind_of(struct slice type); /* -1: no such type */
+bool queue_is_of_mqtt_session(const struct topology *t, struct slice name);
 struct queue_entry *queue_create(struct topology *t, struct vhost *v, const struct queue_record *what);
 void queue_remove(struct topology *t, struct queue_entry *q);
 struct binding_record *binding_find(struct vhost *v, struct slice source, struct slice destination, bool to_exchange,

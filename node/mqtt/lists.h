@@ -9,6 +9,9 @@
 
 enum { MQTT_SUBSCRIPTIONS_BYTES_MAX = 256 << 10 /* of one session's list */ };
 
+/* In `options`, where no client can set it: UNSUBSCRIBE has begun, so the binding may go at any time. */
+enum { MQTT_OPTION_ENDING = 0x80 };
+
 struct mqtt_subscription {
     struct slice filter;
     uint8_t options; /* MQTT_OPTION_ bits, with the granted QoS */

@@ -108,6 +108,7 @@ static enum mqtt_progress take(struct mqtt_session *s, const struct mqtt_connect
     }
     struct command_mqtt command = {.op = MQTT_OP_CONNECT,
                                    .flags = flags | (c->clean_start ? MQTT_CLEAN_START : 0),
+                                   .packet_id = mqtt_last_id_at_qos_2(s),
                                    .expiry_s = s->expiry_s,
                                    .will_delay_s = mqtt_number(&c->will.properties, MQTT_WILL_DELAY, 0),
                                    .number = (s->settings->session_max + groups - 1) / groups,
@@ -146,6 +147,7 @@ static enum mqtt_progress taken(struct mqtt_session *s, const struct mqtt_connec
     buf_put_slice(&s->subscriptions, reader_counted(&r));
     buf_put_slice(&s->inbound.received, reader_counted(&r));
     buf_put_slice(&s->request.kept, reader_counted(&r));
+    s->generation = reader_varint(&r);
     s->is_resumed = reply->a & MQTT_CONNECTED_PRESENT;
     s->request.queue = reply->b;
     /* The will of the previous connection must not follow this one's first message. If that will was retained, it may
@@ -174,12 +176,13 @@ static enum mqtt_progress restore(struct mqtt_session *s)
     if (!size) return go_to(s, DRAIN);
     enum mqtt_progress progress = mqtt_restore_subscription(s, &sub);
     if (progress != MQTT_DONE || s->phase != MQTT_CONNECTING) return progress;
-    if (s->request.result) return go_to(s, END_SUBSCRIPTION);
+    if (s->request.result || (sub.options & MQTT_OPTION_ENDING)) return go_to(s, END_SUBSCRIPTION);
     s->request.cursor += size;
     return MQTT_AGAIN;
 }
 
-/* The user may no longer have it. Refusing CONNECT instead would lock the client out of its other subscriptions. */
+/* Its UNSUBSCRIBE was interrupted, or the user may no longer have it. Refusing CONNECT instead would lock the client out
+ * of its other subscriptions. */
 static enum mqtt_progress end_subscription(struct mqtt_session *s)
 {
     struct mqtt_subscription sub;

@@ -52,8 +52,11 @@ void mqtt_update_prefetch(struct mqtt_session *s)
 
 void mqtt_keep_share(struct mqtt_session *s, const struct mqtt_consumer *c, uint32_t expiry_s)
 {
-    struct command_mqtt command = {
-        .op = MQTT_OP_SHARE, .queue = c->queue, .number = s->client_hash, .expiry_s = expiry_s};
+    struct command_mqtt command = {.op = MQTT_OP_SHARE,
+                                   .queue = c->queue,
+                                   .number = s->client_hash,
+                                   .generation = s->generation,
+                                   .expiry_s = expiry_s};
     if (c->share.size) s->backend->mqtt(s->backend->self, s->channel, c->group, &command, 0);
 }
 

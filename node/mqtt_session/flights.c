@@ -55,7 +55,13 @@ void mqtt_settle(struct mqtt_session *s, uint32_t group, uint64_t dseq, uint8_t 
 
 size_t mqtt_in_flight(const struct mqtt_session *s)
 {
-    return s->sending.flights.count - s->sending.reserved.count;
+    return s->sending.flights.count - s->sending.reserved.count - s->sending.inherited;
+}
+
+/* It gets the lowest free ID, and both the reserved flights and the others are bounded by the prefetch. */
+uint16_t mqtt_last_id_at_qos_2(const struct mqtt_session *s)
+{
+    return s->settings->prefetch > UINT16_MAX / 2 ? UINT16_MAX : (uint16_t)(2 * s->settings->prefetch);
 }
 
 static struct mqtt_flight *add(struct mqtt_session *s, uint16_t id, uint64_t place, uint8_t state)
@@ -73,6 +79,7 @@ void mqtt_flights_restore(struct mqtt_session *s, struct slice recorded, uint64_
     for (struct reader r = reader_of(recorded); mqtt_outbound_next(&r, &o);) {
         if (c && c->queue != queue) o.place = 0; /* A new queue has other messages in these places. */
         struct mqtt_flight *f = add(s, o.id, o.place, o.place ? MQTT_RESERVED : MQTT_AWAITS_PUBCOMP);
+        s->sending.inherited += !o.place;
         if (o.place) map_u64_set(&s->sending.reserved, o.place, f);
         else mqtt_send_ack(s, MQTT_PUBREL, o.id, MQTT_SUCCESS);
     }
@@ -100,9 +107,11 @@ struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_
     if (f) {
         map_u64_remove(&s->sending.reserved, f->place);
         f->state = MQTT_AWAITS_PUBREC;
+    } else if (qos == 2) {
+        f = add(s, choose_id(s, 1), d->place, MQTT_RECORDING_ID);
     } else {
         uint64_t offset = c->share.size ? SHARED_ID_OFFSET : 0;
-        f = add(s, choose_id(s, d->place + offset), d->place, qos == 1 ? MQTT_AWAITS_PUBACK : MQTT_RECORDING_ID);
+        f = add(s, choose_id(s, d->place + offset), d->place, MQTT_AWAITS_PUBACK);
     }
     f->dseq = d->dseq;
     f->group = d->group;
@@ -152,6 +161,7 @@ void mqtt_flights_free(struct mqtt_session *s, bool all)
 static void end(struct mqtt_session *s, struct mqtt_flight *f)
 {
     if (f->state != MQTT_AWAITS_PUBACK) tell(s, MQTT_OP_PUBCOMP, f);
+    s->sending.inherited -= !f->group; /* Only a delivery on this connection sets the group. */
     mem_free(map_u64_remove(&s->sending.flights, f->id));
 }
 

@@ -58,6 +58,8 @@ struct mqtt_request {
     bool existed;   /* That subscription replaces one. */
     bool awaits_reply, asked_pending, holds_deliveries;
     uint64_t queue;                   /* The session's, as CONNECT has found it; 0: it has none. */
+    uint32_t binds;                   /* Of the session's queue when the end of the subscription in hand began. */
+    uint64_t bound_queue;             /* That queue, or 0. */
     size_t cursor;                    /* The offset of the subscription in hand. */
     uint64_t retry_at_ms, give_up_ms; /* 0: the request is not waiting for a time. */
     struct backend_reply reply;       /* The last one. Its text borrows from `text`. */
@@ -143,6 +145,7 @@ struct mqtt_sending {
     struct list waiting;     /* Deliveries that cannot be sent yet. */
     struct list gated;       /* Packets from the first one on that is MQTT_RECORDING_ID. */
     size_t waiting_bytes, gated_bytes;
+    size_t inherited; /* Flights that were released before CONNACK. They take no part of the window (section 4.9). */
     struct mqtt_settlement settlement;
     uint64_t last_sent; /* The number of a delivery from the session's queue. */
     uint32_t limit;     /* The prefetch that the queues have been told. */
@@ -169,6 +172,7 @@ struct mqtt_session {
     uint32_t group, expiry_s; /* Of the session's record. The group is 0 until that has been asked for. */
     uint8_t leaving_flags;    /* For the last MQTT_OP_UPDATE; 0 unless it has news for the record. */
     uint64_t vhost_id, client_hash;
+    uint64_t generation;       /* Rises with each CONNECT of the client. */
     uint64_t bindings_checked; /* The version of the topology. */
     struct buf queue_name, client_properties, certified_id;
     struct buf will_key; /* Empty: there is no will. */
@@ -396,6 +400,8 @@ void mqtt_deliveries_close(struct mqtt_session *s);
 void mqtt_flights_restore(struct mqtt_session *s, struct slice recorded, uint64_t queue);
 /* Returns the number of messages that count against the client's Receive Maximum. */
 size_t mqtt_in_flight(const struct mqtt_session *s);
+/* Returns the highest packet ID that a delivery at QoS 2 can get. */
+uint16_t mqtt_last_id_at_qos_2(const struct mqtt_session *s);
 /* Gives a delivery its packet ID. `reserved` is the one that it had on an earlier connection, or NULL. */
 struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_consumer *c,
                                       const struct session_delivery *d, uint8_t qos, struct mqtt_flight *reserved);

@@ -3,7 +3,7 @@
 
 /* --- Ending a subscription --- */
 
-enum { STOP, FORGET, FORGOTTEN };
+enum { MARK, STOP, FORGET, FORGOTTEN };
 
 /* The filters `a/b` and `a.b` have the same binding. */
 static bool shares_its_binding(const struct mqtt_session *s, struct slice filter, struct slice key)
@@ -15,6 +15,22 @@ static bool shares_its_binding(const struct mqtt_session *s, struct slice filter
         if (slice_equal(mqtt_key_of(s, other.filter, &space), key)) return true;
     }
     return false;
+}
+
+/* The topology and a shared queue know nothing of takeovers. The mark therefore comes first: it fails if the session is
+ * no longer this connection's, and tells the next connection to finish the job. A BIND after it voids the UNBIND. */
+static enum mqtt_progress mark(struct mqtt_session *s, struct mqtt_subscription sub)
+{
+    const struct queue_record *queue =
+        topology_queue(access_topology(&s->principal), access_vhost(&s->principal), buf_slice(&s->queue_name));
+    struct buf encoded = {0};
+    s->request.bound_queue = queue ? queue->id : 0;
+    s->request.binds = queue ? (uint32_t)queue->binds : 0;
+    sub.options |= MQTT_OPTION_ENDING;
+    mqtt_subscription_put(&encoded, &sub);
+    mqtt_ask(s, s->group, &(struct command_mqtt){.op = MQTT_OP_SUBSCRIBE, .data = buf_slice(&encoded)});
+    buf_close(&encoded);
+    return MQTT_AGAIN;
 }
 
 /* The binding is the session's own, so removing it needs no permission. A shared one goes with its queue. */
@@ -30,13 +46,16 @@ static void stop(struct mqtt_session *s, struct slice filter)
         mqtt_flush_settlements(s);
         s->request.awaits_reply = true;
         s->backend->detach(s->backend->self, s->channel, group, id);
-    } else if (!mqtt_filter_is_shared(filter) && key.data && !shares_its_binding(s, filter, key)) {
+    } else if (!mqtt_filter_is_shared(filter) && key.data && s->request.bound_queue &&
+               !shares_its_binding(s, filter, key)) {
         struct declare_plan plan = {.action = DECLARE_CHANGE,
                                     .command = {.type = TOPOLOGY_UNBIND,
                                                 .vhost = access_vhost(&s->principal),
                                                 .name = buf_slice(&s->queue_name),
                                                 .source = mqtt_exchange(s),
                                                 .routing_key = key,
+                                                .queue_id = s->request.bound_queue,
+                                                .epoch = s->request.binds,
                                                 .connection = s->principal.connection}};
         mqtt_submit(s, &plan);
     }
@@ -46,9 +65,15 @@ enum mqtt_progress mqtt_remove_subscription(struct mqtt_session *s, struct slice
 {
     struct mqtt_request *r = &s->request;
     struct mqtt_subscription sub;
-    if (r->stage == STOP) {
+    if (r->stage == MARK) {
         r->result = MQTT_NO_SUBSCRIPTION;
         if (!mqtt_subscription_find(buf_slice(&s->subscriptions), filter, &sub)) return MQTT_DONE;
+        r->stage = STOP;
+        return mark(s, sub);
+    }
+    if (r->stage != FORGET && r->reply.code != REPLY_OK)
+        return mqtt_fail(s, MQTT_TAKEN_OVER, "another connection has taken over the session");
+    if (r->stage == STOP) {
         r->stage = FORGET;
         stop(s, filter);
         return MQTT_AGAIN;
@@ -57,11 +82,9 @@ enum mqtt_progress mqtt_remove_subscription(struct mqtt_session *s, struct slice
         r->stage = FORGOTTEN;
         return mqtt_ask(s, s->group, &(struct command_mqtt){.op = MQTT_OP_UNSUBSCRIBE, .name = filter});
     }
-    if (r->reply.code != REPLY_OK)
-        return mqtt_fail(s, MQTT_TAKEN_OVER, "another connection has taken over the session");
     mqtt_subscription_remove(&s->subscriptions, filter);
     mqtt_update_prefetch(s);
-    r->stage = STOP;
+    r->stage = MARK;
     r->result = MQTT_SUCCESS;
     return MQTT_DONE;
 }

@@ -51,6 +51,7 @@ struct mqtt_record {
     struct buf subscriptions, received;
     struct mqtt_outbound *outbound; /* In the order in which they were sent. */
     size_t outbound_count, outbound_capacity;
+    bool is_forked;   /* Its client has not connected since a failover or a restore. */
     struct list link; /* mqtt_vhost.session_order */
 };
 
@@ -78,7 +79,7 @@ struct mqtt_share {
     uint32_t longest_s;
     size_t count;
     struct mqtt_member {
-        uint64_t client;
+        uint64_t client, generation;
         uint32_t expiry_s;
     } members[];
 };
@@ -157,6 +158,9 @@ void mqtt_record_due(struct queue_machine *m, struct mqtt_record *s, struct effe
 /* Time in which clients could not reach the group does not count: starts the expiry of offline sessions again. */
 void mqtt_records_restart(struct queue_machine *m);
 
+/* The cluster continues from an earlier state than its clients have seen. */
+void mqtt_records_fork(struct queue_machine *m);
+
 /* Makes `q` the queue of the port's session. Returns false if the port has none, or the queue is another session's. */
 bool mqtt_queue_adopt(struct queue_machine *m, struct machine_port *port, struct queue *q, struct effects *effects);
 
@@ -169,8 +173,8 @@ void mqtt_queue_dropped(struct queue *q);
 uint8_t mqtt_record_change(struct queue_machine *m, struct machine_port *port, const struct command_mqtt *c,
                            struct effects *effects);
 
-/* Sets for how long a client wants the queue kept. */
-void mqtt_share_set(struct queue *q, uint64_t client, uint32_t expiry_s);
+/* Sets for how long a client wants the queue kept, unless a later connection of it has done so. */
+void mqtt_share_set(struct queue *q, struct mqtt_member member);
 
 /* --- mqtt_retained.c --- */
 

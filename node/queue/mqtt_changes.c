@@ -106,18 +106,18 @@ static size_t find_member(const struct mqtt_share *share, uint64_t client)
     return at;
 }
 
-void mqtt_share_set(struct queue *q, uint64_t client, uint32_t expiry_s)
+void mqtt_share_set(struct queue *q, struct mqtt_member member)
 {
     struct mqtt_share *share = q->mqtt_share;
-    size_t count = share ? share->count : 0, at = find_member(share, client);
-    if (at == count && !expiry_s) return;
+    size_t count = share ? share->count : 0, at = find_member(share, member.client);
+    if (at == count ? !member.expiry_s : member.generation < share->members[at].generation) return;
     if (at == MQTT_SHARE_MEMBERS_MAX) { /* No client has the hash 0, so none can withdraw this member. */
         at--;
-        client = 0;
-        if (share->members[at].expiry_s > expiry_s) expiry_s = share->members[at].expiry_s;
+        member.client = 0;
+        if (share->members[at].expiry_s > member.expiry_s) member.expiry_s = share->members[at].expiry_s;
     }
     if (at == count) share = mem_realloc(share, sizeof *share + ++count * sizeof *share->members);
-    if (expiry_s) share->members[at] = (struct mqtt_member){client, expiry_s};
+    if (member.expiry_s) share->members[at] = member;
     else memmove(&share->members[at], &share->members[at + 1], (--count - at) * sizeof *share->members);
     share->count = count;
     share->longest_s = 0;

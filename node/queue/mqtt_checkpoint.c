@@ -31,6 +31,7 @@ static void encode_session(const struct mqtt_record *s, struct buf *out)
     buf_put_varint(out, s->will_delay_s);
     buf_put_varint(out, s->expires_ms);
     buf_put_varint(out, s->will_due_ms);
+    buf_put_u8(out, s->is_forked);
     buf_put_counted(out, buf_slice(&s->will));
     buf_put_counted(out, buf_slice(&s->subscriptions));
     mqtt_record_put_ids(s, out);
@@ -68,6 +69,7 @@ void mqtt_state_encode(struct queue_machine *m, struct checkpoint *c, struct buf
         for (size_t n = 0; share && n < share->count; n++) {
             buf_put_varint(out, m->order[i]->id);
             buf_put_le64(out, share->members[n].client);
+            buf_put_varint(out, share->members[n].generation);
             buf_put_le32(out, share->members[n].expiry_s);
         }
         fiber_worked(f, COST_QUEUE);
@@ -115,6 +117,7 @@ static void restore_session(struct queue_machine *m, struct reader *r, struct mq
     s->will_delay_s = (uint32_t)reader_varint(r);
     s->expires_ms = reader_varint(r);
     s->will_due_ms = reader_varint(r);
+    s->is_forked = reader_u8(r);
     buf_set(&s->will, reader_counted(r));
     buf_set(&s->subscriptions, reader_counted(r));
     v->session_bytes += s->will.size + s->subscriptions.size;
@@ -154,8 +157,8 @@ void mqtt_state_restore(struct queue_machine *m, struct reader *r)
     for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore_vhost(m, r);
     for (uint64_t id; (id = reader_varint(r));) {
         struct queue *q = queue_find(m, id);
-        uint64_t client = reader_le64(r);
-        if (q) mqtt_share_set(q, client, reader_le32(r));
+        uint64_t client = reader_le64(r), generation = reader_varint(r);
+        if (q) mqtt_share_set(q, (struct mqtt_member){client, generation, reader_le32(r)});
         else reader_fail(r);
     }
     LIST_FOR(&m->dead, link) mqtt_count_pending(m, LIST_ITEM(link, struct dead_letter_record, link), true);

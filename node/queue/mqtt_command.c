@@ -2,8 +2,8 @@
 
 void command_mqtt_encode(struct chunk_writer *w, const struct command_mqtt *c)
 {
-    const uint64_t numbers[] = {c->packet_id, c->expiry_s, c->will_delay_s,    c->vhost_id,
-                                c->queue,     c->number,   c->limits.messages, c->limits.bytes};
+    const uint64_t numbers[] = {c->packet_id, c->expiry_s,        c->will_delay_s, c->vhost_id,  c->queue,
+                                c->number,    c->limits.messages, c->limits.bytes, c->generation};
     const struct slice texts[] = {c->vhost, c->name, c->user, c->data};
     size_t size = 2;
     CHECK(c->op && c->op < MQTT_OPS);
@@ -29,6 +29,7 @@ bool command_mqtt_decode(struct slice payload, struct command_mqtt *c)
     c->number = reader_varint(&r);
     c->limits.messages = reader_varint(&r);
     c->limits.bytes = reader_varint(&r);
+    c->generation = reader_varint(&r);
     c->vhost = reader_counted(&r);
     c->name = reader_counted(&r);
     c->user = reader_counted(&r);

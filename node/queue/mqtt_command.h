@@ -11,7 +11,8 @@
 /* The operations up to MQTT_OP_PENDING are replied to. The others are refused if they have no effect. */
 enum mqtt_op {
     /* The port takes the session `name`. REPLY_OK has MQTT_CONNECTED_ flags in `a`, the session's queue in `b`, and its
-     * counted lists of subscriptions, received IDs and struct mqtt_outbound as text. REPLY_EXCLUSIVE: the session is
+     * counted lists of subscriptions, received IDs and struct mqtt_outbound, and then the generation, as text.
+     * `packet_id` is the highest that a connection uses for QoS 2. REPLY_EXCLUSIVE: the session is
      * another user's. REPLY_IN_USE: a limit is reached. */
     MQTT_OP_CONNECT = 1,
     MQTT_OP_SUBSCRIBE,   /* Adds or replaces the subscription in `data`. REPLY_IN_USE: a limit is reached. */
@@ -44,7 +45,8 @@ struct command_mqtt {
     uint16_t packet_id;
     uint32_t expiry_s, will_delay_s;
     uint64_t vhost_id, queue;
-    uint64_t number; /* For MQTT_OP_CONNECT: the most sessions that the vhost may have in this group. */
+    uint64_t number;     /* For MQTT_OP_CONNECT: the most sessions that the vhost may have in this group. */
+    uint64_t generation; /* For MQTT_OP_SHARE: that of the connection. It rises with each CONNECT of a client. */
     struct mqtt_retained_limits limits;
     struct slice vhost, name, user;
     struct slice data; /* For MQTT_OP_CONNECT: the content of the will, or nothing. */

@@ -1,5 +1,7 @@
 /* The lifecycle of an MQTT session: CONNECT and takeover, the client's departure, its will and its expiry. */
 #include "base/mem.h"
+#include "node/mqtt/lists.h"
+#include "node/mqtt/packet.h"
 #include "node/mqtt/topic.h"
 #include "node/queue/machine_internal.h"
 
@@ -96,6 +98,42 @@ static void release_orphans(struct queue_machine *m, struct mqtt_record *s)
         uint64_t place = o->place - 1, level = place >> CONTENT_PRIORITY_SHIFT;
         if (o->place && !slot_at(m, q, level, content_position(CONTENT_QUEUED, place))) o->place = 0;
     }
+}
+
+/* --- Forks. The client has gone on since the state that this cluster has, so the two disagree about packet IDs. A message
+ * may then be repeated, but no new one must be taken for a repetition. --- */
+
+void mqtt_records_fork(struct queue_machine *m)
+{
+    LIST_FOR(&m->mqtt.vhost_order, at) {
+        LIST_FOR(&LIST_ITEM(at, struct mqtt_vhost, link)->session_order, link) {
+            struct mqtt_record *s = LIST_ITEM(link, struct mqtt_record, link);
+            buf_close(&s->received);
+            s->is_forked = true;
+        }
+    }
+}
+
+static bool receives_at_qos_2(const struct mqtt_record *s)
+{
+    struct mqtt_subscription sub;
+    for (struct reader r = reader_of(buf_slice(&s->subscriptions)); mqtt_subscription_next(&r, &sub);)
+        if ((sub.options & MQTT_OPTION_QOS) == 2) return true;
+    return false;
+}
+
+/* The other cluster may have sent any ID up to `last_id`. Each gets PUBREL, as if it had been sent from here. */
+static void release_unknown_ids(struct mqtt_record *s, uint16_t last_id)
+{
+    struct buf known = {0};
+    s->is_forked = false;
+    if (!receives_at_qos_2(s)) return;
+    for (size_t i = 0; i < s->outbound_count; i++) mqtt_ids_add(&known, s->outbound[i].id);
+    s->outbound = mem_grow(s->outbound, &s->outbound_capacity, s->outbound_count + last_id, sizeof *s->outbound);
+    for (unsigned id = 1; id <= last_id; id++)
+        if (!mqtt_ids_have(&known, (uint16_t)id))
+            s->outbound[s->outbound_count++] = (struct mqtt_outbound){(uint16_t)id, 0};
+    buf_close(&known);
 }
 
 /* --- Will and expiry --- */
@@ -242,6 +280,7 @@ static void reply_connected(struct queue_machine *m, struct mqtt_record *s, uint
     struct buf text = {0};
     buf_put_counted(&text, buf_slice(&s->subscriptions));
     mqtt_record_put_ids(s, &text);
+    buf_put_varint(&text, m->mqtt.serial);
     port_table_reply(&s->port->base, number, REPLY_OK, flags, s->queue, buf_slice(&text), effects);
     buf_close(&text);
 }
@@ -263,7 +302,8 @@ void mqtt_record_connect(struct queue_machine *m, struct machine_port *port, uin
         s = NULL;
     }
     bool is_present = s != NULL;
-    if (!s) s = mqtt_record_create(v, c->name, ++m->mqtt.serial);
+    m->mqtt.serial++; /* It is also the generation of this connection. */
+    if (!s) s = mqtt_record_create(v, c->name, m->mqtt.serial);
     s->port = port;
     port->mqtt = s;
     buf_set(&s->user, c->user);
@@ -274,5 +314,6 @@ void mqtt_record_connect(struct queue_machine *m, struct machine_port *port, uin
     mqtt_record_schedule(m, s);
     pump_stirred(m, effects);
     release_orphans(m, s);
+    if (s->is_forked) release_unknown_ids(s, c->packet_id);
     reply_connected(m, s, number, is_present, effects);
 }

@@ -211,7 +211,7 @@ static uint8_t apply_plain(struct queue_machine *m, struct machine_port *port, c
     if (c->op != MQTT_OP_SHARE) return mqtt_record_change(m, port, c, effects);
     struct queue *q = queue_find(m, c->queue);
     if (!q || !q->settings.auto_delete) return REPLY_OK; /* An operator has declared it to stay. */
-    mqtt_share_set(q, c->number, c->expiry_s);
+    mqtt_share_set(q, (struct mqtt_member){c->number, c->generation, c->expiry_s});
     timer_set(m, q);
     return REPLY_OK;
 }

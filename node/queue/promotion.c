@@ -59,6 +59,7 @@ static void mark_fork(struct queue_machine *m, uint64_t id)
                             .id = id,
                             .previous_id = id ? m->fork.id : 0,
                             .forwarding_until_ms = m->now_ms + FORK_FORWARDING_MS};
+    mqtt_records_fork(m);
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
         q->fork_offset = q->log ? q->log->next : 0;

@@ -174,15 +174,19 @@ def leave_state(node):
     return received.id
 
 
-def check_state(node, unreleased_id):
+def check_state(node, unreleased_id, is_fork=False):
     subscriber, publisher = logged_in(node, "subscriber", **PERSISTENT), logged_in(node, "publisher", **PERSISTENT)
     check_equal([one.connack.session_present for one in (subscriber, publisher)], [True, True], "Session Present")
     subscriber.wait_for(codec.PUBREL, unreleased_id)
     subscriber.acknowledge(codec.PUBCOMP, unreleased_id)
-    publisher.write(codec.publish(codec.V5, Packet(codec.PUBLISH, 99, topic="live/unreleased", qos=2, dup=True)))
+    if is_fork:    # Since the cut, the subscriber may have got further IDs, and the publisher may have released 99.
+        subscriber.wait_for(codec.PUBREL, unreleased_id + 1)
+    else:
+        publisher.write(codec.publish(codec.V5, Packet(codec.PUBLISH, 99, topic="live/unreleased", qos=2, dup=True)))
+        publisher.wait_for(codec.PUBREC)
+        publisher.acknowledge(codec.PUBREL, 99)
+    publisher.write(codec.publish(codec.V5, Packet(codec.PUBLISH, 99, topic="live/new", qos=2)))
     publisher.wait_for(codec.PUBREC)
-    publisher.acknowledge(codec.PUBREL, 99)
-    publisher.publish("live/new", b"", qos=2)
     check_equal([(one.topic, one.qos, one.properties["subscription_ids"]) for one in (subscriber.receive() for _ in range(3))],
                 [("live/queued", 1, [7]), ("live/unreleased", 2, [7]), ("live/new", 2, [7])], "the session's messages")
     subscriber.subscribe("kept/#")
@@ -198,7 +202,7 @@ def test_backup():
         unreleased_id = leave_state(source.nodes[0])
         backup_kit.back_up(source.nodes[0], source.dir / "backup")
         backup_kit.restore_and_resume(target.nodes[0], source.dir / "backup")
-        check_state(target.nodes[0], unreleased_id)
+        check_state(target.nodes[0], unreleased_id, is_fork=True)
 
 
 def test_standby():
@@ -213,7 +217,7 @@ def test_standby():
         wait_caught_up(a, b)
         check_equal(code_of(lambda: logged_in(b.first)), UNAVAILABLE, "CONNECT at the standby")
         fail_over(a, b)
-        check_state(b.first, unreleased_id)
+        check_state(b.first, unreleased_id, is_fork=True)
 
 
 def test_federation():

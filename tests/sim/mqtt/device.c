@@ -201,7 +201,11 @@ void device_note_fork(struct device *d)
 {
     if (d->plan.kind != DEVICE_PERMANENT) d->doubt_ms = swarm_now_ms(d->s);
     d->unsure = (1U << FILTERS) - 1;
-    /* The new cluster would never release an ID that it has not heard of. */
+    FOR_SUBSCRIPTIONS(s, d->transcript)
+    if (d->plan.kind == DEVICE_PERMANENT && s->connection->client_id == d->client_id && s->qos == 2 &&
+        s->acked_ms != NEVER && s->leaving_ms == NEVER)
+        return;
+    /* The new cluster releases packet IDs only if it knows that the client has subscribed with QoS 2. */
     memset(d->held, 0, sizeof d->held);
 }
 

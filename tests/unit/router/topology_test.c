@@ -1,4 +1,5 @@
 #include "router/lives.h"
+#include "router/members.h"
 #include "router/policy.h"
 #include "tests/unit/router/harness.h"
 
@@ -187,6 +188,39 @@ static void a_binding_is_the_same_whatever_order_its_arguments_come_in(void **st
     buf_close(&one);
     buf_close(&other);
     buf_close(&more);
+    topology_destroy(t);
+}
+
+static void a_bind_voids_the_earlier_unbind_of_an_mqtt_session(void **state)
+{
+    (void)state;
+    const char *name = TOPOLOGY_MQTT_QUEUE_PREFIX "a" TOPOLOGY_MQTT_QUEUE_SUFFIX;
+    struct topology *t = topology_create(HARNESS_GROUPS);
+    struct topology_command bind = bind_of("amq.topic", name, "k"), unbind = bind;
+    struct topology_command member = member_tell_command(1, S(""), S(""), S(""), S(""));
+    struct buf bytes = {0};
+    struct err err;
+    member.group = LEVEL_OF_MQTT;
+    accepted(t, member);
+    accepted(t, members_level_command(LEVEL_OF_MQTT));
+    declare_queue(t, name);
+    accepted(t, bind);
+    unbind.type = TOPOLOGY_UNBIND;
+    unbind.queue_id = topology_queue(t, S("/"), S(name))->id;
+    unbind.epoch = (uint32_t)topology_queue(t, S("/"), S(name))->binds;
+    accepted(t, bind);
+    topology_encode(t, &bytes);
+    assert_int_equal(topology_restore(t, buf_slice(&bytes), &err), 0);
+    accepted(t, unbind);
+    assert_true(topology_has_binding(t, S("/"), S("amq.topic"), S(name), S("k")));
+    unbind.epoch++;
+    unbind.queue_id++;
+    accepted(t, unbind);
+    assert_true(topology_has_binding(t, S("/"), S("amq.topic"), S(name), S("k")));
+    unbind.queue_id--;
+    accepted(t, unbind);
+    assert_false(topology_has_binding(t, S("/"), S("amq.topic"), S(name), S("k")));
+    buf_close(&bytes);
     topology_destroy(t);
 }
 
@@ -682,6 +716,7 @@ int main(void)
         cmocka_unit_test(names_that_are_reserved_or_unknown_are_refused),
         cmocka_unit_test(deleting_an_exchange_takes_its_bindings_along),
         cmocka_unit_test(a_binding_is_the_same_whatever_order_its_arguments_come_in),
+        cmocka_unit_test(a_bind_voids_the_earlier_unbind_of_an_mqtt_session),
         cmocka_unit_test(an_auto_delete_exchange_goes_with_its_last_binding),
         cmocka_unit_test(a_chain_and_a_ring_of_auto_delete_exchanges_fall_together),
         cmocka_unit_test(a_declared_queue_is_found_by_name_and_id),

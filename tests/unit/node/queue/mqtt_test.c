@@ -1,4 +1,5 @@
 /* MQTT's replicated state: sessions and retained messages. Each restart() also compares the digests. */
+#include "node/queue/promotion.h"
 #include "tests/unit/node/queue/accounting.h"
 #include "tests/unit/node/queue/mqtt_commands.h"
 
@@ -151,10 +152,10 @@ static void subscriptions_survive_until_a_clean_start(void **state)
     close_port(b, 1);
     restart(b);
     resume(b, 2);
-    assert_true(slice_equal(reply_text(b), slice_of("\4\1x\2\0\0\0", 7)));
+    assert_true(slice_equal(reply_text(b), slice_of("\4\1x\2\0\0\0\3", 8)));
     connect_as(b, 3, (struct command_mqtt){.flags = MQTT_CLEAN_START}, NULL);
     hears(b, "2:cancelled c4294967295; unused q7; 3:ok 0 0");
-    assert_true(slice_equal(reply_text(b), slice_of("\0\0\0", 3)));
+    assert_true(slice_equal(reply_text(b), slice_of("\0\0\0\4", 4)));
 }
 
 static void a_session_expires_with_its_queue_but_not_during_downtime(void **state)
@@ -277,6 +278,51 @@ static void a_shared_queue_stays_for_its_longest_member(void **state)
     hears(b, "unused q7");
 }
 
+/* Returns the generation in the reply to CONNECT. */
+static uint64_t generation(struct bench *b)
+{
+    struct reader r = reader_of(reply_text(b));
+    for (int list = 0; list < 3; list++) reader_counted(&r);
+    return reader_varint(&r);
+}
+
+static void an_older_connection_cannot_withdraw_a_member(void **state)
+{
+    struct bench *b = *state;
+    struct command_mqtt share = {.op = MQTT_OP_SHARE, .queue = QUEUE, .number = 1, .expiry_s = 5}, late = share;
+    declare_auto_delete(b);
+    resume(b, 1);
+    late.generation = generation(b);
+    late.expiry_s = 0;
+    resume(b, 2);
+    share.generation = generation(b);
+    attach(b, 2, QUEUE, 1, 0);
+    ask(b, 2, share);
+    restart(b);
+    ask(b, 1, late);
+    close_port(b, 2);
+    pass(b, 5000);
+    hears(b, "unused q7");
+}
+
+static void after_a_fork_no_message_is_taken_for_a_repetition(void **state)
+{
+    struct bench *b = *state;
+    const struct test_message m = {"t", "m", .once = 300};
+    resume(b, 1);
+    ask(b, 1, (struct command_mqtt){.op = MQTT_OP_SUBSCRIBE, .name = slice_str("t"), .flags = 2});
+    send_message(b, 1, m);
+    queue_machine_promote(b->queues, &(struct promotion){.is_fork = true});
+    restart(b);
+    connect_as(b, 2, (struct command_mqtt){.expiry_s = 10, .packet_id = 1}, NULL);
+    assert_true(outbound(b).id == 1 && !outbound(b).place);
+    send_message(b, 2, m);
+    assert_string_equal(forwarded(b), " m");
+    ask(b, 2, (struct command_mqtt){.op = MQTT_OP_PUBCOMP, .packet_id = 1});
+    connect_as(b, 3, (struct command_mqtt){.expiry_s = 10, .packet_id = 1}, NULL);
+    assert_int_equal(outbound(b).id, 0);
+}
+
 /* --- Retained messages --- */
 
 /* Returns the bodies that a subscription gets. */
@@ -367,6 +413,8 @@ int main(void)
         BENCH_TEST(a_sent_id_is_kept_until_pubcomp),
         BENCH_TEST(the_id_of_a_purged_message_is_released),
         BENCH_TEST(a_shared_queue_stays_for_its_longest_member),
+        BENCH_TEST(an_older_connection_cannot_withdraw_a_member),
+        BENCH_TEST(after_a_fork_no_message_is_taken_for_a_repetition),
         BENCH_TEST(retained_messages_match_wildcards_after_a_restart),
         BENCH_TEST(a_full_store_refuses_only_what_makes_it_larger),
         BENCH_TEST(a_retained_message_expires),
