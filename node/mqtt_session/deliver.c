@@ -114,7 +114,11 @@ static bool dispatch(struct mqtt_session *s, const struct session_delivery *d, b
         return true;
     }
     struct mqtt_flight *f = out->reserved.count && !c->share.size ? map_u64_get(&out->reserved, d->place) : NULL;
-    if ((has_expired && !f) || !mqtt_compose(s, c, d, f != NULL, &space, &m)) {
+    if (has_expired && !f) { /* The queue removes it, with a dead letter if it has an exchange for that. */
+        mqtt_settle(s, d->group, d->dseq, SETTLE_UNSEEN);
+        return true;
+    }
+    if (!mqtt_compose(s, c, d, f != NULL, &space, &m)) {
         if (f) mqtt_flight_release(s, mqtt_flight_begin(s, c, d, 2, f));
         else mqtt_settle(s, d->group, d->dseq, SETTLE_ACK);
         return true;

@@ -166,10 +166,24 @@ def check_unsent_messages(node, api):
         check(takes_over or not second.dup, "a message that was never sent has DUP")
 
 
+def check_expired_delivery(node, api):
+    """The message expires in the connection, where it waits for the PUBCOMP of the one before."""
+    api.put("/queues/%2F/expired", {"durable": True})
+    api.put("/policies/%2F/expiring", {"pattern": "expiring", "apply-to": "queues",
+                                       "definition": {"dead-letter-exchange": "", "dead-letter-routing-key": "expired"}})
+    client, publisher = logged_in(node, "expiring", receive_maximum=1), logged_in(node)
+    client.subscribe("expiring", 2)
+    publisher.publish("expiring", b"first", 2)
+    client.acknowledge(codec.PUBREC, client.wait_for(codec.PUBLISH).id)
+    client.wait_for(codec.PUBREL)
+    publisher.publish("expiring", b"second", 2, message_expiry=1)
+    kit.wait_for("the dead letter", lambda: not ping(client) and kit.queue_facts(node, "expired")["messages"] == 1)
+
+
 def test_lost_messages():
     """Publishes right before a close arrive, a refused one is not acknowledged, and unsent ones stay in the session"""
     with mqtt_cluster() as cluster:
-        for case in check_last_publishes, check_full_queue, check_unsent_messages:
+        for case in check_last_publishes, check_full_queue, check_unsent_messages, check_expired_delivery:
             case(cluster.nodes[0], Api(cluster.nodes[0]))
 
 
