@@ -81,7 +81,7 @@ void mqtt_reset_publisher(struct mqtt_session *s)
 }
 
 /* Messages on one path keep their order, so they are pipelined. Before the path changes, the groups on the old one are
- * asked until they have forwarded all. A queue that stays full or unreachable must not stop the client for good. */
+ * asked until they have forwarded all. A queue that stays full or unreachable delays the client only once. */
 enum mqtt_progress mqtt_await_order(struct mqtt_session *s, uint8_t path)
 {
     struct mqtt_inbound *in = &s->inbound;
@@ -89,8 +89,10 @@ enum mqtt_progress mqtt_await_order(struct mqtt_session *s, uint8_t path)
     if (in->path == path) return MQTT_DONE;
     if (confirms_outstanding(&s->publisher.confirms)) return MQTT_BLOCKED;
     if (r->asked_pending) {
+        uint8_t asked = in->path & MQTT_VIA_SESSION ? MQTT_VIA_SESSION : MQTT_VIA_RETAINED;
         r->asked_pending = false;
-        if (r->reply.a && mqtt_retry_later(s)) return MQTT_AGAIN;
+        if (r->reply.a && !(in->stuck & asked) && mqtt_retry_later(s)) return MQTT_AGAIN;
+        in->stuck = r->reply.a ? in->stuck | asked : in->stuck & ~asked;
         mqtt_stop_retrying(s);
         in->path = in->path & MQTT_VIA_SESSION ? in->path & MQTT_VIA_RETAINED : MQTT_DIRECT;
     }

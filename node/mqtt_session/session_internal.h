@@ -97,6 +97,7 @@ struct mqtt_inbound {
     uint64_t requested, confirmed; /* Publishes above QoS 0. */
     struct buf received;           /* The IDs of QoS 2 messages that the client has not released. */
     uint8_t path;                  /* Of the messages that may not be in their queues yet. */
+    uint8_t stuck;                 /* The groups, as bits of a path, whose messages have been waited for in vain. */
 };
 
 /* The topics of the aliases from 1 on. An unused one is empty. */

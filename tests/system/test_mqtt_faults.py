@@ -187,6 +187,23 @@ def test_lost_messages():
             case(cluster.nodes[0], Api(cluster.nodes[0]))
 
 
+def test_publisher_behind_a_full_queue():
+    """A message at QoS 2 that waits for a full queue delays its publisher's other messages only once"""
+    patience = 10
+    with mqtt_cluster() as cluster:
+        node = cluster.nodes[0]
+        Api(node).put("/policies/%2F/full", {"pattern": "", "definition": {"max-length": 0, "overflow": "reject-publish"}})
+        client, publisher = logged_in(node, "full", **PERSISTENT), logged_in(node)
+        client.subscribe("full", 2)
+        client.close()
+        publisher.publish("full", b"waits", 2)
+        publisher.publish("other", b"")
+        began = time.monotonic()
+        for qos in 2, 1, 2, 1, 2, 1:
+            publisher.publish("other", b"", qos)
+        check(time.monotonic() - began < 3 * patience, "the publisher waited at each change of its QoS")
+
+
 def meta_leader(cluster):
     number = next(group["leader"] for group in cluster.nodes[0].get_json("/api/cluster/groups") if group["group"] == 0)
     return cluster.node(number)
