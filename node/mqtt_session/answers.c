@@ -26,8 +26,10 @@ static struct mqtt_answer *answer_for(const struct mqtt_inbound *in, uint64_t ta
 static void send_answer(struct mqtt_session *s, struct mqtt_answer answer)
 {
     if (!answer.type) return;
-    if (answer.reason == MQTT_TAKEN_OVER) {
-        mqtt_fail(s, answer.reason, "another connection has taken over the session");
+    if (answer.reason == MQTT_ERROR) {
+        /* The group tells of a takeover before it refuses anything for that reason. */
+        if (s->ending_text) mqtt_fail(s, s->ending_reason, "%s", s->ending_text);
+        else mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "too many messages at QoS 2 are waiting for full queues");
     } else if (answer.reason == MQTT_QUOTA_EXCEEDED && s->version != MQTT_5) {
         /* MQTT 3 cannot refuse a message, but its clients repeat an unacknowledged one after they have reconnected. */
         mqtt_fail(s, answer.reason, "a message was refused because a queue or the retained store is full");
@@ -49,9 +51,9 @@ void mqtt_flush_answers(struct mqtt_session *s)
             mqtt_fail(s, MQTT_UNAVAILABLE, "a publish timed out; unacknowledged messages may still arrive");
             return;
         }
-        /* The session's group refuses a part of the exchange at QoS 2 only if the session is no longer this port's. */
+        /* A refusal at QoS 2 ends the connection, whose packet IDs are no longer those of the record. */
         if (confirm.outcome == CONFIRM_REFUSED)
-            answer->reason = answer->type == MQTT_PUBACK ? MQTT_QUOTA_EXCEEDED : MQTT_TAKEN_OVER;
+            answer->reason = answer->type == MQTT_PUBACK ? MQTT_QUOTA_EXCEEDED : MQTT_ERROR;
         else if (counts && answer->type) counts->confirmed++;
     }
     while (in->last_tag + 1 < s->publisher.confirms.first && s->phase == MQTT_RUNNING) {

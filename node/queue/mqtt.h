@@ -28,6 +28,7 @@ enum {
     MQTT_FETCH_EXAMINED_MAX = 8192,     /* topics that one MQTT_OP_FETCH compares */
     MQTT_FETCH_COPIES_MAX = 1024,       /* and messages that it copies */
     MQTT_FETCH_BACKLOG_MAX = 16384,     /* messages on their way to a queue, beyond which it copies none */
+    MQTT_PENDING_MAX = 1 << 17,         /* messages of one vhost that a group has yet to forward */
     MQTT_SHARE_MEMBERS_MAX = 1024,      /* of a shared subscription; further ones count as one that never leaves */
 };
 
@@ -90,7 +91,7 @@ struct mqtt_state {
     struct list vhost_order;
     struct mqtt_timer **timers; /* heap */
     size_t timer_count, timer_capacity;
-    struct map_u64 pending; /* By publisher: a uint64_t that counts its forwarded messages. Derived after a restore. */
+    struct map_u64 pending; /* By publisher and by vhost: a uint64_t that counts forwarded messages. Derived. */
 };
 
 /* --- mqtt_state.c --- */

@@ -124,22 +124,40 @@ void mqtt_timers_run(struct queue_machine *m, struct effects *effects)
 
 /* --- Published messages --- */
 
+/* Publishers are counted under their hashes, which do not come near these values. */
+static uint64_t pending_key_of_vhost(uint64_t id)
+{
+    return ~id;
+}
+
+static void count_pending(struct map_u64 *pending, uint64_t key, bool is_pending)
+{
+    uint64_t *count = map_u64_get(pending, key);
+    if (is_pending && !count) {
+        count = mem_zalloc(sizeof *count);
+        map_u64_set(pending, key, count);
+    }
+    if (is_pending) ++*count;
+    else if (count && !--*count) mem_free(map_u64_remove(pending, key));
+}
+
 void mqtt_count_pending(struct queue_machine *m, const struct dead_letter_record *d, bool is_pending)
 {
     if (d->reason != DEAD_MQTT_PUBLISHED && d->reason != DEAD_MQTT_RETAINING) return;
-    uint64_t *count = map_u64_get(&m->mqtt.pending, d->target);
-    if (is_pending && !count) {
-        count = mem_zalloc(sizeof *count);
-        map_u64_set(&m->mqtt.pending, d->target, count);
-    }
-    if (is_pending) ++*count;
-    else if (count && !--*count) mem_free(map_u64_remove(&m->mqtt.pending, d->target));
+    count_pending(&m->mqtt.pending, d->target, is_pending);
+    count_pending(&m->mqtt.pending, pending_key_of_vhost(d->owner), is_pending);
 }
 
 uint64_t mqtt_pending(const struct queue_machine *m, uint64_t publisher)
 {
     const uint64_t *count = map_u64_get(&m->mqtt.pending, publisher);
     return count ? *count : 0;
+}
+
+/* Messages that wait for a full queue stay in memory, and no length limit counts them. */
+static bool is_congested(const struct queue_machine *m, uint64_t vhost_id)
+{
+    return mqtt_pending(m, pending_key_of_vhost(vhost_id)) >= MQTT_PENDING_MAX;
 }
 
 void mqtt_forward(struct queue_machine *m, uint8_t reason, struct slice vhost, uint64_t vhost_id,
@@ -186,9 +204,12 @@ bool mqtt_take(struct queue_machine *m, struct machine_port *port, const struct 
     if (!m->mqtt.serial) m->mqtt.serial++;
     if (store->kind == ENQUEUE_STORE_ONCE) {
         if (!port || !port->mqtt || !store->value || store->value > UINT16_MAX) return false;
-        if (!mqtt_ids_add(&port->mqtt->received, (uint16_t)store->value)) return true;
+        if (mqtt_ids_have(&port->mqtt->received, (uint16_t)store->value)) return true;
+        if (is_congested(m, store->owner)) return false;
+        mqtt_ids_add(&port->mqtt->received, (uint16_t)store->value);
         if (details.retain) reason = DEAD_MQTT_RETAINING;
     } else if (details.retain) {
+        if (port && details.qos && is_congested(m, store->owner)) return false;
         struct mqtt_vhost *v = mqtt_vhost_find(m, c->marks.vhost, store->owner, true);
         bool fits = retain(m, v, &details, content, c->ttl_ms);
         mqtt_vhost_release(m, v);
@@ -206,7 +227,8 @@ static uint8_t apply_plain(struct queue_machine *m, struct machine_port *port, c
     if (c->op == MQTT_OP_PENDING) return REPLY_OK;
     if (c->op == MQTT_OP_FITS) {
         const struct mqtt_vhost *v = mqtt_vhost_find(m, c->vhost, c->vhost_id, false);
-        return mqtt_retained_fits(v, c->name, c->number, c->limits) ? REPLY_OK : REPLY_IN_USE;
+        bool fits = mqtt_retained_fits(v, c->name, c->number, c->limits) && !is_congested(m, c->vhost_id);
+        return fits ? REPLY_OK : REPLY_IN_USE;
     }
     if (c->op != MQTT_OP_SHARE) return mqtt_record_change(m, port, c, effects);
     struct queue *q = queue_find(m, c->queue);

@@ -1,4 +1,5 @@
 /* MQTT's replicated state: sessions and retained messages. Each restart() also compares the digests. */
+#include "node/queue/mqtt.h"
 #include "node/queue/promotion.h"
 #include "tests/unit/node/queue/accounting.h"
 #include "tests/unit/node/queue/mqtt_commands.h"
@@ -214,6 +215,31 @@ static void a_connect_learns_that_the_will_is_still_on_its_way(void **state)
     assert_string_equal(forwarded(b), "");
 }
 
+static void messages_that_wait_to_be_forwarded_are_bounded(void **state)
+{
+    struct bench *b = *state;
+    const struct test_message retained = {"t", "m", .retain = true}, first = {"t", "m", .once = 1};
+    resume(b, 1);
+    send_message(b, 1, first);
+    struct chunk_writer *w = begin(b, 2);
+    for (unsigned i = 1; i < MQTT_PENDING_MAX; i++) put_mqtt_publish(w, retained);
+    end(b, 2);
+    restart(b);
+    send_message(b, 1, first);
+    assert_null(strstr(bench_line(b), "refused"));
+    send_message(b, 1, (struct test_message){"t", "m", .once = 2});
+    hears(b, "1:refused 4");
+    send_message(b, 1, retained);
+    hears(b, "1:refused 5");
+    ask(b, 1, (struct command_mqtt){.op = MQTT_OP_FITS, .name = slice_str("t")});
+    hears(b, "1:in-use");
+    send_message(b, 1, (struct test_message){"t", "other", .retain = true, .vhost_id = TEST_VHOST_ID + 1});
+    assert_string_equal(forwarded(b), " other");
+    dead_lettered(b, 1, UINT64_MAX);
+    send_message(b, 1, (struct test_message){"t", "again", .once = 2});
+    assert_string_equal(forwarded(b), " again");
+}
+
 static void a_publish_at_qos_2_is_forwarded_once_until_its_release(void **state)
 {
     struct bench *b = *state;
@@ -409,6 +435,7 @@ int main(void)
         BENCH_TEST(a_session_expires_with_its_queue_but_not_during_downtime),
         BENCH_TEST(a_will_survives_its_node_and_a_reconnect_cancels_it),
         BENCH_TEST(a_connect_learns_that_the_will_is_still_on_its_way),
+        BENCH_TEST(messages_that_wait_to_be_forwarded_are_bounded),
         BENCH_TEST(a_publish_at_qos_2_is_forwarded_once_until_its_release),
         BENCH_TEST(a_sent_id_is_kept_until_pubcomp),
         BENCH_TEST(the_id_of_a_purged_message_is_released),
