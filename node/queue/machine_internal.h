@@ -99,8 +99,9 @@ struct queue {
     bool suspended;          /* the settings may be outdated (topology_sync.h) */
 };
 
-/* Unacked deliveries of a port by dseq, in chunks, so that one old delivery keeps its chunk and no more. */
-enum { UNACKED_CHUNK = 256 };
+/* Unacked deliveries of a port by dseq, in chunks, so that one old delivery keeps its chunk and no more. Every port
+ * with a delivery under way has a chunk, so they are small. */
+enum { UNACKED_CHUNK = 64 };
 struct unacked_item {
     uint64_t queue;
     uint64_t number;
