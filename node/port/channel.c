@@ -328,12 +328,18 @@ static void backend_mqtt(void *self, struct backend_channel *c, uint32_t group, 
                          uint64_t tag)
 {
     CHECK(topology_level(broker_of(self)->params.topology) >= LEVEL_OF_MQTT);
+    bool is_new = !channel_port_or_null(c, group);
     struct port *p = channel_port(c, group);
     p->attended |= command->op == MQTT_OP_CONNECT;
     command_mqtt_encode(port_write(p), command);
     if (tag) port_tag(p, tag);
-    if (mqtt_op_is_replied(command->op)) question_ask(c, p, QUESTION_MQTT);
-    else port_written(p);
+    if (!mqtt_op_is_replied(command->op)) {
+        port_written(p);
+        return;
+    }
+    struct question *q = question_new(p->broker, c, QUESTION_MQTT);
+    q->opened_port = is_new && command->op == MQTT_OP_FETCH;
+    question_on(q, p);
 }
 
 static void backend_limit(void *self, struct backend_channel *c, uint32_t prefetch)

@@ -236,6 +236,7 @@ struct question {
     uint64_t deleted_messages;
     bool deletes_anyway;                                           /* a delete without if-unused and if-empty */
     bool own_port;                                                 /* opened for it alone: no channel asked */
+    bool opened_port;                                              /* The channel's port was opened only to ask it. */
     bool of_broker;                                                /* ports.refreshing is about this one */
     void (*done)(void *arg, const struct broker_changed *changed); /* broker_change() */
     void *done_arg;

@@ -408,6 +408,18 @@ void questions_look_at_topology(struct broker *b)
     }
 }
 
+/* Every MQTT subscriber asks the group of the retained messages once. A port that stayed open would cost memory on each
+ * replica for as long as the client is connected. This comes before the answer, which may use or close the channel. */
+static void close_opened_port(struct question *q)
+{
+    struct port *p = q->port;
+    if (!q->channel || p->last_number != q->number) return; /* The channel has used it since. */
+    q->channel->ports[p->group] = NULL;
+    q->port = NULL;
+    list_remove(&q->port_link);
+    port_close(p);
+}
+
 void question_replied(struct question *q, const struct effect *e)
 {
     struct broker *b = q->port->broker;
@@ -440,6 +452,9 @@ void question_replied(struct question *q, const struct effect *e)
         break;
     case QUESTION_SEEK:
         if (q->channel) reader_found(q->channel, q->reader, e->code == REPLY_OK, e->a, e->b);
+        break;
+    case QUESTION_MQTT:
+        if (q->opened_port) close_opened_port(q);
         break;
     default:
         break;
