@@ -15,7 +15,7 @@
 enum { CONNECT = 1, CONNACK = 2, PUBLISH = 3, PUBACK = 4, SUBSCRIBE = 8, SUBACK = 9 };
 enum { SESSION_EXPIRY = 17, RECEIVE_MAXIMUM = 33 };
 enum { USER_PASSWORD_AND_CLEAN_START = 0xc2, KEEP_ALIVE_S = 3600, FIRST_ERROR = 0x80 };
-enum { READ_SIZE = 256 << 10, EVENTS_MAX = 1024 };
+enum { READ_SIZE = 256 << 10, EVENTS_MAX = 1024, CLIENTS_PER_ADDRESS = 5000 };
 
 static void put_text(struct buf *out, const char *text);
 static void put_packet(struct buf *out, uint8_t first, struct buf *body);
@@ -33,14 +33,27 @@ void load_fail(const char *format, ...)
     _exit(1);
 }
 
+/* Linux searches ever longer for a local port once half of them are taken, so the clients come from several loopback
+ * addresses. */
+static int open_socket(uint64_t number)
+{
+    struct sockaddr_in source = {.sin_family = AF_INET,
+                                 .sin_addr.s_addr = htonl(INADDR_LOOPBACK + (uint32_t)(number / CLIENTS_PER_ADDRESS))};
+    int on = 1, fd = socket(AF_INET, SOCK_STREAM, 0);
+    if (fd < 0 || setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof on) ||
+        bind(fd, (struct sockaddr *)&source, sizeof source))
+        load_fail("cannot open a socket: %s", strerror(errno));
+    return fd;
+}
+
 void client_open(struct client *client, struct clients *all, const struct client_plan *plan)
 {
     struct sockaddr_in address = {
         .sin_family = AF_INET, .sin_port = htons(all->port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = client};
     int on = 1;
-    *client = (struct client){.socket = socket(AF_INET, SOCK_STREAM, 0), .receive_maximum = UINT16_MAX};
-    if (client->socket < 0 || connect(client->socket, (struct sockaddr *)&address, sizeof address) ||
+    *client = (struct client){.socket = open_socket(all->started), .receive_maximum = UINT16_MAX};
+    if (connect(client->socket, (struct sockaddr *)&address, sizeof address) ||
         setsockopt(client->socket, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on) ||
         epoll_ctl(all->epoll, EPOLL_CTL_ADD, client->socket, &event))
         load_fail("cannot connect %s to port %u: %s", plan->id, all->port, strerror(errno));
@@ -167,6 +180,7 @@ static void take_connack(struct client *client, struct clients *all, struct read
         if (property == RECEIVE_MAXIMUM) client->receive_maximum = reader_be16(&properties);
         else skip_value(&properties, property);
     }
+    all->accepted++;
     if (!client->subscribe.size) {
         all->ready++;
         return;

@@ -11,7 +11,7 @@
 struct clients {
     int epoll;
     uint16_t port;
-    uint64_t started, ready;
+    uint64_t started, accepted, ready; /* Clients that have sent CONNECT, got CONNACK, and got all replies. */
     uint64_t acknowledged, delivered;
 };
 

@@ -21,7 +21,7 @@ static const char usage[] =
     "The program prints \"ready\" when its clients are connected, and waits for a line on standard input.\n"
     "It then runs, prints its result as JSON, and exits when standard input ends.\n";
 
-enum { CONNECTING_MAX = 100, SILENCE_MS = 60000, DROPPED_AFTER_S = 10, NAP_US = 500 };
+enum { CONNECTING_MAX = 100, SUBSCRIBING_MAX = 1000, SILENCE_MS = 60000, DROPPED_AFTER_S = 10, NAP_US = 500 };
 enum { SESSION_EXPIRY_S = 3600, NAME_MAX_SIZE = 64 };
 enum { CLIENTS_MAX = 1000000, SIZE_MAX_BYTES = 1 << 20, SECONDS_MAX = 1800 };
 
@@ -54,11 +54,12 @@ static void await_reply(struct load *load)
     if (!clients_poll(&load->all, SILENCE_MS)) load_fail("the broker was silent for %d s", SILENCE_MS / 1000);
 }
 
-/* The bound keeps the broker's backlog of connections from overflowing. */
+/* The first bound keeps the broker's backlog of connections from overflowing. */
 static void add_client(struct load *load, struct client_plan plan)
 {
     char id[NAME_MAX_SIZE];
-    while (load->all.started - load->all.ready >= CONNECTING_MAX) await_reply(load);
+    while (load->all.started - load->all.accepted >= CONNECTING_MAX) await_reply(load);
+    while (load->all.accepted - load->all.ready >= SUBSCRIBING_MAX) await_reply(load);
     snprintf(id, sizeof id, "load-%d-%" PRIu64, (int)getpid(), load->all.started);
     plan.id = id;
     client_open(&load->clients[load->all.started], &load->all, &plan);
