@@ -3,6 +3,7 @@
 
 #include "router/members.h"
 
+enum former_action { FORMER_UNSUBSCRIBES, FORMER_SUBSCRIBES, FORMER_ENDS_SESSION, FORMER_PUBLISHES, FORMER_ACTIONS };
 enum { RECONNECT_MS = 40, FORMER_ID = 60000 /* for the packets of a connection that was taken over */ };
 
 /* --- Connecting --- */
@@ -152,16 +153,17 @@ static void act_on_former(struct device *d)
 {
     struct buf *out = &d->former->input;
     uint8_t version = d->plan.version;
-    enum filter filter = (enum filter)random_below(d->s->random, FILTERS);
-    uint64_t action = random_below(d->s->random, 4);
+    /* Half of the time, it is the only filter for its topic, so that its loss shows. */
+    enum filter filter = (enum filter)DRAW(d->s->random, FILTER_B, (int64_t)random_below(d->s->random, FILTERS));
+    int64_t action = DRAW(d->s->random, FORMER_UNSUBSCRIBES, (int64_t)random_below(d->s->random, FORMER_ACTIONS));
     d->former_has_acted = true;
     world_say(d->s->w, "MQTT connection %u acts after its takeover: %u, filter %s", d->former->record->number,
               (unsigned)action, filter_text(filter));
     if (d->former_id) packets_put_ack(out, d->former_qos == 1 ? MQTT_PUBACK : MQTT_PUBREC, d->former_id);
-    if (action == 0) packets_put_unsubscribe(out, version, FORMER_ID, filter);
-    if (action == 1) packets_put_subscribe(out, version, FORMER_ID, filter, 0);
-    if (action == 2) packets_put_disconnect(out, version == MQTT_5);
-    if (action != 3) return;
+    if (action == FORMER_UNSUBSCRIBES) packets_put_unsubscribe(out, version, FORMER_ID, filter);
+    if (action == FORMER_SUBSCRIBES) packets_put_subscribe(out, version, FORMER_ID, filter, 0);
+    if (action == FORMER_ENDS_SESSION) packets_put_disconnect(out, version == MQTT_5);
+    if (action != FORMER_PUBLISHES) return;
     struct transcript_message *m = traffic_draw_message(d, d->former->record);
     m->qos = 2;
     m->is_fenced = true;
