@@ -116,6 +116,16 @@ static void record_delivery(struct device *d, const struct packet_seen *p)
     d->s->history.delivery_count++; /* The run makes progress. */
 }
 
+/* A fork can bring a message back under the ID that the client still holds for it. Ignoring it then loses nothing. */
+static bool is_back_after_fork(const struct device *d, const struct packet_seen *p)
+{
+    const struct transcript_message *m = packets_find_message(d->transcript, p);
+    if (!m) return false;
+    FOR_DELIVERIES_OF(delivery, m)
+    if (delivery->is_undone && delivery->connection->client_id == d->client_id) return true;
+    return false;
+}
+
 /* Section 4.3.3: until PUBREL, any PUBLISH with the same ID is a repetition. */
 static void on_publish(struct device *d, const struct packet_seen *p)
 {
@@ -124,7 +134,7 @@ static void on_publish(struct device *d, const struct packet_seen *p)
     world_say(d->s->w, "MQTT connection %u receives message %u with QoS %u, ID %u%s%s%s", number_of(d),
               reader_be32(&payload), p->qos, p->id, p->dup ? ", DUP" : "", p->retain ? ", retained" : "",
               is_held ? ", and ignores it" : "");
-    if (!is_held && p->payload.size) record_delivery(d, p);
+    if (p->payload.size && (!is_held || is_back_after_fork(d, p))) record_delivery(d, p);
     if (p->qos == 2) d->held[p->id / 8] |= (uint8_t)(1 << p->id % 8);
     if (p->qos) packets_put_ack(&d->socket->input, p->qos == 1 ? MQTT_PUBACK : MQTT_PUBREC, p->id);
 }
