@@ -209,7 +209,7 @@ bool mqtt_take(struct queue_machine *m, struct machine_port *port, const struct 
         mqtt_ids_add(&port->mqtt->received, (uint16_t)store->value);
         if (details.retain) reason = DEAD_MQTT_RETAINING;
     } else if (details.retain) {
-        if (port && details.qos && is_congested(m, store->owner)) return false;
+        if (port && is_congested(m, store->owner)) return false;
         struct mqtt_vhost *v = mqtt_vhost_find(m, c->marks.vhost, store->owner, true);
         bool fits = retain(m, v, &details, content, c->ttl_ms);
         mqtt_vhost_release(m, v);

@@ -9,7 +9,7 @@ enum { TEST_VHOST_ID = 5, TEST_RETAINED_MAX = 4, TEST_RETAINED_BYTES_MAX = 400 }
 
 struct test_message {
     const char *topic, *body;
-    bool retain;
+    bool retain, at_qos_0;
     uint16_t once;             /* The packet ID of a publish at QoS 2; otherwise 0. */
     uint64_t vhost_id, ttl_ms; /* 0: TEST_VHOST_ID; none. */
 };
@@ -17,7 +17,7 @@ struct test_message {
 /* The result borrows from `details`, which the caller closes. */
 static inline struct content test_content(struct test_message m, struct buf *details)
 {
-    mqtt_details_put(details, &(struct mqtt_details){.qos = m.once ? 2 : 1,
+    mqtt_details_put(details, &(struct mqtt_details){.qos = m.once ? 2 : !m.at_qos_0,
                                                      .retain = m.retain,
                                                      .publisher = mqtt_client_hash(slice_str("a")),
                                                      .limits = {TEST_RETAINED_MAX, TEST_RETAINED_BYTES_MAX},

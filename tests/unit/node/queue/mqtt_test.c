@@ -231,6 +231,8 @@ static void messages_that_wait_to_be_forwarded_are_bounded(void **state)
     hears(b, "1:refused 4");
     send_message(b, 1, retained);
     hears(b, "1:refused 5");
+    send_message(b, 1, (struct test_message){"t", "m", .retain = true, .at_qos_0 = true}); /* It would wait in line. */
+    hears(b, "1:refused 6");
     ask(b, 1, (struct command_mqtt){.op = MQTT_OP_FITS, .name = slice_str("t")});
     hears(b, "1:in-use");
     send_message(b, 1, (struct test_message){"t", "other", .retain = true, .vhost_id = TEST_VHOST_ID + 1});
