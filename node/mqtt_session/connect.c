@@ -149,6 +149,7 @@ static enum mqtt_progress taken(struct mqtt_session *s, const struct mqtt_connec
     buf_put_slice(&s->request.kept, reader_counted(&r));
     s->generation = reader_varint(&r);
     s->is_resumed = reply->a & MQTT_CONNECTED_PRESENT;
+    s->sending.has_low_ids = reply->a & MQTT_CONNECTED_LOW_IDS;
     s->request.queue = reply->b;
     /* The will of the previous connection must not follow this one's first message. If that will was retained, it may
      * have left the session's group without having reached its queues. */

@@ -85,7 +85,8 @@ void mqtt_flights_restore(struct mqtt_session *s, struct slice recorded, uint64_
     }
 }
 
-/* The ID follows from the message's place, so that a repeat at QoS 1 usually has the same one without any record. */
+/* The ID follows from the message's place, so that a repeat at QoS 1 usually has the same one without any record.
+ * It also comes round late: libmosquitto keeps a repeated PUBLISH at QoS 2, and delivers it for the ID's next message. */
 static uint16_t choose_id(const struct mqtt_session *s, uint64_t place)
 {
     uint16_t id = (uint16_t)((place - 1) % UINT16_MAX + 1);
@@ -108,7 +109,7 @@ struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_
         map_u64_remove(&s->sending.reserved, f->place);
         f->state = MQTT_AWAITS_PUBREC;
     } else if (qos == 2) {
-        f = add(s, choose_id(s, 1), d->place, MQTT_RECORDING_ID);
+        f = add(s, choose_id(s, s->sending.has_low_ids ? 1 : d->place), d->place, MQTT_RECORDING_ID);
     } else {
         uint64_t offset = c->share.size ? SHARED_ID_OFFSET : 0;
         f = add(s, choose_id(s, d->place + offset), d->place, MQTT_AWAITS_PUBACK);

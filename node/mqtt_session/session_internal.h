@@ -152,6 +152,7 @@ struct mqtt_sending {
     uint32_t limit;     /* The prefetch that the queues have been told. */
     uint32_t packet_size_max;
     uint16_t window, alias_max;
+    bool has_low_ids; /* See MQTT_CONNECTED_LOW_IDS. */
 };
 
 struct mqtt_session {
@@ -401,7 +402,7 @@ void mqtt_deliveries_close(struct mqtt_session *s);
 void mqtt_flights_restore(struct mqtt_session *s, struct slice recorded, uint64_t queue);
 /* Returns the number of messages that count against the client's Receive Maximum. */
 size_t mqtt_in_flight(const struct mqtt_session *s);
-/* Returns the highest packet ID that a delivery at QoS 2 can get. */
+/* Returns the highest packet ID that a delivery at QoS 2 can get after a fork. */
 uint16_t mqtt_last_id_at_qos_2(const struct mqtt_session *s);
 /* Gives a delivery its packet ID. `reserved` is the one that it had on an earlier connection, or NULL. */
 struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_consumer *c,

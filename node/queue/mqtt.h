@@ -53,6 +53,7 @@ struct mqtt_record {
     struct mqtt_outbound *outbound; /* In the order in which they were sent. */
     size_t outbound_count, outbound_capacity;
     bool is_forked;   /* Its client has not connected since a failover or a restore. */
+    bool has_low_ids; /* It has ever been forked. See MQTT_CONNECTED_LOW_IDS. */
     struct list link; /* mqtt_vhost.session_order */
 };
 

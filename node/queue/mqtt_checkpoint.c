@@ -5,6 +5,7 @@
 #include "node/queue/machine_internal.h"
 
 enum { COST_SESSION = 500, COST_RETAINED = 200, COST_QUEUE = 20 }; /* ns, for the fiber */
+enum { SESSION_IS_FORKED = 1, SESSION_HAS_LOW_IDS = 2 };
 
 /* --- Writing --- */
 
@@ -31,7 +32,7 @@ static void encode_session(const struct mqtt_record *s, struct buf *out)
     buf_put_varint(out, s->will_delay_s);
     buf_put_varint(out, s->expires_ms);
     buf_put_varint(out, s->will_due_ms);
-    buf_put_u8(out, s->is_forked);
+    buf_put_u8(out, (s->is_forked ? SESSION_IS_FORKED : 0) | (s->has_low_ids ? SESSION_HAS_LOW_IDS : 0));
     buf_put_counted(out, buf_slice(&s->will));
     buf_put_counted(out, buf_slice(&s->subscriptions));
     mqtt_record_put_ids(s, out);
@@ -117,7 +118,9 @@ static void restore_session(struct queue_machine *m, struct reader *r, struct mq
     s->will_delay_s = (uint32_t)reader_varint(r);
     s->expires_ms = reader_varint(r);
     s->will_due_ms = reader_varint(r);
-    s->is_forked = reader_u8(r);
+    uint8_t flags = reader_u8(r);
+    s->is_forked = flags & SESSION_IS_FORKED;
+    s->has_low_ids = flags & SESSION_HAS_LOW_IDS;
     buf_set(&s->will, reader_counted(r));
     buf_set(&s->subscriptions, reader_counted(r));
     v->session_bytes += s->will.size + s->subscriptions.size;

@@ -12,7 +12,7 @@
 enum mqtt_op {
     /* The port takes the session `name`. REPLY_OK has MQTT_CONNECTED_ flags in `a`, the session's queue in `b`, and its
      * counted lists of subscriptions, received IDs and struct mqtt_outbound, and then the generation, as text.
-     * `packet_id` is the highest that a connection uses for QoS 2. REPLY_EXCLUSIVE: the session is
+     * `packet_id` is the highest that a connection uses for QoS 2 after a fork. REPLY_EXCLUSIVE: the session is
      * another user's. REPLY_IN_USE: a limit is reached. */
     MQTT_OP_CONNECT = 1,
     MQTT_OP_SUBSCRIBE,   /* Adds or replaces the subscription in `data`. REPLY_IN_USE: a limit is reached. */
@@ -34,7 +34,11 @@ enum mqtt_op {
 };
 
 enum { MQTT_CLEAN_START = 1, MQTT_REPLACES_USER = 2, MQTT_DROPS_WILL = 4, MQTT_LEAVES = 8 };
-enum { MQTT_CONNECTED_PRESENT = 1, MQTT_CONNECTED_PENDING = 2 /* see MQTT_OP_PENDING */ };
+enum {
+    MQTT_CONNECTED_PRESENT = 1,
+    MQTT_CONNECTED_PENDING = 2, /* See MQTT_OP_PENDING. */
+    MQTT_CONNECTED_LOW_IDS = 4, /* Since a fork, only the packet IDs that CONNECT has released are safe at QoS 2. */
+};
 
 #define MQTT_NEVER_EXPIRES UINT32_MAX
 /* A port learns of a takeover as the cancellation of this consumer. */

@@ -109,7 +109,7 @@ void mqtt_records_fork(struct queue_machine *m)
         LIST_FOR(&LIST_ITEM(at, struct mqtt_vhost, link)->session_order, link) {
             struct mqtt_record *s = LIST_ITEM(link, struct mqtt_record, link);
             buf_close(&s->received);
-            s->is_forked = true;
+            s->is_forked = s->has_low_ids = true;
         }
     }
 }
@@ -122,7 +122,8 @@ static bool receives_at_qos_2(const struct mqtt_record *s)
     return false;
 }
 
-/* The other cluster may have sent any ID up to `last_id`. Each gets PUBREL, as if it had been sent from here. */
+/* The other cluster may have sent any ID. Those up to `last_id` get PUBREL, as if they had been sent from here, and the
+ * session no longer uses the others at QoS 2. */
 static void release_unknown_ids(struct mqtt_record *s, uint16_t last_id)
 {
     struct buf known = {0};
@@ -278,6 +279,7 @@ static void reply_connected(struct queue_machine *m, struct mqtt_record *s, uint
     bool is_pending = mqtt_pending(m, mqtt_client_hash(buf_slice(&s->client_id))) > 0;
     uint64_t flags = (is_present ? MQTT_CONNECTED_PRESENT : 0) | (is_pending ? MQTT_CONNECTED_PENDING : 0);
     struct buf text = {0};
+    if (s->has_low_ids) flags |= MQTT_CONNECTED_LOW_IDS;
     buf_put_counted(&text, buf_slice(&s->subscriptions));
     mqtt_record_put_ids(s, &text);
     buf_put_varint(&text, m->mqtt.serial);

@@ -3,12 +3,15 @@
 import json
 import os
 import pathlib
+import select
 import shutil
 import socket
+import threading
 
 import kit
+import mqtt_codec as codec
 from certificates import Authority
-from mqtt_kit import mqtt_cluster
+from mqtt_kit import logged_in, mqtt_cluster
 from places import ROOT
 from ports import free_base_port
 from test_stomp_clients import CLIENTS, MODULES, output_of, running, wait_for_output
@@ -85,6 +88,28 @@ def check_session_and_retained(port, version, *more):
     kit.check_equal(run("sub", "-t", f"{version}/kept/+", "-C", 1), "retained\n", f"the retained message of version {version}")
 
 
+def relay_twice(listener, node):
+    """Relays two connections. The first one breaks instead of passing on the client's PUBREC."""
+    for breaks in True, False:
+        with listener.accept()[0] as client, socket.create_connection(node.mqtt) as broker:
+            while data := (source := select.select([client, broker], [], [])[0][0]).recv(1 << 16):
+                if breaks and source is client and data[0] >> 4 == codec.PUBREC:
+                    break
+                (broker if source is client else client).sendall(data)
+
+
+def check_repeated_publish(node):
+    """libmosquitto keeps both copies of a repeated PUBLISH. If its packet ID is used again, it delivers the second one."""
+    session, publisher = ("-c", "-i", "interrupted", "-q", 2, "-t", "interrupted"), logged_in(node)
+    output_of(*mosquitto("sub", node.mqtt[1], *session, "-E"))
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=relay_twice, args=(listener, node), daemon=True).start()
+        with running(*mosquitto("sub", listener.getsockname()[1], *session)) as client:
+            for payload in b"first", b"second", b"third":
+                publisher.publish("interrupted", payload, 2)
+                kit.check_equal(kit.wait_for("a message", client.stdout.read), payload + b"\n", "the next message")
+
+
 def test_mosquitto_clients():
     """mosquitto_pub and mosquitto_sub use sessions, every QoS and retained messages, in each version of MQTT and over TLS"""
     authority, secure = Authority(os.environ["TMPDIR"]), free_base_port()
@@ -95,6 +120,7 @@ def test_mosquitto_clients():
         check_session_and_retained(port, "31")
         check_session_and_retained(port, "311")
         check_session_and_retained(secure, "5", "--cafile", authority.file)
+        check_repeated_publish(cluster.nodes[0])
 
 
 def test_proxy_protocol():

@@ -203,6 +203,7 @@ void device_note_fork(struct device *d)
 {
     if (d->plan.kind != DEVICE_PERMANENT) d->doubt_ms = swarm_now_ms(d->s);
     d->unsure = (1U << FILTERS) - 1;
+    memcpy(d->stranded, d->held, sizeof d->held);
     FOR_SUBSCRIPTIONS(s, d->transcript)
     if (d->plan.kind == DEVICE_PERMANENT && s->connection->client_id == d->client_id && s->qos == 2 &&
         s->acked_ms != NEVER && s->leaving_ms == NEVER)
@@ -219,6 +220,6 @@ const char *device_unfinished(const struct device *d)
     if (d->request_id || d->unsure || d->wanted != d->subscribed)
         return "an MQTT client cannot change its subscriptions";
     for (size_t i = 0; i < sizeof d->held; i++)
-        if (d->held[i]) return "an MQTT client gets no PUBREL";
+        if (d->held[i] & ~d->stranded[i]) return "an MQTT client gets no PUBREL";
     return NULL;
 }

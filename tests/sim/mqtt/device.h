@@ -61,7 +61,8 @@ struct device {
     struct flight flights[DEVICE_WINDOW_MAX];
     unsigned flight_count;
     uint16_t last_id;
-    uint8_t held[(UINT16_MAX + 1) / 8]; /* one bit for each ID that waits for PUBREL */
+    uint8_t held[(UINT16_MAX + 1) / 8];     /* one bit for each ID that waits for PUBREL */
+    uint8_t stranded[(UINT16_MAX + 1) / 8]; /* those that it held at a fork, and that may never be released */
 
     unsigned wanted, subscribed, unsure; /* one bit for each filter */
     uint16_t request_id;                 /* of the open SUBSCRIBE or UNSUBSCRIBE; 0: none */

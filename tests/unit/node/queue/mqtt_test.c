@@ -347,8 +347,10 @@ static void after_a_fork_no_message_is_taken_for_a_repetition(void **state)
     send_message(b, 2, m);
     assert_string_equal(forwarded(b), " m");
     ask(b, 2, (struct command_mqtt){.op = MQTT_OP_PUBCOMP, .packet_id = 1});
+    restart(b);
     connect_as(b, 3, (struct command_mqtt){.expiry_s = 10, .packet_id = 1}, NULL);
     assert_int_equal(outbound(b).id, 0);
+    hears(b, "2:cancelled c4294967295; 3:ok 7 0"); /* present, pending, and with low IDs for good */
 }
 
 /* --- Retained messages --- */
