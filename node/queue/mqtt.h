@@ -1,5 +1,5 @@
 /* The replicated state of MQTT in one Raft group: sessions, retained messages, and the members of shared subscriptions
- * (docs/internals/decisions/0040-mqtt.md). It is a part of the queue machine.
+ * (docs/internals/decisions/0038-mqtt.md). It is a part of the queue machine.
  *
  * Thread: the machine's. Lifetime: mqtt_state_init(), then mqtt_state_clear() any number of times. In all functions
  * `effects` is NULL on followers. */
