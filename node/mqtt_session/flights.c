@@ -34,10 +34,10 @@ void mqtt_flush_or_defer_settlements(struct mqtt_session *s)
 {
     struct mqtt_settlement *p = &s->sending.settlement;
     bool is_harmless = !s->expiry_s && s->consumer_count == 1 && !s->consumers[0].share.size;
-    bool has_room = s->sending.limit >= MQTT_QOS_0_PREFETCH && p->last - p->first < DEFERRED_ACKS_MAX;
+    bool is_small = s->sending.limit >= MQTT_QOS_0_PREFETCH && p->last - p->first < DEFERRED_ACKS_MAX;
     if (!p->group) return;
     if (!p->due_ms) p->due_ms = s->now_ms + DEFERRED_ACKS_MS;
-    if (!is_harmless || !has_room || s->stats.deliver || s->now_ms >= p->due_ms) mqtt_flush_settlements(s);
+    if (!is_harmless || !is_small || s->stats.deliver || s->now_ms >= p->due_ms) mqtt_flush_settlements(s);
 }
 
 void mqtt_settle(struct mqtt_session *s, uint32_t group, uint64_t dseq, uint8_t outcome)

@@ -29,7 +29,7 @@ enum {
     MQTT_OUR_RECEIVE_MAXIMUM = 4096,
     MQTT_QOS_0_PREFETCH = 1024, /* of a session that has subscribed only at QoS 0 */
     MQTT_CONSUMERS_MAX = 256,   /* shared subscriptions of a session */
-    MQTT_PATIENCE_MS = 10000,   /* for messages that are being forwarded to a queue that does not take them */
+    MQTT_RETRY_MAX_MS = 10000,  /* for messages that are being forwarded to a queue that does not take them */
 };
 
 /* The Authentication Method whose data is an OAuth 2 token. */
@@ -255,7 +255,7 @@ enum mqtt_progress mqtt_ask(struct mqtt_session *s, uint32_t group, struct comma
 void mqtt_tell(struct mqtt_session *s, const struct command_mqtt *command, uint64_t tag);
 /* Submits a plan. The reply will be in `request.reply`. */
 void mqtt_submit(struct mqtt_session *s, const struct declare_plan *plan);
-/* Lets the request wait a moment before it asks again. Returns false after MQTT_PATIENCE_MS. */
+/* Lets the request wait a moment before it asks again. Returns false after MQTT_RETRY_MAX_MS. */
 bool mqtt_retry_later(struct mqtt_session *s);
 /* Ends such a series of attempts. */
 void mqtt_stop_retrying(struct mqtt_session *s);

@@ -189,7 +189,7 @@ def test_lost_messages():
 
 def test_publisher_behind_a_full_queue():
     """A message at QoS 2 that waits for a full queue delays its publisher's other messages only once"""
-    patience = 10
+    wait_s = 10
     with mqtt_cluster() as cluster:
         node = cluster.nodes[0]
         Api(node).put("/policies/%2F/full", {"pattern": "", "definition": {"max-length": 0, "overflow": "reject-publish"}})
@@ -201,7 +201,7 @@ def test_publisher_behind_a_full_queue():
         began = time.monotonic()
         for qos in 2, 1, 2, 1, 2, 1:
             publisher.publish("other", b"", qos)
-        check(time.monotonic() - began < 3 * patience, "the publisher waited at each change of its QoS")
+        check(time.monotonic() - began < 3 * wait_s, "the publisher waited at each change of its QoS")
 
 
 def meta_leader(cluster):
