@@ -113,7 +113,7 @@ uint64_t mqtt_timers_time(const struct mqtt_state *state)
 void mqtt_timers_run(struct queue_machine *m, struct effects *effects)
 {
     size_t budget = bound_or(m->bounds.due_per_entry, MQTT_DUE_MAX);
-    for (; budget && mqtt_timers_time(&m->mqtt) <= m->now_ms; budget--) {
+    for (; budget && m->mqtt.timer_count && mqtt_timers_time(&m->mqtt) <= m->now_ms; budget--) {
         struct mqtt_timer *timer = m->mqtt.timers[0];
         struct mqtt_vhost *v = timer->vhost;
         if (timer->is_session) mqtt_record_due(m, (struct mqtt_record *)timer, effects);
