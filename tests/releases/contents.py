@@ -70,8 +70,7 @@ def fill(node: object) -> None:
         connection.flush(kit.PATIENCE)
         kit.wait_for("the dead letter has arrived", lambda: kit.queue_facts(node, "dead")["messages"] == 1)
         kit.publish(connection, "k", [b"the only one"], exchange="dedup", headers={"x-deduplication-header": "order 1"})
-        for body in kit.numbered(5, "memory "):
-            connection.publish(1, "memory", "k", body, delivery_mode=2)     # no queue is bound, so they would come back
+        kit.publish(connection, "k", kit.numbered(5, "memory "), exchange="memory", mandatory=False)     # No queue is bound.
         kit.publish(connection, "single", [b"red seven"])
 
 

@@ -301,8 +301,8 @@ class Publisher:
     def send(self, queue, body, exchange="", **properties):
         self.tags[self.channel] += 1
         self.unconfirmed[self.tags[self.channel]] = body
-        self.connection.publish(self.channel, exchange, queue, body, mandatory=True,
-                                **{"delivery_mode": 2, **properties})
+        self.connection.publish(self.channel, exchange, queue, body,
+                                **{"mandatory": True, "delivery_mode": 2, **properties})
 
     def take(self, timeout):
         """Books one event; False when none came."""

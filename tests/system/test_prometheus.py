@@ -59,7 +59,7 @@ def test_metrics():
         kit.publish(connection, "q", [b"z"])
         kit.get(connection, "q")
         kit.get(connection, "q")
-        connection.publish(1, "", "nobody", b"lost")
+        kit.publish(connection, "nobody", [b"lost"], mandatory=False)
         kit.declare(connection, "deep")
         kit.publish(connection, "deep", kit.numbered(5))
 
