@@ -42,7 +42,7 @@ struct config_server_names {
         keyfile[CONFIG_SNI_MAX + 1][CONFIG_TEXT_MAX];
 };
 
-enum { CONFIG_LOG_CATEGORIES = 9 /* of node/logger/line.h */ };
+enum { CONFIG_LOG_CATEGORIES = 9 /* of node/runtime/logger/line.h */ };
 
 /* Where log lines go, and which. Levels: empty: log.level counts. */
 struct config_log {
@@ -168,7 +168,7 @@ enum config_ldap_query {
 };
 enum { CONFIG_LDAP_QUERY_SIZE = 64 << 10 };
 
-/* node/ldap/settings.h reads the keys. */
+/* node/access/ldap/settings.h reads the keys. */
 struct config_ldap {
     char enabled[CONFIG_TEXT_MAX];
     struct config_pair keys[CONFIG_PAIRS_MAX];

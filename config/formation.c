@@ -1,6 +1,6 @@
 /* Members as RabbitMQ's peer discovery names them. Warren's members have numbers that stay, so only ways that give
  * each member a lasting place are there: a list, the pods of a StatefulSet, and the addresses of a name as they are at
- * the first start (node/start/discovery.h). */
+ * the first start (node/runtime/start/discovery.h). */
 #include <stdlib.h>
 #include <unistd.h>
 

@@ -1,4 +1,4 @@
-/* The keys auth_ldap.*: they are kept here, and node/ldap reads them if LDAP is in use.
+/* The keys auth_ldap.*: they are kept here, and node/access/ldap reads them if LDAP is in use.
  *
  * Versions without LDAP ignored these keys, and skipped `ldap` in auth_backends if there was another backend. An upgrade
  * must neither let the directory's users in nor fail because of the keys, so LDAP takes effect on the data of such a

@@ -66,7 +66,7 @@ bool entry_time_ms(const struct entry *e, uint64_t *time_ms); /* of any version 
 int entry_cursor_init(struct entry_cursor *c, const struct entry *e);
 bool entry_cursor_next(struct entry_cursor *c, struct part *chunk);
 
-/* An entry of node/standby has no chunks and no time:
+/* An entry of node/sites/standby has no chunks and no time:
  *
  *     u8 version (3) | u8 kind | u8 1: the group's clock stops | u8[13] zero | payload
  *

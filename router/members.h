@@ -72,7 +72,7 @@ struct member {
     char tags[MEMBER_TAGS_MAX + 1]; /* node_tags.*: NAME=VALUE, a line each */
 };
 
-/* Where a group's replicas belong; the first should lead. The witness is not listed (node/control/witness.c). */
+/* Where a group's replicas belong; the first should lead. The witness is not listed (node/cluster/control/witness.c). */
 struct placed {
     uint8_t count;
     uint8_t nodes[PLACED_MAX];

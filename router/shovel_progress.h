@@ -1,7 +1,7 @@
 /* Where a shovel's progress is kept: one item of internal state for each shovel (router/internal_state.h).
  *
  * The value is a JSON object. This module knows its members "serial", "vhost" and "name"; a static shovel has no
- * "vhost". node/links/shovel/progress.h has the others. Every replica enforces two rules:
+ * "vhost". node/sites/links/shovel/progress.h has the others. Every replica enforces two rules:
  *
  * - A new value has the next serial. If two nodes run a shovel for a moment, only one of them can count.
  * - The item is deleted with the shovel's parameter, so a new shovel of the same name starts from the beginning.

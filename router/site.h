@@ -2,7 +2,7 @@
  * (docs/internals/standby.md). A cluster that takes part is called a site.
  *
  * This state is part of the topology, so every shard sees it. The leader of the meta group decides each change
- * (node/standby), and the leaders of the queue groups follow it.
+ * (node/sites/standby), and the leaders of the queue groups follow it.
  *
  * Pure. Thread: the topology's owner. */
 #ifndef WARREN_ROUTER_SITE_H
@@ -100,7 +100,7 @@ void site_encode(const struct site *site, struct buf *out);
 void site_decode(struct site *site, struct reader *r); /* fails `r` if the bytes are malformed */
 
 /* Returns the command that replaces the state with `encoded`, which it borrows. Only the meta group's state machine
- * applies it (node/standby/machine_meta.c), because the copy of the topology changes with it. */
+ * applies it (node/sites/standby/machine_meta.c), because the copy of the topology changes with it. */
 struct topology_command site_command(struct slice encoded);
 
 /* Gives `t`, which has the definitions of another cluster, the members, placement, incarnations and site of `local`.

@@ -6,7 +6,7 @@ Only the lists at the manifest's start are read. `warrend --verify-backup` check
 import struct
 import typing
 
-STREAM_FILE = 0x80000000    # STANDBY_STREAM_FILE in node/standby/standby.h
+STREAM_FILE = 0x80000000    # STANDBY_STREAM_FILE in node/sites/standby/standby.h
 INDEX_RECORD_SIZE = 64      # bytes; the header of a stream segment's index has the same size
 VERSIONS = (1, 2, 3)
 

@@ -1,4 +1,4 @@
-"""Proves without a cluster that a backup is complete and undamaged. warrend does the work (node/backup)."""
+"""Proves without a cluster that a backup is complete and undamaged. warrend does the work (node/sites/backup)."""
 
 import json
 import os

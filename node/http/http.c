@@ -7,7 +7,7 @@
 #include <microhttpd.h>
 
 #include "base/mem.h"
-#include "node/auth/guess.h"
+#include "node/access/auth/guess.h"
 #include "node/http/definitions/boot.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/routes.h"

@@ -16,7 +16,7 @@
 #include "node/http/state/read_barrier.h"
 #include "node/http/state/site.h"
 #include "node/http/stats/stats.h"
-#include "node/shard/redundancy.h"
+#include "node/runtime/shard/redundancy.h"
 #include "router/json.h"
 
 enum { MESSAGE_TEXT_FACTOR = 3 /* An exported message can have its body twice, in base64. */ };

@@ -32,7 +32,7 @@ enum run_flag {
     RUN_FILTERED = 1, /* `filter` is of use: bits of the filter values in the line */
     RUN_PACKED = 2,   /* one entry that holds several messages: a chunk of its own for readers */
     RUN_UNVALUED = 4, /* with FILTERED: some messages have no filter value */
-    RUN_CONTENTS = 8  /* the messages are contents of AMQP 0-9-1 (node/queue/command.h): an ordinary queue took them */
+    RUN_CONTENTS = 8  /* the messages are contents of AMQP 0-9-1 (node/queue/machine/command.h): an ordinary queue took them */
 };
 
 /* A line, as it is in the file, little endian. */

@@ -1,7 +1,7 @@
-// room: node_control
+// room: node_cluster_control
 /* Admission requests and replies, as a node without an ID receives them. */
 #include "base/check.h"
-#include "node/control/applicant.h"
+#include "node/cluster/control/applicant.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

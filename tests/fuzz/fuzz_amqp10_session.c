@@ -1,7 +1,7 @@
-// room: node_amqp10_session
+// room: node_protocols_amqp10_session
 /* An AMQP 1.0 connection, and with it the codec of frames. The first byte chooses how the broker behaves and where the
  * input begins, and the second one the size of the pieces in which the rest arrives. */
-#include "tests/unit/node/amqp10_session/fixture.h"
+#include "tests/unit/node/protocols/amqp10/session/fixture.h"
 
 enum { OPENED = 1, SLOW = 2, STALE = 4, CONFIRMS = 8, CANCELS = 16, LINGERS = 32, ALARMS = 64, WEB = 128 };
 

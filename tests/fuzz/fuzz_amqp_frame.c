@@ -1,7 +1,7 @@
-// room: node_amqp
+// room: node_protocols_amqp_codec
 /* A run of frames: cut, methods decoded, encoded again (the same bytes but for reserved bits) and printed. */
-#include "node/amqp/frame.h"
-#include "node/message/properties.h"
+#include "node/protocols/amqp/codec/frame.h"
+#include "node/queue/message/properties.h"
 
 static void check_method(struct slice payload)
 {

@@ -1,6 +1,6 @@
-// room: node_amqp
+// room: node_protocols_amqp_codec
 /* Properties: both readers agree, what decodes encodes to the same bytes, headers can be replaced. */
-#include "node/message/properties.h"
+#include "node/queue/message/properties.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

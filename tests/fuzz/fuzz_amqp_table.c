@@ -1,6 +1,6 @@
-// room: node_amqp
+// room: node_protocols_amqp_codec
 /* Field tables: what is valid can be walked, equals itself, survives a copy value by value, and prints. */
-#include "node/message/table.h"
+#include "node/queue/message/table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -1,9 +1,9 @@
-// room: node_backup
+// room: node_sites_backup
 /* The index of a backup. Its checksum is put right first, or mutations would never get past it. */
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "node/backup/index.h"
+#include "node/sites/backup/index.h"
 
 static void check_group(const struct backup_group *group)
 {

@@ -1,11 +1,11 @@
-// room: node_auth
+// room: node_access_auth
 /* A client's certificate, as DER: whatever OpenSSL takes for one, its names are found within bounds, as text that is
  * escaped where it must be. */
 #include <openssl/err.h>
 #include <openssl/x509.h>
 
 #include "base/check.h"
-#include "node/auth/certificate.h"
+#include "node/access/auth/certificate.h"
 
 static void check_escaped(struct slice text)
 {

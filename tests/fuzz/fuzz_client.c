@@ -1,11 +1,11 @@
-// room: node_links_client
+// room: node_sites_links_client
 /* The client, fed with a server's bytes in pieces, while it asks, publishes, pauses and grows older.
  *
  * Byte 0 seeds the order of what the client does. Byte 1: bit 0 begins behind the handshake, bit 1 with confirms. What
  * the client says must always be whole frames that a server can read. */
 #include "base/random.h"
-#include "node/amqp/frame.h"
-#include "node/links/client/client.h"
+#include "node/protocols/amqp/codec/frame.h"
+#include "node/sites/links/client/client.h"
 
 enum { PIECE_MAX = 100, CHANNELS = 3 };
 

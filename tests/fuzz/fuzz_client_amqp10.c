@@ -1,12 +1,12 @@
-// room: node_links_shovel
+// room: node_sites_links_shovel
 /* The AMQP 1.0 client of shovels, fed with a server's bytes in pieces while it sends or receives.
  *
  * Byte 0: bit 0 begins behind the handshake, bit 1 receives, bit 2 is settled. The client must write whole frames, and
  * a shovel's edits must turn each valid message into a valid one. */
 #include "base/random.h"
-#include "node/amqp10/frame.h"
-#include "node/links/client/client.h"
-#include "node/links/shovel/amqp10_edits.h"
+#include "node/protocols/amqp10/codec/frame.h"
+#include "node/sites/links/client/client.h"
+#include "node/sites/links/shovel/amqp10_edits.h"
 
 enum { PIECE_MAX = 100, CHANNEL = 1 };
 

@@ -1,7 +1,7 @@
-// room: node_links_client
+// room: node_sites_links_client
 /* AMQP URIs: what is read must be whole, and its public form must be readable again without the secrets. */
 #include "base/check.h"
-#include "node/links/client/uri.h"
+#include "node/sites/links/client/uri.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

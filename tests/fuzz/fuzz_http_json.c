@@ -10,7 +10,7 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
-#include "node/message/table.h"
+#include "node/queue/message/table.h"
 #include "router/json.h"
 
 static void table(const json_t *value)

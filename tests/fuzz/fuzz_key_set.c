@@ -1,6 +1,6 @@
-// room: node_auth
+// room: node_access_auth
 /* A provider's key set, or a key file. Whatever keys it yields, they do not verify a signature that nobody has made. */
-#include "node/auth/keys.h"
+#include "node/access/auth/keys.h"
 #include "router/json.h"
 
 static void verify_forgery(const struct key_set *keys, const char *algorithm)

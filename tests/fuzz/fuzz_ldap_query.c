@@ -1,7 +1,7 @@
-// room: node_auth
+// room: node_access_auth
 /* LDAP queries: whatever parses can be evaluated, and an escaped value has no character with a meaning left.
  * The input is a query, and after its first line feed a user name. */
-#include "node/auth/ldap_query.h"
+#include "node/access/auth/ldap_query.h"
 
 /* Every entry is in one group, which contains itself. A base that begins with x is missing, and one with y fails. */
 static enum auth_ldap_verdict search(void *self, const struct auth_ldap_search *s, struct buf *results, struct err *err)

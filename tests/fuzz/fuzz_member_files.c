@@ -1,9 +1,9 @@
-// room: node_start
+// room: node_runtime_start
 /* The files `members`, `floors` and `joining`. What `members` is understood as must survive being written again. */
 #include "base/check.h"
 #include "base/mem.h"
-#include "node/shard/member_files.h"
-#include "node/start/join_files.h"
+#include "node/runtime/shard/member_files.h"
+#include "node/runtime/start/join_files.h"
 
 enum { GROUPS = 20 };
 

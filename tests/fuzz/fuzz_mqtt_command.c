@@ -1,12 +1,12 @@
-// room: node_queue sim_disk
+// room: node_queue_machine sim_disk
 /* Well-formed MQTT commands in any order, mixed with what else happens to a session's queue. All invariants hold after
  * each, a follower has the leader's digest, and so does a machine that is restored from a checkpoint.
  * fuzz_queue_command.c covers malformed commands.
  *
  * The input is a run of steps: u8 action | u8 port and time | u8 a | u8 b. */
-#include "node/queue/topology_sync.h"
+#include "node/queue/machine/topology_sync.h"
 #include "tests/fuzz/queue_bench.h"
-#include "tests/unit/node/queue/mqtt_commands.h"
+#include "tests/unit/node/queue/machine/mqtt_commands.h"
 
 enum { PORTS = 4, QUEUES = 3, STEPS_MAX = 256, TIME_SHIFT = 4, TIME_STEP_MS = 100 };
 enum action {

@@ -1,9 +1,9 @@
-// room: node_mqtt
+// room: node_protocols_mqtt_codec
 /* MQTT packets of any bytes. A PUBLISH keeps its content when it is encoded again, and its properties stay valid on
  * their way to other protocols and back. The first byte chooses the version and the style of routing keys. */
-#include "node/mqtt/convert.h"
-#include "node/mqtt/details.h"
-#include "node/mqtt/topic.h"
+#include "node/protocols/mqtt/codec/convert.h"
+#include "node/protocols/mqtt/codec/details.h"
+#include "node/protocols/mqtt/codec/topic.h"
 
 static void check_name(struct slice name, unsigned style)
 {

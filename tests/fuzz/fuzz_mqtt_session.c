@@ -1,11 +1,11 @@
-// room: node_mqtt_session node_session
+// room: node_protocols_mqtt_session node_protocols_amqp_session
 /* An MQTT session, also behind the WebSocket handshake and framing. Its output must consist of whole packets. The first
  * byte chooses how the broker behaves, and the second one the size of the pieces in which the rest arrives. */
 #include <stdarg.h>
 
-#include "node/mqtt/packet.h"
-#include "node/mqtt_session/session.h"
-#include "tests/unit/node/session/harness.h"
+#include "node/protocols/mqtt/codec/packet.h"
+#include "node/protocols/mqtt/session/session.h"
+#include "tests/unit/node/protocols/amqp/session/harness.h"
 
 enum { WEB = 1, SLOW = 2, STALE = 4, CONFIRMS = 8, DISTURBS = 16, LINGERS = 32, REFUSES = 64, RESUMES = 128 };
 

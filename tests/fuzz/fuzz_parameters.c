@@ -1,13 +1,13 @@
-// room: node_links_shovel node_links_federation router
+// room: node_sites_links_shovel node_sites_links_federation router
 /* What people set as JSON: the first byte says what the rest is (a shovel, an upstream, a set of upstreams, a value of
  * a static shovel, an item of the registry). It is refused in a sentence, or what was read is sound and can be used. */
 #include "base/check.h"
 #include "base/mem.h"
-#include "node/links/federation/federated.h"
-#include "node/links/shovel/declarations.h"
-#include "node/links/shovel/properties.h"
-#include "node/message/properties.h"
-#include "node/message/table.h"
+#include "node/queue/message/properties.h"
+#include "node/queue/message/table.h"
+#include "node/sites/links/federation/federated.h"
+#include "node/sites/links/shovel/declarations.h"
+#include "node/sites/links/shovel/properties.h"
 #include "router/json.h"
 #include "router/policy.h"
 

@@ -1,9 +1,9 @@
-// room: node_net
+// room: node_runtime_net
 /* The header that a proxy sends: whatever comes, it is judged within its bounds, the same when it comes in pieces. */
 #include <netinet/in.h>
 
 #include "base/check.h"
-#include "node/net/proxy_protocol.h"
+#include "node/runtime/net/proxy_protocol.h"
 
 static bool family_known(const struct sockaddr_storage *s)
 {

@@ -1,4 +1,4 @@
-// room: node_queue sim_disk
+// room: node_queue_machine sim_disk
 /* Chunks of any bytes into a queue machine: all invariants hold after each, and a machine restored from a checkpoint is
  * the same.
  *

@@ -1,8 +1,8 @@
-// room: node_queue sim_disk
+// room: node_queue_machine sim_disk
 /* The machine's part of a manifest, any bytes: refused, or a state in which all invariants hold, and go on holding
  * under commands, time and another checkpoint. Contents are looked for in one segment that has none of them. */
-#include "node/queue/annotations.h"
-#include "node/queue/credit.h"
+#include "node/queue/machine/annotations.h"
+#include "node/queue/machine/credit.h"
 #include "tests/fuzz/queue_bench.h"
 
 enum { SEGMENT_BYTES = 64 << 10, PORT_NODE = 1 };

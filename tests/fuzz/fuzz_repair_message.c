@@ -1,4 +1,4 @@
-// room: replication_group node_queue sim_disk
+// room: replication_group node_queue_machine sim_disk
 /* A peer's messages about repairs, for a replica that is waiting for a copy of a damaged stream batch. Whatever the peer
  * sends, the batch is either still damaged afterwards or passes its checksum.
  *

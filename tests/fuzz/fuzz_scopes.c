@@ -1,8 +1,8 @@
-// room: node_auth
+// room: node_access_auth
 /* Four lines: a vhost, a name, a routing key and a grant. The narrower permissions imply the wider ones, and a link's
  * owner gives back its user whatever the name is. */
 #include "base/split.h"
-#include "node/auth/scopes.h"
+#include "node/access/auth/scopes.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -1,7 +1,7 @@
-// room: node_engine
+// room: node_runtime_engine
 /* The scrubber's saved position and the messages of a state comparison: what decodes is encoded to the same. */
 #include "base/mem.h"
-#include "node/engine/scrub_record.h"
+#include "node/runtime/engine/scrub_record.h"
 #include "replication/group/compare.h"
 
 static void try_record(const uint8_t *data, size_t size)

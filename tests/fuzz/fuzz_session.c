@@ -1,4 +1,4 @@
-// room: node_session
+// room: node_protocols_amqp_session
 /* The session machine: bytes of a client in pieces, with answers, deliveries, confirms, cancels and ticks in between.
  *
  * Byte 0 switches: 1 start before the handshake, 2 questions stay open, 4 the topology may be behind, 8 publishes are
@@ -7,7 +7,7 @@
 #include <stdarg.h>
 
 #include "base/random.h"
-#include "tests/unit/node/session/harness.h"
+#include "tests/unit/node/protocols/amqp/session/harness.h"
 
 enum { CHANNELS = 4, PIECE_MAX = 200 };
 

@@ -1,8 +1,8 @@
-// room: node_site_link
+// room: node_sites_site_link
 /* What another site may send: however the bytes are split, the same messages come out, and they encode to those bytes.
  * The same input also serves as a greeting and as a list of peers. */
-#include "node/site_link/framing.h"
-#include "node/site_link/peers.h"
+#include "node/sites/site_link/framing.h"
+#include "node/sites/site_link/peers.h"
 
 /* Encodes the messages of `input` again, reading `step` bytes at a time. Returns false if one is too large. */
 static bool reencode(struct slice input, size_t step, struct buf *out)

@@ -1,7 +1,7 @@
-// room: node_standby sim_disk
+// room: node_sites_standby sim_disk
 /* What a site reads from the other site or from a manifest. The first byte chooses the decoder. A staged batch is applied
  * to a queue group, which must stay consistent and come out of its own manifest unchanged. */
-#include "node/standby/standby_internal.h"
+#include "node/sites/standby/standby_internal.h"
 #include "tests/fuzz/queue_bench.h"
 
 static void on_marked(void *self, const struct entry *e, const struct marker *marker)

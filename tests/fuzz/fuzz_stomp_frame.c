@@ -1,6 +1,6 @@
-// room: node_stomp
+// room: node_protocols_stomp
 /* A STOMP frame decodes in the same way whole and byte by byte, and keeps its headers and body when it is encoded. */
-#include "node/stomp/frame.h"
+#include "node/protocols/stomp/frame.h"
 
 enum { FRAME_MAX = 2048 };
 

@@ -1,8 +1,8 @@
-// room: node_stomp
+// room: node_protocols_stomp
 /* A STOMP session, also behind the WebSocket handshake and framing. The first byte chooses how the broker behaves, and
  * the second one the size of the pieces in which the rest arrives. */
-#include "node/stomp/frame.h"
-#include "tests/unit/node/stomp/fixture.h"
+#include "node/protocols/stomp/frame.h"
+#include "tests/unit/node/protocols/stomp/fixture.h"
 
 enum { WEB = 1, SLOW = 2, STALE = 4, CONFIRMS = 8, CANCELS = 16, LINGERS = 32, REFUSES = 64 };
 

@@ -1,8 +1,8 @@
-// room: node_stream
+// room: node_protocols_stream
 /* The stream protocol's frames: what is read is put and read again; messages and chunks are walked to their end. */
-#include "node/stream/chunk.h"
-#include "node/stream/frame.h"
-#include "node/stream/message.h"
+#include "node/protocols/stream/chunk.h"
+#include "node/protocols/stream/frame.h"
+#include "node/protocols/stream/message.h"
 
 static void walk_messages(const struct stream_frame *f)
 {

@@ -1,6 +1,6 @@
-// room: node_stream node_session
+// room: node_protocols_stream node_protocols_amqp_session
 /* The session of the stream protocol: any frames, in pieces, after a login or without one; two bytes say which. */
-#include "tests/unit/node/stream/harness.h"
+#include "tests/unit/node/protocols/stream/harness.h"
 
 static void open_connection(struct harness *h)
 {

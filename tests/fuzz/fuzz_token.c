@@ -1,11 +1,11 @@
-// room: node_auth
+// room: node_access_auth
 /* A token as a client sends it, which nobody can have signed. The first line and the rest of the input are then taken as
  * the header and the claims of a token with a valid signature, so that the checks behind the signature run too. */
 #include <openssl/hmac.h>
 
 #include "base/split.h"
-#include "node/auth/scopes.h"
-#include "node/auth/token.h"
+#include "node/access/auth/scopes.h"
+#include "node/access/auth/token.h"
 
 static const char secret[] = "0123456789abcdef";
 static const char secret_jwk[] = "{\"kty\": \"oct\", \"k\": \"MDEyMzQ1Njc4OWFiY2RlZg\"}";

@@ -1,4 +1,4 @@
-/* A queue machine on a store on a disk in memory, for the fuzzers of node/queue. */
+/* A queue machine on a store on a disk in memory, for the fuzzers of node/queue/machine. */
 #ifndef WARREN_TESTS_FUZZ_QUEUE_BENCH_H
 #define WARREN_TESTS_FUZZ_QUEUE_BENCH_H
 
@@ -6,9 +6,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "node/queue/command.h"
-#include "node/queue/port_id.h"
-#include "node/queue/queue_machine.h"
+#include "node/queue/machine/command.h"
+#include "node/queue/machine/port_id.h"
+#include "node/queue/machine/queue_machine.h"
 #include "tests/sim/disk.h"
 
 struct queue_bench {

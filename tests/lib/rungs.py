@@ -45,7 +45,7 @@ QUICK = {
 # Lists of names; a skipped one says why. `unfinished`: there was no time for them.
 Outcome = collections.namedtuple("Outcome", "passed failed skipped unfinished")
 FUZZERS = [path.stem for path in (ROOT / "tests/fuzz").glob("fuzz_*.c")]
-# A line of ctest: " 9/18 Test #32: unit/node/links/client/uri ...   Passed    0.82 sec"
+# A line of ctest: " 9/18 Test #32: unit/node/sites/links/client/uri ...   Passed    0.82 sec"
 CTEST_LINE = re.compile(r"^ *\d+/\d+ Test +#\d+: (\S+) \.+ *(\**\w[\w ]*)")
 
 DESCRIPTION = """\
@@ -60,7 +60,7 @@ Builds Warren, runs its test suites and prints one summary.
 
 To run a single test after it has been built:
 
-  ctest --test-dir build/asan -R unit/node/queue/page --output-on-failure
+  ctest --test-dir build/asan -R unit/node/queue/machine/page --output-on-failure
   tests/wire/run -v 313                       one AMQP conversation, with every frame shown
   tests/system/run failover.consumer          the system tests whose names start with this prefix
 

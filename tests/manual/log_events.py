@@ -26,14 +26,14 @@ CALLS = (
 
 # Names with a variable part: the file that has its values, and a pattern that captures them. None stands for ACTION.
 VARIANTS = {
-    "alarm %s": ("node/shard/alarm.c", r'now \? ("\w+" : "\w+"), now &'),
+    "alarm %s": ("node/runtime/shard/alarm.c", r'now \? ("\w+" : "\w+"), now &'),
     "audit %s": None,
     "audit listeners %s": ("node/http/api/runtime.c", r'"listeners %s",(.*)'),
-    "group %s": ("node/engine/carrier.c", r"leads \? (.*)"),
+    "group %s": ("node/runtime/engine/carrier.c", r"leads \? (.*)"),
     "group=G member_%s": ("replication/group/change.c", r"names\[\] = (.*)"),
-    "link %s": ("node/links/runner/plan.c", r"words\[\] = (.*)"),
-    "node shards_%s": ("node/shard/spread.c", r'say\(s, LOG_\w+, ("\w+")'),
-    "replica %s": ("node/engine/replica.c", r'stop_for\(e, ("\w+")'),
+    "link %s": ("node/sites/links/runner/plan.c", r"words\[\] = (.*)"),
+    "node shards_%s": ("node/runtime/shard/spread.c", r'say\(s, LOG_\w+, ("\w+")'),
+    "replica %s": ("node/runtime/engine/replica.c", r'stop_for\(e, ("\w+")'),
 }
 
 

@@ -5,14 +5,14 @@ target_link_libraries(sim_disk base replication_sys)
 add_library(sim_cluster OBJECT world.c node.c shards.c data.c watch.c net.c client.c log_client.c log_book.c kinds.c ledger.c agreement.c leaders.c traps.c planted.c filling.c fleeting.c controlled.c upgrade.c
     swarm/command.c swarm/cluster.c swarm/plan.c swarm/faults.c swarm/bit_flips.c swarm/wipes.c swarm/health.c swarm/history.c
     swarm/witness.c swarm/zones.c)
-target_link_libraries(sim_cluster sim_disk node_stream node_engine replication_link node_session node_amqp node_meta node_queue replication_group replication_cluster router base)
+target_link_libraries(sim_cluster sim_disk node_protocols_stream node_runtime_engine replication_link node_protocols_amqp_session node_protocols_amqp_codec node_cluster_meta node_queue_machine replication_group replication_cluster router base)
 
 add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swarm/publisher.c swarm/consumer.c
     swarm/operator.c swarm/mover.c swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c
     swarm/inspector.c swarm/model_trace.c swarm/model_dispatch.c swarm/stomp_gateway.c swarm/amqp10_gateway.c
     swarm/amqp10_message.c mqtt/device.c mqtt/fleet.c mqtt/leftovers.c mqtt/model_deliveries.c
     mqtt/model_retained.c mqtt/model_sessions.c mqtt/packets.c mqtt/socket.c mqtt/traffic.c mqtt/transcript.c)
-target_link_libraries(sim_swarm sim_cluster node_stomp node_amqp10_session node_mqtt_session)
+target_link_libraries(sim_swarm sim_cluster node_protocols_stomp node_protocols_amqp10_session node_protocols_mqtt_session)
 
 add_executable(warren-sim main.c swarm/run.c)
 target_link_libraries(warren-sim sim_swarm sim_cluster)
@@ -21,10 +21,10 @@ file(GLOB pair_sim_sources CONFIGURE_DEPENDS pair/*.c)
 add_executable(warren-pair-sim ${pair_sim_sources})
 target_link_libraries(warren-pair-sim sim_swarm sim_cluster)
 
-# The shipped links, without the node/shard that their library depends on: links/host.c takes its place.
-file(GLOB link_sim_sources CONFIGURE_DEPENDS links/*.c ${PROJECT_SOURCE_DIR}/node/links/runner/*.c)
+# The shipped links, without the node/runtime/shard that their library depends on: links/host.c takes its place.
+file(GLOB link_sim_sources CONFIGURE_DEPENDS links/*.c ${PROJECT_SOURCE_DIR}/node/sites/links/runner/*.c)
 add_executable(warren-link-sim ${link_sim_sources})
-target_link_libraries(warren-link-sim sim_cluster node_links_shovel node_links_federation node_amqp10_session node_net config)
+target_link_libraries(warren-link-sim sim_cluster node_sites_links_shovel node_sites_links_federation node_protocols_amqp10_session node_runtime_net config)
 foreach(call socket socketpair connect send recv setsockopt getsockopt ioctl close clock_gettime nanosleep) # links/syscalls.c
     target_link_options(warren-link-sim PRIVATE LINKER:--wrap=${call})
 endforeach()

@@ -3,10 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "node/amqp/frame.h"
-#include "node/amqp/method.h"
-#include "node/message/table.h"
-#include "node/session/session.h"
+#include "node/protocols/amqp/codec/frame.h"
+#include "node/protocols/amqp/codec/method.h"
+#include "node/protocols/amqp/session/session.h"
+#include "node/queue/message/table.h"
 #include "tests/sim/sim.h"
 
 enum {

@@ -1,4 +1,4 @@
-/* --replicas: the product's own controller of membership runs (node/control/membership.c), queues want different numbers
+/* --replicas: the product's own controller of membership runs (node/cluster/control/membership.c), queues want different numbers
  * of replicas, so that spare groups begin, and operators order replicas and leaders to and fro. At rest every group
  * must be where placement says. */
 #include "router/members.h"

@@ -1,8 +1,8 @@
-/* --full-disks: disks that fill. Publishers write until the product's sums (node/engine/disk_room.h) make them wait;
+/* --full-disks: disks that fill. Publishers write until the product's sums (node/runtime/engine/disk_room.h) make them wait;
  * consumers settle nothing before that, and make room then. Disks are equal, or one is much shorter than the others; and
  * with every third seed another program takes all that is left of one disk, or of all. */
-#include "node/engine/disk_room.h"
-#include "node/port/connections.h"
+#include "node/queue/port/connections.h"
+#include "node/runtime/engine/disk_room.h"
 #include "router/members.h"
 #include "tests/sim/sim.h"
 

@@ -3,10 +3,10 @@
  * the offset that they stored. */
 #include <stdio.h>
 
-#include "node/stream/chunk.h"
-#include "node/stream/frame.h"
-#include "node/stream/message.h"
-#include "node/stream/session.h"
+#include "node/protocols/stream/chunk.h"
+#include "node/protocols/stream/frame.h"
+#include "node/protocols/stream/message.h"
+#include "node/protocols/stream/session.h"
 #include "tests/sim/sim.h"
 
 enum {

@@ -1,7 +1,7 @@
-/* A node: the shipped engines of its shards (node/engine), with our executors, disk, network and clock. */
+/* A node: the shipped engines of its shards (node/runtime/engine), with our executors, disk, network and clock. */
 #include <stdio.h>
 
-#include "node/port/pace.h"
+#include "node/queue/port/pace.h"
 #include "replication/link/link.h"
 #include "router/lives.h"
 #include "router/members.h"

@@ -1,6 +1,6 @@
 /* Nodes with different numbers of shards, each of which takes another number at some of its starts (--shards 0); a change may
- * be cut off, too. And what a shard sees of its lines to the shards of another node (node/engine/lines.h). */
-#include "node/engine/lines.h"
+ * be cut off, too. And what a shard sees of its lines to the shards of another node (node/runtime/engine/lines.h). */
+#include "node/runtime/engine/lines.h"
 #include "tests/sim/sim.h"
 
 enum {

@@ -13,8 +13,8 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "base/random.h"
-#include "node/engine/disk_room.h"
-#include "node/engine/engine.h"
+#include "node/runtime/engine/disk_room.h"
+#include "node/runtime/engine/engine.h"
 #include "replication/cluster/layout.h"
 #include "replication/cluster/placement.h"
 #include "replication/link/past.h"
@@ -104,7 +104,7 @@ struct packet {
     uint8_t type;
     struct blob *blob;
 };
-struct net_pair { /* of node/engine/lines.h */
+struct net_pair { /* of node/runtime/engine/lines.h */
     uint32_t line;
     uint8_t a, b;
     bool up;

@@ -1,4 +1,4 @@
-/* Releases: each node tells the level that its program knows, as a real one does (node/control/membership.c). With
+/* Releases: each node tells the level that its program knows, as a real one does (node/cluster/control/membership.c). With
  * every fifth seed all begin with an older program, and each gets today's at a time of its own: what only the new
  * level allows begins in the middle of everything else. An older program is today's that tells an older level. */
 #include "router/members.h"

@@ -2,7 +2,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "node/queue/outbox.h"
+#include "node/queue/machine/outbox.h"
 #include "router/members.h"
 #include "tests/sim/sim.h"
 

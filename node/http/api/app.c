@@ -1,5 +1,5 @@
 /* /api/this-node/reset and /api/this-node/join: RabbitMQ's `reset` and `join_cluster`. This file decides whether they are
- * safe. The work is done by a restart of the process (node/start/restart.h).
+ * safe. The work is done by a restart of the process (node/runtime/start/restart.h).
  *
  * A reply of 503 means that the same request may succeed later, and 409 that somebody has to act first. */
 #include <stdio.h>
@@ -9,7 +9,7 @@
 #include "node/http/api/handlers.h"
 #include "node/http/request/request.h"
 #include "node/http/state/shards.h"
-#include "node/shard/redundancy.h"
+#include "node/runtime/shard/redundancy.h"
 #include "router/members.h"
 #include "router/site.h"
 

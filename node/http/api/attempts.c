@@ -3,8 +3,8 @@
 #include <microhttpd.h>
 #include <time.h>
 
-#include "node/auth/guess.h"
-#include "node/auth/sources.h"
+#include "node/access/auth/guess.h"
+#include "node/access/auth/sources.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"

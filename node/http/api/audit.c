@@ -2,7 +2,7 @@
  * exchange on and off. */
 #include <stdlib.h>
 
-#include "node/audit/trail.h"
+#include "node/access/audit/trail.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"
@@ -10,7 +10,7 @@
 #include "node/http/state/items.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
-#include "node/port/events.h"
+#include "node/queue/port/events.h"
 #include "router/members.h"
 
 struct entries {

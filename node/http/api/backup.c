@@ -9,7 +9,7 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/state/completion.h"
 #include "node/http/state/shards.h"
-#include "node/standby/standby.h"
+#include "node/sites/standby/standby.h"
 #include "router/cluster_identity.h"
 
 enum {

@@ -12,7 +12,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/process.h"
 #include "node/http/stats/totals.h"
-#include "node/net/net.h"
+#include "node/runtime/net/net.h"
 #include "router/members.h"
 
 void check_passed(struct answer *a)

@@ -12,7 +12,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/state/site.h"
 #include "node/http/stats/stats.h"
-#include "node/shard/redundancy.h"
+#include "node/runtime/shard/redundancy.h"
 #include "router/members.h"
 
 struct groups {

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "node/control/preferred_leader.h"
+#include "node/cluster/control/preferred_leader.h"
 #include "node/http/api/degraded.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
@@ -12,7 +12,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
-#include "node/shard/redundancy.h"
+#include "node/runtime/shard/redundancy.h"
 #include "router/members.h"
 
 enum { FORGET_MOMENTS = 30 /* tenths of a second */ };

@@ -8,15 +8,15 @@
 #include <uv.h>
 
 #include "base/check.h"
-#include "node/engine/engine.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
-#include "node/leader/discard.h"
-#include "node/queue/trace.h"
+#include "node/queue/leader/discard.h"
+#include "node/queue/machine/trace.h"
+#include "node/runtime/engine/engine.h"
 #include "router/members.h"
 
 enum {

@@ -6,7 +6,7 @@
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/state/shards.h"
-#include "node/shard/redundancy.h"
+#include "node/runtime/shard/redundancy.h"
 
 struct warnings {
     bool is_degraded;

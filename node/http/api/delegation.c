@@ -2,13 +2,13 @@
 
 #include <stdio.h>
 
-#include "node/amqp10_session/address.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
-#include "node/links/client/uri.h"
-#include "node/links/federation/upstream.h"
+#include "node/protocols/amqp10/session/address.h"
+#include "node/sites/links/client/uri.h"
+#include "node/sites/links/federation/upstream.h"
 #include "router/json.h"
 #include "router/link_owner.h"
 #include "router/members.h"

@@ -7,7 +7,7 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
-#include "node/message/table.h"
+#include "node/queue/message/table.h"
 
 static const char prefix[] = "federation: ", arrow[] = " -> ";
 

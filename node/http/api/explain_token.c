@@ -1,10 +1,10 @@
 /* Explains a token to an administrator, with the same check that a login makes. */
 #include "base/split.h"
-#include "node/auth/scopes.h"
+#include "node/access/auth/scopes.h"
 #include "node/http/api/oauth2.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/state/api_session.h"
-#include "node/shard/identity_provider.h"
+#include "node/runtime/shard/identity_provider.h"
 
 enum { MS_PER_S = 1000 };
 

@@ -6,7 +6,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
-#include "node/shard/redundancy.h"
+#include "node/runtime/shard/redundancy.h"
 #include "router/members.h"
 #include "router/site.h"
 

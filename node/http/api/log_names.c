@@ -10,9 +10,9 @@
 #include "node/http/state/operations.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
-#include "node/leader/offset.h"
-#include "node/queue/dedup.h"
-#include "node/queue/log_command.h"
+#include "node/queue/leader/offset.h"
+#include "node/queue/machine/dedup.h"
+#include "node/queue/machine/log_command.h"
 
 enum {
     SET_PATIENCE_MS = 2000, /* until an offset is what it was set to */

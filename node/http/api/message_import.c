@@ -10,7 +10,7 @@
 #include "node/http/request/json_properties.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/message_import.h"
-#include "node/leader/deaths.h"
+#include "node/queue/leader/deaths.h"
 #include "replication/store/run.h"
 #include "router/json.h"
 

@@ -11,7 +11,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/message_operations.h"
-#include "node/message/properties.h"
+#include "node/queue/message/properties.h"
 
 enum { GET_MESSAGES_MAX = 10000 };
 

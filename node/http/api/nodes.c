@@ -18,7 +18,7 @@
 #include "node/http/stats/process.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
-#include "node/net/net.h"
+#include "node/runtime/net/net.h"
 
 static void put_alarms(struct shard *s, void *arg)
 {

@@ -5,7 +5,7 @@
 #include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
 #include "node/http/state/site.h"
-#include "node/shard/redundancy.h"
+#include "node/runtime/shard/redundancy.h"
 #include "router/members.h"
 
 enum { ACCESS_CHECKS_MAX = 200 };

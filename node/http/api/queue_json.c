@@ -9,7 +9,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
-#include "node/message/table.h"
+#include "node/queue/message/table.h"
 #include "router/queue_arguments.h"
 
 static json_t *node_name(const struct members *m, uint8_t node)

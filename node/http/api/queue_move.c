@@ -7,8 +7,8 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/shards.h"
-#include "node/leader/move.h"
-#include "node/message/properties.h"
+#include "node/queue/leader/move.h"
+#include "node/queue/message/properties.h"
 
 struct work {
     struct mover mover;

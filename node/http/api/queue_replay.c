@@ -2,13 +2,13 @@
  * the caller comes back with `next` as `from`, the same `until` and `id`, until `next` is null. The node that leads the first
  * queue does the work. With `dry_run` the messages are only counted. */
 
+#include "node/access/rules/log_offset.h"
 #include "node/http/api/families.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/shards.h"
-#include "node/leader/replay.h"
-#include "node/queue/log_command.h"
-#include "node/rules/log_offset.h"
+#include "node/queue/leader/replay.h"
+#include "node/queue/machine/log_command.h"
 #include "router/policy.h"
 
 enum { ID_MAX = UINT8_MAX - (sizeof NAMES_OF_REPLAYS - 1) };

@@ -1,6 +1,6 @@
 /* /api/queues/quorum: the replicas of queues, RabbitMQ's paths. Replicas are those of a queue's group, so what is
  * ordered for one queue happens to all of its group; answers say how many those are. Orders are carried out by the
- * leader of the meta group (node/control/membership.c), one replica at a time, after the answer. */
+ * leader of the meta group (node/cluster/control/membership.c), one replica at a time, after the answer. */
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -14,7 +14,7 @@
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
-#include "node/shard/redundancy.h"
+#include "node/runtime/shard/redundancy.h"
 #include "router/members.h"
 #include "router/pattern.h"
 

@@ -14,7 +14,7 @@
 #include "node/http/state/audit.h"
 #include "node/http/state/quorum.h"
 #include "node/http/state/shards.h"
-#include "node/shard/audit.h"
+#include "node/runtime/shard/audit.h"
 
 void this_node_audit(struct request *r, const char *format, ...)
 {

@@ -9,7 +9,7 @@
 
 #include "node/http/api/oauth2.h"
 #include "node/http/request/json_amqp.h"
-#include "node/shard/identity_provider.h"
+#include "node/runtime/shard/identity_provider.h"
 #include "router/json.h"
 
 enum {

@@ -1,4 +1,4 @@
-/* /api/standby: the state of this site, and the operator's commands (node/standby/standby.h).
+/* /api/standby: the state of this site, and the operator's commands (node/sites/standby/standby.h).
  *
  * A reply of 409 means that nothing has changed and somebody has to act first, 502 that the other site could not be
  * asked, and 503 that the command may still take effect. */
@@ -11,7 +11,7 @@
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/http/state/site.h"
-#include "node/site_link/probe.h"
+#include "node/sites/site_link/probe.h"
 #include "router/site_history.h"
 
 enum {

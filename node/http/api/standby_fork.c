@@ -1,5 +1,5 @@
 /* GET /api/standby/fork: how far every queue group had come when this cluster took over from another one. Whatever the
- * other cluster holds beyond these marks, only it has (node/queue/promotion.h). */
+ * other cluster holds beyond these marks, only it has (node/queue/machine/promotion.h). */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -8,7 +8,7 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
-#include "node/queue/promotion.h"
+#include "node/queue/machine/promotion.h"
 #include "router/cluster_identity.h"
 #include "router/site_history.h"
 

@@ -12,7 +12,7 @@
 #include "node/http/state/ends.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
-#include "node/stream/listing.h"
+#include "node/protocols/stream/listing.h"
 
 struct walk {
     uint64_t cursor;

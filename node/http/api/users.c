@@ -2,7 +2,7 @@
 #include <sys/random.h>
 
 #include "base/mem.h"
-#include "node/auth/auth.h"
+#include "node/access/auth/auth.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/base64.h"

@@ -19,7 +19,7 @@
 #include "node/http/state/lanes.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
-#include "node/port/events.h"
+#include "node/queue/port/events.h"
 #include "router/internal_state.h"
 #include "router/json.h"
 #include "router/link_owner.h"

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "node/audit/event.h"
+#include "node/access/audit/event.h"
 #include "node/http/state/items.h"
 #include "router/members.h"
 

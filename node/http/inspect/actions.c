@@ -9,8 +9,8 @@
 #include "node/http/state/audit.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/operations.h"
-#include "node/leader/leader.h"
-#include "node/queue/take.h"
+#include "node/queue/leader/leader.h"
+#include "node/queue/machine/take.h"
 #include "router/members.h"
 
 /* --- on the leader --- */

@@ -20,8 +20,8 @@
 #include "node/http/inspect/inspect.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/state/shards.h"
-#include "node/inspect/batch.h"
-#include "node/inspect/trace_lookup.h"
+#include "node/queue/inspect/batch.h"
+#include "node/queue/inspect/trace_lookup.h"
 
 enum {
     SOURCE_TRACE = MESSAGE_STATES,

@@ -1,13 +1,13 @@
 /* The leader's part of a search: it filters the messages of one source, and describes the matches. */
 #include "base/hash.h"
 #include "base/utf8.h"
-#include "node/backup/export_line.h"
+#include "node/access/rules/publish_internal.h"
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/request/json_properties.h"
-#include "node/inspect/filter.h"
-#include "node/leader/deaths.h"
-#include "node/message/properties.h"
-#include "node/rules/publish_internal.h"
+#include "node/queue/inspect/filter.h"
+#include "node/queue/leader/deaths.h"
+#include "node/queue/message/properties.h"
+#include "node/sites/backup/export_line.h"
 #include "router/route.h"
 
 enum {

@@ -3,13 +3,13 @@
 #include <stdio.h>
 
 #include "base/hash.h"
-#include "node/backup/export_line.h"
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/request/base64.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/peers.h"
-#include "node/leader/leader.h"
-#include "node/queue/trace.h"
+#include "node/queue/leader/leader.h"
+#include "node/queue/machine/trace.h"
+#include "node/sites/backup/export_line.h"
 #include "router/members.h"
 
 struct survey {

@@ -2,7 +2,7 @@
 #include "node/http/api/families.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/state/shards.h"
-#include "node/shard/redundancy.h"
+#include "node/runtime/shard/redundancy.h"
 #include "router/members.h"
 
 static void put_certificate(void *arg, const char *protocol, const char *address, int64_t not_after)

@@ -3,7 +3,7 @@
 
 #include "node/http/metrics/metrics.h"
 #include "node/http/state/shards.h"
-#include "node/standby/standby.h"
+#include "node/sites/standby/standby.h"
 
 struct site_sample {
     uint64_t pair;

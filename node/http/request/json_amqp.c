@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "node/http/request/base64.h"
 #include "node/http/request/json_amqp.h"
-#include "node/message/table.h"
+#include "node/queue/message/table.h"
 
 void json_put(json_t *object, const char *name, json_t *value)
 {

@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
-#include "node/message/json.h"
+#include "node/queue/message/json.h"
 
 json_t *json_slice(struct slice text);        /* bytes that are not UTF-8 become U+FFFD */
 json_t *json_key(struct slice text);          /* the same for the key of a member: a zero byte becomes U+2400 */

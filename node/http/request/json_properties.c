@@ -2,7 +2,7 @@
 
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
-#include "node/message/properties.h"
+#include "node/queue/message/properties.h"
 
 static const struct member {
     const char *name;

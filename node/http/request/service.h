@@ -10,8 +10,8 @@
 #include <stdbool.h>
 
 #include "config/config.h"
-#include "node/auth/sources.h"
-#include "node/shard/node.h"
+#include "node/access/auth/sources.h"
+#include "node/runtime/shard/node.h"
 
 struct MHD_Daemon;
 struct config;
@@ -60,7 +60,7 @@ struct http_params {
     const char *product, *version, *cluster_name;
     const struct config_management *management; /* of `config`; outlives this */
     const struct config *config;                /* what config/effective shows; outlives this */
-    /* These are the functions of node/start/join.h and restart.h, which this folder cannot call itself. */
+    /* These are the functions of node/runtime/start/join.h and restart.h, which this folder cannot call itself. */
     bool (*join_is_removed)(struct node *node);
     int (*join_check)(const struct node_settings *s, const char *address, struct err *err);
     int (*reset_after_leaving)(const struct node_settings *s, struct err *err);

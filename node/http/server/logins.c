@@ -3,7 +3,7 @@
 #include <arpa/inet.h>
 #include <time.h>
 
-#include "node/auth/guess.h"
+#include "node/access/auth/guess.h"
 
 static uint64_t now_ms(void)
 {

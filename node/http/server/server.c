@@ -15,7 +15,7 @@
 #include "node/http/server/local.h"
 #include "node/http/server/local_default.h"
 #include "node/http/server/server.h"
-#include "node/shard/descriptors.h"
+#include "node/runtime/shard/descriptors.h"
 #include "replication/sys/socket.h"
 
 /* The response takes over the body's memory. */

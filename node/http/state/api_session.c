@@ -5,9 +5,9 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "node/http/state/audit.h"
-#include "node/port/connections.h"
-#include "node/protocol/protocol.h"
-#include "node/shard/local_client.h"
+#include "node/protocols/common/protocol.h"
+#include "node/queue/port/connections.h"
+#include "node/runtime/shard/local_client.h"
 #include "replication/sys/wait.h"
 
 enum {

@@ -6,7 +6,7 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/secrets.h"
 #include "node/http/state/items.h"
-#include "node/shard/audit.h"
+#include "node/runtime/shard/audit.h"
 #include "router/link_owner.h"
 
 static void learn_address(struct request *r)

@@ -1,11 +1,11 @@
-/* Reports what a request has changed to the audit trail and the event exchange (node/audit/event.h).
+/* Reports what a request has changed to the audit trail and the event exchange (node/access/audit/event.h).
  *
- * Queues, exchanges and bindings are not reported here: node/port/events.h does that for every protocol.
+ * Queues, exchanges and bindings are not reported here: node/queue/port/events.h does that for every protocol.
  * Thread: the request's. */
 #ifndef WARREN_NODE_HTTP_STATE_AUDIT_H
 #define WARREN_NODE_HTTP_STATE_AUDIT_H
 
-#include "node/audit/event.h"
+#include "node/access/audit/event.h"
 #include "node/http/request/request.h"
 
 struct item_name;

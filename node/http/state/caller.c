@@ -5,7 +5,7 @@
 #include <strings.h>
 
 #include "base/mem.h"
-#include "node/auth/scopes.h"
+#include "node/access/auth/scopes.h"
 #include "node/http/request/base64.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"

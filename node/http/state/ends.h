@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "node/shard/shard.h"
+#include "node/runtime/shard/shard.h"
 
 /* "127.0.0.1:40312 -> 127.0.0.1:5672" as peer_host, peer_port, host, port. */
 void connection_put_ends(json_t *o, const char *name);

@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 #include "node/http/state/shards.h"
-#include "node/stream/listing.h"
+#include "node/protocols/stream/listing.h"
 
 struct walk {
     struct log_uses *uses;

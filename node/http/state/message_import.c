@@ -1,9 +1,9 @@
 #include "node/http/state/message_import.h"
 
 #include "base/mem.h"
-#include "node/amqp/link_extension.h"
 #include "node/http/state/operations.h"
-#include "node/port/connections.h"
+#include "node/protocols/amqp/codec/link_extension.h"
+#include "node/queue/port/connections.h"
 #include "router/members.h"
 
 static const char queue_refused[] =
@@ -30,7 +30,7 @@ static void end_message(void *arg, const struct confirm *confirm)
         item->failure = mem_strdup(item->message.half_user.data ? half_refused : queue_refused);
 }
 
-/* The ordered port of a link gives the guarantees that an import needs (node/queue/link_port.h). Half messages do not
+/* The ordered port of a link gives the guarantees that an import needs (node/queue/machine/link_port.h). Half messages do not
  * depend on each other, so they go without the order. */
 static void choose_order(struct api_client *c, struct importing *i, bool is_ordered)
 {

@@ -1,10 +1,10 @@
 #include "node/http/state/message_operations.h"
 
+#include "node/access/rules/arguments.h"
+#include "node/access/rules/declare.h"
+#include "node/access/rules/log_offset.h"
 #include "node/http/state/operations.h"
-#include "node/protocol/log_line.h"
-#include "node/rules/arguments.h"
-#include "node/rules/declare.h"
-#include "node/rules/log_offset.h"
+#include "node/protocols/common/log_line.h"
 
 enum {
     READER = 1,

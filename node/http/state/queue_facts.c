@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/shards.h"
-#include "node/message/properties.h"
+#include "node/queue/message/properties.h"
 #include "router/policy.h"
 
 struct walk {

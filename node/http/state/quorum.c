@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
-#include "node/shard/redundancy.h"
+#include "node/runtime/shard/redundancy.h"
 #include "router/zones.h"
 
 enum { CATCH_UP_MS = 1000, CATCH_UP_POLL_MS = 100 };

@@ -4,8 +4,8 @@
 #ifndef WARREN_NODE_HTTP_STATE_RESTORE_INBOX_H
 #define WARREN_NODE_HTTP_STATE_RESTORE_INBOX_H
 
-#include "node/shard/node.h"
-#include "node/standby/standby.h"
+#include "node/runtime/shard/node.h"
+#include "node/sites/standby/standby.h"
 
 enum { RESTORE_INBOX_MAX = 4096 /* ranges. Further ones are dropped, and the replicas ask for them again. */ };
 

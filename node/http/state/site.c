@@ -5,7 +5,7 @@
 #include "node/http/state/completion.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
-#include "node/shard/site.h"
+#include "node/runtime/shard/site.h"
 
 enum {
     EMPTY_CHECKS = 10, /* A follower may still hold messages that its leader has deleted. */

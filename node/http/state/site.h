@@ -1,12 +1,12 @@
-/* How a request reads and changes the cluster's part in disaster recovery (node/standby/standby.h).
+/* How a request reads and changes the cluster's part in disaster recovery (node/sites/standby/standby.h).
  *
  * Thread: any that is no shard's. */
 #ifndef WARREN_NODE_HTTP_STATE_SITE_H
 #define WARREN_NODE_HTTP_STATE_SITE_H
 
 #include "node/http/request/request.h"
-#include "node/site_link/site_link.h"
-#include "node/standby/standby.h"
+#include "node/sites/site_link/site_link.h"
+#include "node/sites/standby/standby.h"
 
 struct site_view {
     struct site site;

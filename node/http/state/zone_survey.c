@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
-#include "node/shard/redundancy.h"
+#include "node/runtime/shard/redundancy.h"
 #include "router/zones.h"
 
 enum { REPLY_TIMEOUT_MS = 1000 };

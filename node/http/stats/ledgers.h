@@ -1,11 +1,11 @@
-/* The ledgers of this node's replicas (node/queue/ledger.h), copied out for the API and the metrics.
+/* The ledgers of this node's replicas (node/queue/machine/ledger.h), copied out for the API and the metrics.
  *
  * Thread: the request's. */
 #ifndef WARREN_NODE_HTTP_STATS_LEDGERS_H
 #define WARREN_NODE_HTTP_STATS_LEDGERS_H
 
 #include "node/http/request/service.h"
-#include "node/queue/ledger.h"
+#include "node/queue/machine/ledger.h"
 
 struct group_ledger {
     uint32_t group;

@@ -6,7 +6,7 @@
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
-#include "node/port/read_counts.h"
+#include "node/queue/port/read_counts.h"
 
 enum { KEY_SIZE = 32 + TOPOLOGY_NAME_MAX };
 

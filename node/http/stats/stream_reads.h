@@ -1,4 +1,4 @@
-/* Delivery and ack counters of streams, with their rates. Each node counts for its own clients (node/port/read_counts.h),
+/* Delivery and ack counters of streams, with their rates. Each node counts for its own clients (node/queue/port/read_counts.h),
  * so the message_stats of a stream and of a vhost are completed with the sum over all nodes.
  *
  * Thread: a request's, or the sampler's. Every function returns a new reference. */

@@ -3,7 +3,7 @@
 #include "base/check.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
-#include "node/stream/listing.h"
+#include "node/protocols/stream/listing.h"
 
 struct gathering {
     struct totals *totals;

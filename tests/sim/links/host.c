@@ -1,12 +1,12 @@
-/* The process around a simulated node. It runs the shipped runner (node/links/runner), and implements the functions of
- * node/shard, the logger and the links' thread that the runner calls. */
+/* The process around a simulated node. It runs the shipped runner (node/sites/links/runner), and implements the functions of
+ * node/runtime/shard, the logger and the links' thread that the runner calls. */
 #include <stdarg.h>
 
 #include "base/fiber.h"
-#include "node/amqp/spec.h"
-#include "node/links/runner/runner.h"
-#include "node/shard/audit.h"
-#include "node/shard/descriptors.h"
+#include "node/protocols/amqp/codec/spec.h"
+#include "node/runtime/shard/audit.h"
+#include "node/runtime/shard/descriptors.h"
+#include "node/sites/links/runner/runner.h"
 #include "replication/sys/loop_thread.h"
 #include "router/members.h"
 #include "tests/sim/links/run.h"
@@ -203,7 +203,7 @@ void hosts_restart_link(struct site *s, const char *kind, const char *name, cons
         if (s->nodes[id] && s->nodes[id]->runner) runner_restart_any(s->nodes[id]->runner, kind, VHOST, name, upstream);
 }
 
-/* --- node/shard/node.h --- */
+/* --- node/runtime/shard/node.h --- */
 
 struct shard *node_shard(struct node *n, uint16_t id)
 {
@@ -290,7 +290,7 @@ void logger_printf(struct logger *l, int level, int shard, const char *format, .
     if (!n->is_dead) site_trace(n->site, "node %u: %s", n->sim->id, line);
 }
 
-/* --- node/shard/shard.h --- */
+/* --- node/runtime/shard/shard.h --- */
 
 void shard_call_any(struct shard *s, void (*call)(struct shard *s, void *arg), void *arg)
 {

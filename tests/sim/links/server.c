@@ -1,6 +1,6 @@
-/* The broker's end of each simulated connection: a shipped session, driven as node/shard/connection.c drives it. */
-#include "node/amqp10_session/connection.h"
-#include "node/session/session.h"
+/* The broker's end of each simulated connection: a shipped session, driven as node/runtime/shard/connection.c drives it. */
+#include "node/protocols/amqp/session/session.h"
+#include "node/protocols/amqp10/session/connection.h"
 #include "tests/sim/links/run.h"
 
 enum { LINGER_MS = 2000 /* for the last bytes of a closed session */, KEPT_MAX = 256 << 10 };

@@ -1,7 +1,7 @@
 #include "tests/sim/mqtt/leftovers.h"
 
 #include "base/split.h"
-#include "node/queue/machine_internal.h"
+#include "node/queue/machine/machine_internal.h"
 
 static bool has_stray_queue(struct queue_machine *m, const struct topology *t)
 {

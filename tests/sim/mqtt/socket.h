@@ -3,7 +3,7 @@
 #ifndef WARREN_TESTS_SIM_MQTT_SOCKET_H
 #define WARREN_TESTS_SIM_MQTT_SOCKET_H
 
-#include "node/mqtt_session/session.h"
+#include "node/protocols/mqtt/session/session.h"
 #include "tests/sim/mqtt/packets.h"
 #include "tests/sim/swarm/swarm.h"
 

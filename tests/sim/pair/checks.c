@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "base/hash.h"
-#include "node/standby/machine.h"
+#include "node/sites/standby/machine.h"
 #include "router/registry.h"
 #include "tests/sim/pair/run.h"
 

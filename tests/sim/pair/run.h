@@ -3,7 +3,7 @@
 #ifndef WARREN_TESTS_SIM_PAIR_RUN_H
 #define WARREN_TESTS_SIM_PAIR_RUN_H
 
-#include "node/standby/standby.h"
+#include "node/sites/standby/standby.h"
 #include "tests/sim/pair/model.h"
 #include "tests/sim/pair/scenario.h"
 #include "tests/sim/swarm/swarm.h"

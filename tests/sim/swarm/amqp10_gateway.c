@@ -2,11 +2,11 @@
 
 #include <stdio.h>
 
-#include "node/amqp/frame.h"
-#include "node/amqp10/frame.h"
-#include "node/amqp10_session/connection.h"
-#include "node/message/table.h"
-#include "node/rules/rule.h"
+#include "node/access/rules/rule.h"
+#include "node/protocols/amqp/codec/frame.h"
+#include "node/protocols/amqp10/codec/frame.h"
+#include "node/protocols/amqp10/session/connection.h"
+#include "node/queue/message/table.h"
 #include "tests/sim/swarm/amqp10_message.h"
 
 enum { SENDER, RECEIVER }; /* The handles of the two links. */

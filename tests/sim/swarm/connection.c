@@ -1,7 +1,7 @@
 #include "tests/sim/swarm/connection.h"
 
-#include "node/amqp/frame.h"
-#include "node/session/session.h"
+#include "node/protocols/amqp/codec/frame.h"
+#include "node/protocols/amqp/session/session.h"
 #include "router/members.h"
 #include "tests/sim/swarm/wire.h"
 

@@ -1,7 +1,7 @@
 /* A consumer of one queue, or a reader of a stream or replay log. It comes and goes, so that backlogs build up. Each
  * subscription draws how it behaves: consume or poll, its prefetch, how long it holds messages, how it settles them.
  * A relay publishes a copy of each message to another queue, and acks the message once the copy is confirmed. */
-#include "node/message/table.h"
+#include "node/queue/message/table.h"
 #include "tests/sim/swarm/connection.h"
 
 enum {

@@ -6,8 +6,8 @@
 #include "tests/sim/swarm/swarm.h"
 
 enum {
-    STOP_TIMEOUT_MS = 3000,        /* for handing leaderships over, as in node/shard */
-    REMOVED_VOTER_STAYS_MS = 5000, /* as in node/shard */
+    STOP_TIMEOUT_MS = 3000,        /* for handing leaderships over, as in node/runtime/shard */
+    REMOVED_VOTER_STAYS_MS = 5000, /* as in node/runtime/shard */
     AMBUSH_MS = 3000,              /* how long a fault waits for forwarding to be under way */
     LONG_FAILURE_MS = 12000,       /* often enough for the cluster to replace the node */
     WRONG_CLOCK_MAX_MS = 4000,
@@ -101,7 +101,7 @@ static void lose_zone(struct faults *f, unsigned zone)
     }
 }
 
-/* As in node/shard, a removed node that is running stays for a while, until the meta group no longer needs its vote. */
+/* As in node/runtime/shard, a removed node that is running stays for a while, until the meta group no longer needs its vote. */
 static bool stays_to_vote(struct faults *f, const struct sim_node *n)
 {
     const struct group *meta = node_group(n, 0);

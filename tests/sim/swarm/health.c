@@ -2,7 +2,7 @@
  * when a request must have taken effect. The model never learns from them where a message is. */
 #include <inttypes.h>
 
-#include "node/leader/leader_internal.h"
+#include "node/queue/leader/leader_internal.h"
 #include "replication/group/group_internal.h"
 #include "router/members.h"
 #include "tests/sim/swarm/swarm.h"

@@ -1,8 +1,8 @@
 /* An operator who browses a queue, and then deletes or moves one of its messages. Browsing must show only messages that
  * were published, in order, and must not change the replica's digest. */
-#include "node/inspect/batch.h"
-#include "node/leader/leader.h"
-#include "node/queue/take.h"
+#include "node/queue/inspect/batch.h"
+#include "node/queue/leader/leader.h"
+#include "node/queue/machine/take.h"
 #include "tests/sim/swarm/swarm.h"
 #include "tests/sim/swarm/wire.h"
 

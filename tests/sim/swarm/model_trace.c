@@ -2,10 +2,10 @@
  *
  * A trace can know more than the clients, because a delivery can be lost on its way, and less, because an ack can. But it must
  * have every delivery that a client saw, no settlement that no client sent, and a well-formed stay for each arrival. */
-#include "node/inspect/batch.h"
-#include "node/inspect/trace_lookup.h"
-#include "node/leader/leader.h"
-#include "node/queue/trace.h"
+#include "node/queue/inspect/batch.h"
+#include "node/queue/inspect/trace_lookup.h"
+#include "node/queue/leader/leader.h"
+#include "node/queue/machine/trace.h"
 #include "tests/sim/swarm/model.h"
 #include "tests/sim/swarm/swarm.h"
 

@@ -2,9 +2,9 @@
  * same command again when that leader is lost. */
 #include <inttypes.h>
 
-#include "node/leader/move.h"
-#include "node/leader/replay.h"
-#include "node/queue/log_command.h"
+#include "node/queue/leader/move.h"
+#include "node/queue/leader/replay.h"
+#include "node/queue/machine/log_command.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum { ATTEMPT_TIMEOUT_MS = 4000, RETRY_MS = 200, ATTEMPTS_MAX = 4 };

@@ -3,12 +3,12 @@
 #include <inttypes.h>
 
 #include "base/split.h"
-#include "node/amqp/frame.h"
-#include "node/message/table.h"
-#include "node/rules/rule.h"
-#include "node/stomp/destination.h"
-#include "node/stomp/headers.h"
-#include "node/stomp/session.h"
+#include "node/access/rules/rule.h"
+#include "node/protocols/amqp/codec/frame.h"
+#include "node/protocols/stomp/destination.h"
+#include "node/protocols/stomp/headers.h"
+#include "node/protocols/stomp/session.h"
+#include "node/queue/message/table.h"
 
 enum { FRAME_MAX = 16 << 20 };
 

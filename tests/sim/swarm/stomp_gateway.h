@@ -3,7 +3,7 @@
 #ifndef WARREN_TESTS_SIM_SWARM_STOMP_GATEWAY_H
 #define WARREN_TESTS_SIM_SWARM_STOMP_GATEWAY_H
 
-#include "node/protocol/session.h"
+#include "node/protocols/common/session.h"
 
 struct stomp_gateway {
     struct session *session;

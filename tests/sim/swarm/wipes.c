@@ -2,7 +2,7 @@
  * members. Only the transport of the requests and the node's small files are simulated. */
 #include <stdio.h>
 
-#include "node/control/applicant.h"
+#include "node/cluster/control/applicant.h"
 #include "replication/group/group_internal.h"
 #include "tests/sim/swarm/swarm.h"
 

@@ -3,13 +3,13 @@
 #include <inttypes.h>
 
 #include "base/check.h"
-#include "node/amqp/frame.h"
-#include "node/amqp/method.h"
-#include "node/message/properties.h"
-#include "node/message/table.h"
-#include "tests/sim/swarm/amqp10_gateway.h"
+#include "node/protocols/amqp/codec/frame.h"
+#include "node/protocols/amqp/codec/method.h"
+#include "node/queue/message/properties.h"
+#include "node/queue/message/table.h"
 #include "router/json.h"
 #include "router/registry.h"
+#include "tests/sim/swarm/amqp10_gateway.h"
 
 enum { DEDUP_EXCHANGE_WINDOW = 50, HISTORY_LENGTH = 5, STREAM_SEGMENT_BYTES = 2000, NAME_SIZE = 40 };
 

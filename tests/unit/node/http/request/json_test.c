@@ -7,7 +7,7 @@
 
 #include "node/http/request/base64.h"
 #include "node/http/request/json_amqp.h"
-#include "node/message/table.h"
+#include "node/queue/message/table.h"
 #include "router/json.h"
 
 static json_t *parse(const char *text)

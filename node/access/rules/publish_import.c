@@ -1,0 +1,156 @@
+#include "node/access/rules/publish_import.h"
+
+#include "node/access/rules/declare.h"
+#include "node/access/rules/publish_internal.h"
+#include "node/protocols/common/amqp10_content.h"
+#include "node/protocols/mqtt/codec/details.h"
+#include "router/members.h"
+
+struct import {
+    struct publisher *publisher;
+    const struct imported_message *message;
+    struct amqp_properties_brief brief;
+    struct publish_request request;
+    struct publish_plan plan;
+    struct route route;
+};
+
+static enum rule_result check_content(struct import *i, struct refusal *refusal)
+{
+    struct principal *p = i->publisher->principal;
+    const struct content *content = &i->message->content;
+    struct publish *publish = &i->plan.message.publish;
+    if (!content->properties.size)
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "only a stream can take a compressed batch of messages");
+    if (amqp_properties_brief(content->properties, &i->brief))
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "cannot decode the properties of the message");
+    if (content->envelope.size && topology_level(access_topology(p)) < LEVEL_OF_AMQP10)
+        return rule_refuse(refusal, REFUSED_PRECONDITION,
+                           "an AMQP 1.0 message needs feature level %d: upgrade all nodes", LEVEL_OF_AMQP10);
+    if (content->envelope.size && !content_envelope_is_valid(content))
+        return rule_refuse(refusal, REFUSED_PRECONDITION,
+                           "the AMQP 1.0 envelope of the message does not match its body or its user_id");
+    i->brief.flags &= (uint16_t)~AMQP_HAS_USER_ID;
+    i->request = (struct publish_request){.exchange = i->message->to_exchange,
+                                          .routing_key = content->routing_key,
+                                          .properties = content->properties,
+                                          .body = content->body,
+                                          .brief = &i->brief};
+    *publish = (struct publish){.vhost = access_vhost(p),
+                                .content = *content,
+                                .flags = i->brief.delivery_mode == AMQP_DELIVERY_PERSISTENT ? ENQUEUE_PERSISTENT : 0,
+                                .priority = i->brief.priority,
+                                .ttl_ms = UINT64_MAX};
+    bool is_marked = amqp_marks_find(i->brief.headers, &i->plan.marks);
+    if (i->message->delay_ms) i->plan.marks.delay_ms = i->message->delay_ms;
+    if (i->plan.marks.delay_ms > AMQP_DELAY_MS_MAX) i->plan.marks.delay_ms = 0; /* as for a dead letter */
+    if (is_marked || i->message->delay_ms) publish->marks = &i->plan.marks;
+    enum rule_result result = publish_check_size(p, content->body.size, refusal);
+    return result == RULE_DONE ? publish_check_properties(p, &i->request, &publish->ttl_ms, refusal) : result;
+}
+
+/* Its binding may have been lost in the failover. The message would then be discarded when its delay is over. */
+static bool has_route_when_due(struct topology *t, struct route_query query)
+{
+    struct route route = {0};
+    query.delayed = false;
+    bool has_route = route_find(t, &query, &route) && route.count;
+    route_close(&route);
+    return has_route;
+}
+
+static enum rule_result route_by_exchange(struct import *i, struct refusal *refusal)
+{
+    struct principal *p = i->publisher->principal;
+    const struct imported_message *m = i->message;
+    struct route_query query = {.vhost = access_vhost(p),
+                                .exchange = m->to_exchange,
+                                .routing_key = m->content.routing_key,
+                                .headers = i->brief.headers,
+                                .properties = m->content.properties,
+                                .further = {publish_copy_keys(i->brief.headers, "CC"), m->content.bcc},
+                                .mqtt_topic = mqtt_details_topic(m->content.mqtt),
+                                .delayed = i->plan.marks.delay_ms > 0,
+                                .no_store = i->plan.marks.no_store};
+    enum rule_result result = RULE_DONE;
+    if (access_has_topic_permissions(p, m->to_exchange))
+        result = publish_check_keys(p, m->to_exchange, &i->request, refusal);
+    if (result == RULE_DONE) result = access_when_current(p, RULE_DONE); /* A store cannot tell that it is deleted. */
+    if (result != RULE_DONE) return result;
+    p->backend->random_bytes(p->backend->self, &query.random, sizeof query.random);
+    if (!route_find(access_topology(p), &query, &i->route))
+        return declare_refuse_missing(p, RESOURCE_EXCHANGE, m->to_exchange, refusal);
+    if (i->route.count || has_route_when_due(access_topology(p), query)) return RULE_DONE;
+    return rule_refuse(refusal, REFUSED_NOT_FOUND, "exchange '%.*s' in vhost '%.*s' has no route for the message",
+                       SLICE_ARG(m->to_exchange), SLICE_ARG(p->vhost));
+}
+
+/* The transaction stays its user's, so that the application can still end it. */
+static enum rule_result route_to_transaction(struct import *i, struct refusal *refusal)
+{
+    struct principal *p = i->publisher->principal;
+    enum rule_result result = publish_half_check(p, &i->request, &i->plan.half, refusal);
+    if (result != RULE_DONE) return result;
+    if (i->plan.half.verb != AMQP_HALF_KEEP)
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "the half message lacks the header x-half-message");
+    publish_half_route(p, &i->request, &i->plan);
+    i->plan.half_command.user = i->message->half_user;
+    /* If this queue was lost in the failover, nobody would be asked, and the message would be abandoned. */
+    struct slice check_queue = i->plan.half_command.check_queue;
+    if (!check_queue.data || topology_queue(access_topology(p), access_vhost(p), check_queue)) return RULE_DONE;
+    return rule_refuse(refusal, REFUSED_NOT_FOUND, "the queue '%.*s' for the message's status checks does not exist",
+                       SLICE_ARG(check_queue));
+}
+
+/* A message that was exported from a stream keeps its bare message in a queue, too. */
+static void take_envelope_from_entry(struct import *i, struct buf *envelope)
+{
+    const struct command_append *batch = &i->message->batch;
+    struct content *content = &i->plan.message.publish.content;
+    struct reader r = reader_of(batch->entries);
+    struct run_entry entry;
+    if (content->envelope.size || batch->originals.size || !run_entry_next(&r, &entry) || entry.packed) return;
+    if (topology_level(access_topology(i->publisher->principal)) < LEVEL_OF_AMQP10) return;
+    struct log_message message = {.bytes = entry.bytes};
+    struct content unedited;
+    log_message_read(&message, content->routing_key, envelope, &unedited);
+    if (!slice_equal(unedited.properties, content->properties) || !slice_equal(unedited.body, content->body)) return;
+    content_keep_bare_message(content, &message, envelope);
+    if (!content_envelope_is_valid(content)) content->envelope = (struct slice){0};
+}
+
+static enum rule_result send_content(struct publisher *publisher, const struct imported_message *message,
+                                     const struct queue_record *queue, uint64_t now_ms, struct refusal *refusal)
+{
+    struct import i = {.publisher = publisher, .message = message};
+    struct buf envelope = {0};
+    i.plan.message.route = &i.route;
+    if (queue) route_add_queue(&i.route, queue);
+    enum rule_result result = check_content(&i, refusal);
+    if (result == RULE_DONE) take_envelope_from_entry(&i, &envelope);
+    if (result == RULE_DONE && !queue) result = route_by_exchange(&i, refusal);
+    if (result == RULE_DONE && !queue && message->half_user.data) result = route_to_transaction(&i, refusal);
+    if (result == RULE_DONE) publish_send(publisher, &i.plan.message, now_ms);
+    route_close(&i.route);
+    buf_close(&envelope);
+    return result;
+}
+
+enum rule_result publish_import(struct publisher *publisher, const struct imported_message *message, uint64_t now_ms,
+                                struct refusal *refusal)
+{
+    struct principal *p = publisher->principal;
+    const struct queue_record *queue = NULL;
+    struct slice exchange = message->queue.data ? slice_str("") : message->to_exchange;
+    enum rule_result result = access_check(p, AUTH_WRITE, RESOURCE_EXCHANGE, exchange, refusal);
+    if (result == RULE_DONE && message->queue.data)
+        result = declare_find_queue(p, message->queue, QUEUE_USE_INSPECT, &queue, refusal);
+    if (result != RULE_DONE) return result;
+    if (!queue || !queue->is_log || !message->batch.entries.size)
+        return send_content(publisher, message, queue, now_ms, refusal);
+    struct command_append batch = message->batch;
+    batch.queue = queue->id;
+    result = publish_check_size(p, batch.entries.size, refusal);
+    if (result == RULE_DONE) publish_append(publisher, queue->group, &batch, message->batch_messages, now_ms);
+    return result;
+}

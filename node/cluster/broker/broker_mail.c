@@ -1,0 +1,114 @@
+/* Mail that came by ring or link, to the room that it is for. */
+#include "node/cluster/broker/broker_internal.h"
+
+/* Mail for a group that came by ring or link: this is the group's shard. */
+static void group_mail(struct broker *b, struct mail *m, bool from_sibling)
+{
+    const struct leader *leader = m->group < b->params.group_count ? &b->leaders[m->group] : NULL;
+    bool here = leader && shard_of_group(b, m->group) == b->params.shard && m->term == leader->term;
+    if (here && leader->node == b->params.node) host_mail(b->hosts[m->group], m);
+    else if (here && from_sibling && leader->node) broker_send_mail(b, leader->node, m);
+    else mail_destroy(m);
+}
+
+/* A reader of this node or of another one. */
+void broker_take_read(struct broker *b, struct mail *m)
+{
+    bool here = m->group < b->params.group_count && shard_of_group(b, m->group) == b->params.shard;
+    uint8_t leader = here ? b->leaders[m->group].node : 0;
+    bool may_forward = leader && leader != b->params.node && port_id_node(m->port) == b->params.node;
+    bool stalled = b->disk_stalled || m->term; /* see broker_post_read() */
+    m->term = 0;
+    if (here && b->hosts[m->group] && !(may_forward && stalled)) host_read(b->hosts[m->group], m);
+    else if (may_forward) broker_send_mail(b, leader, m);
+    else mail_destroy(m); /* it asks again */
+}
+
+static void reader_mail(struct broker *b, struct mail *m)
+{
+    uint16_t shard = port_shard(m->port);
+    if (shard == b->params.shard) readers_mail(b, m);
+    else if (shard < b->params.shard_count) b->io->post(b->io->self, shard, m);
+    else mail_destroy(m);
+}
+
+static void take(struct broker *b, struct mail *m, bool from_sibling)
+{
+    switch (m->type) {
+    case MAIL_CHUNK:
+    case MAIL_HELLO:
+    case MAIL_SEEK:
+        group_mail(b, m, from_sibling);
+        return;
+    case MAIL_EFFECTS:
+    case MAIL_WELCOME:
+        broker_port_mail(b, m);
+        return;
+    case MAIL_READ:
+        broker_take_read(b, m);
+        return;
+    case MAIL_PIECE:
+    case MAIL_PLACE:
+        reader_mail(b, m);
+        return;
+    case MAIL_LEADER:
+        leaders_heard(b, m);
+        break;
+    case MAIL_LEADER_QUERY:
+        if (!from_sibling) leader_search_query(b, m);
+        break;
+    case MAIL_LEADER_REPLY:
+        leader_search_reply(b, m, from_sibling);
+        break;
+    case MAIL_TOPOLOGY:
+    case MAIL_TOPOLOGY_WHOLE:
+        if (from_sibling) topology_spread_mail(b, m);
+        break;
+    case MAIL_TOPOLOGY_APPLIED:
+        topology_spread_mail(b, m);
+        break;
+    case MAIL_CENSUS:
+        census_heard(b, m, from_sibling);
+        break;
+    case MAIL_OWNER:
+    case MAIL_OWNER_IS:
+        owners_mail(b, m);
+        return;
+    case MAIL_META_SILENT:
+        if (from_sibling) leaders_suspend(b);
+        break;
+    case MAIL_DISK_STALLED:
+        leaders_note_peer_stall(b);
+        break;
+    case MAIL_EPOCH:
+        if (from_sibling) broker_take_epoch(b, (uint32_t)m->a);
+        break;
+    case MAIL_STANDBY:
+        if (!b->take_for_standby) break;
+        b->take_for_standby(b->standby, m);
+        return;
+    case MAIL_GROUP_REPORT:
+    case MAIL_GROUP_ORDER:
+        membership_mail(b, m, from_sibling);
+        return;
+    default:
+        break;
+    }
+    mail_destroy(m);
+}
+
+void broker_mail(struct broker *b, struct mail *m)
+{
+    take(b, m, true);
+}
+
+void broker_frame(struct broker *b, uint8_t node, struct blob *blob, uint32_t offset, uint32_t size)
+{
+    struct mail *m = mail_decode(blob, offset, size);
+    if (!m) {
+        broker_note(b, 1, "broker mail_unreadable node=%u size=%u", node, size);
+        return;
+    }
+    m->node = node;
+    take(b, m, false);
+}

@@ -1,0 +1,106 @@
+/* Inside the room: what its files share. Not for other rooms. */
+#ifndef WARREN_NODE_CONTROL_CONTROL_INTERNAL_H
+#define WARREN_NODE_CONTROL_CONTROL_INTERNAL_H
+
+#include "base/mem.h"
+#include "node/cluster/control/control.h"
+#include "node/queue/leader/leader.h"
+#include "node/queue/port/port.h"
+#include "router/members.h"
+
+enum { MEMBERSHIP_REPORT_OLD_MS = 5000 };
+enum { LOST_GROUP_AFTER_MS = 30000 /* far longer than an election */ };
+
+/* What a group's leader last told the meta group's leader. */
+struct report {
+    uint64_t heard_ms; /* 0: never */
+    uint64_t term, configuration;
+    uint64_t connected; /* bits of the nodes that the leader reaches, with itself; 0 below feature level 7 */
+    uint8_t leader;
+    bool changing;
+    uint32_t count;
+    struct {
+        uint8_t node, role;
+        bool near;
+    } members[GROUP_MEMBERS_MAX];
+};
+
+static inline bool report_is_fresh(const struct broker *b, const struct report *r)
+{
+    return r->heard_ms && b->now_ms - r->heard_ms <= MEMBERSHIP_REPORT_OLD_MS;
+}
+
+static inline bool report_has_member(const struct report *r, uint8_t node)
+{
+    for (uint32_t i = 0; i < r->count; i++)
+        if (r->members[i].node == node) return true;
+    return false;
+}
+
+/* membership.c */
+/* Returns the bits of this node and of the nodes that this shard is connected to. */
+uint64_t control_connected_nodes(const struct broker *b);
+/* Returns the latest report of each group, as far as this node has received them. */
+const struct report *control_reports(const struct broker *b);
+/* Puts a command straight into this leader's log. Unlike a port, it does not repeat the command to the next leader, by
+ * when the reasons for it may be gone. */
+void control_propose(struct broker *b, const struct topology_command *c);
+/* Returns true for an empty spare group that will never have a leader again. */
+bool control_group_is_abandoned(struct broker *b, uint32_t group);
+
+/* failed_nodes.c. The state belongs to one leadership of the meta group, and starts as all zeros. */
+struct failed_nodes {
+    uint64_t checked_ms;
+    uint64_t down_ms[MEMBERS_MAX]; /* for how long this leader has seen each node down without a break */
+    uint8_t obstacle[MEMBERS_MAX]; /* why each node is not being replaced, as last logged */
+    uint64_t announced;            /* bits of the nodes whose replacement has been logged */
+    uint64_t vacated;              /* bits of the nodes whose replicas should move now */
+    uint64_t removing;             /* bits of the nodes whose removal is proposed; they must get no new replicas */
+};
+/* Returns true if every group's leader has recently reported a connected majority that does not include `node`. */
+bool reports_have_majority_without(struct broker *b, const struct report *reports, uint8_t node);
+/* Updates `f`, and removes a failed node that holds no replicas. `reports` is indexed by group. Call it before each plan. */
+void failed_nodes_check(struct broker *b, struct failed_nodes *f, const struct report *reports);
+/* Resets the state when this node does not lead the meta group. */
+void failed_nodes_forget(struct broker *b, struct failed_nodes *f);
+/* Returns the bit of the node whose replica of `group` should move to another node now, or 0. */
+uint64_t failed_nodes_to_vacate(const struct broker *b, const struct failed_nodes *f, uint32_t group);
+
+/* founding.c: true: something was proposed; by the leader of the meta group, now and then. */
+bool founding_write_down(struct broker *b, const struct membership_params *p);
+
+/* witness.c; for the meta group's leader */
+/* Proposes to mark the connected witnesses in the topology. */
+void witness_record(struct broker *b);
+/* Undoes the reductions that operators ordered before the witness joined. `usual` is cluster.replicas. */
+void witness_lift_orders(struct broker *b, uint32_t usual);
+/* Returns the group's placement, followed by the witness if it should vote in the group. */
+struct placed witness_wanted_voters(const struct broker *b, uint32_t group, const struct report *r);
+/* Returns a witness that the group has and does not want, or else `server`. */
+uint8_t witness_first_to_remove(const struct broker *b, const struct report *r, const struct placed *wanted,
+                                uint8_t server);
+/* Takes the witness out of a filled plan. `wants` is the plan's array, whose replica counts may be raised. */
+void witness_adjust_plan(const struct broker *b, struct placement_plan *plan, struct group_want *wants);
+/* Adds servers that are down to `founders`, the first placement of a spare group. */
+void witness_complete_founders(const struct broker *b, const struct placement_plan *plan, uint32_t group,
+                               struct group_placement *founders);
+
+/* wanted.c */
+struct wanted *wanted_open(uint32_t group_count);
+void wanted_close(struct wanted *w);
+void wanted_forget(struct wanted *w);                   /* what was found may be old when it counts again */
+void wanted_look(struct wanted *w, struct topology *t); /* often; takes a slice of the queues */
+/* The next group whose placement should change, and to what; `usual`: replicas of a group of which no more is
+ * wanted. */
+bool wanted_next_change(struct broker *b, struct wanted *w, const struct failed_nodes *failed, uint32_t usual,
+                        uint32_t *group, struct placed *to);
+bool wanted_is_current(const struct wanted *w, const struct topology *t); /* every queue was looked at as it is now */
+uint32_t wanted_replicas(const struct wanted *w, uint32_t group);         /* 0: not known yet */
+
+/* This shard has the meta group's leader. */
+static inline bool control_is_here(const struct broker *b)
+{
+    return b->hosts[0] && host_leads(b->hosts[0]);
+}
+
+#endif

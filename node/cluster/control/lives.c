@@ -1,0 +1,29 @@
+/* The leader of the meta group tells the topology which processes run (router/lives.h): itself and whom it has a link
+ * with. A link is enough: whoever answered on it lived at the same time as this process. */
+#include "router/lives.h"
+#include "node/cluster/control/control_internal.h"
+
+bool broker_topology_is_caught_up(const struct broker *b)
+{
+    return topology_life(b->params.topology, b->params.node, b->epoch) != LIFE_UNKNOWN;
+}
+
+static uint32_t epoch_of(const struct broker *b, uint8_t node)
+{
+    if (node == b->params.node) return b->epoch;
+    return b->io->connected(b->io->self, node) ? b->io->peer_epoch(b->io->self, node) : 0;
+}
+
+static void propose(void *arg, uint8_t node, uint32_t epoch)
+{
+    struct topology_command c = life_seen_command(node, epoch);
+    control_propose(arg, &c);
+}
+
+void lives_tick(struct broker *b)
+{
+    uint32_t epochs[LIVES_MAX] = {0};
+    if (!control_is_here(b)) return;
+    for (uint8_t node = 1; node < LIVES_MAX; node++) epochs[node] = epoch_of(b, node);
+    lives_seen_together(b->params.topology, epochs, propose, b);
+}

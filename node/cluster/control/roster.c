@@ -1,0 +1,148 @@
+#include "node/cluster/control/roster.h"
+
+#include <ctype.h>
+
+#include "router/cluster_identity.h"
+
+bool roster_has_data_id(const struct roster_entry *entry)
+{
+    static const uint8_t unknown[MEMBER_DATA_ID_SIZE];
+    return memcmp(entry->data_id, unknown, sizeof unknown) != 0;
+}
+
+static bool is_address(struct slice text)
+{
+    for (size_t i = 0; i < text.size; i++)
+        if (text.data[i] <= ' ' || text.data[i] > '~' || strchr("#\"\\", text.data[i])) return false;
+    return text.size <= TOPOLOGY_NAME_MAX;
+}
+
+void roster_set_address(struct roster_entry *entry, const char *address)
+{
+    if (!is_address(slice_str(address))) return;
+    memset(entry->address, 0, sizeof entry->address);
+    memcpy(entry->address, address, strlen(address));
+}
+
+static bool update_entry(struct roster_entry *entry, const struct member *m, bool is_current)
+{
+    struct roster_entry next;
+    bool is_same = entry->known && entry->generation == m->history.generation;
+    if (m->state == MEMBER_UNKNOWN) return false;
+    if (!is_current && (entry->generation > m->history.generation || (is_same && entry->removed))) return false;
+    memset(&next, 0, sizeof next);
+    next.known = true;
+    next.removed = m->state == MEMBER_GONE;
+    next.generation = m->history.generation;
+    memcpy(next.data_id, m->data_id, sizeof next.data_id);
+    if (is_same && !roster_has_data_id(&next)) memcpy(next.data_id, entry->data_id, sizeof next.data_id);
+    bool keeps_address = is_same && *entry->address && (!is_current || !*m->address);
+    if (!next.removed) roster_set_address(&next, keeps_address ? entry->address : m->address);
+    bool changed = !is_same || next.removed != entry->removed || strcmp(next.address, entry->address) != 0 ||
+                   memcmp(next.data_id, entry->data_id, sizeof next.data_id) != 0;
+    *entry = next;
+    return changed;
+}
+
+bool roster_update(struct roster *roster, const struct topology *t, bool is_current)
+{
+    bool changed = !roster->cluster && topology_level(t) >= LEVEL_OF_REPAIR;
+    if (changed) roster->cluster = cluster_home_id(t);
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        changed |= update_entry(&roster->of[node], topology_member(t, (uint8_t)node), is_current);
+    return changed;
+}
+
+void roster_format(const struct roster *roster, bool for_level_6, struct buf *text)
+{
+    if (!for_level_6 && roster->cluster) buf_printf(text, "cluster = %llu\n", (unsigned long long)roster->cluster);
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        const struct roster_entry *entry = &roster->of[node];
+        if (!entry->known || (for_level_6 && !roster_has_data_id(entry))) continue;
+        buf_printf(text, "%u = ", node);
+        for (size_t i = 0; i < MEMBER_DATA_ID_SIZE; i++) buf_printf(text, "%02x", entry->data_id[i]);
+        if (!for_level_6) buf_printf(text, " %u %s", entry->generation, entry->removed ? "removed" : "member");
+        if (!for_level_6 && *entry->address) buf_printf(text, " %s", entry->address);
+        buf_put_u8(text, '\n');
+    }
+    buf_put_u8(text, '\n');
+}
+
+/* Cuts the next token off `text`. It is empty at the end. */
+static struct slice next_token(struct slice *text, const char *separators)
+{
+    size_t begin = 0;
+    while (begin < text->size && text->data[begin] && strchr(separators, text->data[begin])) begin++;
+    size_t end = begin;
+    while (end < text->size && !(text->data[end] && strchr(separators, text->data[end]))) end++;
+    if (begin == end) return (struct slice){0};
+    struct slice token = slice_of(text->data + begin, end - begin);
+    *text = slice_of(text->data + end, text->size - end);
+    return token;
+}
+
+static struct slice next_word(struct slice *line)
+{
+    return next_token(line, " \t\r");
+}
+
+static bool parse_number(struct slice word, uint64_t max, uint64_t *number)
+{
+    *number = 0;
+    for (size_t i = 0; i < word.size; i++) {
+        unsigned digit = word.data[i] - (unsigned)'0';
+        if (digit > 9 || *number > (max - digit) / 10) return false;
+        *number = *number * 10 + digit;
+    }
+    return word.size > 0;
+}
+
+static bool parse_data_id(struct slice word, uint8_t data_id[static MEMBER_DATA_ID_SIZE])
+{
+    if (word.size != (size_t)2 * MEMBER_DATA_ID_SIZE) return false;
+    for (size_t i = 0; i < word.size; i++) {
+        int c = tolower(word.data[i]);
+        if (!isxdigit(c)) return false;
+        data_id[i / 2] = (uint8_t)(data_id[i / 2] << 4 | (c <= '9' ? c - '0' : c - 'a' + 10));
+    }
+    return true;
+}
+
+static bool parse_entry(struct slice *line, struct roster_entry *entry)
+{
+    uint64_t generation = 0;
+    if (entry->known || !parse_data_id(next_word(line), entry->data_id)) return false;
+    entry->known = true;
+    struct slice word = next_word(line);
+    if (!word.size) return true;
+    struct slice state = next_word(line);
+    struct slice address = next_word(line);
+    entry->removed = slice_is(state, "removed");
+    if (!parse_number(word, UINT32_MAX, &generation) || !is_address(address)) return false;
+    entry->generation = (uint32_t)generation;
+    if (address.size) memcpy(entry->address, address.data, address.size);
+    return entry->removed || slice_is(state, "member");
+}
+
+static bool parse_line(struct slice line, struct roster *roster)
+{
+    uint64_t node = 0;
+    struct slice key = next_word(&line);
+    if (!key.size) return true;
+    if (!slice_is(next_word(&line), "=")) return false;
+    bool is_valid = slice_is(key, "cluster")
+                        ? parse_number(next_word(&line), UINT64_MAX, &roster->cluster)
+                        : parse_number(key, MEMBERS_MAX - 1, &node) && node && parse_entry(&line, &roster->of[node]);
+    return is_valid && !next_word(&line).size;
+}
+
+bool roster_parse(struct slice text, struct roster *roster)
+{
+    memset(roster, 0, sizeof *roster);
+    for (struct slice line = next_token(&text, "\n"); line.size; line = next_token(&text, "\n")) {
+        if (parse_line(line, roster)) continue;
+        memset(roster, 0, sizeof *roster);
+        return false;
+    }
+    return true;
+}

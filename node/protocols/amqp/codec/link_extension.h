@@ -1,0 +1,37 @@
+/* Warren's extension of AMQP 0-9-1 for shovels and federation links. node/queue/machine/link_port.h describes its effects.
+ *
+ * A link names itself in its client properties, which other brokers ignore. A broker that applies the extension says so
+ * in the reserved field of connection.open-ok, because only then does it know its feature level for certain. There are
+ * no new methods: after a basic.nack, the link resumes by repeating confirm.select. */
+#ifndef WARREN_NODE_AMQP_LINK_EXTENSION_H
+#define WARREN_NODE_AMQP_LINK_EXTENSION_H
+
+#include <stdint.h>
+
+#define AMQP_LINK_EXTENSION "warren_links"
+/* A client property: an integer other than 0 that is the same for all connections of one link. */
+#define AMQP_LINK_ID "warren_link_id"
+
+/* An argument of a passive queue.declare. For a stream, the reply's queue name is AMQP_LINK_STREAM_REPLY, followed by
+ * the stream's ID and its next offset in hexadecimal. After a failover or a restore, the three numbers of
+ * node/queue/machine/fork_point.h follow. With AMQP_LINK_REPLAYS, an ordinary queue's replay log counts as a stream. */
+#define AMQP_LINK_STREAM_END "x-warren-stream-end"
+#define AMQP_LINK_REPLAYS "x-warren-replays"
+/* With this argument too, the offset is that of the last batch. The reply confirms that with a message count of 1. */
+#define AMQP_LINK_LAST_BATCH "x-warren-last-batch"
+#define AMQP_LINK_STREAM_REPLY "amq.stream-end."
+/* Over AMQP 1.0, the attach frame of a stream has the same text in this property, with the offset of the link's first
+ * message in place of the stream's next offset. */
+#define AMQP_LINK_STREAM_PROPERTY "warren:stream"
+enum { AMQP_LINK_STREAM_DIGITS = 16 /* of each number */ };
+
+/* The largest frame that a broker takes from a link. It leaves room for the headers that were added to a message since
+ * it was published, and stays below NET_KEPT_MAX. */
+static inline uint32_t amqp_link_frame_max(uint32_t frame_max)
+{
+    enum { ADDED_HEADERS_MAX = 16 << 10, FRAME_LIMIT = 255 << 10 };
+    if (!frame_max || frame_max >= FRAME_LIMIT) return frame_max;
+    return frame_max + ADDED_HEADERS_MAX < FRAME_LIMIT ? frame_max + ADDED_HEADERS_MAX : FRAME_LIMIT;
+}
+
+#endif

@@ -1,0 +1,214 @@
+/* Messages on their way to the client. */
+#include "base/hash.h"
+#include "node/protocols/amqp/session/channel_internal.h"
+#include "node/queue/machine/effect.h"
+#include "router/cluster_identity.h"
+#include "router/members.h"
+
+static void answer_get(struct channel *ch, const struct session_delivery *d);
+static void record(struct channel *ch, const struct session_delivery *d, uint64_t tag, bool no_ack, uint16_t counts);
+
+/* What is added to the headers as a message goes out; what is stored stays as the client sent it. */
+struct additions {
+    uint64_t delivery_count; /* x-delivery-count: how often it came before; 0: nothing */
+    struct slice identity;   /* x-deduplication-header, if it has none; empty: nothing */
+};
+static const char count_key[] = "x-delivery-count", identity_key[] = "x-deduplication-header";
+
+/* `space` is closed by the caller. */
+static struct slice properties_with(struct slice properties, const struct additions *add, struct buf *space)
+{
+    struct amqp_properties_brief brief;
+    struct buf headers = {0};
+    struct slice name;
+    struct amqp_value v;
+    bool identified = !add->identity.size;
+    if (amqp_properties_brief(properties, &brief)) return properties;
+    struct reader r = reader_of(brief.headers);
+    while (amqp_table_next(&r, &name, &v)) {
+        identified |= slice_is(name, identity_key);
+        if (!add->delivery_count || !slice_is(name, count_key)) amqp_table_put_value(&headers, name, &v);
+    }
+    v = (struct amqp_value){.type = 'l', .integer = (int64_t)add->delivery_count};
+    if (add->delivery_count) amqp_table_put_value(&headers, slice_str(count_key), &v);
+    if (!identified) amqp_table_put_string(&headers, identity_key, add->identity);
+    amqp_properties_replace_headers(space, properties, buf_slice(&headers), 0);
+    buf_close(&headers);
+    return buf_slice(space);
+}
+
+/* Returns what a message's key begins with: the cluster's ID. A message from before the upgrade keeps the configured
+ * name, because the destination may know it by its old key. */
+static const char *identity_prefix(const struct amqp_session *s, struct consumer *c, uint64_t place)
+{
+    const char *configured = s->settings->cluster_name ? s->settings->cluster_name : "";
+    const struct topology *t = s->backend->topology(s->backend->self);
+    if (!*c->cluster_id && topology_level(t) >= LEVEL_OF_LINKS) {
+        struct cluster_identity cluster;
+        cluster_identity_read(t, configured, &cluster);
+        _Static_assert(sizeof c->cluster_id == sizeof cluster.id, "the consumer keeps a copy");
+        memcpy(c->cluster_id, cluster.id, sizeof cluster.id);
+        c->old_queue = c->queue <= cluster.last_old_queue;
+    }
+    bool old_message = c->old_queue && !(place & DELIVER_PLACE_AFTER_UPGRADE);
+    return *c->cluster_id && !old_message ? c->cluster_id : configured;
+}
+
+/* The same whenever the message comes, and no other's: queues' ids are not used again. A cluster that is restored from a
+ * backup does use ids and places again, so a key with the cluster's ID also has a hash of the content. From feature
+ * level 10, the place is also combined with the ID of the fork (node/queue/machine/fork_point.h). */
+static struct slice identity_of(const struct amqp_session *s, struct consumer *c, const struct session_delivery *d,
+                                char text[static TOPOLOGY_NAME_MAX])
+{
+    const char *prefix = identity_prefix(s, c, d->place);
+    unsigned long long queue = c->queue, place = d->place;
+    int size = snprintf(text, TOPOLOGY_NAME_MAX, "%s/%llx/%llx", prefix, queue, place);
+    if (prefix == c->cluster_id) {
+        uint64_t content = hash_bytes(d->content.body.data, d->content.body.size, hash_slice(d->content.properties));
+        size += snprintf(text + size, TOPOLOGY_NAME_MAX - (size_t)size, "/%llx", (unsigned long long)content);
+    }
+    if (size >= TOPOLOGY_NAME_MAX) /* Cutting the end off would give different messages the same key. */
+        size = snprintf(text, TOPOLOGY_NAME_MAX, "%llx/%llx/%llx",
+                        (unsigned long long)hash_bytes(prefix, strlen(prefix), 0), queue, place);
+    return slice_of(text, (size_t)size);
+}
+
+/* True: the body follows. */
+static bool put_body(struct amqp_delivery *out, const struct session_delivery *d)
+{
+    bool large = session_output_is_large(d);
+    if (large) out->body_follows = d->content.body.size;
+    else out->body = d->content.body;
+    return large;
+}
+
+void amqp_session_deliver(struct amqp_session *s, uint16_t number, const struct session_delivery *d)
+{
+    struct channel *ch = session_channel(s, number);
+    if (!ch || ch->state != CHANNEL_OPEN || s->phase != PHASE_RUNNING) return;
+    if (!d->consumer) {
+        answer_get(ch, d);
+        return;
+    }
+    struct consumer *c = channel_consumer_by_id(ch, d->consumer);
+    if (!c) { /* cancelled while the message was under way: it goes back */
+        channel_settle_add(ch, d->group, d->dseq, SETTLE_UNSEEN);
+        return;
+    }
+    if (!c->announced) channel_consumer_announce(ch, c); /* a delivery says that the attach was carried out */
+    if (channel_must_hold(ch)) channel_hold(ch, d);
+    else channel_deliver(ch, c, d);
+}
+
+void channel_deliver(struct channel *ch, struct consumer *c, const struct session_delivery *d)
+{
+    struct amqp_session *s = ch->session;
+    uint64_t tag = ch->next_delivery_tag++;
+    char identity[TOPOLOGY_NAME_MAX];
+    struct buf space = {0};
+    struct additions add = {.delivery_count = d->delivery_count};
+    if (c->identify) add.identity = identity_of(s, c, d, identity);
+    struct amqp_delivery out = {
+        .consumer_tag = channel_consumer_tag(c),
+        .delivery_tag = tag,
+        .redelivered = d->redelivered,
+        .exchange = d->content.exchange,
+        .routing_key = d->content.routing_key,
+        .properties = d->delivery_count || c->identify ? properties_with(d->content.properties, &add, &space)
+                                                       : d->content.properties,
+    };
+    bool large = put_body(&out, d);
+    amqp_deliver_put(&s->output, ch->number, s->frame_max, &out);
+    if (large) session_output_body(s, ch->number, d->blob, d->content.body);
+    buf_close(&space);
+    struct session_queue_counts *counts = counts_queue(&ch->counts, c->counts);
+    if (c->no_ack) ch->stats.deliver_no_ack++;
+    else ch->stats.deliver++;
+    if (counts) *(c->no_ack ? &counts->deliver_no_ack : &counts->deliver) += 1;
+    if (s->principal.traced) publish_trace_delivery(&ch->publisher, c->queue, d);
+    record(ch, d, tag, c->no_ack, c->counts);
+}
+
+static void answer_get(struct channel *ch, const struct session_delivery *d)
+{
+    struct amqp_session *s = ch->session;
+    struct question *q = &ch->question;
+    if (q->kind != QUESTION_GET || q->delivered) {
+        channel_settle_add(ch, d->group, d->dseq, SETTLE_UNSEEN);
+        return;
+    }
+    q->delivered = true;
+    uint64_t tag = ch->next_delivery_tag++;
+    struct additions add = {.delivery_count = d->delivery_count};
+    struct buf space = {0};
+    struct amqp_delivery out = {
+        .delivery_tag = tag,
+        .redelivered = d->redelivered,
+        .message_count = d->ready_left > UINT32_MAX ? UINT32_MAX : (uint32_t)d->ready_left,
+        .exchange = d->content.exchange,
+        .routing_key = d->content.routing_key,
+        .properties = d->delivery_count ? properties_with(d->content.properties, &add, &space) : d->content.properties,
+    };
+    bool large = put_body(&out, d);
+    amqp_get_ok_put(&s->output, ch->number, s->frame_max, &out);
+    if (large) session_output_body(s, ch->number, d->blob, d->content.body);
+    buf_close(&space);
+    uint16_t number = counts_number(&ch->counts, q->queue);
+    struct session_queue_counts *counts = counts_queue(&ch->counts, number);
+    if (q->no_ack) ch->stats.get_no_ack++;
+    else ch->stats.get++;
+    if (counts) *(q->no_ack ? &counts->get_no_ack : &counts->get) += 1;
+    if (s->principal.traced) publish_trace_delivery(&ch->publisher, q->queue, d);
+    record(ch, d, tag, q->no_ack, number);
+}
+
+/* Settled later: what is settled counts as received, and more would come. */
+static void owe(struct channel *ch, const struct session_delivery *d)
+{
+    ch->owed = mem_grow(ch->owed, &ch->owed_capacity, ch->owed_count + 1, sizeof *ch->owed);
+    ch->owed[ch->owed_count++] = (struct owed){d->group, d->dseq};
+}
+
+static void pay(struct channel *ch)
+{
+    for (size_t i = 0; i < ch->owed_count; i++) channel_settle_add(ch, ch->owed[i].group, ch->owed[i].dseq, SETTLE_ACK);
+    mem_free(ch->owed);
+    ch->owed = NULL;
+    ch->owed_count = ch->owed_capacity = 0;
+}
+
+void session_settle_flush(struct amqp_session *s)
+{
+    struct channel *ch;
+    if (!amqp_session_wants_deliveries(s)) /* Automatic acknowledgements are owed only while the output is full. */
+        for (uint64_t at = 0; (ch = session_walk_channels(s, &at));)
+            if (ch->state == CHANNEL_OPEN && ch->owed_count) pay(ch);
+    LIST_FOR(&s->dirty, link) channel_settle_flush(LIST_ITEM(link, struct channel, dirty_link));
+}
+
+void amqp_session_drained(struct amqp_session *s, uint64_t now_ms)
+{
+    struct channel *ch;
+    for (uint64_t at = 0; (ch = session_walk_channels(s, &at));)
+        if (ch->state != CHANNEL_OPEN) continue;
+        else if (ch->owed_count) pay(ch);
+        else if (ch->log_consumers) session_mark_dirty(ch);
+    amqp_session_turn_end(s, now_ms);
+}
+
+/* Without acks the message is settled as soon as it stands in the output, and there is room for the next: what the
+ * socket loses then is lost, as the client chose; a slow reader is bounded because no deliveries come while the output
+ * is above its mark. */
+static void record(struct channel *ch, const struct session_delivery *d, uint64_t tag, bool no_ack, uint16_t counts)
+{
+    struct session_queue_counts *q = counts_queue(&ch->counts, counts);
+    ch->session->counters.sent_frames++;
+    ch->stats.redeliver += d->redelivered;
+    if (q) q->redeliver += d->redelivered;
+    if (!no_ack) {
+        bool counted = d->consumer != 0;
+        ch->counted += counted;
+        channel_unacked_push(&ch->unacked, &(struct unacked_entry){tag, d->dseq, d->group, counts, counted, false});
+    } else if (ch->owed_count || !amqp_session_wants_deliveries(ch->session)) owe(ch, d);
+    else channel_settle_add(ch, d->group, d->dseq, SETTLE_ACK);
+}

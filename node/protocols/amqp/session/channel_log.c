@@ -1,0 +1,348 @@
+/* Consumers of log queues, and those that read again what an ordinary queue has kept (x-replay-from). A consumer has a piece
+ * of the log in hand and delivers from it, one message for each that its prefetch has room for; acks are nothing but that
+ * room. Source: RabbitMQ's streams over AMQP 0-9-1. */
+#include "base/field_table.h"
+#include "node/protocols/amqp/session/channel_internal.h"
+#include "node/protocols/amqp/session/log_filter.h"
+#include "node/protocols/common/log_line.h"
+#include "replication/store/run.h"
+#include "router/policy.h"
+
+enum {
+    LOG_PIECE_MIN = 16 << 10,
+    LOG_PIECE_MAX = 256 << 10,
+    LOG_MESSAGE_BYTES = 1 << 10, /* of a piece for each message of the prefetch */
+};
+
+struct log_consumer {
+    struct part piece; /* a reference; .blob NULL: nothing in hand */
+    uint32_t lines, line;
+    struct log_line_reader rest; /* of the line in hand */
+    uint64_t from;               /* nothing below is wanted */
+    uint32_t unacked;
+    bool placed, asked;
+    struct log_filter filter;                /* of the consumer's arguments */
+    struct log_place *kept;                  /* NULL: it has no name */
+    bool replays;                            /* its queue is an ordinary one */
+    struct buf scratch, headers, properties; /* of the message in hand */
+};
+
+/* --- basic.consume --- */
+
+static bool refuse_argument(struct channel *ch, struct slice queue, const char *key, const char *why)
+{
+    channel_fail(ch, AMQP_PRECONDITION_FAILED, "invalid arg '%s' for queue '%.*s' in vhost '%.*s'%s", key,
+                 SLICE_ARG(queue), SLICE_ARG(ch->session->principal.vhost), why);
+    return false;
+}
+
+static bool check_method(struct channel *ch, const struct amqp_basic_consume *consume, struct slice name)
+{
+    struct slice vhost = buf_slice(&ch->session->principal.vhost);
+    if (!ch->prefetch) { /* a global one is no consumer's */
+        channel_fail(ch, AMQP_PRECONDITION_FAILED,
+                     "consumer prefetch count is not set for stream queue '%.*s' in vhost '%.*s'", SLICE_ARG(name),
+                     SLICE_ARG(vhost));
+    } else if (consume->no_ack) {
+        channel_fail(ch, AMQP_NOT_IMPLEMENTED,
+                     "automatic acknowledgement not supported by stream queue '%.*s' in vhost '%.*s'", SLICE_ARG(name),
+                     SLICE_ARG(vhost));
+    } else if (ch->limited) {
+        channel_fail(ch, AMQP_NOT_IMPLEMENTED, "queue '%.*s' in vhost '%.*s' does not support global qos",
+                     SLICE_ARG(name), SLICE_ARG(vhost));
+    } else {
+        return true;
+    }
+    return false;
+}
+
+static bool check_unknown(struct channel *ch, struct slice arguments, struct slice name)
+{
+    static const char *const others[] = {"x-priority", "x-consumer-timeout", "x-cancel-on-ha-failover"};
+    struct amqp_value v;
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++)
+        if (amqp_table_find(arguments, others[i], &v))
+            return refuse_argument(ch, name, others[i], " of queue type rabbit_stream_queue");
+    return true;
+}
+
+static void fail_replay(struct channel *ch, struct slice name, const char *why)
+{
+    channel_fail(ch, AMQP_PRECONDITION_FAILED, "cannot replay queue '%.*s' in vhost '%.*s': %s", SLICE_ARG(name),
+                 SLICE_ARG(ch->session->principal.vhost), why);
+}
+
+/* What a policy gives an ordinary queue. */
+static bool check_replay(struct channel *ch, const struct amqp_basic_consume *consume, const struct queue_record *q,
+                         struct slice name)
+{
+    const struct backend *backend = ch->session->backend;
+    struct queue_arguments a;
+    const char *why = NULL;
+    if (!policy_queue_arguments(backend->topology(backend->self), q, &a) || !a.keeps)
+        why = "it does not retain messages; set replay-age or replay-bytes in a policy";
+    else if (consume->no_ack) why = "automatic acknowledgement is not supported";
+    else if (ch->limited) why = "global qos is not supported";
+    else if (!ch->prefetch) why = "the consumer prefetch count is not set";
+    if (why) fail_replay(ch, name, why);
+    return !why;
+}
+
+static bool find_offset(struct channel *ch, struct slice arguments, struct slice name, struct backend_reader *r)
+{
+    struct amqp_value v;
+    const char *key = "x-replay-from";
+    r->from = LOG_NEXT;
+    if (!amqp_table_find(arguments, key, &v)) key = "x-stream-offset";
+    if (!amqp_table_find(arguments, key, &v) || log_offset_parse(&v, &r->from, &r->value)) return true;
+    struct buf why = {0};
+    buf_printf(&why, ": {invalid_stream_offset_arg,{%s,", table_type_name(v.type));
+    if (v.type == 'S') session_print_bytes(&why, v.bytes);
+    else if (v.type == 't') buf_printf(&why, "%s", v.boolean ? "true" : "false");
+    buf_printf(&why, "}}");
+    buf_put_u8(&why, 0);
+    refuse_argument(ch, name, key, (const char *)why.data);
+    buf_close(&why);
+    return false;
+}
+
+static bool check_filter(struct channel *ch, struct slice arguments, struct slice name)
+{
+    struct log_filter filter;
+    const char *key;
+    char why[2 + LOG_FILTER_WHY_MAX] = ": ";
+    return log_filter_read(arguments, &filter, &key, why + 2) || refuse_argument(ch, name, key, why);
+}
+
+/* Under which name the offset is stored; data NULL: under none. */
+static bool find_reference(struct channel *ch, struct slice arguments, struct slice name, struct slice *reference)
+{
+    struct amqp_value v;
+    if (!amqp_table_find(arguments, "x-stream-reference", &v)) return true;
+    *reference = v.bytes;
+    return (v.type == 'S' && v.bytes.size && v.bytes.size <= UINT8_MAX) ||
+           refuse_argument(ch, name, "x-stream-reference", ": expected a string of 1 to 255 bytes");
+}
+
+static struct log_consumer *log_consumer_create(const struct consumer *c)
+{
+    const char *key;
+    char why[LOG_FILTER_WHY_MAX];
+    struct log_consumer *l = mem_zalloc(sizeof *l);
+    CHECK(log_filter_read(c->arguments, &l->filter, &key, why));
+    return l;
+}
+
+void channel_log_consume(struct channel *ch, const struct amqp_method *m, const struct queue_record *q,
+                         struct slice name)
+{
+    const struct amqp_basic_consume *consume = &m->basic_consume;
+    const struct backend *backend = ch->session->backend;
+    struct backend_reader reader = {.group = q->group, .queue = q->id};
+    uint8_t space[TOPOLOGY_NAME_MAX];
+    if (q->is_log ? !check_unknown(ch, consume->arguments, name) : !check_replay(ch, consume, q, name)) return;
+    if (!find_offset(ch, consume->arguments, name, &reader) || !check_filter(ch, consume->arguments, name) ||
+        !find_reference(ch, consume->arguments, name, &reader.name) || (q->is_log && !check_method(ch, consume, name)))
+        return;
+    channel_acks_forget_abandoned(ch);
+    struct slice tag = consume->consumer_tag;
+    if (!tag.size) tag = declare_generate_name(&ch->session->principal, "amq.ctag-", space);
+    struct consumer *c = channel_consumer_create(ch, tag);
+    c->queue = q->id;
+    c->counts = counts_number(&ch->counts, q->id);
+    c->group = q->group;
+    c->exclusive = consume->exclusive;
+    /* A replay's offsets could equal the places of the queue's own messages. */
+    if (q->is_log) amqp_table_find_bool(consume->arguments, "x-message-identity", &c->identify);
+    c->prefetch = ch->prefetch;
+    if (consume->arguments.size)
+        c->arguments = slice_of(mem_strndup((const char *)consume->arguments.data, consume->arguments.size),
+                                consume->arguments.size);
+    c->log = log_consumer_create(c);
+    c->log->replays = !q->is_log;
+    if (reader.from == LOG_OFFSET && !reader.name.size) c->log->from = reader.value; /* may be still to come */
+    if (reader.name.size) c->log->kept = log_place_open(ch, c, reader.name, reader.from);
+    ch->log_consumers++;
+    uint32_t bytes = ch->prefetch * (uint32_t)LOG_MESSAGE_BYTES;
+    reader.id = c->id;
+    reader.bytes = bytes < LOG_PIECE_MIN ? LOG_PIECE_MIN : bytes < LOG_PIECE_MAX ? bytes : LOG_PIECE_MAX;
+    c->announced = consume->no_wait;
+    channel_question_open(ch, QUESTION_ATTACH, name, consume->no_wait);
+    ch->question.consumer = c->id;
+    backend->read(backend->self, ch->backend, &reader);
+}
+
+bool channel_log_is_asked_for(struct slice arguments)
+{
+    struct amqp_value v;
+    return amqp_table_find(arguments, "x-replay-from", &v);
+}
+
+/* The queue's group has not heard of the policy yet, or the queue is gone. */
+bool channel_log_is_missing(struct channel *ch, const struct consumer *c, struct slice name)
+{
+    const struct backend *backend = ch->session->backend;
+    bool early = c && c->log && c->log->replays && topology_queue_by_id(backend->topology(backend->self), c->queue);
+    if (early) fail_replay(ch, name, "retention for replay has not started yet; try again");
+    return early;
+}
+
+void channel_log_begin(struct consumer *c, uint64_t offset)
+{
+    if (offset > c->log->from) c->log->from = offset;
+    c->log->placed = true;
+}
+
+uint64_t channel_log_next(const struct consumer *c)
+{
+    return c->log->rest.offset > c->log->from ? c->log->rest.offset : c->log->from;
+}
+
+void channel_log_left(struct consumer *c)
+{
+    if (c->log->kept) log_place_left(c->log->kept);
+    c->log->kept = NULL;
+}
+
+void channel_log_free(struct consumer *c)
+{
+    if (!c->log) return;
+    blob_unref(c->log->piece.blob);
+    buf_close(&c->log->scratch);
+    buf_close(&c->log->headers);
+    buf_close(&c->log->properties);
+    mem_free(c->log);
+    c->log = NULL;
+}
+
+/* --- pieces --- */
+
+static void let_go(struct log_consumer *l)
+{
+    blob_unref(l->piece.blob);
+    l->piece = (struct part){0};
+}
+
+static void begin_line(struct log_consumer *l)
+{
+    struct run_piece p = {l->piece, l->lines};
+    struct run_line line = run_piece_line(&p, l->line++);
+    bool wanted = !(line.flags & RUN_FILTERED) || log_filter_fits(&l->filter, line.filter, line.flags & RUN_UNVALUED);
+    if (!wanted && l->kept) log_place_passed(l->kept, line.first + line.messages - 1, false);
+    log_line_open(&l->rest, &p, &line);
+    if (!wanted) l->rest.entries = (struct reader){0};
+}
+
+void amqp_session_piece(struct amqp_session *s, uint16_t number, uint32_t id, struct part piece, uint64_t next)
+{
+    struct channel *ch = session_channel(s, number);
+    struct consumer *c = ch && ch->state == CHANNEL_OPEN ? channel_consumer_by_id(ch, id) : NULL;
+    struct run_piece p;
+    (void)next;
+    if (!c || !c->log || c->log->piece.blob) return;
+    c->log->asked = false;
+    session_mark_dirty(ch);
+    if (!run_piece_open(piece, &p)) return; /* asked again */
+    c->log->piece = piece;
+    blob_ref(piece.blob);
+    c->log->lines = p.lines;
+    c->log->line = 0;
+    begin_line(c->log);
+}
+
+/* --- messages --- */
+
+static bool next_message(struct log_consumer *l, struct log_message *m)
+{
+    while (l->piece.blob) {
+        if (log_line_next(&l->rest, m)) return true;
+        if (l->line < l->lines) begin_line(l);
+        else let_go(l);
+    }
+    return false;
+}
+
+/* Clients of the stream protocol give tags beside their messages, which do not say where they were published. */
+static bool matches(struct log_consumer *l, const struct content *c)
+{
+    return log_filter_takes(&l->filter, log_filter_see(&l->filter, c->properties, &l->headers), !c->exchange.data);
+}
+
+/* The properties that were sent, with the offset in front. One that the message had in another log goes. */
+static struct slice with_offset(struct log_consumer *l, struct slice properties, uint64_t offset)
+{
+    static const char key[] = "x-stream-offset";
+    struct amqp_value v = {.type = 'l', .integer = (int64_t)offset};
+    struct amqp_properties_brief brief;
+    struct slice name;
+    if (amqp_properties_brief(properties, &brief)) return properties;
+    buf_clear(&l->headers);
+    buf_clear(&l->properties);
+    amqp_table_put_value(&l->headers, slice_str(key), &v);
+    if (amqp_table_find(brief.headers, key, &v)) {
+        struct reader r = reader_of(brief.headers);
+        while (amqp_table_next(&r, &name, &v))
+            if (!slice_is(name, key)) amqp_table_put_value(&l->headers, name, &v);
+    } else {
+        buf_put_slice(&l->headers, brief.headers);
+    }
+    amqp_properties_replace_headers(&l->properties, properties, buf_slice(&l->headers), 0);
+    return buf_slice(&l->properties);
+}
+
+/* `log`: its name. False: the client does not want the message. */
+static bool deliver(struct channel *ch, struct consumer *c, struct slice log, const struct log_message *m)
+{
+    struct session_delivery d = {.consumer = c->id, .place = m->offset};
+    if (c->identify) d.place ^= fork_point_id_at(ch->session->link_fork, m->offset);
+    log_message_read(m, log, &c->log->scratch, &d.content);
+    if (!matches(c->log, &d.content)) return false;
+    d.dseq = (m->offset & UINT32_MAX) << 32 | c->id;
+    d.content.properties = with_offset(c->log, d.content.properties, m->offset);
+    c->log->unacked++;
+    channel_deliver(ch, c, &d);
+    return true;
+}
+
+static void count_reads(struct channel *ch, const struct consumer *c, struct backend_reads reads)
+{
+    const struct backend *backend = ch->session->backend;
+    if (!c->log->replays) backend->count_reads(backend->self, c->queue, &reads);
+}
+
+static void show(struct channel *ch, struct consumer *c)
+{
+    const struct backend *backend = ch->session->backend;
+    const struct queue_record *q = topology_queue_by_id(backend->topology(backend->self), c->queue);
+    struct log_consumer *l = c->log;
+    struct log_message m;
+    uint32_t before = l->unacked;
+    while (l->unacked < c->prefetch && amqp_session_wants_deliveries(ch->session) && next_message(l, &m)) {
+        if (m.offset < l->from) continue;
+        bool delivered = deliver(ch, c, q ? q->name : (struct slice){0}, &m);
+        if (l->kept) log_place_passed(l->kept, m.offset, delivered);
+    }
+    if (l->unacked > before) count_reads(ch, c, (struct backend_reads){.deliver = l->unacked - before});
+    if (l->piece.blob || l->asked || !l->placed) return;
+    l->asked = true;
+    backend->read_more(backend->self, ch->backend, c->id);
+}
+
+void channel_log_show(struct channel *ch)
+{
+    size_t at = 0;
+    uint64_t id;
+    struct consumer *c;
+    while ((c = map_u64_next(&ch->consumers, &at, &id)))
+        if (c->log) show(ch, c);
+}
+
+void channel_log_settled(struct channel *ch, uint64_t dseq, uint8_t outcome)
+{
+    struct consumer *c = channel_consumer_by_id(ch, (uint32_t)dseq);
+    log_places_settled(ch, (uint32_t)dseq, (uint32_t)(dseq >> 32), outcome != SETTLE_ACK && outcome != SETTLE_REJECT);
+    session_mark_dirty(ch);
+    if (!c || !c->log) return;
+    c->log->unacked--;
+    if (outcome == SETTLE_ACK) count_reads(ch, c, (struct backend_reads){.ack = 1});
+}

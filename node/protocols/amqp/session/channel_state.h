@@ -1,0 +1,190 @@
+/* Inside node/protocols/amqp/session only: what a channel knows, part by part. Each part belongs to the file that is named above it.
+ *
+ * Lifetime: all of it from channel_open() to channel_free(). */
+#ifndef WARREN_NODE_SESSION_CHANNEL_STATE_H
+#define WARREN_NODE_SESSION_CHANNEL_STATE_H
+
+#include "base/buf.h"
+#include "base/list.h"
+#include "base/map.h"
+#include "node/access/rules/publish.h"
+#include "node/protocols/amqp/codec/frame.h"
+#include "node/protocols/amqp/session/session.h"
+#include "node/queue/message/properties.h"
+
+enum {
+    SESSION_CONSUMERS_MAX = 65536,      /* of one channel */
+    SESSION_TX_BYTES_MAX = 64 << 20,    /* what a channel holds until tx.commit, with its bookkeeping */
+    SESSION_CONTENT_KEPT_MAX = 1 << 20, /* bytes of a content buffer that a channel keeps for its next message */
+    SESSION_ABANDONED_MAX = 65536,      /* unacked deliveries of a channel's cancelled log consumers */
+    SESSION_DECLARES_AHEAD_MAX =
+        256,          /* queue.declare with no-wait of one channel, without an answer; above, the input waits */
+    SETTLE_RUNS = 16, /* groups whose settlements are gathered side by side */
+};
+
+/* --- channel_acks.c: deliveries that the client holds unacked, and settlements on their way out --- */
+
+struct unacked_entry {
+    uint64_t tag;
+    uint64_t dseq;
+    uint32_t group;
+    uint16_t counts; /* counts_queue() */
+    bool counted;    /* a consumer's: basic.qos with global counts it */
+    bool settled;    /* taken out of order; goes when it reaches the front or at the next compaction */
+};
+
+/* Ascending by tag, from `head` to `tail`. Tags are nearly dense, so an entry is found by
+ * subtraction, else by halving. */
+struct unacked {
+    struct unacked_entry *entries;
+    size_t head, tail, capacity;
+    size_t live;
+};
+
+/* Neighbouring dseqs of a group with the same outcome, not told to the broker yet. */
+struct settle_run {
+    uint32_t group;
+    uint8_t outcome;
+    bool open;
+    uint64_t first, last;
+};
+
+/* --- channel_publish.c: content on its way in --- */
+
+enum content_state { CONTENT_NONE, CONTENT_HEADER, CONTENT_BODY };
+
+struct publishing {
+    uint8_t state; /* enum content_state */
+    bool mandatory;
+    bool owned; /* the slices point into `store`; else into the input of this call */
+    bool held;  /* complete, and a rule has to wait */
+    struct slice exchange, routing_key, properties;
+    uint64_t body_size;
+    struct slice body; /* what is there of it */
+    struct buf store;
+    struct blob *large; /* the body of a large message lies in it, behind CHUNK_SPACE bytes; NULL: of no such one */
+};
+
+/* --- channel_tx.c: what waits for tx.commit --- */
+
+struct tx_settle {
+    uint64_t tag;
+    uint64_t dseq;
+    uint32_t group;
+    uint16_t counts;
+    bool counted;
+    uint8_t outcome;
+};
+
+struct tx {
+    bool selected;             /* tx.select was seen */
+    uint64_t first;            /* committing: the first publish's tag */
+    size_t bytes;              /* held, all in all */
+    struct list publishes;     /* struct tx_publish, in the client's order */
+    struct tx_settle *settles; /* in the client's order */
+    size_t settle_count, settle_capacity;
+};
+
+/* --- channel_consumers.c, channel_question.c --- */
+
+struct consumer {
+    uint32_t id;
+    uint32_t group;
+    uint64_t queue;
+    bool no_ack;
+    bool announced;      /* consume-ok was sent, or must not be */
+    bool identify;       /* x-message-identity: messages without a key for deduplication get one */
+    char cluster_id[13]; /* for those keys; "": it is not known yet (channel_deliver.c) */
+    bool old_queue;      /* Its queue is older than that ID. */
+    bool detaching;      /* basic.cancel is on its way */
+    bool exclusive;
+    uint16_t prefetch;
+    uint16_t counts;          /* counts_queue() */
+    uint32_t checked_secrets; /* it has passed the checks of so many update-secret methods */
+    struct log_consumer *log; /* it reads a log (channel_log.c); else NULL */
+    struct slice arguments;   /* owned; for listings */
+    uint8_t tag_size;
+    uint8_t tag[];
+};
+
+enum question_kind {
+    QUESTION_NONE,
+    QUESTION_REFRESH,       /* then the held method or publish is run again */
+    QUESTION_OUTSIDE,       /* the same, when an HTTP server has said what it thinks */
+    QUESTION_QUEUE_DECLARE, /* change or stat */
+    QUESTION_STREAM_END,    /* a link's passive declare with AMQP_LINK_STREAM_END */
+    QUESTION_LAST_BATCH,    /* the same with AMQP_LINK_LAST_BATCH */
+    QUESTION_QUEUE_DELETE,
+    QUESTION_QUEUE_PURGE,
+    QUESTION_CHANGE, /* exchange methods and bindings: the answer is the method's -ok */
+    QUESTION_ATTACH,
+    QUESTION_DETACH,
+    QUESTION_GET,
+    QUESTION_REPLY_QUEUE, /* the queue behind direct reply-to, before its consumer is attached */
+    QUESTION_TX_COMMIT,   /* no question to the broker: answered when all publishes of the transaction are */
+};
+
+/* What the channel waits for; one at a time. */
+struct question {
+    uint8_t kind;
+    bool no_wait;
+    bool no_ack;       /* get */
+    bool delivered;    /* get: the message came */
+    unsigned method;   /* amqp_method_number of the asker */
+    uint32_t consumer; /* attach, detach */
+    uint64_t queue;
+    struct buf name;  /* of the queue or exchange, for the answer */
+    struct buf held;  /* refresh: the method's payload */
+    struct buf after; /* queue delete: frames that follow the answer */
+};
+
+/* A delivery without acks that is settled only when the client has room. */
+struct owed {
+    uint32_t group;
+    uint64_t dseq;
+};
+
+enum channel_state { CHANNEL_OPEN, CHANNEL_CLOSING };
+
+struct channel {
+    struct amqp_session *session;
+    struct backend_channel *backend; /* NULL once it was closed there */
+    uint16_t number;
+    uint8_t state;     /* enum channel_state */
+    bool parting;      /* CLOSING, and the client is told when that has led to all that it leads to */
+    bool dirty;        /* in session->dirty */
+    uint16_t prefetch; /* of new consumers */
+    uint16_t global_prefetch;
+    uint16_t strictest_prefetch; /* of the consumers that it has had; 0: none had a limit */
+    struct session_stats stats;
+    bool limited;     /* basic.qos global is in force */
+    uint32_t counted; /* unacked messages of consumers */
+    struct list held; /* what came beyond it; oldest first */
+    struct counts counts;
+    struct list dirty_link;
+    uint64_t next_delivery_tag;
+    uint32_t next_consumer;
+    struct map_u64 consumers;     /* by id */
+    struct map_str consumer_tags; /* the same, by tag */
+    struct consumer *last_consumer;
+    struct unacked unacked;
+    uint64_t forgotten_tag;  /* Deliveries up to it may have been dropped by channel_acks_forget_abandoned(). */
+    struct settle_run *runs; /* SETTLE_RUNS; NULL until it settles */
+    unsigned runs_open;
+    struct publisher publisher;
+    struct tx tx;
+    struct publishing publishing;
+    struct owed *owed; /* deliveries without acks that the client has no room for; oldest first */
+    size_t owed_count, owed_capacity;
+    struct question question;
+    uint16_t declares_ahead; /* channel_queue.c */
+    struct buf last_queue;   /* the last one declared, for empty names */
+    uint32_t log_consumers;
+    struct list log_places;  /* of those with a name */
+    uint32_t reply_consumer; /* the consumer of direct reply-to; 0: none */
+    struct buf reply_queue;  /* its queue's name */
+    struct buf last_word;    /* parting: the frame that tells the client; empty: close-ok */
+    uint64_t parting_until_ms;
+};
+
+#endif

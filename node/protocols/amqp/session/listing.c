@@ -1,0 +1,104 @@
+/* What listings show of a session. */
+#include "node/protocols/amqp/session/channel_internal.h"
+
+void amqp_session_info(const struct amqp_session *s, struct session_info *info)
+{
+    *info = (struct session_info){.received_frames = s->counters.received_frames, .sent_frames = s->counters.sent_frames};
+    info->peer = s->principal.peer;
+    info->token = s->principal.connection;
+    info->realm = access_realm_name(&s->principal);
+    info->user = access_user(&s->principal);
+    info->vhost = access_vhost(&s->principal);
+    info->client_properties = buf_slice(&s->client_properties);
+    info->connection_name = buf_slice(&s->connection_name);
+    info->mechanism = buf_slice(&s->mechanism);
+    info->channels = s->channel_count;
+    info->channel_max = s->channel_max;
+    info->heartbeat_s = s->heartbeat_s;
+    info->frame_max = s->frame_max;
+    info->open = s->phase == PHASE_RUNNING;
+    info->tls = s->principal.tls;
+    info->ended = s->ended ? s->ended : "";
+    info->blocked = s->blocked && s->blocked_told;
+    info->stats = s->gone;
+    const struct channel *ch;
+    for (uint64_t at = 0; (ch = session_walk_channels(s, &at));) session_stats_add(&info->stats, &ch->stats);
+}
+
+bool amqp_session_next_channel(const struct amqp_session *s, uint64_t *cursor, struct session_channel_info *info)
+{
+    const struct channel *ch = session_walk_channels(s, cursor);
+    if (!ch) return false;
+    *info = (struct session_channel_info){
+        .number = ch->number,
+        .prefetch = ch->prefetch,
+        .global_prefetch = ch->global_prefetch,
+        .confirm = ch->publisher.confirms.enabled,
+        .transactional = ch->tx.selected,
+        .consumers = ch->consumers.count,
+        .unacked = ch->unacked.live,
+        .unconfirmed = ch->publisher.confirms.enabled ? confirms_outstanding(&ch->publisher.confirms) : 0,
+        .acks_uncommitted = ch->tx.settle_count,
+        .stats = ch->stats,
+    };
+    if (ch->tx.selected) LIST_FOR(&ch->tx.publishes, link) info->uncommitted++;
+    return true;
+}
+
+bool amqp_session_next_consumer(const struct amqp_session *s, uint16_t number, size_t *cursor, struct session_consumer_info *info)
+{
+    const struct channel *ch = session_channel(s, number);
+    uint64_t id;
+    const struct consumer *c = ch ? map_u64_next(&ch->consumers, cursor, &id) : NULL;
+    if (!c) return false;
+    *info = (struct session_consumer_info){
+        .tag = channel_consumer_tag(c),
+        .arguments = c->arguments,
+        .group = c->group,
+        .id = c->id,
+        .queue = c->queue,
+        .prefetch = c->prefetch,
+        .no_ack = c->no_ack,
+        .exclusive = c->exclusive,
+        .reads = c->log,
+        .next = c->log ? channel_log_next(c) : 0,
+    };
+    return true;
+}
+
+/* The closed channels' together, then each open one's: the cursor's upper half says which. */
+bool amqp_session_next_exchange(const struct amqp_session *s, uint64_t *cursor, struct session_exchange_info *info)
+{
+    for (;;) {
+        uint64_t which = *cursor >> 32; /* 0: the closed ones; else a number plus 1 */
+        size_t at = (uint32_t)*cursor;
+        const struct counts *counts = &s->gone_counts;
+        if (which) {
+            uint64_t number = which - 1;
+            const struct channel *ch = session_walk_channels(s, &number);
+            if (!ch) return false;
+            if (number != which) at = 0; /* that one has closed */
+            which = number;
+            counts = &ch->counts;
+        }
+        bool found = counts_next_exchange(counts, &at, info);
+        *cursor = found ? which << 32 | at : (which + 1) << 32;
+        if (found) return true;
+    }
+}
+
+bool amqp_session_next_channel_exchange(const struct amqp_session *s, uint16_t number, size_t *cursor,
+                                   struct session_exchange_info *info)
+{
+    const struct channel *ch = session_channel(s, number);
+    return ch && counts_next_exchange(&ch->counts, cursor, info);
+}
+
+bool amqp_session_next_channel_queue(const struct amqp_session *s, uint16_t number, size_t *cursor,
+                                struct session_queue_counts *counts)
+{
+    const struct channel *ch = session_channel(s, number);
+    if (!ch || *cursor >= ch->counts.queue_count) return false;
+    *counts = ch->counts.queues[(*cursor)++];
+    return true;
+}

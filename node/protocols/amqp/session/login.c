@@ -1,0 +1,172 @@
+/* The AMQP 0-9-1 side of a login: connection.start-ok, secure-ok and update-secret. node/access/rules/access.h decides. */
+#include "node/protocols/amqp/session/channel_internal.h"
+
+static void read_client_properties(struct amqp_session *s, struct slice properties)
+{
+    struct amqp_value capabilities;
+    struct slice name;
+    int64_t link_id;
+    buf_set(&s->client_properties, properties);
+    if (amqp_table_find_string(properties, "connection_name", &name)) buf_set(&s->connection_name, name);
+    if (amqp_table_find_integer(properties, AMQP_LINK_ID, &link_id)) s->link_id = (uint64_t)link_id;
+    if (!amqp_table_find(properties, "capabilities", &capabilities) || capabilities.type != 'F') return;
+    amqp_table_find_bool(capabilities.bytes, "consumer_cancel_notify", &s->cancel_notify);
+    amqp_table_find_bool(capabilities.bytes, "authentication_failure_close", &s->failure_close);
+    amqp_table_find_bool(capabilities.bytes, "connection.blocked", &s->hears_blocked);
+}
+
+void session_login_refuse(struct amqp_session *s)
+{
+    const struct session_tls *tls = s->principal.tls;
+    bool by_certificate = tls && slice_is(buf_slice(&s->mechanism), "EXTERNAL");
+    char text[SESSION_TEXT_SIZE];
+    int size = snprintf(
+        text, sizeof text,
+        "ACCESS_REFUSED - Login was refused using authentication mechanism %.*s. For details see the broker logfile.",
+        SLICE_ARG(s->mechanism));
+    if (s->failure_close) {
+        struct amqp_method m = amqp_method_of(AMQP_CONNECTION_CLOSE);
+        m.close = (struct amqp_close){AMQP_ACCESS_REFUSED, slice_str(text), 0, 0};
+        session_handshake_send(s, &m);
+    }
+    if (by_certificate && *tls->no_user)
+        snprintf(text + size, sizeof text - (size_t)size, " (%s)", tls->no_user); /* Only the log gets this. */
+    session_close_silently(s, text);
+}
+
+static void send_tune(struct amqp_session *s)
+{
+    struct amqp_method m = amqp_method_of(AMQP_CONNECTION_TUNE);
+    m.connection_tune = (struct amqp_connection_tune){
+        .channel_max = s->settings->channel_max,
+        .frame_max = s->settings->frame_max,
+        .heartbeat = s->settings->heartbeat_s,
+    };
+    session_handshake_send(s, &m);
+    s->phase = PHASE_TUNE;
+}
+
+static enum rule_result log_in(struct amqp_session *s, const struct credentials *credentials)
+{
+    struct refusal refusal;
+    uint32_t delay_ms;
+    enum rule_result result = access_login(&s->principal, credentials, &delay_ms, &refusal);
+    if (result == RULE_DONE) send_tune(s);
+    if (result != RULE_REFUSED) return result;
+    if (refusal.code == REFUSED_BY_SITE) {
+        /* Clients take a close before connection.tune for a wrong password, so connection.open gets the refusal. */
+        s->site_refusal = s->backend->refuses_clients(s->backend->self);
+        CHECK(s->site_refusal);
+        send_tune(s);
+        return result;
+    }
+    s->refuse_at_ms = s->now_ms + delay_ms;
+    if (!delay_ms) session_login_refuse(s);
+    return result;
+}
+
+static enum rule_result fail_response(struct amqp_session *s)
+{
+    session_fail(s, AMQP_SYNTAX_ERROR, "invalid response for the authentication mechanism %.*s",
+                 SLICE_ARG(s->mechanism));
+    return RULE_REFUSED;
+}
+
+static void send_challenge(struct amqp_session *s, struct slice user)
+{
+    struct amqp_method m = amqp_method_of(AMQP_CONNECTION_SECURE);
+    m.connection_secure.challenge = slice_str("Please tell me your password");
+    buf_set(&s->claimed_user, user);
+    s->challenged = true;
+    session_handshake_send(s, &m);
+}
+
+enum rule_result session_login_start(struct amqp_session *s, const struct amqp_connection_start_ok *ok)
+{
+    struct credentials credentials;
+    if (s->challenged) {
+        session_fail(s, AMQP_CHANNEL_ERROR, "unexpected method in connection state securing");
+        return RULE_REFUSED;
+    }
+    read_client_properties(s, ok->client_properties);
+    buf_set(&s->mechanism, ok->mechanism);
+    if (!access_accepts_mechanism(&s->principal, ok->mechanism)) {
+        session_fail(s, AMQP_COMMAND_INVALID, "unknown authentication mechanism '%.*s'", SLICE_ARG(ok->mechanism));
+        return RULE_REFUSED;
+    }
+    if (access_mechanism_has_challenge(ok->mechanism)) {
+        send_challenge(s, ok->response);
+        return RULE_DONE;
+    }
+    if (!access_parse_response(&s->principal, ok->mechanism, ok->response, &credentials)) return fail_response(s);
+    return log_in(s, &credentials);
+}
+
+enum rule_result session_login_secure(struct amqp_session *s, struct slice response)
+{
+    static const char prefix[] = "My password is ";
+    size_t size = sizeof prefix - 1;
+    if (!declare_name_begins(response, prefix)) return fail_response(s);
+    return log_in(s, &(struct credentials){.user = buf_slice(&s->claimed_user),
+                                           .password = slice_of(response.data + size, response.size - size)});
+}
+
+/* Closes the channel if the user may no longer read from one of its consumers' queues. A consumer that has passed is
+ * not checked again when update-secret is repeated after a wait. */
+static enum rule_result check_consumers(struct channel *ch)
+{
+    struct amqp_session *s = ch->session;
+    struct refusal refusal;
+    struct consumer *c;
+    uint64_t id;
+    for (size_t cursor = 0; (c = map_u64_next(&ch->consumers, &cursor, &id));) {
+        const struct queue_record *queue = topology_queue_by_id(access_topology(&s->principal), c->queue);
+        if (!queue || c->id == ch->reply_consumer || c->checked_secrets > s->secrets) continue;
+        enum rule_result result = access_check(&s->principal, AUTH_READ, RESOURCE_QUEUE, queue->name, &refusal);
+        if (result == RULE_REFUSED) channel_refuse(ch, &refusal);
+        if (result != RULE_DONE) return result;
+        c->checked_secrets = s->secrets + 1;
+    }
+    return RULE_DONE;
+}
+
+void session_list_consumers(void *session, struct access_recheck *recheck)
+{
+    struct amqp_session *s = session;
+    struct channel *ch;
+    const struct consumer *c;
+    uint64_t id;
+    for (uint64_t at = 0; (ch = session_walk_channels(s, &at));) {
+        for (size_t cursor = 0; ch->state == CHANNEL_OPEN && (c = map_u64_next(&ch->consumers, &cursor, &id));) {
+            const struct queue_record *queue = topology_queue_by_id(access_topology(&s->principal), c->queue);
+            if (queue) access_recheck_read(recheck, RESOURCE_QUEUE, queue->name);
+        }
+    }
+}
+
+/* As in RabbitMQ, the secret is ignored by backends whose credentials do not expire. */
+enum rule_result session_login_again(struct amqp_session *s, struct slice secret)
+{
+    struct principal *p = &s->principal;
+    struct refusal refusal;
+    struct channel *ch;
+    uint32_t delay_ms; /* A token cannot be guessed, so its refusal is not delayed. */
+    enum rule_result result = RULE_DONE;
+    if (access_has_token(p)) result = access_renew(p, &(struct credentials){.password = secret}, &delay_ms, &refusal);
+    if (result == RULE_DONE && !access_is_rechecked(p)) result = access_check_vhost(p, access_vhost(p), &refusal);
+    if (result == RULE_REFUSED) session_fail(s, AMQP_NOT_ALLOWED, "New secret was refused by one of the backends");
+    if (result != RULE_DONE) return result;
+    for (uint64_t at = 0; !access_is_rechecked(p) && (ch = session_walk_channels(s, &at));)
+        if (ch->state == CHANNEL_OPEN && check_consumers(ch) == RULE_WAIT) return RULE_WAIT;
+    struct amqp_method ok = amqp_method_of(AMQP_CONNECTION_UPDATE_SECRET_OK);
+    session_handshake_send(s, &ok);
+    s->secrets++;
+    return RULE_DONE;
+}
+
+void amqp_session_registry_changed(struct amqp_session *s, uint64_t now_ms)
+{
+    struct refusal refusal;
+    if (s->phase == PHASE_RUNNING && access_check_connection(&s->principal, now_ms, &refusal) != RULE_DONE)
+        amqp_session_close(s, AMQP_CONNECTION_FORCED, refusal_reason(&refusal), now_ms);
+}

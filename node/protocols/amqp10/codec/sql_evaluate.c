@@ -1,0 +1,116 @@
+/* Evaluates a SQL condition. A null operand is SQL's "unknown". The number of tokens bounds the recursion. */
+#include "node/protocols/amqp10/codec/sql_internal.h"
+
+enum { PRIORITY_INDEX = 1 /* in the header */, PRIORITY_DEFAULT = 4 };
+
+struct context {
+    const struct amqp10_message *message;
+    int64_t wall_ms;
+};
+
+static const struct operand unknown = {.kind = OPERAND_NULL};
+
+static struct operand evaluate(const struct sql_token *tree, const struct context *c);
+
+static struct operand boolean(bool value)
+{
+    return (struct operand){.kind = OPERAND_BOOLEAN, .boolean = value};
+}
+
+static struct operand integer(operand_integer value)
+{
+    return (struct operand){.kind = OPERAND_INTEGER, .integer = value};
+}
+
+static struct operand real(double value)
+{
+    return (struct operand){.kind = OPERAND_REAL, .real = value};
+}
+
+static bool is(struct operand operand, bool value)
+{
+    return operand.kind == OPERAND_BOOLEAN && operand.boolean == value;
+}
+
+/* One operand with the value `decisive` decides an AND (false) or an OR (true), even if the other is unknown. */
+static struct operand combine(const struct sql_token *tree, bool decisive, const struct context *c)
+{
+    struct operand left = evaluate(tree->left, c);
+    if (is(left, decisive)) return left;
+    struct operand right = evaluate(tree->right, c);
+    return is(right, decisive) || (is(left, !decisive) && is(right, !decisive)) ? right : unknown;
+}
+
+static struct operand compare(enum sql_kind how, struct operand a, struct operand b)
+{
+    if (a.kind == OPERAND_NULL || b.kind == OPERAND_NULL) return unknown;
+    if (how == SQL_EQUAL || how == SQL_UNEQUAL) return boolean(operand_equal(a, b) == (how == SQL_EQUAL));
+    enum operand_order order = operand_compare(a, b);
+    if (order == OPERAND_EQUAL) return boolean(how == SQL_AT_MOST || how == SQL_AT_LEAST);
+    return boolean(order == (how == SQL_LESS || how == SQL_AT_MOST ? OPERAND_LESS : OPERAND_GREATER));
+}
+
+/* Integers with a magnitude of up to 2^64 stay exact. Beyond that, the result is a floating-point number. */
+static struct operand calculate(enum sql_kind how, struct operand a, struct operand b)
+{
+    static const double exact_max = 0x1p64;
+    if (!operand_is_number(a) || !operand_is_number(b)) return unknown;
+    bool integers = a.kind == OPERAND_INTEGER && b.kind == OPERAND_INTEGER;
+    double x = operand_real(a), y = operand_real(b);
+    if (how == SQL_DIVIDED) return y != 0 ? real(x / y) : unknown;
+    if (how == SQL_REMAINDER) return integers && b.integer ? integer(a.integer % b.integer) : unknown;
+    if (how == SQL_MINUS) y = -y;
+    double estimate = how == SQL_TIMES ? x * y : x + y;
+    if (!integers || estimate > exact_max || estimate < -exact_max) return real(estimate);
+    if (how == SQL_TIMES) return integer(a.integer * b.integer);
+    return integer(how == SQL_MINUS ? a.integer - b.integer : a.integer + b.integer);
+}
+
+static struct operand is_in(struct operand subject, const struct sql_token *item, const struct context *c)
+{
+    if (subject.kind == OPERAND_NULL) return unknown;
+    for (; item; item = item->next_item)
+        if (operand_equal(subject, evaluate(item->right, c))) return boolean(true);
+    return boolean(false);
+}
+
+static struct operand evaluate(const struct sql_token *tree, const struct context *c)
+{
+    enum sql_kind kind = (enum sql_kind)tree->kind;
+    struct operand found;
+    switch (kind) {
+    case SQL_CONSTANT:
+        return tree->value;
+    case SQL_PRIORITY:
+        found = operand_at(c->message->header, PRIORITY_INDEX);
+        return found.kind == OPERAND_NULL ? integer(PRIORITY_DEFAULT) : found;
+    case SQL_PROPERTY:
+        return operand_at(c->message->properties, (unsigned)tree->value.integer);
+    case SQL_APPLICATION_PROPERTY:
+        operand_find(c->message->application_properties, tree->value.bytes, &found);
+        return found;
+    case SQL_UTC:
+        return integer(c->wall_ms);
+    case SQL_OR:
+    case SQL_AND:
+        return combine(tree, kind == SQL_OR, c);
+    case SQL_NOT:
+        found = evaluate(tree->right, c);
+        return found.kind == OPERAND_BOOLEAN ? boolean(!found.boolean) : unknown;
+    case SQL_LIKE:
+        found = evaluate(tree->left, c);
+        return found.kind == OPERAND_BYTES ? boolean(like_matches(tree->pattern, found.bytes)) : unknown;
+    case SQL_IN:
+        return is_in(evaluate(tree->left, c), tree->right, c);
+    case SQL_IS:
+        return boolean(evaluate(tree->left, c).kind == OPERAND_NULL);
+    default:
+        found = tree->left ? evaluate(tree->left, c) : integer(0);
+        return (kind <= SQL_AT_LEAST ? compare : calculate)(kind, found, evaluate(tree->right, c));
+    }
+}
+
+bool sql_matches(const struct sql *sql, const struct amqp10_message *message, int64_t wall_ms)
+{
+    return is(evaluate(sql->root, &(struct context){message, wall_ms}), true);
+}

@@ -1,0 +1,122 @@
+#include "node/protocols/amqp10/session/address.h"
+
+#include <ctype.h>
+
+#include "base/split.h"
+#include "base/utf8.h"
+
+static const char bad_name[] = "names and routing keys must be percent-encoded UTF-8 of at most 255 bytes";
+
+bool amqp10_name_set(struct amqp10_name *name, struct slice text)
+{
+    if (text.size > sizeof name->bytes) return false;
+    name->size = (uint8_t)text.size;
+    if (text.size) memcpy(name->bytes, text.data, text.size);
+    return true;
+}
+
+static int hex_value(uint8_t digit)
+{
+    return isdigit(digit) ? digit - '0' : tolower(digit) - 'a' + 10;
+}
+
+/* Returns the byte that "%XX" at `at` stands for, or -1. */
+static int escape_at(struct slice text, size_t at)
+{
+    if (text.data[at] != '%' || text.size - at < 3) return -1;
+    if (!isxdigit(text.data[at + 1]) || !isxdigit(text.data[at + 2])) return -1;
+    return hex_value(text.data[at + 1]) * 16 + hex_value(text.data[at + 2]);
+}
+
+bool amqp10_name_decode(struct amqp10_name *name, struct slice text, bool is_query)
+{
+    name->size = 0;
+    for (size_t at = 0; at < text.size; at++) {
+        int byte = is_query && text.data[at] == '+' ? ' ' : text.data[at];
+        if (byte == '%') {
+            byte = escape_at(text, at);
+            at += 2;
+        }
+        if (byte < 0 || name->size == sizeof name->bytes) return false;
+        name->bytes[name->size++] = (uint8_t)byte;
+    }
+    return utf8_is_valid(amqp10_name_slice(name));
+}
+
+/* Version 1 escapes nothing but the slash. */
+static bool decode_slashes(struct amqp10_name *name, struct slice text)
+{
+    name->size = 0;
+    for (size_t at = 0; at < text.size; at++) {
+        bool is_slash = escape_at(text, at) == '/';
+        if (name->size == sizeof name->bytes) return false;
+        name->bytes[name->size++] = is_slash ? '/' : text.data[at];
+        if (is_slash) at += 2;
+    }
+    return utf8_is_valid(amqp10_name_slice(name));
+}
+
+void amqp10_name_encode(struct buf *out, struct slice name)
+{
+    for (size_t i = 0; i < name.size; i++) {
+        uint8_t byte = name.data[i];
+        if (byte && isascii(byte) && (isalnum(byte) || strchr("-._~", byte))) buf_put_u8(out, byte);
+        else buf_printf(out, "%%%02X", byte);
+    }
+}
+
+static const char *parse_exchanges(struct slice rest, struct amqp10_address *a)
+{
+    struct slice exchange = split_next(&rest, '/'), key = split_next(&rest, '/');
+    a->kind = AMQP10_ADDRESS_EXCHANGE;
+    if (rest.data) return "a slash in a name or routing key must be written as %2F";
+    if (!amqp10_name_decode(&a->exchange, exchange, false) || !amqp10_name_decode(&a->key, key, false)) return bad_name;
+    bool is_default = !a->exchange.size || slice_is(amqp10_name_slice(&a->exchange), "amq.default");
+    return is_default ? "use /queues/QUEUE instead of the default exchange" : NULL;
+}
+
+static const char *parse_queues(struct slice rest, struct amqp10_address *a)
+{
+    struct slice queue = split_next(&rest, '/');
+    if (rest.data) return "a slash in a queue's name must be written as %2F";
+    return amqp10_name_decode(&a->key, queue, false) ? NULL : bad_name;
+}
+
+/* The data of `key` is NULL if the address has none. */
+static const char *set_old_exchange(struct slice exchange, struct slice key, struct amqp10_address *a)
+{
+    a->kind = AMQP10_ADDRESS_EXCHANGE;
+    a->declares = true;
+    a->key_is_subject = !key.data;
+    return decode_slashes(&a->exchange, exchange) && decode_slashes(&a->key, key) ? NULL : bad_name;
+}
+
+static const char *parse(struct slice text, bool is_topic, struct amqp10_address *a)
+{
+    if (split_prefix(&text, "/queues/")) return parse_queues(text, a);
+    if (split_prefix(&text, "/exchanges/")) return parse_exchanges(text, a);
+    a->is_version_1 = true;
+    if (split_prefix(&text, "/exchange/")) {
+        struct slice exchange = split_next(&text, '/');
+        return set_old_exchange(exchange, text, a);
+    }
+    if (slice_is(text, "/queue")) return set_old_exchange(slice_str(""), (struct slice){0}, a);
+    bool is_bare = text.data[0] != '/';
+    if ((is_bare && is_topic) || split_prefix(&text, "/topic/"))
+        return set_old_exchange(slice_str("amq.topic"), text, a);
+    a->declares = is_bare || split_prefix(&text, "/queue/");
+    if (!a->declares && !split_prefix(&text, "/amq/queue/"))
+        return "expected /queues/QUEUE, /exchanges/EXCHANGE or /exchanges/EXCHANGE/KEY";
+    return decode_slashes(&a->key, text) ? NULL : bad_name;
+}
+
+const char *amqp10_address_parse(struct slice text, bool is_topic, struct amqp10_address *address)
+{
+    address->kind = text.size ? AMQP10_ADDRESS_QUEUE : AMQP10_ADDRESS_ANONYMOUS;
+    address->is_version_1 = address->declares = address->key_is_subject = false;
+    address->exchange.size = address->key.size = 0;
+    const char *error = text.size ? parse(text, is_topic, address) : NULL;
+    address->is_jms_topic = is_topic && address->kind == AMQP10_ADDRESS_EXCHANGE;
+    if (!error && address->kind == AMQP10_ADDRESS_QUEUE && !address->key.size) return "the queue's name is empty";
+    return error;
+}

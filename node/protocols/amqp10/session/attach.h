@@ -1,0 +1,29 @@
+/* What attach.c and attach_node.c share. Thread: the session's. All arguments are borrowed. */
+#ifndef WARREN_NODE_AMQP10_SESSION_ATTACH_H
+#define WARREN_NODE_AMQP10_SESSION_ATTACH_H
+
+#include "node/protocols/amqp10/session/internal.h"
+
+#define NO_PROPERTIES ((struct slice){0})
+
+/* The steps of an attach frame. attach.c takes the first, and attach_node.c the others. */
+enum { CREATE, DECLARE, DECLARED, SUBSCRIBE, REPLACED, BIND, BOUND, FIND, CONSUMING, IDENTIFIED };
+
+/* An attach frame that is being processed. `node` is the terminus at the broker's end. */
+struct attaching {
+    struct amqp10_connection *c;
+    struct amqp10_link *link;
+    const struct amqp10_attach *frame;
+    struct amqp10_terminus node;
+};
+
+/* Answers the frame and opens the link. `properties` are encoded, or absent. Returns AMQP10_DONE. */
+enum amqp10_progress amqp10_attach_accept(const struct attaching *a, struct slice properties);
+
+/* Answers the frame without a terminus, and detaches the link with `fault`. Returns AMQP10_DONE. */
+enum amqp10_progress amqp10_attach_refuse(const struct attaching *a, struct amqp10_fault fault);
+
+/* Takes the request's current step, which is not CREATE. */
+enum amqp10_progress amqp10_attach_continue(const struct attaching *a);
+
+#endif

@@ -1,0 +1,241 @@
+/* Attaching a link to its node: declaring and binding the queue that the link needs, and consuming from it. */
+#include <ctype.h>
+
+#include "node/protocols/amqp10/session/attach.h"
+#include "node/protocols/amqp10/session/subscription.h"
+
+enum {
+    SUBSCRIBE_ATTEMPTS_MAX = 100,
+    CONTAINER_IN_NAME_MAX = 64, /* bytes of the container ID in the name of a dynamic queue */
+};
+
+/* For any result but RULE_DONE. */
+static enum amqp10_progress hold_up(const struct attaching *a, enum rule_result result, const struct refusal *refusal)
+{
+    if (result == RULE_WAIT) return amqp10_wait(a->c);
+    return amqp10_fail_if_fatal(a->c, refusal) ? AMQP10_DONE : amqp10_attach_refuse(a, amqp10_fault_of(refusal));
+}
+
+/* --- Queues that attaching creates --- */
+
+/* Starts again because the subscription's queue has been deleted, for example as its last member left. */
+static enum amqp10_progress subscribe_again(const struct attaching *a)
+{
+    struct amqp10_link *link = a->link;
+    if (link->consumer) map_u64_remove(&link->session->consumers, link->consumer);
+    link->consumer = 0;
+    buf_clear(&link->arguments);
+    if (++link->subscription.attempts < SUBSCRIBE_ATTEMPTS_MAX)
+        return amqp10_go_to(a->c, link->subscription.is_lookup ? FIND : SUBSCRIBE);
+    return amqp10_attach_refuse(a, FAULT(CONDITION_RESOURCE_DELETED, "queue '%.*s' is being deleted; try again",
+                                         SLICE_ARG(amqp10_name_slice(&link->queue_name))));
+}
+
+/* For any result but RULE_DONE of a step that needs the link's queue. */
+static enum amqp10_progress hold_up_for_queue(const struct attaching *a, enum rule_result result,
+                                              const struct refusal *refusal)
+{
+    bool creates = amqp10_link_is_subscription(a->link) && !a->link->subscription.is_lookup;
+    if (creates && result == RULE_REFUSED && refusal->code == REFUSED_NOT_FOUND) return subscribe_again(a);
+    return hold_up(a, result, refusal);
+}
+
+/* Appends "amq.dyn-CONTAINER-" and a NUL. Only characters that an address need not encode are kept. */
+static void put_dynamic_prefix(struct buf *out, struct slice container)
+{
+    buf_printf(out, "amq.dyn-");
+    for (size_t i = 0; i < container.size && i < CONTAINER_IN_NAME_MAX; i++) {
+        uint8_t byte = container.data[i];
+        buf_put_u8(out, isascii(byte) && (isalnum(byte) || byte == '-' || byte == '.') ? byte : '_');
+    }
+    buf_put(out, "-", sizeof "-");
+}
+
+static enum rule_result plan_queue(const struct attaching *a, struct declare_plan *plan, struct refusal *refusal)
+{
+    struct principal *p = &a->c->principal;
+    bool is_source = a->link->kind == AMQP10_CONSUMER;
+    struct queue_request request = {.name = amqp10_name_slice(&a->link->queue_name), .keep_line_breaks = true};
+    if (request.name.size) {
+        /* The terminus of a JMS queue is never durable, but its persistent messages must survive a restart. */
+        request.durable = a->node.durable || amqp10_symbols_have(a->node.capabilities, "queue");
+        return declare_queue(p, &request, plan, refusal);
+    }
+    if (is_source && a->node.dynamic && amqp10_symbols_have(a->node.capabilities, "rabbitmq:volatile-queue")) {
+        declare_reply_queue(p, plan);
+        return RULE_DONE;
+    }
+    request.exclusive = true;
+    request.auto_delete = is_source;
+    struct buf prefix = {0};
+    if (a->node.dynamic) put_dynamic_prefix(&prefix, buf_slice(&a->c->container));
+    request.generated_prefix = (const char *)prefix.data;
+    enum rule_result result = declare_queue(p, &request, plan, refusal);
+    buf_close(&prefix);
+    return result;
+}
+
+/* A named queue that exists is used as it is, whatever its arguments. */
+static enum amqp10_progress declare(const struct attaching *a)
+{
+    struct principal *p = &a->c->principal;
+    struct slice name = amqp10_name_slice(&a->link->queue_name);
+    struct declare_plan plan;
+    struct refusal refusal;
+    if (name.size && topology_queue(access_topology(p), access_vhost(p), name)) return amqp10_go_to(a->c, FIND);
+    if (name.size && access_when_current(p, RULE_DONE) == RULE_WAIT) return amqp10_wait(a->c);
+    enum rule_result result = amqp10_submit(a->link->session, plan_queue(a, &plan, &refusal), &plan);
+    return result == RULE_DONE ? amqp10_go_to(a->c, DECLARED) : hold_up(a, result, &refusal);
+}
+
+static enum amqp10_progress declared(const struct attaching *a)
+{
+    struct amqp10_link *link = a->link;
+    struct refusal refusal;
+    if (amqp10_read_reply(a->c, false, &refusal) != RULE_DONE) return hold_up_for_queue(a, RULE_REFUSED, &refusal);
+    link->session->stats.queues_declared++;
+    link->session->stats.queues_created += a->c->request.reply.created;
+    link->owns_queue = !link->queue_name.size;
+    link->queue_name = a->c->request.name;
+    if (link->node.kind == AMQP10_ADDRESS_EXCHANGE) return amqp10_go_to(a->c, BIND);
+    link->node.key = link->queue_name;
+    if (a->node.dynamic) buf_printf(&link->address, "/queues/%.*s", SLICE_ARG(amqp10_name_slice(&link->queue_name)));
+    return amqp10_go_to(a->c, FIND);
+}
+
+static enum amqp10_progress subscribe(const struct attaching *a)
+{
+    struct buf arguments = {0};
+    struct declare_plan plan;
+    struct refusal refusal;
+    enum rule_result result = amqp10_subscription_plan(a->link, &arguments, &plan, &refusal);
+    uint8_t next = plan.action == DECLARE_NOTHING ? BIND : plan.delete_flags ? REPLACED : DECLARED;
+    amqp10_submit(a->link->session, result, &plan);
+    buf_close(&arguments);
+    return result == RULE_DONE ? amqp10_go_to(a->c, next) : hold_up(a, result, &refusal);
+}
+
+static enum amqp10_progress bind_queue(const struct attaching *a)
+{
+    struct amqp10_link *link = a->link;
+    struct binding binding = {.source = amqp10_name_slice(&link->node.exchange),
+                              .destination = amqp10_name_slice(&link->queue_name),
+                              .routing_key = amqp10_name_slice(&link->node.key)};
+    struct declare_plan plan;
+    struct refusal refusal;
+    const struct queue_record *queue =
+        topology_queue(access_topology(&a->c->principal), access_vhost(&a->c->principal), binding.destination);
+    link->queue = queue ? queue->id : 0;
+    enum rule_result result = declare_binding(&a->c->principal, &binding, false, &plan, &refusal);
+    amqp10_submit(link->session, result, &plan);
+    return result == RULE_DONE ? amqp10_go_to(a->c, BOUND) : hold_up_for_queue(a, result, &refusal);
+}
+
+/* --- Finding the node --- */
+
+static enum amqp10_progress find_target(const struct attaching *a)
+{
+    struct amqp10_link *link = a->link;
+    const struct amqp10_address *node = &link->node;
+    struct slice key = amqp10_name_slice(&node->key);
+    struct refusal refusal;
+    if (node->kind == AMQP10_ADDRESS_ANONYMOUS) return amqp10_attach_accept(a, NO_PROPERTIES);
+    const struct queue_record *queue = NULL;
+    enum rule_result result =
+        publish_check_target(&a->c->principal, amqp10_name_slice(&node->exchange), node->key_is_subject ? NULL : &key,
+                             node->kind == AMQP10_ADDRESS_QUEUE ? &queue : NULL, &refusal);
+    if (result != RULE_DONE) return hold_up(a, result, &refusal);
+    if (queue) link->queue = queue->id;
+    return amqp10_attach_accept(a, NO_PROPERTIES);
+}
+
+static enum amqp10_progress find_source(const struct attaching *a)
+{
+    struct amqp10_link *link = a->link;
+    struct principal *p = &a->c->principal;
+    struct slice name = amqp10_name_slice(&link->queue_name);
+    uint32_t max = p->settings->consumer_max;
+    const struct queue_record *queue;
+    struct refusal refusal;
+    struct err err;
+    if (max && link->session->consumers.count >= max)
+        return amqp10_attach_refuse(
+            a, FAULT(CONDITION_LIMIT_EXCEEDED, "reached maximum (%u) of consumers per session", max));
+    /* As over AMQP 0-9-1, a client needs no permission for its own replies. */
+    bool is_own_reply_queue = link->owns_queue && topology_is_reply_queue(name);
+    enum rule_result result =
+        declare_find_queue(p, name, is_own_reply_queue ? QUEUE_USE_INSPECT : QUEUE_USE_CONSUME, &queue, &refusal);
+    if (result != RULE_DONE) return hold_up_for_queue(a, result, &refusal);
+    if (link->subscription.is_lookup) {
+        buf_set(&link->address, amqp10_subscription_topic(queue));
+        if (!link->address.size)
+            return amqp10_attach_refuse(
+                a, FAULT(CONDITION_NOT_FOUND, "queue '%.*s' is not a subscription", SLICE_ARG(name)));
+    } else if (amqp10_link_is_subscription(link) && queue->id != link->queue) {
+        return subscribe_again(a); /* This is not the queue that was bound. */
+    }
+    if (!queue->is_log && link->node.kind == AMQP10_ADDRESS_QUEUE && slice_is(a->node.distribution_mode, "copy"))
+        return amqp10_attach_refuse(
+            a, FAULT(CONDITION_NOT_IMPLEMENTED, "only streams can be read without removing their messages"));
+    link->queue = queue->id;
+    link->group = queue->group;
+    if (!queue->is_log) result = amqp10_consumer_open(link, queue, a->frame->properties, &refusal);
+    else if (!amqp10_reader_open(link, a->node.filter, &err))
+        return amqp10_attach_refuse(a, FAULT(CONDITION_INVALID_FIELD, "%s", err.text));
+    return result == RULE_DONE ? amqp10_go_to(a->c, CONSUMING) : hold_up(a, result, &refusal);
+}
+
+static enum amqp10_progress consuming(const struct attaching *a)
+{
+    struct amqp10_link *link = a->link;
+    struct refusal refusal;
+    if (amqp10_read_reply(a->c, false, &refusal) != RULE_DONE) {
+        if (amqp10_link_is_subscription(link) && refusal.code == REFUSED_ACCESS) refusal.code = REFUSED_LOCKED;
+        return hold_up_for_queue(a, RULE_REFUSED, &refusal);
+    }
+    if (!link->queue) return subscribe_again(a); /* See amqp10_link_lose_queue(). */
+    link->owns_queue = false;                    /* From here on it goes with its last consumer. */
+    if (link->reader) amqp10_reader_begin(link->reader, &a->c->request.reply);
+    if (!link->reader || !amqp10_shovel_id(a->c)) return amqp10_attach_accept(a, NO_PROPERTIES);
+    amqp10_expect_reply(link->session, amqp10_name_slice(&link->queue_name));
+    a->c->backend->stream_end(a->c->backend->self, link->session->channel, link->group, link->queue, false);
+    return amqp10_go_to(a->c, IDENTIFIED);
+}
+
+static enum amqp10_progress identified(const struct attaching *a)
+{
+    struct refusal refusal;
+    struct buf properties = {0};
+    if (amqp10_read_reply(a->c, false, &refusal) != RULE_DONE) return hold_up(a, RULE_REFUSED, &refusal);
+    amqp10_reader_put_identity(&properties, a->link->reader, &a->c->request.reply);
+    amqp10_attach_accept(a, buf_slice(&properties));
+    buf_close(&properties);
+    return AMQP10_DONE;
+}
+
+enum amqp10_progress amqp10_attach_continue(const struct attaching *a)
+{
+    struct refusal refusal;
+    switch (a->c->request.step) {
+    case DECLARE:
+        return declare(a);
+    case DECLARED:
+        return declared(a);
+    case SUBSCRIBE:
+        return subscribe(a);
+    case REPLACED:
+        return amqp10_read_reply(a->c, true, &refusal) == RULE_DONE ? subscribe_again(a)
+                                                                    : hold_up(a, RULE_REFUSED, &refusal);
+    case BIND:
+        return bind_queue(a);
+    case BOUND:
+        return amqp10_read_reply(a->c, false, &refusal) == RULE_DONE ? amqp10_go_to(a->c, FIND)
+                                                                     : hold_up_for_queue(a, RULE_REFUSED, &refusal);
+    case FIND:
+        return a->frame->is_receiver ? find_source(a) : find_target(a);
+    case CONSUMING:
+        return consuming(a);
+    default:
+        return identified(a);
+    }
+}

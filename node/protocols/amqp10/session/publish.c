@@ -1,0 +1,150 @@
+/* A message from a publisher: where it goes, and why it may be refused. */
+#include "node/protocols/amqp10/codec/operand.h"
+#include "node/protocols/amqp10/session/internal.h"
+
+enum { DECLARE_QUEUE = 1, QUEUE_DECLARED, PUBLISH };
+enum { NOT_JMS = -1, JMS_QUEUE, JMS_TOPIC, JMS_TEMPORARY_QUEUE, JMS_TEMPORARY_TOPIC };
+
+enum rule_result amqp10_prepare(struct amqp10_session *s, struct slice exchange, struct slice key, bool transactional,
+                                struct publish_plan *plan, struct refusal *refusal)
+{
+    const struct amqp10_received *m = &s->connection->received;
+    struct publish_request request = {.exchange = exchange,
+                                      .routing_key = key,
+                                      .properties = m->properties,
+                                      .body = m->body,
+                                      .envelope = m->envelope,
+                                      .brief = &m->brief,
+                                      .transactional = transactional};
+    return publish_prepare(&s->publisher, &request, s->connection->now_ms, plan, refusal);
+}
+
+/* The next message on an anonymous link may have another address, so only a link with an address is detached. */
+static enum amqp10_progress refuse(struct amqp10_link *link, struct amqp10_fault fault)
+{
+    amqp10_arrival_reject(link, fault);
+    return link->node.kind == AMQP10_ADDRESS_ANONYMOUS ? AMQP10_DONE : amqp10_link_detach(link, fault);
+}
+
+static enum amqp10_progress refuse_by_rule(struct amqp10_link *link, const struct refusal *refusal)
+{
+    struct amqp10_connection *c = link->session->connection;
+    const struct amqp_properties_brief *brief = &c->received.brief;
+    struct amqp10_fault fault = amqp10_fault_of(refusal);
+    if (amqp10_fail_if_fatal(c, refusal)) return AMQP10_DONE;
+    if ((brief->flags & AMQP_HAS_USER_ID) && !access_may_claim_user(&c->principal, brief->user_id))
+        fault.condition = CONDITION_UNAUTHORIZED;
+    return refuse(link, fault);
+}
+
+/* A JMS producer without a destination says in an annotation what kind of name `to` is. */
+static operand_integer read_jms_kind(const struct amqp10_received *m)
+{
+    struct operand kind;
+    operand_find(m->message.message_annotations, slice_str("x-opt-jms-dest"), &kind);
+    return kind.kind == OPERAND_INTEGER ? kind.integer : NOT_JMS;
+}
+
+static const char *parse_to(struct amqp10_connection *c, struct amqp10_address *to)
+{
+    const struct amqp10_received *m = &c->received;
+    if (!m->to.size) return "a link without an address needs it";
+    operand_integer kind = read_jms_kind(m);
+    const char *error = amqp10_address_parse(m->to, kind == JMS_TOPIC || kind == JMS_TEMPORARY_TOPIC, to);
+    to->declares &= kind == JMS_QUEUE;
+    if (!error && to->is_version_1 && kind == NOT_JMS) amqp10_report_old_address(c, m->to);
+    return error;
+}
+
+/* Returns NULL if it has refused the message. The result may be `space`. */
+static const struct amqp10_address *find_address(struct amqp10_link *link, struct amqp10_address *space)
+{
+    const struct amqp10_received *m = &link->session->connection->received;
+    const char *error = NULL;
+    if (link->node.kind == AMQP10_ADDRESS_ANONYMOUS) error = parse_to(link->session->connection, space);
+    else if (link->node.key_is_subject) *space = link->node;
+    else return &link->node;
+    if (error) refuse(link, FAULT(CONDITION_INVALID_FIELD, "invalid property to '%.*s': %s", SLICE_ARG(m->to), error));
+    else if (!space->key_is_subject || amqp10_name_set(&space->key, m->subject)) return space;
+    else refuse(link, FAULT(CONDITION_INVALID_FIELD, "the subject is too long for a routing key"));
+    return NULL;
+}
+
+static bool lacks_jms_queue(const struct amqp10_link *link, const struct amqp10_address *to)
+{
+    const struct principal *p = &link->session->connection->principal;
+    return link->node.kind == AMQP10_ADDRESS_ANONYMOUS && to->kind == AMQP10_ADDRESS_QUEUE && to->declares &&
+           !topology_queue(access_topology(p), access_vhost(p), amqp10_name_slice(&to->key));
+}
+
+/* A producer without a destination declares a JMS queue as one with a destination does when it attaches. */
+static enum amqp10_progress declare_jms_queue(struct amqp10_link *link, const struct amqp10_address *to)
+{
+    struct amqp10_connection *c = link->session->connection;
+    struct queue_request request = {.name = amqp10_name_slice(&to->key), .durable = true, .keep_line_breaks = true};
+    struct declare_plan plan;
+    struct refusal refusal;
+    if (access_when_current(&c->principal, RULE_DONE) == RULE_WAIT) return amqp10_wait(c);
+    enum rule_result result =
+        amqp10_submit(link->session, declare_queue(&c->principal, &request, &plan, &refusal), &plan);
+    if (result == RULE_DONE) return amqp10_go_to(c, QUEUE_DECLARED);
+    return result == RULE_WAIT ? amqp10_wait(c) : refuse_by_rule(link, &refusal);
+}
+
+static enum amqp10_progress jms_queue_declared(struct amqp10_link *link)
+{
+    struct amqp10_connection *c = link->session->connection;
+    struct refusal refusal;
+    if (amqp10_read_reply(c, false, &refusal) != RULE_DONE) return refuse_by_rule(link, &refusal);
+    link->session->stats.queues_declared++;
+    link->session->stats.queues_created += c->request.reply.created;
+    return amqp10_go_to(c, PUBLISH);
+}
+
+static void hold(struct amqp10_link *link, const struct amqp10_address *to, bool is_routed, struct slice payload)
+{
+    struct amqp10_session *s = link->session;
+    struct amqp10_transaction *t = map_u64_get(&s->transactions, link->arrival.transaction);
+    if (!t) {
+        amqp10_arrival_reject(link, FAULT("amqp:transaction:unknown-id", "the session has no such transaction"));
+    } else if (!is_routed && !amqp10_transaction_may_drop(to)) {
+        amqp10_transaction_doom(s, link->arrival.transaction, "a message has no queue");
+        amqp10_arrival_settle(link, &(struct amqp10_state){.code = AMQP10_RELEASED});
+    } else if (amqp10_transaction_hold_message(t, to, payload)) {
+        amqp10_arrival_settle(link, &(struct amqp10_state){.code = AMQP10_ACCEPTED});
+    } else {
+        amqp10_arrival_reject(link,
+                              FAULT(CONDITION_LIMIT_EXCEEDED, "the open transactions would hold more than %d bytes",
+                                    AMQP10_TRANSACTION_BYTES_MAX));
+    }
+}
+
+enum amqp10_progress amqp10_on_message(struct amqp10_link *link, struct slice payload)
+{
+    struct amqp10_session *s = link->session;
+    struct amqp10_connection *c = s->connection;
+    enum amqp10_receive_result received = amqp10_receive(&c->received, payload);
+    if (received == AMQP10_RECEIVE_MALFORMED)
+        return amqp10_session_end(s, (struct amqp10_fault){CONDITION_DECODE_ERROR, c->received.error});
+    if (received != AMQP10_RECEIVED) {
+        const char *condition =
+            received == AMQP10_RECEIVE_TOO_LARGE ? CONDITION_SIZE_EXCEEDED : CONDITION_INVALID_FIELD;
+        return refuse(link, (struct amqp10_fault){condition, c->received.error});
+    }
+    struct amqp10_address space;
+    const struct amqp10_address *to = find_address(link, &space);
+    if (!to) return AMQP10_DONE;
+    if (c->request.step == DECLARE_QUEUE && lacks_jms_queue(link, to)) return declare_jms_queue(link, to);
+    if (c->request.step == QUEUE_DECLARED) return jms_queue_declared(link);
+
+    struct publish_plan plan;
+    struct refusal refusal;
+    enum rule_result result = amqp10_prepare(s, amqp10_name_slice(&to->exchange), amqp10_name_slice(&to->key),
+                                             link->arrival.transactional, &plan, &refusal);
+    if (result != RULE_DONE) return result == RULE_WAIT ? amqp10_wait(c) : refuse_by_rule(link, &refusal);
+    plan.message.mandatory = !link->arrival.settled && !to->is_jms_topic;
+    if (link->arrival.transactional) hold(link, to, !route_goes_nowhere(plan.message.route), payload);
+    else amqp10_publish(s, &plan.message, link, NULL);
+    publish_plan_close(&plan);
+    return AMQP10_DONE;
+}

@@ -1,0 +1,207 @@
+/* The state of an AMQP 1.0 connection, its sessions and its links.
+ *
+ * A connection does one thing at a time: it processes a frame, closes a link or ends a session. A frame that has to wait
+ * stays in the input, and its handler is called again with `request.step` showing how far it got. Events from the
+ * backend never free anything, and neither does closing the connection, so pointers stay valid within a handler. */
+#ifndef WARREN_NODE_AMQP10_SESSION_STATE_H
+#define WARREN_NODE_AMQP10_SESSION_STATE_H
+
+#include "base/list.h"
+#include "node/access/rules/publish.h"
+#include "node/protocols/amqp10/codec/frame.h"
+#include "node/protocols/amqp10/codec/received.h"
+#include "node/protocols/amqp10/session/address.h"
+#include "node/protocols/amqp10/session/connection.h"
+#include "node/protocols/common/protocol.h"
+
+enum {
+    AMQP10_LOGIN_FRAME_MAX = 8192,           /* bytes of a frame before open, unless initial_frame_max is higher */
+    AMQP10_UNREAD_MAX = 4 << 20,             /* bytes of unread output besides deliveries, beyond which input waits */
+    AMQP10_ALARM_BYTES_MAX = 16 << 20,       /* of messages that were on their way when an alarm closed the window */
+    AMQP10_PARTIAL_BYTES_MAX = 64 << 20,     /* of incomplete messages, in addition to max_message_size */
+    AMQP10_LINK_NAME_MAX = 4096,             /* bytes */
+    AMQP10_STREAM_UNSETTLED_MAX = 65536,     /* deliveries of a session, beyond which those from streams are not kept */
+    AMQP10_TRANSACTIONS_MAX = 1024,          /* open in one session */
+    AMQP10_TRANSACTION_BYTES_MAX = 64 << 20, /* in all open transactions of a connection */
+    AMQP10_RESPONSE_BYTES_MAX = 4 << 20,     /* of a connection's management responses that wait to be sent */
+};
+
+enum amqp10_phase {
+    AMQP10_AWAITS_SASL_HEADER,
+    AMQP10_AWAITS_SASL,
+    AMQP10_AWAITS_HEADER,
+    AMQP10_AWAITS_OPEN,
+    AMQP10_RUNNING,
+    AMQP10_LEAVING, /* The last frame waits until the broker has cleaned up, or for the delay after a failed login. */
+    AMQP10_CLOSED,
+};
+
+enum amqp10_link_kind {
+    AMQP10_PUBLISHER, /* The client sends on this kind and the next two. */
+    AMQP10_REQUESTS,
+    AMQP10_CONTROLLER,
+    AMQP10_CONSUMER,
+    AMQP10_RESPONSES,
+};
+
+enum amqp10_link_state {
+    AMQP10_ATTACHING,
+    AMQP10_ATTACHED,
+    AMQP10_DETACHING, /* It is in the connection's `detaching`. */
+    AMQP10_DETACHED,  /* The client has been told, and its frames are ignored until it detaches too. */
+};
+
+/* The message that is arriving on a link. */
+struct amqp10_arrival {
+    bool begun, settled, transactional;
+    uint32_t id;
+    uint64_t transaction;
+    struct buf payload; /* Empty if the message is in a single frame. */
+};
+
+/* What a consumer and its queue have told each other about credit. */
+struct amqp10_queue_credit {
+    struct list changed; /* In the session's `changed_credit` until the queue has been told. */
+    uint64_t seen;       /* Deliveries from the queue. */
+    uint32_t request;
+    bool answered; /* The queue has carried out the client's last flow. */
+    bool single_active, active;
+};
+
+/* A link has a named subscription if it is durable or shared. */
+struct amqp10_subscription {
+    bool is_durable, is_shared;
+    bool is_global;    /* Its name does not belong to one container. */
+    bool is_lookup;    /* The client gave no source, and wants the existing subscription. */
+    bool unsubscribes; /* The client has closed the link, which deletes the queue. */
+    uint8_t attempts;  /* How often attaching has started again. */
+};
+
+struct amqp10_link {
+    struct amqp10_session *session;
+    struct list detaching;
+    uint32_t handle; /* Both sides use the client's number. */
+    uint8_t kind;    /* enum amqp10_link_kind */
+    uint8_t state;   /* enum amqp10_link_state */
+    uint8_t settle_mode;
+    bool client_detached, closed;
+    struct buf name, address, error;
+    uint32_t delivery_count, credit;
+
+    struct amqp10_address node;
+    struct amqp10_name queue_name;
+    uint64_t queue; /* 0: the link is not tied to a queue. */
+    uint32_t group;
+    bool owns_queue; /* Detaching deletes it. The queue of an attached dynamic source is auto-delete instead. */
+
+    /* If the client sends. */
+    struct amqp10_arrival arrival;
+    uint32_t unconfirmed;
+
+    /* If the client receives. */
+    uint32_t consumer; /* 0: the backend has no consumer or reader for it. */
+    uint16_t counts;
+    bool drain, owes_flow, timed_out;
+    uint32_t available, waiting; /* Messages in the queue; messages in the session's `waiting`. */
+    uint64_t message_size_max;   /* 0: no limit. */
+    struct amqp10_queue_credit queue_credit;
+    struct amqp10_subscription subscription;
+    struct amqp10_reader *reader; /* NULL unless the queue is a stream. */
+    struct buf arguments;         /* A field table. */
+    struct buf responses;         /* Management responses that wait for credit, each with its size in front. */
+};
+
+/* Deliveries with consecutive numbers that are settled in the same way. */
+struct amqp10_settlement {
+    uint64_t first, last;
+    uint32_t group; /* 0: there are none. */
+    uint8_t outcome;
+};
+
+struct amqp10_session {
+    struct amqp10_connection *connection;
+    struct list turn, ending;        /* In the connection's `turns` and `ending`. */
+    struct backend_channel *channel; /* NULL once the session has ended. */
+    uint16_t number;                 /* Both sides use the client's channel. The backend's is one higher. */
+    bool is_ending, client_ended;
+    struct buf error;
+    uint32_t handle_max;
+    struct map_u64 links, consumers; /* By handle; by consumer ID. */
+    uint32_t publishers;
+
+    uint32_t next_incoming_id;
+    int64_t incoming_window; /* Negative after transfers that were on their way when the window closed. */
+    bool window_closed;
+    struct publisher publisher;
+    struct amqp10_unconfirmed *unconfirmed; /* A ring, indexed by the publisher's tag. */
+    size_t unconfirmed_capacity;
+
+    uint32_t next_outgoing_id, remote_window, next_delivery_id;
+    struct list waiting; /* Messages that have used their credit, and wait for the window or the socket. */
+    struct list readers, changed_credit;
+    struct map_u64 unsettled; /* By delivery ID. */
+    struct list oldest_first; /* The same deliveries. */
+    /* The newest delivery that a detach has returned to its queue. The client may still try to settle it. */
+    bool has_taken_back;
+    uint32_t last_taken_back;
+    struct amqp10_settlement settlement;
+    struct map_u64 transactions;
+
+    struct session_stats stats;
+    uint64_t settled_published, settled_stored; /* The messages in `stats` that the client wanted no outcome for. */
+    struct counts counts;
+};
+
+/* What the connection is doing. */
+struct amqp10_request {
+    bool begun, awaits_reply;
+    uint8_t step;                  /* The handler's own; begins at 0. */
+    struct amqp10_link *detaching; /* It closes this link, */
+    struct amqp10_session *ending; /* or it ends this session, or else it processes the next frame. */
+    uint64_t until_ms;             /* When a blocked handler has to be called again; 0: only after an event. */
+    struct backend_reply reply;    /* To the last question. */
+    struct buf reply_text;
+    struct amqp10_name name; /* Of the object that the question concerned. */
+};
+
+struct amqp10_connection {
+    struct session base;
+    const struct amqp10_settings *settings;
+    const struct backend *backend;
+    struct principal principal;
+    struct websocket *websocket; /* NULL: AMQP over TCP. */
+    uint8_t phase;               /* enum amqp10_phase */
+    bool stalled;                /* amqp10_resume() has work left. */
+    bool entered, counted;       /* In its vhost; in `settings->connections`. */
+    bool client_closed;          /* It has sent close, and would discard further deliveries. */
+    bool used_old_address;       /* `settings->on_old_address` has been called. */
+    bool alarm, blocked_by_alarm;
+    size_t alarm_bytes;
+    struct buf mechanism, container, client_properties;
+    uint32_t frame_max, client_frame_max, client_idle_ms;
+    uint16_t channel_max;
+
+    struct buf input, output, last_frame;
+    size_t input_taken;
+    struct amqp10_request request;
+    struct amqp10_received received;
+    struct buf message, scratch; /* The delivery that is being encoded; other temporary bytes. */
+
+    struct map_u64 sessions; /* By the client's channel. */
+    struct list turns, ending, detaching;
+    uint32_t last_consumer;
+    uint64_t last_transaction;
+    size_t partial_bytes, transaction_bytes, response_bytes;
+
+    uint64_t now_ms, received_ms, sent_ms;
+    uint64_t phase_ends_ms;           /* The deadline of every phase but AMQP10_RUNNING. */
+    uint64_t check_at_ms, trim_at_ms; /* When to look for overdue publishes, and to free buffers; 0: never. */
+    unsigned partings;                /* Outstanding calls of session_parted(). */
+    char *ended;
+
+    uint64_t received_frames, sent_frames;
+    struct session_stats stats; /* Of the sessions that are gone. */
+    struct counts counts;
+};
+
+#endif

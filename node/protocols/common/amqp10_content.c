@@ -1,0 +1,67 @@
+#include "node/protocols/common/amqp10_content.h"
+
+#include "node/protocols/amqp10/codec/annotate.h"
+#include "node/protocols/amqp10/codec/envelope.h"
+#include "node/protocols/amqp10/codec/received.h"
+
+/* Converts the annotations to the items of an AMQP 1.0 map. */
+static void put_items(struct buf *items, struct slice annotations)
+{
+    for (struct reader r = reader_of(annotations); reader_left(&r) && !r.failed;) {
+        amqp10_put_symbol(items, reader_counted(&r));
+        buf_put_slice(items, reader_counted(&r));
+    }
+}
+
+bool content_annotate(struct content *content, struct slice annotations, struct buf *merged)
+{
+    struct amqp10_content c = {.properties = content->properties, .body = content->body, .envelope = content->envelope};
+    struct buf items = {0};
+    put_items(&items, annotations);
+    bool is_changed = amqp10_annotate(&c, buf_slice(&items), CONTENT_ANNOTATED_BYTES_MAX, merged);
+    buf_close(&items);
+    content->properties = c.properties;
+    content->envelope = c.envelope;
+    return is_changed;
+}
+
+void content_keep_bare_message(struct content *content, const struct log_message *message, struct buf *envelope)
+{
+    struct amqp10_content c = {content->exchange, content->routing_key, content->properties, content->body};
+    struct amqp10_message m;
+    /* Only an entry that was converted from another protocol has its original properties beside it. */
+    if (message->is_content || message->original.data || !amqp10_message_read(message->bytes, &m)) return;
+    buf_clear(envelope);
+    amqp10_content_put(envelope, &c);
+    if (slice_equal(buf_slice(envelope), message->bytes)) return;
+    buf_clear(envelope);
+    amqp10_envelope_put(envelope, &m);
+    content->envelope = buf_slice(envelope);
+}
+
+static bool has_same_user(const struct amqp_properties_brief *a, const struct amqp_properties_brief *b)
+{
+    if ((a->flags ^ b->flags) & AMQP_HAS_USER_ID) return false;
+    return !(a->flags & AMQP_HAS_USER_ID) || slice_equal(a->user_id, b->user_id);
+}
+
+bool content_envelope_is_valid(const struct content *content)
+{
+    struct amqp10_envelope envelope;
+    struct amqp_properties_brief brief;
+    if (!amqp10_envelope_read(content->envelope, content->body.size, &envelope)) return false;
+    if (!amqp10_is_valid(envelope.annotations) || amqp_properties_brief(content->properties, &brief)) return false;
+    if (!envelope.pieces.size) return true;
+
+    struct amqp10_received received = {0};
+    struct buf message = {0};
+    amqp10_put_descriptor(&message,
+                          AMQP10_MESSAGE_ANNOTATIONS); /* The pieces must not have this section or an earlier one. */
+    amqp10_close(&message, amqp10_open_map(&message), 0);
+    amqp10_envelope_put_bare(&message, &envelope, content->body);
+    bool is_valid = amqp10_receive(&received, buf_slice(&message)) == AMQP10_RECEIVED &&
+                    slice_equal(received.body, content->body) && has_same_user(&brief, &received.brief);
+    amqp10_received_close(&received);
+    buf_close(&message);
+    return is_valid;
+}

@@ -1,0 +1,203 @@
+/* Hands every call to the protocol that the session speaks. */
+#include "node/protocols/common/protocol.h"
+
+void session_set_tls(struct session *s, const struct session_tls *tls)
+{
+    s->protocol->set_tls(s, tls);
+}
+
+void session_destroy(struct session *s)
+{
+    if (s) s->protocol->destroy(s);
+}
+
+void session_abandon(struct session *s)
+{
+    s->protocol->abandon(s);
+}
+
+void session_trust(struct session *s, struct slice owner)
+{
+    if (s->protocol->trust) s->protocol->trust(s, owner);
+}
+
+size_t session_input(struct session *s, const uint8_t *data, size_t size, uint64_t now_ms)
+{
+    return s->protocol->input(s, data, size, now_ms);
+}
+
+bool session_stalled(const struct session *s)
+{
+    return s->protocol->stalled(s);
+}
+
+bool session_has_backlog(const struct session *s)
+{
+    return s->protocol->resume && s->protocol->stalled(s);
+}
+
+bool session_resume(struct session *s, uint64_t now_ms)
+{
+    return s->protocol->resume && s->protocol->resume(s, now_ms);
+}
+
+struct buf *session_output(struct session *s)
+{
+    return s->protocol->output(s);
+}
+
+void session_written(struct session *s, uint64_t now_ms)
+{
+    s->protocol->written(s, now_ms);
+}
+
+void session_turn_end(struct session *s, uint64_t now_ms)
+{
+    if (s->protocol->turn_end) s->protocol->turn_end(s, now_ms);
+}
+
+uint64_t session_deadline_ms(const struct session *s)
+{
+    return s->protocol->deadline_ms(s);
+}
+
+void session_tick(struct session *s, uint64_t now_ms)
+{
+    s->protocol->tick(s, now_ms);
+}
+
+enum session_state session_state(const struct session *s)
+{
+    return s->protocol->state(s);
+}
+
+bool session_wants_deliveries(const struct session *s)
+{
+    return !s->protocol->wants_deliveries || s->protocol->wants_deliveries(s);
+}
+
+void session_drained(struct session *s, uint64_t now_ms)
+{
+    if (s->protocol->drained) s->protocol->drained(s, now_ms);
+}
+
+void session_reply(struct session *s, uint16_t channel, const struct backend_reply *reply)
+{
+    s->protocol->reply(s, channel, reply);
+}
+
+void session_parted(struct session *s, uint16_t channel)
+{
+    if (s->protocol->parted) s->protocol->parted(s, channel);
+}
+
+void session_confirm(struct session *s, uint16_t channel, uint64_t tag, bool ok)
+{
+    if (s->protocol->confirm) s->protocol->confirm(s, channel, tag, ok);
+}
+
+void session_deliver(struct session *s, uint16_t channel, const struct session_delivery *delivery)
+{
+    if (s->protocol->deliver) s->protocol->deliver(s, channel, delivery);
+}
+
+void session_piece(struct session *s, uint16_t channel, uint32_t reader, struct part piece, uint64_t next)
+{
+    if (s->protocol->piece) s->protocol->piece(s, channel, reader, piece, next);
+}
+
+void session_credit(struct session *s, uint16_t channel, const struct session_credit *state)
+{
+    if (s->protocol->credit) s->protocol->credit(s, channel, state);
+}
+
+void session_activate(struct session *s, uint16_t channel, uint32_t reader, bool active)
+{
+    if (s->protocol->activate) s->protocol->activate(s, channel, reader, active);
+}
+
+bool session_reads_large(const struct session *s)
+{
+    return s->protocol->reads_large && s->protocol->reads_large(s);
+}
+
+bool session_is_holding(const struct session *s, uint16_t channel)
+{
+    return s->protocol->is_holding && s->protocol->is_holding(s, channel);
+}
+
+void session_consumer_cancelled(struct session *s, uint16_t channel, uint32_t group, uint32_t consumer,
+                                uint64_t timeout_ms)
+{
+    if (s->protocol->consumer_cancelled) s->protocol->consumer_cancelled(s, channel, group, consumer, timeout_ms);
+}
+
+void session_cancel_consumers(struct session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg)
+{
+    if (s->protocol->cancel_consumers) s->protocol->cancel_consumers(s, gone, arg);
+}
+
+void session_block(struct session *s, const char *reason)
+{
+    if (s->protocol->block) s->protocol->block(s, reason);
+}
+
+bool session_watches_deletions(const struct session *s)
+{
+    return s->protocol->queues_deleted != NULL;
+}
+
+void session_queues_deleted(struct session *s)
+{
+    s->protocol->queues_deleted(s);
+}
+
+void session_registry_changed(struct session *s, uint64_t now_ms)
+{
+    s->protocol->registry_changed(s, now_ms);
+}
+
+void session_close(struct session *s, uint16_t reply_code, const char *text, uint64_t now_ms)
+{
+    s->protocol->close(s, reply_code, text, now_ms);
+}
+
+void session_info(const struct session *s, struct session_info *info)
+{
+    s->protocol->info(s, info);
+}
+
+bool session_next_channel(const struct session *s, uint64_t *cursor, struct session_channel_info *info)
+{
+    return s->protocol->next_channel && s->protocol->next_channel(s, cursor, info);
+}
+
+bool session_next_exchange(const struct session *s, uint64_t *cursor, struct session_exchange_info *info)
+{
+    return s->protocol->next_exchange && s->protocol->next_exchange(s, cursor, info);
+}
+
+bool session_next_channel_exchange(const struct session *s, uint16_t channel, size_t *cursor,
+                                   struct session_exchange_info *info)
+{
+    return s->protocol->next_channel_exchange && s->protocol->next_channel_exchange(s, channel, cursor, info);
+}
+
+bool session_next_channel_queue(const struct session *s, uint16_t channel, size_t *cursor,
+                                struct session_queue_counts *counts)
+{
+    return s->protocol->next_channel_queue && s->protocol->next_channel_queue(s, channel, cursor, counts);
+}
+
+bool session_next_consumer(const struct session *s, uint16_t channel, size_t *cursor,
+                           struct session_consumer_info *info)
+{
+    return s->protocol->next_consumer && s->protocol->next_consumer(s, channel, cursor, info);
+}
+
+void session_stats_add(struct session_stats *to, const struct session_stats *from)
+{
+    uint64_t *sums = (uint64_t *)to;
+    const uint64_t *more = (const uint64_t *)from;
+    for (size_t i = 0; i < sizeof *to / sizeof *sums; i++) sums[i] += more[i];
+}

@@ -1,0 +1,108 @@
+/* PUBACK, PUBREC and PUBCOMP, which leave in the order of the client's packets (section 4.6), and the order of the
+ * client's messages in their queues. */
+#include "node/protocols/mqtt/session/session_internal.h"
+
+void mqtt_expect_answer(struct mqtt_session *s, struct mqtt_answer answer)
+{
+    struct mqtt_inbound *in = &s->inbound;
+    buf_put(&in->answers.bytes, &answer, sizeof answer);
+    if (!in->check_at_ms) in->check_at_ms = s->now_ms + s->principal.settings->publish_timeout_ms;
+}
+
+void mqtt_answer_in_turn(struct mqtt_session *s, struct mqtt_answer answer)
+{
+    struct confirms *confirms = &s->publisher.confirms;
+    mqtt_expect_answer(s, answer);
+    confirms_expect(confirms, confirms_add(confirms, s->now_ms, 0, 0, false), 0);
+}
+
+static struct mqtt_answer *answer_for(const struct mqtt_inbound *in, uint64_t tag)
+{
+    size_t at = in->answers.taken + (tag - in->last_tag - 1) * sizeof(struct mqtt_answer);
+    CHECK(at < in->answers.bytes.size);
+    return (struct mqtt_answer *)(void *)(in->answers.bytes.data + at);
+}
+
+static void send_answer(struct mqtt_session *s, struct mqtt_answer answer)
+{
+    if (!answer.type) return;
+    if (answer.reason == MQTT_ERROR) {
+        /* The group tells of a takeover before it refuses anything for that reason. */
+        if (s->ending_text) mqtt_fail(s, s->ending_reason, "%s", s->ending_text);
+        else mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "too many messages at QoS 2 are waiting for full queues");
+    } else if (answer.reason == MQTT_QUOTA_EXCEEDED && s->version != MQTT_5) {
+        /* MQTT 3 cannot refuse a message, but its clients repeat an unacknowledged one after they have reconnected. */
+        mqtt_fail(s, answer.reason, "a message was refused because a queue or the retained store is full");
+    } else {
+        mqtt_send_ack(s, answer.type, answer.id, answer.reason);
+        s->inbound.confirmed += answer.type != MQTT_PUBCOMP && answer.reason < MQTT_ERROR;
+    }
+}
+
+void mqtt_flush_answers(struct mqtt_session *s)
+{
+    struct mqtt_inbound *in = &s->inbound;
+    struct confirm confirm;
+    if (s->phase != MQTT_RUNNING) return;
+    while (confirms_next(&s->publisher.confirms, &confirm)) {
+        struct mqtt_answer *answer = answer_for(in, confirm.tag);
+        struct session_exchange_counts *counts = counts_exchange(&s->counts, confirm.exchange);
+        if (confirm.outcome == CONFIRM_TIMED_OUT) {
+            mqtt_fail(s, MQTT_UNAVAILABLE, "a publish timed out; unacknowledged messages may still arrive");
+            return;
+        }
+        /* A refusal at QoS 2 ends the connection, whose packet IDs are no longer those of the record. */
+        if (confirm.outcome == CONFIRM_REFUSED)
+            answer->reason = answer->type == MQTT_PUBACK ? MQTT_QUOTA_EXCEEDED : MQTT_ERROR;
+        else if (counts && answer->type) counts->confirmed++;
+    }
+    while (in->last_tag + 1 < s->publisher.confirms.first && s->phase == MQTT_RUNNING) {
+        send_answer(s, *answer_for(in, in->last_tag + 1));
+        in->answers.taken += sizeof(struct mqtt_answer);
+        in->last_tag++;
+    }
+    mqtt_fifo_compact(&in->answers);
+}
+
+void mqtt_check_publishes(struct mqtt_session *s)
+{
+    struct refusal refusal;
+    uint64_t interval_ms = 1 + s->principal.settings->publish_timeout_ms / CONFIRMS_CHECKS;
+    if (publish_check_timeouts(&s->publisher, s->now_ms, &refusal) != RULE_DONE) mqtt_refuse(s, &refusal);
+    mqtt_flush_answers(s);
+    s->inbound.check_at_ms = confirms_outstanding(&s->publisher.confirms) ? s->now_ms + interval_ms : 0;
+}
+
+void mqtt_reset_publisher(struct mqtt_session *s)
+{
+    if (mqtt_fifo_rest(&s->inbound.answers).size) return;
+    publisher_close(&s->publisher);
+    publisher_init(&s->publisher, &s->principal, s->channel, MQTT_CHANNEL, &s->stats, &s->counts);
+    confirms_enable(&s->publisher.confirms);
+    s->inbound.last_tag = s->inbound.check_at_ms = 0;
+}
+
+/* Messages on one path keep their order, so they are pipelined. Before the path changes, the groups on the old one are
+ * asked until they have forwarded all. A queue that stays full or unreachable delays the client only once. */
+enum mqtt_progress mqtt_await_order(struct mqtt_session *s, uint8_t path)
+{
+    struct mqtt_inbound *in = &s->inbound;
+    struct mqtt_request *r = &s->request;
+    if (in->path == path) return MQTT_DONE;
+    if (confirms_outstanding(&s->publisher.confirms)) return MQTT_BLOCKED;
+    if (r->asked_pending) {
+        uint8_t asked = in->path & MQTT_VIA_SESSION ? MQTT_VIA_SESSION : MQTT_VIA_RETAINED;
+        r->asked_pending = false;
+        if (r->reply.a && !(in->stuck & asked) && mqtt_retry_later(s)) return MQTT_AGAIN;
+        in->stuck = r->reply.a ? in->stuck | asked : in->stuck & ~asked;
+        mqtt_stop_retrying(s);
+        in->path = in->path & MQTT_VIA_SESSION ? in->path & MQTT_VIA_RETAINED : MQTT_DIRECT;
+    }
+    if (in->path == MQTT_DIRECT || in->path == path) {
+        in->path = path;
+        return MQTT_DONE;
+    }
+    r->asked_pending = true;
+    return mqtt_ask(s, in->path & MQTT_VIA_SESSION ? s->group : mqtt_retained_group(s),
+                    &(struct command_mqtt){.op = MQTT_OP_PENDING, .number = s->client_hash});
+}

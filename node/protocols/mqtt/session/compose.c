@@ -1,0 +1,103 @@
+/* From a delivery to its PUBLISH. Bindings carry no options, so each message is matched against the subscriptions here. */
+#include "node/protocols/mqtt/codec/convert.h"
+#include "node/protocols/mqtt/session/session_internal.h"
+#include "node/queue/message/table.h"
+
+/* A delivery, whichever protocol it was published with. */
+struct delivered {
+    struct mqtt_details details;
+    bool is_foreign;               /* It has no details of its own, ... */
+    struct amqp_properties stored; /* ... and only then are these read. */
+};
+
+/* Returns false if the message has no topic that MQTT allows. */
+static bool read_delivery(const struct mqtt_session *s, const struct content *content, struct mqtt_name *space,
+                          struct delivered *d)
+{
+    d->is_foreign = !content->mqtt.size || !mqtt_details_read(content->mqtt, &d->details);
+    if (!d->is_foreign) {
+        if (!d->details.topic.size) d->details.topic = mqtt_key_to_topic(content->routing_key, 0, space);
+        return true;
+    }
+    if (amqp_properties_decode(content->properties, &d->stored)) d->stored = (struct amqp_properties){0};
+    d->details = (struct mqtt_details){.qos = d->stored.delivery_mode == AMQP_DELIVERY_PERSISTENT,
+                                       .topic = mqtt_key_to_topic(content->routing_key, s->settings->key_style, space)};
+    return mqtt_topic_is_valid(d->details.topic) && mqtt_is_string(d->details.topic);
+}
+
+static bool filter_matches(const struct mqtt_session *s, struct slice filter, const struct delivered *d)
+{
+    struct mqtt_name space;
+    if (mqtt_filter_matches(filter, d->details.topic)) return true;
+    if (!d->is_foreign || (s->settings->key_style & MQTT_KEYS_ESCAPED) || filter.size > sizeof space.bytes)
+        return false;
+    /* A routing key does not say which of its dots were slashes. */
+    for (size_t i = 0; i < filter.size; i++) space.bytes[i] = filter.data[i] == '.' ? '/' : filter.data[i];
+    return mqtt_filter_matches(slice_of(space.bytes, filter.size), d->details.topic);
+}
+
+static bool subscription_matches(const struct mqtt_session *s, const struct mqtt_consumer *c,
+                                 const struct mqtt_subscription *sub, const struct delivered *d)
+{
+    if (c->share.size)
+        return slice_equal(sub->filter, buf_slice(&c->share)) && filter_matches(s, mqtt_filter_pattern(sub->filter), d);
+    if (mqtt_filter_is_shared(sub->filter)) return false;
+    if (d->details.is_copy && d->details.filter != mqtt_filter_hash(sub->filter)) return false;
+    if ((sub->options & MQTT_OPTION_NO_LOCAL) && d->details.publisher == s->client_hash) return false;
+    return filter_matches(s, sub->filter, d);
+}
+
+/* Returns false if no subscription matches. Several that do share one PUBLISH, with the highest QoS. */
+static bool apply_subscriptions(struct mqtt_session *s, const struct mqtt_consumer *c, const struct delivered *d,
+                                struct mqtt_message *m)
+{
+    struct mqtt_subscription sub;
+    bool matches = false;
+    for (struct reader r = reader_of(buf_slice(&s->subscriptions)); mqtt_subscription_next(&r, &sub);) {
+        if (!subscription_matches(s, c, &sub, d)) continue;
+        matches = true;
+        if ((sub.options & MQTT_OPTION_QOS) > m->qos) m->qos = sub.options & MQTT_OPTION_QOS;
+        if (sub.options & MQTT_OPTION_RETAIN_AS_PUBLISHED) m->retain |= d->details.retain;
+        if (sub.id) mqtt_put_number(&s->properties, MQTT_SUBSCRIPTION_ID, sub.id);
+    }
+    return matches;
+}
+
+/* Returns true if a message may have reached the queue by something else than its own key and a subscription's binding. */
+static bool is_addressed(const struct mqtt_session *s, const struct content *content, const struct delivered *d)
+{
+    struct amqp_value copies;
+    if (!d->is_foreign) return false;
+    return !slice_equal(content->exchange, mqtt_exchange(s)) || content->bcc.size ||
+           amqp_table_find(d->stored.headers, "CC", &copies);
+}
+
+static void put_properties(struct mqtt_session *s, const struct session_delivery *delivery, const struct delivered *d)
+{
+    uint64_t left_s = (delivery->ready_left + MQTT_SECOND_MS - 1) / MQTT_SECOND_MS;
+    if (d->is_foreign) mqtt_convert_from_stored(&s->properties, &d->stored, mqtt_exchange(s), s->settings->key_style);
+    else buf_put_slice(&s->properties, d->details.properties);
+    if (delivery->expires)
+        mqtt_put_number(&s->properties, MQTT_MESSAGE_EXPIRY, left_s < UINT32_MAX ? (uint32_t)left_s : UINT32_MAX);
+}
+
+bool mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer *c, const struct session_delivery *delivery,
+                  bool is_begun, struct mqtt_name *space, struct mqtt_message *m)
+{
+    struct delivered d;
+    if (!read_delivery(s, &delivery->content, space, &d)) return false;
+    *m =
+        (struct mqtt_message){.retain = d.details.is_copy, .topic = d.details.topic, .payload = delivery->content.body};
+    buf_clear(&s->properties);
+    if (!apply_subscriptions(s, c, &d, m)) {
+        if (!is_begun && !is_addressed(s, &delivery->content, &d)) return false;
+        m->qos = 1;
+    }
+    if (d.details.qos < m->qos) m->qos = d.details.qos;
+    if (is_begun) m->qos = 2;
+    /* At QoS 2 the record knows whether it was sent. A shared message may have been another member's. */
+    m->dup = is_begun ? delivery->redelivered : m->qos == 1 && delivery->redelivered && !c->share.size;
+    if (s->version == MQTT_5) put_properties(s, delivery, &d);
+    m->properties.bytes = buf_slice(&s->properties);
+    return mqtt_publish_size(s->version, m) <= s->sending.packet_size_max;
+}

@@ -1,0 +1,197 @@
+/* Sends deliveries in the order in which they arrive.
+ *
+ * A delivery waits while the client's window or the output is full. A PUBLISH at QoS 2 is gated until its packet ID is
+ * committed, and so are the packets behind it. */
+#include "node/protocols/mqtt/session/session_internal.h"
+
+enum { ALIAS_SIZE_MAX = 5 /* bytes by which a Topic Alias can lengthen a packet, with its two lengths */ };
+
+struct waiting_delivery {
+    struct list link;
+    struct session_delivery delivery; /* Its content borrows from `bytes`. */
+    struct buf bytes;
+    uint64_t since_ms; /* 0: it has arrived in this turn, whose time is not known yet. */
+};
+
+/* What has to be done when a PUBLISH enters the output. */
+struct sent {
+    uint64_t dseq;
+    uint32_t group;
+    bool is_own;   /* It comes from the session's queue. */
+    bool is_final; /* It has QoS 0. */
+};
+
+struct gated_packet {
+    struct list link;
+    struct buf bytes;
+    struct sent sent;
+    bool awaits_commit;
+};
+
+/* --- Sending --- */
+
+static void emit(struct mqtt_session *s, size_t start, struct sent sent)
+{
+    mqtt_emit(s, start);
+    s->delivered = mqtt_output_size(s);
+    if (sent.is_own) s->sending.last_sent = sent.dseq;
+    if (sent.is_final) mqtt_settle(s, sent.group, sent.dseq, SETTLE_ACK);
+}
+
+static void send_or_gate(struct mqtt_session *s, const struct mqtt_message *m, const struct mqtt_flight *f,
+                         struct sent sent)
+{
+    bool awaits_commit = f && f->state == MQTT_RECORDING_ID;
+    size_t start = s->output.bytes.size;
+    if (!awaits_commit && list_empty(&s->sending.gated)) {
+        mqtt_put_publish(&s->output.bytes, s->version, m, f ? f->id : 0);
+        emit(s, start, sent);
+        return;
+    }
+    struct gated_packet *g = mem_alloc(sizeof *g);
+    *g = (struct gated_packet){.sent = sent, .awaits_commit = awaits_commit};
+    mqtt_put_publish(&g->bytes, s->version, m, f ? f->id : 0);
+    list_append(&s->sending.gated, &g->link);
+    s->sending.gated_bytes += g->bytes.size;
+}
+
+static void free_gated(struct mqtt_session *s, struct gated_packet *g)
+{
+    s->sending.gated_bytes -= g->bytes.size;
+    list_remove(&g->link);
+    buf_close(&g->bytes);
+    mem_free(g);
+}
+
+void mqtt_open_gate(struct mqtt_session *s)
+{
+    bool is_first = true;
+    LIST_FOR_SAFE(&s->sending.gated, link) {
+        struct gated_packet *g = LIST_ITEM(link, struct gated_packet, link);
+        size_t start = s->output.bytes.size;
+        if (g->awaits_commit && !is_first) return;
+        is_first = false;
+        buf_put_slice(&s->output.bytes, buf_slice(&g->bytes));
+        emit(s, start, g->sent);
+        free_gated(s, g);
+    }
+}
+
+static void use_alias(struct mqtt_session *s, struct mqtt_message *m)
+{
+    bool is_known;
+    if (mqtt_publish_size(s->version, m) + ALIAS_SIZE_MAX > s->sending.packet_size_max) return;
+    uint16_t alias = mqtt_assign_alias(s, m->topic, &is_known);
+    if (!alias) return;
+    mqtt_put_number(&s->properties, MQTT_TOPIC_ALIAS, alias);
+    m->properties.bytes = buf_slice(&s->properties);
+    if (is_known) m->topic.size = 0;
+}
+
+static void count_delivery(struct mqtt_session *s, const struct mqtt_consumer *c, const struct session_delivery *d,
+                           uint8_t qos)
+{
+    struct session_queue_counts *counts = counts_queue(&s->counts, c->counts);
+    s->stats.deliver += qos > 0;
+    s->stats.deliver_no_ack += !qos;
+    s->stats.redeliver += d->redelivered;
+    if (s->principal.traced) publish_trace_delivery(&s->publisher, c->queue, d);
+    if (!counts) return;
+    counts->deliver += qos > 0;
+    counts->deliver_no_ack += !qos;
+    counts->redeliver += d->redelivered;
+}
+
+/* Sends or drops a delivery. Returns false if it has to wait for the window. */
+static bool dispatch(struct mqtt_session *s, const struct session_delivery *d, bool has_expired)
+{
+    struct mqtt_sending *out = &s->sending;
+    const struct mqtt_consumer *c = mqtt_consumer_by_id(s, d->consumer);
+    struct mqtt_name space;
+    struct mqtt_message m;
+    if (!c) { /* Its shared subscription has ended, so it is another member's. */
+        mqtt_settle(s, d->group, d->dseq, SETTLE_UNSEEN);
+        return true;
+    }
+    struct mqtt_flight *f = out->reserved.count && !c->share.size ? map_u64_get(&out->reserved, d->place) : NULL;
+    if (has_expired && !f) { /* The queue removes it, with a dead letter if it has an exchange for that. */
+        mqtt_settle(s, d->group, d->dseq, SETTLE_UNSEEN);
+        return true;
+    }
+    if (!mqtt_compose(s, c, d, f != NULL, &space, &m)) {
+        if (f) mqtt_flight_release(s, mqtt_flight_begin(s, c, d, 2, f));
+        else mqtt_settle(s, d->group, d->dseq, SETTLE_ACK);
+        return true;
+    }
+    if (m.qos && (mqtt_in_flight(s) >= out->window || (!f && out->flights.count == UINT16_MAX))) return false;
+    if (m.qos) f = mqtt_flight_begin(s, c, d, m.qos, f);
+    if (out->alias_max) use_alias(s, &m);
+    send_or_gate(s, &m, f, (struct sent){d->dseq, d->group, !c->share.size, !m.qos});
+    count_delivery(s, c, d, m.qos);
+    return true;
+}
+
+/* --- Waiting --- */
+
+static bool may_send(const struct mqtt_session *s)
+{
+    if (s->phase != MQTT_RUNNING || s->ending_text || s->request.holds_deliveries) return false;
+    return mqtt_output_size(s) + s->sending.gated_bytes < s->principal.settings->output_high_water;
+}
+
+void mqtt_deliver(struct session *session, uint16_t channel, const struct session_delivery *d)
+{
+    struct mqtt_session *s = mqtt_of(session);
+    if (channel != MQTT_CHANNEL || !s->channel) return;
+    if (list_empty(&s->sending.waiting) && may_send(s) && dispatch(s, d, false)) return;
+    struct waiting_delivery *w = mem_alloc(sizeof *w);
+    *w = (struct waiting_delivery){.delivery = *d};
+    w->delivery.blob = NULL;
+    content_encode(&w->bytes, &d->content);
+    CHECK(content_decode(buf_slice(&w->bytes), &w->delivery.content));
+    list_append(&s->sending.waiting, &w->link);
+    s->sending.waiting_bytes += w->bytes.size;
+}
+
+bool mqtt_is_holding(const struct session *session, uint16_t channel)
+{
+    return channel == MQTT_CHANNEL && mqtt_of(session)->sending.waiting_bytes >= MQTT_WAITING_MAX;
+}
+
+static void free_waiting(struct mqtt_session *s, struct waiting_delivery *w)
+{
+    s->sending.waiting_bytes -= w->bytes.size;
+    list_remove(&w->link);
+    buf_close(&w->bytes);
+    mem_free(w);
+}
+
+static void note_arrivals(struct mqtt_session *s)
+{
+    struct list *waiting = &s->sending.waiting;
+    for (struct list *link = waiting->previous; link != waiting; link = link->previous) {
+        struct waiting_delivery *w = LIST_ITEM(link, struct waiting_delivery, link);
+        if (w->since_ms) return;
+        w->since_ms = s->now_ms;
+    }
+}
+
+void mqtt_send_waiting(struct mqtt_session *s)
+{
+    note_arrivals(s);
+    LIST_FOR_SAFE(&s->sending.waiting, link) {
+        struct waiting_delivery *w = LIST_ITEM(link, struct waiting_delivery, link);
+        struct session_delivery d = w->delivery;
+        uint64_t waited_ms = s->now_ms > w->since_ms ? s->now_ms - w->since_ms : 0;
+        bool has_expired = d.expires && waited_ms > d.ready_left;
+        if (d.expires) d.ready_left = has_expired ? 0 : d.ready_left - waited_ms;
+        if (!may_send(s) || !dispatch(s, &d, has_expired)) return;
+        free_waiting(s, w);
+    }
+}
+
+void mqtt_deliveries_close(struct mqtt_session *s)
+{
+    LIST_FOR_SAFE(&s->sending.waiting, link) free_waiting(s, LIST_ITEM(link, struct waiting_delivery, link));
+    LIST_FOR_SAFE(&s->sending.gated, link) free_gated(s, LIST_ITEM(link, struct gated_packet, link));
+}

@@ -1,0 +1,197 @@
+/* The packet IDs of messages towards the client, and the client's PUBACK, PUBREC and PUBCOMP.
+ *
+ * At QoS 2, the client gets PUBLISH only after the record has the ID, and PUBREL only after the message has left its
+ * queue. A later connection therefore repeats the one or the other, but never a message that has been released. */
+#include "node/protocols/mqtt/session/session_internal.h"
+
+/* Marks a tag that is a packet ID, and not the publisher's. */
+#define FLIGHT_TAG (UINT64_C(1) << 63)
+
+enum { DEFERRED_ACKS_MAX = 32, DEFERRED_ACKS_MS = 1000 };
+
+/* All queues count their places from 1. A shared message should not take the ID of one in the session's queue. */
+enum { SHARED_ID_OFFSET = 1 << 15 };
+
+/* --- Settlements --- */
+
+/* Returns how many acknowledgements the backend may hold back for batching before the consumers run dry. */
+static uint32_t spare_acks(const struct mqtt_session *s)
+{
+    uint32_t half = s->sending.limit / 2;
+    return half > mqtt_in_flight(s) ? half - (uint32_t)mqtt_in_flight(s) : 0;
+}
+
+void mqtt_flush_settlements(struct mqtt_session *s)
+{
+    struct mqtt_settlement p = s->sending.settlement;
+    s->sending.settlement = (struct mqtt_settlement){0};
+    if (p.group) s->backend->settle(s->backend->self, s->channel, p.group, p.first, p.last, p.outcome, spare_acks(s));
+}
+
+/* In a fan-out at QoS 0, a command for each subscriber costs as much as the deliveries. A late acknowledgement cannot
+ * repeat a message if the session ends with its connection, and no other consumer shares its queue. */
+void mqtt_flush_or_defer_settlements(struct mqtt_session *s)
+{
+    struct mqtt_settlement *p = &s->sending.settlement;
+    bool is_harmless = !s->expiry_s && s->consumer_count == 1 && !s->consumers[0].share.size;
+    bool is_small = s->sending.limit >= MQTT_QOS_0_PREFETCH && p->last - p->first < DEFERRED_ACKS_MAX;
+    if (!p->group) return;
+    if (!p->due_ms) p->due_ms = s->now_ms + DEFERRED_ACKS_MS;
+    if (!is_harmless || !is_small || s->stats.deliver || s->now_ms >= p->due_ms) mqtt_flush_settlements(s);
+}
+
+void mqtt_settle(struct mqtt_session *s, uint32_t group, uint64_t dseq, uint8_t outcome)
+{
+    struct mqtt_settlement *pending = &s->sending.settlement;
+    if (pending->group == group && pending->outcome == outcome && pending->last + 1 == dseq) {
+        pending->last = dseq;
+        return;
+    }
+    mqtt_flush_settlements(s);
+    *pending = (struct mqtt_settlement){.first = dseq, .last = dseq, .group = group, .outcome = outcome};
+}
+
+/* --- Packet IDs --- */
+
+size_t mqtt_in_flight(const struct mqtt_session *s)
+{
+    return s->sending.flights.count - s->sending.reserved.count - s->sending.inherited;
+}
+
+/* It gets the lowest free ID, and both the reserved flights and the others are bounded by the prefetch. */
+uint16_t mqtt_last_id_at_qos_2(const struct mqtt_session *s)
+{
+    return s->settings->prefetch > UINT16_MAX / 2 ? UINT16_MAX : (uint16_t)(2 * s->settings->prefetch);
+}
+
+static struct mqtt_flight *add(struct mqtt_session *s, uint16_t id, uint64_t place, uint8_t state)
+{
+    struct mqtt_flight *f = mem_alloc(sizeof *f);
+    *f = (struct mqtt_flight){.id = id, .place = place, .state = state};
+    CHECK(!map_u64_set(&s->sending.flights, id, f));
+    return f;
+}
+
+void mqtt_flights_restore(struct mqtt_session *s, struct slice recorded, uint64_t queue)
+{
+    const struct mqtt_consumer *c = mqtt_consumer_of(s, (struct slice){0});
+    struct mqtt_outbound o;
+    for (struct reader r = reader_of(recorded); mqtt_outbound_next(&r, &o);) {
+        if (c && c->queue != queue) o.place = 0; /* A new queue has other messages in these places. */
+        struct mqtt_flight *f = add(s, o.id, o.place, o.place ? MQTT_RESERVED : MQTT_AWAITS_PUBCOMP);
+        s->sending.inherited += !o.place;
+        if (o.place) map_u64_set(&s->sending.reserved, o.place, f);
+        else mqtt_send_ack(s, MQTT_PUBREL, o.id, MQTT_SUCCESS);
+    }
+}
+
+/* The ID follows from the message's place, so that a repeat at QoS 1 usually has the same one without any record.
+ * It also comes round late: libmosquitto keeps a repeated PUBLISH at QoS 2, and delivers it for the ID's next message. */
+static uint16_t choose_id(const struct mqtt_session *s, uint64_t place)
+{
+    uint16_t id = (uint16_t)((place - 1) % UINT16_MAX + 1);
+    CHECK(s->sending.flights.count < UINT16_MAX);
+    while (map_u64_get(&s->sending.flights, id)) id = (uint16_t)(id % UINT16_MAX + 1);
+    return id;
+}
+
+static void tell(struct mqtt_session *s, uint8_t op, const struct mqtt_flight *f)
+{
+    struct command_mqtt command = {.op = op, .packet_id = f->id, .number = f->dseq};
+    mqtt_tell(s, &command, op == MQTT_OP_PUBCOMP ? 0 : FLIGHT_TAG | f->id);
+}
+
+struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_consumer *c,
+                                      const struct session_delivery *d, uint8_t qos, struct mqtt_flight *reserved)
+{
+    struct mqtt_flight *f = reserved;
+    if (f) {
+        map_u64_remove(&s->sending.reserved, f->place);
+        f->state = MQTT_AWAITS_PUBREC;
+    } else if (qos == 2) {
+        f = add(s, choose_id(s, s->sending.has_low_ids ? 1 : d->place), d->place, MQTT_RECORDING_ID);
+    } else {
+        uint64_t offset = c->share.size ? SHARED_ID_OFFSET : 0;
+        f = add(s, choose_id(s, d->place + offset), d->place, MQTT_AWAITS_PUBACK);
+    }
+    f->dseq = d->dseq;
+    f->group = d->group;
+    f->counts = c->counts;
+    if (f->state == MQTT_RECORDING_ID) tell(s, MQTT_OP_SENDING, f);
+    return f;
+}
+
+void mqtt_flight_release(struct mqtt_session *s, struct mqtt_flight *f)
+{
+    CHECK(f->state == MQTT_AWAITS_PUBREC);
+    f->state = MQTT_RECORDING_PUBREC;
+    tell(s, MQTT_OP_PUBREC, f);
+}
+
+bool mqtt_flight_confirm(struct mqtt_session *s, uint64_t tag, bool ok)
+{
+    if (!(tag & FLIGHT_TAG)) return false;
+    struct mqtt_flight *f = map_u64_get(&s->sending.flights, tag & ~FLIGHT_TAG);
+    CHECK(f);
+    if (!ok) mqtt_fail_soon(s, MQTT_ERROR, "a message at QoS 2 has returned to its queue");
+    if (s->ending_text) return true;
+    if (f->state == MQTT_RECORDING_ID) {
+        f->state = MQTT_AWAITS_PUBREC;
+        mqtt_open_gate(s);
+    } else {
+        CHECK(f->state == MQTT_RECORDING_PUBREC);
+        f->state = MQTT_AWAITS_PUBCOMP;
+        mqtt_send_ack(s, MQTT_PUBREL, f->id, MQTT_SUCCESS);
+    }
+    return true;
+}
+
+void mqtt_flights_free(struct mqtt_session *s, bool all)
+{
+    struct mqtt_sending *out = &s->sending;
+    struct mqtt_flight *f;
+    uint64_t id;
+    if (all || !out->reserved.count) map_u64_close(&out->reserved);
+    if (!all && out->flights.count) return;
+    for (size_t at = 0; (f = map_u64_next(&out->flights, &at, &id));) mem_free(f);
+    map_u64_close(&out->flights);
+}
+
+/* --- The client's packets --- */
+
+static void end(struct mqtt_session *s, struct mqtt_flight *f)
+{
+    if (f->state != MQTT_AWAITS_PUBACK) tell(s, MQTT_OP_PUBCOMP, f);
+    s->sending.inherited -= !f->group; /* Only a delivery on this connection sets the group. */
+    mem_free(map_u64_remove(&s->sending.flights, f->id));
+}
+
+static void acknowledge(struct mqtt_session *s, struct mqtt_flight *f, uint8_t reason)
+{
+    struct session_queue_counts *counts = counts_queue(&s->counts, f->counts);
+    bool is_accepted = reason < MQTT_ERROR;
+    s->stats.ack += is_accepted;
+    if (counts) counts->ack += is_accepted;
+    if (is_accepted && f->state == MQTT_AWAITS_PUBREC) {
+        mqtt_flight_release(s, f);
+        return;
+    }
+    mqtt_settle(s, f->group, f->dseq, is_accepted ? SETTLE_ACK : SETTLE_REJECT);
+    if (!is_accepted) mqtt_flush_settlements(s); /* The message leaves the queue before the record forgets its ID. */
+    end(s, f);
+}
+
+/* A packet that fits no message in this state is a repeat, or is left over from an earlier connection. */
+enum mqtt_progress mqtt_on_ack(struct mqtt_session *s, const struct mqtt_packet *p)
+{
+    struct mqtt_flight *f = map_u64_get(&s->sending.flights, p->id);
+    if (p->type == MQTT_PUBREC && p->reason < MQTT_ERROR && (!f || f->state == MQTT_AWAITS_PUBCOMP))
+        mqtt_send_ack(s, MQTT_PUBREL, p->id, f || s->is_resumed ? MQTT_SUCCESS : MQTT_ID_NOT_FOUND);
+    if (!f) return MQTT_DONE;
+    bool is_qos_1 = f->state == MQTT_AWAITS_PUBACK;
+    if (f->state != MQTT_RESERVED && is_qos_1 != (p->type == MQTT_PUBACK))
+        return mqtt_fail(s, MQTT_PROTOCOL_ERROR, "the acknowledgement of packet %u does not fit its QoS", p->id);
+    if (is_qos_1 || (p->type == MQTT_PUBREC && f->state == MQTT_AWAITS_PUBREC)) acknowledge(s, f, p->reason);
+    else if (p->type == MQTT_PUBCOMP && f->state == MQTT_AWAITS_PUBCOMP) end(s, f);
+    return MQTT_DONE;
+}

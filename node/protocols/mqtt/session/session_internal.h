@@ -1,0 +1,434 @@
+/* The state of an MQTT connection, shared by the files of this folder. What outlives the connection is in the session's
+ * replicated record (node/queue/machine/mqtt.h).
+ *
+ * A connection has one backend channel and processes one packet at a time. A packet that has to wait stays in the input,
+ * and its handler is called again with `request` showing how far it got. The backend may reply, and so end the
+ * connection, during any request. Nothing is therefore freed when a connection ends, but only when it is destroyed. */
+#ifndef WARREN_NODE_MQTT_SESSION_SESSION_INTERNAL_H
+#define WARREN_NODE_MQTT_SESSION_SESSION_INTERNAL_H
+
+#include "base/list.h"
+#include "base/mem.h"
+#include "node/access/rules/declare.h"
+#include "node/access/rules/publish.h"
+#include "node/protocols/common/protocol.h"
+#include "node/protocols/mqtt/codec/lists.h"
+#include "node/protocols/mqtt/codec/packet.h"
+#include "node/protocols/mqtt/codec/topic.h"
+#include "node/protocols/mqtt/session/session.h"
+#include "node/queue/machine/effect.h"
+
+enum {
+    MQTT_CHANNEL = 1,
+    MQTT_SECOND_MS = 1000,
+    MQTT_LOGIN_OUTPUT_MAX = 64 << 10, /* bytes of unread output before the login, beyond which the input waits */
+    MQTT_OUTPUT_MAX = 4 << 20,        /* the same after the login */
+    MQTT_DELIVERED_MAX = 64 << 20,    /* bytes of unread deliveries that do not count towards that */
+    MQTT_OVERTAKEN_MAX = 64 << 10,    /* bytes that acknowledgements can overtake during an alarm */
+    MQTT_WAITING_MAX = 256 << 10,     /* bytes of unsent deliveries, beyond which the queues are told to pause */
+    MQTT_OUR_RECEIVE_MAXIMUM = 4096,
+    MQTT_QOS_0_PREFETCH = 1024, /* of a session that has subscribed only at QoS 0 */
+    MQTT_CONSUMERS_MAX = 256,   /* shared subscriptions of a session */
+    MQTT_RETRY_MAX_MS = 10000,  /* for messages that are being forwarded to a queue that does not take them */
+};
+
+/* The Authentication Method whose data is an OAuth 2 token. */
+#define MQTT_TOKEN_METHOD "OAUTH2-JWT"
+
+enum mqtt_phase {
+    MQTT_CONNECTING,
+    MQTT_RUNNING,
+    MQTT_LEAVING, /* It waits until the broker has cleaned up, or for the delay after a failed login. */
+    MQTT_CLOSED,
+};
+
+/* What a packet's handler returns, and the steps of a handler. */
+enum mqtt_progress {
+    MQTT_DONE,    /* The packet has succeeded or failed. */
+    MQTT_AGAIN,   /* Call the handler again, as soon as no reply of the backend is outstanding. */
+    MQTT_BLOCKED, /* The handler did nothing. Call it again after the next event. */
+};
+
+/* The packet that is being processed. All of it is zero when a packet begins. */
+struct mqtt_request {
+    uint8_t step;   /* The handler's own. */
+    uint8_t stage;  /* Of the subscription in hand. */
+    uint8_t tries;  /* Of what the stage or the step repeats. */
+    uint8_t result; /* The reason code for the subscription in hand. */
+    bool existed;   /* That subscription replaces one. */
+    bool awaits_reply, asked_pending, holds_deliveries;
+    uint64_t queue;                   /* The session's, as CONNECT has found it; 0: it has none. */
+    uint32_t binds;                   /* Of the session's queue when the end of the subscription in hand began. */
+    uint64_t bound_queue;             /* That queue, or 0. */
+    size_t cursor;                    /* The offset of the subscription in hand. */
+    uint64_t retry_at_ms, give_up_ms; /* 0: the request is not waiting for a time. */
+    struct backend_reply reply;       /* The last one. Its text borrows from `text`. */
+    struct buf text;
+    struct buf kept; /* The handler's own: the reason codes so far, or the IDs to release after CONNACK. */
+    struct buf fetched_topic;
+    char *refusal; /* Why the connection ends after SUBACK; NULL: it does not. */
+};
+
+/* Bytes that are appended at one end and taken from the other, without moving the rest each time. */
+struct mqtt_fifo {
+    struct buf bytes;
+    size_t taken;
+};
+
+/* The Raft groups that a published message passes before its queues, as bits. */
+enum mqtt_path {
+    MQTT_DIRECT = 0,
+    MQTT_VIA_SESSION = 1,
+    MQTT_VIA_RETAINED = 2,
+    MQTT_VIA_UNKNOWN = 4, /* The messages are those of an earlier connection. */
+};
+
+/* What the client gets when a PUBLISH or PUBREL is complete. */
+struct mqtt_answer {
+    uint16_t id;
+    uint8_t type; /* 0: nothing. */
+    uint8_t reason;
+};
+
+struct mqtt_inbound {
+    struct mqtt_fifo answers; /* A struct mqtt_answer for each tag of the publisher after `last_tag`. */
+    uint64_t last_tag;
+    uint64_t check_at_ms;          /* When to look for publishes that have timed out; 0: never. */
+    uint64_t requested, confirmed; /* Publishes above QoS 0. */
+    struct buf received;           /* The IDs of QoS 2 messages that the client has not released. */
+    uint8_t path;                  /* Of the messages that may not be in their queues yet. */
+    uint8_t stuck;                 /* The groups, as bits of a path, whose messages have been waited for in vain. */
+};
+
+/* The topics of the aliases from 1 on. An unused one is empty. */
+struct mqtt_aliases {
+    struct buf *topics;
+    size_t count, capacity;
+};
+
+/* The consumer of the session's queue, or of a shared subscription's. */
+struct mqtt_consumer {
+    uint32_t id, group;
+    uint64_t queue;
+    uint16_t counts;
+    bool attached;
+    struct buf share; /* The shared subscription's filter; empty for the session's queue. */
+};
+
+enum mqtt_flight_state {
+    MQTT_RESERVED, /* An earlier connection has sent it at QoS 2, and the queue has yet to deliver it again. */
+    MQTT_AWAITS_PUBACK,
+    MQTT_RECORDING_ID, /* QoS 2, from here on. PUBLISH waits for the commit. */
+    MQTT_AWAITS_PUBREC,
+    MQTT_RECORDING_PUBREC, /* PUBREL waits for the commit. */
+    MQTT_AWAITS_PUBCOMP,
+};
+
+/* A packet ID that is in use towards the client. */
+struct mqtt_flight {
+    uint64_t dseq, place;
+    uint32_t group;
+    uint16_t id, counts;
+    uint8_t state; /* enum mqtt_flight_state */
+};
+
+/* Deliveries with consecutive numbers that are settled in the same way. */
+struct mqtt_settlement {
+    uint64_t first, last;
+    uint64_t due_ms; /* 0: they have not been deferred. */
+    uint32_t group;  /* 0: there are none. */
+    uint8_t outcome;
+};
+
+struct mqtt_sending {
+    struct map_u64 flights;  /* By packet ID. */
+    struct map_u64 reserved; /* Those that are MQTT_RESERVED, by place. */
+    struct list waiting;     /* Deliveries that cannot be sent yet. */
+    struct list gated;       /* Packets from the first one on that is MQTT_RECORDING_ID. */
+    size_t waiting_bytes, gated_bytes;
+    size_t inherited; /* Flights that were released before CONNACK. They take no part of the window (section 4.9). */
+    struct mqtt_settlement settlement;
+    uint64_t last_sent; /* The number of a delivery from the session's queue. */
+    uint32_t limit;     /* The prefetch that the queues have been told. */
+    uint32_t packet_size_max;
+    uint16_t window, alias_max;
+    bool has_low_ids; /* See MQTT_CONNECTED_LOW_IDS. */
+};
+
+struct mqtt_session {
+    struct session session;
+    const struct mqtt_settings *settings;
+    const struct backend *backend;
+    struct principal principal;      /* Its client ID borrows from `queue_name`. */
+    struct backend_channel *channel; /* NULL until the vhost is open, and after the end. */
+    struct websocket *websocket;     /* NULL: MQTT over TCP. */
+    uint8_t phase;                   /* enum mqtt_phase */
+    uint8_t version;                 /* enum mqtt_version; 0: not known yet */
+    bool stalled;                    /* mqtt_resume() has work left, such as a packet that waits. */
+    bool counted;                    /* In `settings->connections`. */
+    bool is_resumed;                 /* An earlier connection may have completed a packet ID that the client repeats. */
+    bool by_certificate, by_token, alarm, blocked_by_alarm;
+    uint8_t ending_reason;   /* See mqtt_fail_soon(). */
+    const char *ending_text; /* NULL: the connection goes on. */
+
+    uint32_t group, expiry_s; /* Of the session's record. The group is 0 until that has been asked for. */
+    uint8_t leaving_flags;    /* For the last MQTT_OP_UPDATE; 0 unless it has news for the record. */
+    uint64_t vhost_id, client_hash;
+    uint64_t generation;       /* Rises with each CONNECT of the client. */
+    uint64_t bindings_checked; /* The version of the topology. */
+    struct buf queue_name, client_properties, certified_id;
+    struct buf will_key; /* Empty: there is no will. */
+    struct buf subscriptions;
+    struct mqtt_consumer *consumers;
+    size_t consumer_count;
+    uint32_t last_consumer;
+
+    struct mqtt_fifo input, output;
+    struct buf writing; /* The part of the output that the socket has been given. */
+    size_t delivered;   /* The size of the output after the last PUBLISH. */
+    size_t overtaken;   /* Bytes of the input that have been searched for acknowledgements. */
+    struct mqtt_request request;
+    struct buf stored, properties; /* Scratch space for a received and a sent message. */
+
+    struct publisher publisher;
+    struct mqtt_inbound inbound;
+    struct mqtt_sending sending;
+    struct mqtt_aliases aliases_in, aliases_out;
+
+    uint64_t now_ms, received_ms;
+    uint64_t trim_at_ms;    /* When to free empty buffers; 0: never. */
+    uint64_t phase_ends_ms; /* The deadline of MQTT_CONNECTING or MQTT_LEAVING. */
+    uint16_t keep_alive_s;
+    unsigned partings; /* Outstanding calls of session_parted(). */
+    struct buf last_packet;
+    char *ended;
+
+    uint64_t received_packets, sent_packets;
+    struct session_stats stats;
+    struct counts counts;
+};
+
+static inline struct mqtt_session *mqtt_of(const struct session *session)
+{
+    return (struct mqtt_session *)session;
+}
+
+static inline struct slice mqtt_exchange(const struct mqtt_session *s)
+{
+    return slice_str(s->settings->exchange);
+}
+
+static inline struct slice mqtt_fifo_rest(const struct mqtt_fifo *fifo)
+{
+    return fifo->taken ? slice_of(fifo->bytes.data + fifo->taken, fifo->bytes.size - fifo->taken)
+                       : buf_slice(&fifo->bytes);
+}
+
+/* Drops the taken bytes once they are at least half of all. This invalidates slices of the rest. */
+static inline void mqtt_fifo_compact(struct mqtt_fifo *fifo)
+{
+    if (!fifo->taken || fifo->taken < fifo->bytes.size / 2) return;
+    buf_consume(&fifo->bytes, fifo->taken);
+    fifo->taken = 0;
+}
+
+typedef enum mqtt_progress mqtt_handler(struct mqtt_session *s, const struct mqtt_packet *p);
+mqtt_handler mqtt_on_publish, mqtt_on_pubrel, mqtt_on_ack, mqtt_on_filters, mqtt_on_disconnect, mqtt_on_auth;
+
+/* Functions that take a `struct session` implement the member of struct session_protocol with the same name. */
+
+/* --- input.c --- */
+
+size_t mqtt_input(struct session *session, const uint8_t *data, size_t size, uint64_t now_ms);
+bool mqtt_resume(struct session *session, uint64_t now_ms);
+
+/* --- request.c --- */
+
+void mqtt_reply(struct session *session, uint16_t channel, const struct backend_reply *reply);
+/* Frees what the request owns, and prepares it for the next packet. */
+void mqtt_request_finish(struct mqtt_session *s);
+/* Acts on a rule's result: goes to the next step, waits, or closes the connection. */
+enum mqtt_progress mqtt_follow(struct mqtt_session *s, enum rule_result result, const struct refusal *refusal);
+/* Sends an operation that is replied to, for the session's vhost. The reply will be in `request.reply`. */
+enum mqtt_progress mqtt_ask(struct mqtt_session *s, uint32_t group, struct command_mqtt *command);
+/* Sends an operation without a reply to the session's record. */
+void mqtt_tell(struct mqtt_session *s, const struct command_mqtt *command, uint64_t tag);
+/* Submits a plan. The reply will be in `request.reply`. */
+void mqtt_submit(struct mqtt_session *s, const struct declare_plan *plan);
+/* Lets the request wait a moment before it asks again. Returns false after MQTT_RETRY_MAX_MS. */
+bool mqtt_retry_later(struct mqtt_session *s);
+/* Ends such a series of attempts. */
+void mqtt_stop_retrying(struct mqtt_session *s);
+/* Returns the Raft group with the vhost's retained messages. */
+uint32_t mqtt_retained_group(const struct mqtt_session *s);
+
+/* --- output.c --- */
+
+struct buf *mqtt_output(struct session *session);
+bool mqtt_wants_deliveries(const struct session *session);
+/* Returns the number of bytes that the client has not been sent yet. */
+size_t mqtt_output_size(const struct mqtt_session *s);
+/* Completes the packet that was appended to `output.bytes` from `start` on. If it is too large for the client, it is
+ * removed, and the connection ends. */
+void mqtt_emit(struct mqtt_session *s, size_t start);
+/* Sends PUBACK, PUBREC, PUBREL or PUBCOMP. */
+void mqtt_send_ack(struct mqtt_session *s, uint8_t type, uint16_t id, uint8_t reason);
+
+/* --- close.c --- */
+
+void mqtt_abandon(struct session *session);
+void mqtt_close(struct session *session, uint16_t code, const char *text, uint64_t now_ms);
+void mqtt_parted(struct session *session, uint16_t channel);
+/* Closes the connection with CONNACK or DISCONNECT, if the client's version has one for the reason. Returns MQTT_DONE. */
+enum mqtt_progress mqtt_fail(struct mqtt_session *s, uint8_t reason, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* The same, but the client hears of it only after `delay_ms`. */
+enum mqtt_progress mqtt_fail_slowly(struct mqtt_session *s, uint8_t reason, const char *text, uint32_t delay_ms);
+/* The same for events during which the channel must stay open. mqtt_resume() closes it. `text` is a constant. */
+void mqtt_fail_soon(struct mqtt_session *s, uint8_t reason, const char *text);
+/* Returns the reason code for a rule's refusal. */
+uint8_t mqtt_reason_of(const struct mqtt_session *s, const struct refusal *refusal);
+/* Closes the connection because of a rule's refusal. Returns MQTT_DONE. */
+enum mqtt_progress mqtt_refuse(struct mqtt_session *s, const struct refusal *refusal);
+/* Ends the connection of a client that is gone. `reason` is for the log, and may be empty. */
+void mqtt_drop(struct mqtt_session *s, const char *reason);
+/* Ends MQTT_LEAVING by sending the last packet. */
+void mqtt_finish_leaving(struct mqtt_session *s);
+
+/* --- connect.c --- */
+
+enum mqtt_progress mqtt_on_connect(struct mqtt_session *s, const struct mqtt_frame *frame);
+/* Returns the expiry that a session gets if its client asks for `wanted_s`. */
+uint32_t mqtt_limit_expiry(const struct mqtt_session *s, uint32_t wanted_s);
+
+/* --- login.c --- */
+
+/* Steps of CONNECT. */
+enum mqtt_progress mqtt_log_in(struct mqtt_session *s, const struct mqtt_connect *c);
+enum mqtt_progress mqtt_open_vhost(struct mqtt_session *s, const struct mqtt_connect *c);
+void mqtt_registry_changed(struct session *session, uint64_t now_ms);
+/* Names the session's queues and bindings for access_check_connection(). */
+access_list_consumers mqtt_list_consumers;
+
+/* --- publish.c --- */
+
+/* Fills `content` with what is stored of a message or a will, whose topic has the routing key `key`. It borrows from the
+ * arguments and from `s->stored`. */
+void mqtt_make_content(struct mqtt_session *s, const struct mqtt_message *m, struct slice key, struct content *content);
+/* Checks the topics of a message or a will, and converts its own to `key`. Returns false if it closed the connection. */
+bool mqtt_check_topics(struct mqtt_session *s, const struct mqtt_message *m, struct mqtt_name *space,
+                       struct slice *key);
+
+/* --- answers.c --- */
+
+/* Notes the answer for the publisher's next tag. */
+void mqtt_expect_answer(struct mqtt_session *s, struct mqtt_answer answer);
+/* Answers a packet as soon as all before it have been answered. */
+void mqtt_answer_in_turn(struct mqtt_session *s, struct mqtt_answer answer);
+/* Sends the answers that are complete. */
+void mqtt_flush_answers(struct mqtt_session *s);
+/* Applies the publish timeout. Call it at `inbound.check_at_ms`. */
+void mqtt_check_publishes(struct mqtt_session *s);
+/* Sets up the publisher, or frees its memory if nothing is outstanding. */
+void mqtt_reset_publisher(struct mqtt_session *s);
+/* A step that returns MQTT_DONE once a message that takes `path` can overtake none of the client's earlier ones. */
+enum mqtt_progress mqtt_await_order(struct mqtt_session *s, uint8_t path);
+
+/* --- aliases.c --- */
+
+/* Applies the Topic Alias of a received message. Returns 0 or a reason code. */
+uint8_t mqtt_resolve_alias(struct mqtt_session *s, struct mqtt_message *m);
+/* Returns the alias for a topic that is about to be sent, or 0. `is_known` says whether the client already has it. */
+uint16_t mqtt_assign_alias(struct mqtt_session *s, struct slice topic, bool *is_known);
+void mqtt_aliases_close(struct mqtt_aliases *aliases);
+
+/* --- subscription.c: steps for one subscription. At MQTT_DONE, `request.result` has 0 or a reason code. --- */
+
+/* Adds or replaces a subscription, and requests its retained messages. */
+enum mqtt_progress mqtt_add_subscription(struct mqtt_session *s, const struct mqtt_subscription *sub);
+/* Puts a recorded subscription into effect. With an empty filter, it only consumes from the session's queue. */
+enum mqtt_progress mqtt_restore_subscription(struct mqtt_session *s, const struct mqtt_subscription *sub);
+/* Checks the permissions that a subscription needs as long as it lasts. */
+enum rule_result mqtt_check_subscription(struct mqtt_session *s, struct slice filter, struct refusal *refusal);
+
+/* --- subscribe.c --- */
+
+/* A step that ends a subscription. `filter` must not borrow from `s->subscriptions`. */
+enum mqtt_progress mqtt_remove_subscription(struct mqtt_session *s, struct slice filter);
+/* Closes the connection if an operator has removed a subscription's binding. */
+void mqtt_check_bindings(struct mqtt_session *s);
+
+/* --- consumers.c --- */
+
+/* Returns the name of a valid filter's queue. Its data is NULL if the filter cannot be part of a name. */
+struct slice mqtt_queue_of(const struct mqtt_session *s, struct slice filter, struct mqtt_name *space);
+/* Returns the binding key of a valid filter. Its data is NULL if it would be too long. */
+struct slice mqtt_key_of(const struct mqtt_session *s, struct slice filter, struct mqtt_name *space);
+/* These return NULL if there is none. A result is valid until a consumer is added or removed. */
+struct mqtt_consumer *mqtt_consumer_of(const struct mqtt_session *s, struct slice filter);
+struct mqtt_consumer *mqtt_consumer_by_id(const struct mqtt_session *s, uint32_t id);
+/* Adds the filter's consumer and attaches it. The reply will be in `request.reply`. */
+void mqtt_consumer_attach(struct mqtt_session *s, struct slice filter, const struct queue_record *queue);
+void mqtt_consumer_remove(struct mqtt_session *s, struct mqtt_consumer *c);
+/* Asks a shared subscription's queue to outlast its consumers by `expiry_s`; 0 withdraws that. */
+void mqtt_keep_share(struct mqtt_session *s, const struct mqtt_consumer *c, uint32_t expiry_s);
+/* Tells the queues how many unacknowledged deliveries suit the present subscriptions. */
+void mqtt_update_prefetch(struct mqtt_session *s);
+void mqtt_consumer_cancelled(struct session *session, uint16_t channel, uint32_t group, uint32_t id,
+                             uint64_t timeout_ms);
+void mqtt_cancel_consumers(struct session *session, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg);
+
+/* --- compose.c --- */
+
+/* Makes the PUBLISH for a delivery, without an alias. It borrows from `d`, `space` and `s->properties`. Returns false
+ * if the client is not to get the message. One that `is_begun` at QoS 2 is sent even if its subscription has ended. */
+bool mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer *c, const struct session_delivery *d,
+                  bool is_begun, struct mqtt_name *space, struct mqtt_message *m);
+
+/* --- deliver.c --- */
+
+void mqtt_deliver(struct session *session, uint16_t channel, const struct session_delivery *d);
+bool mqtt_is_holding(const struct session *session, uint16_t channel);
+/* Sends the deliveries that wait, as far as the window and the output allow. */
+void mqtt_send_waiting(struct mqtt_session *s);
+/* The oldest packet ID that was being recorded is committed. */
+void mqtt_open_gate(struct mqtt_session *s);
+void mqtt_deliveries_close(struct mqtt_session *s);
+
+/* --- flights.c --- */
+
+/* Takes over the packet IDs of the session's record, and sends PUBREL for those that have been released.
+ * `queue` is the one that the record had. */
+void mqtt_flights_restore(struct mqtt_session *s, struct slice recorded, uint64_t queue);
+/* Returns the number of messages that count against the client's Receive Maximum. */
+size_t mqtt_in_flight(const struct mqtt_session *s);
+/* Returns the highest packet ID that a delivery at QoS 2 can get after a fork. */
+uint16_t mqtt_last_id_at_qos_2(const struct mqtt_session *s);
+/* Gives a delivery its packet ID. `reserved` is the one that it had on an earlier connection, or NULL. */
+struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_consumer *c,
+                                      const struct session_delivery *d, uint8_t qos, struct mqtt_flight *reserved);
+/* Takes a message at QoS 2 out of its queue. PUBREL follows when that is committed. */
+void mqtt_flight_release(struct mqtt_session *s, struct mqtt_flight *f);
+/* Takes a confirm. Returns false if the tag is the publisher's. */
+bool mqtt_flight_confirm(struct mqtt_session *s, uint64_t tag, bool ok);
+/* Settles a delivery at the next mqtt_flush_settlements(), or earlier. */
+void mqtt_settle(struct mqtt_session *s, uint32_t group, uint64_t dseq, uint8_t outcome);
+void mqtt_flush_settlements(struct mqtt_session *s);
+/* The same at the end of a turn, unless they can wait until `sending.settlement.due_ms`. */
+void mqtt_flush_or_defer_settlements(struct mqtt_session *s);
+/* Frees the tables that are empty, or everything. */
+void mqtt_flights_free(struct mqtt_session *s, bool all);
+
+/* --- listing.c --- */
+
+void mqtt_info(const struct session *session, struct session_info *info);
+bool mqtt_next_channel(const struct session *session, uint64_t *cursor, struct session_channel_info *info);
+bool mqtt_next_exchange(const struct session *session, uint64_t *cursor, struct session_exchange_info *info);
+bool mqtt_next_channel_exchange(const struct session *session, uint16_t channel, size_t *cursor,
+                                struct session_exchange_info *info);
+bool mqtt_next_channel_queue(const struct session *session, uint16_t channel, size_t *cursor,
+                             struct session_queue_counts *counts);
+bool mqtt_next_consumer(const struct session *session, uint16_t channel, size_t *cursor,
+                        struct session_consumer_info *info);
+
+#endif

@@ -1,0 +1,268 @@
+/* Puts one subscription into effect, for SUBSCRIBE or for a session that is resumed.
+ *
+ * The record and the binding are in different Raft groups. A subscription enters the record before it gets its binding,
+ * and leaves it afterwards, so all that a crash can leave is a missing binding, which the next CONNECT adds. */
+#include "node/protocols/mqtt/session/session_internal.h"
+#include "node/queue/message/table.h"
+
+enum { CHECK_ACCESS, DECLARE, DECLARED, RECORD, RECORDED, ATTACH, ATTACHED, BIND, BOUND, FETCH, FETCHED };
+enum {
+    ATTACH_TRIES_MAX = 8,     /* Each fails only if the queue has just been deleted. */
+    UNOWNED_QUEUE_MS = 60000, /* x-expires, which removes a queue whose client vanished before it consumed from it */
+};
+
+/* What all stages need to know. */
+struct wanted {
+    const struct mqtt_subscription *sub;
+    bool is_restored;
+    struct slice queue, key;
+};
+
+static enum mqtt_progress go_to(struct mqtt_session *s, uint8_t stage)
+{
+    s->request.stage = stage;
+    return MQTT_AGAIN;
+}
+
+static enum mqtt_progress finish(struct mqtt_session *s, uint8_t result)
+{
+    s->request.result = result;
+    s->request.stage = CHECK_ACCESS;
+    mqtt_stop_retrying(s);
+    return MQTT_DONE;
+}
+
+/* For a rule that has not returned RULE_DONE while the record is still unchanged. */
+static enum mqtt_progress wait_or_decline(struct mqtt_session *s, const struct wanted *w, enum rule_result result,
+                                          const struct refusal *refusal)
+{
+    if (result == RULE_WAIT) return mqtt_follow(s, result, refusal);
+    uint8_t reason = mqtt_reason_of(s, refusal);
+    if (w->is_restored) return reason == MQTT_NOT_AUTHORIZED ? finish(s, reason) : mqtt_refuse(s, refusal);
+    if (reason == MQTT_NOT_AUTHORIZED && s->settings->disconnect_on_unauthorized && !s->request.refusal)
+        s->request.refusal = mem_strdup(refusal_reason(refusal));
+    return finish(s, reason == MQTT_UNAVAILABLE ? MQTT_ERROR : reason);
+}
+
+static struct binding binding_of(const struct mqtt_session *s, struct slice queue, struct slice key)
+{
+    return (struct binding){.source = mqtt_exchange(s), .destination = queue, .routing_key = key};
+}
+
+enum rule_result mqtt_check_subscription(struct mqtt_session *s, struct slice filter, struct refusal *refusal)
+{
+    struct mqtt_name queue, key;
+    struct binding binding = binding_of(s, mqtt_queue_of(s, filter, &queue), mqtt_key_of(s, filter, &key));
+    s->principal.undecided = false;
+    enum rule_result result = access_check(&s->principal, AUTH_READ, RESOURCE_QUEUE, binding.destination, refusal);
+    return result == RULE_DONE && filter.size ? declare_check_binding(&s->principal, &binding, refusal) : result;
+}
+
+/* This comes first, so that a refused subscription changes nothing. */
+static enum mqtt_progress check_access(struct mqtt_session *s, const struct wanted *w)
+{
+    struct mqtt_subscription former;
+    struct refusal refusal;
+    if (!w->queue.data || !w->key.data) return finish(s, MQTT_INVALID_FILTER);
+    bool is_new_share = mqtt_filter_is_shared(w->sub->filter) && !mqtt_consumer_of(s, w->sub->filter);
+    if (is_new_share && !w->is_restored && s->consumer_count >= MQTT_CONSUMERS_MAX)
+        return finish(s, MQTT_QUOTA_EXCEEDED);
+    enum rule_result result = mqtt_check_subscription(s, w->sub->filter, &refusal);
+    if (result == RULE_DONE && !w->is_restored)
+        result = access_check(&s->principal, AUTH_CONFIGURE, RESOURCE_QUEUE, w->queue, &refusal);
+    if (result == RULE_DONE) result = declare_find_exchange(&s->principal, mqtt_exchange(s), &refusal);
+    if (result == RULE_DONE) result = access_when_current(&s->principal, RULE_DONE);
+    if (result != RULE_DONE) return wait_or_decline(s, w, result, &refusal);
+    s->request.existed =
+        w->is_restored || mqtt_subscription_find(buf_slice(&s->subscriptions), w->sub->filter, &former);
+    return go_to(s, mqtt_consumer_of(s, w->sub->filter) ? RECORD : DECLARE);
+}
+
+/* --- The queue --- */
+
+static const struct queue_record *look_up(const struct mqtt_session *s, struct slice name)
+{
+    return topology_queue(access_topology(&s->principal), access_vhost(&s->principal), name);
+}
+
+/* Returns true for a queue that somebody else has declared in a way that no subscription can use. */
+static bool is_unusable(const struct mqtt_session *s, const struct wanted *w, const struct queue_record *queue)
+{
+    return queue->is_log || queue->exclusive || (!mqtt_filter_is_shared(w->sub->filter) && queue->group != s->group);
+}
+
+static enum mqtt_progress refuse_unusable(struct mqtt_session *s, const struct wanted *w)
+{
+    return mqtt_fail(s, MQTT_ERROR, "queue '%.*s' was not made for MQTT and cannot serve it; delete the queue",
+                     SLICE_ARG(w->queue));
+}
+
+/* A declaration of a queue that is being deleted is answered when it has made a new one. */
+static enum mqtt_progress declare(struct mqtt_session *s, const struct wanted *w)
+{
+    const struct queue_record *existing = look_up(s, w->queue);
+    struct queue_request request = {.name = w->queue, .durable = true, .auto_delete = true};
+    struct buf arguments = {0};
+    struct declare_plan plan;
+    struct refusal refusal;
+    if (existing && is_unusable(s, w, existing)) return refuse_unusable(s, w);
+    if (existing && !s->request.tries) return go_to(s, RECORD);
+    if (existing) {
+        request.durable = existing->durable;
+        request.auto_delete = existing->auto_delete;
+        buf_put_slice(&arguments, existing->arguments);
+    } else {
+        amqp_table_put_integer(&arguments, "x-expires", UNOWNED_QUEUE_MS);
+    }
+    request.arguments = buf_slice(&arguments);
+    enum rule_result result = declare_queue(&s->principal, &request, &plan, &refusal);
+    if (result == RULE_DONE) mqtt_submit(s, &plan);
+    declare_plan_close(&plan);
+    buf_close(&arguments);
+    if (result == RULE_DONE) return go_to(s, DECLARED);
+    bool is_recorded = s->request.tries && !w->is_restored;
+    return is_recorded ? mqtt_follow(s, result, &refusal) : wait_or_decline(s, w, result, &refusal);
+}
+
+static enum mqtt_progress declared(struct mqtt_session *s, const struct wanted *w)
+{
+    struct refusal refusal;
+    if (declare_read_reply(&s->principal, w->queue, false, &s->request.reply, &refusal) != RULE_DONE)
+        return s->request.tries ? mqtt_refuse(s, &refusal) : wait_or_decline(s, w, RULE_REFUSED, &refusal);
+    s->stats.queues_declared++;
+    s->stats.queues_created += s->request.reply.created;
+    return go_to(s, s->request.tries ? ATTACH : RECORD);
+}
+
+static enum mqtt_progress declare_again(struct mqtt_session *s, const struct wanted *w)
+{
+    if (++s->request.tries < ATTACH_TRIES_MAX) return go_to(s, DECLARE);
+    return mqtt_fail(s, MQTT_UNAVAILABLE, "queue '%.*s' is deleted again and again", SLICE_ARG(w->queue));
+}
+
+static enum mqtt_progress attach(struct mqtt_session *s, const struct wanted *w)
+{
+    const struct queue_record *queue;
+    struct refusal refusal;
+    if (mqtt_consumer_of(s, w->sub->filter)) return go_to(s, BIND);
+    enum rule_result result = declare_find_queue(&s->principal, w->queue, QUEUE_USE_CONSUME, &queue, &refusal);
+    if (result == RULE_REFUSED && refusal.code == REFUSED_NOT_FOUND) return declare_again(s, w);
+    if (result != RULE_DONE) return mqtt_follow(s, result, &refusal);
+    if (is_unusable(s, w, queue)) return refuse_unusable(s, w);
+    mqtt_consumer_attach(s, w->sub->filter, queue);
+    return go_to(s, ATTACHED);
+}
+
+static enum mqtt_progress attached(struct mqtt_session *s, const struct wanted *w)
+{
+    struct mqtt_consumer *c = mqtt_consumer_of(s, w->sub->filter);
+    c->attached = s->request.reply.code == REPLY_OK;
+    if (c->attached) return go_to(s, BIND);
+    mqtt_consumer_remove(s, c);
+    if (s->request.reply.code == REPLY_NOT_FOUND) return declare_again(s, w);
+    return mqtt_fail(s, MQTT_UNAVAILABLE, "queue '%.*s' has an exclusive consumer", SLICE_ARG(w->queue));
+}
+
+/* --- The record and the binding --- */
+
+static enum mqtt_progress record(struct mqtt_session *s, const struct wanted *w)
+{
+    struct buf encoded = {0};
+    if (w->is_restored) return go_to(s, ATTACH);
+    mqtt_subscription_put(&encoded, w->sub);
+    mqtt_ask(s, s->group, &(struct command_mqtt){.op = MQTT_OP_SUBSCRIBE, .data = buf_slice(&encoded)});
+    buf_close(&encoded);
+    return go_to(s, RECORDED);
+}
+
+static enum mqtt_progress recorded(struct mqtt_session *s, const struct wanted *w)
+{
+    if (s->request.reply.code == REPLY_IN_USE) return finish(s, MQTT_QUOTA_EXCEEDED);
+    if (s->request.reply.code != REPLY_OK)
+        return mqtt_fail(s, MQTT_TAKEN_OVER, "another connection has taken over the session");
+    mqtt_subscription_remove(&s->subscriptions, w->sub->filter);
+    mqtt_subscription_put(&s->subscriptions, w->sub);
+    mqtt_update_prefetch(s);
+    return go_to(s, ATTACH);
+}
+
+static enum mqtt_progress bind_queue(struct mqtt_session *s, const struct wanted *w)
+{
+    struct principal *p = &s->principal;
+    struct binding binding = binding_of(s, w->queue, w->key);
+    struct declare_plan plan;
+    struct refusal refusal;
+    mqtt_stop_retrying(s);
+    if (!w->sub->filter.size) return finish(s, MQTT_SUCCESS);
+    if (s->request.existed &&
+        topology_has_binding(access_topology(p), access_vhost(p), binding.source, w->queue, w->key))
+        return go_to(s, FETCH);
+    enum rule_result result = declare_binding(p, &binding, false, &plan, &refusal);
+    if (result == RULE_DONE) mqtt_submit(s, &plan);
+    declare_plan_close(&plan);
+    return result == RULE_DONE ? go_to(s, BOUND) : mqtt_follow(s, result, &refusal);
+}
+
+static enum mqtt_progress bound(struct mqtt_session *s, const struct wanted *w)
+{
+    struct refusal refusal;
+    enum rule_result result = declare_read_reply(&s->principal, w->queue, false, &s->request.reply, &refusal);
+    return result == RULE_DONE ? go_to(s, FETCH) : mqtt_refuse(s, &refusal);
+}
+
+/* --- Retained messages. They are requested after the binding is in effect, so that none falls in between. --- */
+
+static enum mqtt_progress fetch(struct mqtt_session *s, const struct wanted *w)
+{
+    uint8_t handling = w->sub->options >> MQTT_RETAIN_HANDLING_SHIFT;
+    bool is_wanted = handling == MQTT_RETAINED_ALWAYS || (handling == MQTT_RETAINED_IF_NEW && !s->request.existed);
+    if (!is_wanted || w->is_restored || mqtt_filter_is_shared(w->sub->filter)) return finish(s, MQTT_SUCCESS);
+    struct command_mqtt command = {.op = MQTT_OP_FETCH,
+                                   .queue = mqtt_consumer_of(s, w->sub->filter)->queue,
+                                   .name = w->sub->filter,
+                                   .data = buf_slice(&s->request.fetched_topic)};
+    mqtt_ask(s, mqtt_retained_group(s), &command);
+    return go_to(s, FETCHED);
+}
+
+static enum mqtt_progress fetched(struct mqtt_session *s)
+{
+    struct mqtt_request *r = &s->request;
+    if (r->reply.code != REPLY_OK) {
+        if (mqtt_retry_later(s)) return go_to(s, FETCH);
+        return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "the session's queue has no room for the retained messages");
+    }
+    mqtt_stop_retrying(s);
+    buf_clear(&r->fetched_topic);
+    buf_put_slice(&r->fetched_topic, r->reply.text);
+    return r->fetched_topic.size ? go_to(s, FETCH) : finish(s, MQTT_SUCCESS);
+}
+
+static enum mqtt_progress run_stage(struct mqtt_session *s, const struct mqtt_subscription *sub, bool is_restored)
+{
+    struct mqtt_name queue, key;
+    struct wanted w = {sub, is_restored, mqtt_queue_of(s, sub->filter, &queue), mqtt_key_of(s, sub->filter, &key)};
+    static enum mqtt_progress (*const stages[])(struct mqtt_session *, const struct wanted *) = {
+        [CHECK_ACCESS] = check_access,
+        [DECLARE] = declare,
+        [DECLARED] = declared,
+        [RECORD] = record,
+        [RECORDED] = recorded,
+        [ATTACH] = attach,
+        [ATTACHED] = attached,
+        [BIND] = bind_queue,
+        [BOUND] = bound,
+        [FETCH] = fetch,
+    };
+    return s->request.stage == FETCHED ? fetched(s) : stages[s->request.stage](s, &w);
+}
+
+enum mqtt_progress mqtt_add_subscription(struct mqtt_session *s, const struct mqtt_subscription *sub)
+{
+    return run_stage(s, sub, false);
+}
+
+enum mqtt_progress mqtt_restore_subscription(struct mqtt_session *s, const struct mqtt_subscription *sub)
+{
+    return run_stage(s, sub, true);
+}

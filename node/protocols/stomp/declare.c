@@ -1,0 +1,103 @@
+/* The queues that SEND and SUBSCRIBE declare, and the headers that describe them. */
+#include "node/protocols/stomp/session_internal.h"
+#include "node/queue/message/table.h"
+
+enum { DECLARED_MAX = 65536 /* queues that a connection remembers; beyond that, it declares them again */ };
+
+/* A value that should be a number but is none stays text, so that the rules refuse it with the usual error. */
+static void put_arguments(struct buf *table, const struct stomp_frame *f)
+{
+    static const struct {
+        const char *name;
+        bool is_number;
+    } arguments[] = {
+        {"x-dead-letter-exchange", false},
+        {"x-dead-letter-routing-key", false},
+        {"x-dead-letter-strategy", false},
+        {"x-expires", true},
+        {"x-max-age", false},
+        {"x-max-length", true},
+        {"x-max-length-bytes", true},
+        {"x-max-priority", true},
+        {"x-message-ttl", true},
+        {"x-overflow", false},
+        {"x-queue-type", false},
+        {"x-stream-filter-size-bytes", true},
+        {"x-stream-max-segment-size-bytes", true},
+    };
+    for (size_t i = 0; i < sizeof arguments / sizeof *arguments; i++) {
+        struct slice text = split_trim(stomp_header(f, arguments[i].name));
+        struct amqp_value number = {.type = 'l'};
+        if (arguments[i].is_number && stomp_parse_integer(text, INT64_MIN, INT64_MAX, &number.integer))
+            amqp_table_put_value(table, slice_str(arguments[i].name), &number);
+        else if (text.data) amqp_table_put_string(table, arguments[i].name, text);
+    }
+}
+
+bool stomp_is_durable(const struct stomp_frame *f)
+{
+    return stomp_header_bool(f, "durable", false) || stomp_header_bool(f, "persistent", false);
+}
+
+static void read_flags(const struct stomp_frame *f, uint8_t kind, struct queue_request *request)
+{
+    /* On a SEND, `persistent` describes the message. It must not create a queue that ends with the connection. */
+    bool persistent = slice_is(f->command, "SEND") || stomp_header_bool(f, "persistent", true);
+    bool shared = kind == STOMP_TO_TOPIC && stomp_header(f, "x-queue-name").data;
+    request->durable = kind == STOMP_TO_QUEUE ? stomp_header_bool(f, "durable", persistent) : stomp_is_durable(f);
+    request->auto_delete = stomp_header_bool(f, "auto-delete", kind != STOMP_TO_QUEUE || !request->durable);
+    request->exclusive = stomp_header_bool(f, "exclusive", !request->durable && !shared);
+}
+
+static const struct queue_record *look_up(const struct stomp_session *s, struct slice name)
+{
+    return topology_queue(access_topology(&s->principal), access_vhost(&s->principal), name);
+}
+
+static enum stomp_progress submit(struct stomp_session *s, const struct queue_request *request)
+{
+    struct declare_plan plan;
+    struct refusal refusal;
+    enum rule_result result = declare_queue(&s->principal, request, &plan, &refusal);
+    return stomp_submit(s, result, &plan, STOMP_AWAITS_DECLARE, &refusal);
+}
+
+enum stomp_progress stomp_declare(struct stomp_session *s, const struct stomp_frame *f, uint8_t kind, struct slice name)
+{
+    struct queue_request request = {.name = name};
+    buf_clear(&s->table);
+    put_arguments(&s->table, f);
+    read_flags(f, kind, &request);
+    bool described = s->table.size || stomp_header(f, "durable").data || stomp_header(f, "auto-delete").data ||
+                     stomp_header(f, "exclusive").data;
+    const struct queue_record *existing = kind == STOMP_TO_QUEUE ? look_up(s, name) : NULL;
+    /* A client that only names a queue need not know how another client has declared it. */
+    if (existing && (!described || stomp_has_declared(s, name))) {
+        request.durable = existing->durable;
+        request.auto_delete = existing->auto_delete;
+        request.exclusive = existing->exclusive && existing->owner == s->principal.connection;
+        buf_set(&s->table, existing->arguments);
+    }
+    request.arguments = buf_slice(&s->table);
+    return submit(s, &request);
+}
+
+enum stomp_progress stomp_declare_temp_queue(struct stomp_session *s)
+{
+    return submit(s, &(struct queue_request){.exclusive = true, .auto_delete = true});
+}
+
+void stomp_declared(struct stomp_session *s, bool created)
+{
+    const struct queue_record *queue = look_up(s, buf_slice(&s->request.queue_name));
+    s->stats.queues_declared++;
+    s->stats.queues_created += created;
+    if (s->declared.count == DECLARED_MAX) map_u64_close(&s->declared);
+    if (queue && !declare_name_begins(queue->name, STOMP_SUBSCRIPTION_PREFIX)) map_u64_set(&s->declared, queue->id, s);
+}
+
+bool stomp_has_declared(const struct stomp_session *s, struct slice name)
+{
+    const struct queue_record *queue = look_up(s, name);
+    return queue && map_u64_get(&s->declared, queue->id);
+}

@@ -1,0 +1,60 @@
+/* The MESSAGE frame. */
+#include "node/protocols/stomp/headers.h"
+#include "node/protocols/stomp/session_internal.h"
+
+void stomp_deliver(struct session *session, uint16_t channel, const struct session_delivery *d)
+{
+    struct stomp_session *s = stomp_of(session);
+    if (channel != STOMP_CHANNEL || s->phase != STOMP_RUNNING) return;
+    struct stomp_subscription *sub = map_u64_get(&s->subscriptions, d->consumer);
+    if (sub) stomp_attached(s, sub);
+    if (sub) stomp_send_message(s, sub, d);
+    else stomp_acks_give_back(s, d);
+}
+
+static void put_message_id(struct stomp_session *s, const char *prefix, const struct stomp_subscription *sub)
+{
+    struct buf *out = &s->output.bytes;
+    stomp_put(out, prefix);
+    stomp_put_escaped(out, buf_slice(&sub->tag));
+    stomp_put(out, "@@");
+    buf_put_slice(out, buf_slice(&s->id));
+    stomp_put(out, "@@");
+    stomp_put_integer(out, (int64_t)s->acks.last_number);
+    buf_put_u8(out, '\n');
+}
+
+static void count_delivery(struct stomp_session *s, const struct stomp_subscription *sub, bool redelivered)
+{
+    struct session_queue_counts *counts = counts_queue(&s->counts, sub->counts);
+    bool automatic = sub->ack_mode == STOMP_ACK_AUTO;
+    s->stats.deliver += !automatic;
+    s->stats.deliver_no_ack += automatic;
+    s->stats.redeliver += redelivered;
+    if (!counts) return;
+    counts->deliver += !automatic;
+    counts->deliver_no_ack += automatic;
+    counts->redeliver += redelivered;
+}
+
+void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub, const struct session_delivery *d)
+{
+    struct buf *out = &s->output.bytes;
+    struct slice id = stomp_subscription_id(sub), properties = d->content.properties;
+    size_t start = out->size;
+    s->acks.last_number++;
+    stomp_put(out, "MESSAGE\n");
+    if (id.data) stomp_put_header(out, slice_str("subscription"), id);
+    stomp_destination_put(out, s->settings->topic_exchange, d->content.exchange, d->content.routing_key);
+    put_message_id(s, "message-id:", sub);
+    stomp_put(out, d->redelivered ? "redelivered:true\n" : "redelivered:false\n");
+    if (s->version == STOMP_1_2 && sub->ack_mode != STOMP_ACK_AUTO) put_message_id(s, "ack:", sub);
+    if (sub->reader) stomp_headers_put(out, properties, "x-stream-offset", d->place);
+    else stomp_headers_put(out, properties, d->delivery_count ? "x-delivery-count" : NULL, d->delivery_count);
+    stomp_put_body(out, d->content.body);
+    stomp_emit(s, start);
+    s->delivered = stomp_output_size(s);
+    count_delivery(s, sub, d->redelivered);
+    if (s->principal.traced) publish_trace_delivery(&s->publisher, sub->queue, d);
+    stomp_acks_track(s, sub, d);
+}

@@ -1,0 +1,126 @@
+/* SEND and its receipt, which is the publisher confirm. Receipts leave in the order of their SEND frames, because STOMP
+ * lets a client take a receipt as covering the frames before it. */
+#include "base/reader.h"
+#include "node/protocols/stomp/headers.h"
+#include "node/protocols/stomp/session_internal.h"
+
+enum { DECLARE_QUEUE, DECLARE_TEMP_QUEUE, ATTACH_TEMP_QUEUE };
+
+static void await_confirm(struct stomp_session *s)
+{
+    struct stomp_receipts *r = &s->receipts;
+    struct slice id = stomp_take_receipt(s);
+    buf_put_varint(&r->ids.bytes, id.data ? id.size + 1 : 0);
+    if (id.data) buf_put_slice(&r->ids.bytes, id);
+    r->requested += id.data != NULL;
+    if (!r->check_at_ms) r->check_at_ms = s->now_ms + s->principal.settings->publish_timeout_ms;
+}
+
+static enum stomp_progress publish(struct stomp_session *s, const struct stomp_destination *d,
+                                   const struct amqp_properties *p, struct slice body)
+{
+    struct amqp_properties_brief brief = {.flags = p->flags,
+                                          .delivery_mode = p->delivery_mode,
+                                          .priority = p->priority,
+                                          .headers = p->headers,
+                                          .reply_to = p->reply_to,
+                                          .expiration = p->expiration,
+                                          .user_id = p->user_id};
+    buf_clear(&s->properties);
+    amqp_properties_encode(&s->properties, p);
+    struct publish_request request = {d->exchange, d->key, buf_slice(&s->properties), body, &brief};
+    struct publish_plan plan;
+    struct refusal refusal;
+    enum rule_result result = publish_check_size(&s->principal, body.size, &refusal);
+    if (result == RULE_DONE) result = publish_prepare(&s->publisher, &request, s->now_ms, &plan, &refusal);
+    if (result != RULE_DONE) return stomp_follow(s, result, &refusal);
+    if (plan.message.publish.marks) stomp_acks_flush(s); /* An earlier ACK may have freed the deduplication key. */
+    if (plan.message.publish.marks && s->transactions.removes) plan.message.publish.flags |= ENQUEUE_WITH_ACKS;
+    await_confirm(s);
+    publish_send(&s->publisher, &plan.message, s->now_ms);
+    publish_plan_close(&plan);
+    return STOMP_DONE;
+}
+
+/* Publishes a request whose reply-to names a temporary queue, which is created and subscribed to on its first use. */
+static enum stomp_progress publish_request(struct stomp_session *s, const struct stomp_destination *d,
+                                           struct amqp_properties *p, struct slice body)
+{
+    struct stomp_consumer consumer = {.kind = STOMP_TO_TEMP_QUEUE, .ack_mode = STOMP_ACK_AUTO};
+    if (!stomp_make_tag(s, p->reply_to, (struct slice){0}, &consumer.tag)) return STOMP_DONE;
+    const struct stomp_subscription *replies = stomp_subscription_find(s, &consumer.tag);
+    if (!replies)
+        return s->request.step == DECLARE_TEMP_QUEUE ? stomp_declare_temp_queue(s) : stomp_attach(s, &consumer);
+    p->reply_to = buf_slice(&replies->queue_name);
+    return publish(s, d, p, body);
+}
+
+enum stomp_progress stomp_on_send(struct stomp_session *s, const struct stomp_frame *f)
+{
+    struct stomp_destination d;
+    struct amqp_properties p;
+    struct slice invalid;
+    s->blocked_by_alarm = s->alarm;
+    if (s->alarm || confirms_full(&s->publisher.confirms) ||
+        stomp_fifo_rest(&s->receipts.ids).size >= STOMP_RECEIPT_BYTES_MAX)
+        return STOMP_BLOCKED;
+    const char *reason = stomp_headers_read(f, &p, &s->table, &invalid);
+    if (reason) return stomp_reject(s, "Invalid header", NULL, "'%.*s' %s.\n", SLICE_ARG(invalid), reason);
+    if (!stomp_read_destination(s, f, &d)) return STOMP_DONE;
+    if (s->request.step == DECLARE_QUEUE) {
+        if (d.kind == STOMP_TO_QUEUE && !stomp_has_declared(s, d.key)) return stomp_declare(s, f, d.kind, d.key);
+        s->request.step++;
+    }
+    if (declare_name_begins(p.reply_to, STOMP_TEMP_QUEUE_PREFIX)) return publish_request(s, &d, &p, f->body);
+    return publish(s, &d, &p, f->body);
+}
+
+/* --- Receipts --- */
+
+static void answer_oldest(struct stomp_session *s)
+{
+    struct stomp_receipts *r = &s->receipts;
+    struct slice rest = stomp_fifo_rest(&r->ids);
+    struct reader reader = reader_of(rest);
+    uint64_t mark = reader_varint(&reader);
+    CHECK(!reader.failed);
+    struct slice id = slice_of(rest.data + buf_varint_size(mark), mark ? mark - 1 : 0);
+    r->ids.taken += buf_varint_size(mark) + id.size;
+    r->last_tag++;
+    bool refused = r->refused.count && map_u64_remove(&r->refused, r->last_tag);
+    if (!mark) return;
+    size_t start = s->output.bytes.size;
+    if (refused)
+        stomp_put_error(&s->output.bytes, &(struct stomp_error){.message = "Message refused", .receipt = id},
+                        slice_str("A queue refused the message, for example because the queue is full.\n"));
+    else stomp_put_receipt(&s->output.bytes, id);
+    stomp_emit(s, start);
+    r->sent += !refused;
+}
+
+void stomp_flush_receipts(struct stomp_session *s)
+{
+    struct stomp_receipts *r = &s->receipts;
+    struct confirm confirm;
+    struct refusal refusal;
+    if (s->phase != STOMP_RUNNING) return;
+    while (publish_next_confirm(&s->publisher, &confirm)) {
+        if (confirm.outcome == CONFIRM_REFUSED) map_u64_set(&r->refused, confirm.tag, s);
+        if (confirm.outcome != CONFIRM_TIMED_OUT) continue;
+        rule_refuse(&refusal, REFUSED_OUTCOME_UNKNOWN,
+                    "a SEND timed out because its queues did not respond; messages without a receipt may still arrive");
+        stomp_refuse(s, &refusal);
+        return;
+    }
+    while (r->last_tag + 1 < s->publisher.confirms.first) answer_oldest(s);
+    stomp_fifo_compact(&r->ids);
+}
+
+void stomp_check_publishes(struct stomp_session *s)
+{
+    struct refusal refusal;
+    uint64_t interval_ms = 1 + s->principal.settings->publish_timeout_ms / CONFIRMS_CHECKS;
+    if (publish_check_timeouts(&s->publisher, s->now_ms, &refusal) != RULE_DONE) stomp_refuse(s, &refusal);
+    stomp_flush_receipts(s);
+    s->receipts.check_at_ms = confirms_outstanding(&s->publisher.confirms) ? s->now_ms + interval_ms : 0;
+}

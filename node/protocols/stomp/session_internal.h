@@ -1,0 +1,381 @@
+/* The state of a STOMP connection, shared by the files of this folder.
+ *
+ * A connection has one backend channel and processes one frame at a time. A frame that has to wait stays in the input,
+ * and its handler is called again with `request.step` showing how far it got. The backend may reply, and so end the
+ * session, during any request. Nothing is therefore freed when a session ends, but only when it is destroyed. */
+#ifndef WARREN_NODE_STOMP_SESSION_INTERNAL_H
+#define WARREN_NODE_STOMP_SESSION_INTERNAL_H
+
+#include "base/list.h"
+#include "base/mem.h"
+#include "base/split.h"
+#include "node/access/rules/declare.h"
+#include "node/access/rules/publish.h"
+#include "node/protocols/common/protocol.h"
+#include "node/protocols/stomp/destination.h"
+#include "node/protocols/stomp/frame.h"
+#include "node/protocols/stomp/session.h"
+
+enum {
+    STOMP_CHANNEL = 1,
+    STOMP_LOGIN_BYTES_MAX = 64 << 10,      /* of a frame, and of unread output, before the login */
+    STOMP_OUTPUT_MAX = 4 << 20,            /* bytes of unread output, beyond which the client's input waits */
+    STOMP_DELIVERED_MAX = 64 << 20,        /* bytes of unread deliveries that do not count towards that */
+    STOMP_RECEIPT_BYTES_MAX = 4 << 20,     /* of outstanding receipt IDs, beyond which a SEND waits */
+    STOMP_SUBSCRIPTIONS_MAX = 65536,       /* unless consumer_max_per_channel is set */
+    STOMP_TRANSACTIONS_MAX = 1024,         /* open at the same time */
+    STOMP_TRANSACTION_BYTES_MAX = 64 << 20 /* of the frames in all open transactions */
+};
+
+enum stomp_phase {
+    STOMP_CONNECTING,
+    STOMP_RUNNING,
+    STOMP_LEAVING, /* The last frame waits until the broker has cleaned up, or for the delay after a failed login. */
+    STOMP_CLOSED,
+};
+
+/* What a frame's handler returns. */
+enum stomp_progress {
+    STOMP_DONE,    /* The frame has succeeded or failed. */
+    STOMP_AGAIN,   /* Call the handler again, as soon as no reply of the backend is outstanding. */
+    STOMP_BLOCKED, /* The handler did nothing. Call it again after the next event. */
+};
+
+/* The backend's reply that is outstanding on the channel. */
+enum stomp_awaited {
+    STOMP_AWAITS_NOTHING,
+    STOMP_AWAITS_DECLARE,
+    STOMP_AWAITS_BIND,
+    STOMP_AWAITS_ATTACH,
+    STOMP_AWAITS_DETACH,
+    STOMP_AWAITS_DELETE,
+};
+
+enum stomp_ack_mode { STOMP_ACK_AUTO, STOMP_ACK_CUMULATIVE, STOMP_ACK_INDIVIDUAL };
+
+enum stomp_subscription_state {
+    STOMP_ATTACHING,
+    STOMP_ATTACHED,
+    STOMP_DETACHING,
+    STOMP_DETACHED, /* It is in no map, and is freed with its last unacknowledged delivery. */
+};
+
+struct stomp_subscription {
+    uint32_t id, group;
+    uint64_t queue;
+    struct buf tag; /* The consumer tag: "T_ID", or "Q_DESTINATION" if the client gave no ID. */
+    struct buf queue_name, arguments;
+    struct buf exchange, binding_key; /* Empty unless the destination is a topic or an exchange. */
+    uint8_t state;                    /* enum stomp_subscription_state */
+    uint8_t ack_mode;                 /* enum stomp_ack_mode */
+    uint8_t kind;                     /* enum stomp_destination_kind */
+    uint16_t prefetch, counts;
+    struct list unacked; /* Oldest first. */
+    size_t unacked_count;
+    struct stomp_reader *reader; /* NULL unless the queue is a stream. */
+};
+
+/* The frame that is being processed. */
+struct stomp_request {
+    bool begun;
+    bool owes_receipt; /* `receipt` has been neither sent, nor answered with ERROR, nor left to a confirm. */
+    uint8_t step;      /* The handler's own; begins at 0. */
+    uint8_t awaited;   /* enum stomp_awaited */
+    struct buf receipt, queue_name;
+    struct stomp_subscription *subscription;
+};
+
+/* Bytes that are appended at one end and taken from the other, without moving the rest each time. */
+struct stomp_fifo {
+    struct buf bytes;
+    size_t taken;
+};
+
+struct stomp_receipts {
+    struct stomp_fifo ids;  /* For each outstanding SEND: a varint that is 0 or the ID's size plus 1, and the ID. */
+    uint64_t last_tag;      /* Of the last SEND that has left `ids`. */
+    struct map_u64 refused; /* The set of tags in `ids` that a queue has refused. */
+    uint64_t requested, sent;
+    uint64_t check_at_ms; /* When to look for publishes that have timed out; 0: never. */
+};
+
+/* Deliveries with consecutive numbers that are settled in the same way. */
+struct stomp_settlement {
+    uint64_t first, last;
+    uint32_t group; /* 0: there are none. */
+    uint32_t spare;
+    uint8_t outcome;
+};
+
+struct stomp_acks {
+    uint64_t last_number;   /* Of the last delivery. */
+    uint64_t forgotten;     /* Deliveries up to this number may have been dropped by stomp_acks_forget(). */
+    struct map_u64 unacked; /* By the delivery's number. */
+    struct list unused;     /* Records of deliveries, for reuse. */
+    struct stomp_settlement pending;
+    struct buf deferred; /* Automatic acknowledgements that wait for the client to read. */
+};
+
+struct stomp_transactions {
+    struct map_str open;
+    size_t bytes, sends, acks; /* Held in `open`. */
+    /* While a COMMIT runs, the held frames are processed before the input, where the COMMIT itself stays. */
+    bool committing, failed;
+    bool removes; /* The transaction takes a message out of its queue. */
+    struct stomp_fifo replay;
+    struct buf settlements; /* Its ACK and NACK frames, until its messages are stored. */
+    uint64_t first_tag;
+};
+
+struct stomp_session {
+    struct session session;
+    const struct stomp_settings *settings;
+    const struct backend *backend;
+    struct principal principal;
+    struct backend_channel *channel; /* NULL unless the phase is STOMP_RUNNING. */
+    struct websocket *websocket;     /* NULL: STOMP over TCP. */
+    uint8_t phase;                   /* enum stomp_phase */
+    uint8_t version;                 /* enum stomp_version */
+    bool stalled;                    /* stomp_resume() has work left, such as a frame that waits. */
+    bool counted;                    /* In `settings->connections`. */
+    bool by_certificate, alarm, blocked_by_alarm;
+    struct buf id;
+
+    struct stomp_decoder decoder;
+    struct stomp_fifo input, output;
+    struct buf writing; /* The part of the output that the socket has been given. */
+    size_t delivered;   /* The size of the output after the last MESSAGE. */
+    struct stomp_request request;
+    struct buf table, properties; /* Scratch space. */
+
+    struct publisher publisher;
+    struct stomp_receipts receipts;
+    struct map_u64 declared; /* The set of queue IDs that this connection has declared. */
+    struct map_u64 subscriptions;
+    struct map_str subscription_tags;
+    uint32_t last_subscription;
+    const struct stomp_subscription *cancelled; /* By the broker; NULL: none is. */
+    bool cancelled_by_timeout;
+    struct list readers;
+    struct stomp_acks acks;
+    struct stomp_transactions transactions;
+
+    uint64_t now_ms, received_ms, sent_ms;
+    uint64_t trim_at_ms;                   /* When to free empty buffers; 0: never. */
+    uint64_t phase_ends_ms;                /* The deadline of STOMP_CONNECTING or STOMP_LEAVING. */
+    uint32_t send_beat_ms, expect_beat_ms; /* 0: no heart-beats. */
+    unsigned partings;                     /* Outstanding calls of session_parted(). */
+    struct buf last_frame;
+    char *ended;
+
+    uint64_t received_frames, sent_frames;
+    struct session_stats stats;
+    struct counts counts;
+};
+
+static inline struct stomp_session *stomp_of(const struct session *session)
+{
+    return (struct stomp_session *)session;
+}
+
+static inline struct slice stomp_fifo_rest(const struct stomp_fifo *fifo)
+{
+    return fifo->taken ? slice_of(fifo->bytes.data + fifo->taken, fifo->bytes.size - fifo->taken)
+                       : buf_slice(&fifo->bytes);
+}
+
+/* Drops the taken bytes once they are at least half of all. This invalidates slices of the rest. */
+static inline void stomp_fifo_compact(struct stomp_fifo *fifo)
+{
+    if (!fifo->taken || fifo->taken < fifo->bytes.size / 2) return;
+    buf_consume(&fifo->bytes, fifo->taken);
+    fifo->taken = 0;
+}
+
+typedef enum stomp_progress stomp_handler(struct stomp_session *s, const struct stomp_frame *f);
+stomp_handler stomp_on_connect, stomp_on_disconnect, stomp_on_send, stomp_on_subscribe, stomp_on_unsubscribe,
+    stomp_on_ack, stomp_on_nack, stomp_on_begin, stomp_on_commit, stomp_on_abort;
+
+/* Functions that take a `struct session` implement the member of struct session_protocol with the same name. */
+
+/* --- input.c --- */
+
+size_t stomp_input(struct session *session, const uint8_t *data, size_t size, uint64_t now_ms);
+bool stomp_resume(struct session *session, uint64_t now_ms);
+void stomp_reply(struct session *session, uint16_t channel, const struct backend_reply *reply);
+/* Acts on a rule's result: goes to the next step, waits, or closes the connection. */
+enum stomp_progress stomp_follow(struct stomp_session *s, enum rule_result result, const struct refusal *refusal);
+/* Like stomp_follow(), for a rule that has made a plan. Submits the plan if it is allowed, and closes it. */
+enum stomp_progress stomp_submit(struct stomp_session *s, enum rule_result result, struct declare_plan *plan,
+                                 enum stomp_awaited awaited, const struct refusal *refusal);
+/* Goes to the next step. */
+enum stomp_progress stomp_next_step(struct stomp_session *s);
+/* Parses the frame's destination. Sends ERROR and returns false if it is missing or invalid. */
+bool stomp_read_destination(struct stomp_session *s, const struct stomp_frame *f, struct stomp_destination *d);
+
+/* --- output.c --- */
+
+/* An ERROR frame without its body. The headers other than `message` are omitted if they are NULL. */
+struct stomp_error {
+    const char *message, *hint;
+    struct slice receipt, subscription;
+};
+
+struct buf *stomp_output(struct session *session);
+bool stomp_wants_deliveries(const struct session *session);
+/* Returns the number of bytes that the client has not been sent yet. */
+size_t stomp_output_size(const struct stomp_session *s);
+/* Completes the frame or heart-beat that was appended to `output.bytes` from `start` on. */
+void stomp_emit(struct stomp_session *s, size_t start);
+/* Append whole frames to `out`. */
+void stomp_put_receipt(struct buf *out, struct slice id);
+void stomp_put_error(struct buf *out, const struct stomp_error *error, struct slice body);
+/* Returns the receipt ID that the current frame is owed, for the caller to answer. Its data is NULL if there is none. */
+struct slice stomp_take_receipt(struct stomp_session *s);
+/* Sends the current frame's receipt, if it is owed one. */
+void stomp_send_receipt(struct stomp_session *s);
+/* Answers the current frame with ERROR, and leaves the connection open. `hint` may be NULL. Returns STOMP_DONE. */
+enum stomp_progress stomp_reject(struct stomp_session *s, const char *message, const char *hint, const char *format,
+                                 ...) __attribute__((format(printf, 4, 5)));
+
+/* --- close.c --- */
+
+void stomp_abandon(struct session *session);
+void stomp_close(struct session *session, uint16_t code, const char *text, uint64_t now_ms);
+void stomp_parted(struct session *session, uint16_t channel);
+/* Answers the current frame with ERROR, and closes the connection. Returns STOMP_DONE. */
+enum stomp_progress stomp_fail(struct stomp_session *s, const char *message, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* The same for a rule's refusal. */
+enum stomp_progress stomp_refuse(struct stomp_session *s, const struct refusal *refusal);
+/* Closes the connection with this ERROR, but not before `delay_ms` have passed. */
+void stomp_fail_with(struct stomp_session *s, const struct stomp_error *error, const char *body, uint32_t delay_ms);
+/* Ends the connection of a client that is gone. `reason` is for the log, and may be empty. */
+void stomp_drop(struct stomp_session *s, const char *reason);
+/* Ends STOMP_LEAVING by sending the last frame. */
+void stomp_finish_leaving(struct stomp_session *s);
+
+/* --- connect.c --- */
+
+/* Logs in with the defaults, for a first frame that is not CONNECT. */
+stomp_handler stomp_connect_implicitly;
+
+/* --- declare.c: steps that declare a queue and leave its name in `request.queue_name` --- */
+
+/* Declares the queue `name` for a destination of this kind, as the frame's headers describe it. */
+enum stomp_progress stomp_declare(struct stomp_session *s, const struct stomp_frame *f, uint8_t kind,
+                                  struct slice name);
+enum stomp_progress stomp_declare_temp_queue(struct stomp_session *s);
+/* Takes the backend's reply to a successful declaration. */
+void stomp_declared(struct stomp_session *s, bool created);
+/* Returns true if this connection has declared the queue, and the same queue still exists. */
+bool stomp_has_declared(const struct stomp_session *s, struct slice name);
+/* Returns true if a SUBSCRIBE or UNSUBSCRIBE asks for a durable subscription. */
+bool stomp_is_durable(const struct stomp_frame *f);
+
+/* --- send.c --- */
+
+/* Sends the receipts of the SEND frames that are complete. */
+void stomp_flush_receipts(struct stomp_session *s);
+/* Applies the publish timeout. Call it at `receipts.check_at_ms`. */
+void stomp_check_publishes(struct stomp_session *s);
+
+/* --- subscription.c --- */
+
+struct stomp_tag {
+    size_t size;
+    uint8_t bytes[STOMP_NAME_MAX];
+};
+
+/* What a client asks of a subscription. `arguments` is a field table. */
+struct stomp_consumer {
+    struct stomp_tag tag;
+    struct slice arguments;
+    struct slice exchange, binding_key; /* Empty unless the destination is a topic or an exchange. */
+    uint16_t prefetch;
+    uint8_t ack_mode, kind;
+};
+
+/* Makes the consumer tag from `id`, or from `destination` if the ID's data is NULL. Sends ERROR and returns false if
+ * that is impossible. */
+bool stomp_make_tag(struct stomp_session *s, struct slice id, struct slice destination, struct stomp_tag *tag);
+/* Returns the subscription with this tag, or NULL. */
+struct stomp_subscription *stomp_subscription_find(const struct stomp_session *s, const struct stomp_tag *tag);
+/* Returns the ID that the client gave. Its data is NULL if there is none. */
+struct slice stomp_subscription_id(const struct stomp_subscription *sub);
+/* A step that creates `request.subscription` and attaches it to the queue `request.queue_name`. */
+enum stomp_progress stomp_attach(struct stomp_session *s, const struct stomp_consumer *consumer);
+/* Records that the attach has succeeded, which a reply or the first delivery shows. */
+void stomp_attached(struct stomp_session *s, struct stomp_subscription *sub);
+/* Takes a subscription out of the maps, and frees it unless it has unacknowledged deliveries. */
+void stomp_subscription_remove(struct stomp_session *s, struct stomp_subscription *sub);
+/* Frees the subscription if it is detached and has no unacknowledged deliveries. */
+void stomp_subscription_release(struct stomp_subscription *sub);
+/* Names the subscriptions' queues and bindings for access_check_connection(). */
+access_list_consumers stomp_list_consumers;
+/* Frees all subscriptions, after stomp_acks_close(). */
+void stomp_subscriptions_close(struct stomp_session *s);
+/* Closes the connection because of the subscription `s->cancelled`. */
+void stomp_report_cancelled(struct stomp_session *s);
+void stomp_consumer_cancelled(struct session *session, uint16_t channel, uint32_t group, uint32_t id,
+                              uint64_t timeout_ms);
+void stomp_cancel_consumers(struct session *session, bool (*gone)(void *arg, uint32_t group, uint64_t queue),
+                            void *arg);
+
+/* --- deliver.c --- */
+
+void stomp_deliver(struct session *session, uint16_t channel, const struct session_delivery *d);
+/* Sends a MESSAGE. For a stream, `d->group` is 0 and `d->place` is the offset. */
+void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub, const struct session_delivery *d);
+
+/* --- acks.c --- */
+
+/* Records the delivery with the number `acks.last_number`, or acknowledges it if the subscription is automatic. */
+void stomp_acks_track(struct stomp_session *s, struct stomp_subscription *sub, const struct session_delivery *d);
+/* Drops the unacknowledged deliveries of a subscription to a stream. No consumer timeout would ever free them. */
+void stomp_acks_forget(struct stomp_session *s, struct stomp_subscription *sub);
+/* Returns a delivery to its queue that arrived after its subscription had ended. */
+void stomp_acks_give_back(struct stomp_session *s, const struct session_delivery *d);
+/* Returns true if the frame is a NACK that returns its message to the queue. */
+bool stomp_requeues(const struct stomp_session *s, const struct stomp_frame *f);
+/* Hands the settlements that have been collected to the backend. */
+void stomp_acks_flush(struct stomp_session *s);
+/* Frees the memory that no delivery uses. */
+void stomp_acks_trim(struct stomp_session *s);
+void stomp_acks_close(struct stomp_session *s);
+
+/* --- reader.c --- */
+
+/* Checks that a stream can serve the consumer, and fills in where `position` begins. Never waits. */
+enum rule_result stomp_reader_check(struct stomp_session *s, const struct stomp_consumer *consumer,
+                                    struct backend_reader *position, struct refusal *refusal);
+/* Creates `sub->reader` and asks the backend for the position. Pass the reply's offset to stomp_reader_begin(). */
+void stomp_reader_open(struct stomp_session *s, struct stomp_subscription *sub, struct backend_reader *position);
+void stomp_reader_begin(struct stomp_reader *r, uint64_t offset);
+/* Returns the offset of the next message. */
+uint64_t stomp_reader_offset(const struct stomp_reader *r);
+/* Frees `sub->reader`, if there is one. */
+void stomp_reader_close(struct stomp_subscription *sub);
+/* Delivers from all streams as far as prefetch and output allow. */
+void stomp_readers_deliver(struct stomp_session *s);
+void stomp_piece(struct session *session, uint16_t channel, uint32_t id, struct part piece, uint64_t next);
+
+/* --- transaction.c --- */
+
+/* Holds a SEND, ACK or NACK in the transaction that it names. */
+stomp_handler stomp_transaction_hold;
+void stomp_transactions_close(struct stomp_session *s);
+
+/* --- listing.c --- */
+
+void stomp_info(const struct session *session, struct session_info *info);
+bool stomp_next_channel(const struct session *session, uint64_t *cursor, struct session_channel_info *info);
+bool stomp_next_exchange(const struct session *session, uint64_t *cursor, struct session_exchange_info *info);
+bool stomp_next_channel_exchange(const struct session *session, uint16_t channel, size_t *cursor,
+                                 struct session_exchange_info *info);
+bool stomp_next_channel_queue(const struct session *session, uint16_t channel, size_t *cursor,
+                              struct session_queue_counts *counts);
+bool stomp_next_consumer(const struct session *session, uint16_t channel, size_t *cursor,
+                         struct session_consumer_info *info);
+
+#endif

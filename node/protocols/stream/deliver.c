@@ -1,0 +1,215 @@
+/* Turns the pieces that are read from a stream into Deliver frames. A subscription keeps its piece until it has had
+ * the credit for all of it: every chunk costs one credit. */
+#include <zlib.h>
+
+#include "node/protocols/amqp10/codec/deaths.h"
+#include "node/protocols/stream/message.h"
+#include "node/protocols/stream/session_internal.h"
+#include "node/queue/message/table.h"
+
+/* The size, key, version, subscription id and committed chunk id, and the chunk's header. */
+enum { DELIVER_OVERHEAD = 4 + 2 + 2 + 1 + 8 + STREAM_CHUNK_HEAD_SIZE };
+
+/* Consecutive entries of the piece, with the header that describes them. */
+struct range {
+    struct stream_chunk chunk;
+    struct slice entries;
+};
+
+/* Other protocols store an empty filter value as a value. */
+static bool may_have_unvalued(const struct run_line *line)
+{
+    uint64_t empty[2] = {0};
+    log_filter_add(empty, slice_str(""));
+    return (line->flags & RUN_UNVALUED) || log_filter_may_have(line->filter, empty);
+}
+
+static bool is_wanted(const struct stream_subscription *u, const struct run_line *line)
+{
+    if (line->ms < u->since_ms || line->first + line->messages <= u->offset) return false;
+    if (!u->filter_count || !(line->flags & RUN_FILTERED)) return true;
+    if (u->unfiltered && may_have_unvalued(line)) return true;
+    for (size_t i = 0; i < u->filter_count; i++)
+        if (log_filter_may_have(line->filter, u->filters[i])) return true;
+    return false;
+}
+
+static struct range range_of(const struct run_piece *piece, const struct run_line *line)
+{
+    struct stream_chunk chunk = {.offset = line->first,
+                                 .ms = line->ms,
+                                 .epoch = 1,
+                                 .messages = line->messages,
+                                 .size = line->size,
+                                 .crc = line->crc,
+                                 .entries = line->entries,
+                                 .has_batch = line->flags & RUN_PACKED};
+    return (struct range){chunk, run_piece_entries(piece, line)};
+}
+
+/* Narrows a range to the messages from offset `first` up to `end`, and to `size_max` bytes. A message cannot be split,
+ * so one always remains, and a sub-batch remains whole. */
+static void narrow(struct range *range, uint64_t first, uint64_t end, size_t size_max)
+{
+    struct stream_chunk *c = &range->chunk;
+    struct reader r = reader_of(range->entries);
+    struct stream_message m;
+    if (c->has_batch || (first <= c->offset && end >= c->offset + c->messages && c->size <= size_max)) return;
+    while (c->offset < first && stream_entry_next(&r, &m)) c->offset++;
+    range->entries = slice_of(r.at, 0);
+    c->entries = 0;
+    while (c->offset + c->entries < end && stream_entry_next(&r, &m)) {
+        if (c->entries && range->entries.size + m.entry.size > size_max) break;
+        range->entries.size += m.entry.size;
+        c->entries++;
+    }
+    c->messages = c->entries;
+    c->size = (uint32_t)range->entries.size;
+    c->crc = (uint32_t)crc32(0, range->entries.data, c->size);
+}
+
+static bool join(struct range *range, const struct range *next, size_t size_max)
+{
+    if (range->entries.data + range->entries.size != next->entries.data) return false;
+    if (range->entries.size + next->entries.size > size_max) return false;
+    if (!stream_chunk_join(&range->chunk, &next->chunk)) return false;
+    range->entries.size += next->entries.size;
+    return true;
+}
+
+/* Takes the next chunk out of the piece and advances the subscription. The chunk is empty if the rest of the piece is
+ * not wanted.
+ *
+ * Clients compare chunk ids with the committed chunk id to learn whether they have caught up, so a chunk always begins
+ * at that offset. */
+static struct range next_chunk(struct stream_subscription *u, size_t size_max)
+{
+    struct range range = {0};
+    while (u->line < u->piece.lines) {
+        struct run_line line = run_piece_line(&u->piece, u->line);
+        uint64_t line_end = line.first + line.messages;
+        if (line.ms >= u->since_ms) u->since_ms = 0; /* Later timestamps may step back after a clock correction. */
+        if (!is_wanted(u, &line)) {
+            if (line_end > u->offset) u->offset = line_end;
+            u->line++;
+            continue;
+        }
+        uint64_t first = line.first > u->offset ? line.first : u->offset;
+        if (range.chunk.entries && first == u->committed) break;
+        struct range next = range_of(&u->piece, &line);
+        narrow(&next, first, u->committed > first ? u->committed : line_end, size_max);
+        if (!range.chunk.entries) range = next;
+        else if (!join(&range, &next, size_max)) break;
+        u->offset = next.chunk.offset + next.chunk.messages;
+        if (next.chunk.entries && u->offset < line_end) break;
+        u->line++;
+    }
+    return range;
+}
+
+/* Whether the client's library fails on a message with the array of maps in x-opt-deaths. */
+static bool needs_json_deaths(const struct stream_session *s)
+{
+    struct slice platform;
+    return amqp_table_find_string(buf_slice(&s->client_properties), "platform", &platform) &&
+           (slice_is(platform, "javascript") || slice_is(platform, "Golang") || slice_is(platform, ".NET"));
+}
+
+/* Copies the entries to `converted`, with their dead-letter histories as JSON, and points the range to the copy. */
+static void convert_deaths(struct range *range, struct buf *converted)
+{
+    struct reader r = reader_of(range->entries);
+    struct stream_message m;
+    if (range->chunk.has_batch) return; /* Only stream clients publish sub-batches, and they may be compressed. */
+    while (stream_entry_next(&r, &m)) {
+        size_t at = converted->size;
+        buf_put_be32(converted, 0);
+        amqp10_put_with_json_deaths(converted, m.bytes);
+        buf_set_be32(converted, at, (uint32_t)(converted->size - at - sizeof(uint32_t)));
+    }
+    range->entries = buf_slice(converted);
+    range->chunk.size = (uint32_t)converted->size;
+    range->chunk.crc = (uint32_t)crc32(0, converted->data, range->chunk.size);
+}
+
+static void send_chunk(struct stream_session *s, uint8_t id, const struct range *range)
+{
+    struct stream_subscription *u = s->subscriptions[id];
+    struct buf *b = &s->output;
+    size_t start = b->size;
+    buf_reserve(b, DELIVER_OVERHEAD + range->entries.size);
+    buf_put_be32(b, 0);
+    buf_put_be16(b, STREAM_DELIVER);
+    buf_put_be16(b, s->deliver_version);
+    buf_put_u8(b, id);
+    if (s->deliver_version >= 2) buf_put_be64(b, u->committed);
+    stream_chunk_put_head(b, &range->chunk);
+    buf_put_slice(b, range->entries);
+    buf_set_be32(b, start, (uint32_t)(b->size - start - sizeof(uint32_t)));
+    u->credit--;
+    u->consumed += range->chunk.messages;
+    s->stats.deliver_no_ack += range->chunk.messages;
+    s->counters.sent_frames++;
+    s->backend->count_reads(s->backend->self, u->from.queue,
+                            &(struct backend_reads){.deliver_no_ack = range->chunk.messages});
+}
+
+void stream_drop_piece(struct stream_subscription *u)
+{
+    blob_unref(u->piece.bytes.blob);
+    u->piece = (struct run_piece){0};
+    u->line = 0;
+}
+
+static bool can_deliver(const struct stream_session *s, const struct stream_subscription *u)
+{
+    return u->credit > 0 && s->output.size < s->settings->output_high_water;
+}
+
+void stream_deliver(struct stream_session *s, uint8_t id)
+{
+    struct stream_subscription *u = s->subscriptions[id];
+    if (!u || !u->begun || u->unheard) return;
+    size_t size_max = s->frame_max > DELIVER_OVERHEAD ? s->frame_max - DELIVER_OVERHEAD : 0;
+    while (u->piece.lines && can_deliver(s, u)) {
+        struct buf converted = {0};
+        struct range range = next_chunk(u, u->converts_deaths ? size_max / AMQP10_JSON_DEATHS_GROWTH : size_max);
+        if (u->converts_deaths) convert_deaths(&range, &converted);
+        if (range.chunk.entries) send_chunk(s, id, &range);
+        buf_close(&converted);
+        if (u->line == u->piece.lines) stream_drop_piece(u);
+    }
+    if (u->piece.lines || u->asked || !can_deliver(s, u)) return;
+    u->asked = true;
+    s->backend->read_more(s->backend->self, s->channel, stream_reader_id(id));
+}
+
+void stream_deliver_all(struct stream_session *s)
+{
+    /* Whoever comes first may fill the output, so the subscriptions take turns at being first. */
+    uint8_t first = s->next_to_deliver;
+    for (unsigned i = 0; i < STREAM_IDS && s->phase == STREAM_RUNNING; i++) {
+        uint8_t id = (uint8_t)(first + i);
+        if (s->output.size >= s->settings->output_high_water) {
+            s->next_to_deliver = id;
+            return;
+        }
+        stream_deliver(s, id);
+    }
+}
+
+void stream_piece(struct stream_session *s, uint8_t id, struct part bytes, uint64_t committed)
+{
+    struct stream_subscription *u = s->subscriptions[id];
+    struct run_piece piece;
+    if (!u || s->phase != STREAM_RUNNING) return;
+    CHECK(!u->piece.lines);
+    u->asked = false;
+    if (run_piece_open(bytes, &piece)) {
+        u->piece = piece;
+        u->committed = committed;
+        u->converts_deaths = needs_json_deaths(s) && amqp10_may_have_deaths(part_slice(bytes));
+        blob_ref(bytes.blob);
+    }
+    stream_deliver(s, id);
+}

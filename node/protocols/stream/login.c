@@ -1,0 +1,149 @@
+/* SaslHandshake and SaslAuthenticate, at the start and with a new secret. node/access/rules/access.h decides. */
+#include <stdio.h>
+
+#include "node/protocols/stream/session_internal.h"
+
+/* The stream listener does not exchange challenges. */
+bool stream_sasl_handshake(struct stream_session *s, const struct stream_frame *f)
+{
+    struct stream_frame answer = {.key = f->key, .answer = true, .correlation = f->correlation, .code = STREAM_OK};
+    struct buf names = {0};
+    struct slice mechanism;
+    for (size_t cursor = 0; access_next_mechanism(&s->principal, &cursor, &mechanism);) {
+        if (access_mechanism_has_challenge(mechanism)) continue;
+        stream_item_put(&names, STREAM_TEXTS, &(struct stream_item){.text = mechanism});
+        answer.list.count++;
+    }
+    answer.list.items = buf_slice(&names);
+    stream_send(s, &answer);
+    buf_close(&names);
+    return true;
+}
+
+void stream_login_refuse(struct stream_session *s)
+{
+    s->refuse_at_ms = 0;
+    stream_answer(s, &(struct stream_frame){.key = STREAM_SASL_AUTHENTICATE, .correlation = s->refused_correlation},
+                  STREAM_AUTHENTICATION_FAILURE);
+}
+
+static void refuse(struct stream_session *s, const struct stream_frame *f, uint16_t code, const char *why)
+{
+    stream_answer(s, f, code);
+    stream_keep_waiting(s, why);
+}
+
+/* The connection stops at once, but the client learns of the failure only after the delay. */
+static void fail_login(struct stream_session *s, const struct stream_frame *f, uint32_t delay_ms,
+                       const struct refusal *refusal)
+{
+    stream_keep_waiting(s, refusal_reason(refusal));
+    s->close_deadline_ms += delay_ms;
+    s->refused_correlation = f->correlation;
+    s->refuse_at_ms = s->now_ms + delay_ms;
+    if (!delay_ms) stream_login_refuse(s);
+}
+
+/* A response has no text, so a Close follows with the reason. */
+static void refuse_for_site(struct stream_session *s, const struct stream_frame *f, const char *why)
+{
+    stream_answer(s, f, STREAM_INTERNAL_ERROR);
+    stream_send(s, &(struct stream_frame){
+                       .key = STREAM_CLOSE, .correlation = 1, .code = STREAM_INTERNAL_ERROR, .text = slice_str(why)});
+    stream_keep_waiting(s, why);
+}
+
+static bool log_in(struct stream_session *s, const struct stream_frame *f, const struct credentials *credentials)
+{
+    struct refusal refusal;
+    uint32_t delay_ms;
+    enum rule_result result = access_login(&s->principal, credentials, &delay_ms, &refusal);
+    if (result == RULE_WAIT) return stream_wait(s);
+    if (result == RULE_REFUSED && refusal.code == REFUSED_BY_SITE) {
+        refuse_for_site(s, f, refusal_reason(&refusal));
+        return true;
+    }
+    if (result == RULE_REFUSED) {
+        fail_login(s, f, delay_ms, &refusal);
+        return true;
+    }
+    buf_set(&s->mechanism, f->text);
+    stream_answer(s, f, STREAM_OK);
+    stream_send(s, &(struct stream_frame){.key = STREAM_TUNE,
+                                          .frame_max = s->stream->frame_max ? s->stream->frame_max : STREAM_FRAME_MAX,
+                                          .heartbeat_s = s->settings->heartbeat_s});
+    s->phase = STREAM_TUNING;
+    return true;
+}
+
+/* Sets *revoked if the user has lost the permission. Returns false if the check has to wait. */
+static bool recheck(struct stream_session *s, const struct stream_target *target, enum auth_permission permission,
+                    bool *revoked)
+{
+    struct refusal refusal;
+    enum rule_result result =
+        access_check(&s->principal, permission, RESOURCE_QUEUE, stream_target_name(target), &refusal);
+    *revoked = result == RULE_REFUSED;
+    return result != RULE_WAIT;
+}
+
+/* Ends the publishers and subscriptions for which the user has no permission any more. Returns false if it has to wait. */
+static bool recheck_streams(struct stream_session *s)
+{
+    bool revoked;
+    for (unsigned id = 0; id < STREAM_IDS; id++) {
+        struct stream_publisher *publisher = s->publishers[id];
+        if (publisher && !recheck(s, &publisher->to, AUTH_WRITE, &revoked)) return false;
+        if (publisher && revoked) stream_revoke(s, &publisher->to);
+        struct stream_subscription *subscription = s->subscriptions[id];
+        if (subscription && !recheck(s, &subscription->from, AUTH_READ, &revoked)) return false;
+        if (subscription && revoked) stream_revoke(s, &subscription->from);
+    }
+    return true;
+}
+
+void stream_list_consumers(void *session, struct access_recheck *recheck)
+{
+    const struct stream_session *s = session;
+    for (unsigned id = 0; id < STREAM_IDS; id++)
+        if (s->subscriptions[id])
+            access_recheck_read(recheck, RESOURCE_QUEUE, stream_target_name(&s->subscriptions[id]->from));
+}
+
+static bool renew(struct stream_session *s, const struct stream_frame *f, const struct credentials *credentials)
+{
+    struct principal *p = &s->principal;
+    struct refusal refusal;
+    uint32_t delay_ms;
+    enum rule_result result = access_renew(p, credentials, &delay_ms, &refusal);
+    if (result == RULE_REFUSED) {
+        if (refusal.code == REFUSED_NOT_ALLOWED) refuse(s, f, STREAM_USER_CANNOT_CHANGE, refusal_reason(&refusal));
+        else fail_login(s, f, delay_ms, &refusal);
+        return true;
+    }
+    bool checks = s->phase == STREAM_RUNNING && !access_is_rechecked(p);
+    if (result == RULE_DONE && checks) result = access_check_vhost(p, access_vhost(p), &refusal);
+    if (result == RULE_REFUSED) {
+        refuse(s, f, STREAM_VHOST_ACCESS_FAILURE, refusal_reason(&refusal));
+        return true;
+    }
+    if (result == RULE_WAIT || (checks && !recheck_streams(s))) return stream_wait(s);
+    stream_answer(s, f, STREAM_OK);
+    return true;
+}
+
+bool stream_sasl_authenticate(struct stream_session *s, const struct stream_frame *f)
+{
+    struct credentials credentials;
+    bool first = s->phase == STREAM_LOGIN;
+    if (!first && !slice_equal(f->text, buf_slice(&s->mechanism))) {
+        refuse(s, f, STREAM_MECHANISM_CANNOT_CHANGE, "login failed: the SASL mechanism cannot change");
+    } else if (!access_accepts_mechanism(&s->principal, f->text) || access_mechanism_has_challenge(f->text)) {
+        refuse(s, f, STREAM_MECHANISM_NOT_SUPPORTED, "login failed: the SASL mechanism is not supported");
+    } else if (!access_parse_response(&s->principal, f->text, f->bytes, &credentials)) {
+        refuse(s, f, STREAM_SASL_ERROR, "login failed: the SASL response is malformed");
+    } else {
+        return first ? log_in(s, f, &credentials) : renew(s, f, &credentials);
+    }
+    return true;
+}

@@ -1,0 +1,130 @@
+#include "node/queue/leader/death.h"
+
+#include "base/check.h"
+#include "node/protocols/mqtt/codec/details.h"
+#include "node/queue/leader/deaths.h"
+#include "node/queue/message/properties.h"
+#include "node/queue/message/table.h"
+
+static const char *reason_name(uint8_t reason)
+{
+    static const char *const names[] = {"rejected", "expired", "maxlen", "delivery_limit"};
+    return reason < sizeof names / sizeof names[0] ? names[reason] : "rejected";
+}
+
+static bool is_ours(struct slice key, bool keep_cc)
+{
+    return slice_is(key, "x-death") || slice_is(key, "x-last-death-reason") || slice_is(key, "x-last-death-queue") ||
+           slice_is(key, "x-last-death-exchange") || (!keep_cc && slice_is(key, "CC"));
+}
+
+static uint64_t put_headers(struct buf *b, const struct death_event *e, uint64_t recent, bool keep_cc)
+{
+    struct amqp_value v;
+    struct slice key;
+    struct reader r = reader_of(e->headers);
+    while (amqp_table_next(&r, &key, &v))
+        if (!is_ours(key, keep_cc)) amqp_table_put_value(b, key, &v);
+    recent = deaths_put(b, e, recent);
+    if (!amqp_table_find(e->headers, "x-death", &v)) {
+        amqp_table_put_string(b, "x-first-death-reason", slice_str(e->reason));
+        amqp_table_put_string(b, "x-first-death-queue", e->queue);
+        amqp_table_put_string(b, "x-first-death-exchange", e->message->exchange);
+    }
+    amqp_table_put_string(b, "x-last-death-reason", slice_str(e->reason));
+    amqp_table_put_string(b, "x-last-death-queue", e->queue);
+    amqp_table_put_string(b, "x-last-death-exchange", e->message->exchange);
+    return recent;
+}
+
+bool death_look_at_headers(struct death *d)
+{
+    struct amqp_properties_brief brief;
+    if (amqp_properties_brief(d->content.properties, &brief)) return false;
+    d->headers = brief.headers;
+    d->marked = brief.headers.size && amqp_marks_find(brief.headers, &d->marks);
+    if (d->marked && d->marks.delay_ms > AMQP_DELAY_MS_MAX) d->marks.delay_ms = 0; /* there is nobody to refuse it to */
+    return true;
+}
+
+bool death_compose(struct death *d, const struct queue_settings *queue, struct slice bytes, uint8_t reason,
+                   uint64_t clock_ms)
+{
+    struct content original;
+    struct amqp_properties p;
+    CHECK(queue->origin.queue.data);
+    if (!content_decode(bytes, &original) || amqp_properties_decode(original.properties, &p)) return false;
+    /* Older queues and imported policies can have a key that is too long for a message. It is ignored. */
+    bool new_key = queue->dead_letter_routing_key.data && queue->dead_letter_routing_key.size <= UINT8_MAX;
+    d->vhost = queue->origin.vhost;
+    d->at_least_once = queue->origin.at_least_once;
+    d->uses_cc = !new_key;
+    d->persistent = p.delivery_mode == AMQP_DELIVERY_PERSISTENT;
+    d->priority = p.priority;
+
+    struct death_event event = {.queue = queue->origin.queue,
+                                .reason = reason_name(reason),
+                                .message = &original,
+                                .headers = p.headers,
+                                .expiration = p.expiration,
+                                .clock_ms = clock_ms};
+    struct buf headers = {0};
+    d->recent = put_headers(&headers, &event, deaths_recent(original.bcc), !new_key);
+    amqp_properties_replace_headers(&d->properties, original.properties, buf_slice(&headers), AMQP_HAS_EXPIRATION);
+    buf_close(&headers);
+
+    struct slice key = new_key ? queue->dead_letter_routing_key : original.routing_key;
+    buf_put_slice(&d->names, queue->dead_letter_exchange);
+    buf_put_slice(&d->names, key);
+    d->content.exchange = slice_of(d->names.data, queue->dead_letter_exchange.size);
+    d->content.routing_key = slice_of(d->names.data + queue->dead_letter_exchange.size, key.size);
+    d->content.properties = buf_slice(&d->properties);
+    d->content.body = original.body;
+    d->content.envelope = original.envelope;
+    deaths_put_copies(&d->copies, d->recent, new_key ? (struct slice){0} : original.bcc);
+    d->content.bcc = buf_slice(&d->copies);
+    d->exchange = d->content.exchange;
+    d->ttl_ms = UINT64_MAX;
+    return death_look_at_headers(d);
+}
+
+void death_close(struct death *d)
+{
+    buf_close(&d->properties);
+    buf_close(&d->names);
+    buf_close(&d->copies);
+}
+
+bool death_route(struct topology *t, const struct death *d, struct route *route)
+{
+    /* Who leads which group is left out: a new leader that sends the letter again must choose as the old one did. */
+    struct route_query query = {.vhost = d->vhost,
+                                .exchange = d->exchange,
+                                .delayed = d->marked && d->marks.delay_ms && !d->due,
+                                .no_store = d->marked && d->marks.no_store,
+                                .routing_key = d->content.routing_key,
+                                .headers = d->headers,
+                                .properties = d->content.properties,
+                                .mqtt_topic = mqtt_details_topic(d->content.mqtt),
+                                .random = d->random};
+    struct amqp_value cc;
+    if (d->uses_cc && amqp_table_find(d->headers, "CC", &cc) && cc.type == 'A') query.further[0] = cc.bytes;
+    query.further[1] = d->content.bcc;
+    return route_find(t, &query, route);
+}
+
+bool death_is_cycle(struct topology *t, const struct death *d, uint64_t queue)
+{
+    const struct queue_record *record = topology_queue_by_id(t, queue);
+    return record && deaths_are_cycle(d->headers, d->recent, record->name);
+}
+
+bool death_compose_for_reason(struct death *d, uint8_t reason, struct slice names,
+                              const struct queue_settings *settings, struct slice content, uint64_t wall_ms)
+{
+    if (reason == DEAD_MOVED) return death_compose_moved(d, content);
+    if (reason >= DEAD_MQTT_PUBLISHED) return death_compose_mqtt(d, names, content, reason, 0);
+    if (reason >= DEAD_COMMITTED) return death_compose_half(d, names, content, reason, 0);
+    if (reason >= DEAD_DUE) return death_compose_kept(d, names, content, reason == DEAD_DUE);
+    return settings && death_compose(d, settings, content, reason, wall_ms);
+}

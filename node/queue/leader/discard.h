@@ -1,0 +1,48 @@
+/* Lists the messages of a Raft group that have no good copy, and discards them for an operator
+ * (docs/internals/decisions/0030-discarding-damaged-messages.md).
+ *
+ * Thread: the group's shard. */
+#ifndef WARREN_NODE_LEADER_DISCARD_H
+#define WARREN_NODE_LEADER_DISCARD_H
+
+#include "node/queue/machine/discard.h"
+#include "replication/group/group.h"
+
+struct broker;
+
+struct lost_messages {
+    struct content_range damaged;
+    struct content_range removed; /* what a discard removes: the same, except for a stream */
+    uint64_t queue;               /* 0: none */
+    struct slice vhost, exchange; /* of messages without a queue, if known; borrowed until the next apply */
+};
+
+/* Fills `items` with what this node's replica of `group` has found, and returns their number. That is 0 if the shard has
+ * no such replica. */
+size_t broker_lost_messages(struct broker *b, uint32_t group, struct lost_messages items[static GROUP_LOST_LISTED_MAX]);
+
+/* One replica's part in an operator's request. */
+struct discard_request {
+    uint32_t group;
+    uint64_t id; /* random, and not 0 */
+    struct content_range range;
+    uint64_t first_pass; /* Only repair passes from this one on count. 0 at first; broker_discard() sets it. */
+    uint64_t discarded;  /* set with DISCARD_DONE and DISCARD_CLEANING */
+    uint8_t node;        /* set with DISCARD_REPLICA_DOWN */
+};
+
+/* The values are sent between nodes. */
+enum discard_state {
+    DISCARD_WAITS,    /* The replica is verifying, or does not lead. */
+    DISCARD_PROPOSED, /* A change of leader may lose the command. */
+    DISCARD_CLEANING, /* The messages are removed, but the replica still lists them. */
+    DISCARD_DONE,
+    DISCARD_REPLICA_DOWN, /* This and the following states are the leader's refusals. */
+    DISCARD_REPLICAS_CHANGE,
+    DISCARD_NOT_LOST,
+};
+
+/* Takes the next step. The caller repeats it on every replica, because leadership rotates among damaged replicas. */
+enum discard_state broker_discard(struct broker *b, struct discard_request *request);
+
+#endif

@@ -1,0 +1,191 @@
+#include "node/queue/leader/forward_message.h"
+
+#include "base/hash.h"
+#include "base/mem.h"
+#include "node/protocols/common/amqp10_content.h"
+#include "node/queue/leader/deaths.h"
+#include "node/queue/leader/leader_internal.h"
+
+enum {
+    RETRY_MS = 1000,
+    RETRY_EACH_MS = 4, /* more for each message that is postponed, so that retries take a bounded share of the time */
+    RETRY_MAX_MS = 60000
+};
+
+/* --- composing --- */
+
+static bool compose_dead_letter(struct forward_message *m, struct host *h, struct slice content)
+{
+    struct broker *b = h->broker;
+    struct queue_settings of_topology;
+    const struct queue_settings *settings = queue_machine_dead_letter_settings(h->queues, m->record->queue, &m->former);
+    if (!settings) { /* The queue was last configured before feature level 5. */
+        const struct queue_record *queue = topology_queue_by_id(b->params.topology, m->record->queue);
+        if (!queue || !queue_record_dead_letter_settings(b->params.topology, queue, &of_topology)) return false;
+        settings = &of_topology;
+        m->former = false;
+    }
+    m->owner = settings->origin.vhost_id;
+    return death_compose(&m->death, settings, content, m->record->code, b->io->clock_ms(b->io->self));
+}
+
+static bool compose(struct forward_message *m, struct host *h, struct slice content)
+{
+    const struct effect *e = m->record;
+    if (e->code == DEAD_MOVED) return death_compose_moved(&m->death, content);
+    if (e->code >= DEAD_MQTT_PUBLISHED) return death_compose_mqtt(&m->death, e->text, content, e->code, e->a);
+    if (e->code >= DEAD_COMMITTED) return death_compose_half(&m->death, e->text, content, e->code, e->a);
+    if (e->code >= DEAD_DUE) return death_compose_kept(&m->death, e->text, content, e->code == DEAD_DUE);
+    return compose_dead_letter(m, h, content);
+}
+
+/* Returns the content with the annotations that consumers have added. */
+static struct slice annotate(struct forward_message *m, struct slice content)
+{
+    const struct effect *e = m->record;
+    struct slice annotations = slice_of(e->text.data + e->text.size - e->annotations, e->annotations);
+    struct buf merged = {0};
+    struct content parts;
+    CHECK(content_decode(content, &parts));
+    content_annotate(&parts, annotations, &merged);
+    content_encode(&m->annotated, &parts);
+    buf_close(&merged);
+    return buf_slice(&m->annotated);
+}
+
+void forward_message_open(struct forward_message *m, struct host *h, const struct effect *record, struct slice content)
+{
+    *m = (struct forward_message){.record = record, .owner = record->b};
+    m->death.random = hash_u64((uint64_t)h->id << 48 ^ record->number);
+    if (record->annotations) content = annotate(m, content);
+    m->composed = compose(m, h, content);
+    if (m->composed) return;
+    /* If its targets are decided already, it goes to them unchanged. */
+    death_close(&m->death);
+    m->death = (struct death){.at_least_once = true, .persistent = true, .ttl_ms = UINT64_MAX};
+    CHECK(content_decode(content, &m->death.content));
+}
+
+void forward_message_close(struct forward_message *m)
+{
+    death_close(&m->death);
+    buf_close(&m->annotated);
+}
+
+void forward_message_publish(struct forward_message *m, struct publish *publish)
+{
+    struct death *d = &m->death;
+    uint8_t reason = m->record->code;
+    bool was_queued =
+        reason < DEAD_DUE || reason == DEAD_MOVED || m->record->redelivered || deaths_recent(d->content.bcc);
+    bool waits = reason == DEAD_DUE || (reason == DEAD_MQTT_PUBLISHED && d->persistent);
+    d->marks.producer.size = 0;
+    *publish =
+        (struct publish){.vhost = d->vhost,
+                         .content = d->content,
+                         .flags = (d->persistent ? ENQUEUE_PERSISTENT : 0) | (d->at_least_once ? ENQUEUE_WHOLE : 0) |
+                                  (waits ? ENQUEUE_WAITS : 0) | (was_queued ? ENQUEUE_JUDGED : 0),
+                         .priority = d->priority,
+                         .ttl_ms = d->ttl_ms,
+                         .marks = d->marked ? &d->marks : NULL};
+}
+
+/* --- routing --- */
+
+/* The IDs of the only queues that the message may go to; empty if its exchange decides. */
+static struct slice fixed_targets(const struct effect *record)
+{
+    struct reader r = reader_of(slice_of(record->text.data, record->text.size - record->annotations));
+    if (record->code >= DEAD_DUE) {
+        reader_counted(&r);
+        reader_counted(&r);
+    }
+    return reader_bytes(&r, reader_left(&r));
+}
+
+static void add_queue(const struct topology *t, uint64_t id, struct route *route)
+{
+    const struct queue_record *queue = topology_queue_by_id(t, id);
+    if (queue) route_add_queue(route, queue);
+}
+
+/* A moved message whose target is deleted returns to the queue that it came from. */
+static void route_to_fixed_targets(const struct topology *t, const struct effect *record, struct route *route)
+{
+    struct reader r = reader_of(fixed_targets(record));
+    while (reader_left(&r)) add_queue(t, reader_le64(&r), route);
+    if (record->code == DEAD_HISTORY) add_queue(t, record->a, route);
+    if (record->code == DEAD_MOVED && !route->count) add_queue(t, record->queue, route);
+}
+
+/* An exchange or vhost that was created again under the same name gets none of the old one's messages. */
+static bool owner_exists(const struct topology *t, const struct forward_message *m)
+{
+    uint64_t id;
+    if (m->record->code == DEAD_HISTORY) return true;
+    if (m->record->code == DEAD_DUE) {
+        if (!topology_exchange_id(t, m->death.vhost, m->death.exchange, &id)) return false;
+        if (id == m->owner) return true;
+    }
+    return topology_exchange_id(t, m->death.vhost, slice_str(""), &id) && id == m->owner;
+}
+
+/* An at-least-once dead letter waits for a binding. A committed half message waits only for a missing exchange. */
+static bool waits_for_route(const struct topology *t, const struct forward_message *m)
+{
+    const struct death *d = &m->death;
+    if (!d->at_least_once) return false;
+    if (m->record->code < DEAD_DUE) return !m->former;
+    return d->exchange.size && !topology_exchange(t, d->vhost, d->exchange);
+}
+
+static void leave_out_cycles(struct topology *t, const struct death *death, struct route *route)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < route->count; i++)
+        if (!death_is_cycle(t, death, route->targets[i].queue)) route->targets[kept++] = route->targets[i];
+    route->count = kept;
+}
+
+static enum forward_way found_or(const struct route *route, enum removal_reason otherwise, enum removal_reason *reason)
+{
+    *reason = otherwise;
+    return route->count || route->store_count ? FORWARD_WAY_FOUND : FORWARD_WAY_NONE;
+}
+
+static enum forward_way route_to_retained(const struct topology *t, const struct forward_message *m,
+                                          struct route *route)
+{
+    route->stores = mem_grow(route->stores, &route->store_capacity, 1, sizeof *route->stores);
+    route->stores[route->store_count++] = (struct route_store){
+        .group = topology_retained_group(t, m->death.vhost), .kind = ROUTE_STORE_RETAINED, .owner = m->owner};
+    return FORWARD_WAY_FOUND;
+}
+
+enum forward_way forward_message_route(struct forward_message *m, struct host *h, struct route *route,
+                                       enum removal_reason *reason)
+{
+    struct topology *t = h->broker->params.topology;
+    const struct effect *e = m->record;
+    bool dead = e->code < DEAD_DUE;
+    CHECK(!route->count);
+    if (fixed_targets(e).size || (e->code == DEAD_HISTORY && e->a)) {
+        route_to_fixed_targets(t, e, route);
+        if (route->count || e->code == DEAD_MOVED || e->code == DEAD_HISTORY || e->code == DEAD_MQTT_COPY)
+            return found_or(route, REMOVED_QUEUE_DELETED, reason);
+    }
+    if (!m->composed) return found_or(route, REMOVED_UNROUTABLE, reason);
+    if (!owner_exists(t, m)) return found_or(route, dead ? REMOVED_QUEUE_DELETED : REMOVED_EXCHANGE_DELETED, reason);
+    if (e->code == DEAD_MQTT_RETAINING) return route_to_retained(t, m, route);
+    death_route(t, &m->death, route);
+    if (route_goes_nowhere(route)) /* An exchange's history is no destination: later messages displace it. */
+        return waits_for_route(t, m) ? FORWARD_WAY_LATER : found_or(route, REMOVED_UNROUTABLE, reason);
+    if (dead) leave_out_cycles(t, &m->death, route);
+    return found_or(route, REMOVED_CYCLE, reason);
+}
+
+uint32_t forward_retry_ms(const struct host *h)
+{
+    uint64_t after_ms = RETRY_MS + queue_machine_postponed(h->queues) * RETRY_EACH_MS;
+    return (uint32_t)(after_ms < RETRY_MAX_MS ? after_ms : RETRY_MAX_MS);
+}

@@ -1,0 +1,435 @@
+/* Sends the lanes of a group's outbox. A lane has at most one batch on its way, and every batch begins with the first
+ * message that the target is not known to have. So a batch may be lost, repeated or overtaken without harm.
+ *
+ *     IDLE --it grows--> READY --a batch is sent--> IN_FLIGHT --taken--> READY, or IDLE if that was all
+ *                          ^                            | refused
+ *                          +--------- WAITING <---------+ */
+#include "base/heap.h"
+#include "node/queue/leader/forward_message.h"
+#include "node/queue/leader/leader_internal.h"
+#include "node/queue/machine/outbox.h"
+#include "node/queue/port/publish.h"
+#include "node/queue/port/reach.h"
+
+enum {
+    BACKOFF_MIN_MS = 10, /* after a refusal; doubles while the target takes nothing */
+    BACKOFF_MAX_MS = 1000,
+    BACKOFF_BYTES_PER_MS = 1024, /* A refused batch is written to the target's log, so a large one waits longer. */
+    SILENCES_MAX = 3,            /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
+    ABANDON_MS = 60000,          /* a deleted queue whose group has had no leader for this long is not asked any more */
+    SHARE_MISSES_MAX = 32,       /* other lanes that are compared in vain before a batch goes without the rest */
+    BATCH_OVERHEAD = 256         /* bytes that a batch counts for besides its contents */
+};
+
+enum lane_state { LANE_IDLE, LANE_READY, LANE_IN_FLIGHT, LANE_WAITING };
+
+struct sending_lane {
+    uint64_t target;
+    uint32_t group;
+    enum lane_state state;
+    uint64_t taken;     /* the target has all messages up to this one */
+    uint64_t first;     /* the next message; not in LANE_IDLE */
+    uint64_t batch_end; /* the last message of the last batch; 0 if that was empty */
+    uint64_t batch_bytes;
+    uint32_t batch_max;  /* messages; shrinks while the target refuses */
+    bool repeats;        /* the last batch got no reply, so only its first message is sent again */
+    uint32_t backoff_ms; /* 0 unless the target is refusing */
+    uint64_t at_ms;      /* LANE_WAITING: the next attempt. LANE_IDLE: since when */
+    struct list peer_link, order_link;
+};
+
+/* A group that messages are forwarded to. */
+struct forward_peer {
+    struct list ready, in_flight; /* struct sending_lane */
+    uint64_t bytes;               /* in flight */
+    struct leader leader;         /* that they were sent to */
+    uint64_t heard_ms;            /* of the last reply to the oldest batch, repetition or change of leader */
+    unsigned silences;
+    struct content_reader reader;
+};
+
+static bool earlier(const void *a, const void *b)
+{
+    const struct sending_lane *x = *(struct sending_lane *const *)a, *y = *(struct sending_lane *const *)b;
+    return x->at_ms != y->at_ms ? x->at_ms < y->at_ms : x->target < y->target;
+}
+
+static const struct heap_order waiting_order = {sizeof(struct sending_lane *), earlier, NULL};
+
+static struct forward_peer *peer_of(const struct host *h, const struct sending_lane *lane)
+{
+    return &h->forwarding.sending.peers[lane->group];
+}
+
+static bool topology_is_behind(const struct host *h)
+{
+    return topology_index(h->broker->params.topology) < queue_machine_topology_index(h->queues);
+}
+
+/* The topology that routed the messages had the queue, so one that is no older lacks it only if it is deleted. */
+static bool target_is_deleted(const struct host *h, const struct sending_lane *lane)
+{
+    if ((lane->target & FORWARD_TO_EXCHANGES) || topology_is_behind(h)) return false;
+    const struct queue_record *queue = topology_queue_by_id(h->broker->params.topology, lane->target);
+    return !queue || queue->group != lane->group;
+}
+
+/* A forced recovery of the meta group has lost the queue's declaration, so its group may never delete it. */
+static bool target_is_undeclared(const struct host *h, const struct sending_lane *lane)
+{
+    const struct topology *t = h->broker->params.topology;
+    return lane->target > topology_last_queue_id(t) || topology_queue_by_id(t, lane->target);
+}
+
+/* --- states --- */
+
+static void leave_peer(struct host *h, struct sending_lane *lane)
+{
+    if (lane->state == LANE_IN_FLIGHT) {
+        CHECK(peer_of(h, lane)->bytes >= lane->batch_bytes);
+        peer_of(h, lane)->bytes -= lane->batch_bytes;
+    }
+    list_remove(&lane->peer_link);
+}
+
+static void make_idle(struct host *h, struct sending_lane *lane)
+{
+    leave_peer(h, lane);
+    lane->state = LANE_IDLE;
+    lane->at_ms = h->broker->now_ms;
+}
+
+static void make_ready(struct host *h, struct sending_lane *lane)
+{
+    make_idle(h, lane);
+    lane->first = queue_machine_lane_after(h->queues, lane->target, lane->taken);
+    if (!lane->first) return;
+    lane->state = LANE_READY;
+    list_append(&peer_of(h, lane)->ready, &lane->peer_link);
+}
+
+static void make_wait(struct host *h, struct sending_lane *lane, bool progress)
+{
+    struct forward_sending *s = &h->forwarding.sending;
+    leave_peer(h, lane);
+    lane->state = LANE_WAITING;
+    lane->batch_max = progress ? (lane->batch_max + 1) / 2 : 1;
+    lane->backoff_ms = progress || !lane->backoff_ms ? BACKOFF_MIN_MS : 2 * lane->backoff_ms;
+    if (lane->backoff_ms > BACKOFF_MAX_MS) lane->backoff_ms = BACKOFF_MAX_MS;
+    lane->at_ms = h->broker->now_ms + lane->backoff_ms + (progress ? 0 : lane->batch_bytes / BACKOFF_BYTES_PER_MS);
+    s->waiting = heap_push(&waiting_order, s->waiting, &s->waiting_count, &s->waiting_capacity, &lane);
+}
+
+static void propose_forwarded(struct host *h, const struct sending_lane *lane, bool deleted)
+{
+    command_forwarded_encode(host_system_writer(h), &(struct command_forwarded){lane->target, lane->taken, deleted});
+}
+
+static void destroy_lane(struct forward_sending *s, struct sending_lane *lane)
+{
+    map_u64_remove(&s->lanes, lane->target);
+    list_remove(&lane->order_link);
+    mem_free(lane);
+}
+
+void forward_send_lane_grew(struct host *h, uint64_t target, uint32_t group)
+{
+    struct forward_sending *s = &h->forwarding.sending;
+    uint32_t group_count = h->broker->params.group_count;
+    if (!group || group >= group_count) return;
+    if (!s->peers) {
+        s->peers = mem_zalloc(group_count * sizeof *s->peers);
+        for (uint32_t i = 0; i < group_count; i++) {
+            list_init(&s->peers[i].ready);
+            list_init(&s->peers[i].in_flight);
+            s->peers[i].heard_ms = h->broker->now_ms;
+        }
+    }
+    struct sending_lane *lane = map_u64_get(&s->lanes, target);
+    if (!lane) {
+        lane = mem_zalloc(sizeof *lane);
+        *lane = (struct sending_lane){.target = target, .group = group, .batch_max = forward_window(h)};
+        list_init(&lane->peer_link);
+        list_append(&s->lane_order, &lane->order_link);
+        map_u64_set(&s->lanes, target, lane);
+    }
+    if (lane->state == LANE_IDLE) make_ready(h, lane);
+}
+
+void forward_send_replied(struct host *h, const struct effect *e)
+{
+    struct sending_lane *lane = map_u64_get(&h->forwarding.sending.lanes, e->queue);
+    if (!lane) return;
+    bool progress = e->number > lane->taken;
+    if (progress) {
+        lane->taken = e->number;
+        propose_forwarded(h, lane, false);
+    }
+    if (lane->state != LANE_IN_FLIGHT || (e->a != lane->batch_end && lane->taken < lane->batch_end)) return;
+    struct forward_peer *peer = peer_of(h, lane);
+    /* A group replies in order, so a reply to a later batch must not put off the repetition of a lost one. */
+    if (peer->in_flight.next == &lane->peer_link) peer->heard_ms = h->broker->now_ms;
+    peer->silences = 0;
+    lane->repeats = false;
+    if (target_is_deleted(h, lane) && (e->code == FORWARD_MISSING || target_is_undeclared(h, lane))) {
+        propose_forwarded(h, lane, true);
+        make_idle(h, lane);
+    } else if (lane->batch_end && lane->taken >= lane->batch_end) {
+        lane->backoff_ms = 0;
+        lane->batch_max = 2 * lane->batch_max < forward_window(h) ? 2 * lane->batch_max : forward_window(h);
+        make_ready(h, lane);
+    } else {
+        make_wait(h, lane, progress);
+    }
+}
+
+/* --- batches --- */
+
+struct batch {
+    struct chunk_writer commands;
+    uint64_t number; /* of the message that is being added */
+};
+
+static void add_share(void *arg, const struct publish *m, const struct publish_share *share)
+{
+    struct batch *batch = arg;
+    command_enqueue_marked_encode(&batch->commands, batch->number, m->flags, m->priority, m->ttl_ms, share->queues,
+                                  share->queue_count, share->marks, &m->content);
+}
+
+static void add_message(struct host *h, const struct sending_lane *lane, const struct effect *record,
+                        struct slice details, struct slice content, struct batch *batch)
+{
+    struct forward_message message;
+    struct publish publish;
+    struct route route = {0};
+    forward_message_open(&message, h, record, content);
+    forward_message_publish(&message, &publish);
+    if (!publish.marks && (lane->target & FORWARD_TO_EXCHANGES)) publish.marks = &message.death.marks;
+    if (forward_route_of_lane(h, lane->target, lane->group, details, &route)) publish.flags |= ENQUEUE_WHOLE;
+    batch->number = record->number;
+    unsigned shares = publish_shares(&route, &publish, false, add_share, batch);
+    CHECK(shares == 1);
+    route_close(&route);
+    forward_message_close(&message);
+}
+
+static uint32_t batch_limit(const struct sending_lane *lane)
+{
+    return lane->repeats ? 1 : lane->batch_max;
+}
+
+/* Begins to read what the lane's next batch needs from segments. */
+static void request_contents(struct host *h, const struct sending_lane *lane)
+{
+    struct slice details;
+    uint64_t after = lane->taken;
+    for (uint32_t count = 0; count < batch_limit(lane); count++) {
+        effects_clear(&h->answers);
+        if (!queue_machine_lane_next(h->queues, lane->target, after, &h->answers, &details)) break;
+        if (!content_reader_request(&peer_of(h, lane)->reader, h, &h->answers.items[0])) break;
+        after = h->answers.items[0].number;
+    }
+    effects_clear(&h->answers);
+}
+
+/* The batch stays empty while contents are being read. */
+static void fill_batch(struct host *h, const struct sending_lane *lane, struct batch *batch)
+{
+    struct forward_peer *peer = peer_of(h, lane);
+    struct slice details, content;
+    if (!content_reader_is_busy(&peer->reader)) request_contents(h, lane);
+    if (content_reader_is_busy(&peer->reader)) return;
+    for (uint64_t after = lane->taken; batch->commands.count < batch_limit(lane); after = batch->number) {
+        if (peer->bytes + batch->commands.bytes.size >= forward_bytes_max(h)) break;
+        effects_clear(&h->answers);
+        if (!queue_machine_lane_next(h->queues, lane->target, after, &h->answers, &details)) break;
+        if (!content_reader_get(&peer->reader, &h->answers.items[0], &content)) break;
+        add_message(h, lane, &h->answers.items[0], details, content, batch);
+    }
+    effects_clear(&h->answers);
+    content_reader_close(&peer->reader);
+}
+
+static void launch(struct host *h, struct sending_lane *lane, uint64_t batch_end, uint64_t bytes, struct buf *targets)
+{
+    struct forward_peer *peer = peer_of(h, lane);
+    CHECK(lane->state == LANE_READY);
+    if (list_empty(&peer->in_flight) && !peer->silences) peer->heard_ms = h->broker->now_ms;
+    lane->state = LANE_IN_FLIGHT;
+    lane->batch_end = batch_end;
+    lane->batch_bytes = bytes + BATCH_OVERHEAD;
+    peer->bytes += lane->batch_bytes;
+    list_remove(&lane->peer_link);
+    list_append(&peer->in_flight, &lane->peer_link);
+    buf_put_le64(targets, lane->target);
+}
+
+/* The queues behind a fanout have equal lanes. One batch serves them all, and the target's group stores it once. */
+static bool may_share(const struct host *h, const struct sending_lane *sent, const struct sending_lane *other)
+{
+    const struct topology *t = h->broker->params.topology;
+    const struct queue_record *a = topology_queue_by_id(t, sent->target), *b = topology_queue_by_id(t, other->target);
+    uint64_t first = queue_machine_lane_after(h->queues, sent->target, sent->taken);
+    if (!sent->batch_end || !a || !b || a->is_log != b->is_log || b->group != other->group) return false;
+    return first == queue_machine_lane_after(h->queues, other->target, other->taken) &&
+           queue_machine_lanes_agree(h->queues, sent->target, other->target, first - 1, sent->batch_end);
+}
+
+static void launch_equal_lanes(struct host *h, const struct sending_lane *sent, struct buf *targets)
+{
+    unsigned misses = 0;
+    LIST_FOR_SAFE(&peer_of(h, sent)->ready, link) {
+        struct sending_lane *other = LIST_ITEM(link, struct sending_lane, peer_link);
+        if (may_share(h, sent, other)) launch(h, other, sent->batch_end, 0, targets);
+        else if (++misses == SHARE_MISSES_MAX) return;
+    }
+}
+
+/* Returns false if the lane's contents are being read. A deleted target gets an empty batch: it is only asked what
+ * it had taken. */
+static bool send_batch(struct host *h, struct sending_lane *lane, struct chunk_writer *chunk)
+{
+    struct batch batch = {.commands.flags = CHUNK_SPARSE};
+    CHECK(lane->state == LANE_READY);
+    if (!queue_machine_lane_after(h->queues, lane->target, lane->taken)) {
+        make_idle(h, lane);
+        return true;
+    }
+    if (!target_is_deleted(h, lane)) {
+        fill_batch(h, lane, &batch);
+        if (!batch.number) return false;
+    }
+    struct buf targets = {0};
+    launch(h, lane, batch.number, batch.commands.bytes.size, &targets);
+    launch_equal_lanes(h, lane, &targets);
+    if (chunk_writer_empty(chunk)) chunk_writer_begin(chunk, 0, 0, 0);
+    command_forward_encode(chunk,
+                           &(struct command_forward){h->id, buf_slice(&targets), buf_slice(&batch.commands.bytes)});
+    buf_close(&targets);
+    chunk_writer_close(&batch.commands);
+    return true;
+}
+
+static void send_again(struct host *h, struct forward_peer *peer)
+{
+    LIST_FOR_SAFE(&peer->in_flight, link) make_ready(h, LIST_ITEM(link, struct sending_lane, peer_link));
+    CHECK(!peer->bytes);
+    peer->heard_ms = h->broker->now_ms;
+}
+
+static void send_to_group(struct host *h, uint32_t group)
+{
+    struct broker *b = h->broker;
+    struct forward_peer *peer = &h->forwarding.sending.peers[group];
+    struct chunk_writer chunk = {0};
+    if (peer->leader.node != b->leaders[group].node || peer->leader.term != b->leaders[group].term) {
+        peer->leader = b->leaders[group];
+        peer->silences = 0;
+        send_again(h, peer);
+    }
+    while (peer->leader.node && !list_empty(&peer->ready) && peer->bytes < forward_bytes_max(h))
+        if (!send_batch(h, LIST_ITEM(peer->ready.next, struct sending_lane, peer_link), &chunk)) break;
+    if (!chunk_writer_empty(&chunk)) {
+        struct blob *blob = chunk_writer_finish(&chunk, 0);
+        broker_post_chunk(b, group, port_id_of_group(h->id), blob);
+        blob_unref(blob);
+    }
+    chunk_writer_close(&chunk);
+}
+
+void forward_send_turn(struct host *h)
+{
+    struct broker *b = h->broker;
+    struct forward_sending *s = &h->forwarding.sending;
+    if (!s->lanes.count) return;
+    while (forward_send_deadline_ms(h) <= b->now_ms) {
+        struct sending_lane *lane = s->waiting[0];
+        heap_remove(&waiting_order, s->waiting, &s->waiting_count, 0);
+        make_ready(h, lane);
+    }
+    if (topology_is_behind(h)) return;
+    for (uint32_t group = 1; group < b->params.group_count; group++) send_to_group(h, group);
+}
+
+/* --- time --- */
+
+uint64_t forward_send_deadline_ms(const struct host *h)
+{
+    const struct forward_sending *s = &h->forwarding.sending;
+    return s->waiting_count ? s->waiting[0]->at_ms : UINT64_MAX;
+}
+
+/* A reply goes astray when the target's node does not know yet who leads this group. The target may also be slow and
+ * still have the batch, so only its first message is repeated; whole copies would pile up in front of the next batch. */
+static void look_at_peer(struct host *h, struct forward_peer *peer)
+{
+    uint64_t silent_ms = h->broker->now_ms - peer->heard_ms;
+    uint64_t timeout_ms = ((uint64_t)FORWARD_REPEAT_MS << peer->silences) + peer->bytes / REACH_BYTES_A_MS;
+    if (!list_empty(&peer->in_flight) && silent_ms >= timeout_ms) {
+        peer->silences += peer->silences < SILENCES_MAX;
+        LIST_FOR(&peer->in_flight, link) LIST_ITEM(link, struct sending_lane, peer_link)->repeats = true;
+        send_again(h, peer);
+    }
+    if (peer->leader.node || silent_ms < ABANDON_MS) return;
+    LIST_FOR_SAFE(&peer->ready, link) {
+        struct sending_lane *lane = LIST_ITEM(link, struct sending_lane, peer_link);
+        if (!target_is_deleted(h, lane)) continue;
+        propose_forwarded(h, lane, true);
+        make_idle(h, lane);
+    }
+}
+
+/* An idle lane is kept until the machine has dropped its own, in case a proposal has to be repeated. */
+static void look_at_idle_lane(struct host *h, struct sending_lane *lane)
+{
+    if (!queue_machine_lane_after(h->queues, lane->target, 0)) {
+        destroy_lane(&h->forwarding.sending, lane);
+    } else if (h->broker->now_ms - lane->at_ms >= FORWARD_REPEAT_MS) {
+        propose_forwarded(h, lane, false);
+        make_ready(h, lane);
+    }
+}
+
+void forward_send_tick(struct host *h)
+{
+    struct forward_sending *s = &h->forwarding.sending;
+    if (!s->lanes.count) return;
+    for (uint32_t group = 1; group < h->broker->params.group_count; group++) look_at_peer(h, &s->peers[group]);
+    LIST_FOR_SAFE(&s->lane_order, link) {
+        struct sending_lane *lane = LIST_ITEM(link, struct sending_lane, order_link);
+        if (lane->state == LANE_IDLE) look_at_idle_lane(h, lane);
+    }
+}
+
+static uint64_t first_open_in(const struct list *lanes, uint64_t first)
+{
+    LIST_FOR(lanes, link) {
+        const struct sending_lane *lane = LIST_ITEM(link, struct sending_lane, peer_link);
+        if (!lane->backoff_ms && lane->first < first) first = lane->first;
+    }
+    return first;
+}
+
+uint64_t forward_send_first_open(const struct host *h)
+{
+    const struct forward_sending *s = &h->forwarding.sending;
+    uint64_t first = UINT64_MAX;
+    for (uint32_t group = 1; s->lanes.count && group < h->broker->params.group_count; group++) {
+        const struct forward_peer *peer = &s->peers[group];
+        if (!broker_group_is_led(h->broker, group) || peer->silences) continue;
+        first = first_open_in(&peer->in_flight, first_open_in(&peer->ready, first));
+    }
+    return first;
+}
+
+void forward_send_stop(struct host *h)
+{
+    struct forward_sending *s = &h->forwarding.sending;
+    while (s->lanes.count) destroy_lane(s, LIST_ITEM(s->lane_order.next, struct sending_lane, order_link));
+    for (uint32_t group = 0; s->peers && group < h->broker->params.group_count; group++)
+        content_reader_close(&s->peers[group].reader);
+    map_u64_close(&s->lanes);
+    mem_free(s->peers);
+    mem_free(s->waiting);
+}

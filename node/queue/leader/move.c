@@ -1,0 +1,94 @@
+#include "node/queue/leader/move.h"
+
+#include "node/queue/leader/leader_internal.h"
+#include "node/queue/machine/outbox.h"
+
+enum {
+    MOVE_PENDING_MAX = 2048, /* messages on their way out of a queue; more wait in it */
+    MOVE_ARRIVAL_MS = 1000,  /* how long the end of a move waits for a full or slow target */
+};
+
+static void ignore(void *arg, struct part content, const struct err *err)
+{
+    (void)arg, (void)content, (void)err;
+}
+
+/* False: its content is being read. */
+static bool judge(struct host *h, struct mover *mover, const struct waiting_message *w, bool *wanted)
+{
+    *wanted = true;
+    if (!mover->wants) return true;
+    struct part content = w->content.blob ? w->content : store_cached(h->store, w->location);
+    if (!content.blob) {
+        store_fetch(h->store, w->location, ignore, NULL); /* into the cache, with its neighbours */
+        return false;
+    }
+    *wanted = mover->wants(mover->arg, part_slice(content));
+    return true;
+}
+
+/* Those that were proposed and have left the queue. True: that is all of them. */
+static bool count_moved(struct host *h, struct mover *mover)
+{
+    struct command_move *p = &mover->proposed;
+    uint32_t left = 0;
+    for (uint32_t i = 0; i < p->count; i++)
+        if (queue_machine_is_waiting(h->queues, mover->queue, p->places[i])) p->places[left++] = p->places[i];
+    mover->moved += p->count - left;
+    p->count = left;
+    return !left;
+}
+
+/* A script may delete the source with if-empty next, which is refused while moved messages are pending. */
+static bool awaits_arrival(struct host *h, struct mover *mover, const struct queue_stat *source)
+{
+    if (!mover->arrival_deadline_ms) mover->arrival_deadline_ms = h->broker->now_ms + MOVE_ARRIVAL_MS;
+    return source->dead_letters_pending && h->broker->now_ms < mover->arrival_deadline_ms &&
+           queue_machine_backlog_to(h->queues, mover->target, false, 1);
+}
+
+/* Moved messages can return to the source as dead letters, so a move that took new arrivals might never end. Shortens
+ * the batch to the earlier messages of one priority: returns their number, and sets *next to the place after them. */
+static size_t leave_out_arrivals(struct host *h, struct mover *mover, const struct waiting_message *messages,
+                                 size_t count, uint64_t *next)
+{
+    if (!count) return 0;
+    uint64_t after = move_place_after_priority(messages[0].place);
+    if (!mover->tail || move_place_after_priority(mover->tail) != after)
+        mover->tail = queue_machine_tail_place(h->queues, mover->queue, messages[0].place);
+    size_t earlier = 0;
+    while (earlier < count && messages[earlier].place < mover->tail) earlier++;
+    if (earlier < count) *next = after;
+    return earlier;
+}
+
+enum mover_state broker_move(struct broker *b, struct mover *mover)
+{
+    struct host *h = mover->group < b->params.group_count ? b->hosts[mover->group] : NULL;
+    struct waiting_message messages[MOVE_PLACES_MAX];
+    struct queue_stat stat;
+    if (!h || !h->leads || !h->queues || !queue_machine_stat(h->queues, mover->queue, &stat)) return MOVER_STRANGE;
+    if (!count_moved(h, mover)) return MOVER_WAITS;
+    mover->safe_place = mover->place;
+    if (mover->place == MOVE_PLACE_END) return awaits_arrival(h, mover, &stat) ? MOVER_WAITS : MOVER_DONE;
+    if (mover->stops) return MOVER_DONE;
+    uint64_t pending = machine_is_accounting(h->queues)
+                           ? queue_machine_backlog_to(h->queues, mover->target, false, MOVE_PENDING_MAX)
+                           : stat.dead_letters_pending;
+    if (pending >= MOVE_PENDING_MAX) return MOVER_WAITS;
+    uint64_t next = mover->place;
+    size_t count = queue_machine_waiting(h->queues, mover->queue, &next, messages, MOVE_PLACES_MAX), looked = 0;
+    if (!count && next != MOVE_PLACE_END) return MOVER_WAITS; /* A damaged index: another replica takes over. */
+    count = leave_out_arrivals(h, mover, messages, count, &next);
+    mover->proposed.queue = mover->queue;
+    mover->proposed.target = mover->target;
+    for (bool wanted; looked < count && judge(h, mover, &messages[looked], &wanted); looked++)
+        if (wanted) mover->proposed.places[mover->proposed.count++] = messages[looked].place;
+    mover->looked += looked;
+    mover->place = looked < count ? messages[looked].place : next;
+    if (mover->proposed.count) {
+        command_move_encode(host_system_writer(h), &mover->proposed);
+        host_system_flush(h);
+    }
+    return looked ? MOVER_ON : count ? MOVER_WAITS : MOVER_ON;
+}

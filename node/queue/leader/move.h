@@ -1,0 +1,34 @@
+/* Moves messages out of a queue whose group this node leads, a few at a time: all, or those that somebody wants. The
+ * caller comes again until the end; who is killed half-way begins anew, and moves the rest.
+ *
+ * Thread: the group's shard. */
+#ifndef WARREN_NODE_LEADER_MOVE_H
+#define WARREN_NODE_LEADER_MOVE_H
+
+#include "node/queue/machine/move.h"
+
+struct broker;
+
+struct mover {
+    uint32_t group;
+    uint64_t queue, target;
+    bool (*wants)(void *arg, struct slice content); /* an encoded content; NULL: all are wanted */
+    void *arg;
+    uint64_t place;               /* goes on from here: 0 at first, MOVE_PLACE_END: all were looked at */
+    uint64_t safe_place;          /* all before it that were wanted have left the queue */
+    uint64_t tail;                /* the end of the current priority when the move reached it; 0: not yet set */
+    bool stops;                   /* no more after those that are proposed */
+    uint64_t looked, moved;       /* counted so far */
+    uint64_t arrival_deadline_ms; /* until then the last messages are awaited at the target; 0: not yet set */
+    struct command_move proposed; /* those that are not known to have left the queue */
+};
+
+enum mover_state {
+    MOVER_ON,     /* come again at once */
+    MOVER_WAITS,  /* ... after a moment: for a disk, a majority, or the target */
+    MOVER_DONE,   /* the last one has left, and has arrived unless the target is full or slow */
+    MOVER_STRANGE /* this node does not lead the group, or the queue is gone */
+};
+enum mover_state broker_move(struct broker *b, struct mover *mover);
+
+#endif

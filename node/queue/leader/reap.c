@@ -1,0 +1,164 @@
+/* Tidying up, by the leader of each group: ports of nodes that are gone, queues that the topology has no more, queues
+ * that the topology has but whose declarer died before the group heard of it. Each command is safe to repeat. */
+#include "node/queue/leader/leader_internal.h"
+#include "router/members.h"
+
+struct chunk_writer *host_system_writer(struct host *h)
+{
+    if (chunk_writer_empty(&h->system)) chunk_writer_begin(&h->system, 0, 0, 0);
+    host_wake(h);
+    return &h->system;
+}
+
+static bool is_down(struct broker *b, uint8_t node)
+{
+    if (node == b->params.node || b->io->connected(b->io->self, node)) return false;
+    if (b->dead[node]) return true;
+    uint64_t since = b->down_since_ms[node];
+    return since && b->now_ms - since >= b->params.node_timeout_ms;
+}
+
+/* Out of reach, but not given up yet. */
+static void look_at_silent(struct host *h, uint8_t node, uint32_t epoch)
+{
+    struct broker *b = h->broker;
+    uint64_t timeout = b->params.disconnected_timeout_ms;
+    struct command_node_silent silent = {.node = node,
+                                         .epoch = epoch,
+                                         .silent_ms = b->now_ms - b->down_since_ms[node],
+                                         .timeout_ms = timeout ? timeout : UINT64_MAX};
+    if (queue_machine_loses(h->queues, &silent)) command_node_silent_encode(host_system_writer(h), &silent);
+}
+
+static void look_at_node(void *arg, uint8_t node, uint32_t epoch_min, uint32_t epoch_max)
+{
+    struct host *h = arg;
+    struct broker *b = h->broker;
+    if (node == PORT_NODE_SYSTEM || node >= BROKER_NODES_MAX) return;
+    uint32_t alive = node == b->params.node ? b->epoch : b->io->peer_epoch(b->io->self, node);
+    if (is_down(b, node)) command_node_down_encode(host_system_writer(h), node, epoch_max);
+    else if (alive && epoch_min < alive) /* its new ports may be here already */
+        command_node_down_encode(host_system_writer(h), node, alive - 1);
+    else if (h->queues && b->down_since_ms[node] && !b->io->connected(b->io->self, node))
+        look_at_silent(h, node, epoch_max);
+    else if (!alive && !b->down_since_ms[node])
+        b->down_since_ms[node] = b->now_ms; /* never seen in this life: its time runs from now */
+}
+
+static void look_at_nodes(struct host *h)
+{
+    if (h->queues) queue_machine_nodes(h->queues, look_at_node, h);
+    else meta_machine_nodes(h->meta, look_at_node, h);
+}
+
+void host_node_changed(struct host *h)
+{
+    if (h->leads) look_at_nodes(h);
+}
+
+struct reaping {
+    struct host *host;
+    bool synced;
+};
+
+static void delete_if_gone(void *arg, uint64_t queue)
+{
+    struct reaping *r = arg;
+    struct topology *t = r->host->broker->params.topology;
+    bool unheard = queue > topology_last_queue_id(t); /* this copy is behind: not declared yet, rather than deleted */
+    const struct queue_record *record = topology_queue_by_id(t, queue);
+    /* After a forced recovery of the meta group, the ID may belong to a new queue in another group. */
+    if (unheard || (record && record->group == r->host->id)) return;
+    if (!r->synced) settings_sync(r->host, false); /* so that no older declare creates the queue again */
+    r->synced = true;
+    command_delete_encode(host_system_writer(r->host), queue, 0);
+}
+
+/* Queues and tombstones of the machine that the topology has deleted. */
+static void delete_gone(struct host *h)
+{
+    struct reaping reaping = {h, false};
+    uint64_t cursor = 0;
+    struct queue_stat stat;
+    while (queue_machine_next(h->queues, &cursor, &stat)) delete_if_gone(&reaping, stat.id);
+    queue_machine_tombstones(h->queues, delete_if_gone, &reaping);
+}
+
+/* Histories of exchanges that are gone. A topology that is behind may not have heard of them yet: later, then. */
+static void forget_histories(struct host *h)
+{
+    struct command_history c = {0};
+    size_t cursor = 0;
+    if (!queue_machine_next_history(h->queues, &cursor, &c.vhost, &c.exchange)) return;
+    if (!broker_topology_is_fresh(h->broker)) {
+        broker_topology_refresh(h->broker);
+        h->reconcile_wanted = true;
+        return;
+    }
+    cursor = 0;
+    while (queue_machine_next_history(h->queues, &cursor, &c.vhost, &c.exchange))
+        if (!topology_keeps_history(h->broker->params.topology, c.vhost, c.exchange))
+            command_history_encode(host_system_writer(h), COMMAND_HISTORY_FORGET, &c);
+}
+
+void reap_configure_missing(struct host *h)
+{
+    struct topology *t = h->broker->params.topology;
+    uint64_t cursor = 0;
+    const struct queue_record *record;
+    struct queue_stat stat;
+    while ((record = topology_next_queue(t, &cursor))) {
+        if (record->group != h->id || queue_machine_stat(h->queues, record->id, &stat)) continue;
+        struct command_configure configure;
+        if (queue_record_configure(t, record, &configure)) command_configure_encode(host_system_writer(h), &configure);
+    }
+}
+
+void reap_unused(struct host *h)
+{
+    effects_clear(&h->answers);
+    queue_machine_unused(h->queues, &h->answers);
+    carry_effects(h, &h->answers);
+    effects_clear(&h->answers);
+}
+
+void leaders_look_for_deleted(struct broker *b)
+{
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
+        struct host *h = b->hosts[group];
+        if (!h || !h->leads || h->reconcile_wanted) continue;
+        h->reconcile_wanted = true;
+        h->reconcile_at_ms = b->now_ms + BROKER_RECONCILE_MS;
+    }
+}
+
+/* If commits stall, a queue can be created after the topology has deleted it and the leader has looked for it. */
+static void look_for_late_queues(struct host *h)
+{
+    uint64_t lowest = queue_machine_take_lowest_new(h->queues);
+    if (!lowest || lowest > h->reconciled_queue || h->reconcile_wanted) return;
+    h->reconcile_wanted = true;
+    h->reconcile_at_ms = h->broker->now_ms + BROKER_RECONCILE_MS;
+}
+
+void host_tick(struct host *h)
+{
+    if (h->queues) reads_tick(h);
+    if (!h->leads) return;
+    look_at_nodes(h);
+    dead_letter_tick(h);
+    if (!h->queues) return;
+    load_retry(h);
+    forward_tick(h);
+    settings_tick(h);
+    look_for_late_queues(h);
+    if (!h->reconcile_wanted || h->broker->now_ms < h->reconcile_at_ms || !settings_are_current(h)) return;
+    h->reconcile_wanted = false;
+    delete_gone(h);
+    h->reconciled_queue = topology_last_queue_id(h->broker->params.topology);
+    if (topology_level(h->broker->params.topology) >= LEVEL_OF_ACCOUNTING) forget_deleted_owners(h);
+    else forget_histories(h);
+    if (!h->configure_wanted) return;
+    h->configure_wanted = false;
+    reap_configure_missing(h);
+}

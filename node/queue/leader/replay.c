@@ -1,0 +1,203 @@
+#include "node/queue/leader/replay.h"
+
+#include "node/protocols/common/amqp10_content.h"
+#include "node/queue/leader/leader_internal.h"
+#include "node/queue/machine/outbox.h"
+#include "replication/store/run.h"
+#include "router/members.h"
+
+enum {
+    REPLAY_PENDING_MAX = 2048, /* copies on their way out of a group; then more wait */
+    REPLAY_PIECE_BYTES = 256 << 10
+};
+
+/* Outlives its replayer if that one is gone when the disk answers. */
+struct replay_piece {
+    bool ready, abandoned, failed;
+    uint64_t end; /* of what its run has: nothing there is wanted if no piece came */
+    struct part part;
+};
+
+static void piece_free(struct replay_piece *p)
+{
+    blob_unref(p->part.blob);
+    mem_free(p);
+}
+
+static void on_piece(void *arg, struct part piece, const struct err *err)
+{
+    struct replay_piece *p = arg;
+    p->failed = err != NULL;
+    p->part = piece;
+    p->ready = true;
+    if (p->abandoned) piece_free(p);
+}
+
+void broker_replay_end(struct replayer *r)
+{
+    if (!r->piece) return;
+    r->piece->abandoned = true;
+    if (r->piece->ready) piece_free(r->piece);
+    r->piece = NULL;
+}
+
+/* What lies at an offset, or after a time. True: it is in hand. */
+static bool fetch(struct host *h, struct replayer *r, uint64_t offset, uint64_t ms, uint32_t bytes)
+{
+    if (r->piece && r->piece->failed) broker_replay_end(r); /* The replay tries again, and never skips messages. */
+    if (r->piece) return r->piece->ready;
+    struct run *run = queue_machine_run(h->queues, r->queue, offset);
+    if (!run || run_written(run) <= offset) return false;
+    r->piece = mem_zalloc(sizeof *r->piece);
+    r->piece->end = run_written(run);
+    run_fetch(run, &(struct run_want){offset, ms, bytes}, on_piece, r->piece);
+    return false;
+}
+
+/* Where a time is, to the message. */
+static bool find(struct host *h, struct replayer *r, struct replay_place *place)
+{
+    struct run_piece p;
+    uint64_t offset, ms, first, next;
+    if (!place->from) return true;
+    if (!queue_machine_log(h->queues, r->queue, &first, &next) ||
+        !host_find_place(h, r->queue, place->from, place->value, &offset, &ms))
+        return false;
+    if (ms && offset < next && !fetch(h, r, offset, ms, 1)) return false;
+    if (r->piece) offset = run_piece_open(r->piece->part, &p) ? run_piece_line(&p, 0).first : r->piece->end;
+    broker_replay_end(r);
+    *place = (struct replay_place){.offset = offset};
+    return true;
+}
+
+/* As an ordinary queue takes it. */
+static struct slice content_of(const struct host *h, const struct replayer *r, const struct log_message *m,
+                               struct buf scratch[3])
+{
+    const struct queue_record *q = topology_queue_by_id(h->broker->params.topology, r->queue);
+    struct content c;
+    if (m->is_content) return m->bytes;
+    log_message_read(m, q ? q->name : (struct slice){0}, &scratch[0], &c);
+    if (topology_level(h->broker->params.topology) >= LEVEL_OF_AMQP10) content_keep_bare_message(&c, m, &scratch[2]);
+    buf_clear(&scratch[1]);
+    content_encode(&scratch[1], &c);
+    return buf_slice(&scratch[1]);
+}
+
+/* Those of the line that are wanted. */
+static void choose_of_line(const struct host *h, struct replayer *r, const struct run_piece *p,
+                           const struct run_line *line, struct buf *contents)
+{
+    struct buf scratch[3] = {0};
+    struct log_line_reader rest;
+    struct log_message m;
+    uint64_t begin = line->first > r->next.offset ? line->first : r->next.offset;
+    uint64_t end = line->first + line->messages < r->end.offset ? line->first + line->messages : r->end.offset;
+    uint64_t seen = 0;
+    log_line_open(&rest, p, line);
+    while (log_line_next(&rest, &m) && m.offset < end) {
+        if (m.offset < begin) continue;
+        struct slice content = content_of(h, r, &m, scratch);
+        seen++;
+        if (r->wants && !r->wants(r->arg, content)) continue;
+        r->copies++;
+        if (!r->counts) buf_put_counted(contents, content);
+    }
+    r->looked += end > begin ? end - begin : 0;
+    r->compressed += end > begin + seen ? end - begin - seen : 0;
+    buf_close(&scratch[0]);
+    buf_close(&scratch[1]);
+    buf_close(&scratch[2]);
+}
+
+/* Those of the piece that are wanted, and the offset behind the last that was looked at. */
+static uint64_t choose(const struct host *h, struct replayer *r, struct buf *contents)
+{
+    struct run_piece p;
+    uint64_t at = r->piece->end;
+    r->copies = 0;
+    if (!run_piece_open(r->piece->part, &p)) return at;
+    for (uint32_t i = 0; i < p.lines; i++) {
+        struct run_line line = run_piece_line(&p, i);
+        if (line.first >= r->end.offset) break;
+        choose_of_line(h, r, &p, &line, contents);
+        at = line.first + line.messages;
+    }
+    return at < r->end.offset ? at : r->end.offset;
+}
+
+static void propose(struct host *h, struct replayer *r, uint64_t next, struct slice contents)
+{
+    struct chunk_writer w = {0};
+    chunk_writer_begin(&w, 0, 0, 0);
+    command_replay_encode(&w, &(struct command_replay){.queue = r->queue,
+                                                       .target = r->target,
+                                                       .name = r->name,
+                                                       .first = r->next.offset,
+                                                       .next = next,
+                                                       .contents = contents});
+    host_propose_copies(h, chunk_writer_finish(&w, 0));
+    chunk_writer_close(&w);
+    r->proposed = next;
+}
+
+/* What was proposed is carried out, or was before: by a request of the same name whose answer was lost. How many that one has
+ * copied is known only if it were all. */
+static bool is_settled(struct host *h, struct replayer *r)
+{
+    uint64_t done = r->counts ? 0 : queue_machine_replayed(h->queues, r->queue, r->name);
+    if (done <= r->next.offset) return !r->proposed;
+    if (r->proposed == done) r->copied += r->copies;
+    else if (!r->wants) r->copied += done - r->next.offset;
+    r->next.offset = done;
+    r->proposed = 0;
+    return true;
+}
+
+static enum replayer_state go_on(struct host *h, struct replayer *r)
+{
+    struct buf contents = {0};
+    uint64_t next = choose(h, r, &contents);
+    broker_replay_end(r);
+    if (next > r->next.offset && contents.size) {
+        propose(h, r, next, buf_slice(&contents));
+    } else {
+        r->copied += r->copies;
+        if (next > r->next.offset) r->next.offset = next;
+    }
+    buf_close(&contents);
+    return REPLAYER_ON;
+}
+
+static uint64_t copies_pending(const struct host *h, const struct replayer *r)
+{
+    if (!machine_is_accounting(h->queues)) return queue_machine_replays(h->queues);
+    return queue_machine_backlog_to(h->queues, r->target, true, REPLAY_PENDING_MAX);
+}
+
+static bool target_is_deleted(const struct host *h, const struct replayer *r)
+{
+    const struct topology *t = h->broker->params.topology;
+    return r->target <= topology_last_queue_id(t) && !topology_queue_by_id(t, r->target);
+}
+
+enum replayer_state broker_replay(struct broker *b, struct replayer *r)
+{
+    struct host *h = r->group < b->params.group_count ? b->hosts[r->group] : NULL;
+    uint64_t first, next;
+    if (!h || !h->leads || !h->queues || !queue_machine_log(h->queues, r->queue, &first, &next)) return REPLAYER_STRANGE;
+    /* After a restart the caller may have found an earlier queue of the target's name, whose copies would be discarded. */
+    if (!r->counts && !settings_are_confirmed(h)) return REPLAYER_WAITS;
+    if (!r->counts && target_is_deleted(h, r)) return REPLAYER_STRANGE;
+    if (!find(h, r, &r->next) || !find(h, r, &r->end) || !is_settled(h, r)) return REPLAYER_WAITS;
+    if (r->next.offset < first) r->next.offset = first; /* the rest is too old by now */
+    if (r->counts && !r->wants && r->next.offset < r->end.offset) { /* offsets have no gaps */
+        r->copied = r->end.offset - r->next.offset;
+        r->next = r->end;
+    }
+    uint64_t pending = r->counts ? 0 : copies_pending(h, r);
+    if (r->next.offset >= r->end.offset) return pending ? REPLAYER_WAITS : REPLAYER_DONE;
+    if (r->stops) return REPLAYER_DONE;
+    if (pending >= REPLAY_PENDING_MAX) return REPLAYER_WAITS;
+    return fetch(h, r, r->next.offset, 0, REPLAY_PIECE_BYTES) ? go_on(h, r) : REPLAYER_WAITS;
+}

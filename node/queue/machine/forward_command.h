@@ -1,0 +1,64 @@
+/* The commands of the forwarding protocol (docs/internals/forwarding.md), from feature level 5 on. All are system commands, and
+ * each is safe to repeat. Decoded slices borrow from the payload. Pure; any thread. */
+#ifndef WARREN_NODE_QUEUE_FORWARD_COMMAND_H
+#define WARREN_NODE_QUEUE_FORWARD_COMMAND_H
+
+#include "node/queue/machine/command.h"
+
+/* A lane's target is a queue ID, or this bit and a Raft group for the exchanges that store messages in that group. */
+#define FORWARD_TO_EXCHANGES (UINT64_C(1) << 63)
+
+/* --- COMMAND_ROUTE: the source's leader decides what happens to the oldest unrouted message --- */
+
+enum route_verdict { VERDICT_SEND, VERDICT_RETRY, VERDICT_DISCARD };
+
+struct command_route {
+    uint64_t topology_index; /* of the topology that was asked */
+    uint64_t number;         /* of the message */
+    uint8_t verdict;
+    uint64_t value;            /* VERDICT_RETRY: the delay in ms. VERDICT_DISCARD: enum removal_reason */
+    struct slice destinations; /* VERDICT_SEND: at least one */
+};
+
+struct forward_destination {
+    uint64_t target;
+    uint32_t group;
+    struct slice details; /* what the sender needs besides the target; the machine does not look into it */
+};
+
+void command_route_encode(struct chunk_writer *w, const struct command_route *c);
+/* Returns false if the payload or any destination is malformed. */
+bool command_route_decode(struct slice payload, struct command_route *c);
+void forward_destination_put(struct buf *destinations, const struct forward_destination *d);
+/* Returns false at the end, and if `r` fails. */
+bool forward_destination_next(struct reader *r, struct forward_destination *d);
+
+/* --- COMMAND_FORWARD: consecutive messages of one lane, or of several equal ones, arrive in the target's group --- */
+
+struct command_forward {
+    uint32_t source;      /* Raft group */
+    struct slice targets; /* le64 each; at least one */
+    /* ENQUEUE commands as in a sparse chunk, with rising numbers. An empty batch only asks for the target's state. */
+    struct slice batch;
+};
+
+/* The `code` of EFFECT_FORWARDED. */
+enum forward_status { FORWARD_TAKEN, FORWARD_REFUSED, FORWARD_MISSING };
+
+void command_forward_encode(struct chunk_writer *w, const struct command_forward *c);
+bool command_forward_decode(struct slice payload, struct command_forward *c);
+/* Reads the next command of a batch. Returns false at the end, and if `r` fails. */
+bool forward_batch_next(struct reader *r, struct command *command);
+
+/* --- COMMAND_FORWARDED: the source records what a target has --- */
+
+struct command_forwarded {
+    uint64_t target;
+    uint64_t number; /* the target has taken every message of the lane up to this one */
+    bool deleted;    /* the target queue is deleted and will take no more */
+};
+
+void command_forwarded_encode(struct chunk_writer *w, const struct command_forwarded *c);
+bool command_forwarded_decode(struct slice payload, struct command_forwarded *c);
+
+#endif

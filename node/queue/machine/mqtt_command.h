@@ -1,0 +1,80 @@
+/* COMMAND_MQTT: what an MQTT connection asks of its session's Raft group, of the group with its vhost's retained
+ * messages, and of a shared subscription's group (docs/internals/formats/mqtt.md). From feature level 12 on.
+ *
+ * Pure; any thread. Decoded slices borrow from the payload. */
+#ifndef WARREN_NODE_QUEUE_MQTT_COMMAND_H
+#define WARREN_NODE_QUEUE_MQTT_COMMAND_H
+
+#include "node/protocols/mqtt/codec/details.h"
+#include "node/queue/machine/command.h"
+
+/* The operations up to MQTT_OP_PENDING are replied to. The others are refused if they have no effect. */
+enum mqtt_op {
+    /* The port takes the session `name`. REPLY_OK has MQTT_CONNECTED_ flags in `a`, the session's queue in `b`, and its
+     * counted lists of subscriptions, received IDs and struct mqtt_outbound, and then the generation, as text.
+     * `packet_id` is the highest that a connection uses for QoS 2 after a fork. REPLY_EXCLUSIVE: the session is
+     * another user's. REPLY_IN_USE: a limit is reached. */
+    MQTT_OP_CONNECT = 1,
+    MQTT_OP_SUBSCRIBE,   /* Adds or replaces the subscription in `data`. REPLY_IN_USE: a limit is reached. */
+    MQTT_OP_UNSUBSCRIBE, /* Removes the filter `name`. */
+    /* Copies the retained messages that match the filter `name` to `queue`, beginning after the topic `data`. REPLY_OK
+     * has the topic to continue after as its text, or none at the end. REPLY_IN_USE: ask again later. */
+    MQTT_OP_FETCH,
+    MQTT_OP_FITS, /* REPLY_IN_USE unless a retained message of `number` bytes for the topic `name` is within `limits`. */
+    MQTT_OP_PENDING, /* Replies in `a` how many messages of the publisher `number` the group has yet to forward. */
+    /* Sets the session's expiry, and with MQTT_DROPS_WILL discards its will. With MQTT_LEAVES the client then goes
+     * offline; `number` is the last delivery that it was sent. */
+    MQTT_OP_UPDATE,
+    MQTT_OP_PUBREL,  /* Forgets the ID of a received message. */
+    MQTT_OP_SENDING, /* The delivery `number` is about to be sent at QoS 2 with this ID. */
+    MQTT_OP_PUBREC,  /* Acknowledges the delivery `number`, and marks the ID as released. */
+    MQTT_OP_PUBCOMP, /* Forgets the ID of a sent message. */
+    MQTT_OP_SHARE,   /* The client `number` wants `queue` kept for `expiry_s` without consumers; 0 withdraws that. */
+    MQTT_OPS
+};
+
+enum { MQTT_CLEAN_START = 1, MQTT_REPLACES_USER = 2, MQTT_DROPS_WILL = 4, MQTT_LEAVES = 8 };
+enum {
+    MQTT_CONNECTED_PRESENT = 1,
+    MQTT_CONNECTED_PENDING = 2, /* See MQTT_OP_PENDING. */
+    MQTT_CONNECTED_LOW_IDS = 4, /* Since a fork, only the packet IDs that CONNECT has released are safe at QoS 2. */
+};
+
+#define MQTT_NEVER_EXPIRES UINT32_MAX
+/* A port learns of a takeover as the cancellation of this consumer. */
+#define MQTT_TAKEOVER_CONSUMER UINT32_MAX
+
+struct command_mqtt {
+    uint8_t op, flags;
+    uint16_t packet_id;
+    uint32_t expiry_s, will_delay_s;
+    uint64_t vhost_id, queue;
+    uint64_t number;     /* For MQTT_OP_CONNECT: the most sessions that the vhost may have in this group. */
+    uint64_t generation; /* For MQTT_OP_SHARE: that of the connection. It rises with each CONNECT of a client. */
+    struct mqtt_retained_limits limits;
+    struct slice vhost, name, user;
+    struct slice data; /* For MQTT_OP_CONNECT: the content of the will, or nothing. */
+};
+
+/* A packet ID of a message that is being sent at QoS 2. */
+struct mqtt_outbound {
+    uint16_t id;
+    uint64_t place; /* session_delivery.place; 0 once the message has left the queue, and PUBREL is due */
+};
+
+/* Appends the command. */
+void command_mqtt_encode(struct chunk_writer *w, const struct command_mqtt *c);
+
+/* Returns false if the payload is malformed. */
+bool command_mqtt_decode(struct slice payload, struct command_mqtt *c);
+
+/* Returns true if the operation gets a reply. */
+static inline bool mqtt_op_is_replied(uint8_t op)
+{
+    return op <= MQTT_OP_PENDING;
+}
+
+/* Reads one item of the list in the reply to MQTT_OP_CONNECT. Returns false at the end, and if `r` fails. */
+bool mqtt_outbound_next(struct reader *r, struct mqtt_outbound *outbound);
+
+#endif

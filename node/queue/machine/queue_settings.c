@@ -1,0 +1,189 @@
+/* The bytes of a queue's settings: docs/internals/formats/command.md. */
+#include "base/mem.h"
+#include "node/queue/machine/command.h"
+
+enum {
+    SETTING_AUTO_DELETE = 1,
+    SETTING_SINGLE_ACTIVE = 2,
+    SETTING_DEAD_LETTER_EXCHANGE = 4,
+    SETTING_DEAD_LETTER_KEY = 8,
+    SETTING_DEDUPLICATES = 16,
+    SETTING_DISCONNECTED = 32, /* the timeout follows at the end */
+    SETTING_MORE = 64,         /* a byte of more flags follows behind it; from level 3 on */
+};
+enum {
+    MORE_DELIVERIES_PAUSED = 1,
+    MORE_PUBLISHES_PAUSED = 2,
+    MORE_LOG = 4,
+    MORE_MESSAGE_GROUP = 8,
+    MORE_KEEPS = 16,
+    MORE_ORIGIN = 32, /* from level 5 on */
+    MORE_TRACE = 64,  /* from level 10 on */
+    MORE = 127
+};
+
+static struct slice copy_name(struct slice s)
+{
+    return s.data ? slice_of(mem_strndup((const char *)s.data, s.size), s.size) : s;
+}
+
+struct queue_settings queue_settings_copy(const struct queue_settings *s)
+{
+    struct queue_settings copy = *s;
+    copy.dead_letter_exchange = copy_name(s->dead_letter_exchange);
+    copy.dead_letter_routing_key = copy_name(s->dead_letter_routing_key);
+    copy.message_group = copy_name(s->message_group);
+    copy.origin.vhost = copy_name(s->origin.vhost);
+    copy.origin.queue = copy_name(s->origin.queue);
+    copy.trace.key = copy_name(s->trace.key);
+    copy.trace.vhost = copy_name(s->trace.vhost);
+    copy.trace.queue = copy_name(s->trace.queue);
+    return copy;
+}
+
+void queue_settings_free(struct queue_settings *s)
+{
+    mem_free((void *)s->dead_letter_exchange.data);
+    mem_free((void *)s->dead_letter_routing_key.data);
+    mem_free((void *)s->message_group.data);
+    mem_free((void *)s->origin.vhost.data);
+    mem_free((void *)s->origin.queue.data);
+    mem_free((void *)s->trace.key.data);
+    mem_free((void *)s->trace.vhost.data);
+    mem_free((void *)s->trace.queue.data);
+}
+
+static uint8_t more_of(const struct queue_settings *s)
+{
+    return (s->deliveries_paused ? MORE_DELIVERIES_PAUSED : 0) | (s->publishes_paused ? MORE_PUBLISHES_PAUSED : 0) |
+           (s->is_log ? MORE_LOG : 0) | (s->message_group.data ? MORE_MESSAGE_GROUP : 0) | (s->keeps ? MORE_KEEPS : 0) |
+           (s->origin.queue.data ? MORE_ORIGIN : 0) | (s->trace.key.size ? MORE_TRACE : 0);
+}
+
+static void encode_trace(struct buf *b, const struct trace_settings *t)
+{
+    buf_put_counted(b, t->key);
+    buf_put_counted(b, t->vhost);
+    buf_put_counted(b, t->queue);
+    buf_put_varint(b, t->vhost_id);
+    buf_put_varint(b, t->age_ms);
+    buf_put_varint(b, t->bytes);
+}
+
+static void decode_trace(struct reader *r, struct trace_settings *t)
+{
+    t->key = reader_counted(r);
+    t->vhost = reader_counted(r);
+    t->queue = reader_counted(r);
+    t->vhost_id = reader_varint(r);
+    t->age_ms = reader_varint(r);
+    t->bytes = reader_varint(r);
+    if (!t->key.size || !t->age_ms || t->age_ms > COMMAND_TIME_MS_MAX) reader_fail(r);
+}
+
+void queue_settings_encode(struct buf *b, const struct queue_settings *s)
+{
+    uint8_t flags =
+        (s->auto_delete ? SETTING_AUTO_DELETE : 0) | (s->single_active_consumer ? SETTING_SINGLE_ACTIVE : 0) |
+        (s->has_dead_letter_exchange ? SETTING_DEAD_LETTER_EXCHANGE : 0) |
+        (s->dead_letter_routing_key.data ? SETTING_DEAD_LETTER_KEY : 0) | (s->deduplicates ? SETTING_DEDUPLICATES : 0) |
+        (s->disconnected_timeout_ms >= 0 ? SETTING_DISCONNECTED : 0) | (more_of(s) ? SETTING_MORE : 0);
+    buf_put_u8(b, flags);
+    buf_put_u8(b, s->max_priority);
+    buf_put_u8(b, s->overflow);
+    buf_put_u8(b, s->delayed_retry);
+    buf_put_le64(b, (uint64_t)s->message_ttl_ms);
+    buf_put_le64(b, (uint64_t)s->expires_ms);
+    buf_put_le64(b, (uint64_t)s->max_length);
+    buf_put_le64(b, (uint64_t)s->max_length_bytes);
+    buf_put_le64(b, (uint64_t)s->delivery_limit);
+    buf_put_le64(b, (uint64_t)s->delayed_retry_min_ms);
+    buf_put_le64(b, (uint64_t)s->delayed_retry_max_ms);
+    buf_put_le64(b, (uint64_t)s->consumer_timeout_ms);
+    buf_put_le64(b, (uint64_t)s->window_size);
+    buf_put_le64(b, (uint64_t)s->window_ttl_ms);
+    buf_put_counted(b, s->dead_letter_exchange);
+    buf_put_counted(b, s->dead_letter_routing_key);
+    if (s->disconnected_timeout_ms >= 0) buf_put_le64(b, (uint64_t)s->disconnected_timeout_ms);
+    if (more_of(s)) buf_put_u8(b, more_of(s));
+    if (s->is_log) {
+        buf_put_le64(b, (uint64_t)s->log_age_ms);
+        buf_put_le64(b, (uint64_t)s->log_run_bytes);
+    }
+    if (s->message_group.data) buf_put_counted(b, s->message_group);
+    if (s->keeps) {
+        buf_put_le64(b, (uint64_t)s->log_age_ms);
+        buf_put_le64(b, (uint64_t)s->log_bytes);
+    }
+    if (s->origin.queue.data) {
+        buf_put_short(b, s->origin.vhost);
+        buf_put_short(b, s->origin.queue);
+        buf_put_varint(b, s->origin.vhost_id);
+        buf_put_u8(b, s->origin.at_least_once);
+    }
+    if (s->trace.key.size) encode_trace(b, &s->trace);
+}
+
+static void decode_origin(struct reader *r, struct queue_settings *s)
+{
+    s->origin.vhost = reader_bytes(r, reader_u8(r));
+    s->origin.queue = reader_bytes(r, reader_u8(r));
+    s->origin.vhost_id = reader_varint(r);
+    s->origin.at_least_once = reader_u8(r);
+    if (!s->origin.queue.data || !s->has_dead_letter_exchange) reader_fail(r);
+}
+
+static bool decode_more(struct reader *r, struct queue_settings *s)
+{
+    uint8_t more = reader_u8(r);
+    s->deliveries_paused = more & MORE_DELIVERIES_PAUSED;
+    s->publishes_paused = more & MORE_PUBLISHES_PAUSED;
+    s->is_log = more & MORE_LOG;
+    if (s->is_log) {
+        s->log_age_ms = (int64_t)reader_le64(r);
+        s->log_run_bytes = (int64_t)reader_le64(r);
+    }
+    if (more & MORE_MESSAGE_GROUP) s->message_group = reader_counted(r);
+    s->keeps = more & MORE_KEEPS;
+    if (s->keeps) {
+        s->log_age_ms = (int64_t)reader_le64(r);
+        s->log_bytes = (int64_t)reader_le64(r);
+    }
+    if (more & MORE_ORIGIN) decode_origin(r, s);
+    if (more & MORE_TRACE) decode_trace(r, &s->trace);
+    return more && !(more & ~MORE) && !(s->keeps && s->is_log) && s->log_age_ms <= (int64_t)COMMAND_TIME_MS_MAX &&
+           !s->message_group.size == !(more & MORE_MESSAGE_GROUP);
+}
+
+bool queue_settings_decode(struct reader *r, struct queue_settings *s)
+{
+    *s = (struct queue_settings){0};
+    uint8_t flags = reader_u8(r);
+    s->auto_delete = flags & SETTING_AUTO_DELETE;
+    s->single_active_consumer = flags & SETTING_SINGLE_ACTIVE;
+    s->has_dead_letter_exchange = flags & SETTING_DEAD_LETTER_EXCHANGE;
+    s->max_priority = reader_u8(r);
+    s->overflow = reader_u8(r);
+    s->delayed_retry = reader_u8(r);
+    s->message_ttl_ms = (int64_t)reader_le64(r);
+    s->expires_ms = (int64_t)reader_le64(r);
+    s->max_length = (int64_t)reader_le64(r);
+    s->max_length_bytes = (int64_t)reader_le64(r);
+    s->delivery_limit = (int64_t)reader_le64(r);
+    s->delayed_retry_min_ms = (int64_t)reader_le64(r);
+    s->delayed_retry_max_ms = (int64_t)reader_le64(r);
+    s->consumer_timeout_ms = (int64_t)reader_le64(r);
+    s->window_size = (int64_t)reader_le64(r);
+    s->window_ttl_ms = (int64_t)reader_le64(r);
+    s->deduplicates = flags & SETTING_DEDUPLICATES;
+    s->dead_letter_exchange = reader_counted(r);
+    s->dead_letter_routing_key = reader_counted(r);
+    if (!(flags & SETTING_DEAD_LETTER_KEY)) s->dead_letter_routing_key = (struct slice){0};
+    s->disconnected_timeout_ms = flags & SETTING_DISCONNECTED ? (int64_t)reader_le64(r) : -1;
+    if (flags & SETTING_DISCONNECTED && s->disconnected_timeout_ms < 0) return false; /* there is one way to say none */
+    if (flags & SETTING_MORE && !decode_more(r, s)) return false;
+    return !r->failed && s->overflow <= OVERFLOW_REJECT_PUBLISH_DLX && s->delayed_retry <= DELAYED_RETRY_RETURNED &&
+           s->delayed_retry_min_ms <= (int64_t)COMMAND_TIME_MS_MAX &&
+           s->delayed_retry_max_ms <= (int64_t)COMMAND_TIME_MS_MAX &&
+           s->consumer_timeout_ms <= (int64_t)COMMAND_TIME_MS_MAX && s->window_ttl_ms <= (int64_t)COMMAND_TIME_MS_MAX;
+}

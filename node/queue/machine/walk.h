@@ -1,0 +1,53 @@
+/* Visits every message of a queue machine without changing its state, for backups (node/sites/backup). Paged-out index pages
+ * are read one at a time, and stay out. Reading one releases its bytes in the store, so call store_close_counts() first.
+ *
+ * Thread: the machine's. It blocks on reads, so it is not for a machine that serves clients. What a visitor gets is
+ * borrowed for the call. A visitor returns 0 to go on, or an error code, which ends the walk and is returned. */
+#ifndef WARREN_NODE_QUEUE_WALK_H
+#define WARREN_NODE_QUEUE_WALK_H
+
+#include "node/queue/machine/queue_machine.h"
+#include "replication/store/store.h"
+
+enum walked_state { WALKED_READY, WALKED_UNACKED, WALKED_RETRY };
+
+struct walked_message {
+    uint8_t priority;
+    uint8_t state; /* enum walked_state */
+    bool redelivered;
+    uint64_t sequence; /* within its priority */
+    struct location where;
+};
+typedef int walk_message_cb(void *arg, const struct walked_message *message, struct err *err);
+
+/* Visits a queue's messages in the order of delivery, as if all were ready: the highest priority first, then as they
+ * came. An unknown queue has none. If an index page cannot be read, it visits the other pages, and then returns
+ * ERR_CORRUPT or ERR_IO. */
+int queue_machine_walk_queue(struct queue_machine *m, uint64_t queue, walk_message_cb *visit, void *arg,
+                             struct err *err);
+
+enum walked_place {
+    WALKED_FORWARDED, /* on its way to its targets */
+    WALKED_POSTPONED, /* delayed, or waiting for another attempt at forwarding */
+    WALKED_HALF,
+    WALKED_PLACES
+};
+
+/* A message that is in no queue. */
+struct walked_record {
+    uint8_t place;                /* enum walked_place */
+    uint8_t reason;               /* enum dead_letter_reason; not for a half message */
+    uint64_t number;              /* Each place has its own numbers. */
+    uint64_t source;              /* the queue that it left, or 0 */
+    struct slice vhost, exchange; /* empty for a dead letter, and for a moved message */
+    struct slice user;            /* who owns the transaction of a half message */
+    struct slice targets;         /* le64 targets of lanes (forward_command.h); empty if they are not decided yet */
+    uint64_t due_wall_ms;         /* of a postponed message */
+    struct location where;
+};
+typedef int walk_record_cb(void *arg, const struct walked_record *record, struct err *err);
+
+/* Visits them by place, and then by number. Leaves out status checks, outcomes and the histories of exchanges. */
+int queue_machine_walk_records(const struct queue_machine *m, walk_record_cb *visit, void *arg, struct err *err);
+
+#endif

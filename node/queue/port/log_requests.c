@@ -1,0 +1,48 @@
+/* What a log keeps by name, and who reads it together, for sessions. */
+#include "node/queue/machine/log_command.h"
+#include "node/queue/port/port_internal.h"
+
+void backend_recall(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, uint8_t memory,
+                    struct slice name)
+{
+    (void)self;
+    struct port *p = channel_port(c, group);
+    struct command_log_name what = {.queue = queue, .memory = memory, .name = name};
+    command_log_name_encode(port_write(p), COMMAND_RECALL, &what);
+    question_ask(c, p, QUESTION_RECALL);
+}
+
+void backend_stream_end(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, bool last_batch)
+{
+    (void)self;
+    struct port *p = channel_port(c, group);
+    command_seek_encode(port_write(p),
+                        &(struct command_seek){.queue = queue, .from = last_batch ? LOG_LAST : LOG_NEXT});
+    question_ask(c, p, QUESTION_RECALL);
+}
+
+void backend_store_offset(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, struct slice name,
+                          uint64_t offset)
+{
+    (void)self;
+    struct port *p = channel_port(c, group);
+    struct command_log_name what = {queue, LOG_OFFSET_OF, offset, name};
+    command_log_name_encode(port_write(p), COMMAND_STORE_OFFSET, &what);
+    port_written(p);
+}
+
+void backend_join(void *self, struct backend_channel *c, uint32_t group, const struct command_join *member)
+{
+    (void)self;
+    struct port *p = channel_port(c, group);
+    command_join_encode(port_write(p), member);
+    question_ask(c, p, QUESTION_JOIN);
+}
+
+void backend_part(void *self, struct backend_channel *c, uint32_t group, uint32_t reader, bool stays)
+{
+    (void)self;
+    struct port *p = channel_port(c, group);
+    command_leave_encode(port_write(p), &(struct command_leave){reader, stays});
+    port_written(p);
+}

@@ -1,0 +1,112 @@
+/* Deliveries at the port they are for: taken in their order, without a loss, and told as received in time. */
+#include "node/protocols/common/amqp10_content.h"
+#include "node/queue/machine/queue_machine.h"
+#include "node/queue/port/port_internal.h"
+
+/* A publisher's confirms and a consumer's receipts take equally long, one entry. So whoever may have more under way is
+ * faster, and a publisher that may would build a backlog in front of a consumer that has nothing to do. */
+_Static_assert((int)BROKER_CONNECTION_BYTES_MAX <= (int)PORT_WINDOW_BYTES, "a consumer keeps up with a publisher");
+
+enum { RECEIPT_EVERY = PORT_WINDOW_MESSAGES / 4, RECEIPT_BYTES = PORT_WINDOW_BYTES / 4 };
+
+/* What is in hand is received if the client's socket has room for it. */
+static void took(struct port *p)
+{
+    struct session *session = p->channel->connection->session;
+    if (session_wants_deliveries(session) && !session_is_holding(session, p->channel->number)) port_shown(p);
+    else p->channel->connection->behind = true;
+    port_receipt(p);
+    channel_touched(p->channel);
+}
+
+/* What never came may have filled the leader's window: it is told at once that there is room. */
+static void skip_settled(struct port *p)
+{
+    if (p->settled <= p->in_hand) return;
+    p->in_hand = p->settled;
+    p->in_hand_bytes += RECEIPT_BYTES;
+}
+
+void port_settled(struct port *p, const struct effect *e)
+{
+    p->retold = e->dseq;
+    p->settled = e->number;
+    if (p->in_hand < p->retold) return; /* the last of those that follow ends it */
+    skip_settled(p);
+    if (p->channel) took(p);
+}
+
+static void deliver_annotated(struct port *p, struct session_delivery *delivery, struct slice annotations)
+{
+    struct buf merged = {0};
+    if (content_annotate(&delivery->content, annotations, &merged)) delivery->blob = NULL;
+    session_deliver(p->channel->connection->session, p->channel->number, delivery);
+    buf_close(&merged);
+}
+
+void port_deliver(struct port *p, const struct effect *e)
+{
+    if (p->declines_deliveries) return;
+    if (e->dseq <= p->in_hand) return;                     /* repeated after a change of leader */
+    if (e->dseq > p->in_hand + 1 && e->dseq > p->retold) { /* one was lost: the leader tells again from there */
+        if (p->state == PORT_SYNCED) port_hello_soon(p);
+        return;
+    }
+    p->in_hand = e->dseq;
+    if (e->code & DELIVER_ACK_AT_ONCE) p->prompt_up_to = e->dseq;
+    p->in_hand_bytes += e->content.size;
+    if (p->in_hand == p->retold) skip_settled(p);
+    if (!p->channel) return;
+    struct session *session = p->channel->connection->session;
+    struct session_delivery delivery = {.group = p->group,
+                                        .consumer = e->consumer,
+                                        .dseq = e->dseq,
+                                        .redelivered = e->redelivered,
+                                        .expires = e->code & DELIVER_EXPIRES,
+                                        .delivery_count = e->b,
+                                        .ready_left = e->a,
+                                        .place = e->number,
+                                        .blob = e->content.blob};
+    if (!content_decode(part_slice(e->content), &delivery.content)) {
+        broker_note(p->broker, 0, "broker delivery_unreadable port=%llx queue=%llu", (unsigned long long)p->id,
+                    (unsigned long long)e->queue);
+        return;
+    }
+    if (e->text.size) deliver_annotated(p, &delivery, e->text);
+    else session_deliver(session, p->channel->number, &delivery);
+    took(p);
+}
+
+void port_credit(struct port *p, const struct effect *e)
+{
+    if (!p->channel) return;
+    if (e->dseq > p->in_hand) { /* A delivery was lost. A drain must not end before it, so the leader tells both again. */
+        if (p->state == PORT_SYNCED) port_hello_soon(p);
+        return;
+    }
+    struct broker_connection *connection = p->channel->connection;
+    struct session_credit state = {.group = p->group,
+                                   .consumer = e->consumer,
+                                   .request = (uint32_t)e->number,
+                                   .delivered = e->b,
+                                   .available = e->a,
+                                   .single_active = e->code & CREDIT_SINGLE_ACTIVE,
+                                   .active = e->code & CREDIT_ACTIVE};
+    session_credit(connection->session, p->channel->number, &state);
+    connection_touched(connection);
+}
+
+void port_shown(struct port *p)
+{
+    p->received = p->in_hand;
+    p->received_bytes = p->in_hand_bytes;
+}
+
+/* The window is one of messages and of bytes: a client that acks nothing yet may have filled either. */
+void port_receipt(struct port *p)
+{
+    bool due =
+        p->received - p->received_told >= RECEIPT_EVERY || p->received_bytes - p->received_bytes_told >= RECEIPT_BYTES;
+    if (due && p->writer_open) port_hurry(p); /* each chunk tells it */
+    else if (due) command_empty_encode(port_write(p), COMMAND_RECEIPT);
+}

@@ -1,0 +1,376 @@
+/* Inside the room: what its files share. Not for other rooms. */
+#ifndef WARREN_NODE_PORT_PORT_INTERNAL_H
+#define WARREN_NODE_PORT_PORT_INTERNAL_H
+
+#include "base/map.h"
+#include "base/mem.h"
+#include "node/access/auth/guess.h"
+#include "node/access/auth/sources.h"
+#include "node/queue/machine/team.h"
+#include "node/queue/port/connections.h"
+#include "node/queue/port/events.h"
+#include "node/queue/port/pace.h"
+#include "node/queue/port/port.h"
+#include "node/queue/port/reach.h"
+
+enum {
+    BROKER_CHUNK_SIZE_MAX = 128 << 10,     /* bytes of commands after which a port's chunk is posted at once */
+    BROKER_CONNECTION_BYTES_MAX = 4 << 20, /* published by a connection without an answer before it is not read */
+    BROKER_UNANSWERED_MAX = 64 << 20,      /* by all connections of a node; beyond, each has its share of it */
+};
+
+struct question;
+
+/* ---------------------------------------------------------------- port.c: this shard's ends of conversations */
+
+enum port_kind { PORT_OF_CHANNEL, PORT_OF_META, PORT_OF_DEAD_LETTERS };
+enum { PORT_LEVEL_CLAIMS = 2 /* of the cluster: COMMAND_CLAIM and CLOSE_LOST are known everywhere */ };
+enum port_state {
+    PORT_UNSYNCED,   /* no leader known, or HELLO not sent yet */
+    PORT_HELLO_SENT, /* waiting for WELCOME */
+    PORT_SYNCED,     /* chunks go straight to the leader */
+};
+
+struct sent_chunk {
+    struct blob *blob;
+    uint64_t last; /* number of its last command */
+};
+struct port_tag {
+    uint64_t number;
+    uint64_t tag;
+};
+
+/* Publishes to a log that will be one command (log_batch.c). */
+struct log_batch {
+    uint64_t queue; /* 0: none is open */
+    uint32_t count;
+    struct buf entries, originals;
+    struct log_values values;
+};
+
+struct port {
+    struct broker *broker;
+    uint64_t id;
+    uint32_t group;
+    uint8_t kind;
+    uint8_t state;
+    bool closing; /* COMMAND_CLOSE is its last command, or will be */
+    bool close_written;
+    struct list closing_link; /* ports.closing */
+    bool declines_deliveries; /* It is closing, and the leader has fallen silent. */
+    bool lost;                /* its client has gone without a word */
+    bool attended;            /* it has consumed or got: its CLOSE changes queues */
+    struct parting *parting;  /* who waits for its end; NULL: nobody */
+    bool writer_open;
+    bool patient;                    /* the open chunk has nothing but acks that can wait ... */
+    struct backend_channel *channel; /* PORT_OF_CHANNEL, NULL once closing */
+    port_confirmed_cb confirmed;     /* PORT_OF_DEAD_LETTERS */
+    void *confirmed_arg;
+    uint64_t last_number; /* of the last command written */
+    uint64_t applied;
+    uint64_t in_hand;  /* dseq of the last delivery taken */
+    uint64_t retold;   /* up to here a gap is no loss, but what was settled meanwhile ... */
+    uint64_t settled;  /* ... and behind it nothing comes up to here */
+    uint64_t received; /* of it, what the client's socket has room for */
+    uint64_t received_told;
+    uint64_t prompt_up_to;                                       /* the last delivery with DELIVER_ACK_AT_ONCE */
+    uint64_t in_hand_bytes, received_bytes, received_bytes_told; /* of the contents of these */
+    struct chunk_writer writer;
+    uint64_t settles_waiting; /* ... of so many deliveries */
+    uint64_t acks_due_ms;     /* when the open chunk's deferred acks must be sent; 0: not deferred yet */
+    struct log_batch *batch;  /* NULL until used; while it is open its number is last_number */
+    struct sent_chunk *sent;  /* ring of chunks that are not wholly applied */
+    size_t sent_head, sent_count, sent_capacity;
+    uint64_t sent_bytes;
+    uint64_t heard_up_to, silent_since_ms; /* port_look_at_silence() */
+    struct port_pace pace;
+    struct port_tag *tags; /* ring of publishes that wait for a confirm */
+    size_t tag_head, tag_count, tag_capacity;
+    uint64_t *refused;
+    size_t refused_count, refused_capacity;
+    struct list questions;  /* struct question, rising numbers */
+    struct list group_link; /* ports.of_group */
+    struct list dirty_link; /* ports.dirty, ports.patient */
+};
+
+enum { PORT_COUNTER_MAX = UINT32_MAX / BROKER_SHARDS_MAX }; /* of a shard; then they count from 1 again */
+
+struct port *port_open(struct broker *b, uint32_t group, uint8_t kind);
+/* COMMAND_CLOSE, after what is under way, if the group knows the port; frees when that is applied. */
+void port_close(struct port *p);
+/* Frees the closing ports from before the site stopped serving. Left alone, they would make their leaders look silent. */
+void closing_ports_free_outlived(struct broker *b);
+void closing_ports_tick(struct broker *b); /* Those that hear nothing ask the leader again. */
+/* The writer to append one command to; counts it and marks the port dirty. Its number is port->last_number
+ * afterwards. */
+struct chunk_writer *port_write(struct port *p);
+/* A large message goes in the blob where its body is. False: its head is too long for that. */
+bool port_write_in_place(struct port *p, struct slice head, struct blob *space, uint64_t tag);
+void port_flush(struct port *p);
+void port_send_now(struct port *p);                      /* ahead of what other ports write in this turn */
+void port_post_chunk(struct port *p, struct blob *blob); /* to the leader */
+void port_hello_soon(struct port *p);                    /* its leader is another one, or something was lost */
+
+/* patience.c */
+void port_settle(struct port *p, uint8_t outcome, uint64_t first, uint64_t last, uint32_t spare); /* backend.settle */
+void port_hurry(struct port *p);
+bool patience_takes(struct port *p);   /* a dirty port whose chunk can wait: it is not flushed yet */
+void patience_rides(struct broker *b); /* another port has sent a chunk */
+void patience_turn(struct broker *b);
+
+/* log_batch.c */
+void port_append(struct port *p, uint64_t queue, const struct content *content); /* then port_tag(), port_written() */
+void port_end_batch(struct port *p);
+size_t port_batch_size(const struct port *p); /* bytes that are not in the writer yet */
+void port_close_batch(struct port *p);
+
+/* port_sent.c */
+void port_sent_add(struct port *p, struct blob *chunk); /* moves; its last command is the port's last */
+void port_sent_applied(struct port *p, uint64_t number);
+void port_sent_close(struct port *p);
+
+/* port_deliver.c */
+void port_deliver(struct port *p, const struct effect *e);
+void port_credit(struct port *p, const struct effect *e);
+void port_settled(struct port *p, const struct effect *e);
+void port_shown(struct port *p);   /* what is in hand is received: the client's socket has room, and nothing is held */
+void port_receipt(struct port *p); /* `received` grew: tell if it is time */
+
+/* ---------------------------------------------------------------- channel.c, question.c */
+
+struct broker_connection {
+    struct broker *broker;
+    struct backend backend;
+    struct session *session;
+    void (*touched)(void *arg);
+    void *touched_arg;
+    struct list watcher_link; /* ports.deletion_watchers */
+    uint64_t token;
+    uint64_t unanswered_bytes;
+    struct buf user, vhost;           /* once it is in */
+    struct audit_event *actor;        /* holds what broker_connection_set_actor() was given; NULL: a client */
+    struct audit_event *opened_event; /* kept to describe its end; NULL: none was reported */
+    bool hidden;
+    uint8_t exemptions; /* enum publish_exemption */
+    bool behind;        /* a port has deliveries in hand that are not received */
+    bool lost;          /* the client has gone without a word */
+    bool has_owned;     /* it has declared an exclusive queue */
+    struct list channels;
+    struct list partings;
+    struct list link; /* ports.connections */
+};
+
+/* parting.c: who waits for the end of a channel */
+struct parting *parting_begin(struct broker_connection *c, uint16_t channel);
+void parting_join(struct parting *parting, struct port *p);
+void parting_wait(struct parting *parting, const struct topology_command *command); /* proposes it */
+void parting_port_done(struct port *p);
+bool parting_seal(struct parting *parting); /* true: all was done already, and nobody is told */
+void partings_forget(struct broker_connection *c);
+
+struct backend_channel {
+    struct broker_connection *connection;
+    uint16_t number;
+    uint32_t limit;   /* basic.qos global */
+    uint64_t link_id; /* of the shovel or federation link that uses it; 0: none */
+    bool link_ordered;
+    struct port **ports; /* NULL, and per group NULL, until used */
+    struct question *question;
+    struct list ahead;   /* struct question: declares that the client does not wait for */
+    uint64_t outside_id; /* of what was asked of an HTTP server last (outside.c) */
+    struct list outside_link;
+    struct audit_event *opened_event; /* kept to describe its end; NULL: none was reported */
+    struct map_u64 consumer_events;   /* the same for its consumers, by their number */
+    struct map_u64 readers;           /* of logs, by the session's number: struct log_reader */
+    struct list link;
+};
+
+enum auth_word backend_outside(void *self, struct slice question, struct slice *tags);
+enum auth_word backend_prefetch(void *self, struct slice question, uint64_t since_ms);
+void backend_ask(void *self, struct backend_channel *c, struct slice question);
+
+struct port *channel_port(struct backend_channel *c, uint32_t group);
+struct port *channel_port_or_null(const struct backend_channel *c,
+                                  uint32_t group);                            /* NULL: it has said nothing there */
+void connection_count_unanswered(struct broker_connection *c, int64_t bytes); /* port_sent.c */
+void connection_touched(struct broker_connection *c);
+void channel_touched(struct backend_channel *c);
+
+enum question_kind {
+    QUESTION_ATTACH,
+    QUESTION_DETACH,
+    QUESTION_GET,
+    QUESTION_PURGE,
+    QUESTION_STAT,
+    QUESTION_CONFIGURE, /* second half of a queue declare */
+    QUESTION_DELETE,    /* first half of a queue delete */
+    QUESTION_CHANGE,    /* at the meta group */
+    QUESTION_REFRESH,
+    QUESTION_HISTORY,      /* second half of a binding to an exchange that keeps its last messages */
+    QUESTION_HOUSEKEEPING, /* a change nobody waits for */
+    QUESTION_SEEK,         /* where a reader of a log begins */
+    QUESTION_RECALL,       /* what a log keeps under a name */
+    QUESTION_JOIN,         /* a reader comes to its team */
+    QUESTION_MQTT,         /* node/queue/machine/mqtt_command.h */
+    QUESTION_OWNER,        /* a queue declare, while it waits for another connection's queue to go (owners.c) */
+};
+
+struct question {
+    struct broker *broker;
+    uint8_t kind;
+    struct backend_channel *channel; /* NULL: nobody waits any more */
+    struct port *port;
+    uint64_t number;
+    uint32_t era; /* of the topology when it was asked */
+    uint64_t deadline_ms;
+    struct list port_link;   /* port.questions, or ports.behind */
+    uint64_t topology_index; /* REFRESH: answered when this shard's copy has come so far */
+    struct list broker_link; /* ports.questions, by deadline */
+    struct list ahead_link;  /* backend_channel.ahead; empty: it is the channel's one question */
+    struct buf command;      /* topology command, to ask again */
+    /* what is known so far of a change in two halves */
+    uint8_t change_type;
+    bool created;
+    uint64_t queue_id;
+    uint32_t group;
+    uint64_t deleted_messages;
+    bool deletes_anyway;                                           /* a delete without if-unused and if-empty */
+    bool own_port;                                                 /* opened for it alone: no channel asked */
+    bool opened_port;                                              /* The channel's port was opened only to ask it. */
+    bool of_broker;                                                /* ports.refreshing is about this one */
+    void (*done)(void *arg, const struct broker_changed *changed); /* broker_change() */
+    void *done_arg;
+    uint32_t reader;             /* SEEK */
+    uint64_t owner;              /* owners.c: who has the queue; 0: not asked yet */
+    uint64_t owner_asked;        /* what the answer will name */
+    uint64_t owner_until_ms;     /* the queue is judged as it is then */
+    struct list owner_link;      /* ports.owner_waits */
+    void (*finished)(void *arg); /* HOUSEKEEPING: it is carried out everywhere, or the node stops */
+    void *finished_arg;
+    struct audit_event *event; /* to report when it succeeds; NULL: none */
+    uint8_t event_needs;       /* enum event_needs */
+    bool event_of_stream;      /* the reply to a stream's deletion does not count its messages */
+    uint32_t event_consumer;   /* ATTACH: the consumer that the event is about */
+};
+
+void question_ask(struct backend_channel *c, struct port *p, uint8_t kind);
+struct question *question_new(struct broker *b, struct backend_channel *c, uint8_t kind);
+void question_on(struct question *q, struct port *p); /* it is answered by the port's last command */
+void question_replied(struct question *q, const struct effect *e);
+void question_placed(struct question *q, uint64_t offset, uint64_t ms); /* the leader has said where a reader begins */
+void question_forget(struct question *q);                               /* the channel is gone */
+void question_free(struct question *q);
+void question_change(struct broker *b, struct backend_channel *c, const struct topology_command *command,
+                     uint8_t delete_flags);
+void question_declare_ahead(struct broker *b, struct backend_channel *c, const struct topology_command *command);
+void question_ask_again(struct question *q);
+void question_claim(struct port *p, uint64_t queue); /* a client declares it: before the command that is answered */
+void question_change_again(struct question *q);      /* the same change, and its answer counts */
+void questions_tick(struct broker *b);
+void questions_look_at_topology(struct broker *b); /* it has changed */
+void backend_fill(struct backend *backend, struct broker_connection *c);
+
+/* ---------------------------------------------------------------- owners.c */
+
+void owner_begin(struct broker_connection *c); /* it declares an exclusive queue */
+bool owner_end(struct broker_connection *c);   /* true: it had done so */
+bool owner_wait(struct question *q);           /* a declare was refused as locked; true: it is judged again later */
+void owners_look(struct broker *b);            /* queues may have gone, or time passed */
+void owners_turn(struct broker *b);
+void owners_close(struct broker *b);
+
+/* ---------------------------------------------------------------- readers.c */
+
+void backend_read(void *self, struct backend_channel *c, const struct backend_reader *what);
+void backend_read_more(void *self, struct backend_channel *c, uint32_t id);
+void backend_read_end(void *self, struct backend_channel *c, uint32_t id);
+
+/* --- log_requests.c --- */
+void backend_recall(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, uint8_t memory,
+                    struct slice name);
+void backend_stream_end(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, bool last_batch);
+void backend_store_offset(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, struct slice name,
+                          uint64_t offset);
+void backend_join(void *self, struct backend_channel *c, uint32_t group, const struct command_join *member);
+void backend_part(void *self, struct backend_channel *c, uint32_t group, uint32_t reader, bool stays);
+/* Nothing before `ms` is wanted. */
+void reader_found(struct backend_channel *c, uint32_t id, bool there, uint64_t offset, uint64_t ms);
+void readers_close_channel(struct backend_channel *c);
+void readers_close(struct broker *b);
+void readers_flush(struct broker *b);
+void readers_tick(struct broker *b);
+void readers_leader_changed(struct broker *b, uint32_t group);
+
+/* ---------------------------------------------------------------- census.c */
+
+struct census {
+    struct map_str own;  /* struct tally */
+    struct list reports; /* struct report, of other shards */
+    bool news;           /* a count that a limit names has changed */
+    uint64_t repeat_at_ms;
+};
+
+void census_init(struct census *c);
+void census_close(struct census *c);
+void census_add(struct broker *b, uint8_t what, struct slice name, int difference); /* enum backend_census */
+uint64_t census_count(struct broker *b, uint8_t what, struct slice name);
+
+/* ---------------------------------------------------------------- ports.c */
+
+/* What this room keeps of a shard. */
+struct ports {
+    struct map_u64 by_id;
+    struct list *of_group;           /* struct port, per group */
+    struct list dirty;               /* struct port */
+    struct list closing;             /* struct port, which waits to write its CLOSE */
+    struct list patient;             /* struct port, whose acks wait ... */
+    uint64_t patient_until_ms;       /* ... so long */
+    struct reach *reach;             /* per group */
+    struct pace *paces;              /* per node */
+    uint64_t pace_bytes;             /* the bound of each lane */
+    unsigned paced;                  /* ports that wait for room */
+    uint64_t sent_bytes;             /* of all channels' ports, not applied ... */
+    uint64_t unanswered_bytes;       /* ... and of those whose clients are still here, */
+    unsigned unanswered_connections; /* which are so many */
+    uint64_t unanswered_max;         /* broker_bound_unanswered() */
+    struct port *meta;
+    uint32_t counter; /* of the last one that was opened */
+    uint64_t token_counter;
+    struct list questions;
+    struct list behind; /* struct question, which waits for the topology */
+    struct list connections;
+    struct list deletion_watchers;      /* those with session_watches_deletions() */
+    struct list readers, readers_dirty; /* struct log_reader: all; those that have to ask, or to hear something */
+    bool readers_look;                  /* queues were deleted: some may be theirs */
+    struct map_u64 readers_by_key;
+    struct map_u64 owners;    /* token -> struct broker_connection */
+    struct list owners_asked; /* struct mail: answered when the sockets were looked at */
+    struct list owner_waits;  /* struct question */
+    uint32_t owner_counter;
+    struct auth *auth;
+    struct guesses *guesses;
+    struct census census;
+    struct port_events events;
+    uint64_t logins[2]; /* refused, taken */
+    uint64_t refusals[BACKEND_CODES];
+    struct map_u64 read_counts; /* stream id -> struct backend_reads (read_counts.h) */
+    struct login_sources login_sources;
+    struct auth_outside *outside;
+    struct list outside_waiting; /* channels */
+    uint64_t outside_last;
+    uint64_t registry_seen; /* registry_version() that connections were looked at with */
+    bool orphans_wanted;    /* queues went, or a leader did: orphans_tick() */
+    /* Changes wait for the nodes that are in touch with the meta leader. What changed before this node was (it
+     * starts, its link breaks, the leader changes: a new era) is known after one question of the era was answered. */
+    uint32_t topology_era, topology_fresh_era;
+    bool refreshing;                      /* broker_topology_refresh() has asked */
+    uint64_t refreshes, refresh_answered; /* how often it has asked, and the last of these that was answered */
+};
+
+struct port *broker_meta_port(struct broker *b);
+void backend_refused(void *self, uint16_t code);
+
+/* orphans.c */
+void orphans_tick(struct broker *b);
+
+#endif

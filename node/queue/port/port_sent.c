@@ -1,0 +1,66 @@
+/* What a port wrote and its group has not applied: kept in a ring, so that it can go again. It counts for the client's
+ * connection, which is not read while it has too much of it, and for the shard, whose bound its clients share. */
+#include "base/circular.h"
+#include "node/queue/port/port_internal.h"
+
+enum { SENT_CAPACITY_MIN = 4 };
+
+static void count(struct port *p, int64_t bytes)
+{
+    struct broker *b = p->broker;
+    struct broker_connection *c = p->channel ? p->channel->connection : NULL;
+    p->sent_bytes += (uint64_t)bytes;
+    if (p->kind == PORT_OF_CHANNEL) b->ports->sent_bytes += (uint64_t)bytes;
+    if (c) connection_count_unanswered(c, bytes);
+}
+
+/* `c` has so many bytes more, or less, without an answer. */
+void connection_count_unanswered(struct broker_connection *c, int64_t bytes)
+{
+    struct broker *b = c->broker;
+    bool before = c->unanswered_bytes > 0;
+    c->unanswered_bytes += (uint64_t)bytes;
+    b->ports->unanswered_bytes += (uint64_t)bytes;
+    b->ports->unanswered_connections += (unsigned)(c->unanswered_bytes > 0) - (unsigned)before;
+}
+
+static void grow(struct port *p)
+{
+    p->sent = circular_grow(p->sent, sizeof *p->sent, &p->sent_capacity, SENT_CAPACITY_MIN, p->sent_head,
+                            p->sent_head + p->sent_count);
+}
+
+void port_sent_add(struct port *p, struct blob *chunk)
+{
+    if (p->sent_count == p->sent_capacity) grow(p);
+    if (!p->sent_count) reach_waits(p->broker, p->group);
+    p->sent[(p->sent_head + p->sent_count++) & (p->sent_capacity - 1)] = (struct sent_chunk){chunk, p->last_number};
+    count(p, chunk->size);
+}
+
+void port_sent_applied(struct port *p, uint64_t number)
+{
+    bool waited = p->sent_count > 0;
+    while (p->sent_count && p->sent[p->sent_head].last <= number) {
+        struct blob *chunk = p->sent[p->sent_head].blob;
+        p->sent_head = (p->sent_head + 1) & (p->sent_capacity - 1);
+        p->sent_count--;
+        pace_answered(p, chunk->size);
+        count(p, -(int64_t)chunk->size);
+        blob_unref(chunk);
+    }
+    pace_resume(p);
+    if (waited) reach_answered(p->broker, p->group, !p->sent_count);
+}
+
+void port_sent_close(struct port *p)
+{
+    pace_forget(p);
+    if (p->sent_count) reach_waits_no_more(p->broker, p->group);
+    count(p, -(int64_t)p->sent_bytes);
+    for (; p->sent_count; p->sent_count--) {
+        blob_unref(p->sent[p->sent_head].blob);
+        p->sent_head = (p->sent_head + 1) & (p->sent_capacity - 1);
+    }
+    mem_free(p->sent);
+}

@@ -1,0 +1,67 @@
+#include "node/runtime/engine/disk_room.h"
+
+enum {
+    CLEAR_BYTES = 32 << 20,      /* so much beyond the limit must be free again, or half of the limit: no flicker */
+    DISK_BYTES_PER_MS = 1 << 20, /* no disk fills faster */
+    NEAR_BYTES_MAX = 1 << 30,    /* with so much beyond the limit no disk is near it */
+    UNANSWERED_SHARE = 16,       /* of the room, one part in so many: seven nodes that write it twice leave some */
+    RESERVE_SHARE = 8            /* of what is free, at most one part in so many */
+};
+
+static uint64_t less(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t beyond_limit(const struct disk_room *r)
+{
+    return less(less(r->free_bytes, r->unsaved_bytes), r->limit);
+}
+
+/* Each log may take its next file at any moment. */
+static uint64_t unanswered_for(const struct disk_room *r)
+{
+    uint64_t room = less(less(r->free_bytes, r->unsaved_bytes), r->shard_count * r->log_file_size);
+    uint64_t share = room / UNANSWERED_SHARE;
+    return share < DISK_ROOM_UNANSWERED_MIN ? DISK_ROOM_UNANSWERED_MIN : share;
+}
+
+struct disk_room_answer disk_room_judge(const struct disk_room *r)
+{
+    uint64_t beyond = beyond_limit(r), look_ms = beyond / DISK_BYTES_PER_MS;
+    struct disk_room_answer a = {.look_ms = DISK_ROOM_LOOK_MS};
+    if (!r->limit) return a;
+    a.low = r->was_low ? beyond <= least(r->limit / 2, CLEAR_BYTES) : !beyond;
+    a.near = a.low || beyond < least(r->limit, NEAR_BYTES_MAX);
+    a.unanswered_bytes = unanswered_for(r);
+    if (look_ms < DISK_ROOM_LOOK_MS && !a.low)
+        a.look_ms = look_ms < DISK_ROOM_LOOK_MS_MIN ? DISK_ROOM_LOOK_MS_MIN : (unsigned)look_ms;
+    return a;
+}
+
+/* What it gives back must not end the alarm: else publishers would take it. */
+static uint64_t wanted(const struct disk_room *r)
+{
+    uint64_t bytes = DISK_ROOM_RESERVE_CHECKPOINTS * (r->checkpoint_log_bytes + r->log_file_size);
+    if (r->limit) bytes = least(bytes, r->limit / 3 * 2);
+    return least(bytes, r->free_bytes / RESERVE_SHARE);
+}
+
+enum disk_room_step disk_room_reserve(const struct disk_room *r, uint64_t held, uint64_t *bytes)
+{
+    *bytes = wanted(r);
+    if (held) return r->free_bytes < held / 2 ? RESERVE_GOES : RESERVE_STAYS;
+    return *bytes >= DISK_ROOM_RESERVE_MIN && beyond_limit(r) >= 2 * *bytes ? RESERVE_IS_MADE : RESERVE_STAYS;
+}
+
+uint8_t disk_room_exponent(uint64_t bytes)
+{
+    uint8_t exponent = 0;
+    while (bytes >>= 1) exponent++;
+    return exponent;
+}

@@ -1,0 +1,50 @@
+/* Room on a node's disk: when publishers have to wait, how much may be under way, what is put by for the day when
+ * nothing is left. Sums only: node/runtime/shard looks at the disk and does what they say, and so does the simulator.
+ *
+ *      free bytes = unsaved + limit + beyond
+ *
+ * `unsaved` is what logs hold and segments do not yet: the next checkpoints write as much. Publishers of the whole
+ * cluster wait as soon as nothing is beyond the limit. What their clients have under way then comes all the same, through
+ * every node, into the log and into a segment: so each node bounds it by a part of the room that the shortest disk of the
+ * cluster has. Pure. Any thread. */
+#ifndef WARREN_NODE_ENGINE_DISK_ROOM_H
+#define WARREN_NODE_ENGINE_DISK_ROOM_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum {
+    DISK_ROOM_LOOK_MS = 1000,
+    DISK_ROOM_LOOK_MS_MIN = 10,
+    DISK_ROOM_UNANSWERED_MIN = 512 << 10, /* bytes that may always be under way: acks and deletes make room */
+    DISK_ROOM_RESERVE_MIN = 64 << 10,     /* bytes; less is not worth a file */
+    DISK_ROOM_RESERVE_CHECKPOINTS = 2,    /* the reserve is for so many, each of as much log as begins one and of a log file */
+};
+
+struct disk_room {
+    uint64_t free_bytes;           /* as the file system says */
+    uint64_t unsaved_bytes;        /* of all logs */
+    uint64_t limit;                /* 0: no alarm */
+    uint64_t log_file_size;        /* of each shard's log */
+    uint64_t checkpoint_log_bytes; /* that begin a checkpoint */
+    unsigned shard_count;
+    bool was_low;
+};
+
+struct disk_room_answer {
+    bool low;                  /* publishers wait */
+    bool near;                 /* logs are kept short */
+    unsigned look_ms;          /* until the next look */
+    uint64_t unanswered_bytes; /* that clients may have under way through each node, for this disk's sake */
+};
+
+struct disk_room_answer disk_room_judge(const struct disk_room *r);
+
+enum disk_room_step { RESERVE_STAYS, RESERVE_IS_MADE, RESERVE_GOES };
+/* `held`: bytes of the reserve, 0: there is none. RESERVE_IS_MADE: *bytes says how large. */
+enum disk_room_step disk_room_reserve(const struct disk_room *r, uint64_t held, uint64_t *bytes);
+
+/* Between nodes the bound is an exponent of two: it changes seldom, and fits into a byte. */
+uint8_t disk_room_exponent(uint64_t bytes); /* of the largest power that is not above; 0 of 0: no bound */
+
+#endif

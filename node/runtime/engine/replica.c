@@ -1,0 +1,437 @@
+/* The replicas of a shard: opened at the start, opened empty when a leader counts on one, closed and removed when the
+ * leader says that it counts on one no more. What is here is written down first (replication/cluster/replicas.h). */
+#include "node/runtime/engine/engine_internal.h"
+
+#include <stdio.h>
+
+#include "base/check.h"
+#include "node/queue/machine/queue_machine.h"
+#include "replication/store/staged.h"
+#include "router/members.h"
+
+enum { REPLICAS_AGAIN_MS = 5000 /* after the list of replicas found no room on the disk */ };
+
+void replica_fail(struct engine *e, const struct err *err)
+{
+    engine_note(e, LOG_ERROR,
+                "store read_failed error=\"%s\" action=\"this node exits and the other nodes take over; check the disk "
+                "and see docs/operate/recovery.md\"",
+                err->text);
+    e->io->fail(e->io->self, 74);
+}
+
+static void on_store_failed(void *arg, const struct err *err)
+{
+    replica_fail(arg, err);
+}
+
+/* An older program was put back just when the cluster went on: it would not understand what may come from now on. */
+static void stop_if_outdated(struct engine *e)
+{
+    uint16_t level = topology_level(e->topology);
+    if (level <= LEVEL_NOW) return;
+    engine_note(e, LOG_ERROR,
+                "node outdated level=%u knows=%d action=\"this node exits because its version does not support the "
+                "cluster's feature level; install the newer version\"",
+                level, LEVEL_NOW);
+    e->io->fail(e->io->self, 78); /* EX_CONFIG: another start would end the same way */
+}
+
+void replicas_topology_applied(void *arg, uint64_t index, struct slice command)
+{
+    struct engine *e = arg;
+    stop_if_outdated(e);
+    broker_topology_applied(e->broker, index, command);
+}
+
+static void topology_entry_applied(void *arg)
+{
+    broker_topology_entry_applied(((struct engine *)arg)->broker);
+}
+
+void replica_directory(const struct engine *e, uint32_t id, char *path, size_t size)
+{
+    snprintf(path, size, "%s/groups/%u", e->params.data_dir, id);
+}
+
+static int write_replicas(struct engine *e, struct err *err)
+{
+    char path[LAYOUT_PATH_MAX];
+    layout_path(path, e->params.data_dir, e->params.side, e->params.shard, "replicas");
+    return replicas_write(e->params.fs, path, e->replicas, e->params.placement->group_count, err);
+}
+
+/* The first start founds what placement gives this node. */
+static int read_replicas(struct engine *e, struct err *err)
+{
+    const struct placement *placement = e->params.placement;
+    char path[LAYOUT_PATH_MAX];
+    layout_path(path, e->params.data_dir, e->params.side, e->params.shard, "replicas");
+    int code = replicas_read(e->params.fs, path, e->replicas, placement->group_count, err);
+    if (code != ERR_NOT_FOUND) return code;
+    if (e->reached.began || log_total_bytes(e->log))
+        return (int)err_set(err, ERR_CORRUPT,
+                            "%s is missing, but this node has held replicas before. Restore the file, or replace the "
+                            "node; see docs/operate/recovery.md",
+                            path);
+    for (uint32_t id = 0; id < placement->group_count; id++)
+        if (id % e->params.shard_count == e->params.shard && placement_holds(placement, id, e->params.node))
+            e->replicas[id].kind = REPLICA_FOUNDER;
+    /* Under a reused ID, the node begins as if it had dropped the replicas of the ID's earlier holders. */
+    const struct group_floor *floors = e->params.membership ? e->params.membership->floors : NULL;
+    for (uint32_t id = 0; floors && id < placement->group_count; id++)
+        if (id % e->params.shard_count == e->params.shard && floors[id].index)
+            e->replicas[id] = (struct replica){.kind = REPLICA_DROPPED, .floor = floors[id]};
+    return write_replicas(e, err);
+}
+
+static void forget_entries(struct engine *e, uint32_t id)
+{
+    struct log_group_state state;
+    log_group_state(e->log, id, &state);
+    if (state.last_index || state.snapshot_index) e->groups[id].forget_lsn = log_forget_group(e->log, id);
+}
+
+static int forget_rests(struct engine *e, uint32_t id, struct err *err)
+{
+    char directory[512];
+    forget_entries(e, id);
+    replica_directory(e, id, directory, sizeof directory);
+    return replica_remove_files(e->params.fs, directory, err);
+}
+
+static void open_machine(struct engine *e, uint32_t id)
+{
+    struct engine_group *g = &e->groups[id];
+    effects_init(&g->effects);
+    if (id) g->queues = queue_machine_create(id, g->store);
+    else g->meta = meta_machine_create(e->topology, replicas_topology_applied, e);
+    if (!id) meta_machine_watch_entries(g->meta, topology_entry_applied);
+    if (id && e->params.queue_bounds) queue_machine_set_bounds(g->queues, e->params.queue_bounds);
+}
+
+static bool is_stand_in(const struct engine *e, uint32_t id)
+{
+    return e->rebuilds[id].stage == REBUILD_FETCHING;
+}
+
+static int open_group(struct engine *e, uint32_t id, struct err *err)
+{
+    struct engine_group *g = &e->groups[id];
+    bool only_votes = id && e->params.witness; /* To the broker, such a replica does not exist. */
+    if (!only_votes) open_machine(e, id);
+    struct group_params params = {
+        .id = id,
+        .node = e->params.node,
+        .rebuilds = is_stand_in(e, id),
+        .awaits_source = e->rebuilds[id].awaits_source,
+        .repair_counts = &e->rebuilds[id].counts,
+        .stopping = &e->stopping,
+        .floor = e->replicas[id].floor,
+        .log = e->log,
+        .store = g->store,
+        .effects = &g->effects,
+        .io = &e->group_io,
+        .election_timeout_ms = e->params.election_timeout_ms,
+        .heartbeat_ms = e->params.heartbeat_ms,
+        .commits_ride = id != 0,
+        .work_left = &e->work_left,
+        .foreground = e->params.foreground,
+        .bulk_memory = &e->bulk_memory,
+        .saves_room = &e->saves_room,
+        .disk = &e->stall.disk,
+        .witness = &e->witness.known,
+        .idle = &e->idle,
+        .rests_until_ms = &e->rests_until_ms[id],
+        .checkpoint_log_bytes = e->params.checkpoint_log_bytes,
+        .checkpoint_defer_bytes = e->params.checkpoint_defer_bytes,
+        .transfer_rate = e->params.transfer_rate,
+        .compare_interval_ms = e->params.scrub.compare_interval_ms,
+        .compare_counts = &e->compare_counts,
+    };
+    /* What placement founded began with the first start; a spare group's founder may have died before it wrote anything. */
+    params.began = e->reached.began && e->replicas[id].kind == REPLICA_FOUNDER && !e->replicas[id].founders;
+    if (e->replicas[id].kind == REPLICA_FOUNDER)
+        params.member_count = e->replicas[id].founders ? replica_founders(&e->replicas[id], params.members)
+                                                       : placement_members(e->params.placement, id, params.members);
+    e->io->random_bytes(e->io->self, &params.seed, sizeof params.seed);
+    if (only_votes) params.machine = group_witness_machine();
+    else standby_wrap(e->standby, g->queues, g->meta, &params);
+    if (e->io->opens) e->io->opens(e->io->self, &params);
+    int code = group_open(&g->group, &params, e->io->now_ms(e->io->self), err);
+    if (code) e->rests_until_ms[id] = UINT64_MAX;
+    if (code || params.rebuilds || only_votes) return code;
+    broker_add_group(e->broker, g->group, g->store, g->queues, g->meta, &g->effects);
+    standby_attach(e->standby, g->group, g->store);
+    return 0;
+}
+
+static int open_store(struct engine *e, uint32_t id, struct err *err)
+{
+    char directory[512];
+    replica_directory(e, id, directory, sizeof directory);
+    uint64_t random;
+    e->io->random_bytes(e->io->self, &random, sizeof random);
+    struct store_params store = {.fs = e->params.fs,
+                                 .random = random,
+                                 .executor = e->params.store_executor,
+                                 .read_executor = e->params.read_executor,
+                                 .run_executor = e->params.run_executor,
+                                 .directory = directory,
+                                 .staged = is_stand_in(e, id),
+                                 .is_from_level_5 = queue_manifest_is_from_level_5,
+                                 .failed = on_store_failed,
+                                 .arg = e};
+    return store_open(&e->groups[id].store, &store, err);
+}
+
+/* Where a full disk keeps a replica on the list, its manifest goes before the files that it names. Whatever a crash leaves
+ * then is empty or below its floor again. */
+static int remove_manifest(struct engine *e, uint32_t id, struct err *err)
+{
+    char directory[512], path[sizeof directory + 16];
+    replica_directory(e, id, directory, sizeof directory);
+    snprintf(path, sizeof path, "%s/manifest", directory);
+    int code = e->params.fs->unlink(e->params.fs, path, err);
+    return code && code != ERR_NOT_FOUND ? code : e->params.fs->sync_dir(e->params.fs, directory, err);
+}
+
+/* What was dropped, came back and is not past its floor is worth nothing: a leader fills it anew. */
+static int open_at_start(struct engine *e, uint32_t id, struct err *err)
+{
+    int code = open_store(e, id, err);
+    if (code || !group_below_floor(e->log, e->groups[id].store, id, e->replicas[id].floor))
+        return code ? code : open_group(e, id, err);
+    store_close(e->groups[id].store);
+    e->groups[id].store = NULL;
+    e->replicas[id].kind = REPLICA_DROPPED;
+    code = write_replicas(e, err);
+    if (code == ERR_NO_SPACE) code = remove_manifest(e, id, err);
+    return code ? code : forget_rests(e, id, err);
+}
+
+static void close_parts(struct engine *e, uint32_t id)
+{
+    struct engine_group *g = &e->groups[id];
+    if (g->store) store_close_counts(g->store);
+    standby_detach(e->standby, id);
+    if (g->queues) queue_machine_destroy(g->queues);
+    if (g->meta) meta_machine_destroy(g->meta);
+    if (g->queues || g->meta) effects_close(&g->effects);
+    if (g->store) store_close(g->store);
+    *g = (struct engine_group){.forget_lsn = g->forget_lsn};
+}
+
+int replica_open_stored(struct engine *e, uint32_t id, struct err *err)
+{
+    char directory[512];
+    replica_directory(e, id, directory, sizeof directory);
+    int code = staged_recover(e->params.fs, directory, err);
+    if (!code) code = open_at_start(e, id, err);
+    if (code) close_parts(e, id);
+    return code;
+}
+
+int replica_open_stand_in(struct engine *e, uint32_t id, struct err *err)
+{
+    CHECK(is_stand_in(e, id));
+    int code = open_store(e, id, err);
+    if (!code) code = open_group(e, id, err);
+    if (code) close_parts(e, id);
+    return code;
+}
+
+static int open_or_rebuild(struct engine *e, uint32_t id, struct err *err)
+{
+    int code = replica_open_stored(e, id, err);
+    if (!rebuild_can_repair(e, id, code)) return code;
+    rebuild_begin(e, id, err);
+    return 0;
+}
+
+/* The list of replicas may be an older copy. The rests of a replica are deleted only if the log agrees with it. */
+static int check_is_absent(struct engine *e, uint32_t id, struct err *err)
+{
+    struct engine_group *g = &e->groups[id];
+    struct log_group_state state;
+    log_group_state(e->log, id, &state);
+    if (!state.last_index) return 0;
+    bool held = e->replicas[id].kind == REPLICA_NONE;
+    if (!held) {
+        struct err incomplete;
+        open_store(e, id, &incomplete); /* fails if the deletion of its files had begun */
+        held = group_rejoined(e->log, g->store, id, e->params.node, e->replicas[id].floor);
+        if (g->store) store_close(g->store);
+        g->store = NULL;
+    }
+    if (!held) return 0;
+    return (int)err_set(
+        err, ERR_CORRUPT,
+        "the write-ahead log of shard %u contains a replica of this Raft group, but the shard's 'replicas' file does "
+        "not list it. Nothing was deleted. Restore the correct file or replace the node; see docs/operate/recovery.md",
+        e->params.shard);
+}
+
+/* On a full disk the next start tries again. */
+static void add_checksum(struct engine *e)
+{
+    char path[LAYOUT_PATH_MAX];
+    layout_path(path, e->params.data_dir, e->params.side, e->params.shard, "replicas");
+    if (replicas_lack_checksum(e->params.fs, path)) write_replicas(e, NULL);
+}
+
+int replicas_open(struct engine *e, struct err *err)
+{
+    uint32_t count = e->params.placement->group_count;
+    char folder[512];
+    snprintf(folder, sizeof folder, "%s/groups", e->params.data_dir);
+    e->replicas = mem_zalloc(count * sizeof *e->replicas);
+    int code = fs_make_folder(e->params.fs, folder, err);
+    if (!code) code = read_replicas(e, err);
+    for (uint32_t id = 0; id < count && !code; id++) {
+        if (id % e->params.shard_count != e->params.shard) continue;
+        if (replica_is_here(&e->replicas[id])) code = open_or_rebuild(e, id, err);
+        else if (!(code = check_is_absent(e, id, err))) code = forget_rests(e, id, err);
+        if (code) err_wrap(err, "open Raft group %u", id);
+    }
+    if (!code) add_checksum(e);
+    return code;
+}
+
+static void stop_for(struct engine *e, const char *what, const struct err *err)
+{
+    engine_note(e, LOG_ERROR,
+                "replica %s error=\"%s\" action=\"this node exits; check the disk and see docs/operate/recovery.md\"",
+                what, err->text);
+    e->io->fail(e->io->self, 74);
+}
+
+/* A full disk does not stop the node: its other replicas go on, and this one is opened or removed later. */
+static bool waits_for_space(struct engine *e, uint32_t id, int code, const struct err *err)
+{
+    if (code != ERR_NO_SPACE) return false;
+    e->replicas_again_ms = e->now_ms + REPLICAS_AGAIN_MS;
+    engine_note(
+        e, LOG_WARN,
+        "replica waits_for_room group=%u error=\"%s\" action=\"free disk space; the node retries automatically\"", id,
+        err->text);
+    return true;
+}
+
+static void open_new(struct engine *e, uint32_t id, enum replica_kind kind, uint64_t founders)
+{
+    struct err err;
+    struct replica before = e->replicas[id];
+    char directory[512];
+    replica_directory(e, id, directory, sizeof directory);
+    e->replicas[id] = (struct replica){(uint8_t)kind, before.floor, founders};
+    int code = forget_rests(e, id, &err);
+    if (!code) code = fs_make_folder(e->params.fs, directory, &err); /* a listed replica needs no space to open */
+    if (!code) code = write_replicas(e, &err);
+    if (waits_for_space(e, id, code, &err)) {
+        e->replicas[id] = before;
+        return;
+    }
+    if (!code) code = open_store(e, id, &err);
+    if (!code) code = open_group(e, id, &err);
+    if (code) {
+        stop_for(e, "not_opened", &err);
+        return;
+    }
+    engine_note(e, LOG_INFO, "replica opened group=%u founder=%s", id, kind == REPLICA_FOUNDER ? "yes" : "no");
+}
+
+void replica_open(struct engine *e, uint32_t id)
+{
+    if (e->rebuilds[id].stage != REBUILD_NONE) return;
+    if (e->stopping || e->groups[id].removing || log_durable(e->log) < e->groups[id].forget_lsn)
+        return; /* it asks again */
+    if (e->now_ms >= e->replicas_again_ms) open_new(e, id, REPLICA_JOINED, 0);
+}
+
+/* A spare group begins on the nodes that the topology names, on each when it hears of it, however late. Who has held a
+ * replica before is no founder any more: it would begin again without what it has forgotten. */
+void replicas_found(struct engine *e)
+{
+    const struct placement *p = e->params.placement;
+    if (e->stopping || e->founded_index == topology_index(e->topology)) return;
+    for (uint32_t id = p->group_count - p->spare_count; id < p->group_count; id++) {
+        uint64_t founders = topology_founders(e->topology, id);
+        if (id % e->params.shard_count != e->params.shard || e->replicas[id].kind != REPLICA_NONE) continue;
+        if (!(founders >> e->params.node & 1)) continue;
+        if (e->now_ms < e->replicas_again_ms || !stall_disk_responds(e)) return;
+        open_new(e, id, REPLICA_FOUNDER, founders);
+        if (!e->groups[id].group) return;
+    }
+    e->founded_index = topology_index(e->topology);
+}
+
+void replica_close(struct engine *e, uint32_t id)
+{
+    struct engine_group *g = &e->groups[id];
+    if (!g->group) return;
+    group_close(g->group);
+    e->rests_until_ms[id] = UINT64_MAX;
+    e->leaving -= g->leaving;
+    close_parts(e, id);
+}
+
+/* Another program wrote it, of a level that the cluster has not agreed on, or this one was put back. */
+void replica_unknown(struct engine *e, uint32_t id, uint64_t index, const char *what)
+{
+    engine_note(e, LOG_ERROR,
+                "replica stopped group=%u index=%llu unknown=\"%s\" action=\"this node exits because its version "
+                "cannot apply the entry; install the version that the other nodes run\"",
+                id, (unsigned long long)index, what);
+    e->io->fail(e->io->self, 78); /* EX_CONFIG: another start would end the same way */
+}
+
+void replica_dropped(struct engine *e, uint32_t id, struct group_floor floor)
+{
+    e->leaving += !e->groups[id].leaving;
+    e->groups[id].leaving = true;
+    e->groups[id].floor = floor;
+    e->io->turn_soon(e->io->self);
+}
+
+/* A reader or a checkpoint may still be at work in a replica that was dropped. */
+void replicas_turn(struct engine *e)
+{
+    struct err err;
+    for (uint32_t id = 0; e->leaving && id < e->params.placement->group_count; id++) {
+        struct engine_group *g = &e->groups[id];
+        if (!g->leaving || e->now_ms < e->replicas_again_ms || !group_idle(g->group) || !store_idle(g->store)) continue;
+        struct replica before = e->replicas[id];
+        e->replicas[id] = (struct replica){REPLICA_DROPPED, g->floor, 0};
+        int code = write_replicas(e, &err);
+        if (waits_for_space(e, id, code, &err)) {
+            e->replicas[id] = before;
+            return;
+        }
+        if (code) {
+            stop_for(e, "not_removed", &err);
+            return;
+        }
+        if (broker_group(e->broker, id)) broker_remove_group(e->broker, id);
+        engine_witness_degraded(e, id, false);
+        rebuild_cancel(e, id);
+        replica_close(e, id);
+        forget_entries(e, id);
+        char directory[512];
+        replica_directory(e, id, directory, sizeof directory);
+        removal_begin(e, id, directory);
+        engine_note(e, LOG_INFO, "replica removed group=%u", id);
+    }
+}
+
+void replicas_ask(struct engine *e)
+{
+    bool identities = topology_level(e->topology) >= LEVEL_OF_IDENTITIES;
+    for (uint32_t id = 0; identities && id < e->params.placement->group_count; id++)
+        if (e->groups[id].store) store_name_identities(e->groups[id].store);
+    for (uint32_t id = 1; topology_level(e->topology) >= LEVEL_OF_SPANS && id < e->params.placement->group_count; id++)
+        if (e->groups[id].queues) queue_machine_allow_spans(e->groups[id].queues);
+    for (uint32_t id = 0; id < e->params.placement->group_count; id++)
+        if (e->groups[id].group && !e->groups[id].leaving)
+            group_ask_place(e->groups[id].group, broker_leader(e->broker, id), e->now_ms);
+}

@@ -1,0 +1,209 @@
+/* The heartbeat. Socket and link callbacks have parsed what arrived and filled inboxes; one turn empties them all:
+ *
+ *   1 mail from siblings    2 timers    3 ports post their chunks, groups seal one entry each, submit, send, apply;
+ *   effects reach sessions  4 one log write   5 one write per link   6 one write per connection   7 wake siblings
+ *
+ * That is where batches come from: per turn at most one entry per group, one sync per shard, one
+ * write per connection. */
+#include "base/moments.h"
+#include "node/runtime/engine/engine_internal.h"
+#include "router/members.h"
+
+enum {
+    TURN_ROUNDS_MAX = 4, /* what sessions ask while answering goes out in the same turn, up to so many times */
+    LOG_SHRINK_MS = 10000,
+    OVERFLOW_LOOK_MS = 1,            /* between two tries to push mail into a sibling's full ring */
+    LOG_RETRY_MS = 100,              /* what found no room on the disk is tried again */
+    LOG_FILES_SAVING = 2,            /* that a log should have, while room is to be saved */
+    WORK_PER_TURN = 4000000,         /* struct engine_params */
+    HAND_OVER_MS = 200,              /* a node that stops asks others to take its leaderships so often */
+    STUCK_MS = 1000,                 /* ... and one whose log waits for room on the disk for so long */
+};
+
+static bool rests(const struct engine *e, uint32_t group)
+{
+    return e->now_ms < e->rests_until_ms[group];
+}
+
+/* Groups with little traffic would keep files of the log for ever. */
+static void relieve_log(struct engine *e)
+{
+    uint64_t limit = e->params.log_bytes_max, few = LOG_FILES_SAVING * e->params.log_file_size;
+    if (e->saves_room && few < limit) limit = few;
+    log_tighten(e->log, e->saves_room);
+    if (log_total_bytes(e->log) <= limit) return;
+    for (uint32_t g = 0; g < e->params.placement->group_count; g++)
+        if (e->groups[g].group && log_group_reach(e->log, g) > limit / 2)
+            group_relieve(e->groups[g].group, e->saves_room);
+}
+
+static void groups_turn(struct engine *e, uint64_t clock)
+{
+    for (uint32_t g = 0, count = e->params.placement->group_count; g < count; g++)
+        if (!rests(e, g)) group_turn(e->groups[g].group, e->now_ms, clock);
+}
+
+bool engine_drains(const struct engine *e)
+{
+    return engine_node_drains(e, e->params.node);
+}
+
+bool engine_node_drains(const struct engine *e, uint8_t node)
+{
+    uint8_t state = topology_member(e->topology, node)->state;
+    return state == MEMBER_DRAINING || state == MEMBER_LEAVING || state == MEMBER_GONE;
+}
+
+static void each_second(struct engine *e)
+{
+    if (e->now_ms < e->second_at_ms) return;
+    e->second_at_ms = moment_after(e->now_ms, 1000);
+    if (e->now_ms >= e->log_shrink_at_ms) {
+        e->log_shrink_at_ms = e->now_ms + LOG_SHRINK_MS;
+        log_shrink(e->log);
+        for (uint32_t g = 0; g < e->params.placement->group_count; g++)
+            if (e->groups[g].store) store_shrink(e->groups[g].store);
+    }
+    log_age_cache(e->log);
+    e->io->second(e->io->self);
+    reached_turn(&e->reached, e->now_ms);
+    relieve_log(e);
+    scrub_second(e);
+    if (log_waits_for_room(e->log) && !e->stopping) engine_hands_over(e);
+    else leaders_second(e);
+    replicas_ask(e);
+}
+
+void engine_save_room(struct engine *e, bool save)
+{
+    e->saves_room = save;
+}
+
+/* Blocked publishers add nothing to the WAL, so no checkpoint would become due by itself. */
+void engine_release_memory(struct engine *e)
+{
+    enum { WORTHWHILE_LOG_BYTES = 64 << 10 }; /* This covers delayed messages, and a checkpoint that has failed. */
+    for (uint32_t g = 1; g < e->params.placement->group_count && !e->stopping; g++) {
+        struct group *group = engine_group(e, g);
+        if (!group || !e->groups[g].queues) continue; /* A witness has no messages. */
+        if (queue_machine_has_unsaved(e->groups[g].queues) || log_group_bytes(e->log, g) > WORTHWHILE_LOG_BYTES)
+            group_request_checkpoint(group);
+    }
+}
+
+static void step_ended(const struct engine *e)
+{
+    if (e->io->step_ended) e->io->step_ended(e->io->self);
+}
+
+static void rounds(struct engine *e, uint64_t clock)
+{
+    for (int round = 0; round < TURN_ROUNDS_MAX; round++) {
+        broker_turn(e->broker, e->now_ms);
+        standby_turn(e->standby);
+        step_ended(e);
+        groups_turn(e, clock);
+        engine_witness_turn(e);
+        step_ended(e);
+        e->io->sessions(e->io->self);
+        step_ended(e);
+        if (!engine_has_work(e)) break;
+    }
+}
+
+static void send_all(struct engine *e)
+{
+    for (uint32_t g = 0; e->entries_to && g < e->params.placement->group_count; g++)
+        if (!rests(e, g)) group_send_along(e->groups[g].group, e->entries_to);
+    e->entries_to = 0;
+    e->io->write(e->io->self);
+    step_ended(e);
+    carrier_wake(e);
+}
+
+void engine_turn(struct engine *e)
+{
+    void *self = e->io->self;
+    e->now_ms = e->io->now_ms(self);
+    e->work_left = e->params.work_per_turn ? e->params.work_per_turn : WORK_PER_TURN;
+    carrier_take(e);
+    uint64_t clock = e->io->clock_ms(self); /* after the mail, so that no timestamp is older than its message */
+    step_ended(e);
+    e->io->begin(self);
+    step_ended(e);
+    stall_turn(e);
+    idle_turn(e);
+    each_second(e);
+    step_ended(e);
+    rounds(e, clock);
+    broker_call_observer(e->broker);
+    replicas_found(e);
+    if (e->leaving && stall_disk_responds(e)) replicas_turn(e);
+    rebuilds_turn(e);
+    adoptions_turn(e);
+    scrub_turn(e);
+    bulk_memory_turn(&e->bulk_memory, e->now_ms);
+    if (e->now_ms >= e->log_retry_at_ms) {
+        e->log_retry_at_ms = e->now_ms + LOG_RETRY_MS;
+        log_retry(e->log);
+    }
+    log_flush(e->log);
+    step_ended(e);
+    send_all(e); /* others sync meanwhile */
+}
+
+bool engine_has_work(const struct engine *e)
+{
+    return broker_has_work(e->broker) || standby_has_work(e->standby);
+}
+
+uint64_t engine_deadline_ms(const struct engine *e)
+{
+    uint64_t at = e->second_at_ms;
+    if (log_waits_for_room(e->log) && e->log_retry_at_ms < at) at = e->log_retry_at_ms;
+    if (e->overflow_count && e->now_ms + OVERFLOW_LOOK_MS < at) at = e->now_ms + OVERFLOW_LOOK_MS;
+    if (bulk_memory_deadline_ms(&e->bulk_memory) < at) at = bulk_memory_deadline_ms(&e->bulk_memory);
+    if (disk_watch_deadline_ms(&e->stall.watch) < at) at = disk_watch_deadline_ms(&e->stall.watch);
+    if (scrub_deadline_ms(e) < at) at = scrub_deadline_ms(e);
+    if (standby_deadline_ms(e->standby) < at) at = standby_deadline_ms(e->standby);
+    if (broker_deadline_ms(e->broker) < at) at = broker_deadline_ms(e->broker);
+    for (uint32_t g = 0, count = e->params.placement->group_count; g < count; g++) {
+        uint64_t group_at = rests(e, g) ? e->rests_until_ms[g] : group_deadline_ms(e->groups[g].group);
+        if (group_at < at) at = group_at;
+    }
+    return at;
+}
+
+uint64_t engine_now_ms(const struct engine *e)
+{
+    return e->now_ms;
+}
+
+uint64_t engine_look_at_clock(struct engine *e)
+{
+    return e->now_ms = e->io->now_ms(e->io->self);
+}
+
+/* --- others lead --- */
+
+void engine_stop(struct engine *e)
+{
+    e->stopping = true;
+    standby_stop(e->standby);
+    e->lead_check_at_ms = 0;
+}
+
+bool engine_hands_over(struct engine *e)
+{
+    bool transfer = e->now_ms >= e->lead_check_at_ms, leads = false;
+    if (transfer) e->lead_check_at_ms = e->now_ms + (e->stopping ? HAND_OVER_MS : STUCK_MS);
+    for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
+        if (!e->groups[g].group || broker_leader(e->broker, g) != e->params.node) continue;
+        struct group_status status;
+        group_status(e->groups[g].group, &status);
+        if (status.member_count < 2) continue;
+        leads = true;
+        if (transfer) leaders_resign(e, g);
+    }
+    return leads;
+}

@@ -1,0 +1,200 @@
+/* Alarms: a node that runs short of disk or memory stops publishers of the whole cluster before it comes to losing
+ * anything. Consumers go on: they make room. Shard 0 looks once a second, and more often the less room there is; it tells
+ * its siblings and the other nodes' shard 0. The sums are node/runtime/engine/disk_room.h's. */
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/moments.h"
+#include "node/runtime/engine/disk_room.h"
+#include "node/runtime/shard/audit.h"
+#include "node/runtime/shard/shard_internal.h"
+#include "node/sites/standby/standby.h"
+#include "replication/sys/fs.h"
+#include "router/members.h"
+
+enum {
+    CLEAR_BYTES = 32 << 20, /* so much memory below its limit must be free again: no flicker */
+    LEVEL_OF_BOUNDS = 3     /* from here on the others are told what may be under way for this disk's sake */
+};
+
+static uint64_t unsaved_bytes(const struct shard *s)
+{
+    uint64_t sum = 0;
+    for (uint16_t i = 0; i < s->settings->shard_count; i++)
+        sum += atomic_load_explicit(&node_shard(s->node, i)->unsaved_bytes, memory_order_relaxed);
+    return sum;
+}
+
+/* What clients of this node may have under way goes to every disk: the shortest one counts. */
+static void bound_unanswered(struct shard *s, uint64_t bytes)
+{
+    s->disk_bounds[s->settings->node & 63] = disk_room_exponent(bytes);
+    for (unsigned node = 0; node < 64; node++) {
+        uint64_t theirs = node != (s->settings->node & 63) && s->disk_bounds[node] ? UINT64_C(1) << s->disk_bounds[node] : 0;
+        if (theirs && (!bytes || theirs < bytes)) bytes = theirs;
+    }
+    node_set_limit(s->node, NODE_LIMIT_UNANSWERED, bytes);
+}
+
+/* Also says when to look again, whether logs have to be short, and how much clients may have under way. */
+static bool disk_is_low(struct shard *s, bool was_low)
+{
+    uint64_t free_bytes, limit = node_limit_any(s->node, NODE_LIMIT_DISK);
+    s->alarm_at_ms = shard_now_ms(s) + DISK_ROOM_LOOK_MS;
+    if (fs_posix()->free_bytes(fs_posix(), s->settings->data_dir, &free_bytes, NULL)) return false;
+    struct disk_room room = {.free_bytes = free_bytes,
+                             .unsaved_bytes = unsaved_bytes(s),
+                             .limit = limit,
+                             .log_file_size = s->settings->log_file_size,
+                             .checkpoint_log_bytes = s->settings->checkpoint_log_bytes,
+                             .shard_count = s->settings->shard_count,
+                             .was_low = was_low};
+    room_look(s, &room);
+    if (!node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED)) room.limit = 0;
+    struct disk_room_answer answer = disk_room_judge(&room);
+    bound_unanswered(s, s->settings->witness ? 0 : answer.unanswered_bytes);
+    node_set_limit(s->node, NODE_LIMIT_DISK_NEAR, answer.near);
+    s->alarm_at_ms = moment_after(shard_now_ms(s), answer.look_ms);
+    return answer.low;
+}
+
+uint64_t resident_bytes(void)
+{
+    unsigned long long size = 0, resident = 0;
+    FILE *f = fopen("/proc/self/statm", "re");
+    if (!f) return 0;
+    if (fscanf(f, "%llu %llu", &size, &resident) != 2) resident = 0;
+    fclose(f);
+    return resident * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+static bool memory_is_low(const struct shard *s, bool was_low)
+{
+    uint64_t limit = node_limit_any(s->node, NODE_LIMIT_MEMORY);
+    uint64_t clear = limit > CLEAR_BYTES ? limit - CLEAR_BYTES : 0;
+    return limit && resident_bytes() > (was_low ? clear : limit);
+}
+
+static const char *reason_of(uint8_t bits)
+{
+    if (!bits) return NULL;
+    return bits == (ALARM_DISK | ALARM_MEMORY) ? "low on memory & disk"
+           : bits & ALARM_DISK                 ? "low on disk"
+                                               : "low on memory";
+}
+
+const char *alarm_reason(const struct shard *s)
+{
+    return s->alarm_reason;
+}
+
+/* On every shard. Messages take no space on a witness, so its alarms block nobody. */
+static void apply_alarms(struct shard *s)
+{
+    s->alarm_bits = 0;
+    for (unsigned each = 0; each < 64; each++)
+        if (!broker_is_witness(shard_broker(s), each)) s->alarm_bits |= s->alarms[each];
+    const char *reason = reason_of(s->alarm_bits);
+    bool same = reason == s->alarm_reason;
+    s->alarm_reason = reason;
+    if (!same) connections_block(s, reason);
+}
+
+void alarm_set(struct shard *s, uint8_t node, uint8_t bits)
+{
+    if (s->alarms[node & 63] == bits) return;
+    s->alarms[node & 63] = bits;
+    apply_alarms(s);
+    if (s->id != 0) return;
+    for (uint16_t to = 1; to < s->settings->shard_count; to++) {
+        struct mail *m = mail_create(MAIL_SHARD_ALARM);
+        m->a = node;
+        m->b = bits;
+        engine_post(s->engine, to, m);
+    }
+}
+
+static bool others_know_bounds(const struct shard *s)
+{
+    return topology_level(engine_topology(s->engine)) >= LEVEL_OF_BOUNDS;
+}
+
+static void tell(struct shard *s, uint8_t node)
+{
+    uint8_t own = s->settings->node & 63, bytes[] = {s->alarms[own], s->disk_bounds[own]};
+    if (s->links && link_up(s->links, node))
+        link_send(s->links, node, LINK_FRAME_ALARM, slice_of(bytes, others_know_bounds(s) ? 2 : 1), NULL, 0);
+}
+
+static void tell_all(struct shard *s)
+{
+    for (uint8_t node = 1; node < 64; node++)
+        if (node != (s->settings->node & 63)) tell(s, node);
+}
+
+void alarm_heard(struct shard *s, uint8_t node, struct slice told)
+{
+    alarm_set(s, node, told.data[0]);
+    if (told.size > 1) s->disk_bounds[node & 63] = told.data[1] & 63;
+}
+
+void alarm_node_up(struct shard *s, uint8_t node)
+{
+    if (s->id == 0) tell(s, node);
+}
+
+void alarm_node_down(struct shard *s, uint8_t node)
+{
+    if (s->id != 0) return;
+    alarm_set(s, node, 0);
+    s->disk_bounds[node & 63] = 0;
+}
+
+uint8_t shard_alarms(const struct shard *s, uint8_t node)
+{
+    return s->alarms[node & 63];
+}
+
+/* Else publishers would go on for up to a second, and take the room that was put by for consumers. */
+void alarm_hurry_any(struct shard *first)
+{
+    atomic_store(&first->alarm_hurried, true);
+    wake_any(&first->wake);
+}
+
+static const char *action_for(const struct shard *s, uint8_t bits)
+{
+    if (s->settings->witness)
+        return bits ? "publishers are not blocked, but this witness may fail; free disk space or memory" : "none";
+    return bits ? "publishers are blocked on all nodes; free disk space or memory, or drain queues"
+                : "this node no longer blocks publishers";
+}
+
+void alarm_look(struct shard *s)
+{
+    atomic_store_explicit(&s->unsaved_bytes, log_unsaved_bytes(engine_log(s->engine)), memory_order_relaxed);
+    if (s->alarm_bits) apply_alarms(s); /* A shard can hear of an alarm before it knows that node's role. */
+    /* Also where there is plenty: a node whose disk is low may need our checkpoint, without what consumers have taken. */
+    engine_save_room(s->engine, node_limit_any(s->node, NODE_LIMIT_DISK_NEAR) || s->alarm_bits & ALARM_DISK);
+    broker_bound_unanswered(engine_broker(s->engine), node_limit_any(s->node, NODE_LIMIT_UNANSWERED));
+    standby_note_disk_alarm(engine_standby(s->engine), s->alarm_bits & ALARM_DISK);
+    leaders_note_clients(engine_broker(s->engine), !node_suspended_any(s->node), !s->alarm_bits, shard_now_ms(s));
+    if (s->id != 0 || (shard_now_ms(s) < s->alarm_at_ms && !atomic_load_explicit(&s->alarm_hurried, memory_order_relaxed))) return;
+    atomic_store(&s->alarm_hurried, false);
+    uint8_t own = s->settings->node & 63, before = s->alarms[own];
+    uint8_t now = (uint8_t)((disk_is_low(s, before & ALARM_DISK) ? ALARM_DISK : 0) |
+                            (memory_is_low(s, before & ALARM_MEMORY) ? ALARM_MEMORY : 0));
+    uint8_t bound = others_know_bounds(s) ? s->disk_bounds[own] : 0;
+    bool moved = bound != s->disk_bound_told;
+    s->disk_bound_told = bound;
+    if (now == before) {
+        if (moved) tell_all(s);
+        return;
+    }
+    logger_printf(s->settings->logger, now ? LOG_WARN : LOG_INFO, s->id, "alarm %s disk=%s memory=%s action=\"%s\"",
+                  now ? "set" : "cleared", now & ALARM_DISK ? "low" : "fine", now & ALARM_MEMORY ? "low" : "fine",
+                  action_for(s, now));
+    alarm_set(s, own, now);
+    shard_report_alarms(s, before, now);
+    tell_all(s);
+}

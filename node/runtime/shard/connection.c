@@ -1,0 +1,538 @@
+/* A client: its socket, its session, its side of the broker, tied together for one shard. The session comes with the
+ * client's first byte: until then it is only a socket, which costs little and is counted nowhere. */
+#include "node/runtime/shard/shard_internal.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/moments.h"
+#include "node/protocols/amqp/session/session.h"
+#include "node/queue/port/events.h"
+
+struct connection {
+    struct shard *shard;
+    struct net_socket *socket;
+    struct session *session; /* NULL: nothing was said yet */
+    struct broker_connection *broker;
+    struct audit_event *actor;  /* holds who acts through a connection of this process; NULL: a client */
+    struct buf owner;           /* of the link whose local end this is */
+    char *refused;              /* why it was sent away before it had a session; NULL: it was not */
+    struct list link;           /* shard.connections */
+    struct list dirty_link;     /* shard.dirty */
+    struct list congested_link; /* shard.congested */
+    struct list paused_link;    /* shard.paused */
+    uint64_t connected_at_ms;   /* wall clock */
+    uint64_t serial;            /* rising along shard.connections */
+    uint64_t accepted_ms;
+    uint64_t linger_until_ms; /* a closed session's last bytes must be out by then */
+    bool over_high_water;
+    bool backlogged;    /* not read because of session_has_backlog() */
+    uint8_t speaks;     /* enum shard_speaks */
+    bool hidden;        /* a conversation of this process: neither listed nor counted */
+    uint8_t exemptions; /* of that link: enum publish_exemption */
+    bool trusted;       /* the local end of a link between clusters */
+    bool ended;         /* the socket broke or was told to close */
+    bool closing;       /* net_socket_close() was called */
+};
+
+enum {
+    CONNECTION_LINGER_MS = 2000,
+    CONNECTION_DISCONNECT_MS = 60000, /* instead of that, after a STOMP client's DISCONNECT */
+    CONNECTION_BACKLOG_MS = 10000,    /* for the waiting frames of a client that is gone */
+    CONNECTIONS_LOOK_MS = 300,        /* how late a deadline of a session may be noticed; with the broker's tick */
+    CONNECTIONS_IDLE_LOOK_MS = 3000,  /* between two looks while none is due and nothing happens */
+    REASON_MAX = 1024                 /* bytes of a log line's */
+};
+
+/* Whatever happens to a connection may bring its deadline nearer. */
+static void look_soon(struct shard *s)
+{
+    if (s->connections_at_ms > shard_now_ms(s) + CONNECTIONS_LOOK_MS)
+        s->connections_at_ms = moment_after(shard_now_ms(s), CONNECTIONS_LOOK_MS);
+}
+
+static void touch(void *arg)
+{
+    struct connection *c = arg;
+    look_soon(c->shard);
+    list_remove(&c->dirty_link);
+    list_append(&c->shard->dirty, &c->dirty_link);
+    if (!c->shard->in_turn) turn_soon(c->shard);
+}
+
+static void stop_reading(struct connection *c, enum shard_wait why)
+{
+    if (c->closing) return;
+    c->shard->waits[why]++;
+    net_socket_read(c->socket, false);
+    list_remove(&c->congested_link);
+    list_append(&c->shard->congested, &c->congested_link);
+}
+
+/* Beside small messages a large body takes one step in a millisecond. False: there are none, and it goes on. */
+static bool pause_bulk(struct connection *c)
+{
+    struct shard *s = c->shard;
+    if (!foreground_is_active(node_foreground(s->node))) return false;
+    if (list_empty(&s->paused)) s->resume_at_ms = uv_hrtime() / 1000000 + 1;
+    if (list_empty(&c->paused_link)) list_append(&s->paused, &c->paused_link);
+    return true;
+}
+
+static void resume_bulk(struct shard *s)
+{
+    while (!list_empty(&s->paused) && shard_now_ms(s) >= s->resume_at_ms) {
+        struct connection *c = LIST_ITEM(s->paused.next, struct connection, paused_link);
+        list_remove(&c->paused_link);
+        if (list_empty(&c->congested_link)) net_socket_read(c->socket, !c->backlogged);
+        touch(c);
+    }
+}
+
+/* The end of a client's input is not seen while frames before it wait, so a client may close right after its last frame. */
+static void follow_backlog(struct connection *c)
+{
+    bool before = c->backlogged;
+    c->backlogged = session_has_backlog(c->session);
+    if (c->backlogged || (before && list_empty(&c->congested_link))) net_socket_read(c->socket, !c->backlogged);
+}
+
+static void resume_backlog(struct connection *c)
+{
+    if (session_has_backlog(c->session) && session_resume(c->session, shard_now_ms(c->shard))) touch(c);
+    follow_backlog(c);
+}
+
+/* A reset or the end of TLS can overtake frames that wait. Returns true while they get more time. */
+static bool finishes_backlog(struct connection *c)
+{
+    if (!c->session || c->shard->phase != SHARD_RUNNING || !session_has_backlog(c->session)) return false;
+    if (c->shard->alarm_reason || !session_wants_deliveries(c->session)) return false; /* They would wait in vain. */
+    if (!c->linger_until_ms) c->linger_until_ms = shard_now_ms(c->shard) + CONNECTION_BACKLOG_MS;
+    resume_backlog(c);
+    return c->backlogged && shard_now_ms(c->shard) < c->linger_until_ms;
+}
+
+static void start_session(struct connection *c);
+
+static size_t on_data(void *self, const uint8_t *data, size_t size)
+{
+    struct connection *c = self;
+    if (c->ended) return size;
+    if (!c->session) { /* Both versions of AMQP share their ports. */
+        enum amqp10_detection detection = amqp10_connection_detect(slice_of(data, size));
+        if (detection == AMQP10_UNDECIDED) return 0;
+        if (detection == AMQP10_DETECTED) c->speaks = SHARD_SPEAKS_AMQP10;
+        start_session(c);
+    }
+    size_t before = session_output(c->session)->size;
+    size_t used = session_input(c->session, data, size, shard_now_ms(c->shard));
+    if (used || session_output(c->session)->size != before) touch(c); /* a part of a frame is no news */
+    follow_backlog(c);
+    if (broker_connection_congested(c->broker)) stop_reading(c, WAIT_UNANSWERED);
+    else if (engine_is_congested(c->shard->engine)) stop_reading(c, WAIT_SHARDS);
+    else if (session_reads_large(c->session) && pause_bulk(c)) net_socket_read(c->socket, false);
+    return used;
+}
+
+static void on_drained(void *self)
+{
+    touch(self);
+}
+
+static void refuse(struct connection *c, const char *why)
+{
+    mem_free(c->refused);
+    c->refused = mem_strdup(why);
+    c->ended = true;
+}
+
+static void on_ended(void *self, const struct err *err)
+{
+    struct connection *c = self;
+    c->ended = true;
+    if (err && err->code == ERR_REFUSED && !c->session) refuse(c, err->text); /* a reset is how probes leave */
+    touch(c);
+}
+
+/* Reasons quote what the client said: it must not look like the end of ours. */
+static const char *without_quotes(const char *reason, char *text, size_t size)
+{
+    snprintf(text, size, "%s", reason);
+    for (char *at = text; (at = strchr(at, '"'));) *at = '\'';
+    return text;
+}
+
+/* A probe that opens and closes without a word is not worth a line. */
+static void note_end(const struct connection *c)
+{
+    struct session_info info;
+    char reason[REASON_MAX];
+    if (c->refused)
+        logger_printf(c->shard->settings->logger, LOG_WARN, c->shard->id,
+                      "connection refused peer=\"%s -> %s\" reason=\"%s\"", net_socket_peer(c->socket),
+                      net_socket_local(c->socket), c->refused);
+    if (!c->session) return;
+    session_info(c->session, &info);
+    if (c->hidden || (!info.received_frames && !*info.ended)) return;
+    logger_printf(c->shard->settings->logger, *info.ended ? LOG_WARN : LOG_INFO, c->shard->id,
+                  "connection closed peer=\"%s\" user=%.*s reason=\"%s\"", info.peer, (int)info.user.size,
+                  (const char *)info.user.data,
+                  without_quotes(*info.ended ? info.ended : "closed by the client", reason, sizeof reason));
+}
+
+static enum shard_counted_as counted_as(const struct connection *c, const struct session_info *info)
+{
+    if (shard_speaks_stomp(c->speaks)) return SHARD_COUNTED_STOMP;
+    if (shard_speaks_amqp10(c->speaks)) return SHARD_COUNTED_AMQP10;
+    if (!shard_speaks_mqtt(c->speaks)) return SHARD_COUNTED_AMQP091;
+    if (strstr(info->protocol, "5-0")) return SHARD_COUNTED_MQTT50;
+    return strstr(info->protocol, "3-1-1") ? SHARD_COUNTED_MQTT311 : SHARD_COUNTED_MQTT310;
+}
+
+/* Adds what the connection has done. Of the node's own conversations neither channels nor bytes are a client's. */
+static void count(const struct connection *c, struct session_stats *stats, struct shard_traffic *traffic)
+{
+    struct session_info info;
+    session_info(c->session, &info);
+    if (c->hidden) {
+        info.stats.channels_opened = info.stats.channels_closed = 0;
+    } else {
+        traffic->bytes_in += net_socket_bytes_in(c->socket);
+        traffic->bytes_out += net_socket_bytes_out(c->socket);
+        traffic->frames_in += info.received_frames;
+        traffic->frames_out += info.sent_frames;
+    }
+    session_stats_add(stats, &info.stats);
+    session_stats_add(&traffic->by_protocol[counted_as(c, &info)], &info.stats);
+}
+
+void connections_sum(const struct shard *s, struct session_stats *stats, struct shard_traffic *traffic)
+{
+    *stats = s->closed_stats;
+    *traffic = s->closed_traffic;
+    LIST_FOR(&s->connections, link) {
+        const struct connection *c = LIST_ITEM(link, struct connection, link);
+        if (c->session) count(c, stats, traffic);
+    }
+}
+
+static void on_closed(void *self)
+{
+    struct connection *c = self;
+    if (c->session) {
+        struct session_info info;
+        session_info(c->session, &info);
+        count(c, &c->shard->closed_stats, &c->shard->closed_traffic);
+        exchanges_keep(c->shard, c->session, info.vhost);
+        session_destroy(c->session);
+        broker_connection_close(c->broker);
+        if (!c->hidden) c->shard->connection_count--, c->shard->connections_closed++;
+    }
+    c->shard->sockets_open--;
+    if (c->shard->walked == c) c->shard->walked = NULL;
+    list_remove(&c->link);
+    list_remove(&c->dirty_link);
+    list_remove(&c->congested_link);
+    list_remove(&c->paused_link);
+    turn_soon(c->shard);
+    audit_event_destroy(c->actor);
+    buf_close(&c->owner);
+    mem_free(c->refused);
+    mem_free(c);
+}
+
+/* An alarm may last: a publisher that leaves meanwhile is not kept until it is over, nor is what it had sent. */
+static void block(struct connection *c, const char *reason)
+{
+    session_block(c->session, reason);
+    net_socket_mind_hangup(c->socket, reason != NULL);
+}
+
+static struct session *create_session(const struct connection *c, const char *peer)
+{
+    const struct node_settings *settings = c->shard->settings;
+    const struct backend *backend = broker_connection_backend(c->broker);
+    bool loopback = c->hidden || net_socket_is_loopback(c->socket);
+    if (c->speaks == SHARD_SPEAKS_STREAM)
+        return stream_session_create(&settings->session, &settings->stream, backend, peer, loopback, c->accepted_ms);
+    if (shard_speaks_stomp(c->speaks)) {
+        const struct stomp_settings *stomp = c->speaks == SHARD_SPEAKS_STOMP ? &settings->stomp : &settings->web_stomp;
+        return stomp_session_create(&settings->session, stomp, backend, peer, loopback, c->accepted_ms);
+    }
+    if (shard_speaks_mqtt(c->speaks)) {
+        const struct mqtt_settings *mqtt = c->speaks == SHARD_SPEAKS_MQTT ? &settings->mqtt : &settings->web_mqtt;
+        return mqtt_session_create(&settings->session, mqtt, backend, peer, loopback, c->accepted_ms);
+    }
+    if (shard_speaks_amqp10(c->speaks)) {
+        const struct amqp10_settings *amqp10 = c->speaks == SHARD_SPEAKS_AMQP10 ? &settings->amqp10 : &settings->web_amqp;
+        return amqp10_connection_create(&settings->session, amqp10, backend, peer, loopback, c->accepted_ms);
+    }
+    return session_create(&settings->session, backend, peer, loopback, c->accepted_ms);
+}
+
+static void start_session(struct connection *c)
+{
+    struct shard *s = c->shard;
+    char peer[2 * NET_ADDRESS_MAX + 8];
+    snprintf(peer, sizeof peer, "%s -> %s", net_socket_peer(c->socket), net_socket_local(c->socket));
+    c->broker = broker_connection_open(shard_broker(s));
+    if (c->hidden) broker_connection_hide(c->broker);
+    broker_connection_exempt(c->broker, c->exemptions);
+    if (c->actor) broker_connection_set_actor(c->broker, &c->actor->actor);
+    c->session = create_session(c, peer);
+    if (net_socket_is_secure(c->socket)) connection_secure(s, c->session, net_socket_tls(c->socket));
+    broker_connection_attach(c->broker, c->session, touch, c);
+    if (c->trusted) session_trust(c->session, buf_slice(&c->owner));
+    if (s->alarm_reason) block(c, s->alarm_reason);
+    if (!c->hidden) s->connection_count++, s->connections_opened++;
+}
+
+static void on_opened(void *self)
+{
+    struct connection *c = self;
+    if (c->speaks != SHARD_SPEAKS_AMQP) start_session(c);
+}
+
+static struct connection *open_connection(struct shard *s, int fd, const struct net_entrance *entrance, bool hidden)
+{
+    static const struct net_socket_events events = {
+        .opened = on_opened, .data = on_data, .drained = on_drained, .ended = on_ended, .closed = on_closed};
+    struct connection *c = mem_zalloc(sizeof *c);
+    struct err err;
+    c->shard = s;
+    if (s->phase != SHARD_RUNNING || net_socket_open(&c->socket, &s->loop, fd, entrance, &events, c, &err)) {
+        if (s->phase != SHARD_RUNNING) close(fd);
+        mem_free(c);
+        return NULL;
+    }
+    c->speaks = entrance->speaks;
+    c->hidden = hidden;
+    c->accepted_ms = engine_look_at_clock(s->engine);
+    c->connected_at_ms = shard_clock_ms();
+    list_init(&c->dirty_link);
+    list_init(&c->congested_link);
+    list_init(&c->paused_link);
+    c->serial = ++s->connection_serial;
+    list_append(&s->connections, &c->link);
+    s->sockets_open++;
+    look_soon(s);
+    return c;
+}
+
+void connection_open(struct shard *s, int fd, unsigned listener)
+{
+    open_connection(s, fd, &s->settings->entrances[listener], false);
+}
+
+void shard_open_link(struct shard *s, int fd, struct slice owner, unsigned exemptions)
+{
+    static const struct net_entrance plain;
+    struct connection *c = open_connection(s, fd, &plain, true);
+    if (c) {
+        c->trusted = true;
+        c->exemptions = (uint8_t)exemptions;
+        buf_set(&c->owner, owner);
+        c->actor = audit_event_create("", &(struct audit_actor){.user = owner, .protocol = "link"}, false);
+    }
+    turn_soon(s);
+}
+
+static void close_socket(struct connection *c)
+{
+    if (c->closing) return;
+    c->closing = true;
+    list_remove(&c->congested_link);
+    if (c->session) session_abandon(c->session);
+    note_end(c);
+    net_socket_close_lingering(c->socket, c->hidden ? NULL : &c->shard->linger);
+}
+
+/* Sessions make what they held back for the whole turn: coalesced confirms, acks of no-ack consumers. */
+void connections_turn(struct shard *s)
+{
+    resume_bulk(s);
+    LIST_FOR(&s->dirty, link) {
+        struct connection *c = LIST_ITEM(link, struct connection, dirty_link);
+        if (c->session && !c->closing) session_turn_end(c->session, shard_now_ms(s));
+    }
+}
+
+/* The output before a DISCONNECT's receipt can hold messages that were acknowledged automatically. */
+static bool owes_messages(const struct connection *c)
+{
+    struct session_info info;
+    if (!shard_speaks_stomp(c->speaks) || c->shard->phase != SHARD_RUNNING) return false;
+    session_info(c->session, &info);
+    return !*info.ended && info.stats.deliver_no_ack;
+}
+
+static void write_one(struct connection *c)
+{
+    struct shard *s = c->shard;
+    struct buf *out = session_output(c->session);
+    bool was_over = c->over_high_water || !session_wants_deliveries(c->session);
+    if (out->size) {
+        net_socket_write(c->socket, out);
+        session_written(c->session, shard_now_ms(s));
+        bool more = net_socket_flushed(c->socket) && session_output(c->session)->size; /* of a large body */
+        if (more && !pause_bulk(c)) touch(c);
+    }
+    bool wants = session_wants_deliveries(c->session);
+    if (wants && was_over) {
+        session_drained(c->session, shard_now_ms(s));
+        if (out->size && net_socket_flushed(c->socket)) touch(c); /* It had deliveries ready. */
+    }
+    if (wants && (was_over || broker_connection_behind(c->broker))) broker_connection_drained(c->broker);
+    s->waits[WAIT_READER] += !wants && !c->over_high_water;
+    c->over_high_water = !wants;
+    if (session_state(c->session) != SESSION_CLOSED) return;
+    bool owes = owes_messages(c), sent = !out->size && net_socket_flushed(c->socket);
+    /* After the close, a heart-beat would reset the connection, and the kernel would drop what it still holds. */
+    if (owes && net_socket_bytes_acked(c->socket) < net_socket_bytes_out(c->socket)) sent = false;
+    uint64_t until_ms = shard_now_ms(s) + (owes ? CONNECTION_DISCONNECT_MS : CONNECTION_LINGER_MS);
+    if (!c->linger_until_ms || until_ms < c->linger_until_ms) c->linger_until_ms = until_ms;
+    if (sent || shard_now_ms(s) >= c->linger_until_ms) close_socket(c);
+}
+
+static void read_again(struct shard *s)
+{
+    LIST_FOR_SAFE(&s->congested, link) {
+        struct connection *c = LIST_ITEM(link, struct connection, congested_link);
+        if (broker_connection_congested(c->broker) || engine_is_congested(s->engine)) continue;
+        list_remove(&c->congested_link);
+        net_socket_read(c->socket, !c->backlogged);
+        net_socket_poke(c->socket);
+    }
+}
+
+void connections_write(struct shard *s)
+{
+    struct list batch; /* what is touched while writing waits for the next turn */
+    list_init(&batch);
+    while (!list_empty(&s->dirty)) {
+        struct list *link = s->dirty.next;
+        list_remove(link);
+        list_append(&batch, link);
+    }
+    while (!list_empty(&batch)) {
+        struct connection *c = LIST_ITEM(batch.next, struct connection, dirty_link);
+        list_remove(&c->dirty_link);
+        if (c->closing) continue;
+        if (c->ended) {
+            if (!finishes_backlog(c)) close_socket(c);
+            continue;
+        }
+        if (!c->session) continue;
+        write_one(c);
+        if (!c->closing) resume_backlog(c);
+        if (!c->closing) net_socket_poke(c->socket); /* a stalled session may take more now */
+    }
+    read_again(s);
+}
+
+/* A client that says nothing at all is sent away without a line, as a probe would be. */
+static void look_at_stranger(struct connection *c)
+{
+    const struct node_settings *settings = c->shard->settings;
+    uint64_t waited = shard_now_ms(c->shard) - c->accepted_ms;
+    bool handshake = net_socket_tls(c->socket) && !net_socket_is_secure(c->socket);
+    uint32_t timeout_ms = settings->session.handshake_timeout_ms;
+    if (shard_speaks_stomp(c->speaks)) timeout_ms = settings->stomp.login_timeout_ms;
+    if (shard_speaks_mqtt(c->speaks)) timeout_ms = settings->mqtt.login_timeout_ms;
+    if (handshake && waited >= settings->tls_handshake_timeout_ms) {
+        if (net_socket_bytes_in(c->socket)) refuse(c, "TLS handshake timeout");
+        c->ended = true;
+    } else if (waited >= timeout_ms) {
+        if (net_socket_bytes_in(c->socket)) refuse(c, "handshake timeout");
+        c->ended = true;
+    }
+    if (c->ended) touch(c);
+}
+
+void connections_look(struct shard *s)
+{
+    s->connections_at_ms = moment_after(shard_now_ms(s), CONNECTIONS_IDLE_LOOK_MS);
+    LIST_FOR(&s->connections, link) {
+        struct connection *c = LIST_ITEM(link, struct connection, link);
+        if (c->closing) continue;
+        if (!c->session) {
+            look_soon(s);
+            look_at_stranger(c);
+            continue;
+        }
+        uint64_t due_ms = c->linger_until_ms ? 0 : session_deadline_ms(c->session);
+        if (due_ms < s->connections_at_ms) look_soon(s);
+        if (due_ms > shard_now_ms(s)) continue;
+        if (!list_empty(&c->congested_link)) session_resume(c->session, shard_now_ms(s));
+        session_tick(c->session, shard_now_ms(s));
+        touch(c);
+    }
+}
+
+void connections_block(struct shard *s, const char *reason)
+{
+    LIST_FOR(&s->connections, link) {
+        struct connection *c = LIST_ITEM(link, struct connection, link);
+        if (c->closing || !c->session) continue;
+        block(c, reason);
+        touch(c);
+    }
+}
+
+void connections_close_all(struct shard *s, const char *why)
+{
+    LIST_FOR(&s->connections, link) {
+        struct connection *c = LIST_ITEM(link, struct connection, link);
+        if (c->closing) continue;
+        if (why && c->session) session_close(c->session, 320, why, shard_now_ms(s));
+        else c->ended = true;
+        touch(c);
+    }
+}
+
+bool shard_next_connection(struct shard *s, uint64_t *cursor, struct shard_connection_info *info)
+{
+    /* Whoever walks over all goes on where it was, and does not begin anew for each. */
+    struct list *link = s->walked && s->walked->serial == *cursor ? s->walked->link.next : s->connections.next;
+    for (; link != &s->connections; link = link->next) {
+        struct connection *c = LIST_ITEM(link, struct connection, link);
+        if (c->serial <= *cursor || c->hidden || c->closing || !c->session) continue;
+        *cursor = c->serial;
+        s->walked = c;
+        info->speaks = c->speaks;
+        info->handle = c->session;
+        info->broker = c->broker;
+        session_info(c->session, &info->session);
+        info->counted_as = counted_as(c, &info->session);
+        info->local = net_socket_local(c->socket);
+        info->bytes_in = net_socket_bytes_in(c->socket);
+        info->bytes_out = net_socket_bytes_out(c->socket);
+        info->connected_at_ms = c->connected_at_ms;
+        return true;
+    }
+    return false;
+}
+
+bool shard_close_connection(struct shard *s, struct slice name, struct slice reason)
+{
+    char text[256];
+    snprintf(text, sizeof text, "%.*s", (int)(reason.size < sizeof text ? reason.size : sizeof text - 1),
+             (const char *)reason.data);
+    LIST_FOR(&s->connections, link) {
+        struct connection *c = LIST_ITEM(link, struct connection, link);
+        struct session_info info;
+        if (c->hidden || c->closing || !c->session) continue;
+        session_info(c->session, &info);
+        if (!slice_is(name, info.peer)) continue;
+        session_close(c->session, 320, text, shard_now_ms(s));
+        touch(c);
+        return true;
+    }
+    return false;
+}
+
+size_t shard_connection_count(const struct shard *s)
+{
+    return s->connection_count;
+}

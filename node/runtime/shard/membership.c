@@ -1,0 +1,246 @@
+/* The members, as the shard's links and leaderships follow them. The topology is each shard's own copy. */
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "node/cluster/control/admission.h"
+#include "node/runtime/shard/member_files.h"
+#include "node/runtime/shard/redundancy.h"
+#include "node/runtime/shard/shard_internal.h"
+#include "replication/link/inquiry.h"
+#include "router/lives.h"
+#include "router/members.h"
+
+enum { JOIN_AGAIN_MS = 5000 /* a change that was asked for and shows no effect is asked for again */ };
+
+enum { REMOVAL_GRACE_MS = 5000, REFUSAL_LOG_AGAIN_MS = 60000 };
+
+_Static_assert((int)MEMBER_DATA_ID_SIZE == (int)LINK_DATA_ID_SIZE, "the topology and the handshake use the same ID");
+_Static_assert((int)MEMBERS_MAX <= (int)LINK_NODES_MAX, "every member has a place in struct link_data_ids");
+
+static const struct member *member_of(const struct shard *s, uint8_t node)
+{
+    return topology_member(engine_topology(s->engine), node);
+}
+
+/* A node that leaves learns of its removal from the meta group's log, later than the leader. If its connections were
+ * cut before that, it would never exit. */
+static bool may_still_learn_of_removal(struct shard *s, uint8_t node)
+{
+    if (!s->cut_removed_at_ms[node]) s->cut_removed_at_ms[node] = shard_now_ms(s) + REMOVAL_GRACE_MS;
+    return link_up(s->links, node) && shard_now_ms(s) < s->cut_removed_at_ms[node];
+}
+
+static void follow_member(struct shard *s, uint8_t node)
+{
+    const struct roster_entry *m = &s->roster.of[node];
+    if (!m->known || link_peer_generation(s->links, node) > m->generation) return;
+    if (m->removed) {
+        char why[64];
+        snprintf(why, sizeof why, "node %u was removed from the cluster", node);
+        if (!may_still_learn_of_removal(s, node)) {
+            link_remove_peer(s->links, node, why);
+            lines_remove_peer(s, node, why);
+        }
+        return;
+    }
+    s->cut_removed_at_ms[node] = 0;
+    if (!link_has_peer(s->links, node) && *m->address) link_add_peer(s->links, node, m->address);
+    link_expect(s->links, node, m->data_id);
+}
+
+static void tell_links(struct shard *s)
+{
+    struct link_data_ids ids = {.cluster = s->roster.cluster};
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        memcpy(ids.of[node], s->roster.of[node].data_id, LINK_DATA_ID_SIZE);
+        ids.generation[node] = s->roster.of[node].generation;
+    }
+    link_know_data_ids(s->links, &ids);
+}
+
+struct roster_write {
+    struct job job;
+    struct shard *shard;
+    struct roster roster; /* a copy, because the shard's roster may change meanwhile */
+    int code;
+};
+
+static void write_roster(struct job *job)
+{
+    struct roster_write *w = LIST_ITEM(job, struct roster_write, job);
+    w->code = member_files_write_roster(w->shard->settings, &w->roster, NULL);
+}
+
+static void on_roster_written(struct job *job)
+{
+    struct roster_write *w = LIST_ITEM(job, struct roster_write, job);
+    if (w->code) w->shard->roster_is_unsaved = true;
+    w->shard->roster_write = NULL;
+    mem_free(w);
+}
+
+/* An executor writes the file, so that a disk that hangs does not stop the shard. A failure is retried. */
+static void save_roster(struct shard *s)
+{
+    struct roster_write *w = s->roster_write = mem_alloc(sizeof *w);
+    *w =
+        (struct roster_write){.job = {.run = write_roster, .done = on_roster_written}, .shard = s, .roster = s->roster};
+    s->roster_is_unsaved = false;
+    executor_submit(s->store_executor, &w->job);
+}
+
+static void update_roster(struct shard *s)
+{
+    bool is_current = broker_topology_is_caught_up(shard_broker(s));
+    if (roster_update(&s->roster, engine_topology(s->engine), is_current)) {
+        s->roster_is_unsaved = true;
+        tell_links(s);
+    }
+    /* A founder that listens on all addresses has none in the topology. */
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
+        struct roster_entry *m = &s->roster.of[node];
+        if (!m->known || m->removed || *m->address || !link_up(s->links, node)) continue;
+        roster_set_address(m, link_peer_address(s->links, node));
+        s->roster_is_unsaved |= *m->address != '\0';
+    }
+    if (s->id == 0 && s->roster_is_unsaved && is_current && !s->roster_write) save_roster(s);
+}
+
+/* The numbers in cluster.peers are those of the founders. Where a founder has been replaced, only its address is of use. */
+static bool is_still_founder(const struct shard *s, uint8_t node)
+{
+    const struct roster_entry *m = &s->roster.of[node];
+    return node != s->settings->node && !m->removed && !m->generation && (m->known || !s->settings->generation);
+}
+
+int membership_find_peers(struct shard *s, struct err *err)
+{
+    const struct node_settings *settings = s->settings;
+    int code = member_files_read_roster(settings, &s->roster, err);
+    if (code) return code;
+    tell_links(s);
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
+        bool is_listed = settings->peers[node] && node != settings->listed_as;
+        if (is_listed && is_still_founder(s, node)) link_add_peer(s->links, node, settings->peers[node]);
+        if (node != settings->node) follow_member(s, node);
+    }
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++)
+        if (settings->peers[node] && node != settings->listed_as && !is_still_founder(s, node))
+            link_join(s->links, settings->peers[node]);
+    for (int i = 0; i < 2; i++)
+        if (settings->join[i]) link_join(s->links, settings->join[i]);
+    link_set_open(s->links, settings->join[0] != NULL); /* until the members are known */
+    return 0;
+}
+
+static void on_asked(void *self, struct slice request, const char *address, struct buf *reply)
+{
+    struct shard *s = self;
+    admission_answer(shard_broker(s), &s->roster, request, address, reply);
+    turn_soon(s);
+}
+
+static void on_refused(void *self, const char *why)
+{
+    struct shard *s = self;
+    if (s->inquiry_refused_ms && shard_now_ms(s) < s->inquiry_refused_ms + REFUSAL_LOG_AGAIN_MS) return;
+    s->inquiry_refused_ms = shard_now_ms(s);
+    logger_printf(s->settings->logger, LOG_WARN, s->id, "link refused node=0 why=\"%s\"", why);
+}
+
+void membership_take_inquiry(struct shard *s, int fd, struct slice hello)
+{
+    const struct node_settings *settings = s->settings;
+    if (s->id || !settings->secret_size || s->phase >= SHARD_CLOSING) {
+        close(fd);
+        return;
+    }
+    struct inquiries_params params = {.loop = &s->loop,
+                                      .secret = slice_of(settings->secret, settings->secret_size),
+                                      .tls_listener = settings->link_listener_tls,
+                                      .tls_dialler = settings->link_dialler_tls,
+                                      .address = settings->cluster_address,
+                                      .self = s,
+                                      .asked = on_asked,
+                                      .refused = on_refused};
+    if (!s->inquiries) s->inquiries = inquiries_open(&params);
+    inquiry_accept(s->inquiries, fd, hello);
+}
+
+void membership_close_inquiries(struct shard *s)
+{
+    if (s->inquiries) inquiries_close(s->inquiries);
+    s->inquiries = NULL;
+}
+
+/* Who proved the secret and asked to join becomes a member; refused, it is cut off. */
+static void take_in(struct shard *s, uint8_t node)
+{
+    const uint8_t *data_id = link_peer_data_id(s->links, node);
+    bool strange = member_of(s, node)->state == MEMBER_UNKNOWN && link_up(s->links, node) && data_id;
+    if (!strange || link_peer_generation(s->links, node) || shard_now_ms(s) < s->join_again_ms[node]) return;
+    s->join_again_ms[node] = shard_now_ms(s) + JOIN_AGAIN_MS;
+    struct topology_command c =
+        member_tell_command(node, slice_str(shard_node_name(s, node)), slice_str(link_peer_address(s->links, node)),
+                            (struct slice){0}, slice_of(data_id, MEMBER_DATA_ID_SIZE));
+    c.group = link_peer_level(s->links, node);
+    logger_printf(s->settings->logger, LOG_INFO, s->id, "member asks_to_join node=%u address=%s", node,
+                  link_peer_address(s->links, node));
+    broker_change(shard_broker(s), &c, NULL, NULL);
+}
+
+static bool knows_members(const struct shard *s)
+{
+    return topology_members_seeded(engine_topology(s->engine));
+}
+
+static void expect_epoch(void *arg, uint8_t node, uint32_t epoch)
+{
+    struct shard *s = arg;
+    if (node == s->settings->node) return;
+    link_expect_epoch(s->links, node, epoch);
+    lines_expect_epoch(s, node, epoch);
+}
+
+void membership_second(struct shard *s)
+{
+    struct group *meta = engine_group(s->engine, 0);
+    const struct member *own = member_of(s, s->settings->node);
+    /* While the log is replayed, the ID can show an earlier holder. */
+    if (s->id == 0 && own->history.generation == s->settings->generation) {
+        bool votes = meta && group_has_voter(meta, s->settings->node);
+        if (votes) node_serve(s);
+        if (own->state == MEMBER_GONE) node_removed(s, votes);
+        else redundancy_second(s);
+    }
+    if (!s->links || s->links_closed) return;
+    update_roster(s);
+    link_set_seeking(s->links, !broker_leader(shard_broker(s), 0));
+    link_set_open(s->links, !knows_members(s));
+    link_demand_level(s->links, topology_level(engine_topology(s->engine)));
+    topology_lives(engine_topology(s->engine), expect_epoch, s);
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
+        if (node == s->settings->node) continue;
+        if (s->id == 0 && knows_members(s)) take_in(s, node);
+        follow_member(s, node);
+    }
+}
+
+bool shard_drains(const struct shard *s)
+{
+    return engine_drains(s->engine);
+}
+
+uint32_t shard_members(const struct shard *s, uint8_t nodes[static 64])
+{
+    uint32_t count = 0;
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
+        uint8_t state = member_of(s, node)->state;
+        if (state != MEMBER_UNKNOWN && state != MEMBER_GONE) nodes[count++] = node;
+    }
+    if (count) return count;
+    const struct placement *p = &s->settings->placement;
+    memcpy(nodes, p->nodes, p->node_count);
+    if (!p->node_count) nodes[0] = s->settings->node;
+    return p->node_count ? p->node_count : 1;
+}

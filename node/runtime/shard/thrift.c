@@ -1,0 +1,48 @@
+/* Memory that a burst has left free goes back to the system soon after it. The allocator would keep it for the next one: it
+ * gives back only what lies at the end of its heaps. */
+#include "node/runtime/shard/shard_internal.h"
+
+enum {
+    THRIFT_LOOK_S = 10,
+    THRIFT_ROUNDS = 5,            /* after a burst: logs and queues let go of what they keep little by little */
+    THRIFT_GROWN_BYTES = 4 << 20, /* since the last time; less is no burst */
+    THRIFT_BUSY_PERMILLE = 500,   /* of a shard: above, memory is about to be used again */
+};
+
+static void give_back(struct job *job)
+{
+    (void)job;
+    mem_give_back();
+}
+
+static void gave_back(struct job *job)
+{
+    struct thrift *t = (struct thrift *)job;
+    t->running = false;
+    t->left_bytes = resident_bytes();
+}
+
+static bool is_busy(const struct shard *s)
+{
+    for (uint16_t i = 0; i < s->settings->shard_count; i++)
+        if (shard_busy_any(node_shard(s->node, i)) > THRIFT_BUSY_PERMILLE) return true;
+    return false;
+}
+
+void thrift_second(struct shard *s)
+{
+    struct thrift *t = &s->thrift;
+    bool has_alarm = shard_alarms(s, s->settings->node) & ALARM_MEMORY;
+    if (has_alarm) {
+        engine_release_memory(s->engine);
+        mem_trim_own_arena();
+    }
+    if (s->id != 0 || t->running || s->phase != SHARD_RUNNING) return;
+    if (!has_alarm && (++t->seconds % THRIFT_LOOK_S || is_busy(s))) return;
+    if (has_alarm || resident_bytes() >= t->left_bytes + THRIFT_GROWN_BYTES) t->rounds = THRIFT_ROUNDS;
+    if (!t->rounds) return;
+    t->rounds--;
+    t->job = (struct job){.run = give_back, .done = gave_back};
+    t->running = true;
+    executor_submit(s->store_executor, &t->job);
+}

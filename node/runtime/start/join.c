@@ -1,0 +1,327 @@
+#include "node/runtime/start/join.h"
+
+#include <stdio.h>
+
+#include "base/mem.h"
+#include "node/runtime/shard/identity.h"
+#include "node/runtime/shard/member_files.h"
+#include "node/runtime/start/join_files.h"
+#include "node/runtime/start/join_rounds.h"
+#include "replication/sys/fs.h"
+
+enum { JOIN_REMOVAL_CHECK_MS = 1000 /* No further peer is asked after this time. */ };
+
+static const char new_cluster[] = "new-cluster";
+
+static bool can_have_peers(const struct node_settings *s)
+{
+    return s->cluster_listen && s->secret_size;
+}
+
+static bool has_founders(const struct node_settings *s)
+{
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (s->peers[node]) return true;
+    return false;
+}
+
+static struct admission_request request_of(const struct node_settings *s, const struct joining *joining)
+{
+    struct admission_request request = {
+        .node = s->configured_node, .level = LEVEL_NOW, .group_count = s->placement.group_count};
+    memcpy(request.data_id, joining->data_id, sizeof request.data_id);
+    snprintf(request.name, sizeof request.name, "%s", s->name);
+    return request;
+}
+
+/* Returns 0 if that is unknown, or if the node was removed and so belongs to no cluster. */
+static uint64_t cluster_of_data(const struct node_settings *s)
+{
+    struct roster *roster = mem_alloc(sizeof *roster);
+    member_files_read_roster(s, roster, NULL);
+    uint64_t cluster = data_dir_has(s->data_dir, "removed") ? 0 : roster->cluster;
+    mem_free(roster);
+    return cluster;
+}
+
+static struct applicant *create_applicant(const struct join_params *p, const struct joining *joining, bool has_run)
+{
+    const struct node_settings *s = p->settings;
+    struct applicant_params params = {.request = request_of(s, joining),
+                                      .founders = s->peers,
+                                      .joins_only = s->join[0] || *joining->address,
+                                      .is_new_cluster = data_dir_has(s->data_dir, new_cluster),
+                                      .needs_all_founders = s->forbids_degraded,
+                                      .cluster = has_run ? cluster_of_data(s) : 0,
+                                      .own_address = s->cluster_address,
+                                      .ordered_address = joining->address};
+    params.request.has_run = has_run;
+    params.request.is_witness = s->witness;
+    if (s->configured_node) params.founders_timeout_ms = (uint64_t)p->config->cluster_founders_timeout_ms;
+    struct applicant *a = applicant_create(&params, join_now_ms());
+    applicant_add_contact(a, joining->address, false);
+    for (size_t i = 0; i < sizeof s->join / sizeof s->join[0]; i++)
+        if (s->join[i]) applicant_add_contact(a, s->join[i], false);
+    for (size_t i = 0; i < CONFIG_OTHER_PODS_MAX; i++) applicant_add_contact(a, p->config->other_pods[i], false);
+    return a;
+}
+
+static enum join_outcome outcome_of(int code, enum join_outcome success)
+{
+    return code == ERR_CLOSED ? JOIN_STOP : code ? JOIN_FAILED : success;
+}
+
+/* --- an empty data directory --- */
+
+/* The identity comes last, because with it the node counts as a member. */
+static int write_identity(const struct node_settings *settings, const struct joining *joining,
+                          const struct applicant *a, enum applicant_decision decision, struct err *err)
+{
+    struct node_settings s = *settings;
+    const struct admission_reply *grant = decision == APPLICANT_AS_CONFIGURED ? NULL : applicant_grant(a);
+    memcpy(s.data_id, joining->data_id, sizeof s.data_id);
+    int code = data_dir_delete(s.data_dir, "members", err);
+    if (!code) code = data_dir_delete(s.data_dir, "floors", err);
+    if (grant) {
+        s.node = grant->node;
+        s.generation = grant->generation;
+        s.listed_as = applicant_own_number(a) ? applicant_own_number(a) : s.configured_node;
+        if (!code) code = member_files_write_roster(&s, &grant->roster, err);
+        if (!code && grant->floor_count) code = member_files_write_floors(&s, grant->floors, err);
+    }
+    if (!code) code = identity_create(&s, grant ? grant->first_epoch : 0, err);
+    if (!code && s.generation)
+        logger_printf(s.logger, LOG_INFO, -1, "node admitted id=%u generation=%u", s.node, s.generation);
+    return code;
+}
+
+static int obtain_identity(const struct join_params *p, struct joining *joining, struct err *err)
+{
+    const struct node_settings *s = p->settings;
+    enum applicant_decision decision = APPLICANT_NEW_DATA_ID;
+    int code = 0;
+    while (!code && decision == APPLICANT_NEW_DATA_ID) {
+        struct applicant *a = create_applicant(p, joining, false);
+        code = joining_write(s->data_dir, joining, err); /* Others may record the data ID as soon as they see it. */
+        if (!code) code = join_rounds_run(p, a, "this node has no data", &decision, err);
+        if (!code && decision == APPLICANT_NEW_DATA_ID) {
+            struct joining next;
+            joining_init(&next);
+            memcpy(joining->data_id, next.data_id, sizeof next.data_id);
+        } else if (!code) {
+            code = write_identity(s, joining, a, decision, err);
+        }
+        applicant_destroy(a);
+    }
+    return code;
+}
+
+/* --- data that cannot be used --- */
+
+/* Returns false if the node has nobody to ask. */
+static bool add_former_peers(const struct node_settings *s, struct applicant *a)
+{
+    struct roster *roster = mem_alloc(sizeof *roster);
+    bool has_peers = false;
+    member_files_read_roster(s, roster, NULL);
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        applicant_add_contact(a, roster->of[node].address, false);
+        has_peers |= *roster->of[node].address != '\0';
+    }
+    if (!roster->cluster) has_peers = s->join[0] || s->placement.node_count > 1;
+    mem_free(roster);
+    return has_peers;
+}
+
+/* Nothing is written before the cluster has agreed, so the data is still there if the node is stopped and repaired. */
+static enum join_outcome replace_data(const struct join_params *p, const struct err *problem, struct err *err)
+{
+    const struct node_settings *s = p->settings;
+    struct joining joining;
+    enum applicant_decision decision = APPLICANT_AS_CONFIGURED;
+    int code = 0;
+    joining_init(&joining);
+    struct applicant *a = create_applicant(p, &joining, true);
+    if (can_have_peers(s) && add_former_peers(s, a)) {
+        logger_printf(
+            s->logger, LOG_ERROR, -1,
+            "node data_unusable error=\"%s\" action=\"this node asks the cluster to replace it, and keeps its "
+            "data until then\"",
+            problem->text);
+        code = join_rounds_run(p, a, "this node cannot use its data", &decision, err);
+    }
+    if (!code && decision == APPLICANT_JOIN) {
+        const struct admission_reply *grant = applicant_grant(a);
+        memcpy(joining.address, grant->roster.of[grant->sender].address, sizeof joining.address);
+        joining.aside = damaged_next_number(s->data_dir);
+        code = joining_write(s->data_dir, &joining, err);
+    } else if (!code && decision != APPLICANT_NEW_DATA_ID) {
+        *err = *problem;
+        code = (int)problem->code;
+    }
+    applicant_destroy(a);
+    return outcome_of(code, JOIN_RESTART);
+}
+
+static int move_old_data(const struct node_settings *s, struct joining *joining, struct err *err)
+{
+    int code = damaged_move_aside(s->data_dir, joining->aside, err);
+    if (code) return code;
+    logger_printf(s->logger, LOG_WARN, -1,
+                  "node data_moved_aside directory=\"%s/damaged-%u\" action=\"the cluster has replaced this member; "
+                  "delete the directory when warrenctl await_settled has succeeded\"",
+                  s->data_dir, joining->aside);
+    joining->aside = 0;
+    return joining_write(s->data_dir, joining, err);
+}
+
+enum join_outcome join_after_failure(const struct join_params *params, struct err *err)
+{
+    struct err problem = *err;
+    bool is_damage = problem.code == ERR_CORRUPT || problem.code == ERR_FORMAT || problem.code == ERR_NOT_FOUND;
+    return is_damage ? replace_data(params, &problem, err) : JOIN_FAILED;
+}
+
+/* --- every start --- */
+
+/* A node that nobody can have known as a peer founds its cluster at once, in node_open(). */
+static bool must_ask(const struct join_params *p, const struct joining *joining)
+{
+    const struct node_settings *s = p->settings;
+    if (*joining->address || s->join[0] || has_founders(s)) return true;
+    return can_have_peers(s) && p->config->expects_peers && !data_dir_has(s->data_dir, new_cluster);
+}
+
+enum join_outcome join_before_open(const struct join_params *params, struct err *err)
+{
+    const struct node_settings *s = params->settings;
+    struct joining joining;
+    int code = joining_read(s->data_dir, &joining, err);
+    if (code == ERR_NOT_FOUND) {
+        joining_init(&joining);
+        code = 0;
+    }
+    if (!code && joining.aside) code = move_old_data(s, &joining, err);
+    if (code) return JOIN_FAILED;
+
+    if (params->config->cluster_rejoin_after_removal && data_dir_has(s->data_dir, "removed")) {
+        struct err problem;
+        err_set(&problem, ERR_REFUSED, "%s belongs to a node that was removed from its cluster", s->data_dir);
+        return replace_data(params, &problem, err);
+    }
+    if (identity_is_absent(s) && must_ask(params, &joining))
+        code = can_have_peers(s) ? obtain_identity(params, &joining, err)
+                                 : (int)err_set(err, ERR_INVALID,
+                                                "this node cannot join a cluster without cluster.listen and "
+                                                "cluster.secret_file");
+    /* Once the node has run, asking with the same data ID again would give an empty node its old place. */
+    if (!code) code = data_dir_delete(s->data_dir, "joining", err);
+    if (!code) code = data_dir_delete(s->data_dir, new_cluster, err);
+    return outcome_of(code, JOIN_OPEN);
+}
+
+/* --- for a running node --- */
+
+static int ask(const struct node_settings *s, const char *address, struct admission_reply *reply, struct err *err)
+{
+    struct joining joining;
+    joining_init(&joining);
+    struct admission_request request = request_of(s, &joining);
+    request.waited_ms = UINT32_MAX; /* Nobody has started this node by mistake. */
+    return join_ask(s, address, &request, reply, err);
+}
+
+static bool peer_confirms_removal(const struct node_settings *s)
+{
+    struct roster *roster = mem_alloc(sizeof *roster);
+    struct admission_reply *reply = mem_alloc(sizeof *reply);
+    const struct roster_entry *own = &reply->roster.of[s->node];
+    uint64_t until_ms = join_now_ms() + JOIN_REMOVAL_CHECK_MS;
+    unsigned first = (unsigned)(until_ms % MEMBERS_MAX); /* A silent peer must not hide the others every time. */
+    bool is_removed = false;
+    member_files_read_roster(s, roster, NULL);
+    for (unsigned i = 0; i < MEMBERS_MAX && !is_removed && join_now_ms() < until_ms; i++) {
+        const char *address = roster->of[(first + i) % MEMBERS_MAX].address;
+        if (!*address || ask(s, address, reply, NULL) || reply->roster.cluster != roster->cluster) continue;
+        is_removed = own->generation > s->generation || (own->generation == s->generation && own->removed);
+    }
+    mem_free(reply);
+    mem_free(roster);
+    return is_removed;
+}
+
+static void look_for_refusal(struct shard *s, void *arg)
+{
+    const char *why = NULL;
+    *(bool *)arg = !broker_leader(shard_broker(s), 0) && shard_refused_by(s, &why);
+}
+
+bool join_is_removed(struct node *node)
+{
+    bool is_refused = false;
+    shard_call_any(node_shard(node, 0), look_for_refusal, &is_refused);
+    return is_refused && peer_confirms_removal(node_settings(node));
+}
+
+bool join_notice_removal(struct node *node)
+{
+    return join_is_removed(node) && !identity_retire(node_settings(node), NULL);
+}
+
+static int judge_check(const struct admission_reply *reply, const char *address, struct err *err)
+{
+    switch (reply->verdict) {
+    case ADMISSION_ELIGIBLE:
+        return 0;
+    case ADMISSION_RUNNING:
+        return (int)err_set(err, ERR_EXISTS, "%s", reply->reason);
+    case ADMISSION_REFUSED:
+    case ADMISSION_OLD_LEVEL:
+        return (int)err_set(err, ERR_REFUSED, "%s", reply->reason);
+    case ADMISSION_EMPTY:
+    case ADMISSION_NO_MEMBER:
+        return (int)err_set(err, ERR_BUSY, "the node at %s is not a member of a cluster yet", address);
+    default:
+        return (int)err_set(err, ERR_BUSY, "%s", reply->reason);
+    }
+}
+
+int join_check(const struct node_settings *s, const char *address, struct err *err)
+{
+    if (!s->cluster_address || !s->secret_size)
+        return (int)err_set(err, ERR_REFUSED, "this node cannot join a cluster without cluster.listen and a secret");
+    struct admission_reply *first = mem_alloc(sizeof *first);
+    struct admission_reply *reply = mem_alloc(sizeof *reply);
+    int code = ask(s, address, first, err);
+    if (code == ERR_VERSION) code = ERR_REFUSED;
+    const struct admission_reply *best = first;
+    for (unsigned node = 1; !code && best->verdict == ADMISSION_NOT_LEADER && node < MEMBERS_MAX; node++) {
+        const char *other = first->roster.of[node].address;
+        if (node == first->sender || !*other || ask(s, other, reply, NULL)) continue;
+        /* If this node has lost its disk, it answers at its former self's address, for a cluster of its own. */
+        if (reply->roster.cluster == first->roster.cluster && reply->verdict > ADMISSION_NOT_LEADER) best = reply;
+    }
+    if (!code) code = judge_check(best, address, err);
+    mem_free(reply);
+    mem_free(first);
+    return code;
+}
+
+int join_request(const char *data_dir, const char *address, struct err *err)
+{
+    struct joining joining;
+    struct roster_entry checked = {0};
+    roster_set_address(&checked, address);
+    if (!*checked.address) return (int)err_set(err, ERR_INVALID, "the address of the node to join is invalid");
+    joining_init(&joining);
+    memcpy(joining.address, checked.address, sizeof joining.address);
+    return joining_write(data_dir, &joining, err);
+}
+
+int join_mark_new_cluster(const char *data_dir, struct err *err)
+{
+    char path[CONFIG_TEXT_MAX + sizeof new_cluster + 1];
+    snprintf(path, sizeof path, "%s/%s", data_dir, new_cluster);
+    int code = fs_make_folders(fs_posix(), data_dir, err);
+    return code ? code : fs_write_file(fs_posix(), path, slice_str("\n"), err);
+}

@@ -1,0 +1,139 @@
+#include "node/runtime/start/join_files.h"
+
+#include <errno.h>
+#include <fnmatch.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/random.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "replication/sys/checked_file.h"
+
+enum { PATH_SIZE = 1024, DAMAGED_NUMBER_MAX = 999999999 };
+
+static const char damaged_prefix[] = "damaged-";
+
+void joining_init(struct joining *joining)
+{
+    *joining = (struct joining){0};
+    CHECK(getrandom(joining->data_id, sizeof joining->data_id, 0) == sizeof joining->data_id);
+}
+
+bool joining_parse(const char *text, struct joining *joining)
+{
+    char hex[2 * MEMBER_DATA_ID_SIZE + 1] = "";
+    char aside[10] = "";
+    *joining = (struct joining){0};
+    int fields = sscanf(text, "data.id = %32[0-9a-f] aside = %9[0-9] join = %255s", hex, aside, joining->address);
+    if (fields < 2 || strlen(hex) != sizeof hex - 1) return false;
+    for (size_t i = 0; i < MEMBER_DATA_ID_SIZE; i++)
+        joining->data_id[i] = (uint8_t)strtoul((char[]){hex[2 * i], hex[2 * i + 1], '\0'}, NULL, 16);
+    joining->aside = (unsigned)strtoul(aside, NULL, 10);
+    return true;
+}
+
+int joining_read(const char *data_dir, struct joining *joining, struct err *err)
+{
+    char path[PATH_SIZE];
+    struct checked_text found;
+    snprintf(path, sizeof path, "%s/joining", data_dir);
+    int code = checked_file_read(fs_posix(), path, &found, err);
+    if (code) return code;
+    if (!found.has_checksum || !joining_parse(found.text, joining))
+        code = (int)err_set(err, ERR_CORRUPT, "%s is damaged; delete it", path);
+    mem_free(found.text);
+    return code;
+}
+
+int joining_write(const char *data_dir, const struct joining *joining, struct err *err)
+{
+    char path[PATH_SIZE];
+    struct buf text = {0};
+    snprintf(path, sizeof path, "%s/joining", data_dir);
+    buf_printf(&text, "data.id = ");
+    for (size_t i = 0; i < MEMBER_DATA_ID_SIZE; i++) buf_printf(&text, "%02x", joining->data_id[i]);
+    buf_printf(&text, "\naside = %u\n", joining->aside);
+    if (*joining->address) buf_printf(&text, "join = %s\n", joining->address);
+    int code = fs_make_folders(fs_posix(), data_dir, err);
+    if (!code) code = checked_file_write(fs_posix(), path, buf_slice(&text), err);
+    buf_close(&text);
+    return code;
+}
+
+bool data_dir_has(const char *data_dir, const char *name)
+{
+    char path[PATH_SIZE];
+    snprintf(path, sizeof path, "%s/%s", data_dir, name);
+    return fs_exists(fs_posix(), path);
+}
+
+int data_dir_delete(const char *data_dir, const char *name, struct err *err)
+{
+    char path[PATH_SIZE];
+    if (!data_dir_has(data_dir, name)) return 0;
+    snprintf(path, sizeof path, "%s/%s", data_dir, name);
+    int code = fs_posix()->unlink(fs_posix(), path, err);
+    return code ? code : fs_posix()->sync_dir(fs_posix(), data_dir, err);
+}
+
+/* --- damaged-N --- */
+
+/* Returns N, or 0 for any other name. */
+static unsigned damaged_number(const char *name)
+{
+    if (strncmp(name, damaged_prefix, sizeof damaged_prefix - 1) != 0) return 0;
+    const char *digits = name + sizeof damaged_prefix - 1;
+    unsigned long number = digits[strspn(digits, "0123456789")] ? 0 : strtoul(digits, NULL, 10);
+    return number < DAMAGED_NUMBER_MAX ? (unsigned)number : 0;
+}
+
+static void note_number(void *arg, const char *name)
+{
+    unsigned *highest = arg;
+    if (damaged_number(name) > *highest) *highest = damaged_number(name);
+}
+
+unsigned damaged_next_number(const char *data_dir)
+{
+    unsigned highest = 0;
+    fs_posix()->list(fs_posix(), data_dir, note_number, &highest, NULL);
+    return highest + 1;
+}
+
+/* Only these are moved, because the directory may hold the operator's files. */
+static bool is_node_data(const char *name)
+{
+    static const char *const patterns[] = {"identity", "epoch",     "members", "floors", "removed", "shards", "agent",
+                                           "scrub-*",  "reached-*", "shard-*", "groups", "stomp",   "ldap",   "oauth2",
+                                           "mqtt"};
+    for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
+        if (!fnmatch(patterns[i], name, 0)) return true;
+    return false;
+}
+
+static void collect_name(void *arg, const char *name)
+{
+    buf_put(arg, name, strlen(name) + 1);
+}
+
+int damaged_move_aside(const char *data_dir, unsigned number, struct err *err)
+{
+    struct fs *fs = fs_posix();
+    struct buf names = {0};
+    char aside[PATH_SIZE];
+    snprintf(aside, sizeof aside, "%s/%s%u", data_dir, damaged_prefix, number);
+    int code = fs->list(fs, data_dir, collect_name, &names, err);
+    if (!code) code = fs_make_folder(fs, aside, err);
+    for (size_t at = 0; !code && at < names.size; at += strlen((const char *)names.data + at) + 1) {
+        const char *name = (const char *)names.data + at;
+        char from[PATH_SIZE];
+        char to[2 * PATH_SIZE];
+        snprintf(from, sizeof from, "%s/%s", data_dir, name);
+        snprintf(to, sizeof to, "%s/%s", aside, name);
+        if (is_node_data(name)) code = fs->rename(fs, from, to, err);
+    }
+    buf_close(&names);
+    if (!code) code = fs->sync_dir(fs, aside, err);
+    return code ? code : fs->sync_dir(fs, data_dir, err);
+}

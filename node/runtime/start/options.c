@@ -1,0 +1,196 @@
+#include "node/runtime/start/options.h"
+
+#include <getopt.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/version.h"
+#include "node/sites/backup/tool.h"
+#include "router/members.h"
+
+static const char help[] =
+    "usage: warrend --config FILE|DIRECTORY [--set KEY=VALUE ...]\n"
+    "\n"
+    "Runs one node of a Warren cluster: a RabbitMQ-compatible message broker that replicates\n"
+    "its queues with Raft.\n"
+    "\n"
+    "Configuration:\n"
+    "  --config FILE       read FILE (one `key = value` per line), then conf.d/*.conf next to it\n"
+    "  --config DIRECTORY  read the *.conf files in DIRECTORY in alphabetical order\n"
+    "                      --config can be repeated. Without it, the environment variables\n"
+    "                      RABBITMQ_CONFIG_FILE and RABBITMQ_CONFIG_FILES name the files.\n"
+    "  --set KEY=VALUE     set one key, overriding the files; can be repeated\n"
+    "  --check-config      validate the configuration and exit\n"
+    "  --print-keys        print every key with its description, range and default, and exit\n"
+    "\n"
+    "Recovery (stop the node first, and read docs/operate/recovery.md):\n"
+    "  --reset             move the data in data_dir to a backup directory (*aside-N), then start\n"
+    "                      as a new, empty node. It then joins its cluster as a new member.\n"
+    "  --reset-only        move the data as --reset does, and exit\n"
+    "  --force-lost-majority \"confirmed messages may be lost\"\n"
+    "                      after the permanent loss of a majority of the nodes, make this node\n"
+    "                      the only member of each Raft group that it has a replica of, and exit.\n"
+    "                      Data that only the other replicas had is lost.\n"
+    "  --groups 3,7        limit --force-lost-majority to these Raft groups\n"
+    "\n"
+    "Backups (these need no configuration; read docs/reference/backup-tools.md):\n"
+    "  --verify-backup FOLDER\n"
+    "                      check that the backup is complete and undamaged, print the result as\n"
+    "                      JSON, and exit\n"
+    "  --export-backup FOLDER\n"
+    "                      print the backup's messages as JSON lines, and exit\n"
+    "  --queue NAME        export only this queue\n"
+    "  --vhost NAME        the vhost of that queue (default: /)\n"
+    "  --after-fork FILE   export only what came after the marks from GET /api/standby/fork\n"
+    "  --skip-damaged      leave unreadable messages out of the export, and list them in its last line\n"
+    "  --index FILE        read the backup's index from FILE instead of FOLDER/backup.json\n"
+    "\n"
+    "Other options:\n"
+    "  --version           print the version, commit and feature level, and exit\n"
+    "  --help              print this help and exit\n"
+    "\n"
+    "Signals:\n"
+    "  SIGTERM, SIGINT     stop gracefully: transfer leadership to other nodes, close client\n"
+    "                      connections with reply code 320, and sync all data to disk\n"
+    "  SIGHUP              reopen the log file and reload TLS certificates\n"
+    "\n"
+    "To try a single node:\n"
+    "  warrend --set data_dir=./data --set listeners.tcp.default=127.0.0.1:5672 \\\n"
+    "          --set management.tcp=127.0.0.1:15672\n"
+    "To start a three-node cluster on this machine, run ha/cluster up in the source tree.\n";
+
+static int usage(const char *word)
+{
+    fprintf(stderr, "warrend: %s\nTry: warrend --help\n", word);
+    return EXIT_USAGE;
+}
+
+static int wrong_option(const char *option, bool known)
+{
+    fprintf(stderr, "warrend: %s: %s\nTry: warrend --help\n", option,
+            known ? "this option requires a value" : "unknown option");
+    return EXIT_USAGE;
+}
+
+enum { WORDS_MAX = 256 };
+
+/* What is given by words of the command line, in their order. */
+struct words {
+    const char *words[WORDS_MAX];
+    int count;
+};
+
+static bool add_word(struct words *w, const char *word)
+{
+    if (w->count == WORDS_MAX) return false;
+    w->words[w->count++] = word;
+    return true;
+}
+
+/* The environment, files over it, --set over both. All that is wrong is told at once. */
+static int read_config(struct config *c, const struct words *files, const struct words *sets)
+{
+    struct err err;
+    bool found = files->count > 0;
+    const char *named = getenv("RABBITMQ_CONFIG_FILE");
+    for (int i = 0; i < files->count; i++) config_environment_beside(c, files->words[i], NULL);
+    if (!found && named) config_environment_beside(c, named, NULL);
+    config_environment(c, NULL);
+    for (int i = 0; i < files->count; i++) config_load_path(c, files->words[i], NULL);
+    if (!found) config_load_environment_files(c, &found, NULL);
+    for (int i = 0; i < sets->count; i++) config_set(c, sets->words[i], NULL);
+    if (!found && !sets->count) return usage("no configuration was specified; use --config FILE or --set KEY=VALUE");
+    if (!c->error_count && config_check(c, &err)) config_keep_error(c, err.text);
+    for (size_t i = 0; i < c->warning_count; i++) fprintf(stderr, "warrend: warning: %s\n", c->warnings[i]);
+    for (size_t i = 0; i < c->error_count; i++) fprintf(stderr, "warrend: configuration: %s\n", c->errors[i]);
+    return c->error_count ? EXIT_CONFIG : -1;
+}
+
+int options_read(int argc, char **argv, struct options *o)
+{
+    static const struct option names[] = {{"config", required_argument, NULL, 'c'},
+                                          {"set", required_argument, NULL, 's'},
+                                          {"check-config", no_argument, NULL, 'k'},
+                                          {"print-keys", no_argument, NULL, 'p'},
+                                          {"reset", no_argument, NULL, 'r'},
+                                          {"reset-only", no_argument, NULL, 'o'},
+                                          {"force-lost-majority", required_argument, NULL, 'f'},
+                                          {"groups", required_argument, NULL, 'g'},
+                                          {"version", no_argument, NULL, 'v'},
+                                          {"verify-backup", required_argument, NULL, 'V'},
+                                          {"index", required_argument, NULL, 'I'},
+                                          {"export-backup", required_argument, NULL, 'E'},
+                                          {"queue", required_argument, NULL, 'Q'},
+                                          {"vhost", required_argument, NULL, 'H'},
+                                          {"after-fork", required_argument, NULL, 'A'},
+                                          {"skip-damaged", no_argument, NULL, 'K'},
+                                          {"help", no_argument, NULL, 'h'},
+                                          {0}};
+    struct backup_options backup = {0};
+    struct words files = {0}, sets = {0};
+    int option;
+    config_defaults(&o->config);
+    opterr = 0; /* we say it ourselves */
+    while ((option = getopt_long(argc, argv, ":h", names, NULL)) != -1) {
+        switch (option) {
+        case 'c':
+            if (!add_word(&files, optarg)) return usage("too many --config options");
+            break;
+        case 's':
+            if (!add_word(&sets, optarg))
+                return usage("too many --set options; move the settings into a configuration file");
+            break;
+        case 'k':
+            o->check_only = true;
+            break;
+        case 'p':
+            config_print_keys(stdout);
+            return 0;
+        case 'f':
+            o->force = optarg;
+            break;
+        case 'g':
+            o->force_groups = optarg;
+            break;
+        case 'r':
+            o->reset = true;
+            break;
+        case 'o':
+            o->reset = o->reset_only = true;
+            break;
+        case 'V':
+            backup.verify = optarg;
+            break;
+        case 'I':
+            backup.index = optarg;
+            break;
+        case 'E':
+            backup.export = optarg;
+            break;
+        case 'Q':
+            backup.queue = optarg;
+            break;
+        case 'H':
+            backup.vhost = optarg;
+            break;
+        case 'A':
+            backup.after_fork = optarg;
+            break;
+        case 'K':
+            backup.skips_damage = true;
+            break;
+        case 'v':
+            printf("warrend %s (commit %s, level %d)\n", warren_version, warren_commit, LEVEL_NOW);
+            return 0;
+        case 'h':
+            fputs(help, stdout);
+            return 0;
+        default:
+            return wrong_option(argv[optind - 1], option == ':');
+        }
+    }
+    if (optind < argc) return usage("unexpected argument; warrend accepts only options");
+    if (backup_options_check(&backup)) return usage(backup_options_check(&backup));
+    if (backup.verify || backup.export) return backup_tool_run(&backup);
+    return read_config(&o->config, &files, &sets);
+}

@@ -1,0 +1,141 @@
+#include "node/sites/backup/backup.h"
+
+#include <stdio.h>
+
+#include "base/mem.h"
+#include "node/cluster/meta/meta_machine.h"
+#include "node/sites/backup/group_fs.h"
+#include "replication/cluster/placement.h"
+#include "replication/store/file_scan.h"
+
+static int read_index(struct fs *fs, const char *path, struct buf *text, struct err *err)
+{
+    struct file *file;
+    uint64_t size = 0;
+    int code = fs->open(fs, path, FS_READ_ONLY, &file, err);
+    if (code == ERR_NOT_FOUND)
+        return (int)err_set(err, ERR_NOT_FOUND,
+                            "the index is missing: the folder is not a backup, or its first backup was not completed");
+    if (code) return code;
+    code = fs->size(file, &size, err);
+    if (!code && size > BACKUP_INDEX_SIZE_MAX)
+        code = (int)err_set(err, ERR_FORMAT, "the file is too large for an index");
+    if (!code) code = fs->pread(file, buf_reserve(text, size + 1), size, 0, &text->size, err);
+    fs->close(file);
+    return code;
+}
+
+int backup_open(struct backup *b, struct fs *fs, const char *folder, const char *index_path, struct err *err)
+{
+    char path[GROUP_FS_PATH_MAX];
+    struct buf text = {0};
+    *b = (struct backup){.fs = fs, .folder = folder};
+    if (!*folder || strlen(folder) >= GROUP_FS_PATH_MAX - BACKUP_PATH_MAX - 1)
+        return (int)err_set(err, ERR_INVALID, "the path of the folder is empty or too long");
+    snprintf(path, sizeof path, "%s/" BACKUP_INDEX_NAME, folder);
+    int code = read_index(fs, index_path ? index_path : path, &text, err);
+    if (!code) code = backup_index_decode(&b->index, buf_slice(&text), err);
+    buf_close(&text);
+    return code;
+}
+
+void backup_close(struct backup *b)
+{
+    if (b->topology) topology_destroy(b->topology);
+    backup_index_close(&b->index);
+}
+
+int backup_read_manifest(const struct backup *b, uint32_t group, struct buf *bytes, struct manifest *manifest,
+                         struct err *err)
+{
+    char path[GROUP_FS_PATH_MAX];
+    CHECK(group < b->index.group_count);
+    const struct backup_file *file = backup_group_file(&b->index.groups[group], BACKUP_MANIFEST_FILE);
+    CHECK(file);
+    group_fs_real_path(b->folder, file, path);
+    struct scanned_file scanned = {.path = path, .crc32 = file->crc32};
+    if (!file_scan_whole(b->fs, &scanned, file->size, bytes)) return manifest_decode(buf_slice(bytes), manifest, err);
+    *err = scanned.err;
+    return (int)err->code;
+}
+
+/* --- the meta group --- */
+
+static void ignore_change(void *arg, uint64_t index, struct slice command)
+{
+    (void)arg, (void)index, (void)command;
+}
+
+static int restore_topology(struct topology *topology, struct slice state, struct err *err)
+{
+    struct meta_machine *meta = meta_machine_create(topology, ignore_change, NULL);
+    struct machine machine = meta_machine_as_machine(meta);
+    int code = machine.ops->restore(meta, state, err);
+    if (!code && !machine.ops->check(meta, err)) code = ERR_CORRUPT;
+    meta_machine_destroy(meta);
+    return code;
+}
+
+int backup_load_topology(struct backup *b, struct err *err)
+{
+    struct buf bytes = {0};
+    struct manifest manifest = {0};
+    CHECK(!b->topology);
+    struct topology *topology =
+        topology_create_with_spare(b->index.group_count - 1 - PLACEMENT_SPARE_GROUPS, PLACEMENT_SPARE_GROUPS);
+    int code = backup_read_manifest(b, 0, &bytes, &manifest, err);
+    if (!code) code = restore_topology(topology, manifest.machine, err);
+    buf_close(&bytes);
+    if (code) topology_destroy(topology);
+    else b->topology = topology;
+    return code;
+}
+
+/* --- queue groups --- */
+
+static void run_at_once(struct executor *executor, struct job *job)
+{
+    (void)executor;
+    job->run(job);
+    job->done(job);
+}
+
+static int open_store(struct backup_replica *replica, uint32_t group, struct err *err)
+{
+    static const struct executor at_once = {run_at_once};
+    char directory[32];
+    snprintf(directory, sizeof directory, "groups/%u", group);
+    struct store_params params = {.fs = replica->fs,
+                                  .executor = (struct executor *)&at_once,
+                                  .read_executor = (struct executor *)&at_once,
+                                  .directory = directory,
+                                  .is_from_level_5 = queue_manifest_is_from_level_5};
+    return store_open(&replica->store, &params, err);
+}
+
+int backup_replica_open(struct backup_replica *replica, const struct backup *b, uint32_t group, struct err *err)
+{
+    struct buf bytes = {0};
+    struct manifest manifest = {0};
+    struct store_manifest stored;
+    CHECK(group > 0);
+    *replica = (struct backup_replica){0};
+    int code = backup_read_manifest(b, group, &bytes, &manifest, err);
+    if (!code) replica->fs = group_fs_create(b->fs, b->folder, &b->index.groups[group], &manifest);
+    buf_close(&bytes);
+    if (!code) code = open_store(replica, group, err);
+    if (code) return code;
+    store_close_counts(replica->store); /* The store must not try to delete what the machine releases. */
+    store_manifest(replica->store, &stored);
+    replica->machine = queue_machine_create(group, replica->store);
+    /* A restore ends with a check of all invariants. */
+    return queue_machine_as_machine(replica->machine).ops->restore(replica->machine, stored.machine, err);
+}
+
+void backup_replica_close(struct backup_replica *replica)
+{
+    if (replica->machine) queue_machine_destroy(replica->machine);
+    if (replica->store) store_close(replica->store);
+    if (replica->fs) group_fs_destroy(replica->fs);
+    *replica = (struct backup_replica){0};
+}

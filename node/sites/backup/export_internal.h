@@ -1,0 +1,45 @@
+/* Shared by the files that implement export.h. All functions that return int return an error code. */
+#ifndef WARREN_NODE_BACKUP_EXPORT_INTERNAL_H
+#define WARREN_NODE_BACKUP_EXPORT_INTERNAL_H
+
+#include "base/map.h"
+#include "node/http/request/json_amqp.h"
+#include "node/sites/backup/export.h"
+#include "node/sites/backup/export_line.h"
+
+struct exporter {
+    const struct backup *backup;
+    FILE *out;
+    uint64_t messages;
+    json_t *damage; /* what has been skipped, by queue or group; NULL if damage ends the export */
+    uint32_t group;
+    struct map_u64 described;      /* by ID: the queues whose lines have been written */
+    struct backup_replica replica; /* of the group that is being exported */
+    struct buf content, text;      /* to work in */
+};
+
+/* --- export.c --- */
+
+/* Adds `content` to the line of a message, writes the line, and frees it. Before that it describes `queue`, unless that
+ * has been done. Both may be NULL. */
+int export_write_message(struct exporter *e, const struct queue_record *queue, json_t *line,
+                         const struct content *content, struct err *err);
+
+/* Reads a message into e->content, from which `content` then borrows. */
+int export_read(struct exporter *e, struct location where, struct content *content, struct err *err);
+
+/* Returns 0 if the export may continue after the error `code`, and then records the gap. Otherwise returns `code`.
+ * `queue` may be NULL. Without `is_one_message`, the size of the gap is unknown. */
+int export_skip_damage(struct exporter *e, int code, const struct queue_record *queue, bool is_one_message);
+
+/* --- export_stream.c --- */
+
+/* Writes the messages of a stream from offset `from` on. */
+int export_stream(struct exporter *e, const struct queue_record *stream, uint64_t from, struct err *err);
+
+/* --- export_records.c --- */
+
+/* Writes the group's messages that are in no queue. `marks` is the group's part of the fork marks, or NULL. */
+int export_records(struct exporter *e, const json_t *marks, struct err *err);
+
+#endif

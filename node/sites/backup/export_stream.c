@@ -1,0 +1,105 @@
+/* Exports the messages of a stream. They are shown as an AMQP 0-9-1 consumer gets them. If a message could not be
+ * rebuilt from that, its line also has the stored entry. */
+#include <inttypes.h>
+
+#include "node/protocols/common/log_line.h"
+#include "node/sites/backup/export_internal.h"
+
+enum { PIECE_BYTES = 1 << 20 };
+
+struct stream_export {
+    struct exporter *exporter;
+    const struct queue_record *stream;
+    uint64_t next; /* the first offset that is still wanted */
+    struct buf scratch;
+};
+
+static json_t *start_line(const struct stream_export *s, const struct run_line *batch, uint64_t offset)
+{
+    json_t *line = export_line_to_queue("stream", s->stream);
+    json_put(line, "offset", json_number(offset));
+    json_put(line, "timestamp_ms", json_number(batch->ms));
+    return line;
+}
+
+static int export_message(struct stream_export *s, const struct run_line *batch, const struct log_message *message,
+                          struct err *err)
+{
+    struct content content;
+    log_message_read(message, s->stream->name, &s->scratch, &content);
+    json_t *line = start_line(s, batch, message->offset);
+    export_put_stored_form(line, batch, message, &content);
+    return export_write_message(s->exporter, s->stream, line, &content, err);
+}
+
+/* Warren does not decompress sub-batches. Each is a batch of its own, and becomes one line. */
+static int export_compressed(struct stream_export *s, const struct run_line *batch, struct slice entry, struct err *err)
+{
+    json_t *line = start_line(s, batch, batch->first);
+    json_put(line, "messages", json_number(batch->messages));
+    export_put_entry(line, batch, entry);
+    return export_write_message(s->exporter, s->stream, line, NULL, err);
+}
+
+static int export_batch(struct stream_export *s, const struct run_piece *piece, const struct run_line *batch,
+                        struct err *err)
+{
+    struct reader entries = reader_of(run_piece_entries(piece, batch));
+    struct run_entry first;
+    struct log_line_reader messages;
+    struct log_message message;
+    uint32_t found = 0;
+    int code = 0;
+    if (run_entry_next(&entries, &first) && first.compression && first.messages == batch->messages)
+        return export_compressed(s, batch, run_piece_entries(piece, batch), err);
+    for (log_line_open(&messages, piece, batch); !code && log_line_next(&messages, &message); found++)
+        if (message.offset >= s->next) code = export_message(s, batch, &message, err);
+    if (code || found == batch->messages) return code;
+    return (int)err_set(err, ERR_CORRUPT, "the stream batch at offset %" PRIu64 " cannot be decoded", batch->first);
+}
+
+struct fetched {
+    struct part bytes;
+    struct err err;
+};
+
+static void take_piece(void *arg, struct part piece, const struct err *err)
+{
+    struct fetched *fetched = arg;
+    fetched->bytes = piece;
+    if (err) fetched->err = *err;
+}
+
+static int export_next_piece(struct stream_export *s, struct err *err)
+{
+    struct fetched fetched = {0};
+    struct run_piece piece;
+    struct run *run = queue_machine_run(s->exporter->replica.machine, s->stream->id, s->next);
+    int code = 0;
+    err_set(&fetched.err, ERR_CORRUPT, "a stream lacks the message at offset %" PRIu64, s->next);
+    if (run) run_fetch(run, &(struct run_want){.offset = s->next, .bytes = PIECE_BYTES}, take_piece, &fetched);
+    if (!fetched.bytes.blob || !run_piece_open(fetched.bytes, &piece)) {
+        *err = fetched.err;
+        blob_unref(fetched.bytes.blob);
+        s->next++;
+        return export_skip_damage(s->exporter, (int)err->code, s->stream, true);
+    }
+    for (uint32_t i = 0; !code && i < piece.lines; i++) {
+        struct run_line batch = run_piece_line(&piece, i);
+        code = export_batch(s, &piece, &batch, err);
+        s->next = batch.first + batch.messages;
+    }
+    blob_unref(fetched.bytes.blob);
+    return code;
+}
+
+int export_stream(struct exporter *e, const struct queue_record *stream, uint64_t from, struct err *err)
+{
+    uint64_t first, end;
+    if (!queue_machine_log(e->replica.machine, stream->id, &first, &end)) return 0;
+    struct stream_export s = {.exporter = e, .stream = stream, .next = from > first ? from : first};
+    int code = 0;
+    while (!code && s.next < end) code = export_next_piece(&s, err);
+    buf_close(&s.scratch);
+    return export_skip_damage(e, code, stream, false);
+}

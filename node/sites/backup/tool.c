@@ -1,0 +1,71 @@
+#include "node/sites/backup/tool.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sysexits.h>
+
+#include "node/sites/backup/export.h"
+#include "node/sites/backup/verify.h"
+
+enum { OUTPUT_BUFFER_SIZE = 256 << 10 };
+
+static int finish_output(int exit_code)
+{
+    if (!fflush(stdout) && !ferror(stdout)) return exit_code;
+    fprintf(stderr, "warrend: cannot write the output: %s\n", strerror(errno));
+    return EX_IOERR;
+}
+
+static int run_verify(const struct backup_options *options)
+{
+    json_t *result = backup_verify(fs_posix(), options->verify, options->index);
+    bool is_intact = json_is_true(json_object_get(result, "ok"));
+    json_dumpf(result, stdout, JSON_INDENT(2));
+    putchar('\n');
+    json_decref(result);
+    return finish_output(is_intact ? EX_OK : EX_DATAERR);
+}
+
+static int read_fork(const char *path, json_t **fork, struct err *err)
+{
+    json_error_t error;
+    *fork = json_load_file(path, JSON_ALLOW_NUL, &error);
+    return *fork ? 0 : (int)err_set(err, ERR_FORMAT, "cannot read the fork marks in %s: %s", path, error.text);
+}
+
+static int run_export(const struct backup_options *options)
+{
+    struct export_selection selection = {.vhost = slice_str(options->vhost ? options->vhost : "/")};
+    struct backup backup;
+    struct err err;
+    json_t *fork = NULL;
+    if (options->queue) selection.queue = slice_str(options->queue);
+    setvbuf(stdout, NULL, _IOFBF, OUTPUT_BUFFER_SIZE);
+    int code = backup_open(&backup, fs_posix(), options->export, options->index, &err);
+    if (!code) code = backup_load_topology(&backup, &err);
+    if (code) err_wrap(&err, "%s", options->export);
+    if (!code && options->after_fork) code = read_fork(options->after_fork, &fork, &err);
+    selection.fork = fork;
+    selection.skips_damage = options->skips_damage;
+    if (!code) code = backup_export(&backup, &selection, stdout, &err);
+    json_decref(fork);
+    backup_close(&backup);
+    if (!code) return finish_output(EX_OK);
+    fprintf(stderr, "warrend: %s\n", err.text);
+    return code == ERR_CLOSED ? EX_IOERR : EX_DATAERR;
+}
+
+const char *backup_options_check(const struct backup_options *o)
+{
+    if (o->verify && o->export) return "--verify-backup and --export-backup cannot be combined";
+    if (o->index && !o->verify && !o->export) return "--index requires --verify-backup or --export-backup";
+    if ((o->queue || o->after_fork) && !o->export) return "--queue and --after-fork require --export-backup";
+    if (o->skips_damage && !o->export) return "--skip-damaged requires --export-backup";
+    if (o->queue && o->after_fork) return "--queue and --after-fork cannot be combined";
+    return o->vhost && !o->queue ? "--vhost requires --queue" : NULL;
+}
+
+int backup_tool_run(const struct backup_options *options)
+{
+    return options->verify ? run_verify(options) : run_export(options);
+}

@@ -1,0 +1,29 @@
+/* Shared by bridge.c (connections and states), bridge_messages.c and bridge_backlog.c. */
+#ifndef WARREN_NODE_LINKS_BRIDGE_BRIDGE_INTERNAL_H
+#define WARREN_NODE_LINKS_BRIDGE_BRIDGE_INTERNAL_H
+
+#include "node/protocols/amqp/codec/link_extension.h"
+#include "node/sites/links/bridge/bridge.h"
+
+/* --- bridge_messages.c --- */
+
+/* Each returns true if it has handled the event, which the link's type then does not see. */
+bool bridge_source_event(struct bridge *l, const struct client_event *e);
+bool bridge_dest_event(struct bridge *l, const struct client_event *e);
+/* The parts of a turn that move messages. */
+void bridge_steer_source(struct bridge *l);
+void bridge_steer_dest(struct bridge *l);
+/* The source's connection has ended, and the held messages return to its queue. */
+void bridge_forget_source(struct bridge *l);
+
+/* --- bridge_backlog.c --- */
+
+/* Whether the link does not read its source because the destination takes nothing. No look is answered meanwhile. */
+bool bridge_is_backed_up(const struct bridge *l);
+/* Asks the source for its backlog if that is due. */
+void bridge_look(struct bridge *l);
+/* Takes an event of BRIDGE_LOOK_CHANNEL. */
+void bridge_look_event(struct bridge *l, const struct client_event *e);
+uint64_t bridge_look_deadline_ms(const struct bridge *l); /* UINT64_MAX: never */
+
+#endif

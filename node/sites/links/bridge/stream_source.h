@@ -1,0 +1,54 @@
+/* What a shovel knows about a source that may be a stream.
+ *
+ * A stream keeps no position for a consumer, and its length is no backlog. The shovel therefore follows the offsets
+ * itself, and names the next one whenever it consumes again.
+ *
+ * Pure. Thread: its bridge's. Lifetime: a zeroed struct, which needs no cleanup. */
+#ifndef WARREN_NODE_LINKS_BRIDGE_STREAM_SOURCE_H
+#define WARREN_NODE_LINKS_BRIDGE_STREAM_SOURCE_H
+
+#include "base/buf.h"
+
+enum stream_kind {
+    STREAM_NO, /* an ordinary queue */
+    STREAM_UNKNOWN,
+    /* Deliveries have x-stream-offset. So do messages in an ordinary queue that were once copied from a stream. */
+    STREAM_LIKELY,
+    STREAM_CERTAIN, /* The consumer's arguments or the broker say so. */
+};
+
+struct stream_source {
+    uint8_t kind;          /* enum stream_kind */
+    bool replays;          /* It is an ordinary queue that is read with x-replay-from. */
+    bool named;            /* The broker stores the position (x-stream-reference). */
+    bool filtered;         /* The consumer does not get every message. */
+    bool starts_next;      /* The arguments ask for new messages only. */
+    bool starts_at_offset; /* They ask for the offset `start`. */
+    bool starts_last;      /* They ask for the last batch. */
+    bool deleted;          /* An AMQP 1.0 source has said so, and a stream of the same name begins at 0. */
+    bool has_next, has_end;
+    uint64_t start;
+    int64_t age_ms;   /* The arguments ask for messages up to this age; otherwise 0. */
+    int64_t began_ms; /* The age counts back from this time, at which the shovel was first started. */
+    uint64_t next;    /* the offset after the last delivery that the link has taken */
+    uint64_t end;     /* the offset of the next message that is published to the stream */
+    uint64_t id;      /* of the stream at a Warren broker; 0: unknown */
+    uint64_t fork_id; /* of the history that `next` belongs to (node/queue/machine/fork_point.h) */
+};
+
+/* Starts with what the shovel's consumer arguments say. */
+void stream_source_init(struct stream_source *s, struct slice arguments);
+/* Records that the source is an ordinary queue, unless the arguments say otherwise. */
+void stream_source_rule_out(struct stream_source *s);
+/* Takes the queue name in the reply to AMQP_LINK_STREAM_END (node/protocols/amqp/codec/link_extension.h). */
+void stream_source_looked(struct stream_source *s, struct slice reply);
+/* Returns a delivery's offset plus one, or 0 if it has none. */
+uint64_t stream_source_next_offset(const struct stream_source *s, struct slice properties);
+uint64_t stream_source_next_offset_amqp10(const struct stream_source *s, struct slice message);
+/* Continues at `next` from now on. */
+void stream_source_advance(struct stream_source *s, uint64_t next);
+/* Appends `arguments` to `b`, with the offset to continue at if there is one. Otherwise an age grows with the time
+ * since the first start, so that a disconnected shovel skips nothing. */
+void stream_source_put_arguments(const struct stream_source *s, struct buf *b, struct slice arguments, uint64_t now_ms);
+
+#endif

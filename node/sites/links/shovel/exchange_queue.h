@@ -1,0 +1,47 @@
+/* The queue through which a shovel reads an exchange.
+ *
+ * The queue is durable and has the same name wherever the shovel runs, so it collects messages while the shovel moves,
+ * restarts, is paused or cannot connect. If the shovel has no such name yet, or the source refuses it, the queue is a
+ * server-named exclusive one, as in RabbitMQ. node/sites/links/shovel/cleanup.h deletes the durable queue.
+ *
+ * Sans I/O. Thread: the shovel's. Lifetime: exchange_queue_init() .. exchange_queue_close(). */
+#ifndef WARREN_NODE_LINKS_SHOVEL_EXCHANGE_QUEUE_H
+#define WARREN_NODE_LINKS_SHOVEL_EXCHANGE_QUEUE_H
+
+#include "node/sites/links/client/client.h"
+#include "node/sites/links/shovel/definition.h"
+
+enum {
+    EXCHANGE_QUEUE_CHANNEL = 2,
+    EXCHANGE_QUEUE_REBIND_MS = 4000, /* less than LAG_LOOK_MS, the longest time between two turns of a shovel */
+};
+
+struct exchange_queue {
+    const struct shovel_definition *definition;
+    char *durable_name; /* "": there is none */
+    struct buf name;    /* of the queue in use */
+    uint8_t step;
+    bool refused; /* The source did not permit the durable queue. */
+    uint64_t bound_ms;
+};
+
+enum exchange_queue_result {
+    EXCHANGE_QUEUE_BUSY,   /* The event was handled. */
+    EXCHANGE_QUEUE_READY,  /* The queue is declared and bound. Returned once for each exchange_queue_begin(). */
+    EXCHANGE_QUEUE_FAILED, /* The event is a refusal that ends the connection. */
+};
+
+/* Borrows `definition`, and copies `durable_name`, which may be NULL. */
+void exchange_queue_init(struct exchange_queue *q, const struct shovel_definition *definition,
+                         const char *durable_name);
+void exchange_queue_close(struct exchange_queue *q);
+
+/* Starts declaring the queue on a new connection to the source. */
+void exchange_queue_begin(struct exchange_queue *q, struct client *source);
+/* Takes a reply on EXCHANGE_QUEUE_CHANNEL, or the closing of that channel. */
+enum exchange_queue_result exchange_queue_event(struct exchange_queue *q, struct client *source,
+                                                const struct client_event *e, uint64_t now_ms);
+/* Binds the queue again when that is due, because nothing tells a client that its binding or the exchange was deleted. */
+void exchange_queue_turn(struct exchange_queue *q, struct client *source, uint64_t now_ms);
+
+#endif

@@ -1,0 +1,102 @@
+#include "node/sites/links/shovel/progress.h"
+
+#include "base/hash.h"
+#include "node/queue/message/table.h"
+#include "router/json.h"
+
+static uint64_t add_text(uint64_t hash, const char *text)
+{
+    return text ? hash_bytes(text, strlen(text), hash) : hash_u64(hash);
+}
+
+/* Progress belongs to a source and a destination. It outlasts changes of passwords, ports, rates and the like, and
+ * further addresses in a list. */
+static json_int_t route_of(const struct shovel_definition *d)
+{
+    const struct client_uri *from = &d->src_uris.uris[0], *to = &d->dest_uris.uris[0];
+    const char *const texts[] = {from->host, from->vhost, d->src_queue,  d->src_exchange,
+                                 to->host,   to->vhost,   d->dest_queue, d->dest_exchange};
+    uint64_t hash = 0;
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) hash = add_text(hash, texts[i]);
+    if (d->src_address) hash = add_text(hash, d->src_address);
+    if (d->dest_address) hash = add_text(hash, d->dest_address);
+    return (json_int_t)(hash >> 1);
+}
+
+/* Where the consumer's arguments start the stream. */
+static json_int_t start_of(const struct shovel_definition *d)
+{
+    struct buf start = {0};
+    struct amqp_value value;
+    struct slice arguments = buf_slice(&d->src_consumer_args);
+    if (amqp_table_find(arguments, "x-replay-from", &value) || amqp_table_find(arguments, "x-stream-offset", &value))
+        amqp_array_put_value(&start, &value);
+    uint64_t hash = start.size ? hash_slice(buf_slice(&start)) : 0;
+    buf_close(&start);
+    return (json_int_t)(hash >> 1);
+}
+
+static json_int_t limit_of(const struct shovel_definition *d)
+{
+    return d->delete_after == SHOVEL_COUNT ? d->delete_after_count : -1 - (json_int_t)d->delete_after;
+}
+
+/* Leaves `*number` alone unless the object has the member `key`, and its member `setting` equals `expected`. */
+static bool read_part(const json_t *o, const char *setting, json_int_t expected, const char *key, uint64_t *number)
+{
+    const json_t *value = json_object_get(o, key);
+    if (json_integer_value(json_object_get(o, setting)) != expected || !json_is_integer(value)) return false;
+    *number = (uint64_t)json_integer_value(value);
+    return true;
+}
+
+void shovel_progress_read(struct shovel_progress *p, const char *text, const struct shovel_definition *d)
+{
+    json_t *o = text ? json_of(slice_str(text), NULL) : NULL;
+    *p = (struct shovel_progress){.serial = (uint64_t)json_integer_value(json_object_get(o, "serial")),
+                                  .remaining = PROGRESS_UNLIMITED};
+    if (o && json_integer_value(json_object_get(o, "route")) == route_of(d)) {
+        read_part(o, "limit", limit_of(d), "remaining", &p->remaining);
+        read_part(o, "duration", d->delete_after_duration_s, "ends", &p->ends_ms);
+        read_part(o, "duration", d->delete_after_duration_s, "backup", &p->backup_ms);
+        read_part(o, "start", start_of(d), "began", &p->began_ms);
+        read_part(o, "start", start_of(d), "stream", &p->stream_id);
+        read_part(o, "start", start_of(d), "fork", &p->fork_id);
+        p->has_offset = read_part(o, "start", start_of(d), "offset", &p->offset);
+    }
+    json_decref(o);
+}
+
+static void put(json_t *o, const char *key, uint64_t number)
+{
+    json_object_set_new(o, key, json_integer((json_int_t)number));
+}
+
+char *shovel_progress_text(const struct shovel_progress *p, const struct shovel_definition *d, const char *vhost,
+                           const char *name)
+{
+    json_t *o = json_object();
+    if (*vhost) json_object_set_new(o, "vhost", json_string(vhost));
+    json_object_set_new(o, "name", json_string(name));
+    put(o, "serial", p->serial);
+    put(o, "route", (uint64_t)route_of(d));
+    if (p->remaining != PROGRESS_UNLIMITED) {
+        put(o, "limit", (uint64_t)limit_of(d));
+        put(o, "remaining", p->remaining);
+    }
+    if (p->ends_ms) {
+        put(o, "duration", (uint64_t)d->delete_after_duration_s);
+        put(o, "ends", p->ends_ms);
+        if (p->backup_ms) put(o, "backup", p->backup_ms);
+    }
+    if (p->has_offset || p->began_ms) put(o, "start", (uint64_t)start_of(d));
+    if (p->began_ms) put(o, "began", p->began_ms);
+    if (p->has_offset) {
+        put(o, "offset", p->offset);
+        put(o, "stream", p->stream_id);
+        if (p->fork_id) put(o, "fork", p->fork_id);
+    }
+    char *text = json_dumps(o, JSON_COMPACT | JSON_SORT_KEYS);
+    json_decref(o);
+    return text;
+}

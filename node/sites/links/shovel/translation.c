@@ -1,0 +1,54 @@
+#include "node/sites/links/shovel/translation.h"
+
+#include "node/sites/links/shovel/properties.h"
+
+static const char not_amqp10[] = "it is not a valid AMQP 1.0 message";
+
+static const char *edit(struct shovel_translation *t, const struct shovel_definition *d, uint64_t wall_ms,
+                        struct slice bytes, struct amqp10_content *message)
+{
+    struct amqp10_message sections;
+    if (!amqp10_message_read(bytes, &sections)) return not_amqp10;
+    struct shovel_stamps stamps = {d->add_timestamp_header ? wall_ms : 0, d->add_deduplication};
+    buf_clear(&t->edited);
+    shovel_edits_apply(&t->edited, bytes, &sections, &d->edits, stamps);
+    *message = (struct amqp10_content){.body = buf_slice(&t->edited)};
+    return t->edited.size ? NULL : not_amqp10;
+}
+
+static const char *route(const struct shovel_definition *d, struct amqp10_content *message)
+{
+    bool to_queue = d->dest_queue && *d->dest_queue;
+    const char *exchange = to_queue ? "" : d->dest_exchange, *key = to_queue ? d->dest_queue : d->dest_exchange_key;
+    if (exchange) message->exchange = slice_str(exchange);
+    if (key) message->routing_key = slice_str(key);
+    if (d->src_address && !message->exchange.data) return "it names no exchange; set dest-queue or dest-exchange";
+    return NULL;
+}
+
+const char *shovel_translate(struct shovel_translation *t, const struct shovel_definition *d, struct slice forward_info,
+                             uint64_t wall_ms, const struct client_event *delivery, struct amqp10_content *message)
+{
+    const struct amqp_basic_deliver *from = &delivery->method->basic_deliver;
+    struct amqp10_message sections;
+    if (d->src_address && d->dest_address) return edit(t, d, wall_ms, delivery->body, message);
+    if (d->src_address && !amqp10_message_read(delivery->body, &sections)) return not_amqp10;
+    *message = (struct amqp10_content){from->exchange, from->routing_key, delivery->properties, delivery->body};
+    if (d->src_address) amqp10_content_read(delivery->body, slice_of(NULL, 0), &t->converted, message);
+    buf_clear(&t->properties);
+    if (!shovel_properties_put(&t->properties, message->properties,
+                               &(struct shovel_forward){d, forward_info, wall_ms / 1000}))
+        return "its properties cannot be decoded";
+    message->properties = buf_slice(&t->properties);
+    if (!d->dest_address) return route(d, message);
+    buf_clear(&t->converted);
+    amqp10_content_put(&t->converted, message);
+    return edit(t, d, wall_ms, buf_slice(&t->converted), message);
+}
+
+void shovel_translation_close(struct shovel_translation *t)
+{
+    buf_close(&t->properties);
+    buf_close(&t->converted);
+    buf_close(&t->edited);
+}

@@ -1,0 +1,179 @@
+/* The coordinator takes a base copy for a backup or a standby: a cut at which every group's leader writes a checkpoint and
+ * keeps it. One is taken at a time, and other requests are repeated until it is their turn. */
+#include <stdio.h>
+
+#include "node/sites/standby/coordinator.h"
+
+enum {
+    ORDER_TIMEOUT_MS = 100000,
+    ORDER_VALID_MS = 10 * REPEAT_MS, /* Then the requester has gone. */
+    LOST_GROUP_AFTER_MS = 10000,     /* longer than an election */
+};
+
+bool base_take_is_wanted(const struct coordinator *c)
+{
+    return c->order.request.token && !c->order.base.cut;
+}
+
+/* Only a fenced site gives up on a group: it is frozen, so no message moves to or from the group, and its operator cannot
+ * delete the group's queues. Spare groups without queues are left to standby_existing_spares(). */
+static bool is_lost(const struct standby *s, uint32_t group)
+{
+    const struct topology *t = s->broker->params.topology;
+    if (!group || site_of(s)->role != SITE_FENCED || !standby_is_leaderless(s, group, LOST_GROUP_AFTER_MS))
+        return false;
+    bool is_spare = !standby_set_has(s, 0, group);
+    return !is_spare || (topology_group_is_there(t, group) && topology_group_queues(t, group));
+}
+
+bool base_take_skips(const struct coordinator *c, uint32_t group)
+{
+    return base_take_is_wanted(c) && c->order.skips_lost_groups && is_lost(c->standby, group);
+}
+
+/* Returns true, and fills `refusal`, if the order needs a group that is lost. */
+static bool needs_lost_group(const struct coordinator *c, char refusal[static ERR_TEXT_SIZE])
+{
+    for (uint32_t group = 1; !c->order.skips_lost_groups && group < c->standby->group_count; group++) {
+        if (!is_lost(c->standby, group)) continue;
+        snprintf(refusal, ERR_TEXT_SIZE,
+                 "Raft group %u has no leader; start its nodes. If they are lost, save the other groups' messages with "
+                 "warrenctl standby export --skip-lost-groups",
+                 group);
+        return true;
+    }
+    return false;
+}
+
+static void release_checkpoints(struct coordinator *c)
+{
+    read_tell_holders(c->standby, ADDRESS_OF_LEADER, &c->order.base, READ_END);
+    c->order.base = (struct site_base){0};
+}
+
+static void end_order(struct coordinator *c, const char *refusal)
+{
+    if (refusal) coordinator_reply(c, &c->order.request, refusal, NULL);
+    release_checkpoints(c);
+    c->order.request.token = 0;
+}
+
+void base_take_begin(struct coordinator *c, const struct marker *marker)
+{
+    const struct standby *s = c->standby;
+    struct base_order *order = &c->order;
+    CHECK(!c->cut.is_partial || order->skips_lost_groups);
+    order->base =
+        (struct site_base){marker->cut, site_of(s)->timeline, marker->wall_ms, marker->spares, s->group_count};
+    order->open = 0;
+    order->keep_at_ms = now_of(s) + KEEP_EVERY_MS;
+    for (uint32_t group = 0; group < order->base.group_count; group++) {
+        order->is_included[group] = c->groups[group].is_in_cut;
+        order->open += order->is_included[group];
+        order->terms[group] = s->broker->leaders[group].term;
+    }
+}
+
+static void take_pinned(struct coordinator *c, const struct message *m)
+{
+    struct base_order *order = &c->order;
+    struct reader r = reader_of(part_slice(m->body));
+    bool is_pinned = reader_u8(&r);
+    if (!order->request.token || m->token != order->base.cut) {
+        struct site_base stray = {m->token, site_of(c->standby)->timeline, .group_count = m->group + 1};
+        stray.nodes[m->group] = m->from.node;
+        if (is_pinned) read_tell_holders(c->standby, ADDRESS_OF_LEADER, &stray, READ_END);
+        return;
+    }
+    if (!is_pinned) {
+        release_checkpoints(c);
+        return;
+    }
+    if (order->base.nodes[m->group] || !order->is_included[m->group]) return;
+    order->base.nodes[m->group] = m->from.node;
+    if (--order->open) return;
+    c->results[c->next_result++ % BASE_RESULTS_MAX] = (struct base_result){order->request.token, order->base};
+    coordinator_reply(c, &order->request, "", &order->base);
+    order->request.token = 0;
+    order->base = (struct site_base){0};
+}
+
+/* Returns false, and fills `refusal`, if the site has nothing to copy. */
+static bool may_copy(const struct coordinator *c, bool is_for_standby, char refusal[static ERR_TEXT_SIZE])
+{
+    const struct site *site = site_of(c->standby);
+    bool is_source = site->role == SITE_PRIMARY || site->role == SITE_DEMOTED;
+    if (topology_level(c->standby->broker->params.topology) < LEVEL_OF_STANDBY)
+        snprintf(refusal, ERR_TEXT_SIZE, "backups require feature level %d; upgrade all nodes first", LEVEL_OF_STANDBY);
+    else if (!is_source && (is_for_standby || (site->role != SITE_ALONE && site->role != SITE_FENCED)))
+        snprintf(refusal, ERR_TEXT_SIZE,
+                 "a cluster with the role '%s' cannot be copied; use the one that serves clients",
+                 site_role_name(site->role));
+    else return true;
+    return false;
+}
+
+/* A standby gets no data before the primary has recorded that it exists, and may be promoted. */
+static void take_request(struct coordinator *c, const struct message *m)
+{
+    const struct site *site = site_of(c->standby);
+    struct base_order *order = &c->order;
+    struct reader r = reader_of(part_slice(m->body));
+    uint64_t site_id = reader_le64(&r), now_ms = now_of(c->standby);
+    bool is_for_standby = m->from.gateway != 0;
+    if (r.failed || !m->token || (is_for_standby && (site_id != site->partner || !site->has_standby))) return;
+    if (!topology_level(c->standby->broker->params.topology)) return;
+    for (unsigned i = 0; i < BASE_RESULTS_MAX; i++) {
+        if (c->results[i].token != m->token) continue;
+        coordinator_reply(c, m, "", &c->results[i].base);
+        return;
+    }
+    if (order->request.token && order->request.token != m->token) return;
+    if (!order->request.token) {
+        order->is_for_standby = is_for_standby;
+        order->skips_lost_groups = !is_for_standby && reader_left(&r) && reader_u8(&r);
+        order->until_ms = now_ms + ORDER_TIMEOUT_MS;
+    }
+    order->request = *m;
+    order->asked_ms = now_ms;
+}
+
+void base_take_receive(struct coordinator *c, const struct message *m)
+{
+    if (m->type == MESSAGE_PINNED) take_pinned(c, m);
+    else take_request(c, m);
+}
+
+/* The answer of a group whose leader has changed or is out of reach may never come. */
+static bool lost_a_leader(const struct coordinator *c)
+{
+    const struct base_order *order = &c->order;
+    for (uint32_t group = 0; group < order->base.group_count; group++) {
+        const struct leader *l = &c->standby->broker->leaders[group];
+        bool is_open = order->is_included[group] && !order->base.nodes[group];
+        if (is_open && (!l->node || l->term != order->terms[group])) return true;
+    }
+    return false;
+}
+
+void base_take_turn(struct coordinator *c)
+{
+    struct base_order *order = &c->order;
+    uint64_t now_ms = now_of(c->standby);
+    char refusal[ERR_TEXT_SIZE];
+    if (!order->request.token) return;
+    if (!may_copy(c, order->is_for_standby, refusal) || needs_lost_group(c, refusal)) {
+        end_order(c, refusal);
+    } else if (now_ms >= order->asked_ms + ORDER_VALID_MS) {
+        end_order(c, NULL);
+    } else if (now_ms >= order->until_ms) {
+        end_order(c,
+                  "no checkpoint of all Raft groups could be taken in 100 s; check that every group has a leader, that "
+                  "the disks have free space, and that fewer than four other backups are running");
+    } else if (order->base.cut && (lost_a_leader(c) || order->base.timeline != site_of(c->standby)->timeline)) {
+        release_checkpoints(c);
+    } else if (order->base.cut && now_ms >= order->keep_at_ms) {
+        order->keep_at_ms = now_ms + KEEP_EVERY_MS;
+        read_tell_holders(c->standby, ADDRESS_OF_LEADER, &order->base, READ_KEEP);
+    }
+}

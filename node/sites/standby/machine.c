@@ -1,0 +1,281 @@
+/* What the wrapper does in both kinds of group. machine_queues.c and machine_meta.c have the rest. */
+#include "node/sites/standby/machine.h"
+
+#include <stdio.h>
+
+#include "base/hash.h"
+#include "replication/store/store.h"
+
+/* No inner state begins with this byte. The store takes it for a state of feature level 5 or higher, which is right. */
+enum { STATE_WRAPPED = 0x80 };
+
+static void reset(struct site_machine *m)
+{
+    stage_close(&m->stage);
+    topology_copy_close(&m->copy);
+    m->gate = (struct host_gate){.is_untouched = true};
+    m->base_step = m->adopted_step = m->start_index = m->end_index = m->command_index = 0;
+    m->timeline = 0;
+}
+
+void site_machine_init_queues(struct site_machine *m, struct queue_machine *queues, struct site_machine_events events)
+{
+    *m = (struct site_machine){.inner = queue_machine_as_machine(queues), .queues = queues, .events = events};
+    reset(m);
+}
+
+void site_machine_init_meta(struct site_machine *m, struct meta_machine *meta, struct topology *topology,
+                            uint32_t group_count, uint32_t spare_count, struct site_machine_events events)
+{
+    *m = (struct site_machine){.inner = meta_machine_as_machine(meta),
+                               .meta = meta,
+                               .topology = topology,
+                               .group_count = group_count,
+                               .spare_count = spare_count,
+                               .events = events};
+    reset(m);
+}
+
+void site_machine_close(struct site_machine *m)
+{
+    reset(m);
+}
+
+/* --- entries --- */
+
+static void apply_stage(struct site_machine *m, struct part payload)
+{
+    struct reader r = reader_of(part_slice(payload));
+    uint64_t base_step = reader_varint(&r);
+    uint32_t size = (uint32_t)reader_left(&r);
+    if (r.failed || base_step != m->base_step || !site_machine_follows(m)) return;
+    CHECK(m->gate.frozen);
+    stage_add(&m->stage, (struct part){payload.blob, payload.offset + payload.size - size, size});
+}
+
+static void apply_site_entry(struct site_machine *m, const struct entry *e, uint8_t kind, struct part payload)
+{
+    struct reader r = reader_of(part_slice(payload));
+    struct marker marker;
+    if (kind == SITE_ENTRY_MARKER) {
+        if (marker_of_entry(e, &marker)) m->events.marked(m->events.self, e, &marker);
+    } else if (kind == SITE_ENTRY_STAGE) {
+        apply_stage(m, payload);
+    } else if (!(m->queues ? machine_queues_apply : machine_meta_apply)(m, e, kind, &r)) {
+        snprintf(m->unknown, sizeof m->unknown, "a site entry of kind %u", kind);
+    }
+    m->events.changed(m->events.self);
+}
+
+static void apply(void *self, const struct entry *e, struct effects *effects)
+{
+    struct site_machine *m = self;
+    struct part payload;
+    uint8_t kind = site_entry_read(e, &payload);
+    if (kind) {
+        apply_site_entry(m, e, kind, payload);
+    } else if (!m->gate.frozen || m->meta) {
+        m->command_index = e->index;
+        m->inner.ops->apply(m->inner.self, e, effects);
+    }
+}
+
+static const char *unknown(void *self)
+{
+    struct site_machine *m = self;
+    const char *what = *m->unknown ? m->unknown : m->inner.ops->unknown(m->inner.self);
+    if (what || !m->copy.machine) return what;
+    struct machine copy = meta_machine_as_machine(m->copy.machine);
+    return copy.ops->unknown(copy.self);
+}
+
+/* --- manifests --- */
+
+static void encode_steps(const struct site_machine *m, struct buf *out)
+{
+    buf_put_varint(out, m->adopted_step);
+    buf_put_varint(out, m->base_step);
+    buf_put_varint(out, m->gate.promoted_step);
+    buf_put_u8(out, m->gate.frozen);
+    buf_put_le32(out, m->timeline);
+    buf_put_varint(out, m->start_index);
+    buf_put_varint(out, m->end_index);
+}
+
+void site_machine_encode(struct site_machine *m, struct buf *out, struct fiber *f)
+{
+    if (m->gate.is_untouched) return;
+    buf_put_u8(out, STATE_WRAPPED);
+    size_t size_at = out->size;
+    buf_put_le32(out, 0);
+    encode_steps(m, out);
+    stage_encode(&m->stage, out);
+    if (m->meta) topology_copy_encode(&m->copy, out, f);
+    size_t size = out->size - size_at - sizeof(uint32_t);
+    CHECK(size <= UINT32_MAX);
+    buf_set_le32(out, size_at, (uint32_t)size);
+}
+
+/* Returns a reader of the wrapper's part, and leaves the inner part in `state`. */
+static struct reader split(struct slice *state)
+{
+    struct reader whole = reader_of(*state);
+    if (reader_u8(&whole) != STATE_WRAPPED) return reader_of((struct slice){0});
+    struct reader own = reader_of(reader_bytes(&whole, reader_le32(&whole)));
+    own.failed = whole.failed || !reader_left(&own);
+    *state = reader_bytes(&whole, reader_left(&whole));
+    return own;
+}
+
+struct slice site_machine_inner_state(struct slice state)
+{
+    split(&state);
+    return state;
+}
+
+static int decode(struct site_machine *m, struct reader *r, struct err *err)
+{
+    m->gate.is_untouched = false;
+    m->adopted_step = reader_varint(r);
+    m->base_step = reader_varint(r);
+    m->gate.promoted_step = reader_varint(r);
+    m->gate.frozen = reader_u8(r);
+    m->timeline = reader_le32(r);
+    m->start_index = reader_varint(r);
+    m->end_index = reader_varint(r);
+    stage_decode(&m->stage, r);
+    int code = m->meta && !r->failed ? topology_copy_decode(m, r, err) : 0;
+    bool is_consistent = m->gate.frozen || !site_machine_follows(m);
+    if (code || (!r->failed && !reader_left(r) && is_consistent)) return code;
+    return (int)err_set(err, ERR_CORRUPT, "checkpoint: the standby state in the manifest is damaged");
+}
+
+static int restore(void *self, struct slice state, struct err *err)
+{
+    struct site_machine *m = self;
+    struct reader own = split(&state);
+    reset(m);
+    int code = own.failed || reader_left(&own) ? decode(m, &own, err) : 0;
+    if (!code && m->queues && !state.size) queue_machine_reset(m->queues, true);
+    else if (!code) code = m->inner.ops->restore(m->inner.self, state, err);
+    m->events.changed(m->events.self);
+    return code;
+}
+
+static void checkpoint(void *self, struct checkpoint *c)
+{
+    struct site_machine *m = self;
+    site_machine_encode(m, checkpoint_manifest(c), checkpoint_fiber(c));
+    m->inner.ops->checkpoint(m->inner.self, c);
+}
+
+static bool shares_history(void *self, struct slice state)
+{
+    struct reader own = split(&state);
+    return reader_varint(&own) == ((struct site_machine *)self)->adopted_step;
+}
+
+/* --- digests and checks --- */
+
+static uint64_t digest_slowly(void *self, struct fiber *f)
+{
+    struct site_machine *m = self;
+    uint64_t value = m->inner.ops->digest_slowly(m->inner.self, f);
+    if (m->gate.is_untouched) return value;
+    struct buf b = {0};
+    encode_steps(m, &b);
+    stage_digest(&m->stage, &b);
+    topology_copy_digest(&m->copy, &b, f);
+    value = hash_bytes(b.data, b.size, value);
+    buf_close(&b);
+    return value;
+}
+
+static uint64_t digest(void *self)
+{
+    return digest_slowly(self, NULL);
+}
+
+static bool check(void *self, struct err *err)
+{
+    struct site_machine *m = self;
+    return m->inner.ops->check(m->inner.self, err) && (!m->copy.topology || topology_check(m->copy.topology, err));
+}
+
+/* --- what is only passed on --- */
+
+static struct machine inner_of(void *self)
+{
+    return ((struct site_machine *)self)->inner;
+}
+
+static void checkpoint_done(void *self, bool durable, struct fiber *f)
+{
+    inner_of(self).ops->checkpoint_done(inner_of(self).self, durable, f);
+}
+
+static uint64_t deadline_ms(void *self)
+{
+    struct site_machine *m = self;
+    return m->gate.frozen ? UINT64_MAX : m->inner.ops->deadline_ms(m->inner.self);
+}
+
+static uint64_t time_ms(void *self)
+{
+    return inner_of(self).ops->time_ms(inner_of(self).self);
+}
+
+static bool uses_wall_clock(void *self)
+{
+    return inner_of(self).ops->uses_wall_clock(inner_of(self).self);
+}
+
+static uint64_t replay_work(void *self)
+{
+    return inner_of(self).ops->replay_work(inner_of(self).self);
+}
+
+static uint64_t consumed_bytes(void *self)
+{
+    return inner_of(self).ops->consumed_bytes(inner_of(self).self);
+}
+
+static uint64_t small_bytes(void *self)
+{
+    return inner_of(self).ops->small_bytes(inner_of(self).self);
+}
+
+static bool has_readers(void *self)
+{
+    return inner_of(self).ops->has_readers(inner_of(self).self);
+}
+
+static enum machine_listing list_contents(void *self, uint32_t segment, struct content_name *cursor, struct buf *items)
+{
+    return inner_of(self).ops->list_contents(inner_of(self).self, segment, cursor, items);
+}
+
+static void find_contents(void *self, struct content_item *items, size_t count)
+{
+    inner_of(self).ops->find_contents(inner_of(self).self, items, count);
+}
+
+#define COMMON_OPS                                                                                    \
+    .apply = apply, .checkpoint = checkpoint, .checkpoint_done = checkpoint_done, .restore = restore, \
+    .digest = digest, .digest_slowly = digest_slowly, .check = check, .deadline_ms = deadline_ms, .unknown = unknown
+
+struct machine site_machine_as_machine(struct site_machine *m)
+{
+    static const struct machine_ops meta_ops = {COMMON_OPS};
+    static const struct machine_ops queue_ops = {COMMON_OPS,
+                                                 .time_ms = time_ms,
+                                                 .uses_wall_clock = uses_wall_clock,
+                                                 .replay_work = replay_work,
+                                                 .small_bytes = small_bytes,
+                                                 .consumed_bytes = consumed_bytes,
+                                                 .has_readers = has_readers,
+                                                 .shares_history = shares_history,
+                                                 .list_contents = list_contents,
+                                                 .find_contents = find_contents};
+    return (struct machine){m->meta ? &meta_ops : &queue_ops, m};
+}

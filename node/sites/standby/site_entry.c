@@ -1,0 +1,78 @@
+#include "node/sites/standby/site_entry.h"
+
+void site_entry_begin(struct buf *out, enum site_entry_kind kind)
+{
+    bool stops_clock = kind == SITE_ENTRY_PROMOTE || kind == SITE_ENTRY_ADOPT || kind == SITE_ENTRY_RELEASE;
+    uint8_t header[ENTRY_HEADER_SIZE] = {ENTRY_VERSION_SITE, (uint8_t)kind, stops_clock};
+    CHECK(!out->size);
+    buf_put(out, header, sizeof header);
+}
+
+uint8_t site_entry_read(const struct entry *e, struct part *payload)
+{
+    if (e->part_count != 1 || e->size < ENTRY_HEADER_SIZE || entry_version(e) != ENTRY_VERSION_SITE) return 0;
+    struct part whole = e->parts[0];
+    uint8_t kind = whole.blob->data[whole.offset + 1];
+    *payload = (struct part){whole.blob, whole.offset + ENTRY_HEADER_SIZE, whole.size - ENTRY_HEADER_SIZE};
+    return kind ? kind : SITE_ENTRY_KINDS;
+}
+
+void marker_encode(const struct marker *marker, struct buf *out)
+{
+    buf_put_le64(out, marker->cut);
+    buf_put_varint(out, marker->wall_ms);
+    buf_put_varint(out, marker->spares);
+    buf_put_varint(out, marker->keep_index);
+    buf_put_u8(out, marker->starts_standby);
+}
+
+void marker_decode(struct marker *marker, struct reader *r)
+{
+    marker->cut = reader_le64(r);
+    marker->wall_ms = reader_varint(r);
+    marker->spares = reader_varint(r);
+    marker->keep_index = reader_varint(r);
+    marker->starts_standby = reader_u8(r);
+}
+
+bool marker_of_entry(const struct entry *e, struct marker *marker)
+{
+    struct part payload;
+    if (site_entry_read(e, &payload) != SITE_ENTRY_MARKER) return false;
+    struct reader r = reader_of(part_slice(payload));
+    marker_decode(marker, &r);
+    return !r.failed && marker->cut;
+}
+
+void promotion_encode(const struct promotion *p, struct buf *out)
+{
+    buf_put_u8(out, p->is_fork);
+    buf_put_varint(out, (uint64_t)p->skipped_ms);
+    for (unsigned node = 0; node < PROMOTION_NODES_MAX; node++) buf_put_varint(out, p->floors[node]);
+    if (p->fork_id) buf_put_le64(out, p->fork_id);
+}
+
+void promotion_decode(struct promotion *p, struct reader *r)
+{
+    p->is_fork = reader_u8(r);
+    p->skipped_ms = (int64_t)reader_varint(r);
+    for (unsigned node = 0; node < PROMOTION_NODES_MAX; node++) p->floors[node] = (uint32_t)reader_varint(r);
+    p->fork_id = reader_left(r) ? reader_le64(r) & FORK_ID_MASK : 0;
+}
+
+void record_encode(const struct entry *e, struct buf *out)
+{
+    buf_put_varint(out, e->index);
+    buf_put_varint(out, e->term);
+    buf_put_varint(out, e->size);
+    for (uint32_t i = 0; i < e->part_count; i++) buf_put_slice(out, part_slice(e->parts[i]));
+}
+
+struct entry *record_decode(struct reader *r, struct blob *blob)
+{
+    uint64_t index = reader_varint(r), term = reader_varint(r);
+    struct slice bytes = reader_counted(r);
+    if (bytes.size < ENTRY_HEADER_SIZE) reader_fail(r);
+    if (r->failed) return NULL;
+    return entry_from_blob(ENTRY_COMMAND, index, term, blob, (uint32_t)(bytes.data - blob->data), (uint32_t)bytes.size);
+}

@@ -1,0 +1,236 @@
+/* Chunks on their way into a group: which may pass which. */
+#include "node/queue/leader/leader_internal.h"
+#include "tests/unit/replication/group/group_bench.h"
+
+enum {
+    PIECE = 1000,
+    LARGE = 5 * PIECE,
+    SMALL = 100,
+    PEER = 2,
+    CONSUMER = 4, /* the port that has had a delivery */
+    SEEN_MAX = 16,
+    NAME_AT = CHUNK_HEADER_SIZE,
+    PER_PORT = 10 /* a chunk's name is port * PER_PORT + number */
+};
+
+static struct seen {
+    uint32_t names[SEEN_MAX];
+    size_t count;
+} seen;
+
+static void look(void *self, const struct entry *e, struct effects *effects)
+{
+    struct entry_cursor cursor;
+    struct part chunk;
+    apply(self, e, effects);
+    assert_int_equal(entry_cursor_init(&cursor, e), 0);
+    while (entry_cursor_next(&cursor, &chunk)) {
+        assert_in_range(seen.count, 0, SEEN_MAX - 1);
+        memcpy(&seen.names[seen.count++], chunk.blob->data + chunk.offset + NAME_AT, sizeof *seen.names);
+    }
+}
+
+static const struct machine_ops looking = {
+    .apply = look, .checkpoint = write_nothing, .checkpoint_done = on_written, .deadline_ms = machine_deadline};
+
+/* Of a broker a host needs little as long as nobody is to be answered. */
+struct place {
+    struct bench *bench;
+    struct broker broker;
+    struct effects effects;
+    struct host *host;
+};
+
+static int set_up_host(void **state)
+{
+    struct place *p = mem_zalloc(sizeof *p);
+    void *bench;
+    set_up(&bench);
+    seen = (struct seen){0};
+    p->bench = bench;
+    p->bench->params.machine = (struct machine){&looking, bench};
+    p->bench->params.piece_bytes = PIECE;
+    open_and_lead(p->bench);
+    acknowledge(p->bench, PEER);
+    p->broker.params.shard_count = p->broker.params.group_count = 1;
+    p->broker.params.topology = topology_create(1);
+    list_init(&p->broker.awake);
+    p->broker.hosts = &p->host;
+    effects_init(&p->effects);
+    p->host = host_open(&p->broker, p->bench->group, p->bench->store, NULL, NULL, &p->effects);
+    host_leading(p->host, status(bench).term, true);
+    *state = p;
+    return 0;
+}
+
+static int tear_down_host(void **state)
+{
+    struct place *p = *state;
+    void *bench = p->bench;
+    host_close(p->host);
+    topology_destroy((struct topology *)p->broker.params.topology);
+    effects_close(&p->effects);
+    tear_down(&bench);
+    mem_free(p);
+    return 0;
+}
+
+static void send_commands(struct place *p, uint32_t port, uint32_t number, uint32_t size, uint32_t count)
+{
+    struct chunk_writer w = {0};
+    uint32_t name = port * PER_PORT + number;
+    chunk_writer_begin(&w, port, 0, 0);
+    buf_put_le32(&w.bytes, name);
+    while (w.bytes.size < size) buf_put_u8(&w.bytes, 0);
+    w.count = count;
+    struct blob *blob = chunk_writer_finish(&w, port == CONSUMER);
+    chunk_writer_close(&w);
+    struct mail *m = mail_create(MAIL_CHUNK);
+    m->port = port;
+    m->term = status(p->bench).term;
+    m->part = (struct part){blob, 0, size};
+    host_mail(p->host, m);
+}
+
+static void send(struct place *p, uint32_t port, uint32_t number, uint32_t size)
+{
+    send_commands(p, port, number, size, 1);
+}
+
+/* Returns a chunk of the leader itself. Its name is its number. */
+static struct blob *system_chunk(uint32_t number, uint32_t size)
+{
+    struct chunk_writer w = {0};
+    chunk_writer_begin(&w, 0, 0, 0);
+    buf_put_le32(&w.bytes, number);
+    while (w.bytes.size < size) buf_put_u8(&w.bytes, 0);
+    w.count = 1;
+    struct blob *blob = chunk_writer_finish(&w, 0);
+    chunk_writer_close(&w);
+    return blob;
+}
+
+static void propose(struct place *p, uint32_t number, uint32_t size, bool changes_settings)
+{
+    host_propose(p->host, system_chunk(number, size), changes_settings);
+}
+
+static void turns(struct place *p, int count)
+{
+    for (int i = 0; i < count; i++) {
+        hosts_turn(&p->broker);
+        acknowledge(p->bench, PEER);
+    }
+}
+
+static void expect(const uint32_t *names, size_t count)
+{
+    assert_int_equal(seen.count, count);
+    assert_memory_equal(seen.names, names, count * sizeof *names);
+}
+
+static void chunks_of_other_ports_pass_a_large_one(void **state)
+{
+    struct place *p = *state;
+    send(p, 1, 1, LARGE);
+    turns(p, 1);
+    send(p, 1, 2, SMALL);
+    send(p, 2, 1, SMALL);
+    send(p, 2, 2, SMALL);
+    turns(p, 2);
+    expect((uint32_t[]){21, 22}, 2);
+    turns(p, 8);
+    expect((uint32_t[]){21, 22, 11, 12}, 4);
+}
+
+/* A second large one waits for the end of the first, and keeps back what its own port sent behind it, but no others. */
+static void chunks_pass_a_large_one_that_waits(void **state)
+{
+    struct place *p = *state;
+    send(p, 1, 1, LARGE);
+    turns(p, 1);
+    send(p, 2, 1, LARGE);
+    send(p, 2, 2, SMALL);
+    send(p, 3, 1, SMALL);
+    send(p, 1, 2, LARGE);
+    send(p, 3, 2, SMALL);
+    turns(p, 2);
+    expect((uint32_t[]){31, 32}, 2);
+    turns(p, 24);
+    expect((uint32_t[]){31, 32, 11, 21, 22, 12}, 6);
+}
+
+static void check_settings_are_not_passed(struct place *p, uint32_t chunks_between)
+{
+    propose(p, 1, LARGE, false);
+    turns(p, 1);
+    if (chunks_between) propose(p, 2, SMALL, false);
+    propose(p, 3, SMALL, true);
+    send(p, 1, 1, SMALL);
+    turns(p, 2);
+    assert_int_equal(seen.count, 0);
+    assert_true(host_settings_are_queued(p->host));
+    turns(p, 8);
+    assert_false(host_settings_are_queued(p->host));
+    expect(chunks_between ? (uint32_t[]){1, 2, 3, 11} : (uint32_t[]){1, 3, 11}, 3 + chunks_between);
+}
+
+/* A publish that overtook new settings would meet a length limit that has been lifted. */
+static void no_chunk_passes_new_settings(void **state)
+{
+    check_settings_are_not_passed(*state, 0);
+}
+
+static void no_chunk_passes_new_settings_behind_another_waiting_chunk(void **state)
+{
+    check_settings_are_not_passed(*state, 1);
+}
+
+static void new_settings_pass_the_copies_of_a_replay(void **state)
+{
+    struct place *p = *state;
+    host_propose_copies(p->host, system_chunk(1, LARGE));
+    turns(p, 1);
+    host_propose_copies(p->host, system_chunk(2, LARGE));
+    propose(p, 3, SMALL, true);
+    send(p, 1, 1, SMALL);
+    turns(p, 2);
+    expect((uint32_t[]){3, 11}, 2);
+    turns(p, 16);
+    expect((uint32_t[]){3, 11, 1, 2}, 4);
+}
+
+static void backpressure_holds_only_batches_of_publishers_and_keeps_their_order(void **state)
+{
+    struct place *p = *state;
+    p->host->backpressure.on = true;
+    send_commands(p, 1, 1, SMALL, 100);
+    turns(p, 1);
+    assert_false(hosts_have_work(&p->broker));
+    assert_int_equal(hosts_deadline_ms(&p->broker), p->broker.now_ms + 1);
+    send(p, 1, 2, SMALL);
+    send(p, 2, 1, SMALL);
+    send_commands(p, CONSUMER, 1, SMALL, 100);
+    assert_true(hosts_have_work(&p->broker));
+    turns(p, 3);
+    expect((uint32_t[]){21, 41}, 2);
+    p->host->backpressure.on = false;
+    assert_true(hosts_have_work(&p->broker));
+    turns(p, 3);
+    expect((uint32_t[]){21, 41, 11, 12}, 4);
+    assert_int_equal(hosts_deadline_ms(&p->broker), UINT64_MAX);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(chunks_of_other_ports_pass_a_large_one, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(chunks_pass_a_large_one_that_waits, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(no_chunk_passes_new_settings, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(no_chunk_passes_new_settings_behind_another_waiting_chunk, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(new_settings_pass_the_copies_of_a_replay, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(backpressure_holds_only_batches_of_publishers_and_keeps_their_order, set_up_host, tear_down_host),
+    };
+    group_library_init();
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,170 @@
+/* The outcomes released and modified: delivery counts, delivery times, and annotations that stay with a message. */
+#include "node/queue/machine/annotations.h"
+
+#include "node/queue/machine/move.h"
+#include "tests/unit/node/queue/machine/bench.h"
+
+static void modify(struct bench *b, uint8_t outcome, uint64_t dseq, const char *annotations, uint64_t deliver_at_ms)
+{
+    command_modify_encode(begin(b, 1),
+                          &(struct command_modify){outcome, dseq, dseq, deliver_at_ms, slice_str(annotations)});
+    end(b, 1);
+}
+
+static void consume_one(struct bench *b, struct queue_settings settings)
+{
+    configure(b, 1, settings);
+    publish(b, 1, "a");
+    attach(b, 1, 1, 1, 1);
+}
+
+static struct queue_settings with_dead_letters(void)
+{
+    struct queue_settings s = plain_settings();
+    s.has_dead_letter_exchange = true;
+    return s;
+}
+
+static const struct effect *first_effect(const struct bench *b, uint8_t type)
+{
+    assert_true(b->effects.count > 0);
+    assert_int_equal(b->effects.items[0].type, type);
+    return &b->effects.items[0];
+}
+
+static void is_delivered_with(const struct bench *b, const char *annotations, uint64_t delivery_count)
+{
+    assert_true(slice_is(first_effect(b, EFFECT_DELIVER)->text, annotations));
+    assert_int_equal(first_effect(b, EFFECT_DELIVER)->b, delivery_count);
+}
+
+static void leaves_with(const struct bench *b, const char *annotations)
+{
+    const struct effect *e = first_effect(b, EFFECT_DEAD_LETTER);
+    assert_true(slice_is(slice_of(e->text.data + e->text.size - e->annotations, e->annotations), annotations));
+}
+
+static void only_a_failure_counts_towards_the_delivery_limit(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings s = with_dead_letters();
+    s.delivery_limit = 1;
+    consume_one(b, s);
+    settle(b, 1, SETTLE_RELEASE, 1, 1);
+    hears(b, "1:deliver c1 #2 a again");
+    modify(b, SETTLE_RELEASE, 2, "", 0);
+    is_delivered_with(b, "", 0);
+    modify(b, SETTLE_FAIL, 3, "", 0);
+    is_delivered_with(b, "", 1);
+    modify(b, SETTLE_FAIL, 4, "\1k\1v", 0);
+    assert_int_equal(first_effect(b, EFFECT_DEAD_LETTER)->code, DEAD_DELIVERY_LIMIT);
+    leaves_with(b, "\1k\1v");
+}
+
+static void annotations_add_up_survive_a_restart_and_go_with_the_ack(void **state)
+{
+    struct bench *b = *state;
+    consume_one(b, plain_settings());
+    modify(b, SETTLE_RELEASE, 1, "\1k\1v\1l\1w", 0);
+    restart(b);
+    modify(b, SETTLE_RELEASE, 2, "\1k\1x", 0);
+    is_delivered_with(b, "\1l\1w\1k\1x", 0);
+    requeue(b, 1, 3);
+    is_delivered_with(b, "\1l\1w\1k\1x", 1);
+    publish(b, 1, "b");
+    ack(b, 1, 4);
+    is_delivered_with(b, "", 0);
+    restart(b);
+}
+
+static void annotations_that_would_exceed_a_bound_replace_the_earlier_ones(void **state)
+{
+    struct bench *b = *state;
+    struct buf many = {0};
+    for (unsigned i = 0; i < ANNOTATIONS_MAX; i++) buf_printf(&many, "\2%02u\1v", i);
+    consume_one(b, plain_settings());
+    command_modify_encode(begin(b, 1), &(struct command_modify){SETTLE_RELEASE, 1, 1, 0, buf_slice(&many)});
+    end(b, 1);
+    modify(b, SETTLE_RELEASE, 2, "\1k\1v", 0);
+    is_delivered_with(b, "\1k\1v", 0);
+    buf_printf(&many, "\1k\1v");
+    assert_false(annotations_are_valid(buf_slice(&many)));
+    assert_false(annotations_are_valid(slice_str("\1k")));
+    buf_close(&many);
+}
+
+static void a_dead_letter_keeps_them_over_a_restart(void **state)
+{
+    struct bench *b = *state;
+    consume_one(b, with_dead_letters());
+    modify(b, SETTLE_REJECT, 1, "\1k\1v", 0);
+    restart(b);
+    queue_machine_dead_letters(b->queues, 0, 1, &b->effects);
+    leaves_with(b, "\1k\1v");
+}
+
+static void a_moved_message_keeps_them(void **state)
+{
+    struct bench *b = *state;
+    consume_one(b, plain_settings());
+    detach(b, 1, 1);
+    modify(b, SETTLE_RELEASE, 1, "\1k\1v", 0);
+    chunk_writer_begin(&b->writer, 0, 0, 0);
+    command_move_encode(&b->writer,
+                        &(struct command_move){.queue = 1, .target = 2, .count = 1, .places = {move_place(0, 0)}});
+    bench_apply(b, chunk_writer_finish(&b->writer, 0));
+    leaves_with(b, "\1k\1v");
+    restart(b);
+}
+
+static void they_go_with_a_purge_and_with_the_queue(void **state)
+{
+    struct bench *b = *state;
+    consume_one(b, plain_settings());
+    detach(b, 1, 1);
+    modify(b, SETTLE_RELEASE, 1, "\1k\1v", 0);
+    ask_queue(b, 1, COMMAND_PURGE, 1);
+    restart(b);
+    publish(b, 1, "b");
+    get(b, 1, 1);
+    modify(b, SETTLE_RELEASE, 2, "\1k\1v", 0);
+    get(b, 1, 1);
+    remove_queue(b, 1, 0);
+    modify(b, SETTLE_RELEASE, 3, "\1k\1v", 0);
+    restart(b);
+}
+
+static void a_delivery_time_takes_the_place_of_the_delayed_retry(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings s = plain_settings();
+    s.delayed_retry = DELAYED_RETRY_ALL;
+    s.delayed_retry_min_ms = 100;
+    consume_one(b, s);
+    modify(b, SETTLE_RELEASE, 1, "", b->now_ms + 500);
+    pass(b, 499);
+    hears(b, "");
+    pass(b, 1);
+    hears(b, "1:deliver c1 #2 a again");
+    modify(b, SETTLE_RELEASE, 2, "", 1);
+    hears(b, "1:deliver c1 #3 a again");
+    settle(b, 1, SETTLE_RELEASE, 3, 3);
+    pass(b, 99);
+    hears(b, "");
+    pass(b, 1);
+    hears(b, "1:deliver c1 #4 a again");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        BENCH_TEST(only_a_failure_counts_towards_the_delivery_limit),
+        BENCH_TEST(annotations_add_up_survive_a_restart_and_go_with_the_ack),
+        BENCH_TEST(annotations_that_would_exceed_a_bound_replace_the_earlier_ones),
+        BENCH_TEST(a_dead_letter_keeps_them_over_a_restart),
+        BENCH_TEST(a_moved_message_keeps_them),
+        BENCH_TEST(they_go_with_a_purge_and_with_the_queue),
+        BENCH_TEST(a_delivery_time_takes_the_place_of_the_delayed_retry),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

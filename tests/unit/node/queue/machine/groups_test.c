@@ -1,0 +1,217 @@
+/* Message groups: one value, one consumer at a time, in order. */
+#include <time.h>
+
+#include "node/queue/machine/groups.h"
+#include "tests/unit/node/queue/machine/bench.h"
+
+static struct queue_settings grouped(void)
+{
+    struct queue_settings s = plain_settings();
+    s.message_group = slice_str("g");
+    return s;
+}
+
+/* "a1": the first message of the group a; "-1": one without the header. */
+static void publish_grouped(struct bench *b, const char *names)
+{
+    char body[8], group[2] = {0};
+    while (*names) {
+        snprintf(body, sizeof body, "%.2s", names);
+        group[0] = *names;
+        publish_message(b, 0, 1, (struct message){.body = body, .group = *names == '-' ? NULL : group});
+        names += names[2] ? 3 : 2;
+    }
+}
+
+static void a_value_goes_to_who_holds_one_of_it_and_others_go_to_others(void **state)
+{
+    struct bench *b = *state;
+    configure(b, 1, grouped());
+    attach(b, 1, 1, 1, 1);
+    publish_grouped(b, "a1");
+    hears(b, "1:deliver c1 #1 a1");
+    attach(b, 2, 1, 1, 0);
+    publish_grouped(b, "a2 a3");
+    hears(b, "");
+    publish_grouped(b, "b1");
+    hears(b, "2:deliver c1 #1 b1");
+    publish_grouped(b, "b2");
+    hears(b, "2:deliver c1 #2 b2");
+    publish_grouped(b, "-1");
+    hears(b, "2:deliver c1 #3 -1");
+    ack(b, 1, 1);
+    counts(b, 1, 0, 5); /* the group was free: whoever has it now has both */
+}
+
+static void a_consumer_that_leaves_hands_over_what_it_had_first(void **state)
+{
+    struct bench *b = *state;
+    configure(b, 1, grouped());
+    attach(b, 1, 1, 1, 2);
+    publish_grouped(b, "a1 a2 a3 a4");
+    attach(b, 2, 1, 1, 0);
+    hears(b, "2:ok 0 0");
+    close_port(b, 1);
+    hears(b, "2:deliver c1 #1 a1 again; 2:deliver c1 #2 a2 again; 2:deliver c1 #3 a3; 2:deliver c1 #4 a4");
+}
+
+static void what_a_cancelled_consumer_holds_comes_before_the_rest(void **state)
+{
+    struct bench *b = *state;
+    configure(b, 1, grouped());
+    attach(b, 1, 1, 1, 1);
+    publish_grouped(b, "a1 a2");
+    attach(b, 2, 1, 1, 0);
+    detach(b, 1, 1);
+    hears(b, "1:ok 0 0");
+    requeue(b, 1, 1);
+    hears(b, "2:deliver c1 #1 a1 again; 2:deliver c1 #2 a2");
+}
+
+static void a_message_that_waits_for_its_next_try_is_not_overtaken(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings s = grouped();
+    s.delayed_retry = DELAYED_RETRY_ALL;
+    s.delayed_retry_min_ms = 100;
+    configure(b, 1, s);
+    attach(b, 1, 1, 1, 1);
+    publish_grouped(b, "a1 a2 b1");
+    requeue(b, 1, 1);
+    hears(b, "1:deliver c1 #2 b1");
+    ack(b, 1, 2);
+    hears(b, "");
+    pass(b, 100);
+    hears(b, "1:deliver c1 #3 a1 again");
+    ack(b, 1, 3);
+    hears(b, "1:deliver c1 #4 a2");
+}
+
+static void gets_of_one_channel_hold_a_value_together(void **state)
+{
+    struct bench *b = *state;
+    configure(b, 1, grouped());
+    publish_grouped(b, "a1 a2 b1");
+    get(b, 1, 1);
+    hears(b, "1:deliver c0 #1 a1; 1:ok 2 0");
+    get(b, 2, 1);
+    hears(b, "2:deliver c0 #1 b1; 2:ok 1 0");
+    get(b, 2, 1);
+    hears(b, "2:empty");
+    get(b, 1, 1);
+    hears(b, "1:deliver c0 #2 a2; 1:ok 0 0");
+}
+
+static void the_highest_priority_of_a_value_goes_first(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings s = grouped();
+    s.max_priority = 5;
+    configure(b, 1, s);
+    attach(b, 1, 1, 1, 1);
+    publish_grouped(b, "a1 a2");
+    publish_message(b, 0, 1, (struct message){.body = "a3", .group = "a", .priority = 3});
+    ack(b, 1, 1);
+    hears(b, "1:deliver c1 #2 a3");
+    ack(b, 1, 2);
+    hears(b, "1:deliver c1 #3 a2");
+}
+
+static void groups_come_with_a_policy_for_the_messages_after_it(void **state)
+{
+    struct bench *b = *state;
+    declare(b, 1);
+    publish_grouped(b, "a1 a2");
+    attach(b, 1, 1, 1, 1);
+    configure(b, 1, grouped());
+    publish_grouped(b, "a3 a4");
+    attach(b, 2, 1, 1, 2);
+    hears(b, "2:ok 0 0; 2:deliver c1 #1 a2; 2:deliver c1 #2 a3");
+    attach(b, 3, 1, 1, 1);
+    hears(b, "3:ok 0 0"); /* a4 waits for a3 */
+    configure(b, 1, plain_settings());
+    hears(b, "3:deliver c1 #1 a4; 0:ok 0 3");
+}
+
+static void a_restored_queue_knows_who_holds_what(void **state)
+{
+    struct bench *b = *state;
+    configure(b, 1, grouped());
+    attach(b, 1, 1, 1, 1);
+    publish_grouped(b, "a1 a2 a3");
+    attach(b, 2, 1, 1, 0);
+    publish_grouped(b, "b1");
+    restart(b);
+    publish_grouped(b, "a4 b2");
+    hears(b, "2:deliver c1 #2 b2");
+    ack(b, 1, 1);
+    counts(b, 1, 0, 5); /* all of a, and b1 and b2 */
+}
+
+static void values_of_any_type_hold_together(void **state)
+{
+    (void)state;
+    static const uint8_t byte[] = {0x20, 0, 0, 0, 0, 4, 1, 'g', 'b', 7},
+                         word[] = {0x20, 0, 0, 0, 0, 7, 1, 'g', 'I', 0, 0, 0, 7},
+                         nothing[] = {0x20, 0, 0, 0, 0, 3, 1, 'g', 'V'}, cut[] = {0x20, 0, 0, 0, 0, 9, 1, 'g'},
+                         typed[] = {0xa0, 0, 4, 't', 'e', 'x', 't', 0, 0, 0, 4, 1, 'g', 'b', 7};
+    struct slice header = slice_str("g");
+    uint64_t seven = group_key(header, slice_of(byte, sizeof byte));
+    assert_int_not_equal(seven, 0);
+    assert_int_equal(group_key(header, slice_of(word, sizeof word)), seven);
+    assert_int_equal(group_key(header, slice_of(typed, sizeof typed)), seven);
+    assert_int_equal(group_key(slice_str("h"), slice_of(byte, sizeof byte)), 0);
+    assert_int_equal(group_key(header, slice_of(nothing, sizeof nothing)), 0);
+    assert_int_equal(group_key(header, slice_of(cut, sizeof cut)), 0);
+}
+
+static void put_many(struct bench *b, uint64_t queue, const char *group, unsigned count)
+{
+    begin(b, 0);
+    for (unsigned i = 0; i < count; i++)
+        put_message(&b->writer, &queue, 1, (struct message){.body = "m", .group = group});
+    end(b, 0);
+}
+
+/* Behind 100,000 messages of a value that is held, each of 20,000 other values is found at once: a search from the head
+ * each time would take minutes. */
+static void a_slow_value_costs_the_others_nothing(void **state)
+{
+    enum { HELD = 100000, OTHERS = 20000 };
+    struct bench *b = *state;
+    uint64_t queue = 1;
+    configure(b, 1, grouped());
+    attach(b, 1, 1, 1, 1);
+    put_many(b, 1, "slow", HELD);
+    attach(b, 2, 1, 1, 1);
+    b->unchecked = true;
+    clock_t began = clock();
+    for (unsigned i = 1; i <= OTHERS; i++) {
+        char group[16];
+        snprintf(group, sizeof group, "%u", i);
+        command_settle_encode(begin(b, 2), SETTLE_ACK, i - 1, i - 1);
+        put_message(&b->writer, &queue, 1, (struct message){.body = "m", .group = group});
+        end(b, 2);
+        assert_int_equal(stat_of(b, 1).unacked, 2);
+    }
+    print_message("%.1f us each\n", (double)(clock() - began) / CLOCKS_PER_SEC * 1e6 / OTHERS);
+    b->unchecked = false;
+    counts(b, 1, HELD - 1, 2);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        BENCH_TEST(a_value_goes_to_who_holds_one_of_it_and_others_go_to_others),
+        BENCH_TEST(a_consumer_that_leaves_hands_over_what_it_had_first),
+        BENCH_TEST(what_a_cancelled_consumer_holds_comes_before_the_rest),
+        BENCH_TEST(a_message_that_waits_for_its_next_try_is_not_overtaken),
+        BENCH_TEST(gets_of_one_channel_hold_a_value_together),
+        BENCH_TEST(the_highest_priority_of_a_value_goes_first),
+        BENCH_TEST(groups_come_with_a_policy_for_the_messages_after_it),
+        BENCH_TEST(a_restored_queue_knows_who_holds_what),
+        BENCH_TEST(values_of_any_type_hold_together),
+        BENCH_TEST(a_slow_value_costs_the_others_nothing),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,163 @@
+/* A node that does not know a queue asks the meta group's leader, and says no only when its own copy of the topology has come
+ * as far as the leader's was. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "node/protocols/common/protocol.h"
+#include "node/queue/port/port_internal.h"
+#include "router/members.h"
+
+enum { SELF = 1, OTHER = 2, LEADERS = 9 /* index of the leader's copy */, PATIENCE_MS = 60000 };
+
+struct bench {
+    struct broker broker;
+    struct broker_io io;
+    struct session session;
+    struct backend_reply reply;
+    unsigned replies;
+    struct broker_connection *connection;
+    struct backend_channel *channel;
+};
+
+static void on_reply(struct session *s, uint16_t channel, const struct backend_reply *reply)
+{
+    struct bench *b = (struct bench *)((char *)s - offsetof(struct bench, session));
+    assert_int_equal(channel, 1);
+    b->reply = *reply;
+    b->replies++;
+}
+
+static void on_registry(struct session *s, uint64_t now_ms)
+{
+    (void)s, (void)now_ms;
+}
+
+static void on_close(struct session *s, uint16_t reply_code, const char *text, uint64_t now_ms)
+{
+    (void)s, (void)text, (void)now_ms;
+    assert_int_equal(reply_code, 320);
+}
+
+static const struct session_protocol protocol = {.reply = on_reply, .registry_changed = on_registry, .close = on_close};
+
+static void send_on_link(void *self, uint8_t node, struct slice head, const struct part *parts, uint32_t count)
+{
+    (void)self, (void)head, (void)parts, (void)count;
+    assert_int_equal(node, OTHER);
+}
+
+static bool is_connected(void *self, uint8_t node)
+{
+    (void)self;
+    return node == OTHER;
+}
+
+static void apply(struct bench *b, uint64_t index)
+{
+    struct topology_result result;
+    struct topology_command tell =
+        member_tell_command(SELF, slice_str("a@b"), slice_str(""), slice_str(""), slice_of(NULL, 0));
+    tell.group = (uint32_t)index; /* a change each time */
+    topology_apply(b->broker.params.topology, index, &tell, &result);
+    assert_int_equal(result.reply_code, 0);
+    ports_topology_changed(&b->broker, false);
+}
+
+/* The client has asked, and the leader has answered. */
+static void begin(struct bench *b)
+{
+    *b = (struct bench){.session = {&protocol}, .io = {.self = b, .send = send_on_link, .connected = is_connected}};
+    b->broker.params = (struct broker_params){.node = SELF,
+                                              .shard_count = 1,
+                                              .group_count = 2,
+                                              .topology = topology_create(2),
+                                              .question_timeout_ms = PATIENCE_MS};
+    b->broker.io = &b->io;
+    b->broker.leaders = mem_zalloc(2 * sizeof *b->broker.leaders);
+    b->broker.leaders[0] = (struct leader){.node = OTHER, .term = 5};
+    ports_open(&b->broker);
+    ports_topology_left(&b->broker);
+    b->connection = broker_connection_open(&b->broker);
+    broker_connection_attach(b->connection, &b->session, NULL, NULL);
+    const struct backend *backend = broker_connection_backend(b->connection);
+    b->channel = backend->channel_open(backend->self, 1);
+    apply(b, LEADERS - 2);
+    assert_false(backend->topology_is_fresh(backend->self));
+    backend->refresh(backend->self, b->channel);
+    struct port *meta = broker_meta_port(&b->broker);
+    port_effect(meta, &(struct effect){.type = EFFECT_REPLY, .number = meta->last_number, .code = REPLY_OK, .a = LEADERS});
+}
+
+static void end(struct bench *b)
+{
+    const struct backend *backend = broker_connection_backend(b->connection);
+    backend->channel_close(backend->self, b->channel);
+    broker_connection_close(b->connection);
+    ports_close(&b->broker);
+    topology_destroy(b->broker.params.topology);
+    mem_free(b->broker.leaders);
+}
+
+static void a_copy_that_is_behind_catches_up_first(void **state)
+{
+    (void)state;
+    struct bench b;
+    begin(&b);
+    const struct backend *backend = broker_connection_backend(b.connection);
+    apply(&b, LEADERS - 1);
+    assert_int_equal(b.replies, 0);
+    assert_false(backend->topology_is_fresh(backend->self));
+    apply(&b, LEADERS);
+    assert_int_equal(b.replies, 1);
+    assert_int_equal(b.reply.reply_code, 0);
+    assert_true(backend->topology_is_fresh(backend->self));
+    end(&b);
+}
+
+static void a_copy_that_stays_behind_knows_nothing(void **state)
+{
+    (void)state;
+    struct bench b;
+    begin(&b);
+    b.broker.now_ms += PATIENCE_MS;
+    ports_tick(&b.broker);
+    assert_int_equal(b.replies, 1);
+    assert_int_equal(b.reply.reply_code, 541);
+    end(&b);
+}
+
+static void who_leaves_meanwhile_is_forgotten(void **state)
+{
+    (void)state;
+    struct bench b;
+    begin(&b);
+    end(&b);
+    assert_int_equal(b.replies, 0);
+}
+
+/* Put on the old port again, two such questions chased each other until memory ran out. */
+static void under_a_new_epoch_the_new_port_asks(void **state)
+{
+    (void)state;
+    struct bench b;
+    begin(&b);
+    broker_topology_refresh(&b.broker);
+    broker_take_epoch(&b.broker, b.broker.epoch + 1);
+    assert_int_equal(broker_meta_port(&b.broker)->last_number, 1);
+    end(&b);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_copy_that_is_behind_catches_up_first),
+        cmocka_unit_test(a_copy_that_stays_behind_knows_nothing),
+        cmocka_unit_test(who_leaves_meanwhile_is_forgotten),
+        cmocka_unit_test(under_a_new_epoch_the_new_port_asks),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

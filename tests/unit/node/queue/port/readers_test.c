@@ -1,0 +1,250 @@
+/* Where a reader of a log begins: its leader says so by mail, and whatever goes wrong with that the group is asked by a
+ * command, which begins with a port's hello. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "node/protocols/common/protocol.h"
+#include "node/queue/port/port_internal.h"
+#include "router/members.h"
+
+enum { GROUP = 1, QUEUE = 7, READER = 3, SELF = 1, OTHER = 2, SEEN_MAX = 8 };
+
+struct bench {
+    struct broker broker;
+    struct broker_io io;
+    struct session session; /* the client's ... */
+    struct backend_reply reply;
+    unsigned replies; /* ... and what it got */
+    unsigned cancelled;
+    struct broker_connection *connection;
+    struct backend_channel *channel;
+    uint8_t posted[SEEN_MAX], sent[SEEN_MAX]; /* types of mail: for this node's groups, and on links */
+    unsigned posted_count, sent_count;
+    uint64_t port, serial; /* of the last question by mail */
+};
+
+static struct bench *bench_of(struct session *s)
+{
+    return (struct bench *)((char *)s - offsetof(struct bench, session));
+}
+
+static void on_reply(struct session *s, uint16_t channel, const struct backend_reply *reply)
+{
+    struct bench *b = bench_of(s);
+    assert_int_equal(channel, 1);
+    b->reply = *reply;
+    b->replies++;
+}
+
+static void on_cancelled(struct session *s, uint16_t channel, uint32_t group, uint32_t reader, uint64_t timeout_ms)
+{
+    struct bench *b = bench_of(s);
+    (void)timeout_ms;
+    assert_int_equal(channel, 1);
+    assert_int_equal(group, GROUP);
+    assert_int_equal(reader, READER);
+    b->cancelled++;
+}
+
+static void on_registry(struct session *s, uint64_t now_ms)
+{
+    (void)s, (void)now_ms;
+}
+
+static const struct session_protocol protocol = {
+    .reply = on_reply, .consumer_cancelled = on_cancelled, .registry_changed = on_registry};
+
+static void take(struct broker *broker, struct mail *m)
+{
+    struct bench *b = (struct bench *)((char *)broker - offsetof(struct bench, broker));
+    assert_in_range(b->posted_count, 0, SEEN_MAX - 1);
+    b->posted[b->posted_count++] = m->type;
+    b->port = m->port;
+    b->serial = m->b;
+    mail_destroy(m);
+}
+
+static void send_on_link(void *self, uint8_t node, struct slice head, const struct part *parts, uint32_t count)
+{
+    struct bench *b = self;
+    (void)parts, (void)count;
+    assert_int_equal(node, OTHER);
+    assert_in_range(b->sent_count, 0, SEEN_MAX - 1);
+    b->sent[b->sent_count++] = head.data[1];
+}
+
+static void raise_level(struct topology *t, uint16_t level)
+{
+    struct topology_result ignored;
+    struct topology_command tell = member_tell_command(SELF, slice_str("a@b"), slice_str(""), slice_str(""),
+                                                       slice_of(NULL, 0)),
+                            raise = members_level_command(level);
+    tell.group = level;
+    topology_apply(t, 1, &tell, &ignored);
+    topology_apply(t, 2, &raise, &ignored);
+    assert_int_equal(topology_level(t), level);
+}
+
+static void begin(struct bench *b, uint8_t leader, uint16_t level)
+{
+    *b = (struct bench){.session = {&protocol}, .io = {.self = b, .send = send_on_link}};
+    b->broker.params = (struct broker_params){.node = SELF,
+                                              .shard_count = 1,
+                                              .group_count = GROUP + 1,
+                                              .topology = topology_create(GROUP + 1),
+                                              .question_timeout_ms = 60000};
+    b->broker.io = &b->io;
+    b->broker.take_for_group = take;
+    b->broker.leaders = mem_zalloc((GROUP + 1) * sizeof *b->broker.leaders);
+    b->broker.leaders[GROUP] = (struct leader){.node = leader, .term = 5};
+    raise_level(b->broker.params.topology, level);
+    ports_open(&b->broker);
+    b->connection = broker_connection_open(&b->broker);
+    broker_connection_attach(b->connection, &b->session, NULL, NULL);
+    const struct backend *backend = broker_connection_backend(b->connection);
+    b->channel = backend->channel_open(backend->self, 1);
+    backend->read(backend->self, b->channel, &(struct backend_reader){.id = READER, .group = GROUP, .queue = QUEUE, .from = LOG_NEXT});
+    ports_flush(&b->broker);
+}
+
+static void end(struct bench *b)
+{
+    const struct backend *backend = broker_connection_backend(b->connection);
+    backend->channel_close(backend->self, b->channel);
+    broker_connection_close(b->connection);
+    ports_close(&b->broker);
+    topology_destroy(b->broker.params.topology);
+    mem_free(b->broker.leaders);
+}
+
+static void place_comes(struct bench *b, uint64_t serial, uint64_t offset)
+{
+    struct mail *m = mail_create(MAIL_PLACE);
+    m->port = b->port;
+    m->b = serial;
+    m->a = offset;
+    readers_mail(&b->broker, m);
+    ports_flush(&b->broker);
+}
+
+static void a_leader_says_where_a_reader_begins(void **state)
+{
+    (void)state;
+    struct bench b;
+    begin(&b, SELF, LEVEL_OF_LOGS);
+    assert_int_equal(b.posted_count, 1);
+    assert_int_equal(b.posted[0], MAIL_SEEK);
+    place_comes(&b, b.serial + 1, 41); /* no answer of this question */
+    assert_int_equal(b.replies, 0);
+    place_comes(&b, b.serial, 42);
+    assert_int_equal(b.replies, 1);
+    assert_int_equal(b.reply.reply_code, 0);
+    assert_int_equal(b.reply.a, 42);
+    assert_int_equal(b.posted_count, 1); /* the group was told nothing */
+    end(&b);
+}
+
+static void a_no_is_for_the_group_to_say(void **state)
+{
+    (void)state;
+    struct bench b;
+    begin(&b, SELF, LEVEL_OF_LOGS);
+    place_comes(&b, b.serial, READER_GONE);
+    ports_flush(&b.broker);
+    assert_int_equal(b.replies, 0);
+    assert_int_equal(b.posted_count, 2);
+    assert_int_equal(b.posted[1], MAIL_HELLO);
+    end(&b);
+}
+
+static void another_leader_is_asked_by_the_group(void **state)
+{
+    (void)state;
+    struct bench b;
+    begin(&b, SELF, LEVEL_OF_LOGS);
+    ports_leader_changed(&b.broker, GROUP, true);
+    ports_flush(&b.broker);
+    assert_int_equal(b.posted[b.posted_count - 1], MAIL_HELLO);
+    end(&b);
+}
+
+static void a_lost_answer_is_not_waited_for(void **state)
+{
+    (void)state;
+    struct bench b;
+    begin(&b, SELF, LEVEL_OF_LOGS);
+    b.broker.now_ms += 2000;
+    readers_tick(&b.broker);
+    ports_flush(&b.broker);
+    assert_int_equal(b.posted[b.posted_count - 1], MAIL_HELLO);
+    end(&b);
+}
+
+static void older_nodes_do_not_know_the_question(void **state)
+{
+    (void)state;
+    struct bench b;
+    begin(&b, OTHER, LEVEL_OF_PLACES - 1);
+    ports_flush(&b.broker);
+    assert_int_equal(b.sent_count, 1);
+    assert_int_equal(b.sent[0], MAIL_HELLO);
+    end(&b);
+    begin(&b, OTHER, LEVEL_OF_PLACES);
+    assert_int_equal(b.sent_count, 1);
+    assert_int_equal(b.sent[0], MAIL_SEEK);
+    end(&b);
+}
+
+/* It waits for more, and nothing comes. */
+static void a_reader_hears_at_once_that_its_queue_is_deleted(void **state)
+{
+    (void)state;
+    struct bench b;
+    begin(&b, SELF, LEVEL_OF_LOGS);
+    place_comes(&b, b.serial, 42);
+    reader_found(b.channel, READER, true, 42, 0);
+    const struct backend *backend = broker_connection_backend(b.connection);
+    backend->read_more(backend->self, b.channel, READER);
+    ports_flush(&b.broker);
+    assert_int_equal(b.posted[b.posted_count - 1], MAIL_READ);
+    assert_int_equal(b.cancelled, 0);
+    ports_topology_changed(&b.broker, true); /* which has no queue of this number */
+    assert_true(ports_have_work(&b.broker));
+    ports_flush(&b.broker);
+    assert_int_equal(b.cancelled, 1);
+    end(&b);
+}
+
+/* It has no room for more, so it asks for nothing. */
+static void a_reader_that_was_placed_too_late_hears_of_the_end(void **state)
+{
+    (void)state;
+    struct bench b;
+    begin(&b, SELF, LEVEL_OF_LOGS);
+    ports_topology_changed(&b.broker, true);
+    ports_flush(&b.broker);
+    place_comes(&b, b.serial, 42);
+    assert_int_equal(b.cancelled, 0);
+    readers_tick(&b.broker);
+    ports_flush(&b.broker);
+    assert_int_equal(b.cancelled, 1);
+    end(&b);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_leader_says_where_a_reader_begins),
+        cmocka_unit_test(a_no_is_for_the_group_to_say),
+        cmocka_unit_test(another_leader_is_asked_by_the_group),
+        cmocka_unit_test(a_lost_answer_is_not_waited_for),
+        cmocka_unit_test(older_nodes_do_not_know_the_question),
+        cmocka_unit_test(a_reader_hears_at_once_that_its_queue_is_deleted),
+        cmocka_unit_test(a_reader_that_was_placed_too_late_hears_of_the_end),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,157 @@
+/* Sums of the room on disks, also of clusters whose disks are unequal. */
+#include "node/runtime/engine/disk_room.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#define MIB (UINT64_C(1) << 20)
+#define GIB (UINT64_C(1) << 30)
+
+enum { NODES_MAX = 7, WRITTEN_TWICE = 2 /* into the log and into a segment */ };
+
+/* As the configuration's defaults have it. */
+static struct disk_room usual(uint64_t free_bytes, uint64_t unsaved_bytes)
+{
+    return (struct disk_room){.free_bytes = free_bytes,
+                              .unsaved_bytes = unsaved_bytes,
+                              .limit = 100 * MIB,
+                              .log_file_size = 64 * MIB,
+                              .checkpoint_log_bytes = 32 * MIB,
+                              .shard_count = 1};
+}
+
+static void publishers_wait_while_there_is_room_for_every_checkpoint(void **state)
+{
+    (void)state;
+    for (uint64_t unsaved = 0; unsaved <= GIB; unsaved += 16 * MIB) {
+        struct disk_room r = usual(unsaved + 100 * MIB + 1, unsaved);
+        assert_false(disk_room_judge(&r).low);
+        r.free_bytes--;
+        assert_true(disk_room_judge(&r).low);
+        assert_true(r.free_bytes >= unsaved + r.limit);
+    }
+}
+
+static void an_alarm_ends_with_some_room_to_spare(void **state)
+{
+    (void)state;
+    struct disk_room r = usual(132 * MIB, 0);
+    r.was_low = true;
+    assert_true(disk_room_judge(&r).low);
+    r.free_bytes++;
+    assert_false(disk_room_judge(&r).low);
+    r = usual(15 * MIB, 0);
+    r.limit = 10 * MIB;
+    r.was_low = true;
+    assert_true(disk_room_judge(&r).low); /* half of a small limit */
+    r.free_bytes++;
+    assert_false(disk_room_judge(&r).low);
+}
+
+static void who_wants_no_alarm_has_none(void **state)
+{
+    (void)state;
+    struct disk_room r = usual(0, GIB);
+    r.limit = 0;
+    struct disk_room_answer a = disk_room_judge(&r);
+    assert_false(a.low || a.near);
+    assert_int_equal(a.unanswered_bytes, 0);
+    assert_int_equal(a.look_ms, DISK_ROOM_LOOK_MS);
+}
+
+/* A disk that takes a gigabyte in a second does not pass its limit unseen. */
+static void it_is_looked_at_more_often_the_less_room_there_is(void **state)
+{
+    (void)state;
+    struct disk_room r = usual(10 * GIB, 0);
+    uint64_t at_ms = 0;
+    while (!disk_room_judge(&r).low) {
+        struct disk_room_answer a = disk_room_judge(&r);
+        assert_in_range(a.look_ms, DISK_ROOM_LOOK_MS_MIN, DISK_ROOM_LOOK_MS);
+        at_ms += a.look_ms;
+        r.free_bytes -= a.look_ms * MIB;
+    }
+    assert_true(r.free_bytes + DISK_ROOM_LOOK_MS_MIN * MIB >= r.limit);
+    assert_true(at_ms >= 9000);
+}
+
+/* Every node keeps to the least bound of all. Whatever is under way when the shortest disk reaches its limit comes there,
+ * twice, through as many nodes as a cluster has. */
+static void what_is_under_way_fits_on_the_shortest_disk(void **state)
+{
+    (void)state;
+    static const uint64_t disks[] = {600 * MIB, 20 * GIB, 1024 * GIB};
+    for (uint64_t unsaved = 0; unsaved <= 400 * MIB; unsaved += 50 * MIB) {
+        uint64_t least = UINT64_MAX;
+        struct disk_room shortest = usual(unsaved + 100 * MIB, unsaved);
+        for (size_t i = 0; i < sizeof disks / sizeof disks[0]; i++) {
+            struct disk_room r = i ? usual(disks[i] - unsaved, unsaved) : shortest;
+            uint64_t told = UINT64_C(1) << disk_room_exponent(disk_room_judge(&r).unanswered_bytes);
+            if (told < least) least = told;
+            if (i) assert_true(NODES_MAX * WRITTEN_TWICE * told > shortest.limit); /* alone, it would be too much */
+        }
+        assert_true(unsaved + NODES_MAX * WRITTEN_TWICE * least <= shortest.free_bytes);
+    }
+}
+
+/* The reserve goes when the disk is full. If that ended the alarm, publishers would take it. */
+static void what_the_reserve_gives_back_does_not_end_the_alarm(void **state)
+{
+    (void)state;
+    for (uint64_t limit = MIB; limit <= 16 * GIB; limit *= 2)
+        for (uint64_t size = 64 * MIB; size <= 1024 * GIB; size *= 2) {
+            struct disk_room r = usual(size, 0);
+            uint64_t held, bytes;
+            r.limit = limit;
+            if (disk_room_reserve(&r, 0, &held) != RESERVE_IS_MADE) continue;
+            assert_true(held <= size / 8);
+            r.free_bytes = held / 2;
+            assert_int_equal(disk_room_reserve(&r, held, &bytes), RESERVE_STAYS);
+            r.free_bytes--;
+            assert_int_equal(disk_room_reserve(&r, held, &bytes), RESERVE_GOES);
+            r.free_bytes += held;
+            r.was_low = true;
+            assert_true(disk_room_judge(&r).low);
+            assert_int_equal(disk_room_reserve(&r, 0, &bytes), RESERVE_STAYS); /* it is not made again from its own room */
+        }
+}
+
+/* Usual settings on a disk of some size: what begins a checkpoint fits into it, or the next file of the log. */
+static void the_reserve_has_room_for_a_checkpoint_or_a_file_of_the_log(void **state)
+{
+    (void)state;
+    struct disk_room r = usual(GIB, 0);
+    uint64_t bytes;
+    assert_int_equal(disk_room_reserve(&r, 0, &bytes), RESERVE_IS_MADE);
+    assert_true(bytes >= r.checkpoint_log_bytes && bytes >= r.log_file_size);
+    r = usual(400 * 1024, 0);
+    r.limit = 0;
+    assert_int_equal(disk_room_reserve(&r, 0, &bytes), RESERVE_STAYS); /* not worth a file */
+}
+
+static void bounds_travel_as_exponents(void **state)
+{
+    (void)state;
+    assert_int_equal(disk_room_exponent(0), 0);
+    assert_int_equal(disk_room_exponent(DISK_ROOM_UNANSWERED_MIN), 19);
+    assert_int_equal(disk_room_exponent(DISK_ROOM_UNANSWERED_MIN * 2 - 1), 19);
+    assert_int_equal(disk_room_exponent(UINT64_MAX), 63);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(publishers_wait_while_there_is_room_for_every_checkpoint),
+        cmocka_unit_test(an_alarm_ends_with_some_room_to_spare),
+        cmocka_unit_test(who_wants_no_alarm_has_none),
+        cmocka_unit_test(it_is_looked_at_more_often_the_less_room_there_is),
+        cmocka_unit_test(what_is_under_way_fits_on_the_shortest_disk),
+        cmocka_unit_test(what_the_reserve_gives_back_does_not_end_the_alarm),
+        cmocka_unit_test(the_reserve_has_room_for_a_checkpoint_or_a_file_of_the_log),
+        cmocka_unit_test(bounds_travel_as_exponents),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
