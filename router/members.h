@@ -24,7 +24,7 @@ enum {
  * cluster works at the lowest level of its members and never goes back; what is newer is proposed only at
  * topology_level() (decision 0011). */
 #ifndef WARREN_LEVEL /* the test of rolling upgrades builds a program of the next level */
-#define WARREN_LEVEL 12
+#define WARREN_LEVEL 13
 #endif
 enum { LEVEL_NOW = WARREN_LEVEL };
 enum {
@@ -52,6 +52,8 @@ enum { LEVEL_OF_SPANS = 10 };
 enum { LEVEL_OF_AMQP10 = 11 };
 /* MQTT sessions, retained messages, and the details of MQTT messages. */
 enum { LEVEL_OF_MQTT = 12 };
+/* All formats that version 1.0 adds to those of release 89d7b1b4. */
+enum { LEVEL_OF_VERSION_1 = 13 };
 enum member_state { MEMBER_UNKNOWN, MEMBER_IN, MEMBER_DRAINING, MEMBER_LEAVING, MEMBER_GONE };
 
 /* What is known of the successive holders of a node ID. All zero below LEVEL_OF_REPAIR. */
