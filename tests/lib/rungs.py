@@ -27,9 +27,7 @@ BUILDS = {
 }
 # Rung: the build it runs in. Unit tests and the wire scripts, with all their malformed frames, run under the sanitizers.
 RUNGS = {"lint": "asan", "unit": "asan", "wire": "asan", "sim": "", "fuzz": "fuzz", "system": ""}
-TIME_LIMIT = 55 * 60   # A quiet machine with two cores needs about 45 minutes.
 PATIENT = 19           # niceness of what runs while system tests wait for elections and timers
-SYSTEM_END = 60        # seconds for system tests under way to stop their nodes when the time is over
 TEST_TIMEOUT = 900     # of one test of ctest's: it ends what hangs, and must not judge how busy the machine is
 SANITIZER_OPTIONS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0", "UBSAN_OPTIONS": "print_stacktrace=1"}
 
@@ -51,7 +49,7 @@ CTEST_LINE = re.compile(r"^ *\d+/\d+ Test +#\d+: (\S+) \.+ *(\**\w[\w ]*)")
 DESCRIPTION = """\
 Builds Warren, runs its test suites and prints one summary.
 
-  tests/run                 all suites: about 45 minutes on two idle cores, with a time limit of 55 minutes
+  tests/run                 all suites: about 45 minutes on two idle cores
   tests/run quick           most unit tests, all wire tests, and a few simulations and system tests:
                             under three minutes on a built tree
   tests/run unit wire       only the named suites
@@ -103,15 +101,12 @@ class Run:
         self.starting = False   # the main thread starts a command: who ends the run waits until it is known
         self.ended_by = 0       # a signal
 
-    def left(self):
-        return max(TIME_LIMIT - (time.monotonic() - self.began), 1)
-
     def say(self, text):
         print(f"\n== [{time.monotonic() - self.began:4.0f} s] {text}", flush=True)
 
     def call(self, argv, heard=None, patient=None):
-        """Runs a command in a process group of its own within the time that is left: its exit code, or None when the time
-        was over and the whole group was ended. `heard` gets each line that it prints. A patient one takes the processor that
+        """Runs a command in a process group of its own and returns its exit code.
+        `heard` gets each line that it prints. A patient one takes the processor that
         others leave, and its text is printed when it has ended."""
         patient = self.beside if patient is None else patient
         child, reader, kept = None, None, [] if patient else None
@@ -132,10 +127,7 @@ class Run:
             if child.stdout:
                 reader = threading.Thread(target=pass_on, args=(child.stdout, heard, kept))
                 reader.start()
-            return child.wait(self.left())
-        except subprocess.TimeoutExpired:
-            end_group(child)
-            return None
+            return child.wait()
         except BaseException:
             if child:
                 end_group(child)
@@ -247,7 +239,7 @@ class Run:
 
     def system(self, outcome):
         result = self.results / "system.result"
-        self.call(["tests/system/run", "--result", str(result), "--seconds", str(int(self.left() - SYSTEM_END)),
+        self.call(["tests/system/run", "--result", str(result),
                    *(QUICK["system"] if self.quick else [])], patient=False)
         try:
             read_system_result(result, outcome)
@@ -268,7 +260,7 @@ class Run:
                 print(f"FAILED:  {test}")
         late = [test for outcome in self.outcomes.values() for test in outcome.unfinished]
         for test in late:
-            print(f"not run within the time limit: {test}")
+            print(f"not run: {test}")
         counts = [sum(len(getattr(outcome, kind)) for outcome in self.outcomes.values())
                   for kind in ("passed", "failed", "skipped")]
         print(f"{time.monotonic() - self.began:.0f} seconds")
