@@ -4,6 +4,7 @@ import itertools
 import threading
 import time
 
+import comparing
 import kit
 
 AMQP_PORT = 5672
@@ -74,5 +75,5 @@ class Load:
             for queue, confirmed in self.confirmed.items():
                 count = kit.declare(connection, queue, passive=True).fields["message_count"]
                 found = set(kit.bodies_of(kit.consume(connection, queue, count)))
-                kit.check(len(confirmed) > BACKLOG, f"{queue} has confirmed only {len(confirmed)} messages")
-                kit.check_equal(sorted(confirmed - found), [], f"confirmed messages that are missing from {queue}")
+                assert len(confirmed) > BACKLOG, f"{queue} has confirmed only {len(confirmed)} messages"
+                comparing.equal(sorted(confirmed - found), [], f"confirmed messages that are missing from {queue}")

@@ -4,6 +4,7 @@ import contextlib
 import json
 import subprocess
 
+import comparing
 import kit
 from control_plane import ControlPlane
 from kubelet import Kubelet
@@ -46,9 +47,9 @@ class SimulatedCluster:
         namespace = Namespace(self, name)
         try:
             yield namespace
-            kit.check_equal(self.kubelet.faults, [], "faults")
+            comparing.equal(self.kubelet.faults, [], "faults")
             cries = [line for pod in namespace.all_pods() for line in pod.log().splitlines() if any(cry in line for cry in kit.CRIES)]
-            kit.check_equal(cries, [], "failed assertions of the nodes")
+            comparing.equal(cries, [], "failed assertions of the nodes")
         except Exception:
             for pod in namespace.all_pods():
                 lines = [line for line in pod.log().splitlines() if " connection closed " not in line]
@@ -109,7 +110,7 @@ class Namespace:
         """Waits until the StatefulSet has exactly `count` pods, which are ready and have its current template."""
         def rolled_out():
             self.api.check_running()
-            kit.check_equal(self.kubelet.faults, [], "faults")
+            comparing.equal(self.kubelet.faults, [], "faults")
             found = self.api.call("GET", f"/apis/apps/v1/namespaces/{self.name}/statefulsets/warren")
             status = found["status"]
             return (status.get("observedGeneration") == found["metadata"]["generation"]

@@ -11,6 +11,7 @@ import urllib.parse
 import urllib.request
 
 import certificates
+import comparing
 import kit
 from load import Load
 from simulated_cluster import TIMEOUT, run
@@ -44,7 +45,7 @@ def wait_for_cluster(namespace, count, login=LOGIN, prefix=""):
     def settled():
         reply = json.loads(fetch(f"http://{namespace.pod(0).address}:15672{prefix}/api/cluster/members", *login))
         found = sorted((member["name"], member["state"], member["running"]) for member in reply["members"])
-        kit.check(len(found) == len({name for name, _, _ in found}), f"a name is there twice: {found}")
+        assert len(found) == len({name for name, _, _ in found}), f"a name is there twice: {found}"
         if found != [(f"warren@warren-{ordinal}", "member", True) for ordinal in range(count)] or not reply["settled"]:
             raise kit.Problem(str(reply))
         return {member["name"].partition("@")[2]: member for member in reply["members"]}
@@ -77,28 +78,28 @@ def claims(namespace):
 
 def test_life_cycle(namespace):
     """With the default values: install, spread over zones, upgrade, evict, uninstall and install again, without losing a message"""
-    kit.check("violates PodSecurity" in refusal(namespace.kubectl, "run", "unrestricted", "--image=none", "--dry-run=server",
-                                                "--overrides", '{"spec": {"hostPID": true}}'), "Pod Security is not enforced")
+    assert "violates PodSecurity" in refusal(namespace.kubectl, "run", "unrestricted", "--image=none", "--dry-run=server",
+                                             "--overrides", '{"spec": {"hostPID": true}}'), "Pod Security is not enforced"
     notes = namespace.deploy({}, "--wait", f"--timeout={TIMEOUT}s")
     first = secret(namespace, "warren")
     command, = (line for line in notes.splitlines() if " get secret " in line)
     login = ("user", run("sh", "-c", command))
-    kit.check_equal(login[1], first["rabbitmq-password"], "the password that the notes print")
+    comparing.equal(login[1], first["rabbitmq-password"], "the password that the notes print")
     members = wait_for_cluster(namespace, 3, login)
-    kit.check_equal(sorted(member["zone"] for member in members.values()), ["a", "b", "c"], "the members' zones")
-    kit.check("warren@warren-2" in namespace.execute(0, "warrenctl", "cluster_status"), "warrenctl in a pod")
+    comparing.equal(sorted(member["zone"] for member in members.values()), ["a", "b", "c"], "the members' zones")
+    assert "warren@warren-2" in namespace.execute(0, "warrenctl", "cluster_status"), "warrenctl in a pod"
     with Load(namespace, *login) as load:
         for settings, expected in (({"auth.password": "new"}, "applies only to a new cluster"),
                                    ({"auth.erlangCookie": "c" * 16}, "auth.erlangCookie cannot change"),
                                    ({"clustering.tls.enabled": True}, "clustering.tls.enabled cannot change")):
             message = refusal(namespace.deploy, nested(settings))
-            kit.check(expected in message, message)
+            assert expected in message, message
         old = namespace.pods()
         namespace.deploy({"extraConfiguration": "heartbeat = 17"})
         wait_for_cluster(namespace, 3, login)
-        kit.check(all(pod.ended for pod in old), "the upgrade has not replaced all pods")
-        kit.check("heartbeat = 17" in namespace.execute(1, "warrenctl", "environment"), "the new setting")
-        kit.check_equal(secret(namespace, "warren"), first, "the Secret after the upgrade")
+        assert all(pod.ended for pod in old), "the upgrade has not replaced all pods"
+        assert "heartbeat = 17" in namespace.execute(1, "warrenctl", "environment"), "the new setting"
+        comparing.equal(secret(namespace, "warren"), first, "the Secret after the upgrade")
         load.wait_for_confirms()
 
         def evict(name):
@@ -106,7 +107,7 @@ def test_life_cycle(namespace):
                                       {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})
         namespace.kubelet.held.add("warren-1")
         kit.wait_for("the budget allows an eviction", lambda: evict("warren-1"))
-        kit.check("disruption budget" in refusal(evict, "warren-2"), "a second eviction")
+        assert "disruption budget" in refusal(evict, "warren-2"), "a second eviction"
         namespace.kubelet.held.clear()
         wait_for_cluster(namespace, 3, login)
 
@@ -145,8 +146,8 @@ def test_features(namespace):
     namespace.deploy(values)
     members = wait_for_cluster(namespace, 3, login, "/broker")
     pods = namespace.pods()
-    kit.check_equal([members[pod.name]["zone"] for pod in pods], [pod.latest["spec"]["nodeName"] for pod in pods], "the zones")
-    kit.check_equal(json.loads(fetch(f"http://{pods[0].address}:15672/broker/api/cluster-name", *login))["name"],
+    comparing.equal([members[pod.name]["zone"] for pod in pods], [pod.latest["spec"]["nodeName"] for pod in pods], "the zones")
+    comparing.equal(json.loads(fetch(f"http://{pods[0].address}:15672/broker/api/cluster-name", *login))["name"],
                     values["clustering"]["name"], "the cluster's name")
 
     generated = {name: secret(namespace, name) for name in ("warren-generated-certs", "warren-cluster-certs")}
@@ -166,22 +167,22 @@ def test_features(namespace):
     monitor = namespace.get("servicemonitor/warren")["spec"]
     selector = ",".join(f"{key}={value}" for key, value in monitor["selector"]["matchLabels"].items())
     slices = json.loads(namespace.kubectl("get", "endpointslices", f"--selector={selector}", "--output=json"))["items"]
-    kit.check_equal(len(monitor["endpoints"]), 3, "the ServiceMonitor's endpoints")
+    comparing.equal(len(monitor["endpoints"]), 3, "the ServiceMonitor's endpoints")
     for endpoint in monitor["endpoints"]:
         targets = [(target["addresses"][0], port["port"]) for found in slices for target in found["endpoints"] or []
                    for port in found["ports"] if port["name"] == endpoint["port"]]
-        kit.check_equal(sorted(address for address, _ in targets), sorted(pod.address for pod in pods), "the scraped pods")
+        comparing.equal(sorted(address for address, _ in targets), sorted(pod.address for pod in pods), "the scraped pods")
         query = urllib.parse.urlencode(endpoint.get("params", {}), doseq=True)
         scraped = "".join(fetch(f"http://{address}:{port}{endpoint['path']}?{query}") for address, port in targets)
-        kit.check("queue_messages_ready" in scraped, f"{endpoint}: {scraped[:200]}")
-    kit.check('protocol="clustering"' in fetch(f"http://{pods[0].address}:9419/metrics"), "the nodes use no certificate between them")
+        assert "queue_messages_ready" in scraped, f"{endpoint}: {scraped[:200]}"
+    assert 'protocol="clustering"' in fetch(f"http://{pods[0].address}:9419/metrics"), "the nodes use no certificate between them"
 
     namespace.scale(2)
-    kit.check("conflict" in refusal(namespace.deploy, values), "Helm has undone kubectl scale without --force-conflicts")
+    assert "conflict" in refusal(namespace.deploy, values), "Helm has undone kubectl scale without --force-conflicts"
     namespace.deploy({**values, "replicaCount": 2})
     wait_for_cluster(namespace, 2, login, "/broker")
-    kit.check_equal({name: secret(namespace, name) for name in generated}, generated, "the certificates after the upgrade")
-    kit.check_equal(namespace.pods(), pods[:2], "the pods after scaling")
+    comparing.equal({name: secret(namespace, name) for name in generated}, generated, "the certificates after the upgrade")
+    comparing.equal(namespace.pods(), pods[:2], "the pods after scaling")
 
 
 def test_existing_secrets(namespace):
@@ -215,7 +216,7 @@ def test_lost_volume(namespace):
             before = claims(namespace)[f"data-warren-{ordinal}"]
             lose_volume(namespace, ordinal)
             wait_for_cluster(namespace, 3)
-            kit.check(claims(namespace)[f"data-warren-{ordinal}"] != before, "the pod still has its old volume")
+            assert claims(namespace)[f"data-warren-{ordinal}"] != before, "the pod still has its old volume"
             load.wait_for_confirms()
 
 
@@ -227,7 +228,7 @@ def test_scaling_retained(namespace):
     with Load(namespace, *LOGIN) as load:
         namespace.deploy(small(3))
         members = wait_for_cluster(namespace, 3)
-        kit.check_equal(len({member["replicas"] for member in members.values()}), 1, f"different numbers of replicas: {members}")
+        comparing.equal(len({member["replicas"] for member in members.values()}), 1, f"different numbers of replicas: {members}")
         namespace.deploy(small(5))
         wait_for_cluster(namespace, 5)
         volumes = claims(namespace)
@@ -236,8 +237,8 @@ def test_scaling_retained(namespace):
                 namespace.scale(count)
                 wait_for_cluster(namespace, count)
                 load.wait_for_confirms()
-        kit.check_equal(claims(namespace), volumes, "the volumes")
-        kit.check_equal((namespace.pod(0), first.starts), (first, 1), "the first pod and the number of its starts")
+        comparing.equal(claims(namespace), volumes, "the volumes")
+        comparing.equal((namespace.pod(0), first.starts), (first, 1), "the first pod and the number of its starts")
 
 
 def test_scaling_deleted(namespace):
@@ -250,7 +251,7 @@ def test_scaling_deleted(namespace):
         kit.wait_for("the StatefulSet has noticed", lambda: namespace.get("statefulset/warren")["status"]["readyReplicas"] == 4)
         for count, expected in ((0, "would delete all messages"), (3, "wait until all pods are ready")):
             message = refusal(namespace.deploy, small(count, **deleting))
-            kit.check(expected in message, message)
+            assert expected in message, message
         namespace.scale(3)
         wait_for_cluster(namespace, 3)
         load.wait_for_confirms()
@@ -266,7 +267,7 @@ def test_scaling_deleted(namespace):
         crash(namespace, 0)
         namespace.scale(3)
         kit.wait_for("the empty pods wait for the first", lambda: all("waits_to_join" in namespace.pod(at).log() for at in (1, 2)))
-        kit.check_equal([pod.ready for pod in namespace.pods()], [False] * 3, "the readiness without the only pod that has data")
+        comparing.equal([pod.ready for pod in namespace.pods()], [False] * 3, "the readiness without the only pod that has data")
         namespace.kubelet.held.clear()
         wait_for_cluster(namespace, 3)
 

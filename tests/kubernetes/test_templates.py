@@ -4,6 +4,7 @@ import base64
 import json
 import re
 
+import comparing
 import kit
 import yaml
 from simulated_cluster import CHART, run
@@ -46,27 +47,27 @@ def test_chart_files():
     run("helm", "lint", "--strict", CHART)
 
     def compare(values, types, path):
-        kit.check_equal(sorted(values), sorted(types), f"the names in {path or 'files/types.yaml'}")
+        comparing.equal(sorted(values), sorted(types), f"the names in {path or 'files/types.yaml'}")
         for key, value in values.items():
             if isinstance(types[key], dict):
                 compare(value, types[key], f"{path}{key}.")
             else:
-                kit.check_equal(types[key], {dict: "map", list: "list", bool: "boolean"}.get(type(value), "scalar"), path + key)
+                comparing.equal(types[key], {dict: "map", list: "list", bool: "boolean"}.get(type(value), "scalar"), path + key)
 
     def load(name):
         return yaml.safe_load((CHART / name).read_text())
 
     compare({**load("values.yaml"), "enabled": True}, load("files/types.yaml"), "")
     root = kit.places.ROOT
-    kit.check_equal(load("files/plugins.yaml"), re.findall(r'\{"(rabbitmq_\w+)"', (root / "config/plugins.c").read_text()), "plugins")
-    kit.check(f"VERSION {load('Chart.yaml')['appVersion']} " in (root / "CMakeLists.txt").read_text(), "appVersion is not Warren's version")
-    kit.check_equal(pod_of(render({}))["spec"]["containers"][0]["image"], f"warren:{load('Chart.yaml')['appVersion']}", "the image")
+    comparing.equal(load("files/plugins.yaml"), re.findall(r'\{"(rabbitmq_\w+)"', (root / "config/plugins.c").read_text()), "plugins")
+    assert f"VERSION {load('Chart.yaml')['appVersion']} " in (root / "CMakeLists.txt").read_text(), "appVersion is not Warren's version"
+    comparing.equal(pod_of(render({}))["spec"]["containers"][0]["image"], f"warren:{load('Chart.yaml')['appVersion']}", "the image")
 
 
 def test_manual():
     """The chart accepts the manual's example"""
     example = re.search(r"```yaml\n(.*?)```", (kit.places.ROOT / "docs/operate/kubernetes.md").read_text(), re.S)[1]
-    kit.check(("ServiceMonitor", "warren") in render(yaml.safe_load(example)), "the example has no ServiceMonitor")
+    assert ("ServiceMonitor", "warren") in render(yaml.safe_load(example)), "the example has no ServiceMonitor"
 
 
 def test_unsupported_values():
@@ -74,13 +75,13 @@ def test_unsupported_values():
     unsupported = yaml.safe_load((CHART / "files/unsupported.yaml").read_text())
     message = refusal(render, nested({path: "something" for path in unsupported}))
     for path, entry in unsupported.items():
-        kit.check(re.search(rf"- {re.escape(path)} is not supported.*: {re.escape(entry['advice'])}", message), f"{path}: {message}")
-    kit.check("ldap is not supported" in refusal(render, {"ldap": {"enabled": True}}), "LDAP")
-    kit.check("route is not supported" in refusal(render, nested({"route.web.enabled": True})), "a route")
+        assert re.search(rf"- {re.escape(path)} is not supported.*: {re.escape(entry['advice'])}", message), f"{path}: {message}"
+    assert "ldap is not supported" in refusal(render, {"ldap": {"enabled": True}}), "LDAP"
+    assert "route is not supported" in refusal(render, nested({"route.web.enabled": True})), "a route"
     harmless = {path: entry["accepted"][0] if "accepted" in entry else "" for path, entry in unsupported.items()}
     harmless.update({"ldap": {"enabled": False, "uri": "ldap://directory"}, "hostPorts": {"amqp": ""}, "global.ofAnotherChart": 1,
                      "auth.password": "p", "auth.erlangCookie": "c" * 16})
-    kit.check_equal(render(nested(harmless)), render({"auth": {"password": "p", "erlangCookie": "c" * 16}}), "the objects")
+    comparing.equal(render(nested(harmless)), render({"auth": {"password": "p", "erlangCookie": "c" * 16}}), "the objects")
 
 
 def test_wrong_values():
@@ -111,16 +112,16 @@ def test_wrong_values():
          "would delete all messages"),
     ]:
         message = refusal(render, nested(settings))
-        kit.check(expected in message, f"{settings}: {message}")
+        assert expected in message, f"{settings}: {message}"
 
 
 def test_pod_template():
     """A change of the configuration or the definitions restarts the pods, and a change of replicaCount does not"""
     original = pod_of(render({}))
-    kit.check_equal(pod_of(render({"replicaCount": 5})), original, "the pod template")
-    kit.check(pod_of(render({"extraConfiguration": "heartbeat = 5"})) != original, "the configuration is not in the pod template")
+    comparing.equal(pod_of(render({"replicaCount": 5})), original, "the pod template")
+    assert pod_of(render({"extraConfiguration": "heartbeat = 5"})) != original, "the configuration is not in the pod template"
     first, second = (pod_of(render({"extraSecrets": {"definitions": {"load_definition.json": text}}})) for text in ("{}", "{ }"))
-    kit.check(first != second, "the definitions are not in the pod template")
+    assert first != second, "the definitions are not in the pod template"
 
 
 def test_bitnami_values():
@@ -133,20 +134,20 @@ def test_bitnami_values():
         "customReadinessProbe": {"tcpSocket": {"port": "amqp"}}}), "--api-versions=security.openshift.io/v1")
     pod = pod_of(objects)["spec"]
     container, = pod["containers"]
-    kit.check_equal((container["image"], pod["imagePullSecrets"]), ("registry/warren:7", [{"name": "a"}, {"name": "b"}]), "the image")
-    kit.check_equal({(found["metadata"]["labels"]["team"], found["metadata"]["labels"]["number"]) for found in objects.values()},
+    comparing.equal((container["image"], pod["imagePullSecrets"]), ("registry/warren:7", [{"name": "a"}, {"name": "b"}]), "the image")
+    comparing.equal({(found["metadata"]["labels"]["team"], found["metadata"]["labels"]["number"]) for found in objects.values()},
                     {("warren", "1000000")}, "commonLabels")
-    kit.check_equal(objects["PodDisruptionBudget", "warren"]["spec"]["minAvailable"], "60%", "the disruption budget")
-    kit.check_equal(objects["StatefulSet", "warren"]["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"], "", "the class")
-    kit.check_equal(objects["Service", "warren"]["spec"]["ports"][0],
+    comparing.equal(objects["PodDisruptionBudget", "warren"]["spec"]["minAvailable"], "60%", "the disruption budget")
+    comparing.equal(objects["StatefulSet", "warren"]["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"], "", "the class")
+    comparing.equal(objects["Service", "warren"]["spec"]["ports"][0],
                     {"name": "amqp", "port": 5672, "targetPort": "amqp", "nodePort": 30672}, "the AMQP port")
-    kit.check_equal(list(pod["affinity"]["podAntiAffinity"]), ["requiredDuringSchedulingIgnoredDuringExecution"], "the affinity")
-    kit.check_equal((container["livenessProbe"]["initialDelaySeconds"], container["readinessProbe"]),
+    comparing.equal(list(pod["affinity"]["podAntiAffinity"]), ["requiredDuringSchedulingIgnoredDuringExecution"], "the affinity")
+    comparing.equal((container["livenessProbe"]["initialDelaySeconds"], container["readinessProbe"]),
                     (9, {"tcpSocket": {"port": "amqp"}}), "the probes")
-    kit.check("runAsUser" not in container["securityContext"] and "fsGroup" not in pod["securityContext"], "IDs are fixed on OpenShift")
+    assert "runAsUser" not in container["securityContext"] and "fsGroup" not in pod["securityContext"], "IDs are fixed on OpenShift"
     configuration = base64.b64decode(objects["Secret", "warren-config"]["data"]["warren.conf"]).decode()
-    kit.check("\nvm_memory_high_watermark.absolute = 512MiB\n" in configuration, configuration)
-    kit.check_equal(objects["ServiceMonitor", "warren"]["spec"]["endpoints"],
+    assert "\nvm_memory_high_watermark.absolute = 512MiB\n" in configuration, configuration
+    comparing.equal(objects["ServiceMonitor", "warren"]["spec"]["endpoints"],
                     [{"port": "metrics", "path": "/metrics", "interval": "30s"}], "the endpoints")
 
 
@@ -158,12 +159,12 @@ def test_stomp_ports():
         return sorted((port["port"], containers.get(port.get("targetPort"))) for port in objects["Service", "warren"]["spec"]["ports"]
                       if "stomp" in port["name"])
 
-    kit.check_equal(ports({}), [], "the default")
+    comparing.equal(ports({}), [], "the default")
     values = nested({"extraPlugins": "rabbitmq_stomp rabbitmq_web_stomp", "auth.tls": {"enabled": True, "autoGenerated": True},
                      "containerPorts.webStomp": 8080})
-    kit.check_equal(ports(values), [(15674, 8080), (61613, 61613), (61614, 61614)], "both plugins")
+    comparing.equal(ports(values), [(15674, 8080), (61613, 61613), (61614, 61614)], "both plugins")
     values = nested({"extraPlugins": "rabbitmq_stomp", "service.extraPorts": [{"name": "stomp", "port": 61613}]})
-    kit.check_equal(ports(values), [(61613, None)], "a port that the values list")
+    comparing.equal(ports(values), [(61613, None)], "a port that the values list")
 
 
 def test_mqtt_ports():
@@ -173,9 +174,9 @@ def test_mqtt_ports():
     containers = {port["name"]: port["containerPort"] for port in pod_of(objects)["spec"]["containers"][0]["ports"]}
     ports = [(port["port"], containers[port["targetPort"]]) for port in objects["Service", "warren"]["spec"]["ports"]
              if "mqtt" in port["name"]]
-    kit.check_equal(sorted(ports), [(1883, 1883), (8883, 8883), (15675, 8080)], "the ports")
+    comparing.equal(sorted(ports), [(1883, 1883), (8883, 8883), (15675, 8080)], "the ports")
     lines = base64.b64decode(objects["Secret", "warren-config"]["data"]["warren.conf"]).decode().splitlines()
-    kit.check_equal([line for line in lines if "mqtt" in line],
+    comparing.equal([line for line in lines if "mqtt" in line],
                     ["mqtt.enabled = true", "mqtt.listeners.tcp.1 = 1883", "mqtt.listeners.ssl.1 = 8883", "web_mqtt.tcp.port = 8080"],
                     "the configuration")
 
@@ -185,4 +186,4 @@ def test_web_amqp_port():
     objects = render(nested({"extraPlugins": "rabbitmq_web_amqp", "containerPorts.webAmqp": 8080}))
     containers = {port["name"]: port["containerPort"] for port in pod_of(objects)["spec"]["containers"][0]["ports"]}
     ports = [(port["port"], containers[port["targetPort"]]) for port in objects["Service", "warren"]["spec"]["ports"]]
-    kit.check((15678, 8080) in ports, f"the ports: {ports}")
+    assert (15678, 8080) in ports, f"the ports: {ports}"

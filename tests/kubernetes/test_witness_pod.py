@@ -2,6 +2,7 @@
 
 import json
 
+import comparing
 import kit
 from load import Load
 from simulated_cluster import TIMEOUT, ZONE_LABEL
@@ -30,7 +31,7 @@ def wait_until_healthy(namespace, count):
 
 def test_values():
     """The witness has its own resources and placement, and unsuitable values are refused"""
-    kit.check(("StatefulSet", "warren-witness") not in render({"witness": None}), "the values of an older chart give a witness")
+    assert ("StatefulSet", "warren-witness") not in render({"witness": None}), "the values of an older chart give a witness"
     valid = {"replicaCount": 2, "witness.enabled": True}
     objects = render(nested({**valid, "witness.zone": 0, "resources.requests.cpu": 8, "persistence.storageClass": "fast",
                              "nodeAffinityPreset": {"type": "hard", "key": "disk", "values": ["ssd"]}}))
@@ -38,15 +39,15 @@ def test_values():
     for pod, wanted in ((pod_of(objects), [("disk", "In", ["ssd"]), (ZONE_LABEL, "NotIn", ["0"])]),
                         (witness["template"], [(ZONE_LABEL, "In", ["0"])])):
         term, = pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"]
-        kit.check_equal([(rule["key"], rule["operator"], rule["values"]) for rule in term["matchExpressions"]], wanted, "the affinity")
-    kit.check("resources" not in witness["template"]["spec"]["containers"][0], "the witness has the servers' resources")
+        comparing.equal([(rule["key"], rule["operator"], rule["values"]) for rule in term["matchExpressions"]], wanted, "the affinity")
+    assert "resources" not in witness["template"]["spec"]["containers"][0], "the witness has the servers' resources"
     claim = witness["volumeClaimTemplates"][0]["spec"]
-    kit.check_equal((claim["storageClassName"], claim["resources"]["requests"]["storage"]), ("fast", "1Gi"), "the witness's volume")
+    comparing.equal((claim["storageClassName"], claim["resources"]["requests"]["storage"]), ("fast", "1Gi"), "the witness's volume")
     for settings, expected in (({"replicaCount": 3}, "must be 2 or 4"), ({"persistence.enabled": False}, "needs persistence.enabled"),
                                ({"fullnameOverride": "w" * 45}, "at most 44"), ({"witness.zone": "a b"}, "witness.zone must be"),
                                ({"extraConfiguration": "node.witness = true"}, "the chart must control")):
         message = refusal(render, nested({**valid, **settings}))
-        kit.check(expected in message, message)
+        assert expected in message, message
 
 
 def test_two_servers(namespace):
@@ -54,13 +55,13 @@ def test_two_servers(namespace):
     values = small(2, witness={"enabled": True}, clustering={"tls": {"enabled": True}}, metrics={"enabled": True},
                    extraPlugins="rabbitmq_stream", loadDefinition={"enabled": True, "existingSecret": "definitions"},
                    extraSecrets={"definitions": {"load_definition.json": '{"queues": [{"name": "q", "vhost": "/", "durable": true}]}'}})
-    kit.check("Warning" not in namespace.deploy(values), "the notes have a warning")
-    kit.check_equal(sorted(wait_until_healthy(namespace, 2).values()), ["a", "b", "c"], "the zones")
+    assert "Warning" not in namespace.deploy(values), "the notes have a warning"
+    comparing.equal(sorted(wait_until_healthy(namespace, 2).values()), ["a", "b", "c"], "the zones")
     endpoints = namespace.kubectl("get", "endpointslices", "--selector=kubernetes.io/service-name=warren",
                                   "--output=jsonpath={..targetRef.name}")
-    kit.check_equal(sorted(endpoints.split()), ["warren-0", "warren-1"], "the pods behind the clients' Service")
+    comparing.equal(sorted(endpoints.split()), ["warren-0", "warren-1"], "the pods behind the clients' Service")
     kit.wait_for("the budget covers three pods", lambda: namespace.get("pdb/warren")["status"]["desiredHealthy"] == 2)
-    kit.check("warren_degraded" in fetch(f"http://{namespace.pod(WITNESS).address}:9419/metrics"), "the witness's metrics")
+    assert "warren_degraded" in fetch(f"http://{namespace.pod(WITNESS).address}:9419/metrics"), "the witness's metrics"
     with Load(namespace, *LOGIN) as load:
         for ordinal in (0, WITNESS):
             crash(namespace, ordinal)
@@ -70,7 +71,7 @@ def test_two_servers(namespace):
         old = namespace.pods()
 
         def all_replaced():
-            kit.check(sum(pod.is_running() for pod in namespace.pods()) >= 2, "two pods are down at the same time")
+            assert sum(pod.is_running() for pod in namespace.pods()) >= 2, "two pods are down at the same time"
             return all(pod.ended for pod in old)
         values["extraConfiguration"] = SMALL + "heartbeat = 17"
         namespace.deploy(values)
@@ -90,7 +91,7 @@ def test_two_data_centres(namespace):
     values = small(4, witness={"enabled": True, "zone": "c"}, zoneSpreading={"whenUnsatisfiable": "DoNotSchedule"})
     namespace.deploy(values)
     zones = wait_until_healthy(namespace, 4)
-    kit.check_equal((sorted(zones.values()), zones[WITNESS]), (list("aabbc"), "c"), "the zones")
+    comparing.equal((sorted(zones.values()), zones[WITNESS]), (list("aabbc"), "c"), "the zones")
     with Load(namespace, *LOGIN) as load:
         for lost in "ab":
             for ordinal in (ordinal for ordinal, zone in zones.items() if zone == lost):
@@ -104,12 +105,12 @@ def test_two_data_centres(namespace):
 
 def test_added_and_removed(namespace):
     """Two pods get a warning, then a witness, and then a third server in its place"""
-    kit.check("without a witness survive no failure" in namespace.deploy(small(2)), "the notes have no warning")
+    assert "without a witness survive no failure" in namespace.deploy(small(2)), "the notes have no warning"
     wait_for_cluster(namespace, 2)
     with Load(namespace, *LOGIN):
         namespace.deploy(small(2, witness={"enabled": True}))
         wait_until_healthy(namespace, 2)
-        kit.check("first remove the witness" in refusal(namespace.deploy, small(3)), "the refusal to disable the witness")
+        assert "first remove the witness" in refusal(namespace.deploy, small(3)), "the refusal to disable the witness"
         namespace.kubectl("delete", "statefulset/warren-witness", "--cascade=foreground")
         kit.wait_for("the witness is removed", lambda: namespace.execute(0, "warrenctl", "forget_cluster_node", f"warren@warren-{WITNESS}"))
         namespace.deploy(small(3))

@@ -2,6 +2,7 @@
 
 import time
 
+import comparing
 import kit
 from cable import Cable
 from sites import kill_node, rabbit, warren
@@ -85,9 +86,9 @@ def shovel_once():
         dropped = sum(kit.metric(node, "warren_messages_deduplicated_total") for node in south.cluster.nodes)
         print(f"    {dropped:.0f} repeats dropped by living nodes")
         # Numbers may come twice: the publisher repeats what was not confirmed. What the shovel takes over may not.
-        kit.check(len(sink.identities) >= len(stream.confirmed), "messages without an identity")
+        assert len(sink.identities) >= len(stream.confirmed), "messages without an identity"
         twice = [identity for identity, count in sink.identities.items() if count > 1]
-        kit.check(not twice, f"moved twice: {twice[:5]}")
+        assert not twice, f"moved twice: {twice[:5]}"
         sink.stop()
         cable.close()
 
@@ -102,7 +103,7 @@ def shovel_queue_length():
         kit.wait_for("the shovel deleted", lambda: not south.api().get("/parameters/shovel"), 20)
         with kit.connected(south.addresses()[0]) as connection:
             events = kit.consume(connection, "out", 1000)
-            kit.check_equal([int(e.body) for e in events], list(range(1000)), "the messages in their order")
+            comparing.equal([int(e.body) for e in events], list(range(1000)), "the messages in their order")
 
 
 def exchange_federation_under_fire(upstream=None, downstream=None):
@@ -146,13 +147,13 @@ def federate_queue(up, down):
     stream = Stream(up, "", "jobs")
     time.sleep(1.5)
     with kit.connected(down.addresses()[0]) as connection:
-        kit.check(kit.get(connection, "jobs") is None, "a message came though nobody wanted it")
+        assert kit.get(connection, "jobs") is None, "a message came though nobody wanted it"
     sink = Sink(down, "jobs")
     time.sleep(2)
     stream.stop()
     report(stream, sink)
     marks = sink.headers[0]["x-received-from"]
-    kit.check(sink.headers[0]["x-original-routing-key"] == "jobs" and len(marks) == 1, f"the marks are {sink.headers[0]}")
+    assert sink.headers[0]["x-original-routing-key"] == "jobs" and len(marks) == 1, f"the marks are {sink.headers[0]}"
     sink.stop()
 
 
@@ -173,7 +174,7 @@ def federate_exchange(up, down, exchange="fed.orders", cable=None, cut=True):
     stream.stop()
     report(stream, sink)
     stops = sink.headers[0]["x-received-from"]
-    kit.check(len(stops) == 1 and stops[0]["cluster-name"] == up.name, f"x-received-from is {stops}")
+    assert len(stops) == 1 and stops[0]["cluster-name"] == up.name, f"x-received-from is {stops}"
     sink.stop()
 
 
@@ -194,7 +195,7 @@ def from_rabbitmq_without_plugins():
         with warren("warren") as down:
             federate_exchange(up, down)
             internal = [x["type"] for x in up.api().get("/exchanges/%2F") if x["name"].startswith("federation: ")]
-            kit.check_equal(internal, ["fanout"], "types of internal exchanges at the upstream")
+            comparing.equal(internal, ["fanout"], "types of internal exchanges at the upstream")
 
 
 def repairs_at_rabbitmq():
@@ -218,7 +219,7 @@ def repairs_at_rabbitmq():
             kit.publish(connection, "0", kit.numbered(10), exchange="fed")
         for down, queue in (east, "q"), (west, "q"), (east, "out"):
             with kit.connected(down.addresses()[0]) as connection:
-                kit.check_equal(kit.bodies_of(kit.consume(connection, queue, 10)), kit.numbered(10), "messages")
+                comparing.equal(kit.bodies_of(kit.consume(connection, queue, 10)), kit.numbered(10), "messages")
         east.api().delete("/parameters/shovel/%2F/feed")
         for down in east, west:
             down.wait_running("federation")
@@ -276,21 +277,21 @@ def held_between_rabbitmq_queues():
 
         kit.wait_for("a larger window", lambda: status("far").get("prefetch_count", 0) > 1000)
         kit.wait_for("40 undeliverable messages", lambda: status("single").get("undeliverable") == 40)
-        kit.check_equal(arrived("far.copy", len(bodies)), bodies, "the messages of the quorum queue")
-        kit.check_equal(arrived("stream.copy", 100), bodies[:100], "the messages of the stream")
+        comparing.equal(arrived("far.copy", len(bodies)), bodies, "the messages of the quorum queue")
+        comparing.equal(arrived("stream.copy", 100), bodies[:100], "the messages of the stream")
         kit.wait_for("no lag", lambda: status("stream").get("lag_messages") == 0)
         start("stream", paused=True, **copy_stream)
         kit.wait_for("the pause", lambda: not status("stream"))
         kit.publish(connection, "stream", [b"new"])
         start("stream", **copy_stream)
-        kit.check_equal(arrived("stream.copy", 1), [b"new"], "the stream's message after the pause")
+        comparing.equal(arrived("stream.copy", 1), [b"new"], "the stream's message after the pause")
         kit.wait_for("two undeliverable messages", lambda: status("mixed").get("undeliverable") == 2)
-        kit.check_equal(arrived("small", 2), [b"a", b"b"], "the messages that fit")
-        kit.check("later" in status("limited")["reason"], f"the shovel without its exchange: {status('limited')}")
+        comparing.equal(arrived("small", 2), [b"a", b"b"], "the messages that fit")
+        assert "later" in status("limited")["reason"], f"the shovel without its exchange: {status('limited')}"
         connection.call(1, "queue.bind", queue="full", exchange="amq.fanout")    # The new exchange has its route from the start.
         there.put("/exchanges/%2F/later", {"type": "fanout", "arguments": {"alternate-exchange": "amq.fanout"}})
         kit.wait_for("refusals", lambda: status("limited").get("state") == "running" and status("limited")["pending"] == 90)
-        kit.check_equal(sorted(arrived("full", 100)), sorted(bodies[:100]), "the messages with a delivery limit")
+        comparing.equal(sorted(arrived("full", 100)), sorted(bodies[:100]), "the messages with a delivery limit")
         cable.close()
 
 
@@ -359,7 +360,7 @@ def ring_of_three():
             sink.stop()
             repeated = sum(count - 1 for count in sink.counts.values())
             print(f"    {sink.site.name}: {len(sink.counts)} messages, {repeated} repeated")
-            kit.check_equal(repeated, 0, f"repeated at {sink.site.name}")
+            comparing.equal(repeated, 0, f"repeated at {sink.site.name}")
 
 
 def two_data_centres():
@@ -429,6 +430,6 @@ def many_bindings():
         took = time.monotonic() - began
         print(f"    {took:.1f} s")
         bindings = north.api().get("/exchanges/%2F/fed.many/bindings/source")
-        kit.check_equal(len(bindings), 10001, "bindings at the upstream")
-        kit.check(took < 30, f"it took {took:.1f} s; one after the other it would be 2000 s")
+        comparing.equal(len(bindings), 10001, "bindings at the upstream")
+        assert took < 30, f"it took {took:.1f} s; one after the other it would be 2000 s"
         cable.close()

@@ -41,7 +41,7 @@ class Site:
 
     def put(self, path, body):
         reply = self.api()("PUT", path, body, **{"content-type": "application/json"})
-        kit.check(reply.status in (201, 204), f"PUT {path}: {reply.status} {reply.body[:300]!r}")
+        assert reply.status in (201, 204), f"PUT {path}: {reply.status} {reply.body[:300]!r}"
 
     def running(self, kind, count=1):
         """The links of this kind that say they run; None when they are not `count` yet."""

@@ -24,7 +24,7 @@ class Stream(threading.Thread):
     def stop(self, timeout=60.0):
         self.ending.set()
         self.join(timeout)
-        kit.check(not self.is_alive(), "the publisher does not come to its end")
+        assert not self.is_alive(), "the publisher does not come to its end"
 
     def run(self):
         while not self.ending.is_set() or self.again:
@@ -110,7 +110,7 @@ def report(stream, sink, duplicates=None):
     lost = stream.confirmed - sink.counts.keys()
     repeated = sum(count - 1 for count in sink.counts.values())
     print(f"    {len(stream.confirmed)} confirmed, {len(lost)} lost, {repeated} repeated")
-    kit.check(not lost, f"{len(lost)} confirmed messages are lost, first {sorted(lost)[:5]}")
-    kit.check(stream.confirmed, "nothing was confirmed at all")
+    assert not lost, f"{len(lost)} confirmed messages are lost, first {sorted(lost)[:5]}"
+    assert stream.confirmed, "nothing was confirmed at all"
     if duplicates is not None:
-        kit.check(repeated <= duplicates, f"{repeated} messages came more than once")
+        assert repeated <= duplicates, f"{repeated} messages came more than once"

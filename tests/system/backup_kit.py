@@ -49,7 +49,7 @@ def finish(process: "subprocess.Popen[str]", code: int = 0) -> str:
         output, errors = process.communicate(timeout=kit.seconds(40) * kit.busyness())
     finally:
         process.kill()
-    kit.check_equal(process.returncode, code, f"the exit code of {process.args!r} ({output[-500:]}{errors[-1000:]})")
+    assert process.returncode == code, f"the exit code of {process.args!r} ({output[-500:]}{errors[-1000:]})"
     return errors if code else output
 
 
@@ -59,7 +59,7 @@ def ctl(node: Node, *words: object, code: int = 0, **environment: str) -> str:
 
 def refused(node: Node, code: int, reason: str, *words: object, **environment: str) -> None:
     text = ctl(node, *words, code=code, **environment)
-    kit.check(reason in text, f"the error of {words} does not say '{reason}': {text}")
+    assert reason in text, f"the error of {words} does not say '{reason}': {text}"
 
 
 def back_up(node: Node, folder: pathlib.Path, **environment: str) -> Json:

@@ -48,7 +48,7 @@ class Switches:
         self.write(SYNC_DELAY, struct.pack("q", milliseconds))
 
     def select_files(self, pattern):
-        kit.check(len(pattern) < PATTERN_SIZE, f"the pattern {pattern} is too long")
+        assert len(pattern) < PATTERN_SIZE, f"the pattern {pattern} is too long"
         self.write(PATTERN, pattern.encode().ljust(PATTERN_SIZE, b"\0"))
 
     def damage_below_cache(self, pattern, offset):

@@ -41,7 +41,7 @@ class Api:
         finally:
             connection.close()
         if expect is not None:
-            kit.check_equal(reply.status, expect, f"{method} {path} ({reply.body[:300]!r})")
+            assert reply.status == expect, f"{method} {path} ({reply.body[:300]!r})"
         return reply
 
     def get(self, path):
@@ -70,7 +70,7 @@ class Admin:
     def __call__(self, *words):
         result = subprocess.run(["/usr/bin/python3", self.script, "-H", self.node.host, "-P", str(self.node.http_port),
                                  *words], capture_output=True, text=True, timeout=60, check=False)
-        kit.check_equal(result.returncode, 0, f"rabbitmqadmin {' '.join(words)} ({result.stdout} {result.stderr})")
+        assert result.returncode == 0, f"rabbitmqadmin {' '.join(words)} ({result.stdout} {result.stderr})"
         return result.stdout
 
     def rows(self, *words):

@@ -1,7 +1,6 @@
 """What system tests are made of: clusters that explain themselves when a test fails, and the small words of AMQP clients.
 
-A test is a function test_NAME() in a file test_AREA.py of this folder; the first line of its docstring is its title. It passes
-when it returns, is skipped when it raises Skip, and fails when it raises anything else. Tests wait for facts with a limit.
+Benchmarks and other test programs use this module too, so it does not depend on pytest.
 """
 
 import collections
@@ -19,6 +18,7 @@ sys.path[:0] = [str(HERE.parent / "lib")]
 import places  # noqa: E402
 import amqp  # noqa: E402
 from cluster_node import Problem  # noqa: E402
+from comparing import shorten  # noqa: E402
 
 LIMIT = 120.0         # seconds that a test may take unless it says otherwise
 PATIENCE = 30.0       # seconds for a fact to come: many times what it takes, for the machine may be busy with other things
@@ -39,30 +39,12 @@ class Skip(Exception):
     """The test cannot run here; the text says why."""
 
 
-def limit(seconds):
-    """Gives a test its own time limit; a sanitizer's build gets more."""
-    def mark(function):
-        function.limit = seconds
-        return function
-    return mark
-
-
-def alone(function):
-    """No other test runs at the same time: it measures, or it is heavy."""
-    function.alone = True
-    return function
-
-
-def heavy(function):
-    """Others may run at the same time, but no other heavy one: it keeps a processor busy for long."""
-    function.heavy = True
-    return function
-
-
-def long(function):
-    """Runs with --long only."""
-    function.long = True
-    return alone(function)
+def __getattr__(name):
+    """The former names of the pytest markers."""
+    if name not in ("limit", "alone", "heavy", "long"):
+        raise AttributeError(name)
+    import pytest
+    return getattr(pytest.mark, name)
 
 
 @functools.cache
@@ -95,11 +77,6 @@ def check(condition, text):
 def check_equal(got, wanted, what):
     if got != wanted:
         raise AssertionError(f"{what}: got {shorten(got)}, wanted {shorten(wanted)}")
-
-
-def shorten(value):
-    text = repr(value)
-    return text if len(text) <= 400 else f"{text[:400]}... ({len(text)} characters)"
 
 
 def wait_for(what, question, timeout=PATIENCE, interval=0.05):
@@ -137,14 +114,19 @@ def explained(made):
         yield
         for node in made.nodes:
             cry = next((line for line in read_log(node).splitlines() if any(word in line for word in CRIES)), None)
-            check(cry is None, f"{node.name} has printed: {cry}")
+            assert cry is None, f"{node.name} has printed: {cry}"
     except Skip:
         raise
     except BaseException:
-        for process, name in [(node.process, f"{node.name} ({node.process.state()})") for node in made.nodes] + (
-                [(made.haproxy, "haproxy")] if made.with_haproxy else []):
-            print(f"  -- last words of {name}\n{process.last_output(LOG_TAIL)}")
+        print_logs(made)
         raise
+
+
+def print_logs(made):
+    for node in made.nodes:
+        print(f"  -- end of the log of {node.name} ({node.process.state()})\n{node.process.last_output(LOG_TAIL)}")
+    if made.with_haproxy:
+        print(f"  -- end of the log of HAProxy\n{made.haproxy.last_output(LOG_TAIL)}")
 
 
 def binary():
@@ -167,9 +149,9 @@ def read_log(node):
 def kill(*nodes):
     """kill -9, all at the same time; returns when they are gone."""
     for node in nodes:
-        check(node.process.send(signal.SIGKILL), f"{node.name} did not run")
+        assert node.process.send(signal.SIGKILL), f"{node.name} did not run"
     for node in nodes:
-        check(node.process.wait_gone(PATIENCE), f"{node.name} survived kill -9")
+        assert node.process.wait_gone(PATIENCE), f"{node.name} survived kill -9"
 
 
 def terminate(*nodes, timeout=PATIENCE):
@@ -177,7 +159,7 @@ def terminate(*nodes, timeout=PATIENCE):
     for node in nodes:
         node.process.send(signal.SIGTERM)
     for node in nodes:
-        check(node.process.wait_gone(timeout), f"{node.name} does not end after SIGTERM")
+        assert node.process.wait_gone(timeout), f"{node.name} does not end after SIGTERM"
 
 
 def start(made, *nodes, timeout=READY_TIMEOUT):
@@ -335,8 +317,8 @@ def publish(connection, queue, bodies, exchange="", channel=1, window=WINDOW, ti
         publisher.send(queue, body, exchange, **properties)
         publisher.settle(window, timeout)
     publisher.settle(0, timeout)
-    check(not publisher.nacked, f"{len(publisher.nacked)} messages were nacked")
-    check(not publisher.returned, f"{len(publisher.returned)} messages came back, first {publisher.returned[:1]}")
+    assert not publisher.nacked, f"{len(publisher.nacked)} messages were nacked"
+    assert not publisher.returned, f"{len(publisher.returned)} messages came back, first {publisher.returned[:1]}"
 
 
 def get(connection, queue, channel=1, no_ack=True):

@@ -69,7 +69,7 @@ def check_nothing_more(client):
     topic = f"$last/{id(client)}"
     client.subscribe(topic)
     client.publish(topic, b"")
-    kit.check_equal(client.receive().topic, topic, "the next message")
+    assert client.receive().topic == topic, "the next message"
     client.unsubscribe(topic)
 
 

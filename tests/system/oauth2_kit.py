@@ -94,7 +94,7 @@ class Provider:
         files = self.authority.issue("provider") if self.authority else []
         self.process = subprocess.Popen(["node", kit.HERE / "clients" / "oidc_provider.js", str(self.port), page, *files], text=True,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={**os.environ, "NODE_PATH": str(MODULES)})
-        kit.check_equal(self.process.stdout.readline(), "ready\n", "the provider's first line")
+        assert self.process.stdout.readline() == "ready\n", "the provider's first line"
 
     def tell(self, command):
         """Returns how often the key set has been fetched."""

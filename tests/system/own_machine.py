@@ -39,7 +39,7 @@ class Machine:
         """Runs a line of shell and returns both of its outputs."""
         done = subprocess.run(["sh", "-ec", line], env={**self.environment, **variables}, cwd=self.root, stdin=subprocess.DEVNULL,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=kit.LIMIT, check=False)
-        kit.check_equal(done.returncode, code, f"exit code of {line} ({done.stdout[-3000:]})")
+        assert done.returncode == code, f"exit code of {line} ({done.stdout[-3000:]})"
         return done.stdout
 
     def start(self, *command: Any, **options: Any) -> subprocess.Popen[bytes]:

@@ -65,7 +65,7 @@ def make_base(folder: pathlib.Path, release: str, mirror: str, package: pathlib.
     command = ["mmdebstrap", "--variant=apt", "--include=dbus,haproxy,keepalived,openssh-server,python3,socat,sudo,systemd-sysv",
                *(f"--customize-hook={hook}" for hook in hooks), release, str(base), mirror]
     made = subprocess.run(command, capture_output=True, text=True, check=False)
-    kit.check(made.returncode == 0, made.stderr[-3000:])
+    assert made.returncode == 0, made.stderr[-3000:]
     return base
 
 

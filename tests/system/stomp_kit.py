@@ -40,7 +40,7 @@ def frames_until_closed(connection):
 def check_fails(connection, message):
     """The broker sends one ERROR, which is returned, and closes the connection."""
     frames = frames_until_closed(connection)
-    kit.check_equal([frame.headers.get("message") for frame in frames], [message], "the frames before the end")
+    assert [frame.headers.get("message") for frame in frames] == [message], "the frames before the end"
     return frames[0]
 
 

@@ -221,7 +221,7 @@ def run_table(protocol: str, attempt: Attempt) -> None:
             add_users(api)
             api.post("/definitions/shop", DEFINITIONS, expect=204)
             wrong = play(protocol.removeprefix("web "), attempt, node, listener)
-            kit.check(not wrong, f"{len(wrong)} cases on port {listener.port}:\n" + "\n".join(wrong[:40]))
+            assert not wrong, f"{len(wrong)} cases on port {listener.port}:\n" + "\n".join(wrong[:40])
             api.delete("/vhosts/shop")
 
 
@@ -262,10 +262,10 @@ def test_every_route_has_a_row() -> None:
     """Each method of each HTTP route is in the table of access cases"""
     entries = re.split(r'\{"(?=/)', ROUTE_TABLE.read_text())[1:]
     routes = [(entry.partition('"')[0], re.findall(r"\b(GET|PUT|POST|DELETE) =", entry)) for entry in entries]
-    kit.check(len(routes) > 100 and all(methods for _, methods in routes), f"{ROUTE_TABLE} was not understood")
+    assert len(routes) > 100 and all(methods for _, methods in routes), f"{ROUTE_TABLE} was not understood"
     missing = {f"{method} {pattern}" for pattern, methods in routes for method in methods}
     for row in (row for row in TABLE if row.http):
         method, path = fill(row.http, {**NAMES, "user": "user"}).partition("?")[0].split()
         pattern = next(pattern for pattern, _ in routes if re.fullmatch(re.escape(pattern).replace(r"\{\}", "[^/]*"), path))
         missing.discard(f"{method} {pattern}")
-    kit.check(not missing, f"add rows to access_table.py for: {sorted(missing)}")
+    assert not missing, f"add rows to access_table.py for: {sorted(missing)}"

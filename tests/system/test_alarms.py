@@ -4,6 +4,8 @@ import os
 import shutil
 import tempfile
 
+import pytest
+
 import kit
 
 START_ROOM = 1 << 30  # what a starting cluster may take
@@ -14,7 +16,7 @@ def alarmed(node):
     return kit.metric(node, "rabbitmq_alarms_free_disk_space_watermark") > 0
 
 
-@kit.alone
+@pytest.mark.alone
 def test_low_disk_blocks_publishers():
     """Low disk: connection.blocked to who publishes, consumers drain, publishers go on when there is room again"""
     room = shutil.disk_usage(tempfile.gettempdir()).free
@@ -31,13 +33,13 @@ def test_low_disk_blocks_publishers():
         books = kit.Publisher(publisher)
         books.send("alarmed", b"waits")
         kit.wait_for("connection.blocked", lambda: publisher.poll(0.05) or publisher.blocked)
-        kit.check(publisher.poll(1) is None, "a publish was answered during the alarm")
-        kit.check_equal(kit.bodies_of(kit.consume(consumer, "alarmed", 50)), kit.numbered(50), "consumed during the alarm")
+        assert publisher.poll(1) is None, "a publish was answered during the alarm"
+        assert kit.bodies_of(kit.consume(consumer, "alarmed", 50)) == kit.numbered(50), "consumed during the alarm"
         ballast.unlink()
         kit.wait_for("connection.unblocked", lambda: books.take(0.05) or not publisher.blocked)
         books.settle()
-        kit.check_equal(books.confirmed, [b"waits"], "confirmed after the alarm")
-        kit.check_equal(kit.bodies_of(kit.consume(consumer, "alarmed", 1)), [b"waits"], "consumed after the alarm")
+        assert books.confirmed == [b"waits"], "confirmed after the alarm"
+        assert kit.bodies_of(kit.consume(consumer, "alarmed", 1)) == [b"waits"], "consumed after the alarm"
 
 
 def test_default_disk_limit_covers_a_wal_file_per_shard():
@@ -45,7 +47,7 @@ def test_default_disk_limit_covers_a_wal_file_per_shard():
     for settings, mebibytes in (({"shards": 1}, 100), ({"shards": 8}, 128), ({"shards": 8, "disk_free_limit.absolute": "100MiB"}, 100)):
         with kit.cluster(1, settings={"cluster.groups": 1, **settings}) as cluster:
             limits = cluster.nodes[0].get_json("/api/this-node/limits", kit.PATIENCE)
-            kit.check_equal(limits["disk_free_limit"], mebibytes << 20, f"the limit with {settings}")
+            assert limits["disk_free_limit"] == mebibytes << 20, f"the limit with {settings}"
 
 
 def test_publisher_leaves_during_an_alarm():

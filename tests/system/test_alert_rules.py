@@ -25,20 +25,20 @@ def test_they_fire_when_they_should():
     cases.write_text(CASES.read_text().replace("RULES", str(RULES)))
     for words in (["check", "rules", str(RULES)], ["test", "rules", str(cases)]):
         done = subprocess.run(["promtool", *words], capture_output=True, text=True, check=False)
-        kit.check_equal(done.returncode, 0, f"promtool {' '.join(words)}\n{done.stdout}{done.stderr}")
+        assert done.returncode == 0, f"promtool {' '.join(words)}\n{done.stdout}{done.stderr}"
 
 
 def test_they_say_what_to_do():
     """Each rule has a description; the commands that it names are there, and so are the pages with their headings"""
     rules = RULES.read_text()
     described = re.findall(r"description: '(.*)'", rules)
-    kit.check_equal(len(described), rules.count("- alert: "), "rules with a description")
+    assert len(described) == rules.count("- alert: "), "rules with a description"
     for page, heading in re.findall(r"(docs/\S+\.md)#([a-z-]+)", "\n".join(described)):
         headings = re.findall(r"^#+ (.*)", (places.ROOT / page).read_text(), re.MULTILINE)
-        kit.check(heading in [text.lower().replace(" ", "-").rstrip("?") for text in headings], f"{page} has no heading {heading}")
+        assert heading in [text.lower().replace(" ", "-").rstrip("?") for text in headings], f"{page} has no heading {heading}"
     for name in set(re.findall(r"warrenctl ([a-z_]+)", "\n".join(described))):
         done = subprocess.run([places.ROOT / "ha" / "warrenctl", "help", name], capture_output=True, text=True, check=False)
-        kit.check(done.returncode == 0 and name in done.stdout, f"warrenctl {name}: {done}")
+        assert done.returncode == 0 and name in done.stdout, f"warrenctl {name}: {done}"
 
 
 def test_their_figures_exist():
@@ -56,12 +56,12 @@ def test_their_figures_exist():
         api.put("/parameters/federation-upstream/%2F/up", {"value": {"uri": "amqp://", "exchange": "there"}})
         api.put("/policies/%2F/fed", {"pattern": "^here$", "definition": {"federation-upstream": "up"}, "apply-to": "exchanges"})
         wanted = set(re.findall(r"\b(?:rabbitmq|warren)_[a-z_]+", "\n".join(re.findall(r"expr:[^:]*\n", RULES.read_text()))))
-        kit.check(len(wanted) > 10, f"hardly any figure is found in the rules: {wanted}")
+        assert len(wanted) > 10, f"hardly any figure is found in the rules: {wanted}"
 
         def missing():
             served = {name for node in made.nodes for name in re.findall(r"^([a-z_]+)", node.get("/metrics")[1].decode(), re.MULTILINE)}
             return wanted - served - OF_A_PAIR - {"warren_witness_up"}    # test_witness_operations.py reads that one.
         kit.wait_for("all figures of the rules", lambda: not missing() or print(missing()), 60, 0.5)
-        kit.check_equal([kit.metric(made.nodes[0], "warren_members"), kit.metric(made.nodes[0], "warren_members_up")], [3, 3], "members")
+        assert [kit.metric(made.nodes[0], "warren_members"), kit.metric(made.nodes[0], "warren_members_up")] == [3, 3], "members"
         kit.kill(made.nodes[2])
         kit.wait_for("it to be missed", lambda: kit.metric(made.nodes[0], "warren_members_up") == 2)

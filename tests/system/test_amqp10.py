@@ -40,12 +40,12 @@ def test_proton():
                                   capture_output=True, text=True, check=False)
             if done.returncode:
                 failures.append(f"{case}:\n{done.stderr[-1500:]}")
-        kit.check(not failures, "\n".join(failures))
-        kit.check_equal(re.findall("connection old_address (.*)", kit.read_log(cluster.nodes[0])),
-                        ['user=guest vhost=/ address="/topic/old.*"'], "the log of old addresses")
+        assert not failures, "\n".join(failures)
+        assert re.findall("connection old_address (.*)", kit.read_log(cluster.nodes[0])) == ['user=guest vhost=/ address="/topic/old.*"'], \
+            "the log of old addresses"
         with contextlib.closing(Client("127.0.0.1", cluster.nodes[0].amqp_port)) as client:
             client.request("PUT", "/queues/flags", {})
-            kit.check(b"durable\x56\x01" in client.payload, "RabbitMQ's JavaScript client needs the two-byte encoding of true")
+            assert b"durable\x56\x01" in client.payload, "RabbitMQ's JavaScript client needs the two-byte encoding of true"
 
 
 def test_failover():
@@ -91,10 +91,9 @@ def test_listings():
                 client.link(2, "listed", receives=True)
                 path = "/connections/" + urllib.parse.quote(f"127.0.0.7:7 -> 127.0.0.1:{port}")
                 listed, (session,) = api.get(path), api.get(path + "/sessions")
-                kit.check_equal((listed["protocol"], listed["container_id"], listed["channels"]),
-                                (protocol, f"client-{id(client)}", 1), "the list")
-                kit.check_equal((session["handle_max"], sorted(link["source_address"] for link in session["outgoing_links"])),
-                                (4, ["/management", "listed"]), "the session")
+                assert (listed["protocol"], listed["container_id"], listed["channels"]) == (protocol, f"client-{id(client)}", 1), "the list"
+                assert (session["handle_max"], sorted(link["source_address"] for link in session["outgoing_links"])) == \
+                    (4, ["/management", "listed"]), "the session"
 
 
 def test_browser():
@@ -109,6 +108,6 @@ def test_browser():
         page = cluster.dir / "index.html"
         page.write_text(html.replace("localhost:15678", f"127.0.0.1:{port}"))
         shutil.copy(MODULES / "rhea/dist/rhea.js", cluster.dir)
-        kit.check_equal(output_of("/usr/bin/python3", CLIENTS / "stomp_browser.py", page.as_uri()), "Order 1 has shipped\n", "the page")
+        assert output_of("/usr/bin/python3", CLIENTS / "stomp_browser.py", page.as_uri()) == "Order 1 has shipped\n", "the page"
         kit.wait_for("the metrics count the message", lambda: b'global_messages_received_total{protocol="amqp10"} 1' in
                      urllib.request.urlopen(f"http://127.0.0.1:{port + 1}/metrics").read())

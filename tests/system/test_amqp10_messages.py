@@ -9,7 +9,6 @@ import stream_client
 from amqp10_client import Receiver, Sender, queue_address
 from amqp10_codec import Described, Encoded, encode, symbol
 from backup_kit import ctl
-from kit import check, check_equal
 from ports import free_base_port
 from stomp_kit import logged_in, stomp_cluster
 
@@ -55,7 +54,7 @@ def send(node, address, messages):
         for message in messages:
             sender.send(message)
         poll_until(sender, "the outcomes", lambda: sum(last - first + 1 for first, last, _ in sender.outcomes) == len(messages))
-        check_equal({code for _, _, code in sender.outcomes}, {codec.ACCEPTED}, f"the outcomes at {address}")
+        assert {code for _, _, code in sender.outcomes} == {codec.ACCEPTED}, f"the outcomes at {address}"
 
 
 def receive(node, queue, count, outcome=Described(codec.ACCEPTED, []), vhost="/"):
@@ -78,7 +77,7 @@ def check_bare(node, queue, outcome=Described(codec.RELEASED, []), vhost="/"):
     for message, wanted in zip(messages, BARE):
         _, at = codec.decode(message)
         _, at = codec.decode(message, at)
-        check(message[at:] == wanted, f"the bare message in {queue} is {message[at:at + 200]!r}")
+        assert message[at:] == wanted, f"the bare message in {queue} is {message[at:at + 200]!r}"
     return codec.sections(messages[0])[codec.MESSAGE_ANNOTATIONS].value
 
 
@@ -101,17 +100,17 @@ def test_bare_message():
         head = sections((codec.HEADER, [True]), (codec.MESSAGE_ANNOTATIONS, {symbol("x-delay"): 1, symbol("x-own"): [1]}))
         send(node, "/exchanges/later/key", [head + bare for bare in BARE])
 
-        check_equal(check_bare(node, "work", modified({"x-try": 1}, failed=True)),
-                    {"x-exchange": "later", "x-routing-key": "key", "x-delay": -1, "x-own": [1]}, "the annotations")
-        check_equal(check_bare(node, "stream")["x-stream-offset"], 0, "the offset")
+        assert check_bare(node, "work", modified({"x-try": 1}, failed=True)) == \
+            {"x-exchange": "later", "x-routing-key": "key", "x-delay": -1, "x-own": [1]}, "the annotations"
+        assert check_bare(node, "stream")["x-stream-offset"] == 0, "the offset"
         kit.kill(node)
         kit.start(source, node)
-        check_equal(check_bare(node, "work", modified({"x-cause": "bad"}, undeliverable=True))["x-try"], 1, "the annotation")
+        assert check_bare(node, "work", modified({"x-cause": "bad"}, undeliverable=True))["x-try"] == 1, "the annotation"
         seen = check_bare(node, "dead", modified({"x-try": 2}))
-        check_equal((seen["x-try"], seen["x-first-death-queue"], seen["x-opt-deaths"][0]["reason"]), (1, "work", "rejected"), "the death")
+        assert (seen["x-try"], seen["x-first-death-queue"], seen["x-opt-deaths"][0]["reason"]) == (1, "work", "rejected"), "the death"
         kit.wait_for("the released messages", lambda: kit.queue_facts(node, "dead")["messages_ready"] == len(BARE))
         ctl(node, "move_messages", "dead", "moved")
-        check_equal(check_bare(node, "moved", modified({"x-try": 3}))["x-try"], 2, "the annotation after the move")
+        assert check_bare(node, "moved", modified({"x-try": 3}))["x-try"] == 2, "the annotation after the move"
         ctl(node, "replay_messages", "stream", "replayed")
         check_bare(node, "replayed")
 
@@ -128,7 +127,7 @@ def test_bare_message():
         backup_kit.back_up(node, folder)
         with backup_kit.cluster(1, SMALL, "other") as target:
             backup_kit.restore_and_resume(target.nodes[0], folder)
-            check_equal(check_bare(target.nodes[0], "moved")["x-try"], 3, "the annotation after the restore")
+            assert check_bare(target.nodes[0], "moved")["x-try"] == 3, "the annotation after the restore"
             check_bare(target.nodes[0], "stream")
 
 
@@ -182,13 +181,13 @@ def test_every_pair_of_protocols():
         native.publish(1, 1, [in_amqp10("stream")])
         wanted = [(origin, "k", "id", "text/plain", origin.encode()) for origin in ("0-9-1", "1.0", "STOMP", "stream")]
         for read in read_amqp091, read_stomp, read_amqp10:
-            check_equal(read("stream", 4), wanted, f"the stream by {read.__name__}")
-            check_equal(sorted(read("queue", 3)), wanted[:3], f"the queue by {read.__name__}")
+            assert read("stream", 4) == wanted, f"the stream by {read.__name__}"
+            assert sorted(read("queue", 3)) == wanted[:3], f"the queue by {read.__name__}"
         native.subscribe(1, "stream", 0)
         messages = []
         while len(messages) < len(wanted):
             messages += [from_amqp10(message.body) for message in native.messages()]
-        check_equal(messages, wanted, "the stream by the stream protocol")
+        assert messages == wanted, "the stream by the stream protocol"
 
 
 def test_empty_filter_value():
@@ -203,4 +202,4 @@ def test_empty_filter_value():
                 send(node, "/queues/stream", [sections((codec.MESSAGE_ANNOTATIONS, {symbol("x-stream-filter-value"): value}),
                                                        (codec.DATA, value.encode()))])
             native.subscribe(1, "stream", 0, **{"filter.0": "wanted", "match-unfiltered": "true"})
-            check_equal(codec.sections(native.messages()[0].body)[codec.DATA].value, b"", "the first message")
+            assert codec.sections(native.messages()[0].body)[codec.DATA].value == b"", "the first message"

@@ -4,6 +4,8 @@ import contextlib
 import os
 import socket
 
+import pytest
+
 import kit
 import amqp
 import amqp10_codec as codec
@@ -12,7 +14,6 @@ from amqp10_client import Receiver, Sender
 from amqp10_codec import Described, encode, frame, symbol
 from certificates import Authority
 from http_api import Api
-from kit import check, check_equal
 from ports import free_base_port
 
 ALL = {"configure": ".*", "write": ".*", "read": ".*"}
@@ -31,7 +32,7 @@ def end(side, uri, name):
 def set_shovel(api, name, source, destination, expect=(201, 204), **keys):
     value = {**end("src", *source), **end("dest", *destination), **{key.replace("_", "-"): one for key, one in keys.items()}}
     reply = api("PUT", f"/parameters/shovel/%2F/{name}", {"value": value})
-    check(reply.status in expect, f"status {reply.status}: {reply.body!r}")
+    assert reply.status in expect, f"status {reply.status}: {reply.body!r}"
     return reply.body.decode()
 
 
@@ -77,7 +78,7 @@ def test_sources_that_could_lose_messages():
     with kit.cluster(nodes=1, settings={"cluster.groups": 2}) as cluster, kit.connected(cluster.nodes[0]) as connection:
         api, stream = Api(cluster.nodes[0]), {"x-queue-type": "stream"}
         for address in "/topic/a", "/exchange/amq.direct/a":
-            check("no-ack" in set_shovel(api, "s", ("amqp://", address), ("amqp://", "out"), expect=(400,)), address)
+            assert "no-ack" in set_shovel(api, "s", ("amqp://", address), ("amqp://", "out"), expect=(400,)), address
         declare(connection, "in", **stream)
         declare(connection, "out")
         set_shovel(api, "s", ("amqp://", "/queues/in"), ("amqp://", "out"), reconnect_delay=1)
@@ -105,7 +106,7 @@ def test_sources_that_could_lose_messages():
                 declare(connection, "log", **stream)
             kit.publish(connection, "log", bodies)
             set_shovel(api, "log", ("amqp://", "/queues/log"), ("amqp://", "copy"), reconnect_delay=1)
-            check_equal([event.body for event in take(connection, "copy", len(bodies))], bodies, "the messages of the pause")
+            assert [event.body for event in take(connection, "copy", len(bodies))] == bodies, "the messages of the pause"
 
 
 def check_every_pair_and_mode(api, connection, uri):
@@ -118,10 +119,10 @@ def check_every_pair_and_mode(api, connection, uri):
         set_shovel(api, second, (f"{uri}&max_frame_size=4096", f"/queues/{second}"), ("amqp://", f"/queues/{third}"), ack_mode=mode)
         set_shovel(api, third, ("amqp://", f"/queues/{third}"), ("amqp://", last), ack_mode=mode, src_prefetch_count=7)
     for mode in MODES:
-        check([event.body for event in take(connection, f"{mode}-3", len(bodies))] == bodies, f"other bodies arrived with {mode}")
+        assert [event.body for event in take(connection, f"{mode}-3", len(bodies))] == bodies, f"other bodies arrived with {mode}"
     kit.wait_for("the lag is known", lambda: status(api, "on-confirm-1").get("lag_messages") == 0)
-    check_equal([status(api, "on-confirm-1")[key] for key in ("state", "src_protocol", "dest_address", "forwarded")],
-                ["running", "amqp10", "/queues/on-confirm-2", len(bodies)], "the status")
+    assert [status(api, "on-confirm-1")[key] for key in ("state", "src_protocol", "dest_address", "forwarded")] == \
+        ["running", "amqp10", "/queues/on-confirm-2", len(bodies)], "the status"
 
 
 def check_bare_message_and_edits(api, node, connection):
@@ -134,11 +135,11 @@ def check_bare_message_and_edits(api, node, connection):
         send(node, queue, BARE)
     same, edited = receive(node, "same"), codec.sections(receive(node, "edited"))
     annotations = codec.sections(same)[codec.MESSAGE_ANNOTATIONS].value
-    check(same.endswith(BARE), f"the bare message has changed: {same!r}")
-    check_equal((annotations["x-opt-a"], annotations["x-opt-shovel-name"]), ("b", "bare"), "the annotations")
-    check("x-opt-shovelled-timestamp" in annotations, f"the annotations: {annotations}")
-    check_equal([edited[codec.PROPERTIES].field(at) for at in (0, 3, 6)], ["id", "subject", "text/plain"], "the properties")
-    check_equal(edited[codec.APPLICATION_PROPERTIES].value, {"n": "new", "m": 1}, "the application properties")
+    assert same.endswith(BARE), f"the bare message has changed: {same!r}"
+    assert (annotations["x-opt-a"], annotations["x-opt-shovel-name"]) == ("b", "bare"), "the annotations"
+    assert "x-opt-shovelled-timestamp" in annotations, f"the annotations: {annotations}"
+    assert [edited[codec.PROPERTIES].field(at) for at in (0, 3, 6)] == ["id", "subject", "text/plain"], "the properties"
+    assert edited[codec.APPLICATION_PROPERTIES].value == {"n": "new", "m": 1}, "the application properties"
 
 
 def check_count_and_stream(api, connection):
@@ -167,14 +168,14 @@ def check_failures(api, connection, uri):
     set_shovel(api, "late", ("amqp://", "/queues/waiting"), (uri, "/queues/late"))
     wait_for_reason(api, "late", "destination: amqp:not-found")
     declare(connection, "late")
-    check_equal(take(connection, "late", 1)[0].body, b"kept", "the message")
+    assert take(connection, "late", 1)[0].body == b"kept", "the message"
     kit.publish(connection, "users", [b"foreign"], user_id="guest")
     kit.publish(connection, "users", [b"passes"])
     set_shovel(api, "users", ("amqp://", "/queues/users"), (uri.replace("guest:guest", "ann:secret"), "/queues/late"))
-    check_equal(take(connection, "late", 1)[0].body, b"passes", "the message behind an undeliverable one")
+    assert take(connection, "late", 1)[0].body == b"passes", "the message behind an undeliverable one"
     kit.wait_for("the undeliverable message", lambda: status(api, "users").get("undeliverable") == 1)
     api.delete("/parameters/shovel/%2F/users")
-    check_equal(take(connection, "users", 1)[0].body, b"foreign", "the undeliverable message")
+    assert take(connection, "users", 1)[0].body == b"foreign", "the undeliverable message"
     wait_for_reason(api, "login", "refused the login")
 
 
@@ -198,7 +199,7 @@ def check_refusals(api, node, connection):
             (api, local, local, {"dest_properties": {"colour": "red"}}, "colour is not a property"),
             (api, local, local, {"dest_message_annotations": {"a": "b"}}, "begins with x-")]:
         reason = set_shovel(user, "refused", source, destination, expect=(400,), **keys)
-        check(text in reason, f"{text} is not in {reason}")
+        assert text in reason, f"{text} is not in {reason}"
 
 
 def test_one_node():
@@ -220,7 +221,7 @@ def test_one_node():
         check_count_and_stream(api, connection)
         check_failures(api, connection, uri)
         check_refusals(api, node, connection)
-        check_equal(take(connection, "static-copy", 1)[0].body, b"static", "the static shovel's message")
+        assert take(connection, "static-copy", 1)[0].body == b"static", "the static shovel's message"
         check_outcomes(api, connection)
 
 
@@ -267,11 +268,11 @@ def check_outcomes(api, connection):
     with socket.create_server(("127.0.0.1", 0)) as listener:
         set_shovel(api, "outcomes", ("amqp://", "/queues/outcomes"), (f"amqp://127.0.0.1:{listener.getsockname()[1]}", "/scripted"))
         destination = Destination(listener)
-        check_equal([destination.answer(outcome) for outcome, _ in script], [body for _, body in script], "the transfers")
+        assert [destination.answer(outcome) for outcome, _ in script] == [body for _, body in script], "the transfers"
         kit.wait_for("the acks", lambda: [status(api, "outcomes").get(key) for key in ("pending", "undeliverable")] == [0, 2])
         api.delete("/parameters/shovel/%2F/outcomes")
-        check_equal([event.body for event in take(connection, "outcomes", 2)], [b"2", b"3"], "what returns to the source")
-        check_equal(ready(connection, "outcomes"), 0, "further messages at the source")
+        assert [event.body for event in take(connection, "outcomes", 2)] == [b"2", b"3"], "what returns to the source"
+        assert ready(connection, "outcomes") == 0, "further messages at the source"
         destination.socket.close()
 
 
@@ -315,17 +316,18 @@ def check_round_trip(rabbit, address):
             set_shovel(api, f"{mode}-back", (uri, address + mode), ("amqp://", f"{mode}-back"), ack_mode=mode)
         for mode in MODES:
             events = take(connection, f"{mode}-back", len(bodies))
-            check([event.body for event in events] == bodies, f"other bodies came back with {mode}")
-            check_equal((events[0].properties["message_id"], events[0].properties["headers"]["colour"]), ("id", "red"), "the properties")
+            assert [event.body for event in events] == bodies, f"other bodies came back with {mode}"
+            assert (events[0].properties["message_id"], events[0].properties["headers"]["colour"]) == ("id", "red"), "the properties"
             api.delete(f"/parameters/shovel/%2F/{mode}-back")
         with amqp.connected("127.0.0.1", rabbit.port) as theirs:
             kit.wait_for("no consumers",
                          lambda: not any(kit.declare(theirs, mode, passive=True).fields["consumer_count"] for mode in MODES))
-            check_equal([ready(theirs, mode) for mode in MODES], [0] * len(MODES), "the messages that stayed in RabbitMQ")
+            assert [ready(theirs, mode) for mode in MODES] == [0] * len(MODES), "the messages that stayed in RabbitMQ"
 
 
-@kit.long
-@kit.limit(300)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(300)
 def test_rabbitmq_4():
     """Messages go to RabbitMQ 4 and come back over AMQP 1.0, in every ack mode"""
     if not rabbitmq.newer_prefix():
@@ -334,8 +336,9 @@ def test_rabbitmq_4():
         check_round_trip(rabbit, "/queues/")
 
 
-@kit.long
-@kit.limit(300)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(300)
 def test_rabbitmq_3():
     """The same holds for the AMQP 1.0 plugin of Debian's RabbitMQ"""
     if not rabbitmq.is_installed():

@@ -15,7 +15,7 @@ UPGRADE = (b"GET /ws HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnec
 
 def output_of(*command):
     done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False)
-    kit.check(done.returncode == 0, f"{command[0]} failed:\n{done.stdout[-2000:]}{done.stderr[-2000:]}")
+    assert done.returncode == 0, f"{command[0]} failed:\n{done.stdout[-2000:]}{done.stderr[-2000:]}"
     return done.stdout
 
 
@@ -23,7 +23,7 @@ def test_drill():
     """ha/drill --amqp10 keeps its promises while a leader is killed"""
     report = json.loads(output_of(ROOT / "ha/drill", "--amqp10", "--binary", kit.binary(), "--rounds", 1, "--hold", 0.2, "--rate", 400,
                                   "--set", "shards=1", "--json", "-"))
-    kit.check(report["confirmed"] > 0 and not report["broken_promises"], f"the report: {report}")
+    assert report["confirmed"] > 0 and not report["broken_promises"], f"the report: {report}"
 
 
 def test_websocket_port():
@@ -32,11 +32,11 @@ def test_websocket_port():
     try:
         told = output_of(ROOT / "ha/cluster", "up", "--dir", directory, "--nodes", 1, "--binary", kit.binary(), "--base-port",
                          free_base_port(), "--web-amqp", port, "--set", "shards=1")
-        kit.check(f"ws://127.0.0.1:{port}/ws" in told, told)
+        assert f"ws://127.0.0.1:{port}/ws" in told, told
         with socket.create_connection(("127.0.0.1", port), 60) as client:
             client.sendall(UPGRADE)
-            kit.check_equal(client.makefile("rb").readline().split()[1], b"101", "the HTTP status")
+            assert client.makefile("rb").readline().split()[1] == b"101", "the HTTP status"
         config = output_of(ROOT / "ha/warrenctl", "--dir", directory, "-q", "haproxy-config", "--listen-web-amqp", "127.0.0.1:15678")
-        kit.check("bind 127.0.0.1:15678" in config and f"127.0.0.1:{port + 1} " in config, config)
+        assert "bind 127.0.0.1:15678" in config and f"127.0.0.1:{port + 1} " in config, config
     finally:
         output_of(ROOT / "ha/cluster", "down", "--dir", directory)

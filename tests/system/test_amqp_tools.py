@@ -20,22 +20,22 @@ def tool(cluster, name, *arguments, stdin=b"", timeout=60):
         # A connection that HAProxy had just given to a node that died may be cut before it has logged in; nothing was done yet.
         if result.returncode == 0 or b"logging in" not in result.stderr:
             break
-    kit.check(result.returncode == 0, f"amqp-{name} {' '.join(arguments)}: exit {result.returncode}: {result.stderr.decode()}")
+    assert result.returncode == 0, f"amqp-{name} {' '.join(arguments)}: exit {result.returncode}: {result.stderr.decode()}"
     return result.stdout
 
 
 def test_tools_work_while_the_leader_dies():
     """amqp-publish, amqp-get and amqp-consume go on after the leader was killed"""
     with kit.cluster(haproxy=True) as cluster:
-        kit.check_equal(tool(cluster, "declare-queue", "-d", "-q", "orders"), b"orders\n", "amqp-declare-queue")
+        assert tool(cluster, "declare-queue", "-d", "-q", "orders") == b"orders\n", "amqp-declare-queue"
         tool(cluster, "publish", "-p", "-r", "orders", "-b", "before")
         leader = cluster.leader("orders")
         kit.kill(leader)
         tool(cluster, "publish", "-p", "-r", "orders", "-b", "after")
-        kit.check_equal(tool(cluster, "get", "-q", "orders"), b"before", "first message")
-        kit.check_equal(tool(cluster, "consume", "-q", "orders", "-c", "1", "cat"), b"after", "second message")
+        assert tool(cluster, "get", "-q", "orders") == b"before", "first message"
+        assert tool(cluster, "consume", "-q", "orders", "-c", "1", "cat") == b"after", "second message"
         kit.start(cluster, leader)
-        kit.check_equal(tool(cluster, "delete-queue", "-q", "orders"), b"0\n", "messages of the deleted queue")
+        assert tool(cluster, "delete-queue", "-q", "orders") == b"0\n", "messages of the deleted queue"
 
 
 def test_consumer_waits_through_a_leader_change():
@@ -59,4 +59,4 @@ def test_consumer_waits_through_a_leader_change():
             tool(cluster, "publish", "-p", "-r", "wait", "-b", body)
         consumer.join()
         # amqp-publish does not wait for confirms: 2 and 3 are of different connections and may overtake each other.
-        kit.check_equal([bytes(sorted(text)) for text in got], [b"123"], "what the consumer printed, sorted")
+        assert [bytes(sorted(text)) for text in got] == [b"123"], "what the consumer printed, sorted"

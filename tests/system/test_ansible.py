@@ -3,6 +3,8 @@
 import pathlib
 import re
 
+import pytest
+
 import kit
 from own_machine import SMALL_NODE, machine
 
@@ -12,13 +14,13 @@ PLAYBOOK = kit.HERE / "clients" / "rabbitmq_playbook.yml"
 PLAY = f"ansible-playbook -i localhost, -c local -e ansible_python_interpreter=/usr/bin/python3 {PLAYBOOK}"
 
 
-@kit.heavy
+@pytest.mark.heavy
 def test_every_module() -> None:
     """A playbook with every module of community.rabbitmq runs with default options, and its second run changes nothing"""
     if not MODULES.is_dir():
         raise kit.Skip("Debian's package ansible is not installed; ha/setup test does it")
     unused = [path.stem for path in MODULES.glob("rabbitmq_*.py") if f" {path.stem}:" not in PLAYBOOK.read_text()]
-    kit.check_equal(unused, [], "modules that the playbook does not use")
+    assert unused == [], "modules that the playbook does not use"
     with machine() as here:
         (here.etc / "rabbitmq.conf").write_text(SMALL_NODE)
         here.environment.update(ANSIBLE_HOME=str(here.root / "ansible"), ANSIBLE_PIPELINING="true", ANSIBLE_NOCOLOR="true",
@@ -26,8 +28,8 @@ def test_every_module() -> None:
         here.start("rabbitmq-server")
         here.run("rabbitmqctl await_startup -t 30")
         first = here.run(PLAY)
-        kit.check_equal(re.findall(r"ok=(\d+) +changed=(\d+)", first), [("15", "14")], f"the first run ({first})")
+        assert re.findall(r"ok=(\d+) +changed=(\d+)", first) == [("15", "14")], f"the first run ({first})"
         second = here.run(f"{PLAY} --skip-tags first_run")
-        kit.check_equal(re.findall(r"ok=(\d+) +changed=(\d+)", second), [("13", "0")], f"the second run ({second})")
+        assert re.findall(r"ok=(\d+) +changed=(\d+)", second) == [("13", "0")], f"the second run ({second})"
         with kit.connected(("127.0.0.1", 5672)) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "orders.new", 1)), [b"hello"], "the published message")
+            assert kit.bodies_of(kit.consume(connection, "orders.new", 1)) == [b"hello"], "the published message"

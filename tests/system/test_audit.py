@@ -6,7 +6,6 @@ import typing
 import amqp
 import kit
 from http_api import Api
-from kit import check, check_equal
 from ports import free_base_port
 from stream_client import Client
 from test_ctl import Tools
@@ -54,22 +53,22 @@ def test_trail() -> None:
         ann.delete("/users/bob")
 
         entries = [entry for entry in admin.get("/cluster/audit?user=ann") if entry["action"] != "definitions.imported"]
-        check_equal([summary(entry) for entry in entries], [
+        assert [summary(entry) for entry in entries] == [
             ("queue.paused", "HTTP", "box"), ("queue.moved", "HTTP", "box"), ("queue.purged", "AMQP 0-9-1", "other"),
             ("queue.deleted", "AMQP 0-9-1", "other"), ("queue.purged", "HTTP", "box"), ("queue.deleted", "stream", "events"),
             ("policy.set", "HTTP", "short"), ("parameter.set", "HTTP", "copy"), ("user.created", "HTTP", "bob"),
             ("user.tags.set", "HTTP", "bob"), ("user.password.changed", "HTTP", "bob"), ("user.tags.set", "HTTP", "bob"),
-            ("policy.set", "HTTP", "long"), ("user.deleted", "HTTP", "bob")], "what ann did")
-        check_equal({(entry["source"], entry["result"]) for entry in entries}, {("127.0.0.1", "done")}, "sources and results")
-        check_equal(entries[1]["object"], {"vhost": "/", "name": "box", "to": "other", "messages": 3}, "the move")
-        check_equal((entries[2]["node"], entries[2]["object"]["messages"]), (third.name, 3), "the purge")
-        check_equal(["messages" in entry["object"] for entry in entries if entry["action"] == "queue.deleted"], [True, False],
-                    "counts of the deleted queue and stream")
+            ("policy.set", "HTTP", "long"), ("user.deleted", "HTTP", "bob")], "what ann did"
+        assert {(entry["source"], entry["result"]) for entry in entries} == {("127.0.0.1", "done")}, "sources and results"
+        assert entries[1]["object"] == {"vhost": "/", "name": "box", "to": "other", "messages": 3}, "the move"
+        assert (entries[2]["node"], entries[2]["object"]["messages"]) == (third.name, 3), "the purge"
+        assert ["messages" in entry["object"] for entry in entries if entry["action"] == "queue.deleted"] == [True, False], \
+            "counts of the deleted queue and stream"
         line = 'audit queue.purged by="ann" source="127.0.0.1" protocol="AMQP 0-9-1" vhost="/" name="other" messages=3'
         kit.wait_for("the purge is in the log", lambda: line in kit.read_log(third))
         everything = json.dumps(admin.get("/cluster/audit")) + "".join(kit.read_log(node) for node in cluster.nodes)
         for secret in "s3cret", admin.get("/users/ann")["password_hash"]:
-            check(secret not in everything, "a password or its hash is in the audit trail or the log")
+            assert secret not in everything, "a password or its hash is in the audit trail or the log"
 
 
 def test_client_that_does_not_wait() -> None:
@@ -90,8 +89,8 @@ def events_until(connection: amqp.Connection, key: str) -> dict[str, dict[str, t
     found: dict[str, dict[str, typing.Any]] = {}
     while key not in found:
         event = connection.poll(kit.PATIENCE)
-        check(event is not None, f"no event {key} after {list(found)}")
-        check_equal((event.body, event.properties["delivery_mode"]), (b"", 2), "body and delivery mode")
+        assert event is not None, f"no event {key} after {list(found)}"
+        assert (event.body, event.properties["delivery_mode"]) == (b"", 2), "body and delivery mode"
         found[event.fields["routing_key"]] = event.properties["headers"]
     return found
 
@@ -104,7 +103,7 @@ def test_event_exchange() -> None:
         api("GET", "/exchanges/%2F/amq.rabbitmq.event", expect=404)
         tools.run("rabbitmq-plugins", "enable", "rabbitmq_event_exchange")
         exchange = api.get("/exchanges/%2F/amq.rabbitmq.event")
-        check_equal((exchange["type"], exchange["durable"], exchange["internal"]), ("topic", True, True), "the exchange")
+        assert (exchange["type"], exchange["durable"], exchange["internal"]) == ("topic", True, True), "the exchange"
         with kit.connected(first) as watcher:
             kit.declare(watcher, "events")
             watcher.call(1, "queue.bind", queue="events", exchange="amq.rabbitmq.event", routing_key="#")
@@ -149,8 +148,8 @@ def test_event_exchange() -> None:
             "user.tags.set": {"name": "ann", "tags": ["monitoring"]},
             "permission.created": {"user": "ann", "vhost": "/", **ALL, **by_guest},
         }.items():
-            check_equal({name: seen[key].get(name) for name in headers}, headers, key)
-            check(seen[key]["timestamp_in_ms"] > 0, f"the time of {key}")
+            assert {name: seen[key].get(name) for name in headers} == headers, key
+            assert seen[key]["timestamp_in_ms"] > 0, f"the time of {key}"
         tools.run("rabbitmq-plugins", "disable", "rabbitmq_event_exchange")
         api("GET", "/exchanges/%2F/amq.rabbitmq.event", expect=404)
 
@@ -185,7 +184,7 @@ def test_events_of_odd_arguments() -> None:
         for queue, arguments in ("large", {"note": "x" * 130_950}), ("deep", deep):
             kit.declare(connection, queue, arguments=arguments)
         for event in kit.consume(connection, "events", 2):
-            check_equal(list(event.properties["headers"]["arguments"]), ["omitted_bytes"], "the arguments in the event")
+            assert list(event.properties["headers"]["arguments"]) == ["omitted_bytes"], "the arguments in the event"
 
 
 def test_event_bindings_in_definitions() -> None:
@@ -197,6 +196,6 @@ def test_event_bindings_in_definitions() -> None:
         api.post("/definitions", exported, expect=204)
         api.delete("/cluster/event-exchange")
         api.post("/cluster/definitions/check", exported, expect=204)
-        check(not api.get("/cluster/event-exchange")["enabled"], "the dry run has enabled the exchange")
+        assert not api.get("/cluster/event-exchange")["enabled"], "the dry run has enabled the exchange"
         api.post("/definitions", exported, expect=204)
-        check_equal(api.get("/definitions"), exported, "the definitions after the restore")
+        assert api.get("/definitions") == exported, "the definitions after the restore"

@@ -6,6 +6,8 @@ import os
 import threading
 import urllib.parse
 
+import pytest
+
 import amqp
 import certificates
 import kit
@@ -88,11 +90,11 @@ def test_rights_of_a_server():
         Api(node).put("/vhosts/other")
         with kit.connected(node) as guest:
             kit.declare(guest, "theirs")
-        kit.check_equal(judge.asked, [], "guest is the cluster's own")
+        assert judge.asked == [], "guest is the cluster's own"
         with kit.connected(node, user="anna", password="secret word") as anna:
             kit.declare(anna, "anna's")
             kit.publish(anna, "anna's", [b"%d" % number for number in range(50)])
-            kit.check_equal(len(kit.consume(anna, "anna's", 50)), 50, "messages")
+            assert len(kit.consume(anna, "anna's", 50)) == 50, "messages"
             refused(anna, "read access to queue 'theirs' in vhost '/' refused for user 'anna'",
                     lambda: anna.call(1, "basic.consume", queue="theirs"))
             refused(anna, "configure access to queue 'bob' in vhost '/' refused for user 'anna'",
@@ -101,17 +103,17 @@ def test_rights_of_a_server():
             refused(anna, "write access to topic 'bob.x' in exchange 'amq.topic' in vhost '/' refused for user 'anna'",
                     lambda: publish_to_topic(anna, "bob.x"))
             names = [one["user"] for one in Api(cluster.nodes[1], "anna", "secret word").get("/connections")]
-            kit.check_equal(names, ["anna"], "listed, for a user with the tag monitoring")
-            kit.check_equal(Api(node, "anna", "secret word").get("/whoami"),
-                            {"name": "anna", "tags": ["monitoring"], "is_internal_user": False}, "whoami")
+            assert names == ["anna"], "listed, for a user with the tag monitoring"
+            assert Api(node, "anna", "secret word").get("/whoami") == {"name": "anna", "tags": ["monitoring"], "is_internal_user": False}, \
+                "whoami"
         writes = [form for form in judge.about("/resource") if form["permission"] == "write" and form["name"] == "amq.default"]
-        kit.check(1 <= len(writes) <= 3, f"50 messages were asked about {len(writes)} times")
-        kit.check_equal(judge.about("/vhost")[0], {"username": "anna", "vhost": "/", "ip": "127.0.0.1", "tags": "monitoring"},
-                        "what is asked about a vhost")
+        assert 1 <= len(writes) <= 3, f"50 messages were asked about {len(writes)} times"
+        assert judge.about("/vhost")[0] == {"username": "anna", "vhost": "/", "ip": "127.0.0.1", "tags": "monitoring"}, \
+            "what is asked about a vhost"
         for vhost, password, code in (("other", "secret word", 530), ("/", "wrong", 403)):
-            kit.check_equal(code_of(lambda: kit.connect(node, user="anna", password=password, vhost=vhost)), code, vhost)
+            assert code_of(lambda: kit.connect(node, user="anna", password=password, vhost=vhost)) == code, vhost
         Api(node, "anna", "wrong")("GET", "/overview", expect=401)
-        kit.check({method for method, _, _ in judge.asked} == {"POST"}, "the method")
+        assert {method for method, _, _ in judge.asked} == {"POST"}, "the method"
 
 
 def test_a_server_that_is_slow_or_gone():
@@ -132,19 +134,19 @@ def test_a_server_that_is_slow_or_gone():
             anna.flush()
             kit.wait_for("the judge is asked", lambda: any(form["name"] == "anna 2" for form in judge.about("/resource")))
             kit.publish(guest, "q", [b"x"] * 100)
-            kit.check(anna.poll(0) is None, "anna is answered without the judge, so others had not to pass her")
+            assert anna.poll(0) is None, "anna is answered without the judge, so others had not to pass her"
             judge.answers.set()
             event = anna.poll(kit.PATIENCE)
-            kit.check(event is not None and event.name == "queue.declare-ok", f"{event}")
+            assert event is not None and event.name == "queue.declare-ok", f"{event}"
             judge.answers.clear()
             refused(anna, "configure access to queue 'anna 3'", lambda: kit.declare(anna, "anna 3", timeout=kit.PATIENCE))
-            kit.check("auth http_failed" in kit.read_log(node), "the log says nothing")
+            assert "auth http_failed" in kit.read_log(node), "the log says nothing"
             judge.answers.set()
             judge.rules["/resource"] = lambda form: 500
             refused(anna, "configure access to queue 'anna 4'", lambda: kit.declare(anna, "anna 4"))
         judge.server.shutdown()
         judge.server.server_close()
-        kit.check_equal(code_of(lambda: kit.connect(node, user="bob", password="x")), 403, "nobody vouches for bob")
+        assert code_of(lambda: kit.connect(node, user="bob", password="x")) == 403, "nobody vouches for bob"
         with kit.connected(node):
             pass
 
@@ -158,7 +160,7 @@ def refused(connection, words, action):
     try:
         action()
     except amqp.ChannelClosed as closed:
-        kit.check(closed.code == 403 and words in closed.text, f"{closed.code} {closed.text}")
+        assert closed.code == 403 and words in closed.text, f"{closed.code} {closed.text}"
         connection.open_channel(1)
         return
     raise AssertionError(f"not refused: {words}")
@@ -187,8 +189,8 @@ def test_links_of_namesakes():
                 "src-uri": "amqp://", "src-queue": f"anna-{backend}", "dest-uri": "amqp://", "dest-queue": "anna-out",
                 "reconnect-delay": 1}})
         kit.wait_for("both shovels run", lambda: [row["state"] for row in api.get("/shovels")] == ["running"] * 2)
-        kit.check(any(form["permission"] == "configure" for form in judge.about("/resource")), "the service was not asked")
-        kit.check_equal({row["owner"] for row in api.get("/shovels")}, {"anna (internal)", "anna (http)"}, "the owners")
+        assert any(form["permission"] == "configure" for form in judge.about("/resource")), "the service was not asked"
+        assert {row["owner"] for row in api.get("/shovels")} == {"anna (internal)", "anna (http)"}, "the owners"
 
         def refuses_the_internal_user(why):
             return {row["name"]: why in row.get("reason", "") for row in api.get("/shovels")} == {"internal": True, "http": False}
@@ -200,8 +202,8 @@ def test_links_of_namesakes():
         kit.wait_for("the shovel is refused when it connects again", lambda: refuses_the_internal_user("Login was refused"))
 
 
-@kit.limit(600)
-@kit.heavy
+@pytest.mark.limit(600)
+@pytest.mark.heavy
 def test_owners_during_an_upgrade():
     """An owner names no backend while a node runs an older version, and such a link keeps running after the upgrade"""
     def set_shovel(title):

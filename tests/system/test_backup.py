@@ -37,9 +37,9 @@ def fill(node: Node, queue: str, bodies: list[bytes]) -> None:
 
 
 def check_queue(node: Node, queue: str, bodies: list[bytes]) -> None:
-    kit.check(read_all(node, queue, len(bodies)) == bodies, f"the messages of {queue} are not those that were backed up")
+    assert read_all(node, queue, len(bodies)) == bodies, f"the messages of {queue} are not those that were backed up"
     if queue != "stream":
-        kit.check_equal(kit.queue_facts(node, queue)["messages"], len(bodies), f"the messages in {queue}")
+        assert kit.queue_facts(node, queue)["messages"] == len(bodies), f"the messages in {queue}"
 
 
 class ChainLoad(threading.Thread):
@@ -86,26 +86,26 @@ def test_everything_under_load() -> None:
         result = back_up(source.nodes[2], folder)
         load.stopping.set()
         load.join()
-        kit.check(result["verified"], f"the backup was not verified: {result}")
-        kit.check_equal({path.stat().st_mode & 0o777 for path in (folder, *folder.rglob("*"))}, {0o600, 0o700}, "the modes")
+        assert result["verified"], f"the backup was not verified: {result}"
+        assert {path.stat().st_mode & 0o777 for path in (folder, *folder.rglob("*"))} == {0o600, 0o700}, "the modes"
         kit.kill(*source.nodes)
-        kit.check("complete and undamaged" in ctl(node, "backup", "verify", folder), "the result of verify")
+        assert "complete and undamaged" in ctl(node, "backup", "verify", folder), "the result of verify"
 
         with backup_kit.cluster(2, backup_contents.SETTINGS, "other") as target:
             backup_kit.restore_and_resume(target.nodes[1], folder)
             node = target.nodes[0]
-            kit.check_equal(sorted(one["name"] for one in node.get_json("/api/nodes")), ["warren@other1", "warren@other2"], "the nodes")
+            assert sorted(one["name"] for one in node.get_json("/api/nodes")) == ["warren@other1", "warren@other2"], "the nodes"
             check_queue(node, "large", large)
             numbers = drain_chain(node)
-            kit.check_equal(numbers, list(range(len(numbers))), "the messages that were on their way through the chain")
-            kit.check(confirmed <= len(numbers) <= load.sent, f"{len(numbers)} messages; {confirmed} were confirmed before the backup")
+            assert numbers == list(range(len(numbers))), "the messages that were on their way through the chain"
+            assert confirmed <= len(numbers) <= load.sent, f"{len(numbers)} messages; {confirmed} were confirmed before the backup"
             backup_contents.check(node)
 
 
 def test_kept_backups() -> None:
     """The backup of every release can be restored"""
     archives = sorted(RELEASES.glob("backup-*.tar.xz"))
-    kit.check(archives, "there is no kept backup")
+    assert archives, "there is no kept backup"
     for path in archives:
         with backup_kit.cluster(1, backup_contents.SETTINGS) as target, tarfile.open(path) as archive:
             archive.extractall(target.dir)
@@ -132,7 +132,7 @@ def test_paused_until_resume() -> None:
         Api(node).put("/users/keeper", {"password": "keys", "tags": "administrator"})
         relay = Relay(node, latency_s=0.15)     # The user is then usually deleted between two requests.
         restoring = backup_kit.start(relay.port, "restore", folder, **keeper)
-        kit.check("has the users of the backup" in backup_kit.finish(restoring), "the notice about the users")
+        assert "has the users of the backup" in backup_kit.finish(restoring), "the notice about the users"
         refused(node, UNAVAILABLE, "has the users of the backup", "restore", "resume", **keeper)
         ctl(node, "restore", folder)
         refused(node, UNAVAILABLE, "cannot be cancelled", "restore", "cancel")
@@ -141,8 +141,8 @@ def test_paused_until_resume() -> None:
         ctl(counting.nodes[0], "restore", folder)
         kit.wait_for("the message has expired in the original", lambda: time.monotonic() > expiry
                      and not kit.queue_facts(source.nodes[0], "brief")["messages"], ttl_s + kit.PATIENCE)
-        kit.check_equal([kit.queue_facts(node, queue)["messages"] for queue in ("brief", "from", "to")], [1, 3, 0], "the paused queues")
-        kit.check(not node.is_ready(), "a paused cluster is ready")
+        assert [kit.queue_facts(node, queue)["messages"] for queue in ("brief", "from", "to")] == [1, 3, 0], "the paused queues"
+        assert not node.is_ready(), "a paused cluster is ready"
         try:
             kit.connect(node)
             raise AssertionError("a paused cluster has accepted a client")
@@ -151,10 +151,10 @@ def test_paused_until_resume() -> None:
 
         backup_kit.resume(node)
         with kit.connected(node) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "brief", 1)), [b"brief"], "the message whose TTL was paused")
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "to", 3)), kit.numbered(3), "the shovelled messages")
+            assert kit.bodies_of(kit.consume(connection, "brief", 1)) == [b"brief"], "the message whose TTL was paused"
+            assert kit.bodies_of(kit.consume(connection, "to", 3)) == kit.numbered(3), "the shovelled messages"
         events = [entry["action"] for entry in node.get_json("/api/cluster/audit")]
-        kit.check({"restore.started", "restore.resumed"} <= set(events), f"the audit trail: {events}")
+        assert {"restore.started", "restore.resumed"} <= set(events), f"the audit trail: {events}"
         backup_kit.resume(counting.nodes[0], "--count-downtime")
         kit.wait_for("the downtime has expired the message", lambda: not kit.queue_facts(counting.nodes[0], "brief")["messages"], ttl_s - 2)
 
@@ -166,25 +166,25 @@ def test_only_what_is_new() -> None:
         folder, node = source.dir / "backup", source.nodes[0]
         fill(node, "queue", bodies[:50])
         fill(node, "stream", bodies[:50])
-        kit.check(back_up(node, folder)["copied_bytes"] > 100 * MESSAGE_SIZE, "the first run has not copied everything")
-        kit.check(back_up(node, folder)["copied_bytes"] < MESSAGE_SIZE, "a run has copied an unchanged cluster again")
+        assert back_up(node, folder)["copied_bytes"] > 100 * MESSAGE_SIZE, "the first run has not copied everything"
+        assert back_up(node, folder)["copied_bytes"] < MESSAGE_SIZE, "a run has copied an unchanged cluster again"
         shutil.copytree(folder, source.dir / "older")
 
         stream = indexed(folder, ".data")
         fill(node, "queue", bodies[50:])
         fill(node, "stream", bodies[50:])
-        kit.check(20 * MESSAGE_SIZE < back_up(node, folder)["copied_bytes"] < 22 * MESSAGE_SIZE, "more than the new messages was copied")
-        kit.check_equal(indexed(folder, ".data"), stream, "the stream's files")
+        assert 20 * MESSAGE_SIZE < back_up(node, folder)["copied_bytes"] < 22 * MESSAGE_SIZE, "more than the new messages was copied"
+        assert indexed(folder, ".data") == stream, "the stream's files"
 
         for environment in ({}, NO_WARREND):
             rotten = [indexed(folder, ".seg")[0], indexed(folder, ".data")[0]]
             for path in rotten:
                 flip_bit(path, 1000)
             result = back_up(node, folder, **environment)
-            kit.check_equal([folder / path for path in result["replaced_files"]], sorted(rotten), "the replaced files")
-            kit.check_equal(result["verified"], not environment, "whether the records were verified")
-            kit.check_equal(sorted(folder.glob("groups/*/*")), indexed(folder), "the files in the folder")
-        kit.check("were not verified" in ctl(node, "backup", folder, **NO_WARREND), "the warning without warrend")
+            assert [folder / path for path in result["replaced_files"]] == sorted(rotten), "the replaced files"
+            assert result["verified"] == (not environment), "whether the records were verified"
+            assert sorted(folder.glob("groups/*/*")) == indexed(folder), "the files in the folder"
+        assert "were not verified" in ctl(node, "backup", folder, **NO_WARREND), "the warning without warrend"
         ctl(node, "backup", "verify", folder)
 
         # The restored cluster has the same ID, and puts other messages into the same stream segment.
@@ -192,7 +192,7 @@ def test_only_what_is_new() -> None:
         with backup_kit.cluster(1, SMALL) as branch:
             backup_kit.restore_and_resume(branch.nodes[0], source.dir / "older")
             fill(branch.nodes[0], "stream", others[50:])
-            kit.check_equal(back_up(branch.nodes[0], folder)["replaced_files"], [], "files that were taken for damaged")
+            assert back_up(branch.nodes[0], folder)["replaced_files"] == [], "files that were taken for damaged"
         with backup_kit.cluster(1, SMALL) as target:
             backup_kit.restore_and_resume(target.nodes[0], folder)
             check_queue(target.nodes[0], "queue", bodies[:50])
@@ -212,7 +212,7 @@ def test_interrupted_backup() -> None:
 
         limited = backup_kit.start(node.http_port, "backup", folder)
         resource.prlimit(limited.pid, resource.RLIMIT_FSIZE, (5 * MESSAGE_SIZE,) * 2)
-        kit.check("still has the backup from" in backup_kit.finish(limited, UNAVAILABLE), "the error of a failed write")
+        assert "still has the backup from" in backup_kit.finish(limited, UNAVAILABLE), "the error of a failed write"
 
         journal = folder / "backup.journal"
         relay = Relay(node, lambda _: journal.exists() and ".data" in journal.read_text())
@@ -221,9 +221,9 @@ def test_interrupted_backup() -> None:
         refused(node, TEMPORARY, "another warrenctl command", "backup", folder)
         killed.kill()
         killed.communicate()
-        kit.check_equal((folder / "backup.json").read_bytes(), old, "the index after an interruption")
+        assert (folder / "backup.json").read_bytes() == old, "the index after an interruption"
         ctl(node, "backup", "verify", folder)
-        kit.check(back_up(node, folder)["copied_bytes"] < 121 * MESSAGE_SIZE, "the stream was copied again")
+        assert back_up(node, folder)["copied_bytes"] < 121 * MESSAGE_SIZE, "the stream was copied again"
 
         relay = Relay(node, lambda passed: passed > 10 * MESSAGE_SIZE)
         running = backup_kit.start(relay.port, "backup", source.dir / "second", "--formatter", "json")
@@ -232,7 +232,7 @@ def test_interrupted_backup() -> None:
         kit.start(source, node)
         relay.released.set()
         result = json.loads(backup_kit.finish(running))
-        kit.check(result["base_copies"] > 1 and result["verified"] and result["bytes"] > 130 * MESSAGE_SIZE, f"the result: {result}")
+        assert result["base_copies"] > 1 and result["verified"] and result["bytes"] > 130 * MESSAGE_SIZE, f"the result: {result}"
 
 
 def test_closed_connections() -> None:
@@ -244,7 +244,7 @@ def test_closed_connections() -> None:
         relay.wait_for_pause()
         relay.drops = True
         relay.released.set()
-        kit.check_equal(json.loads(backup_kit.finish(running))["base_copies"], 1, "the base copies that it has begun")
+        assert json.loads(backup_kit.finish(running))["base_copies"] == 1, "the base copies that it has begun"
 
 
 def test_damaged_source() -> None:
@@ -257,7 +257,7 @@ def test_damaged_source() -> None:
         back_up(node, source.dir / "checkpoint")
         damage(node, "groups/*/*.seg", b"message 00007")
         refused(node, DATA, "warrenctl scrub", "backup", folder)
-        kit.check_equal((folder / "backup.json").read_bytes(), old, "the index")
+        assert (folder / "backup.json").read_bytes() == old, "the index"
         ctl(node, "backup", "verify", folder)
 
 
@@ -283,7 +283,7 @@ def test_interrupted_restore() -> None:
             if cancels:
                 ctl(target.nodes[0], "restore", "cancel")
                 target.wait_ready(kit.READY_TIMEOUT)
-                kit.check_equal(target.nodes[0].get_json("/api/queues"), [], "the queues after a cancelled restore")
+                assert target.nodes[0].get_json("/api/queues") == [], "the queues after a cancelled restore"
 
         relay, process = begin(target.nodes[1])
         kit.kill(*target.nodes[1:])
@@ -304,7 +304,7 @@ def test_refusals() -> None:
         back_up(source.nodes[0], folder)
         before = sorted(folder.rglob("*"))
         refused(node, DATA, "another cluster", "backup", folder)
-        kit.check_equal(sorted(folder.rglob("*")), before, "the other cluster's folder")
+        assert sorted(folder.rglob("*")) == before, "the other cluster's folder"
         refused(node, DATA, "not part of a backup", "backup", node.dir / "data")
         refused(node, DATA, "no complete backup", "restore", source.dir / "nothing")
         refused(larger.nodes[0], UNAVAILABLE, "cluster.groups", "restore", folder)
@@ -325,11 +325,11 @@ def test_refusals() -> None:
             kit.publish(connection, "occupied", [b"half"], headers={"x-half-message": "order 1"})
             connection.call(1, "queue.delete", queue="occupied")
         refused(node, UNAVAILABLE, "half messages", "restore", folder)
-        kit.check_equal([role(node), role(larger.nodes[0])], ["alone"] * 2, "the roles after the refusals")
+        assert [role(node), role(larger.nodes[0])] == ["alone"] * 2, "the roles after the refusals"
 
         base = Api(node).post("/backup/begin").json["base"]
         good = {"base": base, "group": 0, "file": 0, "offset": 0, "size": 4}
-        kit.check_equal(Api(node)("POST", "/backup/read", good, expect=200).body[8:], b"WMAN", "the start of a manifest")
+        assert Api(node)("POST", "/backup/read", good, expect=200).body[8:] == b"WMAN", "the start of a manifest"
         for wrong in ({"base": base[:-4]}, {"group": 5000}, {"group": 10}, {"size": 0}, {"size": 1 << 30}, {"offset": -1}):
             Api(node)("POST", "/backup/read", {**good, **wrong}, expect=400)
         Api(node)("POST", "/restore/exchange", b"not a ticket", expect=400)

@@ -40,7 +40,7 @@ def write_index(path: pathlib.Path, index: dict[str, Any]) -> None:
 
 def exported(folder: pathlib.Path, *words: Any) -> list[dict[str, Any]]:
     done = warrend("--export-backup", folder, *words)
-    kit.check_equal((done.returncode, done.stderr), (0, b""), "the end of the export")
+    assert (done.returncode, done.stderr) == (0, b""), "the end of the export"
     return [json.loads(line) for line in done.stdout.splitlines()]
 
 
@@ -69,7 +69,7 @@ def contents_of(folder: pathlib.Path) -> dict[pathlib.Path, tuple[int, int]]:
 
 def problems_of(folder: pathlib.Path, *words: Any) -> dict[str, str]:
     done = warrend("--verify-backup", folder, *words)
-    kit.check_equal(done.returncode, DATA, f"the exit code for a damaged backup ({done.stderr!r})")
+    assert done.returncode == DATA, f"the exit code for a damaged backup ({done.stderr!r})"
     return {problem["path"]: problem["problem"] for problem in json.loads(done.stdout)["problems"]}
 
 
@@ -83,7 +83,7 @@ def check_damaged_files(folder: pathlib.Path, index: dict[str, Any]) -> None:
     files = [file for group in index["groups"] for file in group["files"]]
     for file in files:
         flip(folder / file["path"], file["size"] - 20)
-    kit.check_equal(set(problems_of(folder)), {file["path"] for file in files}, "the damaged files")
+    assert set(problems_of(folder)) == {file["path"] for file in files}, "the damaged files"
     for file in files:
         flip(folder / file["path"], file["size"] - 20)
 
@@ -95,26 +95,26 @@ def check_damaged_files(folder: pathlib.Path, index: dict[str, Any]) -> None:
         file["crc32"] = zlib.crc32(path.read_bytes())
         write_index(other, index)
         file["crc32"] = crc
-        kit.check("is damaged" in problems_of(folder, "--index", other)[file["path"]], f"{path} was damaged before it was copied")
+        assert "is damaged" in problems_of(folder, "--index", other)[file["path"]], f"{path} was damaged before it was copied"
         path.write_bytes(intact[:-1])
-        kit.check_equal(problems_of(folder), {file["path"]: f"the file has {file['size'] - 1} of {file['size']} bytes"}, "a short file")
+        assert problems_of(folder) == {file["path"]: f"the file has {file['size'] - 1} of {file['size']} bytes"}, "a short file"
         path.unlink()
-        kit.check_equal(problems_of(folder), {file["path"]: "the file is missing"}, "a missing file")
+        assert problems_of(folder) == {file["path"]: "the file is missing"}, "a missing file"
         path.write_bytes(intact + b"what a later run has appended")
-    kit.check_equal(warrend("--verify-backup", folder).returncode, 0, "the exit code with files that are longer than the index says")
+    assert warrend("--verify-backup", folder).returncode == 0, "the exit code with files that are longer than the index says"
 
 
 def check_wrong_indexes(folder: pathlib.Path, index: dict[str, Any]) -> None:
     other = folder.parent / "other.json"
     manifests = [{**group, "files": [file for file in group["files"] if not file["file"]]} for group in index["groups"]]
     write_index(other, {**index, "groups": manifests})
-    kit.check(all("the index does not list" in text for text in problems_of(folder, "--index", other).values()), "unlisted files")
+    assert all("the index does not list" in text for text in problems_of(folder, "--index", other).values()), "unlisted files"
     swapped = [{**group, "group": {1: 2, 2: 1}.get(group["group"], group["group"])} for group in index["groups"]]
     write_index(other, {**index, "groups": swapped})
-    kit.check(all("belongs to Raft group" in text for text in problems_of(folder, "--index", other).values()), "swapped groups")
+    assert all("belongs to Raft group" in text for text in problems_of(folder, "--index", other).values()), "swapped groups"
     write_index(other, {**index, "spares": 0, "groups": [group for group in index["groups"] if group["group"] < 3]})
-    kit.check(all("does not include" in text for text in problems_of(folder, "--index", other).values()), "a missing spare group")
-    kit.check("not a backup" in problems_of(folder / "groups")["backup.json"], "a folder without an index")
+    assert all("does not include" in text for text in problems_of(folder, "--index", other).values()), "a missing spare group"
+    assert "not a backup" in problems_of(folder / "groups")["backup.json"], "a folder without an index"
 
 
 def test_verify() -> None:
@@ -135,13 +135,11 @@ def test_verify() -> None:
         kit.terminate(node)
         before = contents_of(folder)
         summary = json.loads(ctl(node, "backup", "verify", folder, "--formatter", "json"))
-        kit.check_equal(summary["messages"],
-                        {"total": DEEP + 303, "queued": DEEP + 1, "stream": 300, "delayed": 1, "half": 1, "forwarded": 0}, "the counts")
-        kit.check_equal({queue["name"]: queue["messages"] for queue in summary["queues"]},
-                        {"deep": DEEP, "large": 1, "events": 300}, "the queues")
-        kit.check_equal([body_of(line) for line in messages_of(exported(folder, "--queue", "deep"))],
-                        kit.numbered(DEEP, "x" * 500), "the export")
-        kit.check_equal(contents_of(folder), before, "the folder after verification and export")
+        assert summary["messages"] == {"total": DEEP + 303, "queued": DEEP + 1, "stream": 300, "delayed": 1, "half": 1, "forwarded": 0}, \
+            "the counts"
+        assert {queue["name"]: queue["messages"] for queue in summary["queues"]} == {"deep": DEEP, "large": 1, "events": 300}, "the queues"
+        assert [body_of(line) for line in messages_of(exported(folder, "--queue", "deep"))] == kit.numbered(DEEP, "x" * 500), "the export"
+        assert contents_of(folder) == before, "the folder after verification and export"
         index = json.loads((folder / "backup.json").read_bytes())
         check_wrong_indexes(folder, index)
         check_damaged_files(folder, index)
@@ -150,8 +148,8 @@ def test_verify() -> None:
         flip(segment, 1000000)
         refused(node, DATA, f"{segment.relative_to(folder)}: the data at offset", "backup", "verify", folder)
         done = warrend("--export-backup", folder)
-        kit.check(done.returncode == DATA and b'"type":"end"' not in done.stdout, f"the export of a damaged backup: {done.stderr!r}")
-        kit.check_equal(warrend("--verify-backup", folder, "--queue", "deep").returncode, USAGE, "options that do not fit")
+        assert done.returncode == DATA and b'"type":"end"' not in done.stdout, f"the export of a damaged backup: {done.stderr!r}"
+        assert warrend("--verify-backup", folder, "--queue", "deep").returncode == USAGE, "options that do not fit"
 
 
 # --- one queue ---
@@ -171,7 +169,7 @@ def fill_orders(node: Any, connection: Any) -> list[bytes]:
         kit.publish(shop, "k\x00é", [b"\x00special"], "amq.direct", priority=2, user_id="shop", expiration=str(HOUR_MS), headers=headers)
     kit.publish(connection, "orders", [b"retry", b"unacked", LARGE], priority=5)
     connection.send(1, "basic.reject", delivery_tag=kit.get(connection, "orders", no_ack=False).fields["delivery_tag"], requeue=True)
-    kit.check_equal(kit.get(connection, "orders", no_ack=False).body, b"unacked", "the second message")
+    assert kit.get(connection, "orders", no_ack=False).body == b"unacked", "the second message"
     return [b"retry", b"unacked", LARGE, b"\x00special", *kit.numbered(5000)]
 
 
@@ -185,7 +183,7 @@ def test_restore_wide_dead_letter() -> None:
         kit.publish(connection, "source", [b"behind"])
         kit.wait_for("both dead letters", lambda: depth(node, "dead") == 2)
         back_up(node, folder)
-        kit.check("Restored 2 messages" in ctl(node, "restore", folder, "--queue", "dead", "--to", "twin"), "the report")
+        assert "Restored 2 messages" in ctl(node, "restore", folder, "--queue", "dead", "--to", "twin"), "the report"
         with backup_kit.cluster(1, {**SETTINGS, "frame_max": 110000}) as narrow:
             refused(narrow.nodes[0], DATA, "frame_too_large", "restore", folder, "--queue", "dead")
 
@@ -198,17 +196,17 @@ def test_restore_queue() -> None:
         bodies = fill_orders(cluster.nodes[0], connection)
         back_up(node, folder)
         lines = exported(folder, "--queue", "orders")
-        kit.check_equal([body_of(line) for line in messages_of(lines)], bodies, "the exported bodies")
-        kit.check_equal([line["state"] for line in messages_of(lines)[:3]], ["retry", "unacked", "ready"], "their states")
+        assert [body_of(line) for line in messages_of(lines)] == bodies, "the exported bodies"
+        assert [line["state"] for line in messages_of(lines)[:3]] == ["retry", "unacked", "ready"], "their states"
 
         refused(node, DATA, f"has {len(bodies)} messages", "restore", folder, "--queue", "orders")
         refused(node, DATA, "has no queue 'order'", "restore", folder, "--queue", "order")
         refused(node, DATA, "has no vhost", "restore", folder, "--queue", "orders", "-p", "other")
         refused(node, USAGE, "--queue", "restore", folder, "--to", "orders")
-        kit.check(f"Restored {len(bodies)} messages" in ctl(node, "restore", folder, "--queue", "orders", "--to", "twin"), "the report")
-        kit.check_equal(kit.queue_facts(node, "twin")["arguments"], kit.queue_facts(node, "orders")["arguments"], "the arguments")
+        assert f"Restored {len(bodies)} messages" in ctl(node, "restore", folder, "--queue", "orders", "--to", "twin"), "the report"
+        assert kit.queue_facts(node, "twin")["arguments"] == kit.queue_facts(node, "orders")["arguments"], "the arguments"
         ctl(node, "restore", folder, "--queue", "orders", "--append")
-        kit.check_equal((depth(node, "orders"), depth(node, "copies")), (2 * len(bodies), 0), "the depths after --append")
+        assert (depth(node, "orders"), depth(node, "copies")) == (2 * len(bodies), 0), "the depths after --append"
 
         kit.declare(connection, "short", arguments={"x-max-length": 10})
         refused(node, DATA, f"received the first 10 of {len(bodies)}", "restore", folder, "--queue", "orders", "--to", "short")
@@ -217,13 +215,13 @@ def test_restore_queue() -> None:
         kit.declare(connection, "brief", arguments={**STREAM, "x-max-length-bytes": 100000})
         refused(node, DATA, "keeps only the last", "restore", folder, "--queue", "orders", "--to", "brief")
         back_up(node, later)
-        kit.check(messages_of(exported(later, "--queue", "twin"), "queue", "state", "redelivered")
-                  == messages_of(lines, "queue", "state", "redelivered"), "the restored messages differ")
-        kit.check_equal([body_of(line) for line in messages_of(exported(later, "--queue", "short"))], bodies[:10], "the full queue")
+        assert (messages_of(exported(later, "--queue", "twin"), "queue", "state", "redelivered")
+                == messages_of(lines, "queue", "state", "redelivered")), "the restored messages differ"
+        assert [body_of(line) for line in messages_of(exported(later, "--queue", "short"))] == bodies[:10], "the full queue"
 
         flip(backup_kit.indexed(folder, ".seg")[0], 30)
         refused(node, DATA, "is damaged", "restore", folder, "--queue", "orders", "--to", "never")
-        kit.check_equal(node.get("/api/queues/%2F/never")[0], 404, "the target of a damaged backup")
+        assert node.get("/api/queues/%2F/never")[0] == 404, "the target of a damaged backup"
 
 
 def test_restore_stream() -> None:
@@ -245,17 +243,17 @@ def test_restore_stream() -> None:
         kit.publish(connection, "events", [b"last"])
         back_up(node, folder)
         lines = exported(folder, "--queue", "events")
-        kit.check_equal([line["offset"] for line in messages_of(lines)], [*range(2004), *range(2006, 2010)], "the offsets")
-        kit.check_equal(lines[-1], {"type": "end", "messages": 2010}, "the last line")
+        assert [line["offset"] for line in messages_of(lines)] == [*range(2004), *range(2006, 2010)], "the offsets"
+        assert lines[-1] == {"type": "end", "messages": 2010}, "the last line"
 
         refused(node, DATA, "has 2010 messages", "restore", folder, "--queue", "events")
         kit.declare(connection, "queue")
         refused(node, DATA, "only a stream can take", "restore", folder, "--queue", "events", "--to", "queue")
-        kit.check_equal(depth(node, "queue"), 2003, "the messages before the compressed batch")
+        assert depth(node, "queue") == 2003, "the messages before the compressed batch"
         connection.call(1, "queue.delete", queue="events")
         ctl(node, "restore", folder, "--queue", "events")
         back_up(node, later)
-        kit.check_equal(messages_of(exported(later, "--queue", "events"), "timestamp_ms"), messages_of(lines, "timestamp_ms"), "the stream")
+        assert messages_of(exported(later, "--queue", "events"), "timestamp_ms") == messages_of(lines, "timestamp_ms"), "the stream"
 
 
 # --- importing a file ---
@@ -271,7 +269,7 @@ def check_bad_files(node: Any, path: pathlib.Path, text: str) -> None:
                   {"bcc_base64": "Uw=="}, {"entry_base64": "AAAACQ=="}, {"to_exchange": "both"}, {"kind": "delayed"}, {"kind": "half"},
                   {"body_size": 1}, {"body_size": -1}]:
         Api(node).post("/cluster/messages/%2F", {"messages": [good, {**good, **wrong}]}, expect=400)
-    kit.check_equal(depth(node, "full"), 0, "the messages from bad files and requests")
+    assert depth(node, "full") == 0, "the messages from bad files and requests"
 
 
 def test_import() -> None:
@@ -296,10 +294,10 @@ def test_import() -> None:
         back_up(source.nodes[0], source.dir / "backup")
         lines = exported(source.dir / "backup")
         by_body = {body_of(line): line for line in messages_of(lines)}
-        kit.check_equal({body: line["kind"] for body, line in by_body.items()}, {
+        assert {body: line["kind"] for body, line in by_body.items()} == {
             b"first": "queued", b"blocked": "forwarded", b"unrouted": "forwarded",
-            b"soon": "delayed", b"late": "delayed", b"half": "half"}, "kinds")
-        kit.check(abs(by_body[b"late"]["due_at_ms"] - time.time() * 1000 - HOUR_MS) < HOUR_MS / 10, "the due time")
+            b"soon": "delayed", b"late": "delayed", b"half": "half"}, "kinds"
+        assert abs(by_body[b"late"]["due_at_ms"] - time.time() * 1000 - HOUR_MS) < HOUR_MS / 10, "the due time"
         next(line for line in lines if line.get("kind") == "delayed")["due_at_ms"] -= HOUR_MS
         text = "".join(json.dumps(line, separators=(",", ":")) + "\n" for line in lines)
 
@@ -312,14 +310,14 @@ def test_import() -> None:
             refused(node, DATA, "only 5 of 6 messages were stored:\n  1 in vhost '/': exchange 'amq.fanout'", "standby", "import", path)
             refused(node, DATA, "has been imported before", "standby", "import", path)
             connection.call(1, "queue.bind", queue="full", exchange="amq.fanout")
-            kit.check("Imported 1 message." in ctl(node, "standby", "import", f"{path}.remaining"), "the report")
+            assert "Imported 1 message." in ctl(node, "standby", "import", f"{path}.remaining"), "the report"
             got = {event.body: event.properties.get("headers", {}).get("x-first-death-queue")
                    for event in kit.consume(connection, "full", 3)}
-            kit.check_equal(got, {b"first": None, b"blocked": "blocked", b"unrouted": "unrouted"}, "the dead letters")
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "out", 1)), [b"soon"], "the overdue message")
+            assert got == {b"first": None, b"blocked": "blocked", b"unrouted": "unrouted"}, "the dead letters"
+            assert kit.bodies_of(kit.consume(connection, "out", 1)) == [b"soon"], "the overdue message"
             kit.publish(connection, "", [b""], headers={"x-half-commit": "t1"})
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "out", 1)), [b"half"], "the committed message")
-            kit.check_equal(node.get_json("/api/exchanges/%2F/later")["messages_delayed"], 1, "the messages that are still delayed")
+            assert kit.bodies_of(kit.consume(connection, "out", 1)) == [b"half"], "the committed message"
+            assert node.get_json("/api/exchanges/%2F/later")["messages_delayed"] == 1, "the messages that are still delayed"
 
 
 def test_import_without_bindings() -> None:
@@ -344,7 +342,7 @@ def test_import_without_bindings() -> None:
             kit.declare(new, "checks")
             ctl(node, "standby", "import", f"{path}.remaining.remaining")
             kit.publish(new, "", [b""], headers={"x-half-commit": "t1"})
-            kit.check_equal(sorted(kit.bodies_of(kit.consume(new, "out", 2))), [b"delayed", b"half"], "the messages")
+            assert sorted(kit.bodies_of(kit.consume(new, "out", 2))) == [b"delayed", b"half"], "the messages"
 
 
 def test_interrupted_import() -> None:
@@ -362,9 +360,9 @@ def test_interrupted_import() -> None:
         kit.kill(node)
         relay.released.set()
         said = backup_kit.finish(importing, TEMPORARY)
-        kit.check("only 4096 of 12288" in said and "Up to 4096 of them" in said, said)
+        assert "only 4096 of 12288" in said and "Up to 4096 of them" in said, said
         kit.start(cluster, node)
         ctl(node, "standby", "import", f"{path}.remaining")
         with kit.connected(node) as connection:
-            kit.check_equal((depth(node, "edited"), kit.bodies_of(kit.consume(connection, "edited", len(bodies)))), (len(bodies), bodies),
-                            "the queue")
+            assert (depth(node, "edited"), kit.bodies_of(kit.consume(connection, "edited", len(bodies)))) == (len(bodies), bodies), \
+                "the queue"

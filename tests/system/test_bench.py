@@ -6,9 +6,10 @@ import subprocess
 import sys
 import tempfile
 
+import pytest
+
 import kit
 import rabbitmq
-from kit import check, check_equal
 from places import ROOT
 from ports import free_base_port
 
@@ -43,12 +44,12 @@ def test_addresses_that_cannot_be_used() -> None:
                 (f"amqp://guest:secret@127.0.0.1:{port}", "wants NAME=URI"),
                 (f"warren=amqp://guest:secret@127.0.0.1:{port}", "choose another one")):
             done = bench("--beside", address)
-            check_equal((done.returncode, done.stdout), (2, ""), f"{address}: exit code and table")
-            check(done.stderr.count("\n") == 1 and words in done.stderr and "secret" not in done.stderr, f"{address}: {done.stderr}")
+            assert (done.returncode, done.stdout) == (2, ""), f"{address}: exit code and table"
+            assert done.stderr.count("\n") == 1 and words in done.stderr and "secret" not in done.stderr, f"{address}: {done.stderr}"
 
 
-@kit.limit(200)
-@kit.heavy
+@pytest.mark.limit(200)
+@pytest.mark.heavy
 def test_another_broker_beside_one_node() -> None:
     """RabbitMQ at an address of ours has a column of its own, without what cannot be seen from outside, and keeps no queue"""
     if not rabbitmq.is_installed():
@@ -56,18 +57,18 @@ def test_another_broker_beside_one_node() -> None:
     with rabbitmq.running_node() as node, tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder, "bench.json")
         done = bench("--only", "alone-latency", "--beside", f"other=amqp://guest:guest@127.0.0.1:{node.port}", "--json", str(file))
-        check_equal(done.returncode, 0, f"{done.stdout}{done.stderr}: exit code")
+        assert done.returncode == 0, f"{done.stdout}{done.stderr}: exit code"
         found = {name: set(rounds[0]) for name, rounds in json.loads(file.read_text())["results"].items()}
-        check_equal(found["warren"] - found["other"], {"alone-latency-cpu"}, "what is known of Warren alone")
-        check("alone-latency-p50" in found["other"], f"the other broker was not measured: {found}")
-        check("| other |" in " ".join(done.stdout.split()), f"no column:\n{done.stdout}")
-        check_equal(node.control("list_queues", "--no-table-headers", "name").strip(), "", "queues that were left")
+        assert found["warren"] - found["other"] == {"alone-latency-cpu"}, "what is known of Warren alone"
+        assert "alone-latency-p50" in found["other"], f"the other broker was not measured: {found}"
+        assert "| other |" in " ".join(done.stdout.split()), f"no column:\n{done.stdout}"
+        assert node.control("list_queues", "--no-table-headers", "name").strip() == "", "queues that were left"
 
 
 def measured(*arguments):
     with tempfile.NamedTemporaryFile() as file:
         done = bench(*arguments, "--json", file.name)
-        check(done.returncode == 0, done.stdout + done.stderr)
+        assert done.returncode == 0, done.stdout + done.stderr
         if "skipping" in done.stderr:
             raise kit.Skip(done.stderr.splitlines()[0])
         return json.load(file)["results"]["warren"][0]
@@ -85,25 +86,24 @@ def test_tls_and_a_connection_for_each_message():
             command = [program, "--uri", f"amqps://127.0.0.1:{port}", "--confirm", "1", "--connection-per-message", "--pmessages", "20",
                        "--size", "300000", "--quiet", "--json", "-"]
             result = json.loads(subprocess.check_output([*command, "--ca-file", certificate]))
-            check_equal((result["confirmed"], result["received_once"]), (20, 20), "confirmed and received messages")
+            assert (result["confirmed"], result["received_once"]) == (20, 20), "confirmed and received messages"
             kit.wait_for("a connection for each message", lambda: kit.metric(warren.nodes[0], "rabbitmq_connections_opened_total") > 20)
             refused = subprocess.run(command, capture_output=True, text=True, check=False)
-            check(refused.returncode == 2 and "certificate" in refused.stderr, refused.stderr)
+            assert refused.returncode == 2 and "certificate" in refused.stderr, refused.stderr
 
 
 def test_arithmetic():
     """Ratios count every replica, idle workers do not count, and a deep queue leaves the requested disk space free"""
     found = {"large-16384": 100, "alone-large-16384": 300, "write-used": 600, "workers-1": 8, "baseline-workers-1": 2}
     ratios.derive(found)
-    check_equal([found[key] for key in ("large-16384-to-used", "alone-large-16384-to-used", "workers-1-to-baseline")], [50, 50, 4],
-                "ratios")
+    assert [found[key] for key in ("large-16384-to-used", "alone-large-16384-to-used", "workers-1-to-baseline")] == [50, 50, 4], "ratios"
     intervals = [{"at_s": at + 1, "received": count} for at, count in enumerate((150, 100, 100, 50, 0))]
-    check_equal(work_queues.jobs_per_second(intervals, 400), 100, "jobs per second")
+    assert work_queues.jobs_per_second(intervals, 400) == 100, "jobs per second"
     request, free = billion.Request(10**9, 24, 10e9), 30e9
-    check_equal(sum(billion.parts_that_fit(request, lambda: 10**12)), 10**9, "messages on a large disk")
+    assert sum(billion.parts_that_fit(request, lambda: 10**12)) == 10**9, "messages on a large disk"
     for part in billion.parts_that_fit(request, lambda: free):
         free -= part * 100
-    check(10e9 <= free < 10.1e9, f"{free} bytes are left on a small disk")
+    assert 10e9 <= free < 10.1e9, f"{free} bytes are left on a small disk"
 
 
 def test_one_run_fills_the_manual():
@@ -112,32 +112,34 @@ def test_one_run_fills_the_manual():
     run = {"rounds": 6, "machine": "a machine", "command": "the-command", "stolen": [], "failed": [],
            "results": {system: [dict(figures_of_round) for _ in range(6)] for system in speed.SYSTEMS}}
     page, front = speed.updated(run, (ROOT / "docs/reference/performance.md").read_text(), (ROOT / "README.md").read_text())
-    check_equal(page.count("the-command"), 1, "commands on the page")
+    assert page.count("the-command") == 1, "commands on the page"
     for table in speed.TABLES:
         text = page.partition(f"<!-- figures: {table.name} -->")[2].partition(speed.END)[0]
-        check("777" in text and speed.ABSENT not in text, f"{table.name}: {text}")
+        assert "777" in text and speed.ABSENT not in text, f"{table.name}: {text}"
     for text in ("777 messages/s", "6 runs", "12 failovers", "RabbitMQ 9.8.7"):
-        check(text in front, f"the README lacks '{text}'")
+        assert text in front, f"the README lacks '{text}'"
     del run["results"]["warren"][2]["tls"]
-    check_equal(speed.gaps(run), ["warren: tls is missing from a round"], "warnings")
+    assert speed.gaps(run) == ["warren: tls is missing from a round"], "warnings"
 
 
-@kit.long
-@kit.limit(200)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(200)
 def test_conditions():
     """The measurements with a baseline, a proxy and delays have results, and the delays take effect"""
     found = measured("--only", "workers-20,slow,haproxy", "--baseline", str(kit.binary()))
     for key, bound in (("workers-20-to-baseline", 0), ("haproxy", 0), ("slow-follower-sync", 10), ("slow-cluster-sync", 2),
                        ("slow-cluster-round-trip", 1), ("slow-cluster-p50", 3)):
-        check(found.get(key, 0) > bound, f"{key} is not above {bound}: {found}")
+        assert found.get(key, 0) > bound, f"{key} is not above {bound}: {found}"
 
 
-@kit.long
-@kit.limit(200)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(200)
 def test_deep_queue():
     """A deep queue yields all its figures, and is refused if the disk has no space"""
     found = measured("--only", "billion", "--messages", "1000000", "--leave-gb", "2")
-    check_equal(found["billion-stored"], 1_000_000, "stored messages")
-    check_equal([key for key, *_ in figures.ROWS if key.startswith("billion") and not found.get(key)], [], "missing figures")
+    assert found["billion-stored"] == 1_000_000, "stored messages"
+    assert [key for key, *_ in figures.ROWS if key.startswith("billion") and not found.get(key)] == [], "missing figures"
     done = bench("--only", "billion", "--messages", "1000", "--leave-gb", "1000000")
-    check(done.returncode == 1 and "no space for a deep queue" in done.stdout, done.stdout + done.stderr)
+    assert done.returncode == 1 and "no space for a deep queue" in done.stdout, done.stdout + done.stderr

@@ -3,6 +3,8 @@
 import contextlib
 import subprocess
 
+import pytest
+
 import kit
 from http_api import Api
 from test_ctl import Tools
@@ -67,7 +69,7 @@ def check_all_replicas_have(cluster, bodies):
     check_queue_has(cluster, "queue", bodies)
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_restored_file_unblocks_the_rebuild():
     """Nothing is deleted while the rebuild waits, and nothing is lost once the peer's file is restored"""
     with blocked_rebuild(1) as (cluster, (peer,), waiting):
@@ -79,7 +81,7 @@ def test_restored_file_unblocks_the_rebuild():
         check_all_replicas_have(cluster, BODIES)
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_waiting_node_is_removed():
     """In a Raft group that keeps its majority, removing the waiting node costs only the damaged message"""
     with blocked_rebuild(2) as (cluster, peers, (node,)):
@@ -90,7 +92,7 @@ def test_waiting_node_is_removed():
         check_all_replicas_have(cluster, INTACT)
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_stopped_group_is_forced():
     """Forcing a stopped Raft group on its only open replica costs only the damaged message"""
     with blocked_rebuild(1) as (cluster, (peer,), waiting):
@@ -104,7 +106,7 @@ def test_stopped_group_is_forced():
         check_all_replicas_have(cluster, INTACT)
 
 
-@kit.limit(400)
+@pytest.mark.limit(400)
 def test_only_replica_is_given_up():
     """A node gets rid of a replica without a source after it has handed over its other single-replica queues"""
     alone = {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}
@@ -139,5 +141,5 @@ def test_only_replica_is_given_up():
         reset(cluster, node)
         kit.start(cluster, node, timeout=90)
         cluster.wait_settled(90)
-        kit.check_equal(Api(node).get(PATH)["replicas"], [], "the damaged replicas")
-        kit.check(read_all(node, "stream", len(BODIES)) == BODIES, "the messages are not those that were sent")
+        assert Api(node).get(PATH)["replicas"] == [], "the damaged replicas"
+        assert read_all(node, "stream", len(BODIES)) == BODIES, "the messages are not those that were sent"

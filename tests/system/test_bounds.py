@@ -13,7 +13,7 @@ def test_sort_keys() -> None:
         for name, length in (("a", 2), ("b", 1)):
             api.put(f"/queues/%2F/{name}", {"arguments": {"x-max-length": length}})
         path = "/queues?sort=" + "vhost," * 15 + "arguments.x-max-length"
-        kit.check_equal([queue["name"] for queue in api.get(path)], ["b", "a"], "the order")
+        assert [queue["name"] for queue in api.get(path)] == ["b", "a"], "the order"
         api("GET", path + ",name", expect=400)
 
 
@@ -27,7 +27,7 @@ def test_limits_are_logged() -> None:
         kit.declare(connection, "long", arguments={"x-queue-type": "stream"})
         kit.publish(connection, "long", kit.numbered(10001))
         got = Api(node).post("/queues/%2F/long/get", {"count": 20000, "ackmode": "ack_requeue_true", "encoding": "auto", "offset": 0})
-        kit.check_equal(len(got.json), 10000, "messages returned")
+        assert len(got.json) == 10000, "messages returned"
         for line in ("key=x-quorum-initial-group-size asked=100 limit=9", "key=x-priority limit=2147483647",
                      "key=count asked=20000 limit=10000"):
             kit.wait_for(line, lambda: f"node limit_applied {line}" in kit.read_log(node))
@@ -44,4 +44,4 @@ def test_offset_names() -> None:
             for name in names:
                 client.store_offset("log", str(name), 1)
             client.stored_offset("log", str(names[-1]))
-            kit.check_equal(api.get("/stream/%2F/log/tracking").get("limit_reached"), expected, "limit_reached")
+            assert api.get("/stream/%2F/log/tracking").get("limit_reached") == expected, "limit_reached"

@@ -7,6 +7,8 @@ import socket
 import time
 import typing
 
+import pytest
+
 import kit
 from amqp_codec import encode_message
 from test_many_connections import memory
@@ -32,9 +34,9 @@ class Hose:
     def listen(self) -> None:
         while select.select([self.socket], [], [], 0)[0]:
             part = self.socket.recv(65536)
-            kit.check(part, f"closed after {self.heard[-300:]!r}")
+            assert part, f"closed after {self.heard[-300:]!r}"
             self.heard += part
-        kit.check(not any(word in self.heard for word in CLOSE), f"closed: {self.heard[-300:]!r}")
+        assert not any(word in self.heard for word in CLOSE), f"closed: {self.heard[-300:]!r}"
 
     def run(self, seconds: float) -> "Hose":
         """For so long, and until what it began is out."""
@@ -52,9 +54,9 @@ class Hose:
         self.socket.settimeout(60)
         while b"\x00\x14\x00\x29" not in self.heard:
             part = self.socket.recv(65536)
-            kit.check(part, f"closed after {self.heard[-300:]!r}")
+            assert part, f"closed after {self.heard[-300:]!r}"
             self.heard += part
-        kit.check(not any(word in self.heard for word in CLOSE), f"closed: {self.heard[-300:]!r}")
+        assert not any(word in self.heard for word in CLOSE), f"closed: {self.heard[-300:]!r}"
         self.socket.close()
 
 
@@ -96,11 +98,11 @@ class Bystander:
                 kit.publish(connection, self.queues[self.count % len(self.queues)], [b"small"])
                 self.slowest, self.count = max(self.slowest, time.monotonic() - began), self.count + 1
                 self.memory = max(self.memory, memory(self.node) >> 20)
-                kit.check(self.node.is_ready(), "the node says that it is not ready")
+                assert self.node.is_ready(), "the node says that it is not ready"
 
 
-@kit.alone
-@kit.limit(240)
+@pytest.mark.alone
+@pytest.mark.limit(240)
 def test_publishers() -> None:
     """Many publishers send as fast as they can through a node that does not lead their queues: it goes on, no link is lost"""
     with kit.cluster(settings={"vm_memory_high_watermark.relative": 0}) as cluster:
@@ -112,15 +114,15 @@ def test_publishers() -> None:
                 watching = pool.submit(bystander.run)
                 try:
                     for size in (200_000, 10_000):
-                        kit.check(burst(node, queues, size, BURST_SECONDS) > 1e6, "nothing moves")
+                        assert burst(node, queues, size, BURST_SECONDS) > 1e6, "nothing moves"
                 finally:
                     bystander.goes_on = False
                 watching.result()
             print(f"beside them: {bystander.count} small messages, {bystander.slowest:.2f} s at most; the node had "
                   f"{bystander.memory} MiB")
-            kit.check(bystander.memory < kit.mebibytes(MEMORY_MAX), f"the node had {bystander.memory} MiB")
-            kit.check(bystander.slowest < BYSTANDER_MAX * kit.busyness(), "others waited for too long")
-            kit.check_equal(links_lost(cluster) - before, 0, "links that were lost")
+            assert bystander.memory < kit.mebibytes(MEMORY_MAX), f"the node had {bystander.memory} MiB"
+            assert bystander.slowest < BYSTANDER_MAX * kit.busyness(), "others waited for too long"
+            assert links_lost(cluster) - before == 0, "links that were lost"
             for queue in queues:
                 kit.declare(connection, queue, arguments={"x-max-length": 10})
                 kit.publish(connection, queue, [b"after"])
@@ -136,15 +138,15 @@ def read(node: typing.Any, queue: str, arrivals: list[float]) -> None:
             event = connection.poll(0.5)
             if event is None:
                 silence = time.monotonic() - (arrivals[-1] if arrivals else began)
-                kit.check(silence < kit.PATIENCE, f"only {len(arrivals)} of {BACKLOG} messages came")
+                assert silence < kit.PATIENCE, f"only {len(arrivals)} of {BACKLOG} messages came"
                 continue
-            kit.check_equal(event.name, "basic.deliver", "instead of a message")
+            assert event.name == "basic.deliver", "instead of a message"
             connection.ack(1, event.fields["delivery_tag"])
             arrivals.append(time.monotonic())
 
 
-@kit.alone
-@kit.limit(240)
+@pytest.mark.alone
+@pytest.mark.limit(240)
 def test_consumers() -> None:
     """Sixty consumers read a backlog through a node that does not lead the queues: all of it comes, no link is lost"""
     with kit.cluster(settings={"vm_memory_high_watermark.relative": 0}) as cluster:
@@ -158,6 +160,6 @@ def test_consumers() -> None:
                 began, arrivals = time.monotonic(), []
                 list(pool.map(lambda queue: read(node, queue, arrivals), queues * (CONSUMERS // len(queues))))
             print(f"{len(arrivals)} messages of {BACKLOG_SIZE} bytes in {arrivals[-1] - began:.1f} s")
-            kit.check_equal(links_lost(cluster) - before, 0, "links that were lost")
+            assert links_lost(cluster) - before == 0, "links that were lost"
             for queue in queues:
                 kit.publish(connection, queue, [b"after"])

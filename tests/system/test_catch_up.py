@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 import kit
 
 # Little of the log is kept, so that an absence of seconds is a long one; the transfer is slow enough to be watched.
@@ -18,10 +20,10 @@ def body(at):
 
 def check_bodies(events, first):
     for at, event in enumerate(events):
-        kit.check(event.body == body(first + at), f"message {first + at} is {kit.shorten(event.body[:40])}")
+        assert event.body == body(first + at), f"message {first + at} is {kit.shorten(event.body[:40])}"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_segments_bring_a_node_back():
     """Away for longer than the log reaches: caught up from segments while the queue serves, then leads with all messages"""
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -42,7 +44,7 @@ def test_segments_bring_a_node_back():
         sent, taken, longest = COUNT, 1000, 0.0
         end = (came_back := time.monotonic()) + 90
         while "transfer_installed" not in kit.read_log(away) or sent < COUNT + GO_ON:
-            kit.check(time.monotonic() < end, "nothing was installed")
+            assert time.monotonic() < end, "nothing was installed"
             began = time.monotonic()
             books.send("deep", body(sent))
             books.settle()
@@ -51,7 +53,7 @@ def test_segments_bring_a_node_back():
             time.sleep(0.003)
         took = time.monotonic() - came_back
         print(f"longest wait for a confirm while segments went over: {longest * 1000:.0f} ms of {took:.1f} s")
-        kit.check(longest < took / 2, f"the queue stood still for {longest:.1f} of {took:.1f} s")
+        assert longest < took / 2, f"the queue stood still for {longest:.1f} of {took:.1f} s"
         cluster.wait_ready(kit.PATIENCE)
         client.close()
 
@@ -59,9 +61,9 @@ def test_segments_bring_a_node_back():
         kit.lead(cluster, "deep", away)
         with kit.connected(away) as reader:
             count = kit.declare(reader, "deep", passive=True).fields["message_count"]
-            kit.check_equal(count, sent - taken, "messages on the node that was away")
+            assert count == sent - taken, "messages on the node that was away"
             check_bodies(kit.consume(reader, "deep", count), taken)
-            kit.check(kit.get(reader, "deep") is None, "there were more messages than were sent")
+            assert kit.get(reader, "deep") is None, "there were more messages than were sent"
 
 
 def check_status(node, name):
@@ -86,15 +88,15 @@ def test_retention_does_not_restart_a_transfer():
             kit.publish(client, "short", [BODY] * 100, window=10)
             for node in (leader, other):
                 status = check_status(node, "node-is-quorum-critical")
-                kit.check(status == 503 or "transfer_installed" in kit.read_log(away), f"{node.name} may be stopped")
+                assert status == 503 or "transfer_installed" in kit.read_log(away), f"{node.name} may be stopped"
 
             def installed():
                 kit.publish(client, "short", [BODY] * 10)
                 return "transfer_installed" in kit.read_log(away)
             kit.wait_for("the checkpoint is installed", installed)
-        kit.check_equal(kit.read_log(away).count("transfer_begins"), 1, "transfers")
+        assert kit.read_log(away).count("transfer_begins") == 1, "transfers"
         for node in cluster.nodes:
             kit.wait_for(f"{node.name} may be stopped", lambda: check_status(node, "node-is-quorum-critical") == 200)
-        kit.check_equal(check_status(leader, "node-is-mirror-sync-critical"), 200, "with other replicas")
+        assert check_status(leader, "node-is-mirror-sync-critical") == 200, "with other replicas"
         kit.kill(leader, other)
-        kit.check_equal(check_status(away, "node-is-mirror-sync-critical"), 503, "without other replicas")
+        assert check_status(away, "node-is-mirror-sync-critical") == 503, "without other replicas"

@@ -22,7 +22,7 @@ def run(cluster, command, *arguments, timeout=90):
     host, port = cluster.addresses()[0]
     result = subprocess.run([*command, host, str(port), *arguments], capture_output=True, text=True, timeout=timeout,
                             check=False, env=environment())
-    kit.check(result.returncode == 0, f"{command[-1]}: exit {result.returncode}\n{result.stdout}{result.stderr}")
+    assert result.returncode == 0, f"{command[-1]}: exit {result.returncode}\n{result.stdout}{result.stderr}"
     return result.stdout
 
 
@@ -33,14 +33,14 @@ def environment():
 def everyday(command):
     with kit.cluster(haproxy=True) as cluster:
         output = run(cluster, command)
-        kit.check_equal(output.count("ok: "), STEPS, f"steps that {command[-1]} has done")
+        assert output.count("ok: ") == STEPS, f"steps that {command[-1]} has done"
 
 
 def stream(command: list[str]) -> None:
     with kit.cluster(haproxy=True) as cluster:
         kit.wait_for("nodes that know streams", lambda: cluster.nodes[0].get_json("/api/cluster/members")["level"] >= 3)
         output = run(cluster, command)
-        kit.check_equal(output.count("ok: "), STREAM_STEPS, f"steps that {command[-1]} has done")
+        assert output.count("ok: ") == STREAM_STEPS, f"steps that {command[-1]} has done"
 
 
 def failover(command):
@@ -51,17 +51,17 @@ def failover(command):
                                      env=environment()) for role in ("publish", "consume")]
         publisher, consumer = programs
         try:
-            kit.check_equal(publisher.stdout.readline().strip(), "a third", "first word of the publisher")
+            assert publisher.stdout.readline().strip() == "a third", "first word of the publisher"
             leader = cluster.leader("failover")
             kit.kill(leader)
             published = publisher.communicate(timeout=100)[0].split()
-            kit.check_equal(published[:2], ["confirmed", str(COUNT)], "the publisher")
+            assert published[:2] == ["confirmed", str(COUNT)], "the publisher"
             kit.start(cluster, leader)
             consumed = consumer.communicate(timeout=100)[0].split()
-            kit.check_equal(consumed[:2], ["seen", str(COUNT)], "the consumer")
+            assert consumed[:2] == ["seen", str(COUNT)], "the consumer"
             print(" ".join(published + consumed))
             # A publisher whose connection broke may send one message twice; without that nothing comes twice unflagged.
-            kit.check(int(consumed[5]) <= int(published[3]), f"unflagged duplicates: {' '.join(published + consumed)}")
+            assert int(consumed[5]) <= int(published[3]), f"unflagged duplicates: {' '.join(published + consumed)}"
         finally:
             for program in programs:
                 program.kill()

@@ -50,13 +50,13 @@ def test_a_wrong_clock_at_the_start_deletes_nothing():
         restart(cluster, 2 * HOUR_S)
         with kit.connected(cluster.nodes[0]) as connection:
             let_time_pass(connection, 1500)
-            kit.check_equal(count(connection, "fifty-seconds"), 20, "messages while the clock is wrong")
+            assert count(connection, "fifty-seconds") == 20, "messages while the clock is wrong"
             shift_clocks(cluster, 50)   # As far as the nodes can tell, this is right, and they were down for 50 s.
             kit.publish(connection, "fifty-seconds", [b"newer than the outage"])
             kit.wait_for("the downtime expires the old messages", lambda: count(connection, "fifty-seconds") <= 1, 15)
-            kit.check_equal(count(connection, "fifty-seconds"), 1, "messages that were published after the outage")
-            kit.check_equal(count(connection, "ten-minutes"), 20, "messages with ten minutes to live")
-            kit.check_equal(kit.queue_facts(cluster.leader("one-hour"), "one-hour")["messages"], 20, "messages of the stream")
+            assert count(connection, "fifty-seconds") == 1, "messages that were published after the outage"
+            assert count(connection, "ten-minutes") == 20, "messages with ten minutes to live"
+            assert kit.queue_facts(cluster.leader("one-hour"), "one-hour")["messages"] == 20, "messages of the stream"
 
 
 def first_since(node, stream, seconds):
@@ -81,8 +81,8 @@ def test_stream_timestamps_follow_a_corrected_clock():
                 kit.publish(connection, "s", [b"at %d" % shift_s])
                 after_ms = (time.time() + shift_s) * 1000
                 stamp_ms = kit.queue_facts(node, "s")["last_timestamp"]
-                kit.check(before_ms <= stamp_ms <= after_ms, f"timestamp {stamp_ms} is not within {before_ms} to {after_ms}")
+                assert before_ms <= stamp_ms <= after_ms, f"timestamp {stamp_ms} is not within {before_ms} to {after_ms}"
         restart(cluster, 0)
-        kit.check_equal(kit.queue_facts(node, "s")["last_timestamp"], stamp_ms, "the last timestamp after a restart")
-        kit.check_equal(first_since(node, "s", time.time() - 2 * HOUR_S), b"at -3600", "the first message of all")
-        kit.check_equal(first_since(node, "s", time.time() - 600), b"at 0", "the first message of the last ten minutes")
+        assert kit.queue_facts(node, "s")["last_timestamp"] == stamp_ms, "the last timestamp after a restart"
+        assert first_since(node, "s", time.time() - 2 * HOUR_S) == b"at -3600", "the first message of all"
+        assert first_since(node, "s", time.time() - 600) == b"at 0", "the first message of the last ten minutes"

@@ -4,6 +4,8 @@ import contextlib
 import shutil
 from collections.abc import Iterator
 
+import pytest
+
 import kit
 import places
 from cluster import Cluster
@@ -58,7 +60,7 @@ def check_both_directions(hub: Node, offices: list[Node]) -> None:
         kit.publish(at_hub, "", kit.numbered(20), exchange="amq.fanout")
         for office in offices:
             with kit.connected(office) as connection:
-                kit.check_equal(kit.bodies_of(kit.consume(connection, "prices", 20)), kit.numbered(20), "prices")
+                assert kit.bodies_of(kit.consume(connection, "prices", 20)) == kit.numbered(20), "prices"
                 kit.publish(connection, "sales", kit.numbered(20))
         kit.wait_for("all sales", lambda: kit.declare(at_hub, "sales", passive=True).fields["message_count"] == 20 * len(offices))
 
@@ -68,17 +70,17 @@ def test_copy_of_a_cluster() -> None:
     with hub_node() as hub, kit.cluster(nodes=1) as first, kit.cluster(nodes=1) as second:
         east, west = first.nodes[0], second.nodes[0]
         east_id, west_id = (kit.wait_for("an identity", lambda node=node: identity(node)) for node in (east, west))
-        kit.check_equal(Api(east).get("/cluster-name")["name"], f"warren-{east_id}", "the default name")
+        assert Api(east).get("/cluster-name")["name"] == f"warren-{east_id}", "the default name"
         Api(east).put("/cluster-name", {"name": "office"}, expect=204)
         link_to_hub(east, hub)
         wait_for_links(hub, [east], ["office"])
         definitions = Api(east).get("/definitions")
-        kit.check("warren.internal" not in str(definitions), "internal state is exported")
+        assert "warren.internal" not in str(definitions), "internal state is exported"
         definitions["global_parameters"].append(Api(east).get("/global-parameters/internal_cluster_id"))    # as older files have it
         Api(west).post("/definitions", definitions, expect=None)
-        kit.check_equal(identity(west), west_id, "the identity after an import")
-        kit.check(len({Api(node).get("/global-parameters/internal_cluster_id")["value"] for node in (east, west)}) == 2,
-                  "internal_cluster_id was imported")
+        assert identity(west) == west_id, "the identity after an import"
+        assert len({Api(node).get("/global-parameters/internal_cluster_id")["value"] for node in (east, west)}) == 2, \
+            "internal_cluster_id was imported"
         Api(west).put("/global-parameters/warren.internal.cluster.link-name", {"value": "x"}, expect=400)
         wait_for_links(hub, [east, west], ["office", f"office-{west_id}"])
         check_both_directions(hub, [east, west])
@@ -89,8 +91,8 @@ def test_copy_of_a_cluster() -> None:
             kit.publish(connection, "", [b"backlog"], exchange="amq.fanout")
         kit.start(first, east)
         with kit.connected(east) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "prices", 1)), [b"backlog"], "the backlog")
-        kit.check_equal(identity(east), east_id, "the identity after a restart")
+            assert kit.bodies_of(kit.consume(connection, "prices", 1)) == [b"backlog"], "the backlog"
+        assert identity(east) == east_id, "the identity after a restart"
 
 
 def test_chain_of_one_name() -> None:
@@ -107,9 +109,9 @@ def test_chain_of_one_name() -> None:
             wait_for_links(ring[at - 1], [node], ["same"])
         connections = [stack.enter_context(kit.connected(node)) for node in ring]
         kit.publish(connections[0], "", [b"round"], exchange="amq.fanout")
-        kit.check_equal(kit.bodies_of(kit.consume(connections[2], "seen", 1)), [b"round"], "after two hops")
+        assert kit.bodies_of(kit.consume(connections[2], "seen", 1)) == [b"round"], "after two hops"
         kit.publish(connections[2], "", [b"behind it"], exchange="amq.fanout")
-        kit.check_equal(kit.bodies_of(kit.consume(connections[0], "seen", 2)), [b"round", b"behind it"], "at the first")
+        assert kit.bodies_of(kit.consume(connections[0], "seen", 2)) == [b"round", b"behind it"], "at the first"
 
 
 def test_restored_from_a_backup() -> None:
@@ -124,7 +126,7 @@ def test_restored_from_a_backup() -> None:
             sales = kit.numbered(5, life)
             with kit.connected(office) as connection:
                 kit.publish(connection, "sales", sales)
-            kit.check_equal(kit.bodies_of(kit.consume(at_hub, "sales", len(sales))), sales, "the sales")
+            assert kit.bodies_of(kit.consume(at_hub, "sales", len(sales))) == sales, "the sales"
             kit.terminate(office)
             shutil.rmtree(office.dir / "data")
             shutil.copytree(office.dir / "backup", office.dir / "data")
@@ -147,7 +149,7 @@ def upgrade(cluster: Cluster) -> None:
     kit.wait_for("the next feature level", lambda: level_of(cluster) > 4)
 
 
-@kit.limit(600)
+@pytest.mark.limit(600)
 def test_upgrade() -> None:
     """Two clusters named "warren" are upgraded: the backlog and the keys of stored messages stay, and they stop colliding"""
     old = str(released_program(LEVEL_4_RELEASE))
@@ -167,14 +169,14 @@ def test_upgrade() -> None:
         upgrade(first)
         Api(east).put("/parameters/federation-upstream/%2F/hub", {"value": {"uri": uri(hub), "reconnect-delay": 1}}, expect=204)
         with kit.connected(east) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "prices", 50)), kit.numbered(50), "the backlog")
+            assert kit.bodies_of(kit.consume(connection, "prices", 50)) == kit.numbered(50), "the backlog"
             kit.publish(connection, "kept", [b"later"])
         keys = keys_in(east, "kept", 3)
-        kit.check_equal(keys[:2], old_keys, "keys of messages from before the upgrade")
-        kit.check(keys[2].startswith(identity(east)), f"the key of a later message is {keys[2]}")
+        assert keys[:2] == old_keys, "keys of messages from before the upgrade"
+        assert keys[2].startswith(identity(east)), f"the key of a later message is {keys[2]}"
         kit.terminate(*first.nodes)
         kit.start(first, *first.nodes)
-        kit.check_equal(keys_in(east, "kept", 3), keys, "keys after a restart")
+        assert keys_in(east, "kept", 3) == keys, "keys after a restart"
 
         link_to_hub(west, hub)
         upgrade(second)

@@ -29,7 +29,7 @@ def test_check_config_names_file_and_line():
     """warrend --check-config: errors name file and line, and say what is allowed"""
     good = write("good.conf", "# a node\nnode.id = 3\nlisteners.tcp.default = 127.0.0.1:5672\n")
     result = warrend("--check-config", "--config", good)
-    kit.check_equal(result.returncode, 0, f"exit code for a good file ({result.stderr})")
+    assert result.returncode == 0, f"exit code for a good file ({result.stderr})"
     for text, line, word in (("node.id = 3\nnode.id = 99\n", 2, "63"), ("\n\nheartbeat = soon\n", 3, "heartbeat"),
                              ("node.id 3\n", 1, "="), ("wal.file_size = 12 parsecs\n", 1, "wal.file_size"),
                              ("\ndefault_permissions.read = [\n", 2, "default_permissions.read"),
@@ -37,12 +37,12 @@ def test_check_config_names_file_and_line():
                              ("# fine\nmanagement.tcp = nowhere:at:all\n", 2, "management.tcp")):
         path = write("bad.conf", text)
         result = warrend("--check-config", "--config", path)
-        kit.check(result.returncode != 0, f"accepted: {text!r}")
-        kit.check(f"{path}:{line}" in result.stderr and word in result.stderr, f"{text!r} gives {result.stderr!r}")
+        assert result.returncode != 0, f"accepted: {text!r}"
+        assert f"{path}:{line}" in result.stderr and word in result.stderr, f"{text!r} gives {result.stderr!r}"
     result = warrend("--check-config", "--config", write("typo.conf", "node.idd = 3\n"))
-    kit.check("node.idd" in result.stderr and "node.id" in result.stderr, f"a mistyped key gives {result.stderr!r}")
+    assert "node.idd" in result.stderr and "node.id" in result.stderr, f"a mistyped key gives {result.stderr!r}"
     result = warrend("--check-config", "--config", "/nowhere/warren.conf")
-    kit.check(result.returncode != 0 and "/nowhere/warren.conf" in result.stderr, f"no file gives {result.stderr!r}")
+    assert result.returncode != 0 and "/nowhere/warren.conf" in result.stderr, f"no file gives {result.stderr!r}"
 
 
 def test_wrong_secret_is_refused_on_both_sides():
@@ -60,13 +60,13 @@ def test_wrong_secret_is_refused_on_both_sides():
         for node, mark in zip((stranger, host), marks):
             kit.wait_for(f"{node.name} says that the secret differs",
                          lambda node=node, mark=mark: "secret" in kit.read_log(node)[mark:])
-        kit.check(not stranger.health()[0], "the stranger is ready")
+        assert not stranger.health()[0], "the stranger is ready"
         with kit.connected(host) as connection:
             kit.declare(connection, "safe")
             kit.publish(connection, "safe", [b"goes on"])
         for node in (stranger, host):
             line = next(line for line in kit.read_log(node).splitlines() if "secret" in line)
-            kit.check("another secret" not in line, "the secret is in the log")
+            assert "another secret" not in line, "the secret is in the log"
             print(line)
         kit.terminate(stranger)
         kit.start(cluster, stranger)  # with its own secret again
@@ -79,8 +79,8 @@ def test_data_of_another_node_is_refused():
         kit.terminate(node)
         for change, word in (("node.id=3", "node.id"), ("cluster.groups=7", "cluster.groups")):
             result = warrend("--config", str(node.dir / "warren.conf"), "--set", change)
-            kit.check(result.returncode != 0, f"--set {change} was accepted")
-            kit.check(str(node.dir / "data") in result.stderr and word in result.stderr, f"{change}: {result.stderr!r}")
+            assert result.returncode != 0, f"--set {change} was accepted"
+            assert str(node.dir / "data") in result.stderr and word in result.stderr, f"{change}: {result.stderr!r}"
         kit.start(cluster, node)
 
 
@@ -91,21 +91,21 @@ def test_all_errors_at_once():
     main = write("warren.conf", "heartbeat = soon\nframe_max = 1\n")
     (folder / "10.conf").write_text("net_ticktime = 5\nlog.level = loud\n")
     result = warrend("--check-config", "--config", main)
-    kit.check_equal(result.returncode, 78, "exit code")
+    assert result.returncode == 78, "exit code"
     for words in (f"{main}:1: heartbeat", f"{main}:2: frame_max", f"{folder}/10.conf:2: log.level",
                   f"{folder}/10.conf:1: net_ticktime has no effect"):
-        kit.check(words in result.stderr, f"{words} is not in {result.stderr!r}")
+        assert words in result.stderr, f"{words} is not in {result.stderr!r}"
     (folder / "10.conf").unlink()
     bad = write("definitions.json", '{"users": [}')
     write("warren.conf", f"load_definitions = {bad}\nlisteners.ssl.1 = 5671\nssl_options.certfile = /nowhere.pem\n"
                          "cluster.secret_file = /nowhere.secret\n")
     result = warrend("--check-config", "--config", main)
-    kit.check_equal(result.returncode, 78, "exit code")
+    assert result.returncode == 78, "exit code"
     for words in (f"{bad}:1", "/nowhere.pem", "/nowhere.secret"):
-        kit.check(words in result.stderr, f"{words} is not in {result.stderr!r}")
+        assert words in result.stderr, f"{words} is not in {result.stderr!r}"
     advanced = write("advanced.config", "[{rabbit, [{heartbeat, soon}]}].\n")
     result = warrend("--check-config", "--config", advanced)
-    kit.check(result.returncode == 78 and f"{advanced}:1: heartbeat" in result.stderr, result.stderr)
+    assert result.returncode == 78 and f"{advanced}:1: heartbeat" in result.stderr, result.stderr
 
 
 def test_a_data_folder_of_rabbitmq():
@@ -115,8 +115,8 @@ def test_a_data_folder_of_rabbitmq():
     (folder / "schema.DAT").write_bytes(b"theirs")
     for words in (["--check-config"], [], ["--reset"]):
         result = warrend("--set", f"data_dir={folder}", "--set", "listeners.tcp.1=127.0.0.1:1", *words)
-        kit.check(result.returncode == 78 and "schema.DAT" in result.stderr, f"{words}: {result.returncode} {result.stderr}")
-    kit.check_equal([path.name for path in folder.parent.rglob("*")], ["rabbit@host", "schema.DAT"], "files")
+        assert result.returncode == 78 and "schema.DAT" in result.stderr, f"{words}: {result.returncode} {result.stderr}"
+    assert [path.name for path in folder.parent.rglob("*")] == ["rabbit@host", "schema.DAT"], "files"
 
 
 def test_all_addresses_of_both_families():
@@ -132,8 +132,8 @@ def test_all_addresses_of_both_families():
                 for port in ports:
                     socket.create_connection((host, port), timeout=5).close()
             result = warrend("--config", path, "--set", f"data_dir={folder}/other", "--set", f"listeners.tcp.1={free_base_port()}")
-            kit.check(result.returncode != 0 and "management.tcp" in result.stderr and "in use" in result.stderr,
-                      f"a second node on one management port: {result.stderr}")
+            assert result.returncode != 0 and "management.tcp" in result.stderr and "in use" in result.stderr, \
+                f"a second node on one management port: {result.stderr}"
         finally:
             process.terminate()
 
@@ -150,22 +150,22 @@ def test_every_key_with_nonsense():
     for value in NONSENSE:
         path = write("nonsense.conf", "".join(f"{key} = {value}\n" for key in keys))
         result = warrend("--check-config", "--config", path)
-        kit.check(result.returncode in (0, 78), f"{value!r}: exit code {result.returncode} ({result.stderr[-300:]})")
+        assert result.returncode in (0, 78), f"{value!r}: exit code {result.returncode} ({result.stderr[-300:]})"
         for line in result.stderr.splitlines():
             if not line.startswith("warrend: configuration: "):
                 continue
             found = re.match(rf"warrend: configuration: {re.escape(path)}:(\d+): (\S+)", line)
-            kit.check(found, f"{value!r}: no file and line in {line!r}")
+            assert found, f"{value!r}: no file and line in {line!r}"
             key = keys[int(found.group(1)) - 1]
-            kit.check(key in line, f"line {found.group(1)} is about {key}: {line!r}")
+            assert key in line, f"line {found.group(1)} is about {key}: {line!r}"
             refused.add(key)
-    kit.check(len(refused) > 60, f"only {len(refused)} keys refuse anything")
+    assert len(refused) > 60, f"only {len(refused)} keys refuse anything"
     for slip, meant in (("heartbeet", "heartbeat"), ("default_usr", "default_user"),
                         ("cluster.secretfile", "cluster.secret_file"),
                         ("vm_memory_high_watermark.absolut", "vm_memory_high_watermark.absolute"),
                         ("auth_http.usr_path", "auth_http.user_path"), ("definitions.https.uri", "definitions.https.url")):
         result = warrend("--check-config", "--set", f"{slip}=x")
-        kit.check(f"unknown key {slip} (did you mean {meant}?)" in result.stderr, f"{slip}: {result.stderr!r}")
+        assert f"unknown key {slip} (did you mean {meant}?)" in result.stderr, f"{slip}: {result.stderr!r}"
 
 
 def test_every_key_of_rabbitmq():
@@ -175,10 +175,10 @@ def test_every_key_of_rabbitmq():
         raise kit.Skip("rabbitmq-server is not installed")
     keys = sorted({re.sub(r"\$\w+", "1", key) for path in schemas
                    for key in re.findall(r'\{mapping, *"([^"]+)"', path.read_text())})
-    kit.check(len(keys) > 500, f"{len(keys)} keys in the schemas")
+    assert len(keys) > 500, f"{len(keys)} keys in the schemas"
     for at in range(0, len(keys), 20):      # warnings have a bound
         result = warrend("--check-config", "--config", write("theirs.conf", "".join(f"{key} = 1\n" for key in keys[at:at + 20])))
-        kit.check("unknown key" not in result.stderr, result.stderr)
+        assert "unknown key" not in result.stderr, result.stderr
 
 
 def is_ready(host, port):
@@ -223,23 +223,23 @@ def test_cluster_from_files_of_rabbitmq():
         for host in hosts:
             kit.wait_for(f"{host} is ready", lambda host=host: is_ready(host, http_port), timeout=60)
         api = Api(Place(hosts[2], http_port), "anna", "secret")
-        kit.check_equal(api.get("/overview")["cluster_name"], "from-files", "cluster_name")
-        kit.check_equal(sorted(node["name"] for node in api.get("/nodes")), [f"rabbit@{host}" for host in hosts], "nodes")
+        assert api.get("/overview")["cluster_name"] == "from-files", "cluster_name"
+        assert sorted(node["name"] for node in api.get("/nodes")) == [f"rabbit@{host}" for host in hosts], "nodes"
         with kit.connected((hosts[0], amqp_port), user="anna", password="secret") as one:
             kit.declare(one, "here")
         with kit.connected((hosts[1], amqp_port), user="anna", password="secret") as two:
             kit.declare(two, "here", passive=True)
         for host, process in zip(hosts, processes):
-            kit.check_equal((directory / f"{host}.pid").read_text(), f"{process.pid}\n", "pid file")
-            kit.check((directory / f"rabbit@{host}" / "identity").exists(), "data is elsewhere")
-            kit.check("node started" in (directory / f"rabbit@{host}.log").read_text(), "the log is elsewhere")
+            assert (directory / f"{host}.pid").read_text() == f"{process.pid}\n", "pid file"
+            assert (directory / f"rabbit@{host}" / "identity").exists(), "data is elsewhere"
+            assert "node started" in (directory / f"rabbit@{host}.log").read_text(), "the log is elsewhere"
     finally:
         for process in processes:
             process.terminate()
         words = [process.communicate(timeout=60)[1] for process in processes]
     for text in words:
-        kit.check("cluster_partition_handling has no effect" in text, f"the warning is missing: {text!r}")
-    kit.check(not (directory / f"{hosts[0]}.pid").exists(), "the pid file is still there")
+        assert "cluster_partition_handling has no effect" in text, f"the warning is missing: {text!r}"
+    assert not (directory / f"{hosts[0]}.pid").exists(), "the pid file is still there"
 
 
 class Resolver:
@@ -267,7 +267,7 @@ def test_name_with_too_many_addresses():
              "cluster_formation.target_cluster_size_hint=63", f"data_dir={directory}/data", "cluster.secret=a secret that is long enough")
     process = resolver.start(str(kit.binary()), *(word for line in lines for word in ("--set", line)))
     complaint = process.communicate(timeout=kit.PATIENCE)[1]
-    kit.check("has more than 63 addresses" in complaint, complaint)
+    assert "has more than 63 addresses" in complaint, complaint
 
 
 def test_cluster_from_addresses_of_a_name():
@@ -296,7 +296,7 @@ def test_cluster_from_addresses_of_a_name():
     processes = {host: start(host) for host in hosts[:3]}
     try:
         line = processes[hosts[0]].stderr.readline()
-        kit.check("warren.test has 2 addresses, waiting for 3" in line, f"it said {line!r}")
+        assert "warren.test has 2 addresses, waiting for 3" in line, f"it said {line!r}"
         resolver.set(hosts[2::-1])
         for host in hosts[:3]:
             kit.wait_for(f"{host} is ready", lambda host=host: is_ready(host, http_port), timeout=60)
@@ -318,7 +318,7 @@ def test_cluster_from_addresses_of_a_name():
     resolver.set(hosts[:2])
     (directory / hosts[0] / "formation").unlink()
     process = start(hosts[0], "cluster_formation.discovery_retry_limit=1")
-    kit.check_equal((process.wait(timeout=60), "has 2 addresses" in process.communicate()[1]), (70, True), "too few")
+    assert (process.wait(timeout=60), "has 2 addresses" in process.communicate()[1]) == (70, True), "too few"
 
 
 def test_limits_of_a_node():
@@ -342,8 +342,8 @@ def test_limits_of_the_cluster():
         node = cluster.nodes[0]
         api = Api(node)
         api.put("/vhosts/second")
-        kit.check_equal(api.put("/vhosts/third", expect=400).json["reason"],
-                        "cannot create vhost 'third': vhost limit of 2 is reached", "the third vhost")
+        assert api.put("/vhosts/third", expect=400).json["reason"] == "cannot create vhost 'third': vhost limit of 2 is reached", \
+            "the third vhost"
         api.put("/vhosts/second", {"description": "again"}, expect=204)
         with kit.connected(node) as connection:
             for name in ("one", "two", "one"):
@@ -358,8 +358,7 @@ def test_limits_of_the_cluster():
                 connection.call(1, "basic.consume", queue="two")
                 raise AssertionError("a second consumer was let in")
             except amqp.Closed as closed:
-                kit.check_equal((closed.code, closed.text),
-                                (530, "NOT_ALLOWED - reached maximum (1) of consumers per channel"), "close")
+                assert (closed.code, closed.text) == (530, "NOT_ALLOWED - reached maximum (1) of consumers per channel"), "close"
 
 
 def test_what_new_vhosts_begin_with():
@@ -379,21 +378,21 @@ def test_what_new_vhosts_begin_with():
             api.put(f"/vhosts/{vhost}")
         api.put("/vhosts/orders", {"description": "again"}, expect=204)
         permissions = {(one["vhost"], one["read"]) for one in api.get("/users/anna/permissions")}
-        kit.check_equal(permissions, {("/", "^none$"), ("orders", "^none$")}, "permissions of anna")
+        assert permissions == {("/", "^none$"), ("orders", "^none$")}, "permissions of anna"
         policies = [(one["vhost"], one["name"], one["definition"]) for one in api.get("/operator-policies")]
-        kit.check_equal(policies, [("orders", "short", {"message-ttl": 3600000})], "operator policies")
+        assert policies == [("orders", "short", {"message-ttl": 3600000})], "operator policies"
         limits = {one["vhost"]: one["value"] for one in api.get("/vhost-limits")}
-        kit.check_equal(limits, {name: {"max-queues": 1} for name in ("/", "orders", "others")}, "limits")
-        kit.check_equal(api.get("/users/anna")["hashing_algorithm"], "rabbit_password_hashing_sha512", "algorithm")
+        assert limits == {name: {"max-queues": 1} for name in ("/", "orders", "others")}, "limits"
+        assert api.get("/users/anna")["hashing_algorithm"] == "rabbit_password_hashing_sha512", "algorithm"
         with kit.connected(node, user="anna", password="secret of anna", vhost="orders") as connection:
             kit.declare(connection, "one")
             refused(connection, 406, "queue limit in vhost 'orders' (1) is reached",
                     lambda: kit.declare(connection, "two"))
-        kit.check_equal(api.put("/users/bob", {"password": "short", "tags": ""}, expect=400).json["reason"],
-                        "credential_validation_failed", "reason")
+        assert api.put("/users/bob", {"password": "short", "tags": ""}, expect=400).json["reason"] == "credential_validation_failed", \
+            "reason"
         api("GET", "/users/bob", expect=404)
         api.put("/users/bob", {"password": "long enough", "tags": ""})
-        kit.check("minimum required password length is set to 8" in kit.read_log(node), "the log does not say why")
+        assert "minimum required password length is set to 8" in kit.read_log(node), "the log does not say why"
 
 
 def test_how_a_node_starts_and_ends():
@@ -404,11 +403,11 @@ def test_how_a_node_starts_and_ends():
         node = cluster.nodes[0]
         log = kit.read_log(node)
         for line in ("Maintenance on Sunday.", "", "Call 555."):
-            kit.check(f'node motd text="{line}"' in log, f"{line!r} is not logged")
+            assert f'node motd text="{line}"' in log, f"{line!r} is not logged"
         with socket.create_connection((node.host, node.amqp_port), timeout=kit.PATIENCE) as client:
             client.sendall(b"AMQP")
             try:
-                kit.check_equal(client.recv(100), "", "instead of a reset")
+                assert client.recv(100) == "", "instead of a reset"
             except ConnectionResetError:
                 pass
         kit.terminate(node)
@@ -419,7 +418,7 @@ def test_how_a_node_starts_and_ends():
         cluster.wait_ready(60, [1])
         with socket.create_connection((node.host, node.amqp_port), timeout=kit.PATIENCE) as client:
             client.sendall(b"AMQP")
-            kit.check_equal(client.recv(100), b"", "an orderly end")
+            assert client.recv(100) == b"", "an orderly end"
 
 
 def declare_exchange(connection, name):
@@ -430,7 +429,7 @@ def refused(connection, code, words, action):
     try:
         action()
     except amqp.ChannelClosed as closed:
-        kit.check(closed.code == code and words in closed.text, f"{closed.code} {closed.text}")
+        assert closed.code == code and words in closed.text, f"{closed.code} {closed.text}"
         connection.open_channel(1)
         return
     raise AssertionError(f"not refused: {words}")
@@ -459,12 +458,12 @@ def room(node):
 
 def test_version_and_help():
     """--version and --help answer, wrong words are refused"""
-    kit.check(warrend("--version").stdout.startswith("warrend "), "--version")
-    kit.check("--check-config" in warrend("--help").stdout, "--help")
+    assert warrend("--version").stdout.startswith("warrend "), "--version"
+    assert "--check-config" in warrend("--help").stdout, "--help"
     for words, said in ((["--nonsense"], "warrend: --nonsense: unknown option"),
                         (["--config"], "warrend: --config: this option requires a value")):
         wrong = warrend(*words)
-        kit.check_equal((wrong.returncode, wrong.stderr.split("\n")[0]), (64, said), " ".join(words))
+        assert (wrong.returncode, wrong.stderr.split("\n")[0]) == (64, said), " ".join(words)
 
 
 def test_places_that_are_taken():
@@ -479,13 +478,13 @@ def test_places_that_are_taken():
                             ([data, "listeners.tcp.default=127.0.0.1:0", f"management.tcp={address}"], f"management.tcp: listen on {address}"),
                             (["data_dir=/dev/null/data"], "data_dir: create directory /dev/null/data: Not a directory")):
             wrong = warrend(*(word for assignment in words for word in ("--set", assignment)))
-            kit.check_equal(wrong.returncode, 70, "exit code")
-            kit.check(f"warrend: {said}" in wrong.stderr, wrong.stderr)
-            kit.check("serves_clients" not in wrong.stderr, "clients were served, and cut off again")
+            assert wrong.returncode == 70, "exit code"
+            assert f"warrend: {said}" in wrong.stderr, wrong.stderr
+            assert "serves_clients" not in wrong.stderr, "clients were served, and cut off again"
     script = pathlib.Path(__file__).resolve().parents[2] / "ha" / "cluster"
     wrong = subprocess.run([str(script), "up", "--dir", "/dev/null/cluster", "--binary", str(kit.binary())], capture_output=True,
                            text=True, timeout=60, check=False)
-    kit.check_equal((wrong.returncode, wrong.stderr), (1, "cluster: /dev/null/cluster: Not a directory\n"), "ha/cluster up")
+    assert (wrong.returncode, wrong.stderr) == (1, "cluster: /dev/null/cluster: Not a directory\n"), "ha/cluster up"
 
 
 def test_a_secret_with_a_mark_is_told():
@@ -494,4 +493,4 @@ def test_a_secret_with_a_mark_is_told():
     words = ["cluster.listen=127.0.0.1:1", "cluster.peers.1=127.0.0.1:1", f"cluster.secret_file={secret}", "node.id=1",
              f"data_dir={os.environ['TMPDIR']}/data"]
     result = warrend("--check-config", *(part for word in words for part in ("--set", word)))
-    kit.check(result.returncode == 0 and "byte-order mark" in result.stderr, f"{result.returncode} {result.stderr}")
+    assert result.returncode == 0 and "byte-order mark" in result.stderr, f"{result.returncode} {result.stderr}"

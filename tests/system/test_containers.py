@@ -11,6 +11,8 @@ import signal
 import subprocess
 import tempfile
 
+import pytest
+
 import kit
 import places
 from namespaces import Namespaces
@@ -148,25 +150,25 @@ def tried(names, secret_path, start, user, password):
                     start(containers, name)
                 containers.wait_ready()
                 connection = containers.client(names[-1], user, password)
-                kit.check_equal(kit.bodies_of(kit.consume(connection, "kept", 20)), kit.numbered(20), "after all were killed")
+                assert kit.bodies_of(kit.consume(connection, "kept", 20)) == kit.numbered(20), "after all were killed"
                 owner = (containers.folder / names[0] / "var/lib/warren/identity").stat().st_uid
-                kit.check_equal(owner, USER, "who owns the data")
-                kit.check_equal(containers.stop(signal.SIGTERM), {name: 0 for name in names}, "exit codes after SIGTERM")
+                assert owner == USER, "who owns the data"
+                assert containers.stop(signal.SIGTERM) == {name: 0 for name in names}, "exit codes after SIGTERM"
             finally:
                 containers.stop(signal.SIGKILL)
     finally:
         network.close()
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_compose():
     """The three nodes of compose.yaml with the image's entry point: they find each other by name and serve the user that it names"""
     text = (DEPLOY / "compose.yaml").read_text()
     services = {name: json.loads(words) for name, words in re.findall(r"^  (\w+):\n    <<: \*node\n    command: (\[.*?\])\n", text, re.M | re.S)}
-    kit.check_equal(len(services), 3, "services of compose.yaml")
+    assert len(services) == 3, "services of compose.yaml"
     environment = dict(re.findall(r"^    (RABBITMQ_\w+): (.*)$", text, re.M))
     user = environment["RABBITMQ_DEFAULT_USER"]
-    kit.check("${WARREN_PASSWORD" in environment["RABBITMQ_DEFAULT_PASS"], f"the password is {environment}")
+    assert "${WARREN_PASSWORD" in environment["RABBITMQ_DEFAULT_PASS"], f"the password is {environment}"
     environment["RABBITMQ_DEFAULT_PASS"] = PASSWORD
 
     def start(containers, name):
@@ -174,14 +176,14 @@ def test_compose():
     tried(list(services), "/run/secrets/warren", start, user, PASSWORD)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_kubernetes():
     """The pods of the StatefulSet: number and name from the pod's name, peers by the headless service's names"""
     text = (DEPLOY / "kubernetes" / "warren.yaml").read_text()
     script = " ".join(re.search(r"args:\n +- >-\n(.*?)\n +env:", text, re.S)[1].split())
     variables = re.findall(r"- \{name: (RABBITMQ_\w+), (?:value: (\w+)|valueFrom: \{secretKeyRef: \{name: warren-cluster, key: (\w+)\}\})\}", text)
     environment = {name: value or PASSWORD for name, value, _ in variables}
-    kit.check_equal(sorted(environment), ["RABBITMQ_DEFAULT_PASS", "RABBITMQ_DEFAULT_USER"], "the environment")
+    assert sorted(environment) == ["RABBITMQ_DEFAULT_PASS", "RABBITMQ_DEFAULT_USER"], "the environment"
     pods = [f"warren-{number}.warren-nodes" for number in range(3)]
 
     def start(containers, name):
@@ -198,4 +200,4 @@ def test_ipv6_alone():
         (pathlib.Path(folder) / "secret").write_text(SECRET)
         done = subprocess.run(["unshare", "--net", "--mount", "bash", "-c", SIX, "bash", str(kit.binary()), folder, probe],
                               capture_output=True, text=True, timeout=kit.seconds(60) * kit.busyness(), check=False)
-        kit.check_equal(done.returncode, 0, f"exit code of the probe ({done.stderr})")
+        assert done.returncode == 0, f"exit code of the probe ({done.stderr})"

@@ -1,5 +1,7 @@
 """Crowds of clients that do little: what they cost a node in memory, and how they come back when theirs dies."""
 
+import pytest
+
 import kit
 import crowds
 from places import ROOT
@@ -17,8 +19,8 @@ def room_for(clients: int) -> None:
 
 def check_memory_and_health(found: crowds.Outcome) -> None:
     print(f"{found.each / 1024:.1f} KiB for a client; {found.checks.answers} health checks, the longest took {found.checks.longest:.2f} s")
-    kit.check(kit.is_sanitized() or found.each < EACH_MAX, f"a connection costs {found.each:.0f} bytes")
-    kit.check(found.checks.answers > 0 and not found.checks.trouble, f"health checks: {found.checks.trouble}")
+    assert kit.is_sanitized() or found.each < EACH_MAX, f"a connection costs {found.each:.0f} bytes"
+    assert found.checks.answers > 0 and not found.checks.trouble, f"health checks: {found.checks.trouble}"
 
 
 def storm(count: int, clients: int, limit: float) -> None:
@@ -26,26 +28,28 @@ def storm(count: int, clients: int, limit: float) -> None:
         found = crowds.storm(PROGRAM, cluster.nodes, count, clients)
         print(f"{found.count} clients were back after {found.seconds:.1f} s")
         check_memory_and_health(found)
-        kit.check(found.seconds < limit, f"the last client was back after {found.seconds:.1f} s")
+        assert found.seconds < limit, f"the last client was back after {found.seconds:.1f} s"
 
 
-@kit.heavy
+@pytest.mark.heavy
 def test_clients_of_a_dead_node_come_back() -> None:
     """6,000 clients with a channel cost less than 6 KiB each; those of a dead node come back, and health checks are answered"""
     room_for(6000)
     storm(1, 6000, limit=kit.LIMIT)
 
 
-@kit.long
-@kit.limit(300)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(300)
 def test_storm_of_ten_thousand() -> None:
     """10,000 clients of a dead node have a channel again within 5 seconds"""
     room_for(15_000)
     storm(2, 15_000, limit=5 * kit.busyness())
 
 
-@kit.long
-@kit.limit(300)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(300)
 def test_fifty_thousand_clients() -> None:
     """50,000 clients on three nodes, each hundredth publishes 20 messages a second: memory, confirms, health checks in a second"""
     clients = 16_650
@@ -54,5 +58,5 @@ def test_fifty_thousand_clients() -> None:
         found = crowds.publishing(PROGRAM, cluster.nodes, clients)
         check_memory_and_health(found)
         sent = 3 * clients / crowds.PUBLISH_EVERY * crowds.RATE * found.seconds
-        kit.check(found.count > sent / 2, f"only {found.count} messages were confirmed")
-        kit.check(found.checks.longest < kit.busyness(), f"a health check took {found.checks.longest:.1f} s")
+        assert found.count > sent / 2, f"only {found.count} messages were confirmed"
+        assert found.checks.longest < kit.busyness(), f"a health check took {found.checks.longest:.1f} s"

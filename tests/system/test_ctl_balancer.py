@@ -5,7 +5,6 @@ import pathlib
 
 import kit
 from http_api import Api
-from kit import check, check_equal
 from ports import free_base_port
 from processes import Process
 from test_ctl import Tools
@@ -44,15 +43,15 @@ def test_through_haproxy() -> None:
         tools, (first, second, _) = Tools(cluster), cluster.nodes
         generated = f"http://127.0.0.1:{cluster.base_port + 10000}"
         for change in CHANGES:
-            check("load balancer" in tools.run("warrenctl", "--url", generated, *change.split(), code=64), change)
+            assert "load balancer" in tools.run("warrenctl", "--url", generated, *change.split(), code=64), change
         tools.ctl("--url", generated, "-n", "rabbit", "stop_app", code=64)
-        check_equal(serving(cluster), [1, 2, 3], "the nodes that serve after refused commands")
+        assert serving(cluster) == [1, 2, 3], "the nodes that serve after refused commands"
         tools.ctl("--url", generated, "-n", second.name, "stop_app")
-        check_equal(serving(cluster), [1, 3], "the nodes that serve after stop_app")
+        assert serving(cluster) == [1, 3], "the nodes that serve after stop_app"
         tools.ctl("--url", generated, "-n", "rabbit@node2", "start_app")
-        check_equal(serving(cluster), [1, 2, 3], "the nodes that serve after start_app")
+        assert serving(cluster) == [1, 2, 3], "the nodes that serve after start_app"
         tools.run("rabbitmq-plugins", "--url", generated, "enable", "rabbitmq_shovel")
-        check_equal([Api(node).get("/this-node/plugins")["enabled"] for node in cluster.nodes], [["rabbitmq_shovel"]] * 3, "plugins")
+        assert [Api(node).get("/this-node/plugins")["enabled"] for node in cluster.nodes] == [["rabbitmq_shovel"]] * 3, "plugins"
 
         (folder / "fronts.cfg").write_text(FRONTS.format(port=port, standby=port + 1, tunnel=port + 2, a=first.http_port,
                                                          b=second.http_port))
@@ -65,7 +64,7 @@ def test_through_haproxy() -> None:
             for front in (port, port + 1):
                 tools.ctl("--url", f"http://127.0.0.1:{front}", "suspend_listeners", code=64)
             tools.ctl("--url", f"http://127.0.0.1:{port + 2}", "suspend_listeners")
-            check_equal(serving(cluster), [1, 3], "the nodes that serve after a command through the tunnel")
+            assert serving(cluster) == [1, 3], "the nodes that serve after a command through the tunnel"
         finally:
             haproxy.stop(5)
 
@@ -80,7 +79,7 @@ def test_nodes_on_all_addresses() -> None:
         kit.start(cluster, second)
         kit.wait_for("the port is known", lambda: second.name in [one["node"] for one in Api(first).get("/overview")["listeners"]])
         tools.ctl("--url", url, "-n", second.name, "suspend_listeners")
-        check_equal(serving(cluster), [1, 3], "the nodes that serve")
+        assert serving(cluster) == [1, 3], "the nodes that serve"
         tools.ctl("shutdown", "--force")
         tools.ctl("shutdown", "--force", code=69)
-        check_equal([node.process.state() == "up" for node in cluster.nodes], [False, True, True], "the nodes that run")
+        assert [node.process.state() == "up" for node in cluster.nodes] == [False, True, True], "the nodes that run"

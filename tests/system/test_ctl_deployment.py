@@ -6,8 +6,9 @@ import os
 import subprocess
 import tempfile
 
+import pytest
+
 import kit
-from kit import check, check_equal
 from test_ctl import BIN, Tools, client
 
 SETTINGS = {"cluster.groups": 4}
@@ -18,7 +19,7 @@ def members(tools, *words):
     return json.loads(tools.ctl(*words, "cluster_status", "--formatter", "json"))
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_deployment():
     """declare, policy, user, export, import, join, drain, rolling restart, forget, leave"""
     with kit.cluster(settings=SETTINGS) as cluster, tempfile.TemporaryDirectory() as directory:
@@ -37,29 +38,29 @@ def test_deployment():
         tools.ctl("await_online_nodes", "4", "-t", "60")
         for node in cluster.nodes:
             tools.run("warrenctl", "-n", node.name, "await_settled", "-t", str(MOVES))
-        check_equal(cluster.members()["moves_open"], 0, "groups that still move")
-        check(fourth.name in members(tools)["disk_nodes"], "the fourth node is no member")
+        assert cluster.members()["moves_open"] == 0, "groups that still move"
+        assert fourth.name in members(tools)["disk_nodes"], "the fourth node is no member"
 
         for node in cluster.nodes[:3]:
             maintain(tools, node)
-        check_equal(set(members(tools)["maintenance_status"].values()), {"not under maintenance"}, "after the rolling restart")
+        assert set(members(tools)["maintenance_status"].values()) == {"not under maintenance"}, "after the rolling restart"
 
-        check("stop it first" in tools.ctl("forget_cluster_node", fourth.name, code=69), "a node that runs was forgotten")
+        assert "stop it first" in tools.ctl("forget_cluster_node", fourth.name, code=69), "a node that runs was forgotten"
         kit.kill(fourth)
         kit.wait_for("the node is away", lambda: fourth.name not in members(tools)["running_nodes"])
         tools.ctl("forget_cluster_node", fourth.name)
-        check("not in the cluster" in tools.ctl("forget_cluster_node", fourth.name, code=69), "it is forgotten once")
+        assert "not in the cluster" in tools.ctl("forget_cluster_node", fourth.name, code=69), "it is forgotten once"
         cluster.remove_node(fourth.number)
         cluster.wait_settled(MOVES)
-        check(fourth.name not in members(tools)["disk_nodes"], "a node that was forgotten is listed")
+        assert fourth.name not in members(tools)["disk_nodes"], "a node that was forgotten is listed"
 
         third = cluster.nodes[2]
-        check("has left" in tools.run("warrenctl", "-n", third.name, "leave_cluster", "-t", "60"), "leave_cluster")
-        check(third.process.wait_gone(20), "a node that has left runs on")
+        assert "has left" in tools.run("warrenctl", "-n", third.name, "leave_cluster", "-t", "60"), "leave_cluster"
+        assert third.process.wait_gone(20), "a node that has left runs on"
         cluster.remove_node(third.number)
         cluster.wait_settled(MOVES)
-        check_equal(members(tools)["disk_nodes"], [node.name for node in cluster.nodes], "members at the end")
-        check_equal(tools.rows("list_queues", "-p", "shop"), [{"name": "orders", "messages": 20}], "the queue at the end")
+        assert members(tools)["disk_nodes"] == [node.name for node in cluster.nodes], "members at the end"
+        assert tools.rows("list_queues", "-p", "shop") == [{"name": "orders", "messages": 20}], "the queue at the end"
 
 
 def set_up(tools, definitions):
@@ -73,17 +74,16 @@ def set_up(tools, definitions):
               "--apply-to", "queues")
     tools.ctl("set_vhost_limits", "-p", "shop", '{"max-queues":1000}')
     tools.ctl("export_definitions", definitions)
-    check_equal(tools.ctl("-q", "import_definitions", "--dry-run", definitions).strip(), "nothing would change",
-                "the difference")
+    assert tools.ctl("-q", "import_definitions", "--dry-run", definitions).strip() == "nothing would change", "the difference"
     tools.ctl("import_definitions", definitions, "--username", "ops", "--password", "of the ops")
 
 
 def maintain(tools, node):
     """One node of a rolling restart."""
     tools.run("rabbitmq-upgrade", "-n", node.name, "drain", "-t", "60")
-    check_equal(members(tools)["maintenance_status"][node.name], "marked for maintenance", f"{node.name} after drain")
+    assert members(tools)["maintenance_status"][node.name] == "marked for maintenance", f"{node.name} after drain"
     ready = tools.run("rabbitmq-diagnostics", "-n", node.name, "check_if_node_is_in_service", code=69)
-    check("under maintenance" in ready, f"{node.name} is in service while it is drained: {ready}")
+    assert "under maintenance" in ready, f"{node.name} is in service while it is drained: {ready}"
     tools.run("rabbitmq-upgrade", "-n", node.name, "await_online_quorum_plus_one", "-t", "60")
     kit.terminate(node)
     if node.number == 1:    # it is revived while it is down, the others when they are up again
@@ -96,7 +96,7 @@ def maintain(tools, node):
     tools.ctl("-n", node.name, "await_startup", "-t", "60")
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_crash_does_not_count_as_leaving():
     """leave_cluster does not succeed if the node crashes while it is still a member, and the node leaves after its restart"""
     with kit.cluster(settings={"cluster.groups": 1}) as cluster:
@@ -106,10 +106,10 @@ def test_a_crash_does_not_count_as_leaving():
         kit.wait_for("a leader", lambda: leaving.get_json("/api/cluster/members")["leader"] in (witness.number, leaving.number), MOVES)
         words = [BIN / "warrenctl", "--dir", cluster.dir, "-n", leaving.name, "leave_cluster", "-t", str(kit.seconds(15))]
         with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as command:
-            check(any("waiting for the replicas" in line for line in command.stdout), "the command does not wait")
+            assert any("waiting for the replicas" in line for line in command.stdout), "the command does not wait"
             kit.kill(leaving)
             said = command.stdout.read()
-        check_equal(command.returncode, 75, f"the exit code after {said}")
+        assert command.returncode == 75, f"the exit code after {said}"
         leaving.start()
         absent.start()
         kit.wait_for("the node has left", lambda: members(Tools(cluster), "-n", witness.name)["disk_nodes"] == [witness.name, absent.name],

@@ -7,7 +7,6 @@ import subprocess
 import sys
 
 import kit
-from kit import check, check_equal
 from test_ctl import BIN, Tools
 
 SETTINGS = {"cluster.groups": 2}
@@ -42,7 +41,7 @@ def test_socket_needs_no_path_prefix():
     """With management.path_prefix, the tools work on the socket without knowing the prefix"""
     path = os.path.join(os.environ["TMPDIR"], "warren.sock")
     with kit.cluster(1, settings={**SETTINGS, "management.socket": path, "management.path_prefix": "/broker"}) as cluster:
-        check("guest" in Tools(cluster).ctl("--url", f"unix:{path}", "list_users"), "the list of users")
+        assert "guest" in Tools(cluster).ctl("--url", f"unix:{path}", "list_users"), "the list of users"
 
 
 def test_no_password_on_the_socket():
@@ -50,28 +49,28 @@ def test_no_password_on_the_socket():
     with one_node() as (cluster, path):
         tools, node, local = Tools(cluster), cluster.nodes[0], ("--url", f"unix:{path}")
         tools.ctl("delete_user", "guest")
-        check("refused user" in tools.ctl("list_users", code=69), "guest is still there")
-        check_equal(json.loads(tools.ctl(*local, "list_users", "--formatter", "json")), [], "users")
+        assert "refused user" in tools.ctl("list_users", code=69), "guest is still there"
+        assert json.loads(tools.ctl(*local, "list_users", "--formatter", "json")) == [], "users"
         tools.ctl(*local, "add_vhost", "shop")
-        check_equal(json.loads(tools.ctl(*local, "list_permissions", "-p", "shop", "--formatter", "json")), [],
-                    "permissions that the socket has made for itself")
+        assert json.loads(tools.ctl(*local, "list_permissions", "-p", "shop", "--formatter", "json")) == [], \
+            "permissions that the socket has made for itself"
         tools.ctl(*local, "import_definitions", text=json.dumps({"queues": [{"name": "orders", "vhost": "shop", "durable": True,
                                                                              "arguments": {}}]}))
         tools.ctl(*local, "add_user", "ops", "of the ops")
         tools.ctl(*local, "set_user_tags", "ops", "administrator")
-        check_equal(json.loads(tools.ctl("list_vhosts", "--username", "ops", "--password", "of the ops", "--formatter", "json")),
-                    [{"name": "/"}, {"name": "shop"}], "as the new user")
+        assert json.loads(tools.ctl("list_vhosts", "--username", "ops", "--password", "of the ops", "--formatter", "json")) == \
+            [{"name": "/"}, {"name": "shop"}], "as the new user"
         tools.ctl(*local, "list_users", "--username", "ops", "--password", "wrong", code=69)
         tools.ctl(*local, "authenticate_user", "ops", "of the ops")
         tools.ctl(*local, "set_log_level", "debug")
-        check('audit log_level category=all level=debug by="local socket"' in kit.read_log(node), "the audit")
+        assert 'audit log_level category=all level=debug by="local socket"' in kit.read_log(node), "the audit"
         tools.run("rabbitmq-diagnostics", *local, "check_port_connectivity")
         tools.ctl("-n", node.name, *local, "status")
         # By its configuration file, as a package's node is found.
         environment = {key: value for key, value in os.environ.items() if not key.startswith("WARREN_")}
         done = subprocess.run([BIN / "rabbitmqctl", "--config", str(node.dir / "warren.conf"), "list_users"], capture_output=True,
                               text=True, env=environment, cwd=os.environ["TMPDIR"], check=False)
-        check("ops" in done.stdout, f"found by the file: {done.stdout}{done.stderr}")
+        assert "ops" in done.stdout, f"found by the file: {done.stdout}{done.stderr}"
 
 
 def test_others_are_not_let_in():
@@ -79,15 +78,15 @@ def test_others_are_not_let_in():
     if os.geteuid() != 0:
         raise kit.Skip("another user of the machine needs root")
     with one_node() as (_, path):
-        check_equal(oct(os.stat(path).st_mode & 0o777), "0o600", "the mode of the socket")
-        check_equal(ask_as(0, path), "200", "as root")
+        assert oct(os.stat(path).st_mode & 0o777) == "0o600", "the mode of the socket"
+        assert ask_as(0, path) == "200", "as root"
         folder = os.path.dirname(path)
         while folder not in ("/", "/tmp"):
             os.chmod(folder, 0o755)
             folder = os.path.dirname(folder)
-        check("Permission denied" in ask_as(NOBODY, path), "another user has got in")
+        assert "Permission denied" in ask_as(NOBODY, path), "another user has got in"
         os.chmod(path, 0o666)
-        check_equal(ask_as(NOBODY, path), "401", "another user, with the mode opened")
+        assert ask_as(NOBODY, path) == "401", "another user, with the mode opened"
 
 
 def test_a_socket_that_was_left_is_replaced():
@@ -95,21 +94,21 @@ def test_a_socket_that_was_left_is_replaced():
     with one_node() as (cluster, path):
         tools, node = Tools(cluster), cluster.nodes[0]
         kit.kill(node)
-        check(os.path.exists(path), "a node that was killed has taken its socket away")
+        assert os.path.exists(path), "a node that was killed has taken its socket away"
         kit.start(cluster, node)
         tools.ctl("--url", f"unix:{path}", "status")
         second = subprocess.run([kit.binary(), "--set", f"data_dir={os.environ['TMPDIR']}/second", "--set", f"management.socket={path}",
                                  "--set", f"listeners.tcp.default=127.0.0.1:{node.amqp_port + 1}"],
                                 capture_output=True, text=True, timeout=30, check=False)
-        check(second.returncode == 70 and "another process is listening" in second.stderr, f"a second node: {second.stderr}")
+        assert second.returncode == 70 and "another process is listening" in second.stderr, f"a second node: {second.stderr}"
         tools.ctl("--url", f"unix:{path}", "status")
         kit.terminate(node)
-        check(not os.path.exists(path), "a node that stopped in order has left its socket")
+        assert not os.path.exists(path), "a node that stopped in order has left its socket"
         with open(path, "w", encoding="utf-8") as file:
             file.write("mine")
         node.start()
-        check(node.process.wait_gone(kit.PATIENCE), "a node that cannot have its socket runs")
-        check("is not a socket" in kit.read_log(node), "it does not say why")
+        assert node.process.wait_gone(kit.PATIENCE), "a node that cannot have its socket runs"
+        assert "is not a socket" in kit.read_log(node), "it does not say why"
         with open(path, encoding="utf-8") as file:
-            check_equal(file.read(), "mine", "the file that was there")
+            assert file.read() == "mine", "the file that was there"
         os.unlink(path)

@@ -11,7 +11,6 @@ import sys
 import types
 
 import kit
-from kit import check, check_equal
 from own_machine import SMALL_NODE, Machine, listens, machine
 
 from ctl import layout, local_nodes, node_names, plugin_list, plugins
@@ -57,22 +56,22 @@ def test_server_detached() -> None:
     with machine() as here:
         (here.etc / "rabbitmq-env.conf").write_text("NODENAME=rabbit@mq1\n")
         (here.etc / "rabbitmq.conf").write_text("heartbeat = often\n")
-        check("heartbeat" in here.run("rabbitmq-server -detached", code=78), "a wrong configuration is not reported")
+        assert "heartbeat" in here.run("rabbitmq-server -detached", code=78), "a wrong configuration is not reported"
         (here.etc / "rabbitmq.conf").write_text(SMALL_NODE)
         here.run("rabbitmq-plugins enable --offline rabbitmq_management")
         pid_file = here.root / "var/lib/rabbitmq/mnesia/rabbit@mq1.pid"
         try:
             here.run(f"rabbitmq-server -detached -rabbit heartbeat 17; rabbitmqctl -t 30 wait {pid_file}")
             pid = pid_file.read_text()
-            check(listens(15672), "the plugin that was enabled offline has no port")
-            check("17" in here.run("rabbitmq-diagnostics environment | grep -w heartbeat"), "the setting on the command line")
+            assert listens(15672), "the plugin that was enabled offline has no port"
+            assert "17" in here.run("rabbitmq-diagnostics environment | grep -w heartbeat"), "the setting on the command line"
             here.run("rabbitmqctl delete_user guest; rabbitmqctl add_user admin secret; rabbitmqctl set_user_tags admin administrator")
             here.run("rabbitmqctl --url http://localhost:15672 list_users")
             here.run("rabbitmqctl --url http://localhost:15672 --username guest list_users", code=69)
             here.run("rabbitmq-server", code=70)
-            check_equal(pid_file.read_text(), pid, "the pid file after a second start")
+            assert pid_file.read_text() == pid, "the pid file after a second start"
             here.run(f"rabbitmqctl stop {pid_file}")
-            check(not listens(5672) and not pid_file.exists(), "the node has not stopped")
+            assert not listens(5672) and not pid_file.exists(), "the node has not stopped"
         finally:
             with contextlib.suppress(FileNotFoundError, ProcessLookupError):
                 os.kill(int(pid_file.read_text()), signal.SIGKILL)
@@ -89,15 +88,15 @@ def test_socket_admits_root_and_owner() -> None:
         here.run(f"rabbitmqctl -t 30 wait /nowhere/rabbit@{here.host}.pid; rabbitmqctl delete_user guest; rabbitmqctl add_user a b")
         here.run("rabbitmqctl set_user_tags a administrator; rabbitmqctl -t 1 wait /nowhere/other.pid", code=75)
         name = local_nodes.running()[0].socket_name
-        check_equal([ask(name, uid) for uid in (0, SERVICE, OTHER)], ["200", "200", "closed"], "root, the owner, another user")
-        check_equal(ask(name, OTHER, "Authorization: Basic YTpi\r\n"), "closed", "another user with a password")
-        check_equal(ask(name, 0, inside=("unshare", "--pid", "--fork")), "closed", "root of a container")
+        assert [ask(name, uid) for uid in (0, SERVICE, OTHER)] == ["200", "200", "closed"], "root, the owner, another user"
+        assert ask(name, OTHER, "Authorization: Basic YTpi\r\n") == "closed", "another user with a password"
+        assert ask(name, 0, inside=("unshare", "--pid", "--fork")) == "closed", "root of a container"
         lookalike = here.start(sys.executable, "-c", LOOKALIKE, f"rabbit@{here.host}", str(OTHER), stdout=subprocess.PIPE)
         assert lookalike.stdout
         lookalike.stdout.readline()
         here.run("rabbitmqctl -n rabbit add_user c secret; rabbitmqctl authenticate_user c secret")
         lookalike.kill()
-        check_equal(lookalike.stdout.read(), b"", "what another user's socket received")
+        assert lookalike.stdout.read() == b"", "what another user's socket received"
 
 
 def test_several_nodes() -> None:
@@ -112,15 +111,15 @@ def test_several_nodes() -> None:
         here.run(f"for node in '' '-n hare' '--config {config}'; do rabbitmqctl $node await_startup -t 30; done")
         wanted = {"": "first@x", "-n rabbit": "first@x", f"-n rabbit@{here.host}": "first@x", "-n rabbit@localhost": "first@x",
                   "-n hare": f"hare@{here.host}", f"--config {config}": "third@x"}
-        check_equal({switches: node_of(here, switches) for switches in wanted}, wanted, "the nodes that answer")
-        check_equal(node_of(here, RABBITMQ_NODENAME="hare"), f"hare@{here.host}", "the node of RABBITMQ_NODENAME")
+        assert {switches: node_of(here, switches) for switches in wanted} == wanted, "the nodes that answer"
+        assert node_of(here, RABBITMQ_NODENAME="hare") == f"hare@{here.host}", "the node of RABBITMQ_NODENAME"
         here.run("rabbitmqctl -n rabbit@elsewhere stop", code=69)
         kit.wait_for("the node without a socket", lambda: listens(5675))
         here.run("rabbitmqctl -n closed@x status", code=69)
         here.run("rabbitmqctl shutdown")
-        check_equal(first.wait(kit.PATIENCE), 0, "exit code of the first node")
-        check("third@x" in here.run("rabbitmqctl shutdown", code=69), "the error does not list the nodes that run")
-        check(listens(5673) and listens(5674), "a second shutdown stopped another node")
+        assert first.wait(kit.PATIENCE) == 0, "exit code of the first node"
+        assert "third@x" in here.run("rabbitmqctl shutdown", code=69), "the error does not list the nodes that run"
+        assert listens(5673) and listens(5674), "a second shutdown stopped another node"
 
 
 def test_never_another_node() -> None:
@@ -138,15 +137,15 @@ def test_never_another_node() -> None:
         here.start(kit.binary(), "--config", "numbered/node.conf")
         kit.wait_for("the main node", lambda: listens(15672))
         here.run("for node in '' '-n beside@x' '--config numbered/node.conf'; do rabbitmqctl $node await_startup -t 30; done")
-        check_equal(node_of(here), "main@x", "the node on the default ports")
-        check_equal(node_of(here, "--config numbered/node.conf"), f"warren@{socket.gethostname()}", "the node of a numbered listener")
+        assert node_of(here) == "main@x", "the node on the default ports"
+        assert node_of(here, "--config numbered/node.conf") == f"warren@{socket.gethostname()}", "the node of a numbered listener"
         for stopped in ("--config split/node.conf", "--config renamed.conf", "-n stopped@x"):
             here.run(f"rabbitmqctl {stopped} add_vhost misplaced", code=69)
             here.run(f"rabbitmqctl {stopped} eval 'node().'", code=69)
         # The machine's real /etc/warren may name a socket, and a network namespace does not hide that.
         (here.root / "etc/warren").mkdir()
         (here.root / "etc/warren/warren.conf").write_text("management.tcp = 127.0.0.2:15672\n")
-        check_equal(node_of(here), "beside@x", "the node of the configuration below SYS_PREFIX")
+        assert node_of(here) == "beside@x", "the node of the configuration below SYS_PREFIX"
 
 
 def test_limits_as_a_parameter() -> None:
@@ -155,9 +154,9 @@ def test_limits_as_a_parameter() -> None:
         here.start_node("data_dir=data")
         here.run("""rabbitmqctl await_startup -t 30; rabbitmqctl set_vhost_limits '{"max-connections": 5}'""")
         here.run("""rabbitmqctl set_parameter vhost-limits limits '{"max-queues": 3}'""")
-        check_equal(here.run("rabbitmqctl -s list_parameters"), 'vhost-limits\tlimits\t{"max-queues":3}\n', "the parameters")
+        assert here.run("rabbitmqctl -s list_parameters") == 'vhost-limits\tlimits\t{"max-queues":3}\n', "the parameters"
         here.run("rabbitmqctl clear_parameter vhost-limits limits")
-        check_equal(here.run("rabbitmqctl -s list_vhost_limits").strip(), "", "the limits")
+        assert here.run("rabbitmqctl -s list_vhost_limits").strip() == "", "the limits"
         here.run("rabbitmqctl clear_parameter vhost-limits limits", code=69)
 
 
@@ -167,11 +166,11 @@ def test_plugins_file() -> None:
     file, elsewhere = folder / "enabled_plugins", str(folder / "other" / "enabled_plugins")
     for encoding in ("utf-8", "utf-8-sig", "utf-16"):
         file.write_bytes("% old\r[rabbitmq_shovel,\r\n# rabbitmq_stream,\r\n'rabbitmq_top'].".encode(encoding))
-        check_equal(layout.read_plugins(str(file)), ["rabbitmq_shovel", "rabbitmq_top"], encoding)
-    check(plugin_list.may_write(str(file), ["rabbitmq_top"], elsewhere), "an existing file")
-    check(plugin_list.may_write(elsewhere, ["rabbitmq_top"], elsewhere), "a new file in the expected place")
-    check(not plugin_list.may_write(elsewhere, ["rabbitmq_top"], str(file)), "a new file in another place")
-    check(not plugin_list.may_write(str(file), ["two\nlines"], str(file)), "text that is no name")
+        assert layout.read_plugins(str(file)) == ["rabbitmq_shovel", "rabbitmq_top"], encoding
+    assert plugin_list.may_write(str(file), ["rabbitmq_top"], elsewhere), "an existing file"
+    assert plugin_list.may_write(elsewhere, ["rabbitmq_top"], elsewhere), "a new file in the expected place"
+    assert not plugin_list.may_write(elsewhere, ["rabbitmq_top"], str(file)), "a new file in another place"
+    assert not plugin_list.may_write(str(file), ["two\nlines"], str(file)), "text that is no name"
 
 
 def test_plugins_outlast_a_reset() -> None:
@@ -180,7 +179,7 @@ def test_plugins_outlast_a_reset() -> None:
         here.etc.rmdir()
         here.start("rabbitmq-server")
         here.run("rabbitmqctl await_startup -t 30; rabbitmq-plugins enable rabbitmq_management; rabbitmqctl stop_app; rabbitmqctl reset")
-        check_equal((explicit(here), listens(15672)), (["rabbitmq_management"], True), "the plugin and its port")
+        assert (explicit(here), listens(15672)) == (["rabbitmq_management"], True), "the plugin and its port"
 
 
 def test_names() -> None:
@@ -188,11 +187,11 @@ def test_names() -> None:
     names = ["warren@mq1", "warren@mq2.example.org", "a@mq3", "b@mq3", "rabbit@mq4", "warren@mq4"]
     wanted = {"rabbit@mq1": "warren@mq1", "rabbit@mq1.example.org": "warren@mq1", "rabbit@mq2": "warren@mq2.example.org",
               "rabbit@mq3": None, "rabbit@mq4": "rabbit@mq4", "rabbit@mq5": None, "hare@mq1": None}
-    check_equal({name: node_names.member(name, names) for name in wanted}, wanted, "members")
+    assert {name: node_names.member(name, names) for name in wanted} == wanted, "members"
     own = f"rabbit@{socket.gethostname()}"
     neighbour = types.SimpleNamespace(connection=types.SimpleNamespace(scheme="unix"),
                                       get=lambda _: {"members": [{"name": "hare@localhost"}, {"name": own}]})
-    check_equal(node_names.resolve(neighbour, "rabbit"), own, "rabbit, when only another member's socket is open")
+    assert node_names.resolve(neighbour, "rabbit") == own, "rabbit, when only another member's socket is open"
 
 
 def explicit(here: Machine) -> list[str]:
@@ -210,31 +209,31 @@ def test_plugins() -> None:
         here.environment["WARREN_BINARY"] = str(program)
         server = here.start("rabbitmq-server")
         here.run("rabbitmqctl await_startup -t 30")
-        check_equal(pathlib.Path(f"/proc/{server.pid}").stat().st_uid, SERVICE, "the user of a node that root started")
-        check_equal(explicit(here), ["rabbitmq_aws"], "explicitly enabled plugins")
-        check("rabbitmq_aws is not available" in here.run("rabbitmq-plugins list"), "the plugin that Warren lacks is not named")
-        check("rabbitmq_top is not available" in here.run("rabbitmq-plugins enable rabbitmq_top"), "no warning of a lacking plugin")
+        assert pathlib.Path(f"/proc/{server.pid}").stat().st_uid == SERVICE, "the user of a node that root started"
+        assert explicit(here) == ["rabbitmq_aws"], "explicitly enabled plugins"
+        assert "rabbitmq_aws is not available" in here.run("rabbitmq-plugins list"), "the plugin that Warren lacks is not named"
+        assert "rabbitmq_top is not available" in here.run("rabbitmq-plugins enable rabbitmq_top"), "no warning of a lacking plugin"
         here.run("rabbitmq-plugins is_enabled rabbitmq_top", code=69)
         here.run("rabbitmq-plugins disable rabbitmq_aws; rabbitmq-plugins enable rabbitmq_stmop", code=70)
         with socket.create_server(("", 15692)):
-            check("15692" in here.run("rabbitmq-plugins enable rabbitmq_prometheus", code=69), "a port that is taken")
+            assert "15692" in here.run("rabbitmq-plugins enable rabbitmq_prometheus", code=69), "a port that is taken"
         here.run("rabbitmq-plugins enable rabbitmq_stream_management rabbitmq_prometheus rabbitmq_event_exchange")
-        check_equal([listens(port) for port in (5552, 15672, 15692)], [True] * 3, "the plugins' ports")
-        check_equal(file.read_text(), "[rabbitmq_top,rabbitmq_stream_management,rabbitmq_prometheus].\n", "the file")
-        check_equal(explicit(here), ["rabbitmq_event_exchange", "rabbitmq_prometheus", "rabbitmq_stream_management", "rabbitmq_top"],
-                    "the list")
+        assert [listens(port) for port in (5552, 15672, 15692)] == [True] * 3, "the plugins' ports"
+        assert file.read_text() == "[rabbitmq_top,rabbitmq_stream_management,rabbitmq_prometheus].\n", "the file"
+        assert explicit(here) == ["rabbitmq_event_exchange", "rabbitmq_prometheus", "rabbitmq_stream_management", "rabbitmq_top"], \
+            "the list"
         here.run("rabbitmq-plugins enable rabbitmq_web_stomp; rabbitmq-diagnostics check_protocol_listener web-stomp")
-        check_equal([listens(port) for port in (61613, 15674)], [True] * 2, "the ports of STOMP")
+        assert [listens(port) for port in (61613, 15674)] == [True] * 2, "the ports of STOMP"
         here.run("rabbitmq-plugins enable rabbitmq_web_mqtt; rabbitmq-diagnostics check_protocol_listener web-mqtt")
-        check_equal([listens(port) for port in (1883, 15675)], [True] * 2, "the ports of MQTT")
+        assert [listens(port) for port in (1883, 15675)] == [True] * 2, "the ports of MQTT"
         here.run("rabbitmq-diagnostics check_protocol_listener stream; rabbitmq-plugins set rabbitmq_stream")
         state = json.loads(here.run("curl -s --noproxy '*' -u guest:guest localhost:15672/api/this-node/plugins"))
-        check_equal(state["available"], sorted(plugins.BUILT_IN), "the plugins that the node and the tool know")
-        check("not saved" in here.run("rabbitmq-plugins --url http://localhost:15672 enable rabbitmq_shovel"), "an unsaved list")
-        check_equal(explicit(here), ["rabbitmq_shovel", "rabbitmq_stream"], "the list that could not be saved")
+        assert state["available"] == sorted(plugins.BUILT_IN), "the plugins that the node and the tool know"
+        assert "not saved" in here.run("rabbitmq-plugins --url http://localhost:15672 enable rabbitmq_shovel"), "an unsaved list"
+        assert explicit(here) == ["rabbitmq_shovel", "rabbitmq_stream"], "the list that could not be saved"
         server.terminate()
-        check_equal(server.wait(kit.PATIENCE), 0, "exit code")
-        check_equal(explicit(here), ["rabbitmq_stream"], "the list while no node runs")
+        assert server.wait(kit.PATIENCE) == 0, "exit code"
+        assert explicit(here) == ["rabbitmq_stream"], "the list while no node runs"
         here.start("rabbitmq-server")
         here.run("rabbitmqctl await_startup -t 30")
-        check_equal([listens(port) for port in (5552, 15672, 15692)], [True, False, False], "the ports after a restart")
+        assert [listens(port) for port in (5552, 15672, 15692)] == [True, False, False], "the ports after a restart"

@@ -18,7 +18,7 @@ def warrenctl(url: str, *words: str, expect: int = 0) -> str:
     """Both of its outputs."""
     done = subprocess.run([str(places.ROOT / "ha" / "warrenctl"), "--url", url, *words],
                           capture_output=True, text=True, timeout=60, check=False)
-    kit.check_equal(done.returncode, expect, f"exit code of {' '.join(words)} ({done.stdout}{done.stderr})")
+    assert done.returncode == expect, f"exit code of {' '.join(words)} ({done.stdout}{done.stderr})"
     return done.stdout + done.stderr
 
 
@@ -34,7 +34,7 @@ def test_wrong_ports() -> None:
         for url, wanted in ((f"http://{node.host}:{node.amqp_port}", "for AMQP"), (f"http://127.0.0.1:{secure}", "use https://"),
                             (f"https://{node.host}:{node.http_port}", "use http://"), (f"https://127.0.0.1:{secure}", "--ca-file")):
             said = warrenctl(url, "status", expect=UNREACHABLE)
-            kit.check(wanted in said, f"{url}: {said}")
+            assert wanted in said, f"{url}: {said}"
 
 
 def test_handshake_without_a_reply() -> None:
@@ -50,7 +50,7 @@ def test_handshake_without_a_reply() -> None:
         with socket.create_server(("127.0.0.1", 0)) as listener:
             threading.Thread(target=serve, args=(listener, reads, closes), daemon=True).start()
             said = warrenctl(f"https://127.0.0.1:{listener.getsockname()[1]}", "list_users", expect=UNREACHABLE)
-            kit.check("use http://" in said, f"reads={reads}, closes={closes}: {said}")
+            assert "use http://" in said, f"reads={reads}, closes={closes}: {said}"
 
 
 def test_a_tag_without_rights() -> None:
@@ -59,8 +59,8 @@ def test_a_tag_without_rights() -> None:
     with kit.cluster(nodes=1, settings={"management.socket": str(path)}) as made:
         url = f"http://{made.nodes[0].host}:{made.nodes[0].http_port}"
         said = warrenctl(url, "set_user_tags", "guest", "admin")
-        kit.check("grant no access: admin." in said and "administrator" in said, said)
+        assert "grant no access: admin." in said and "administrator" in said, said
         said = warrenctl(url, "set_user_tags", "guest", "administrator", expect=UNREACHABLE)
-        kit.check("--url unix:" in said, said)
+        assert "--url unix:" in said, said
         warrenctl(f"unix:{path}", "set_user_tags", "guest", "administrator")
         warrenctl(url, "list_users")

@@ -7,11 +7,12 @@ import pathlib
 import subprocess
 import time
 
+import pytest
+
 import kit
 import places
 from certificates import Authority
 from http_api import Api
-from kit import check, check_equal
 from ports import free_base_port
 from processes import Process
 from test_ctl import Tools
@@ -41,24 +42,24 @@ def test_explain():
         said = own(tools, "explain", "queue", "orders")
         for words in ("Messages: 3 ready", "has no consumers", "Set by the policy short: the queue holds at most 100 ready messages",
                       "The leader is", "exchange 'amq.topic' with the key '*.eu'", "stays available if 1 of its running replicas"):
-            check(words in said, f"{words!r} is missing in {said}")
-        check("has no bindings" not in said and "argument" not in said, said)
+            assert words in said, f"{words!r} is missing in {said}"
+        assert "has no bindings" not in said and "argument" not in said, said
         own(tools, "explain", "queue", "nothing", code=65)
         own(tools, "explain", "nothing", "orders", code=64)
 
         for key, queues in (("orders.us", ["audit", "orders"]), ("x.eu", ["audit", "orders"]), ("x.us", ["audit"])):
             found = json.loads(own(tools, "explain", "message", "amq.topic", key, "--formatter", "json"))
-            check_equal(sorted(found["queues"]), queues, f"queues of {key}")
-        check("is unroutable" in own(tools, "explain", "message", "amq.direct", "x"), "a message that nobody gets")
-        check("to 1 queue:\n  audit" in own(tools, "explain", "message", "", "audit"), "the default exchange")
-        check_equal(kit.queue_facts(first, "audit")["messages"], 0, "messages that explain has published")
+            assert sorted(found["queues"]) == queues, f"queues of {key}"
+        assert "is unroutable" in own(tools, "explain", "message", "amq.direct", "x"), "a message that nobody gets"
+        assert "to 1 queue:\n  audit" in own(tools, "explain", "message", "", "audit"), "the default exchange"
+        assert kit.queue_facts(first, "audit")["messages"] == 0, "messages that explain has published"
         own(tools, "explain", "message", "nothing", code=65)
 
-        check("is safe to stop" in own(tools, "explain", "node", third.name), "a cluster with a spare")
+        assert "is safe to stop" in own(tools, "explain", "node", third.name), "a cluster with a spare"
         kit.kill(third)
         kit.wait_for("the others notice", lambda: "The node is down" in own(tools, "explain", "node", third.name))
-        check("5 of its Raft groups would lose quorum" in own(tools, "explain", "node", first.name), "a cluster without a spare")
-        check("unavailable until a replica returns" in own(tools, "explain", "queue", "orders"), "a queue without a spare")
+        assert "5 of its Raft groups would lose quorum" in own(tools, "explain", "node", first.name), "a cluster without a spare"
+        assert "unavailable until a replica returns" in own(tools, "explain", "queue", "orders"), "a queue without a spare"
 
 
 def test_headers_decide():
@@ -68,12 +69,12 @@ def test_headers_decide():
         kit.declare(connection, "red")
         connection.call(1, "queue.bind", "queue.bind-ok", queue="red", exchange="amq.headers", routing_key="",
                         arguments={"x-match": "all", "colour": "red"})
-        check("to 1 queue:" in own(tools, "explain", "message", "amq.headers", "--headers", '{"colour":"red"}'), "red")
-        check("to 0 queues" in own(tools, "explain", "message", "amq.headers", "--headers", '{"colour":"blue"}'), "blue")
+        assert "to 1 queue:" in own(tools, "explain", "message", "amq.headers", "--headers", '{"colour":"red"}'), "red"
+        assert "to 0 queues" in own(tools, "explain", "message", "amq.headers", "--headers", '{"colour":"blue"}'), "blue"
         own(tools, "explain", "message", "amq.headers", "--headers", "red", code=65)
 
 
-@kit.limit(120)
+@pytest.mark.limit(120)
 def test_placement_and_plans():
     """placement show and plan; upgrade plan names every node, the meta group's leader last, and what stands against it"""
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -84,22 +85,22 @@ def test_placement_and_plans():
         def shown():
             """Leaders may be on their way to where they belong."""
             rows = tools.rows("placement", "show", name="warrenctl")
-            check_equal([row["group"] for row in rows], [0, 1, 2, 3, 4], "groups")
+            assert [row["group"] for row in rows] == [0, 1, 2, 3, 4], "groups"
             return all(sorted(row["replicas"]) == names and row["leader"] in names for row in rows) and rows
 
         def last_is_the_leader():
             leader = next(row["leader"] for row in kit.wait_for("rows with leaders", shown) if row["group"] == 0)
             steps = [line for line in own(tools, "upgrade", "plan").splitlines() if line[:1].isdigit()]
-            check_equal(sorted(line.split()[1].strip(":") for line in steps), names, "nodes of the plan")
+            assert sorted(line.split()[1].strip(":") for line in steps) == names, "nodes of the plan"
             return leader in steps[-1]
 
         kit.wait_for("the plan of a cluster that is settled", lambda: "No replica moves" in own(tools, "placement", "plan"))
         kit.wait_for("the meta group's leader to be the last one in the plan", last_is_the_leader)
         kit.kill(cluster.nodes[1])
         kit.wait_for("the node is seen to be away", lambda: not cluster.nodes[0].get_json(f"/api/nodes/{names[1]}")["running"])
-        check(f"{names[1]} is down" in own(tools, "upgrade", "plan", code=69), "a plan while a node is down")
-        check(f"{names[1]} will take over" not in own(tools, "placement", "plan"), "a node that is down will lead nothing")
-        check("Start all nodes" in own(tools, "haproxy-config", code=69), "a configuration without a node")
+        assert f"{names[1]} is down" in own(tools, "upgrade", "plan", code=69), "a plan while a node is down"
+        assert f"{names[1]} will take over" not in own(tools, "placement", "plan"), "a node that is down will lead nothing"
+        assert "Start all nodes" in own(tools, "haproxy-config", code=69), "a configuration without a node"
 
 
 def test_haproxy_config():
@@ -109,11 +110,11 @@ def test_haproxy_config():
         for mode in ("balance", "warren"):
             text = own(tools, "haproxy-config", "--mode", mode, "--listen", "127.0.0.1:5999")
             for node in cluster.nodes:
-                check(f"{node.host}:{node.amqp_port} check" in text, f"{node.name} is missing in {text}")
+                assert f"{node.host}:{node.amqp_port} check" in text, f"{node.name} is missing in {text}"
             file = cluster.dir / "made.cfg"
             file.write_text(text)
             done = subprocess.run(["haproxy", "-c", "-f", str(file)], capture_output=True, text=True, check=False)
-            check_equal(done.returncode, 0, f"haproxy -c: {done.stderr}")
+            assert done.returncode == 0, f"haproxy -c: {done.stderr}"
         own(tools, "haproxy-config", "--mode", "other", code=64)
 
 
@@ -148,10 +149,10 @@ def test_haproxy_config_of_tls_alone():
         node.stop(10)
 
 
-@kit.limit(200)
+@pytest.mark.limit(200)
 def test_drill():
     """drill hands its words on to ha/drill: a round on a running cluster, and its report"""
     with kit.cluster(settings=SETTINGS) as cluster:
         said = own(Tools(cluster), "drill", "run", "--fault", "none", "--rounds", "1", "--hold", "1", "--dir", str(cluster.dir),
                    timeout=180)
-        check("lost" in said, f"no report: {said}")
+        assert "lost" in said, f"no report: {said}"

@@ -11,8 +11,9 @@ import pathlib
 import re
 import subprocess
 
+import pytest
+
 import kit
-from kit import check, check_equal
 
 import rabbitmq
 import rabbitmq_tools
@@ -278,9 +279,8 @@ def compare(lines, kept):
         differences = [text for line in lines if (text := compare_all(both, connection, line))]
         differences += [text for line in filter(None, SAME_HEADS.splitlines()) if (text := compare_heads(both, connection, line))]
         differences += [text for line in SAME_KEYS if (text := compare_keys(both, line))]
-        check(not differences, f"{len(differences)} differ:\n" + "\n".join(differences))
-        check_equal(both.ours(["rabbitmqctl", "-q", "close_all_connections", "bye"])[1].strip(), "Closed 1 connections",
-                    "closing")
+        assert not differences, f"{len(differences)} differ:\n" + "\n".join(differences)
+        assert both.ours(["rabbitmqctl", "-q", "close_all_connections", "bye"])[1].strip() == "Closed 1 connections", "closing"
         kit.wait_for("the client is told", lambda: is_closed(connection, "bye"))
 
 
@@ -306,15 +306,16 @@ def compare_keys(both, line):
     return f"{line} --formatter json: {missing} are missing" if theirs[0] or ours[0] or missing else ""
 
 
-@kit.limit(300)
-@kit.heavy
+@pytest.mark.limit(300)
+@pytest.mark.heavy
 def test_shapes():
     """the same command lines give the same texts and exit codes with RabbitMQ's tools and with ours"""
     compare(list(filter(None, SAME.splitlines())), kept=True)
 
 
-@kit.limit(900)
-@kit.long
+@pytest.mark.limit(900)
+@pytest.mark.long
+@pytest.mark.alone
 def test_all_shapes():
     """the same, with every command that both tools have, each as a process of its own"""
     compare(list(filter(None, (SAME + MORE).splitlines())), kept=False)
@@ -328,8 +329,8 @@ def is_closed(connection, words):
         return words in closed.text
 
 
-@kit.limit(200)
-@kit.heavy
+@pytest.mark.limit(200)
+@pytest.mark.heavy
 def test_definitions():
     """what RabbitMQ's tool exports ours imports without a difference, and the other way round"""
     if not rabbitmq.is_installed():
@@ -338,15 +339,15 @@ def test_definitions():
         both = Both(node)
         connection = set_up(both)
         code, exported, _ = both.node.tool("rabbitmqctl", "-q", "export_definitions", "-")
-        check_equal(code, 0, "RabbitMQ's export")
+        assert code == 0, "RabbitMQ's export"
         code, mine, complaint = both.ours(["rabbitmqctl", "-q", "export_definitions", "-"])
-        check_equal(code, 0, f"our export: {complaint}")
+        assert code == 0, f"our export: {complaint}"
         for kind in ("queues", "exchanges", "bindings", "permissions"):
-            check_equal(identities(kind, mine), identities(kind, exported), kind)
+            assert identities(kind, mine) == identities(kind, exported), kind
         code, out, complaint = both.ours(["rabbitmqctl", "-q", "import_definitions"], text=exported)
-        check_equal((code, out.strip()), (0, "Definitions were imported"), f"our import: {complaint}")
+        assert (code, out.strip()) == (0, "Definitions were imported"), f"our import: {complaint}"
         code, out, complaint = both.ours(["rabbitmqctl", "-q", "import_definitions", "--dry-run"], text=mine)
-        check_equal((code, out.strip()), (0, "nothing would change"), f"our comparison: {complaint}")
+        assert (code, out.strip()) == (0, "nothing would change"), f"our comparison: {complaint}"
         connection.close()
 
 

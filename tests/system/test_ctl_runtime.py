@@ -8,9 +8,10 @@ import signal
 import socket
 import subprocess
 
+import pytest
+
 import kit
 from http_api import Api
-from kit import check, check_equal
 from ports import free_base_port
 from test_ctl import BIN, Tools, client
 
@@ -33,15 +34,15 @@ def test_limits_change_while_it_runs():
     """set_vm_memory_high_watermark, set_disk_free_limit and the disk monitoring's switches raise and clear alarms"""
     with kit.cluster(1, settings=SETTINGS) as cluster:
         tools = Tools(cluster)
-        check_equal(alarms(tools), [], "alarms at first")
-        check("to 1MB bytes ..." in tools.ctl("set_vm_memory_high_watermark", "absolute", "1MB"), "the banner")
+        assert alarms(tools) == [], "alarms at first"
+        assert "to 1MB bytes ..." in tools.ctl("set_vm_memory_high_watermark", "absolute", "1MB"), "the banner"
         wait_for_alarms(tools, ["memory"])
         tools.ctl("set_vm_memory_high_watermark", "0.9")
         wait_for_alarms(tools, [])
-        check("to 900TiB bytes ..." in tools.ctl("set_disk_free_limit", "900TiB"), "the banner")
+        assert "to 900TiB bytes ..." in tools.ctl("set_disk_free_limit", "900TiB"), "the banner"
         wait_for_alarms(tools, ["disk"])
         node = cluster.nodes[0].get_json("/api/nodes")[0]
-        check_equal(node["disk_free_limit"], 900 << 40, "what the node says of its limit")
+        assert node["disk_free_limit"] == 900 << 40, "what the node says of its limit"
         tools.ctl("deactivate_free_disk_space_monitoring")
         wait_for_alarms(tools, [])
         tools.ctl("activate_free_disk_space_monitoring")
@@ -51,7 +52,7 @@ def test_limits_change_while_it_runs():
         for words in (("set_vm_memory_high_watermark", "1.5"), ("set_vm_memory_high_watermark", "absolute", "much"),
                       ("set_disk_free_limit", "12 parsecs"), ("set_disk_free_limit", "mem_relative", "-1")):
             tools.ctl(*words, code=65)
-        check("audit limits" in kit.read_log(cluster.nodes[0]), "changes leave no audit line")
+        assert "audit limits" in kit.read_log(cluster.nodes[0]), "changes leave no audit line"
 
 
 def test_log_lines_and_levels():
@@ -65,26 +66,26 @@ def test_log_lines_and_levels():
                     "log.syslog.protocol": "rfc5424", "log.syslog.facility": "local2", "log.syslog.level": "warning"}
         with kit.cluster(1, settings=settings) as cluster:
             tools, node = Tools(cluster), cluster.nodes[0]
-            check_equal(diagnostics(tools, "-q", "log_location").strip(), file, "log_location")
-            check("node started" in diagnostics(tools, "log_tail"), "log_tail does not show the start")
-            check_equal(len(diagnostics(tools, "-q", "log_tail", "-N", "2").strip().splitlines()), 2, "lines of log_tail -N 2")
+            assert diagnostics(tools, "-q", "log_location").strip() == file, "log_location"
+            assert "node started" in diagnostics(tools, "log_tail"), "log_tail does not show the start"
+            assert len(diagnostics(tools, "-q", "log_tail", "-N", "2").strip().splitlines()) == 2, "lines of log_tail -N 2"
             started = [line for line in json_lines(file) if line["msg"].startswith("node started")]
-            check_equal((started[0]["level"], started[0]["fields"]["id"]), ("info", "1"), "a line as JSON")
+            assert (started[0]["level"], started[0]["fields"]["id"]) == ("info", "1"), "a line as JSON"
 
-            check('Setting log level to "error"' in tools.ctl("set_log_level", "connection", "error"), "the banner")
+            assert 'Setting log level to "error"' in tools.ctl("set_log_level", "connection", "error"), "the banner"
             client(node).close()
             tools.ctl("set_log_level", "connection", "info")
             check_event_stream(cluster, node)
 
             tools.ctl("rotate_logs")
             kit.wait_for("a new file", lambda: os.path.exists(file + ".0"))
-            check(any(line["msg"].startswith("audit log_rotated") for line in json_lines(file)), "the new file's first line")
-            check("not supported" in tools.ctl("set_log_level", "loud", code=69), "a level that is none")
+            assert any(line["msg"].startswith("audit log_rotated") for line in json_lines(file)), "the new file's first line"
+            assert "not supported" in tools.ctl("set_log_level", "loud", code=69), "a level that is none"
             tools.ctl("set_log_level", "nonsense", "debug", code=69)
             tools.ctl("set_log_level", "none")
             before = kit.read_log(node)
             client(node).close()
-            check_equal(kit.read_log(node), before, "what is logged at level none")
+            assert kit.read_log(node) == before, "what is logged at level none"
             tools.ctl("set_log_level", "debug")
 
             with socket.create_connection((node.host, node.amqp_port)) as stranger:
@@ -93,8 +94,7 @@ def test_log_lines_and_levels():
             message = syslog.recv(2000).decode()    # what set_log_level said holds there, too
             while "HTTP request" not in message:
                 message = syslog.recv(2000).decode()
-            check(message.startswith("<148>1 20") and " warren " in message and "connection closed" in message,
-                  f"syslog heard {message!r}")      # 18 * 8 + 4
+            assert message.startswith("<148>1 20") and " warren " in message and "connection closed" in message, f"syslog heard {message!r}"      # 18 * 8 + 4
 
 
 def check_event_stream(cluster, node):
@@ -104,13 +104,13 @@ def check_event_stream(cluster, node):
         try:
             count = 0
             while not select.select([events.stdout], [], [], 0.5)[0]:
-                check(count < 100, "the stream tells nothing")
+                assert count < 100, "the stream tells nothing"
                 client(node).close()
                 count += 1
             event = json.loads(events.stdout.readline())
         finally:
             events.terminate()
-    check_equal(event["msg"].split()[1], "closed", "event of a client that came and left")
+    assert event["msg"].split()[1] == "closed", "event of a client that came and left"
     kit.wait_for("a line of each client but the first, whose line was left out",
                  lambda: kit.read_log(node).count("connection closed") == count)
 
@@ -134,41 +134,41 @@ def test_listeners_can_be_suspended():
         tools, node = Tools(cluster), cluster.nodes[0]
         with kit.connected(node) as connection:
             kit.declare(connection, "kept")
-            check("no longer accept" in tools.ctl("suspend_listeners"), "the banner")
-            check(not can_connect(node), "a client came in")
+            assert "no longer accept" in tools.ctl("suspend_listeners"), "the banner"
+            assert not can_connect(node), "a client came in"
             kit.publish(connection, "kept", [b"still here"])
-            check_equal(node.get("/health/ready")[0], 503, "/health/ready")
+            assert node.get("/health/ready")[0] == 503, "/health/ready"
             tools.ctl("suspend_listeners")
             tools.ctl("resume_listeners")
-            check(can_connect(node), "nobody gets in after resume_listeners")
-            check_equal(node.get("/health/ready")[0], 200, "/health/ready at the end")
+            assert can_connect(node), "nobody gets in after resume_listeners"
+            assert node.get("/health/ready")[0] == 200, "/health/ready at the end"
             tools.ctl("resume_listeners")
-            check(can_connect(node), "a second resume does harm")
+            assert can_connect(node), "a second resume does harm"
             tools.ctl("suspend_listeners")
             taken = socket.create_server((node.host, node.amqp_port))
-            check("ddress" in tools.ctl("resume_listeners", code=69), "an address that was taken meanwhile")
+            assert "ddress" in tools.ctl("resume_listeners", code=69), "an address that was taken meanwhile"
             taken.close()
             tools.ctl("resume_listeners")
-            check(can_connect(node), "nobody gets in at the end")
+            assert can_connect(node), "nobody gets in at the end"
 
 
-@kit.limit(120)
+@pytest.mark.limit(120)
 def test_stop_app_and_start_app():
     """stop_app: no clients, no leaders, the process and its replicas go on; start_app ends it"""
     with kit.cluster(settings=SETTINGS) as cluster:
         tools, node = Tools(cluster), cluster.nodes[1]
         cluster.wait_settled(60)
         connection = client(node)
-        check("Stopping rabbit application" in tools.ctl("-n", node.name, "stop_app"), "the banner")
+        assert "Stopping rabbit application" in tools.ctl("-n", node.name, "stop_app"), "the banner"
         kit.wait_for("the client was closed", lambda: is_gone(connection))
-        check(not can_connect(node), "a client came in")
+        assert not can_connect(node), "a client came in"
         diagnostics(tools, "-n", node.name, "check_running", code=69)
-        check_equal([group for group in node.get_json("/api/cluster/groups") if group["leader"] == node.number], [], "led groups")
+        assert [group for group in node.get_json("/api/cluster/groups") if group["leader"] == node.number] == [], "led groups"
         with kit.connected(cluster.nodes[0]) as other:
             kit.declare(other, "served")
             kit.publish(other, "served", kit.numbered(10))
         tools.ctl("-n", node.name, "start_app")
-        check(can_connect(node), "nobody gets in after start_app")
+        assert can_connect(node), "nobody gets in after start_app"
         diagnostics(tools, "-n", node.name, "check_running")
 
 
@@ -180,7 +180,7 @@ def is_gone(connection):
         return True
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_a_stop_that_costs_the_majority_needs_force():
     """shutdown, stop, drain and forget warn and refuse where a majority would be lost; SIGTERM only tells"""
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -188,26 +188,26 @@ def test_a_stop_that_costs_the_majority_needs_force():
         first, second, third = cluster.nodes
         cluster.wait_settled(60)
         said = tools.ctl("-n", third.name, "shutdown")
-        check("successfully shut down" in said, f"shutdown says {said}")
-        check(third.process.wait_gone(5), "shutdown returned before the process had ended")
+        assert "successfully shut down" in said, f"shutdown says {said}"
+        assert third.process.wait_gone(5), "shutdown returned before the process had ended"
         kit.wait_for("the node is away", lambda: not cluster.nodes[0].get_json(f"/api/nodes/{third.name}")["running"])
 
         refused = (("rabbitmqctl", "shutdown"), ("rabbitmqctl", "stop"), ("rabbitmq-upgrade", "drain"))
         with concurrent.futures.ThreadPoolExecutor(len(refused)) as pool:   # each waits a while for other nodes to come
             told = list(pool.map(lambda words: tools.run(words[0], "-n", second.name, *words[1:], code=69), refused))
         for words, said in zip(refused, told):
-            check("Warning" in said and "--force" in said, f"{words} says {said}")
-        check_equal(second.get("/health/ready")[0], 200, "the node that was to stop")
+            assert "Warning" in said and "--force" in said, f"{words} says {said}"
+        assert second.get("/health/ready")[0] == 200, "the node that was to stop"
 
         second.process.send(signal.SIGTERM)
-        check(second.process.wait_gone(kit.PATIENCE), "SIGTERM does not stop it")
-        check("stop_costs_majority groups=5" in kit.read_log(second), "SIGTERM leaves no warning")
+        assert second.process.wait_gone(kit.PATIENCE), "SIGTERM does not stop it"
+        assert "stop_costs_majority groups=5" in kit.read_log(second), "SIGTERM leaves no warning"
 
         said = tools.ctl("-n", first.name, "forget_cluster_node", third.name, code=69)
-        check("Warning" in said and "permanently lose" in said, f"forget_cluster_node says {said}")
+        assert "Warning" in said and "permanently lose" in said, f"forget_cluster_node says {said}"
         tools.ctl("-n", first.name, "stop", "--force")
-        check(first.process.wait_gone(kit.PATIENCE), "stop --force does not stop it")
-        check("already stopped" in tools.ctl("-n", first.name, "stop", "--idempotent"), "stop --idempotent")
+        assert first.process.wait_gone(kit.PATIENCE), "stop --force does not stop it"
+        assert "already stopped" in tools.ctl("-n", first.name, "stop", "--idempotent"), "stop --idempotent"
         tools.ctl("-n", first.name, "stop", code=69)
 
 
@@ -220,8 +220,8 @@ def test_message_sizes():
                 kit.declare(connection, "sizes")
                 kit.publish(connection, "sizes", [b"x" * 50, b"x" * 5000])
         rows = tools.rows("message_size_stats", name="rabbitmq-diagnostics")
-        check_equal([(row["Count"], row["Percentage"]) for row in rows[:3]], [(3, "50.00"), (0, "0.00"), (3, "50.00")], "counts")
-        check_equal(rows[2]["Message Size"], "between 1KB and 10KB", "the third row")
+        assert [(row["Count"], row["Percentage"]) for row in rows[:3]] == [(3, "50.00"), (0, "0.00"), (3, "50.00")], "counts"
+        assert rows[2]["Message Size"] == "between 1KB and 10KB", "the third row"
 
 
 def test_reset_of_a_node_that_is_alone():
@@ -232,26 +232,26 @@ def test_reset_of_a_node_that_is_alone():
         with kit.connected(node) as connection:
             kit.declare(connection, "old")
             kit.publish(connection, "old", kit.numbered(5))
-        check("Stop it with 'rabbitmqctl stop_app'" in tools.ctl("reset", code=69), "a node that serves was reset")
+        assert "Stop it with 'rabbitmqctl stop_app'" in tools.ctl("reset", code=69), "a node that serves was reset"
         pid = node.process.pid()
         cluster.wait_settled(30)  # before that the members have not told their names
         tools.ctl("stop_app")
-        check("Resetting node" in tools.ctl("reset"), "the banner")
+        assert "Resetting node" in tools.ctl("reset"), "the banner"
         tools.ctl("start_app")
-        check_equal(node.process.pid(), pid, "the process")
-        check_equal([row["name"] for row in tools.rows("list_vhosts")], ["/"], "vhosts after the reset")
-        check_equal(tools.rows("list_queues"), [], "queues after the reset")
-        check((node.dir / "data.aside-1" / "identity").exists(), "the old data is gone")
+        assert node.process.pid() == pid, "the process"
+        assert [row["name"] for row in tools.rows("list_vhosts")] == ["/"], "vhosts after the reset"
+        assert tools.rows("list_queues") == [], "queues after the reset"
+        assert (node.dir / "data.aside-1" / "identity").exists(), "the old data is gone"
         with kit.connected(node) as connection:
             kit.declare(connection, "new")
             kit.publish(connection, "new", [b"one"])
         kit.terminate(node)
         node.start()
         cluster.wait_ready(30)
-        check_equal([row["name"] for row in tools.rows("list_queues")], ["new"], "queues after another start")
+        assert [row["name"] for row in tools.rows("list_queues")] == ["new"], "queues after another start"
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_a_member_without_a_majority_is_not_reset():
     """a restarted node refuses reset although it has not yet applied the entries that made the cluster grow"""
     with kit.cluster(1, settings={"cluster.groups": 1}) as cluster:
@@ -263,18 +263,18 @@ def test_a_member_without_a_majority_is_not_reset():
             node.start()
             kit.wait_for("the node answers", lambda: node.get("/health/ready"))
             tools.ctl("-n", node.name, "suspend_listeners")
-            check("cannot leave its cluster" in tools.ctl("-n", node.name, "reset", "-t", "16", code=69), f"reset of {node.name}")
+            assert "cannot leave its cluster" in tools.ctl("-n", node.name, "reset", "-t", "16", code=69), f"reset of {node.name}"
             kit.kill(node)
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_a_member_with_configured_peers_is_reset():
     """reset makes a member leave, and start_app returns it to the configured cluster; the API leaves only if it is asked to"""
     with kit.cluster(settings=SETTINGS) as cluster:
         tools, node = Tools(cluster), cluster.nodes[2]
         cluster.wait_settled(60)
         tools.ctl("-n", node.name, "stop_app")
-        check_equal(Api(node)("POST", "/this-node/reset", {}).status, 409, "a plain request to reset a member")
+        assert Api(node)("POST", "/this-node/reset", {}).status == 409, "a plain request to reset a member"
         tools.ctl("-n", node.name, "reset")
         cluster.wait_settled(60, wanted=[1, 2])
         tools.ctl("-n", node.name, "start_app")
@@ -290,13 +290,13 @@ def test_rights_and_words_of_this_node():
         watcher, admin, nobody = Api(node, "watcher", "of the watcher"), Api(node), Api(node, "nobody", "x")
         limits = admin.get("/this-node/limits")
         for path in ("/this-node/limits", "/this-node/log/levels"):
-            check_equal(watcher("GET", path).status, 200, f"GET {path} as monitoring")
-            check_equal(nobody("GET", path).status, 401, f"GET {path} as nobody")
+            assert watcher("GET", path).status == 200, f"GET {path} as monitoring"
+            assert nobody("GET", path).status == 401, f"GET {path} as nobody"
         for method, path, body in (("GET", "/this-node/log", None), ("PUT", "/this-node/limits", {"disk_monitoring": False}),
                                    ("PUT", "/this-node/log/levels", {"level": "none"}), ("POST", "/this-node/log/rotate", {}),
                                    ("POST", "/this-node/listeners/suspend", {}), ("POST", "/this-node/stop", {}),
                                    ("POST", "/this-node/reset", {})):
-            check_equal(watcher(method, path, body).status, 401, f"{method} {path} as monitoring")
+            assert watcher(method, path, body).status == 401, f"{method} {path} as monitoring"
         for path, body in (("/this-node/limits", {}), ("/this-node/limits", {"disk_free_limit": 5}),
                            ("/this-node/limits", {"disk_free_limit": {"absolute": -1}}),
                            ("/this-node/limits", {"vm_memory_high_watermark": {"relative": 1.1}}),
@@ -305,16 +305,16 @@ def test_rights_and_words_of_this_node():
                            ("/this-node/log/levels", {}), ("/this-node/log/levels", {"level": 3}),
                            ("/this-node/log/levels", {"level": "loud"}),
                            ("/this-node/log/levels", {"level": "info", "category": "none"})):
-            check_equal(admin("PUT", path, body).status, 400, f"PUT {path} {body}")
-        check_equal(admin("POST", "/this-node/listeners/close", {}).status, 404, "a verb that is none")
-        check_equal(admin("POST", "/this-node/stop", {"force": "perhaps"}).status, 400, "POST stop with a wrong body")
-        check_equal(admin.get("/this-node/limits"), limits, "the limits at the end")
-        check_equal(len(admin.get("/this-node/log?lines=3")["lines"]), 3, "lines")
+            assert admin("PUT", path, body).status == 400, f"PUT {path} {body}"
+        assert admin("POST", "/this-node/listeners/close", {}).status == 404, "a verb that is none"
+        assert admin("POST", "/this-node/stop", {"force": "perhaps"}).status == 400, "POST stop with a wrong body"
+        assert admin.get("/this-node/limits") == limits, "the limits at the end"
+        assert len(admin.get("/this-node/log?lines=3")["lines"]) == 3, "lines"
         last = admin.get("/this-node/log?lines=0")
-        check_equal(last["lines"], [], "no lines")
+        assert last["lines"] == [], "no lines"
         kit.wait_for("no lines after the last one", lambda: not admin.get(
             f"/this-node/log?after={admin.get('/this-node/log?lines=0')['last']}")["lines"])
-        check(can_connect(node), "nobody gets in")
+        assert can_connect(node), "nobody gets in"
 
 
 def test_syslog_over_tcp():
@@ -330,4 +330,4 @@ def test_syslog_over_tcp():
             while (digit := stream.read(1)) != b" ":
                 size = size * 10 + int(digit)
             message = stream.read(size).decode()
-    check(message.startswith("<30>") and json.loads(message[message.index("{"):])["level"] == "info", f"heard {message!r}")
+    assert message.startswith("<30>") and json.loads(message[message.index("{"):])["level"] == "info", f"heard {message!r}"

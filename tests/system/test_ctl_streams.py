@@ -19,23 +19,22 @@ def test_clients_and_groups() -> None:
             found: list[dict[str, typing.Any]] = tools.rows(*words, name=TOOL)
             return found
 
-        kit.check_equal(sorted(row["node"] for row in rows("list_stream_connections")), ["warren@node1", "warren@node2"], "nodes")
-        kit.check_equal(rows("list_stream_publishers"),
-                        [{"publisher_id": 7, "stream": "log", "reference": "me", "messages_published": 300,
-                          "messages_confirmed": 300, "messages_errored": 0}], "publishers")
+        assert sorted(row["node"] for row in rows("list_stream_connections")) == ["warren@node1", "warren@node2"], "nodes"
+        assert rows("list_stream_publishers") == [{"publisher_id": 7, "stream": "log", "reference": "me", "messages_published": 300,
+                                                   "messages_confirmed": 300, "messages_errored": 0}], "publishers"
         for command in ("list_stream_connections", "list_stream_publishers", "list_stream_consumers", "list_stream_consumer_groups"):
-            kit.check_equal(len(tools.rows(command, name="rabbitmqctl")), len(rows(command)), f"rows of rabbitmqctl {command}")
+            assert len(tools.rows(command, name="rabbitmqctl")) == len(rows(command)), f"rows of rabbitmqctl {command}"
         second = Client("127.0.0.1", stream_port(cluster, 3))
         for client in (reader, second):
             client.subscribe(1, "log", 0, 10, single_active_consumer="true", name="team")
-        kit.check_equal(reader.turn(), (1, True), "whose turn it is")
+        assert reader.turn() == (1, True), "whose turn it is"
         reader.go_on(0)
         kit.wait_for("an active one", lambda: any(row["active"] for row in rows("list_stream_consumers", "active")))
-        kit.check_equal(rows("list_stream_consumer_groups"),
-                        [{"stream": "log", "reference": "team", "partition_index": -1, "consumers": 2}], "groups")
+        assert rows("list_stream_consumer_groups") == [{"stream": "log", "reference": "team", "partition_index": -1, "consumers": 2}], \
+            "groups"
         group = ("--stream", "log", "--reference", "team")
-        kit.check_equal(sorted(row["state"] for row in rows("list_stream_group_consumers", *group)),
-                        ["active (connected)", "waiting (connected)"], "members of the group")
+        assert sorted(row["state"] for row in rows("list_stream_group_consumers", *group)) == \
+            ["active (connected)", "waiting (connected)"], "members of the group"
         tools.run(TOOL, "activate_stream_consumer", *group)
         tools.run(TOOL, "activate_stream_consumer", "--stream", "log", "--reference", "nobody", code=69)
         tools.run(TOOL, "list_stream_group_consumers", "--stream", "log", code=64)
@@ -50,19 +49,19 @@ def test_streams_are_cared_for() -> None:
         writer.store_offset("log", "app", 250)
         kit.wait_for("the offset", lambda: api.get("/stream/%2F/log/tracking")["offsets"])
         status = tools.rows("stream_status", "log", name=TOOL)
-        kit.check_equal(sorted(row["role"] for row in status), ["replica", "replica", "writer"], "roles")
-        kit.check_equal({row["committed_offset"] for row in status}, {299}, "committed offsets")
-        kit.check_equal(tools.rows("list_stream_tracking", "log", name=TOOL),
-                        [{"type": "writer", "name": "me", "tracking_value": 300},
-                         {"type": "offset", "name": "app", "tracking_value": 250}], "tracking")
+        assert sorted(row["role"] for row in status) == ["replica", "replica", "writer"], "roles"
+        assert {row["committed_offset"] for row in status} == {299}, "committed offsets"
+        assert tools.rows("list_stream_tracking", "log", name=TOOL) == [{"type": "writer", "name": "me", "tracking_value": 300},
+                                                                        {"type": "offset", "name": "app", "tracking_value": 250}], \
+            "tracking"
         tools.run(TOOL, "reset_offset", "--stream", "log", "--reference", "app")
-        kit.check_equal(writer.stored_offset("log", "app"), 0, "the offset that was reset")
+        assert writer.stored_offset("log", "app") == 0, "the offset that was reset"
         tools.run(TOOL, "reset_offset", "--stream", "log", "--reference", "app", "--offset", "17")
-        kit.check_equal(writer.stored_offset("log", "app"), 17, "the offset that was set")
+        assert writer.stored_offset("log", "app") == 17, "the offset that was set"
         tools.run(TOOL, "reset_offset", "--stream", "log", "--reference", "nobody", code=69)
         tools.run(TOOL, "add_super_stream", "week", "--partitions", "2", "--max-age", "P7D", "--max-length-bytes", "20gb")
-        kit.check_equal(api.get("/queues/%2F/week-1")["arguments"],
-                        {"x-queue-type": "stream", "x-max-age": "604800s", "x-max-length-bytes": 20_000_000_000}, "arguments")
+        assert api.get("/queues/%2F/week-1")["arguments"] == \
+            {"x-queue-type": "stream", "x-max-age": "604800s", "x-max-length-bytes": 20_000_000_000}, "arguments"
         tools.run(TOOL, "add_super_stream", "week", code=70)
         tools.run(TOOL, "add_super_stream", "bad", "--max-age", "7D", code=64)
         tools.run(TOOL, "delete_super_stream", "week")

@@ -60,7 +60,7 @@ def read_all(node, kind, count):
         connection.call(1, "basic.qos", prefetch_count=count)
         connection.call(1, "basic.consume", queue=kind, arguments={"x-stream-offset": "first"} if kind == "stream" else {})
         events = [connection.poll(60) for _ in range(count)]
-        kit.check(all(events), "a message did not arrive")
+        assert all(events), "a message did not arrive"
         return kit.bodies_of(events)
 
 
@@ -73,7 +73,7 @@ def names_queue(node):
 
 
 def check_nobody_stopped(cluster):
-    kit.check_equal([node.process.state() for node in cluster.nodes], ["up"] * len(cluster.nodes), "the nodes")
+    assert [node.process.state() for node in cluster.nodes] == ["up"] * len(cluster.nodes), "the nodes"
 
 
 def test_damaged_leader_hands_over():
@@ -84,11 +84,11 @@ def test_damaged_leader_hands_over():
         leader = cluster.leader("queue")
         kit.lead(cluster, "queue", leader)
         names = damage(leader, FILES["queue"], b"message 00007")
-        kit.check(read_all(leader, "queue", len(bodies)) == bodies, "the messages are not those that were sent")
+        assert read_all(leader, "queue", len(bodies)) == bodies, "the messages are not those that were sent"
         log = kit.read_log(leader)
-        kit.check(any("file_damaged" in line and "offset" in line and any(name in line for name in names)
-                      for line in log.splitlines()), f"the log does not name the file: {log[-2000:]}")
-        kit.check(names_queue(leader), "the log does not name the queue")
+        assert any("file_damaged" in line and "offset" in line and any(name in line for name in names)
+                   for line in log.splitlines()), f"the log does not name the file: {log[-2000:]}"
+        assert names_queue(leader), "the log does not name the queue"
         kit.wait_for("the file is repaired", lambda: damaged_files(leader) == 0)
         kit.wait_for("the node leads again", lambda: cluster.leader("queue") is leader, 60)
         check_nobody_stopped(cluster)
@@ -101,7 +101,7 @@ def check_every_replica_damaged(kind):
         for node in cluster.nodes:
             damage(node, FILES[kind], b"message %05d" % (node.number * 2))
         for node in cluster.nodes[:2]:
-            kit.check(read_all(node, kind, len(bodies)) == bodies, f"the messages through {node.name} are not those that were sent")
+            assert read_all(node, kind, len(bodies)) == bodies, f"the messages through {node.name} are not those that were sent"
         check_nobody_stopped(cluster)
 
 
@@ -125,8 +125,8 @@ def test_damaged_stream_index():
         index, = (node.dir / "data").glob("groups/*/run-*.index")
         kit.wait_for("the index is written", lambda: index.stat().st_size > 64)
         flip_bit(index, 64)
-        kit.check(read_all(node, "stream", len(bodies)) == bodies, "the messages are not those that were sent")
-        kit.check("file_damaged" in kit.read_log(node), "the node does not report the damage")
+        assert read_all(node, "stream", len(bodies)) == bodies, "the messages are not those that were sent"
+        assert "file_damaged" in kit.read_log(node), "the node does not report the damage"
 
 
 def test_only_copy_damaged():
@@ -139,13 +139,13 @@ def test_only_copy_damaged():
         with kit.connected(node) as blocked, kit.connected(node) as other:
             blocked.call(1, "basic.qos", prefetch_count=2)
             blocked.call(1, "basic.consume", queue="queue")
-            kit.check_equal(blocked.poll(kit.PATIENCE).body, bodies[0], "the first message")
+            assert blocked.poll(kit.PATIENCE).body == bodies[0], "the first message"
             kit.wait_for("the log names the queue", lambda: names_queue(node))
-            kit.check_equal(kit.get(other, "queue").body, bodies[2], "the message behind the damaged one")
-            kit.check_equal(damaged_files(node), 1, "damaged files")
-            kit.check_equal(blocked.poll(0.5), None, "a delivery of the damaged message")
+            assert kit.get(other, "queue").body == bodies[2], "the message behind the damaged one"
+            assert damaged_files(node) == 1, "damaged files"
+            assert blocked.poll(0.5) is None, "a delivery of the damaged message"
             damage(node, FILES["queue"], b"}essage 00001")  # This flips the bit back.
-            kit.check_equal(blocked.poll(kit.PATIENCE).body, bodies[1], "the message, once the file is restored")
+            assert blocked.poll(kit.PATIENCE).body == bodies[1], "the message, once the file is restored"
 
 
 def test_blocked_consumer_can_leave():
@@ -156,7 +156,7 @@ def test_blocked_consumer_can_leave():
         damage(node, FILES["queue"], b"message 00001")
         blocked = kit.connect(node)
         blocked.call(1, "basic.consume", queue="queue")
-        kit.check(blocked.poll(kit.PATIENCE), "the first message did not arrive")
+        assert blocked.poll(kit.PATIENCE), "the first message did not arrive"
         blocked.send(1, "basic.ack", delivery_tag=1)
         blocked.flush()
         kit.wait_for("the ack is applied", lambda: kit.queue_facts(node, "queue")["messages"] == 29)
@@ -186,19 +186,19 @@ def check_catches_up(kind, damaged, pattern, text, settings=None):
 def test_transfer_from_a_damaged_leader():
     """The leader learns that its segment is damaged, and the other follower sends the snapshot"""
     logs = check_catches_up("queue", "leader", FILES["queue"], b"message 00003")
-    kit.check("file_damaged" in logs[True] and "file_damaged" not in logs[False], "the wrong node reports damage")
+    assert "file_damaged" in logs[True] and "file_damaged" not in logs[False], "the wrong node reports damage"
 
 
 def test_transfer_to_a_damaged_follower():
     """A follower's own damage neither blocks the transfer nor is blamed on the leader"""
     logs = check_catches_up("stream", "follower", FILES["stream"], b"message 00000")
-    kit.check("transfer_installed" in logs[False] and "transfer_write_failed" not in logs[False], "the transfer failed")
+    assert "transfer_installed" in logs[False] and "transfer_write_failed" not in logs[False], "the transfer failed"
 
 
 def test_damaged_entry_in_the_leaders_log():
     """A follower that needs a damaged log entry gets a snapshot instead"""
     logs = check_catches_up("queue", "leader", "shard-*/log/*.wal", b"later 00000", {"checkpoint.log_bytes": "64MiB"})
-    kit.check_equal(logs[True].count("entry_unreadable"), 1, "reports of the damaged entry")
+    assert logs[True].count("entry_unreadable") == 1, "reports of the damaged entry"
 
 
 def test_checkpoints_go_around_damage():

@@ -17,7 +17,7 @@ def without_checksum(path):
 def edit(path, old, new):
     """As an operator would, or as an older version left the file: without a checksum."""
     text = without_checksum(path)
-    kit.check(old in text, f"{path} does not contain {old!r}: {text}")
+    assert old in text, f"{path} does not contain {old!r}: {text}"
     path.write_text(text.replace(old, new))
 
 
@@ -84,13 +84,13 @@ def test_a_refused_start_deletes_nothing():
             damage(data)
             before, logged = files_with_data(data), len(kit.read_log(node))
             node.start()
-            kit.check(node.process.wait_gone(kit.PATIENCE), f"{what}: the node runs")
-            kit.check("warrend: " in kit.read_log(node)[logged:], f"{what}: the node does not say why it stops")
-            kit.check_equal(files_with_data(data), before, f"{what}: files after the start")
+            assert node.process.wait_gone(kit.PATIENCE), f"{what}: the node runs"
+            assert "warrend: " in kit.read_log(node)[logged:], f"{what}: the node does not say why it stops"
+            assert files_with_data(data) == before, f"{what}: files after the start"
             shutil.copytree(sound, data, dirs_exist_ok=True)
         kit.start(cluster, node)
         with kit.connected(node) as connection:
-            kit.check(kit.bodies_of(kit.consume(connection, "kept", COUNT)) == BODIES, "the messages are not those that were sent")
+            assert kit.bodies_of(kit.consume(connection, "kept", COUNT)) == BODIES, "the messages are not those that were sent"
 
 
 def test_an_unused_shard_needs_no_position():
@@ -104,7 +104,7 @@ def test_an_unused_shard_needs_no_position():
         (node.dir / "data" / "reached-7").unlink()
         kit.start(cluster, node)
         with kit.connected(node) as connection:
-            kit.check_equal(kit.get(connection, "kept").body, b"kept", "the message")
+            assert kit.get(connection, "kept").body == b"kept", "the message"
 
 
 def test_starts_on_a_disk_that_stays_full():
@@ -129,6 +129,6 @@ def test_starts_on_a_disk_that_stays_full():
                     received.append(kit.get(connection, "kept", no_ack=False))
                 connection.ack(1, COUNT // starts, multiple=True)
                 left = connection.call(1, "queue.declare", queue="kept", passive=True).fields["message_count"]
-                kit.check_equal(left, COUNT - len(received), "messages that are left")
+                assert left == COUNT - len(received), "messages that are left"
             (kit.kill if start % 2 else kit.terminate)(node)
-        kit.check(kit.bodies_of(received) == BODIES, "the messages are not those that were sent")
+        assert kit.bodies_of(received) == BODIES, "the messages are not those that were sent"

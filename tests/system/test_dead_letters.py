@@ -25,8 +25,8 @@ def kill_both_leaders_and_all(cluster):
 
 def expect_each_once(cluster, count):
     with kit.connected(cluster.nodes[2]) as connection:
-        kit.check_equal(kit.bodies_of(kit.consume(connection, "grave", count)), kit.numbered(count), "each message once and in order")
-        kit.check(kit.get(connection, "grave") is None, "there was more than that")
+        assert kit.bodies_of(kit.consume(connection, "grave", count)) == kit.numbered(count), "each message once and in order"
+        assert kit.get(connection, "grave") is None, "there was more than that"
         kit.wait_for("nothing is left behind", lambda: kit.queue_facts(cluster.nodes[0], "source")["messages"] == 0)
 
 

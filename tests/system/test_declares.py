@@ -28,10 +28,10 @@ def test_many_share_a_commit() -> None:
             declare_all(connection, "many", range(QUEUES))
         with kit.connected(away) as connection:
             kit.publish(connection, f"many.{QUEUES - 1}", [b"last"])
-            kit.check_equal(kit.get(connection, f"many.{QUEUES - 1}").body, b"last", "what the last queue has")
+            assert kit.get(connection, f"many.{QUEUES - 1}").body == b"last", "what the last queue has"
         syncs = kit.metric(home, "rabbitmq_io_sync_ops_total") - before
-        kit.check_equal(len(names(away)), QUEUES, "queues")
-        kit.check(syncs < QUEUES / 3, f"{QUEUES} declares took {syncs:.0f} syncs")
+        assert len(names(away)) == QUEUES, "queues"
+        assert syncs < QUEUES / 3, f"{QUEUES} declares took {syncs:.0f} syncs"
 
 
 def test_one_after_the_other() -> None:
@@ -42,7 +42,7 @@ def test_one_after_the_other() -> None:
             connection.call(1, "queue.declare", queue=f"each.{at}", durable=True)
         seconds = time.monotonic() - began
         beyond = kit.metric(cluster.nodes[0], "rabbitmq_io_sync_ops_total") - before - QUEUES
-        kit.check(beyond < SYNCS_BESIDE * seconds, f"{beyond:.0f} syncs more than declares in {seconds:.1f} s")
+        assert beyond < SYNCS_BESIDE * seconds, f"{beyond:.0f} syncs more than declares in {seconds:.1f} s"
 
 
 def test_a_node_dies_meanwhile() -> None:
@@ -60,6 +60,6 @@ def test_a_node_dies_meanwhile() -> None:
                     books.send(f"{prefix}.{at}", b"%d" % at)
                 books.settle()
                 for at in range(0, QUEUES, 37):
-                    kit.check_equal(kit.get(connection, f"{prefix}.{at}").body, b"%d" % at, f"what {prefix}.{at} has")
+                    assert kit.get(connection, f"{prefix}.{at}").body == b"%d" % at, f"what {prefix}.{at} has"
             kit.start(cluster, victim)
         kit.wait_for("all queues are listed", lambda: len(names(home)) == 2 * QUEUES)

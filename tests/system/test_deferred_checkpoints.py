@@ -1,5 +1,7 @@
 """Large messages that are consumed at once cause fewer checkpoints."""
 
+import pytest
+
 import kit
 from test_witness import ctl
 
@@ -13,7 +15,7 @@ def pass_through(node, mebibytes):
             kit.consume(connection, "through", len(FOUR_MIB))
 
 
-@kit.limit(120)
+@pytest.mark.limit(120)
 def test_deferral_is_bounded():
     """Consumed messages defer a checkpoint up to a bound, a backlog does not, and a restart meanwhile loses nothing"""
     with kit.cluster(nodes=1, settings={"cluster.groups": 1, "shards": 1, "vm_memory_high_watermark.absolute": "4GiB"}) as cluster:
@@ -27,7 +29,7 @@ def test_deferral_is_bounded():
             kit.declare(connection, "kept")
             kit.publish(connection, "kept", [b"first"])
         pass_through(node, 60)
-        kit.check_equal(segments(), set(), "the segments after 60 MiB")
+        assert segments() == set(), "the segments after 60 MiB"
         pass_through(node, 72)
         first = kit.wait_for("a checkpoint after 128 MiB", segments)
         with kit.connected(node) as connection:
@@ -38,7 +40,7 @@ def test_deferral_is_bounded():
         kit.start(cluster, node)
         with kit.connected(node) as connection:
             wanted = [b"first", *FOUR_MIB * 9]
-            kit.check(kit.bodies_of(kit.consume(connection, "kept", len(wanted))) == wanted, "the kept messages have changed")
+            assert kit.bodies_of(kit.consume(connection, "kept", len(wanted))) == wanted, "the kept messages have changed"
 
 
 def test_memory_alarm_starts_a_checkpoint():

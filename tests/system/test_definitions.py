@@ -79,12 +79,12 @@ def test_definitions_of_a_server():
             said = restart(cluster, node)
             kit.wait_for("the refusal in the log", lambda: said("replied with HTTP status 503"))
             api.get(vhost)
-            kit.check_equal(set(asked), {"/d.json"}, "what was asked")
+            assert set(asked) == {"/d.json"}, "what was asked"
         stranger = pathlib.Path(os.environ["TMPDIR"]) / "stranger"
         stranger.mkdir()
         settings["definitions.tls.cacertfile"] = certificates.Authority(stranger, "other").file
         words = (word for key, value in settings.items() for word in ("--set", f"{key}={value}"))
         told = subprocess.run([str(kit.binary()), "--check-config", *words], capture_output=True, text=True, timeout=60,
                               check=False)
-        kit.check(told.returncode == 78 and "definitions.https.url" in told.stderr and "certificate" in told.stderr,
-                  f"a server that nothing vouches for: {told}")
+        assert told.returncode == 78 and "definitions.https.url" in told.stderr and "certificate" in told.stderr, \
+            f"a server that nothing vouches for: {told}"

@@ -51,9 +51,9 @@ def import_over_messages(send, padding):
         try:
             kit.wait_for("the dead letters and the shovel's messages have arrived", lambda: counts() == wanted)
         finally:
-            kit.check_equal(counts(), wanted, "messages after the import")
+            assert counts() == wanted, "messages after the import"
         facts = kit.queue_facts(cluster.nodes[0], "rejecting")
-        kit.check_equal((facts["policy"], facts["operator_policy"]), ("rejecting", "limit"), "the policies of a queue")
+        assert (facts["policy"], facts["operator_policy"]) == ("rejecting", "limit"), "the policies of a queue"
 
 
 def test_an_import_loses_no_message():
@@ -80,8 +80,8 @@ def test_an_interrupted_import_loses_no_message():
         reason = api.post("/definitions", document, 400).json["reason"]
         for options in ((), ("--skip-refused",)):
             Tools(cluster).ctl("import_definitions", *options, text=json.dumps(large), code=69)
-        kit.check("policy dying: not imported" in reason, f"the reply is {reason}")
-        kit.check_equal((api.get("/policies"), api.get("/parameters/shovel")), ([], []), "policies and shovels")
+        assert "policy dying: not imported" in reason, f"the reply is {reason}"
+        assert (api.get("/policies"), api.get("/parameters/shovel")) == ([], []), "policies and shovels"
 
 
 def test_a_cut_off_node_does_not_confirm_policies():

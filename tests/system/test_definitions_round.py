@@ -32,7 +32,7 @@ def create_by_clients(node):
 def create_by_operators(api):
     def put(path, body):
         answer = api("PUT", path, body)
-        kit.check(answer.status in (201, 204), f"PUT {path}: {answer.status} {answer.body}")
+        assert answer.status in (201, 204), f"PUT {path}: {answer.status} {answer.body}"
 
     put("/vhosts/other%2Fone", {"description": "second", "tags": "a,b", "default_queue_type": "quorum"})
     put("/users/anna", {"password": "secret", "tags": "monitoring,own"})
@@ -64,14 +64,14 @@ def test_what_clients_create_survives():
         create_by_operators(api)
         before = api.get("/definitions")
         wipe(api)
-        kit.check_equal(api.get("/definitions")["queues"], [], "after the wipe")
+        assert api.get("/definitions")["queues"] == [], "after the wipe"
         api.post("/definitions", before, expect=204)
         after = api.get("/definitions")
         for section, entries in before.items():
-            kit.check_equal(after[section], entries, section)
+            assert after[section] == entries, section
         with kit.connected(node) as client:
             kit.publish(client, "", [b"for you"], exchange="amq.topic")
-            kit.check_equal(kit.bodies_of(kit.consume(client, given, 1)), [b"for you"], "messages of the queue with a given name")
+            assert kit.bodies_of(kit.consume(client, given, 1)) == [b"for you"], "messages of the queue with a given name"
         api.post("/definitions", before, expect=204)  # twice is once
 
 
@@ -91,20 +91,20 @@ def test_what_is_not_there_stops_nothing():
     with kit.cluster(nodes=1) as cluster:
         api = Api(cluster.nodes[0])
         left_out = api.post("/cluster/definitions/check", file, expect=200).json["left_out"]
-        kit.check_equal([(one["kind"], one["name"]) for one in left_out], [("exchanges", "last")], "left out")
+        assert [(one["kind"], one["name"]) for one in left_out] == [("exchanges", "last")], "left out"
         path = pathlib.Path(os.environ["TMPDIR"], "definitions.json")
         path.write_text(json.dumps(file))
         told = subprocess.run([places.ROOT / "ha/warrenctl", "--dir", cluster.dir, "-q", "import_definitions", "--dry-run", path],
                               capture_output=True, text=True, check=True).stdout.splitlines()
-        kit.check_equal([line.split(":")[0] for line in told], ["new     parameters", "new     queues", "new     queues",
-                                                                "left out exchanges", "left out bindings", "new     bindings"], "a dry run")
+        assert [line.split(":")[0] for line in told] == ["new     parameters", "new     queues", "new     queues",
+                                                         "left out exchanges", "left out bindings", "new     bindings"], "a dry run"
         reason = api.post("/definitions", file, expect=400).json["reason"]
         for words in ("exchange last: this exchange type is not supported", "The rest of the file was brought in"):
-            kit.check(words in reason, f"{words} is not in {reason}")
-        kit.check_equal(len(reason.splitlines()), 2, f"lines of {reason}")
-        kit.check_equal([each["name"] for each in api.get("/queues")], ["bills", "log"], "queues")
-        kit.check_equal(len(api.get("/queues/%2F/bills/bindings")), 2, "bindings")
-        kit.check_equal([each["name"] for each in api.get("/parameters/shovel")], ["away"], "shovels")
+            assert words in reason, f"{words} is not in {reason}"
+        assert len(reason.splitlines()) == 2, f"lines of {reason}"
+        assert [each["name"] for each in api.get("/queues")] == ["bills", "log"], "queues"
+        assert len(api.get("/queues/%2F/bills/bindings")) == 2, "bindings"
+        assert [each["name"] for each in api.get("/parameters/shovel")] == ["away"], "shovels"
 
 
 def test_mistakes_are_named():
@@ -120,16 +120,16 @@ def test_mistakes_are_named():
                             ('{\n"queues": [\n{"name": "q"},\n\n]}', "line 3: trailing comma"),
                             ('{\n"queues": [\n{"name" "q"}]}', "line 3: ")):
             reason = api.post("/definitions", file, expect=400).json["reason"]
-            kit.check(words in reason, f"{words} is not in {reason}")
-        kit.check_equal(api("PUT", "/users/u", {"password": 5, "tags": ""}, expect=400).json["reason"],
-                        "password must be a string", "over the API of users")
+            assert words in reason, f"{words} is not in {reason}"
+        assert api("PUT", "/users/u", {"password": 5, "tags": ""}, expect=400).json["reason"] == "password must be a string", \
+            "over the API of users"
         for encoding in ("utf-8-sig", "utf-16"):
             text = json.dumps({"queues": [queue(encoding + " ä")]}, ensure_ascii=False, indent=1).replace("\n", "\r\n")
             api.post("/definitions", text.encode(encoding), expect=204)
             head = b'--b\r\nContent-Disposition: form-data; name="file"; filename="d.json"\r\n\r\n'
             form = head + text.encode(encoding) + b"\r\n--b--\r\n"
             api("POST", "/definitions", form, expect=204, **{"Content-Type": "multipart/form-data; boundary=b"})
-        kit.check_equal({each["name"] for each in api.get("/queues")}, {"utf-8-sig ä", "utf-16 ä"}, "queues")
+        assert {each["name"] for each in api.get("/queues")} == {"utf-8-sig ä", "utf-16 ä"}, "queues"
 
 
 def test_what_is_left_out_has_its_usual_value():
@@ -141,7 +141,7 @@ def test_what_is_left_out_has_its_usual_value():
         api.post("/definitions", file, expect=204)
         for path in ("/queues/%2F/q", "/exchanges/%2F/x"):
             thing = api.get(path)
-            kit.check_equal((thing["durable"], thing["auto_delete"]), (True, False), path)
+            assert (thing["durable"], thing["auto_delete"]) == (True, False), path
 
 
 def test_ready_after_the_definitions():
@@ -156,4 +156,4 @@ def test_ready_after_the_definitions():
         config.write_text(config.read_text() + f"load_definitions = {path}\n")
         node.process.start([cluster.binary, "--config", str(config)])
         kit.wait_for("the node is ready", lambda: node.health()[0], interval=0.005)
-        kit.check_equal(len(Api(node).get("/definitions")["queues"]), 300, "queues when it is ready")
+        assert len(Api(node).get("/definitions")["queues"]) == 300, "queues when it is ready"

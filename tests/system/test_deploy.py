@@ -13,6 +13,8 @@ import sys
 import tempfile
 import time
 
+import pytest
+
 import kit
 import places
 from ports import free_base_port
@@ -72,7 +74,7 @@ def test_service_manager_hears_the_truth():
             kit.wait_for("lines in the new file", lambda: log.exists() and "node reloaded" in log.read_text())
             process.terminate()
             hear("STOPPING=1")
-            kit.check_equal(process.wait(60), 0, "exit code")
+            assert process.wait(60) == 0, "exit code"
 
 
 def test_a_watchdog_sees_a_node_that_hangs():
@@ -95,7 +97,7 @@ def test_a_watchdog_sees_a_node_that_hangs():
             hear("WATCHDOG=1")
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_debian_package():
     """cpack builds a .deb; unpacked elsewhere its binary runs with its configuration; the unit is sound"""
     build = pathlib.Path(kit.binary()).resolve().parent
@@ -105,29 +107,29 @@ def test_debian_package():
         folder = pathlib.Path(name)
         made = subprocess.run(["cpack", "--config", str(build / "CPackConfig.cmake"), "-B", str(folder)], capture_output=True, text=True, check=False)
         packages = list(folder.glob("*.deb"))
-        kit.check(made.returncode == 0 and len(packages) == 1, made.stdout + made.stderr)
+        assert made.returncode == 0 and len(packages) == 1, made.stdout + made.stderr
         facts = subprocess.run(["dpkg-deb", "--info", str(packages[0])], capture_output=True, text=True, check=True).stdout
         for word in ("Package: warren", "libuv1", "postinst", "conffiles"):
-            kit.check(word in facts, f"{word} is missing in {facts}")
+            assert word in facts, f"{word} is missing in {facts}"
         root = folder / "root"
         subprocess.run(["dpkg-deb", "--extract", str(packages[0]), str(root)], check=True)
         version = subprocess.run([str(root / "usr/bin/warrend"), "--version"], capture_output=True, text=True, check=True).stdout
-        kit.check(re.match(r"warrend \d+\.\d+\.\d+", version), f"it says {version!r}")
+        assert re.match(r"warrend \d+\.\d+\.\d+", version), f"it says {version!r}"
         release, commit = re.match(r"warrend (\S+) \(commit (\w+)", version).groups()
         wanted = re.escape(release) + ("" if commit == "unknown" else r"\+\d{14}\.[0-9a-f]{10,}")
-        kit.check(re.fullmatch(wanted, packages[0].name.split("_")[1]), f"{packages[0].name} has no version of its own")
+        assert re.fullmatch(wanted, packages[0].name.split("_")[1]), f"{packages[0].name} has no version of its own"
         configuration = (root / "etc/warren/warren.conf").read_text()
         base = free_base_port()
         for word, other in (("/var/log/warren", folder), ("/var/lib/warren", folder / "data"), ("/run/warren", folder / "run"),
                             ("127.0.0.1:5672", f"127.0.0.1:{base}"), ("127.0.0.1:15672", f"127.0.0.1:{base + 10000}")):
-            kit.check(word in configuration, f"the configuration has no {word}")
+            assert word in configuration, f"the configuration has no {word}"
             configuration = configuration.replace(word, str(other))
         (folder / "warren.conf").write_text(configuration)
         checked = subprocess.run([str(root / "usr/bin/warrend"), "--config", str(folder / "warren.conf"), "--check-config"], capture_output=True, text=True, check=False)
-        kit.check(checked.returncode == 0 and "warning" not in checked.stderr, checked.stdout + checked.stderr)
+        assert checked.returncode == 0 and "warning" not in checked.stderr, checked.stdout + checked.stderr
         run_installed(root, folder)
         for place in ("usr/lib/systemd/system/warren.service", "usr/lib/sysusers.d/warren.conf", "etc/logrotate.d/warren", "usr/share/doc/warren/README.md", "usr/share/doc/warren/docs/operate/install.md"):
-            kit.check((root / place).is_file(), f"the package has no {place}")
+            assert (root / place).is_file(), f"the package has no {place}"
         verify_unit(root / "usr/lib/systemd/system/warren.service", root / "usr/bin/warrend", folder)
 
 
@@ -142,9 +144,9 @@ def run_installed(root, folder):
             kit.wait_for("the node serves", lambda: ctl("await_startup", "-t", "1").returncode == 0, 60)
             kit.wait_for("the default user is there, and goes", lambda: ctl("delete_user", "guest").returncode == 0, 60)
             status = ctl("status")
-            kit.check("Status of node" in status.stdout, f"without any user: {status.stdout}{status.stderr}")
-            kit.check("successfully shut down" in ctl("shutdown").stdout, "shutdown")
-            kit.check_equal(process.wait(60), 0, "exit code")
+            assert "Status of node" in status.stdout, f"without any user: {status.stdout}{status.stderr}"
+            assert "successfully shut down" in ctl("shutdown").stdout, "shutdown"
+            assert process.wait(60) == 0, "exit code"
         finally:
             process.kill()
 
@@ -157,33 +159,33 @@ def verify_unit(unit, binary, folder):
     copy.write_text(unit.read_text().replace("/usr/bin/warrend", str(binary)))
     verdict = subprocess.run(["systemd-analyze", "verify", "--man=no", str(copy)], capture_output=True, text=True, check=False)
     complaints = [line for line in verdict.stderr.splitlines() if "warren.service" in line and "User" not in line]
-    kit.check(not complaints, "\n".join(complaints))
+    assert not complaints, "\n".join(complaints)
 
 
 def test_cluster_files_name_what_exists():
     """Container, compose and Kubernetes files: every key that they set is known, every probe is served"""
     image = (DEPLOY / "Containerfile").read_text().split("FROM ")[-1].split()
-    kit.check({"python3", "ca-certificates", "curl"} <= set(image), "the image lacks what warrenctl, HTTPS or its health check needs")
+    assert {"python3", "ca-certificates", "curl"} <= set(image), "the image lacks what warrenctl, HTTPS or its health check needs"
     known = subprocess.run([str(kit.binary()), "--print-keys"], capture_output=True, text=True, check=True).stdout
     for path in (DEPLOY / "Containerfile", DEPLOY / "compose.yaml", DEPLOY / "kubernetes" / "warren.yaml"):
         text = path.read_text()
         keys = set(re.findall(r"([a-z_]+(?:\.[a-z_0-9]+)+)=", text)) | {key for key in re.findall(r"--set[\", ]+([a-z_]+)=", text)}
-        kit.check(keys, f"no keys found in {path.name}")
+        assert keys, f"no keys found in {path.name}"
         for key in keys:
             stem = re.sub(r"\.(\d+|default)$", ".", key)
-            kit.check(stem in known, f"{path.name} sets {key}, which warrend does not know")
+            assert stem in known, f"{path.name} sets {key}, which warrend does not know"
     with kit.cluster(nodes=1) as cluster:
         probes = re.findall(r"path: (/health/\w+)", (DEPLOY / "kubernetes" / "warren.yaml").read_text())
         for probe in probes:
             status, _ = cluster.nodes[0].get(probe)
-            kit.check_equal(status, 200, f"{probe} of a node that serves")
+            assert status == 200, f"{probe} of a node that serves"
 
 
 def test_deployments_wait_for_all_founders():
     """No shipped configuration lets two nodes that have lost their disks found a second cluster"""
     for name in ("warren.conf", "compose.yaml", "kubernetes/warren.yaml", "helm/warren/templates/_configuration.tpl",
                  "ansible/roles/warren/templates/membership.conf.j2"):
-        kit.check(re.search(r"cluster\.founders_timeout_ms ?= ?0\b", (DEPLOY / name).read_text()), f"{name} keeps the timeout")
+        assert re.search(r"cluster\.founders_timeout_ms ?= ?0\b", (DEPLOY / name).read_text()), f"{name} keeps the timeout"
 
 
 def test_kubernetes_pods_are_restricted():
@@ -191,15 +193,15 @@ def test_kubernetes_pods_are_restricted():
     pod = (DEPLOY / "kubernetes" / "warren.yaml").read_text().partition("\n  template:\n")[2].partition("\n  volumeClaimTemplates:")[0]
     for_pod, containers, volumes = re.split(r"(?m)^      (?:containers|volumes):\n", pod)
     for rule in (r"runAsNonRoot: true", r"runAsUser: [1-9]", r"seccompProfile: \{type: RuntimeDefault\}"):
-        kit.check(re.search(rf"(?m)^      securityContext: .*{rule}", for_pod), f"the pod's securityContext lacks {rule}")
+        assert re.search(rf"(?m)^      securityContext: .*{rule}", for_pod), f"the pod's securityContext lacks {rule}"
     for container in re.split(r"(?m)^        - ", containers)[1:]:
-        kit.check("\n          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}\n" in container,
-                  f"the container with {container.splitlines()[0]} may have or gain privileges")
+        assert "\n          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}\n" in container, \
+            f"the container with {container.splitlines()[0]} may have or gain privileges"
     kinds = set(re.findall(r"(?m)^          (\w+):", volumes))
     allowed = {"configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "persistentVolumeClaim", "projected", "secret"}
-    kit.check(kinds and kinds <= allowed, f"the pod has volumes of the types {kinds}")
+    assert kinds and kinds <= allowed, f"the pod has volumes of the types {kinds}"
     forbidden = r"\b(?:host(?:[A-Z]\w+)?|privileged|procMount|sysctls|seLinuxOptions|appArmorProfile|initContainers):"
-    kit.check_equal(re.findall(forbidden, pod), [], "fields that the standard limits")
+    assert re.findall(forbidden, pod) == [], "fields that the standard limits"
 
 
 def test_haproxy_of_compose():
@@ -207,16 +209,16 @@ def test_haproxy_of_compose():
     compose = (DEPLOY / "compose.yaml").read_text()
     command = re.search(r"# (ha/haproxy/generate .*) > ha/deploy/haproxy.cfg", compose)[1]
     printed = subprocess.run(shlex.split(command), cwd=places.ROOT, capture_output=True, text=True, check=True).stdout
-    kit.check_equal((DEPLOY / "haproxy.cfg").read_text(), printed, "haproxy.cfg")
+    assert (DEPLOY / "haproxy.cfg").read_text() == printed, "haproxy.cfg"
     published = re.findall(r":(\d+):\d+\"", re.search(r"ports: \[(\".*haproxy|.*)\]", compose)[0])
     for port in published:
-        kit.check(f"bind *:{port}\n" in printed, f"nobody listens on {port}")
+        assert f"bind *:{port}\n" in printed, f"nobody listens on {port}"
 
 
 def test_a_start_that_may_succeed_later():
     """A name that does not resolve yet and a server that is not up end with 69: a service manager tries again, as long as it takes"""
     unit = (DEPLOY / "warren.service").read_text()
-    kit.check("StartLimitIntervalSec=0" in unit and "RestartPreventExitStatus=78" in unit, "the unit gives up")
+    assert "StartLimitIntervalSec=0" in unit and "RestartPreventExitStatus=78" in unit, "the unit gives up"
     if os.geteuid() != 0 or not shutil.which("unshare"):
         raise kit.Skip("a machine whose network is not up needs root and unshare")
     with tempfile.TemporaryDirectory() as folder:
@@ -224,7 +226,7 @@ def test_a_start_that_may_succeed_later():
                          ["definitions.import_backend=https", "definitions.https.url=http://127.0.0.1:1/d.json"]):
             words = [word for setting in [f"data_dir={folder}/data", "listeners.tcp.1=127.0.0.1:1", *settings] for word in ("--set", setting)]
             result = subprocess.run(["unshare", "--net", str(kit.binary()), *words], capture_output=True, text=True, timeout=60, check=False)
-            kit.check_equal(result.returncode, 69, f"exit code with {settings} ({result.stderr})")
+            assert result.returncode == 69, f"exit code with {settings} ({result.stderr})"
 
 
 JOURNAL = """
@@ -253,11 +255,11 @@ def test_lines_reach_the_journal():
     with tempfile.TemporaryDirectory() as folder:
         done = subprocess.run(["unshare", "-m", sys.executable, "-c", JOURNAL, str(kit.binary()), folder + "/data",
                                str(free_base_port())], capture_output=True, text=True, timeout=90, check=False)
-        kit.check_equal(done.returncode, 0, done.stderr)
+        assert done.returncode == 0, done.stderr
         fields = dict(line.partition("=")[::2] for line in done.stdout.splitlines() if line)
-        kit.check_equal((fields["MESSAGE"], fields["PRIORITY"], fields["WARREN_CATEGORY"], fields["WARREN_SHARD"]),
-                        ("node serves_clients", "6", "default", "0"), "an entry")
-        kit.check_equal(done.stderr, "", "what went to standard error besides")
+        assert (fields["MESSAGE"], fields["PRIORITY"], fields["WARREN_CATEGORY"], fields["WARREN_SHARD"]) == \
+            ("node serves_clients", "6", "default", "0"), "an entry"
+        assert done.stderr == "", "what went to standard error besides"
 
 
 def test_comments_restart_nothing():
@@ -273,12 +275,12 @@ def test_comments_restart_nothing():
         for command, name in ("put 0640 warren.conf", "warren.conf"), ("proxy", "haproxy.cfg"):
             step(command, "# old\nkey = 1\n")
             told = step(command, "# new\nkey = 1\n")
-            kit.check("restart" not in told and "# new" in pathlib.Path(folder, name).read_text(), f"a new comment: {told}")
-            kit.check("restart" in step(command, "# new\nkey = 2\n"), f"a new setting in {name} must restart the service")
+            assert "restart" not in told and "# new" in pathlib.Path(folder, name).read_text(), f"a new comment: {told}"
+            assert "restart" in step(command, "# new\nkey = 2\n"), f"a new setting in {name} must restart the service"
         settings = pathlib.Path(folder, "warren.conf")
         os.utime(settings, (0, 0))
         step("put 0640 warren.conf", "# newer\nkey = 2\n")
-        kit.check_equal(settings.stat().st_mtime, 0, "the modification time, which decides whether the node restarts")
+        assert settings.stat().st_mtime == 0, "the modification time, which decides whether the node restarts"
 
 
 def test_a_backup_has_the_data_or_fails():
@@ -293,12 +295,12 @@ def test_a_backup_has_the_data_or_fails():
 
         def refused(command, reason):
             done = step(command)
-            kit.check(done.returncode == 1 and reason in done.stderr, f"{command}: {done}")
+            assert done.returncode == 1 and reason in done.stderr, f"{command}: {done}"
 
         step('mkdir disk conf.d; ln -s disk data; echo "data_dir = $data" >warren.conf; touch "$membership"')
         refused("save $PWD/backup", "no node's data")
         done = step("touch disk/identity; seq 100000 >disk/wal1; save $PWD/backup; rm disk/identity; touch disk/wal2; restore $PWD/backup")
-        kit.check_equal(done.returncode, 0, done.stderr)
-        kit.check_equal(sorted(os.listdir(f"{folder}/disk")), ["aside-1", "identity", "wal1"], "the restored files")
+        assert done.returncode == 0, done.stderr
+        assert sorted(os.listdir(f"{folder}/disk")) == ["aside-1", "identity", "wal1"], "the restored files"
         refused("truncate -s 100000 backup/warren.tar; has_copy $PWD/backup", "is incomplete")
         refused("echo 'data_dir = /elsewhere' >conf.d/settings.conf; save $PWD/other", "data_dir is /elsewhere")

@@ -14,7 +14,7 @@ def crowd(stack: contextlib.ExitStack, port: int) -> None:
     """Opens more idle connections than the node has descriptors, and waits until the last one is refused."""
     for _ in range(FILES):
         last = stack.enter_context(socket.create_connection(("127.0.0.1", port), kit.PATIENCE))
-    kit.check_equal(last.recv(1), b"", "what a refused client reads")
+    assert last.recv(1) == b"", "what a refused client reads"
 
 
 def test_reserve() -> None:
@@ -24,13 +24,13 @@ def test_reserve() -> None:
         with kit.connected(node) as connection, contextlib.ExitStack() as idle:
             resource.prlimit(node.process.pid(), resource.RLIMIT_NOFILE, (FILES, FILES))
             crowd(idle, node.amqp_port)
-            kit.check(node.get_json("/api/overview"), "the API answers while AMQP clients are refused")
+            assert node.get_json("/api/overview"), "the API answers while AMQP clients are refused"
             crowd(idle, node.http_port)
             for name in kit.numbered(4, "stream"):
                 kit.declare(connection, name.decode(), arguments={"x-queue-type": "stream"})
                 kit.publish(connection, name.decode(), kit.numbered(10))
             kit.wait_for("the warning", lambda: f"node out_of_descriptors limit={FILES} reserve=64 " in kit.read_log(node))
-            kit.check(kit.read_log(node).count("out_of_descriptors") < 10, "refusals flood the log")
+            assert kit.read_log(node).count("out_of_descriptors") < 10, "refusals flood the log"
 
         def admits() -> bool:
             with contextlib.suppress(Exception), kit.connected(node):
@@ -53,7 +53,7 @@ def test_links() -> None:
             api.put("/parameters/federation-upstream/%2F/up", {"value": {"uri": "amqp:///up", "reconnect-delay": 1}})
             api.put("/policies/%2F/federated", {"pattern": "^jobs", "definition": {"federation-upstream": "up"}})
             kit.wait_for("a link that fails", lambda: "local broker: Too many open files" in kit.read_log(node))
-            kit.check_equal(node.get("/health/ready")[0], 200, "the health check")
+            assert node.get("/health/ready")[0] == 200, "the health check"
             kit.declare(connection, "stream", arguments={"x-queue-type": "stream"})
             kit.publish(connection, "stream", kit.numbered(10))
         resource.prlimit(node.process.pid(), resource.RLIMIT_NOFILE, (2 * FILES, 2 * FILES))

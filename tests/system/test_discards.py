@@ -75,9 +75,9 @@ def remove_for_every_reason(cluster):
         kit.declare(connection, "stream", arguments={"x-queue-type": "stream", "x-max-length-bytes": 100000})
         kit.publish(connection, "stream", [bytes(10000)] * STREAM_MESSAGES, window=0)
         connection.publish(1, "amq.direct", "nowhere", b"matches no queue")
-        kit.check_equal(connection.poll(kit.PATIENCE).name, "basic.ack", "the reply to a publish that matches no queue")
+        assert connection.poll(kit.PATIENCE).name == "basic.ack", "the reply to a publish that matches no queue"
     deleted = kit.queue_facts(cluster.leader("stream"), "stream")["first_offset"]
-    kit.check(deleted > 0, "retention has deleted nothing")
+    assert deleted > 0, "retention has deleted nothing"
     return {**QUEUE_REMOVALS, "stream": {"retention": deleted}}
 
 
@@ -136,14 +136,14 @@ def check_warrenctl(tools, node, queues, total):
                "messages_discarded": "discarded", "removed_by_reason": "removed_by_reason", "discarded_by_reason": "discarded_by_reason"}
     listed = {row["name"]: {field: row[column] for column, field in columns.items()}
               for row in tools.rows("list_queues", "name", *columns, *url, name="warrenctl")}
-    kit.check_equal(listed, queues, "list_queues")
+    assert listed == queues, "list_queues"
     rows = tools.rows("message_totals", *url, name="warrenctl")
     kinds = collections.defaultdict(dict)
     for row in rows:
         kinds[row["kind"]][row["name"]] = row["messages"]
-    kit.check_equal(kinds["total"], {name: total[name] for name in ("accepted", "stored", "removed", "discarded")}, "totals")
-    kit.check_equal(kinds["discarded"], total["discarded_by_reason"], "discards")
-    kit.check_equal(kinds["passed_on"], {reason: total["removed_by_reason"][reason] for reason in PASSED_ON}, "other removals")
+    assert kinds["total"] == {name: total[name] for name in ("accepted", "stored", "removed", "discarded")}, "totals"
+    assert kinds["discarded"] == total["discarded_by_reason"], "discards"
+    assert kinds["passed_on"] == {reason: total["removed_by_reason"][reason] for reason in PASSED_ON}, "other removals"
     return {row["name"]: row["messages"] for row in rows}
 
 
@@ -159,11 +159,11 @@ def test_every_reason_is_shown():
         wait_for_level(cluster, 5)
         queues, total = expected_ledgers(remove_for_every_reason(cluster))
         rows = check_everywhere(cluster, cluster.nodes, queues, total)
-        kit.check_equal(rows["drop_unroutable"], 1, "confirmed publishes that matched no queue")
+        assert rows["drop_unroutable"] == 1, "confirmed publishes that matched no queue"
         exported = set(re.findall(r'^warren_messages_discarded_total.*reason="(\w+)"', cluster.leader("target").get("/metrics")[1].decode(),
                                   re.MULTILINE))
         provoked = {*total["discarded_by_reason"], "damaged"}  # test_no_good_copy.py provokes that one.
-        kit.check_equal(exported, provoked, "the reasons that exist, and those that the tests provoke")
+        assert exported == provoked, "the reasons that exist, and those that the tests provoke"
 
         leader = cluster.leader("duplicate")
         kit.kill(leader)
@@ -194,4 +194,4 @@ def test_the_page_shows_discards():
         command = ["/usr/bin/python3", kit.HERE / "clients" / "page_discards.py", f"http://127.0.0.1:{node.http_port}",
                    *filter(None, [os.environ.get("WARREN_PICTURES")])]
         done = subprocess.run(command, capture_output=True, text=True, timeout=100, check=False)
-        kit.check(done.returncode == 0, done.stderr[-4000:])
+        assert done.returncode == 0, done.stderr[-4000:]

@@ -6,6 +6,8 @@ import subprocess
 import threading
 import time
 
+import pytest
+
 import kit
 
 COUNT = 600
@@ -58,7 +60,7 @@ def check_goes_on(cluster, node, queue):
 
 
 def wait_end(node, timeout=kit.PATIENCE):
-    kit.check(node.process.wait_gone(timeout), f"{node.name} still runs")
+    assert node.process.wait_gone(timeout), f"{node.name} still runs"
 
 
 def test_flipped_bit_in_the_log_is_named():
@@ -72,12 +74,12 @@ def test_flipped_bit_in_the_log_is_named():
         before = len(kit.read_log(node))
         kit.start(cluster, node, timeout=90)
         words = kit.read_log(node)[before:]
-        kit.check(path.name in words and "offset" in words, f"the line does not name file and offset: {words}")
-        kit.check("node admitted" in words, "the node has not become a new member")
+        assert path.name in words and "offset" in words, f"the line does not name file and offset: {words}"
+        assert "node admitted" in words, "the node has not become a new member"
         check_goes_on(cluster, node, "flip")
         with kit.connected(cluster.nodes[0]) as connection:
             events = kit.consume(connection, "flip", COUNT + 1)
-            kit.check(kit.bodies_of(events) == wanted(COUNT) + [b"goes on"], "the messages are not those that were sent")
+            assert kit.bodies_of(events) == wanted(COUNT) + [b"goes on"], "the messages are not those that were sent"
 
 
 def test_torn_last_record_starts():
@@ -95,7 +97,7 @@ def test_torn_last_record_starts():
         check_goes_on(cluster, node, "torn")
         with kit.connected(node) as connection:
             events = kit.consume(connection, "torn", COUNT + 1)
-            kit.check(kit.bodies_of(events) == wanted(COUNT) + [b"goes on"], "the messages are not those that were sent")
+            assert kit.bodies_of(events) == wanted(COUNT) + [b"goes on"], "the messages are not those that were sent"
 
 
 @contextlib.contextmanager
@@ -118,7 +120,7 @@ def small_disk(node, size):
 SMALL = {"wal.file_size": "2MiB", "wal.cache_size": "1MiB", "checkpoint.log_bytes": "512KiB", "cluster.groups": 1}
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_full_disk_waits():
     """A disk that is full, without an alarm: the node says so and waits, the cluster goes on; with room again so does the node"""
     count = 24000
@@ -136,16 +138,16 @@ def test_full_disk_waits():
                     books.settle(300)
                     longest = max(longest, time.monotonic() - began)
                 books.settle()
-                kit.check(not books.nacked, f"{len(books.nacked)} messages were nacked")
+                assert not books.nacked, f"{len(books.nacked)} messages were nacked"
             line = kit.wait_for("it says that its disk is full", lambda: next(
                 (line for line in kit.read_log(node).splitlines() if "waits_for_room" in line), None))
             print(f"{line}\nlongest wait for a confirm: {longest * 1000:.0f} ms")
-            kit.check("o space" in line, f"the line does not say that the disk is full: {line}")
+            assert "o space" in line, f"the line does not say that the disk is full: {line}"
             subprocess.run(["mount", "-o", "remount,size=400m", str(node.dir / "data")], check=True)
             kit.wait_for("the node has caught up", lambda: kit.queue_facts(node, "full")["messages"] == count, 60)
             with kit.connected(node) as connection:
                 events = kit.consume(connection, "full", count)
-                kit.check(kit.bodies_of(events) == wanted(count), "the messages are not those that were sent")
+                assert kit.bodies_of(events) == wanted(count), "the messages are not those that were sent"
 
 
 def is_low(node):
@@ -159,7 +161,7 @@ def blocked_publishers(cluster, queue, count, size):
         connections = [stack.enter_context(kit.connected(cluster.nodes[at % 3])) for at in range(count)]
         books, sent, end = [kit.Publisher(connection) for connection in connections], 0, time.monotonic() + 90
         while not any(connection.blocked for connection in connections):
-            kit.check(time.monotonic() < end, f"no alarm after {sent} messages")
+            assert time.monotonic() < end, f"no alarm after {sent} messages"
             for each in books:
                 for _ in range(8):
                     each.send(queue, b"%08d" % sent + bytes(size))
@@ -211,29 +213,30 @@ def fill_and_drain(megabytes, publishers, size, settings):
             # What was under way when the alarm came arrives as consumers make room.
             with kept_going(books):
                 seen = {event.body[:8] for event in kit.consume(consumer, "filled", sent, timeout=100)}
-            kit.check_equal(len(seen), sent, "messages that came")
+            assert len(seen) == sent, "messages that came"
             kit.wait_for("publishers may go on", lambda: not any(map(is_low, cluster.nodes)), 60)
             for each in books:
                 each.settle()
-                kit.check(not each.nacked, "a message was nacked")
+                assert not each.nacked, "a message was nacked"
             kit.publish(consumer, "filled", [b"goes on"])
-            kit.check_equal([node.process.pid() for node in cluster.nodes], pids, "the nodes that run")
+            assert [node.process.pid() for node in cluster.nodes] == pids, "the nodes that run"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_equal_disks_fill_together():
     """Three nodes whose disks fill under load at the same time: publishers wait, consumers drain, publishers go on; no node leaves"""
     fill_and_drain(96, 6, 20000, SMALL)
 
 
-@kit.long
-@kit.limit(900)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(900)
 def test_large_equal_disks_fill_together():
     """The same with disks of 600 MB, 30 publishers and the usual sizes of logs"""
     fill_and_drain(600, 30, 100000, {})
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_start_on_full_disks():
     """All nodes start on disks without a free byte: publishers wait, consumers drain and make room"""
     count = 2000
@@ -254,7 +257,7 @@ def test_start_on_full_disks():
             books.send("found", b"waits")
             kit.wait_for("connection.blocked", lambda: publisher.poll(0.05) or publisher.blocked)
             events = kit.consume(consumer, "found", count, timeout=60)
-            kit.check(kit.bodies_of(events) == wanted(count), "the messages are not those that were sent")
+            assert kit.bodies_of(events) == wanted(count), "the messages are not those that were sent"
             consumer.call(1, "queue.delete", queue="found")
             for node in cluster.nodes:
                 (node.dir / "data" / "somebody_else").unlink()

@@ -3,6 +3,8 @@
 import os
 import subprocess
 
+import pytest
+
 import kit
 import places
 from random_ledger import RandomBooks
@@ -14,46 +16,46 @@ def drill(fault, *arguments, timeout=165):
     result = subprocess.run([str(places.ROOT / "ha" / "drill"), "--fault", fault, "--binary", str(kit.binary()), "--rate", "600",
                              *arguments], capture_output=True, text=True, timeout=timeout, check=False)
     print(result.stdout)
-    kit.check(result.returncode == 0, f"exit code {result.returncode}\n{result.stderr}")
+    assert result.returncode == 0, f"exit code {result.returncode}\n{result.stderr}"
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_kill_leader():
     """ha/drill --fault kill-leader: nothing lost, duplicated or reordered"""
     drill("kill-leader", "--rounds", "2")
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_kill_all():
     """ha/drill --fault kill-all: nothing lost, duplicated or reordered"""
     drill("kill-all", "--rounds", "2")
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_pause_leader():
     """ha/drill --fault pause-leader: nothing lost, duplicated or reordered"""
     drill("pause-leader", "--rounds", "1")
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_rolling_restart():
     """ha/drill --fault rolling-restart: nothing lost, duplicated or reordered"""
     drill("rolling-restart", "--rounds", "1")
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_damage_disk():
     """ha/drill --fault damage-disk: the cluster repairs flipped bits under load"""
     drill("damage-disk", "--rounds", "2", *BUSY_MACHINE)
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_wipe_disk():
     """ha/drill --fault wipe-disk: a node with an empty disk rejoins under load"""
     drill("wipe-disk", "--rounds", "1", *BUSY_MACHINE)
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_partition_leader():
     """ha/drill --fault partition-leader: nothing lost, duplicated or reordered"""
     if os.getuid() != 0:
@@ -63,13 +65,13 @@ def test_partition_leader():
     drill("partition-leader", "--rounds", "1")
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_kill_leader_with_shards():
     """ha/drill --fault kill-leader with shards = 3: nothing lost, duplicated or reordered"""
     drill("kill-leader", "--rounds", "1", "--set", "shards=3")
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_random():
     """ha/drill --fault random (Jepsen's queue workload) on five nodes: nothing lost, nothing unexpected"""
     drill("random", "--nodes", "5", "--direct", "--rounds", "3", "--seed", "7")
@@ -89,6 +91,5 @@ def test_random_books():
     books.take(99, False)
     report = books.report()
     figures = {name: report[name] for name in ("lost", "unexpected", "duplicated_redelivered", "duplicated_unflagged", "recovered")}
-    kit.check_equal(figures, {"lost": 1, "unexpected": 1, "duplicated_redelivered": 1, "duplicated_unflagged": 1, "recovered": 1},
-                    "figures")
-    kit.check_equal(report["examples"], {"lost": ["3"], "unexpected": ["99"], "duplicated_unflagged": ["2"]}, "examples")
+    assert figures == {"lost": 1, "unexpected": 1, "duplicated_redelivered": 1, "duplicated_unflagged": 1, "recovered": 1}, "figures"
+    assert report["examples"] == {"lost": ["3"], "unexpected": ["99"], "duplicated_unflagged": ["2"]}, "examples"

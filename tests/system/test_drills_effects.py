@@ -6,7 +6,6 @@ import pathlib
 
 import kit
 from http_api import Api
-from kit import check, check_equal
 from test_drills_elsewhere import drill
 
 SMALL = {"cluster.groups": 2}
@@ -22,13 +21,13 @@ def test_effects() -> None:
     with kit.cluster(1, settings=SMALL) as cluster:
         node, marker = cluster.nodes[0], folder / "broken"
         said = drill(*login(cluster), "--hold", "0", "--fault-command", "true {name}", "--heal-command", f"touch {marker}", expect=2)
-        check(f"no effect on {node.name} (true node1)" in said and "promises kept" not in said, said)
-        check(marker.exists(), "the heal command did not run")
+        assert f"no effect on {node.name} (true node1)" in said and "promises kept" not in said, said
+        assert marker.exists(), "the heal command did not run"
         marker.unlink()
         idle = ("--address", f"127.0.0.1:{node.amqp_port}", "--target", "each", "--rate", "0.7", "--queues", "1", "--hold", "0")
         said = drill(*idle, *login(cluster)[2:], "--fault-command", "true curl -u admin:secret", expect=2)
-        check("no effect" in said and "secret" not in said, f"a publisher's own pauses are no effect: {said}")
-        check("--fault-command" in drill(*login(cluster), "--fault-command", "", expect=2), "an empty command")
+        assert "no effect" in said and "secret" not in said, f"a publisher's own pauses are no effect: {said}"
+        assert "--fault-command" in drill(*login(cluster), "--fault-command", "", expect=2), "an empty command"
         pause, resume = f"PASSWORD=secret kill -STOP {node.process.pid()}", f"kill -CONT {node.process.pid()}"
         steps = [{"fault": "command", "hold": 0, "command": pause, "heal": resume},
                  {"fault": "command", "hold": 0, "command": f"touch {marker}", "check": f"test -e {marker}"}]
@@ -37,14 +36,14 @@ def test_effects() -> None:
         Api(node).put("/permissions/%2F/driller", {"configure": ".*", "write": ".*", "read": ".*"})
         said = drill("--url", f"http://driller:secret%3A%40@127.0.0.1:{node.http_port}", "--plan", folder / "plan.json",
                      "--json", folder / "report.json", "--html", folder / "report.html")
-        check("user=driller" in kit.read_log(node), "the drill uses the login in its URL")
+        assert "user=driller" in kit.read_log(node), "the drill uses the login in its URL"
         shown = pause.replace("secret", "***")
         faults = json.loads((folder / "report.json").read_text())["faults"]
-        check_equal([(fault["node"], fault["command"], fault["effects"][0]) for fault in faults],
-                    [(node.name, shown, f"{node.name} did not answer"), (node.name, f"touch {marker}", "the check command succeeded")],
-                    "the faults in the report")
+        assert [(fault["node"], fault["command"], fault["effects"][0]) for fault in faults] == \
+            [(node.name, shown, f"{node.name} did not answer"), (node.name, f"touch {marker}", "the check command succeeded")], \
+            "the faults in the report"
         for text in (said, (folder / "report.html").read_text()):
-            check(f"on {node.name}: $ {shown}" in text and "secret" not in text, text)
+            assert f"on {node.name}: $ {shown}" in text and "secret" not in text, text
 
 
 def test_plans_are_checked_first() -> None:
@@ -66,4 +65,4 @@ def test_plans_are_checked_first() -> None:
             steps = [{"fault": "command", "command": f"touch {marker}"}, {"fault": "none", **step}]
             (folder / "plan.json").write_text(json.dumps({**settings, "steps": steps}))
             said = drill(*login(cluster), "--plan", folder / "plan.json", *words, expect=2)
-            check(wanted in said and "Traceback" not in said and not marker.exists(), f"{wanted}: {said}")
+            assert wanted in said and "Traceback" not in said and not marker.exists(), f"{wanted}: {said}"

@@ -6,6 +6,8 @@ import pathlib
 import re
 import subprocess
 
+import pytest
+
 import kit
 import places
 from certificates import Authority
@@ -20,7 +22,7 @@ def drill(*words, expect=0, timeout=200):
     """What it says on both of its outputs."""
     done = subprocess.run([str(HA / "warrenctl"), "drill", "--queues", "2", "--rate", "200", *map(str, words)], capture_output=True,
                           text=True, timeout=timeout, check=False, env={**os.environ, "WARREN_PASSWORD": "secret"})
-    kit.check(done.returncode == expect, f"exit code {done.returncode}, wanted {expect}\n{done.stdout}{done.stderr}")
+    assert done.returncode == expect, f"exit code {done.returncode}, wanted {expect}\n{done.stdout}{done.stderr}"
     return done.stdout + done.stderr
 
 
@@ -35,11 +37,11 @@ def add_drill_user(node):
 
 def check_page(page):
     """It opens anywhere: nothing in it is fetched."""
-    kit.check("<svg" in page and "All promises kept" in page, "no chart or no verdict")
-    kit.check(not re.search(r"(src|href)=|url\(|@import|<script", page), "the page wants something from elsewhere")
+    assert "<svg" in page and "All promises kept" in page, "no chart or no verdict"
+    assert not re.search(r"(src|href)=|url\(|@import|<script", page), "the page wants something from elsewhere"
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_plan_over_tls():
     """A plan of two faults on a running cluster, over TLS, by a user's commands; report, page and comparison; a promise that is broken"""
     folder, base = pathlib.Path(os.environ["TMPDIR"]), free_base_port()
@@ -58,22 +60,22 @@ def test_plan_over_tls():
         (folder / "plan.json").write_text(json.dumps(plan))
         drill("--plan", folder / "plan.json", "--json", folder / "first.json", "--html", folder / "first.html")
         report = json.loads((folder / "first.json").read_text())
-        kit.check_equal([one["step"] for one in report["pauses"]], ["calm", "a node dies"], "rounds")
-        kit.check_equal([one["what"] for one in report["faults"]], ["a node dies"], "faults")
-        kit.check_equal((report["cluster"]["nodes"], report["title"], report["broken_promises"]),
-                        ([node.name for node in cluster.nodes], "Monthly", []), "the record")
-        kit.check(report["confirmed"] > 200 and sum(one["confirmed"] for one in report["timeline"]) == report["confirmed"], "the chart")
+        assert [one["step"] for one in report["pauses"]] == ["calm", "a node dies"], "rounds"
+        assert [one["what"] for one in report["faults"]] == ["a node dies"], "faults"
+        assert (report["cluster"]["nodes"], report["title"], report["broken_promises"]) == \
+            ([node.name for node in cluster.nodes], "Monthly", []), "the record"
+        assert report["confirmed"] > 200 and sum(one["confirmed"] for one in report["timeline"]) == report["confirmed"], "the chart"
         check_page((folder / "first.html").read_text())
         Api(cluster.nodes[0]).put("/users/ops", {"password": "secret", "tags": "administrator"}, expect=204)    # for --share
         said = drill("--plan", folder / "plan.json", "--promise", "confirm_p99_ms=0.001", "--compare", folder / "first.json", "--share",
                      expect=1)
         kept = Api(cluster.nodes[1]).get("/cluster/drills")
-        kit.check_equal([len(one["value"]["broken_promises"]) for one in kept], [1], "broken promises in the report that the cluster keeps")
-        kit.check("BROKEN: confirm_p99_ms" in said and "Compared with" in said, said)
-        kit.check_equal(Api(cluster.nodes[0]).get("/queues/drills"), [], "queues that the drills left")
+        assert [len(one["value"]["broken_promises"]) for one in kept] == [1], "broken promises in the report that the cluster keeps"
+        assert "BROKEN: confirm_p99_ms" in said and "Compared with" in said, said
+        assert Api(cluster.nodes[0]).get("/queues/drills") == [], "queues that the drills left"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_haproxy():
     """HAProxy takes the leader of a queue out and back in: nothing is lost; a cluster with a node down is not broken further"""
     folder = pathlib.Path(os.environ["TMPDIR"])
@@ -90,11 +92,11 @@ def test_haproxy():
                      "--address", f"127.0.0.1:{front}", "--haproxy", stats, "--hold", "1")
             kit.wait_for("HAProxy", stats.exists)
             said = drill(*where, "--rounds", "2")
-            kit.check("putting amqp_nodes/node" in said and "all promises kept" in said, said)
+            assert "putting amqp_nodes/node" in said and "all promises kept" in said, said
             kit.kill(cluster.nodes[2])
             kit.wait_for("its end is known", lambda: not Api(cluster.nodes[0]).get(f"/nodes/{cluster.nodes[2].name}")["running"])
             said = drill(*where, expect=2)
-            kit.check(f"nodes not running: {cluster.nodes[2].name}" in said or "is down" in said, said)
+            assert f"nodes not running: {cluster.nodes[2].name}" in said or "is down" in said, said
         finally:
             haproxy.stop(5)
 
@@ -108,8 +110,8 @@ def test_what_cannot_be():
         program = HA / "lib" / "drills" / "drill_command.py"
         done = subprocess.run(["/usr/bin/python3", program], capture_output=True, text=True, check=False, timeout=30,
                               env={**os.environ, "WARREN_CONFIG": str(config)})
-        kit.check(done.returncode == 2 and "is running on this machine" in done.stderr, f"{done.returncode} {done.stderr}")
+        assert done.returncode == 2 and "is running on this machine" in done.stderr, f"{done.returncode} {done.stderr}"
         url = ("--url", f"http://127.0.0.1:{cluster.nodes[0].http_port}")
-        kit.check("requires a local cluster" in drill(*url, "--fault", "kill-all", expect=2), "a fault that cannot be")
+        assert "requires a local cluster" in drill(*url, "--fault", "kill-all", expect=2), "a fault that cannot be"
         (folder / "plan.json").write_text(json.dumps({"steps": [{"fault": "none", "rouds": 2}]}))
-        kit.check("unknown key 'rouds'" in drill("--plan", folder / "plan.json", expect=2), "a misspelled key")
+        assert "unknown key 'rouds'" in drill("--plan", folder / "plan.json", expect=2), "a misspelled key"

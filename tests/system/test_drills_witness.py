@@ -5,6 +5,8 @@ import os
 import subprocess
 import tempfile
 
+import pytest
+
 import kit
 import places
 import proxy_pair
@@ -30,7 +32,7 @@ def drill(faults, *arguments, **step):
         plan.flush()
         done = run("--plan", plan.name, "--json", "-", *arguments)
     report = json.loads(done.stdout or "{}")
-    kit.check(done.returncode == 0, f"exit code {done.returncode}: {report.get('broken_promises')}\n{done.stderr}")
+    assert done.returncode == 0, f"exit code {done.returncode}: {report.get('broken_promises')}\n{done.stderr}"
     return report
 
 
@@ -43,28 +45,28 @@ def need_namespaces():
         raise kit.Skip("network namespaces need root")
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_kills():
     """A pair survives the loss of each process, and a backup that has missed messages does not serve"""
     report = drill(("kill-master", "kill-backup", "kill-witness", "stale-backup"), *QUICK, hold=1)
-    kit.check_equal(degraded_in(report), ["kill-master", "kill-backup", "stale-backup"], "the faults with degraded mode")
+    assert degraded_in(report) == ["kill-master", "kill-backup", "stale-backup"], "the faults with degraded mode"
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_cut_between_the_servers():
     """Only the master confirms while the servers cannot reach each other"""
     need_namespaces()
-    kit.check_equal(degraded_in(drill(["cut-master-backup"], hold=3)), ["cut-master-backup"], "the faults with degraded mode")
+    assert degraded_in(drill(["cut-master-backup"], hold=3)) == ["cut-master-backup"], "the faults with degraded mode"
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_kill_proxy():
     """kill-proxy disconnects the clients, and reports how long the address took to move"""
     need_namespaces()
     if proxy_pair.missing():
         raise kit.Skip(f"needs {', '.join(proxy_pair.missing())}")
     report = drill(["kill-proxy"], "--nodes", "1", hold=0)
-    kit.check(report["longest_address_move_ms"] > 0 and report["connections_lost"] >= 4, f"the fault had no effect: {report['faults']}")
+    assert report["longest_address_move_ms"] > 0 and report["connections_lost"] >= 4, f"the fault had no effect: {report['faults']}"
 
 
 def test_probes_find_two_masters():
@@ -93,38 +95,42 @@ def test_refusals():
                               ("none --witness --dir none", "one temporary cluster"),
                               ("none --promise longest_address_move_ms=1", "only the faults kill-proxy")):
         done = run("--fault", *arguments.split())
-        kit.check(done.returncode == 2 and reason in done.stderr, f"{arguments}: exit code {done.returncode}: {done.stderr[-300:]}")
+        assert done.returncode == 2 and reason in done.stderr, f"{arguments}: exit code {done.returncode}: {done.stderr[-300:]}"
 
 
-@kit.long
-@kit.limit(400)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(400)
 def test_pair():
     """Every fault of a master, a backup and a witness, in mode warren"""
     need_namespaces()
     drill(WITNESS_FAULTS)
 
 
-@kit.long
-@kit.limit(400)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(400)
 def test_general_faults_on_a_pair():
     """The faults for any cluster also pass with a witness"""
     need_namespaces()
     drill(("kill-leader", "kill-all", "pause-leader", "partition-leader", "rolling-restart", "damage-disk", "wipe-disk"), "--witness")
 
 
-@kit.long
-@kit.limit(400)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(400)
 def test_three_zones():
     """Each of three zones of two servers is killed and isolated"""
     need_namespaces()
     report = drill(ZONE_FAULTS, "--nodes", "6", rounds=3)
-    kit.check_equal(len({(fault["what"], fault["node"]) for fault in report["faults"]}), 6, "different faults")
+    assert len({(fault["what"], fault["node"]) for fault in report["faults"]}) == 6, "different faults"
 
 
-@kit.long
-@kit.limit(600)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(600)
 def test_two_data_centres():
     """Two zones of two servers and a witness survive the loss of each zone, and of the network between the data centres"""
     need_namespaces()
     report = drill((*sorted(ZONE_FAULTS * 3), "cut-master-backup", "stale-backup"), "--nodes", "4")
-    kit.check_equal(len(degraded_in(report)), 6, "the faults with degraded mode, which the loss of the witness's zone does not need")
+    assert len(degraded_in(report)) == 6, "the faults with degraded mode, which the loss of the witness's zone does not need"

@@ -34,7 +34,7 @@ class StubbornProducer:
             self.books.send(self.queue, b"m%d" % number, headers=self.headers(number))
             self.books.settle(100)
         self.books.settle()
-        kit.check(not self.books.nacked and not self.books.returned, "something was nacked or returned")
+        assert not self.books.nacked and not self.books.returned, "something was nacked or returned"
         self.next = last
 
     def _lose(self):
@@ -63,11 +63,11 @@ def exactly_once(queue_arguments, headers):
         producer._lose()
         kit.start(cluster, *cluster.nodes)
         producer.run(1500)
-        kit.check(producer.repeated >= 100, "nothing was published twice")
+        assert producer.repeated >= 100, "nothing was published twice"
         with kit.connected(cluster.nodes[1]) as connection:
             late = kit.consume(connection, "once", 800)
-            kit.check_equal(kit.bodies_of(early + late), kit.numbered(1500), "each message once and in order")
-            kit.check(kit.get(connection, "once") is None, "there was more than that")
+            assert kit.bodies_of(early + late) == kit.numbered(1500), "each message once and in order"
+            assert kit.get(connection, "once") is None, "there was more than that"
 
 
 def test_producer_sequence_survives_failures():
@@ -104,13 +104,13 @@ def test_delayed_messages_survive_failures():
             connection.call(1, "basic.consume", queue="due", no_ack=True)
             while len(arrived) < 600:
                 event = connection.poll(30)
-                kit.check(event is not None and event.name == "basic.deliver", f"{event} after {len(arrived)} messages")
-                kit.check(event.body not in arrived, f"{event.body} came twice")
+                assert event is not None and event.name == "basic.deliver", f"{event} after {len(arrived)} messages"
+                assert event.body not in arrived, f"{event.body} came twice"
                 arrived[event.body] = time.time()
-            kit.check(connection.poll(1) is None, "something came twice")
+            assert connection.poll(1) is None, "something came twice"
         for body, at in arrived.items():
             delay = int(body.split(b".")[0]) / 1000
-            kit.check(at >= published_at + delay - 0.1, f"{body} came {published_at + delay - at:.1f} s early")
+            assert at >= published_at + delay - 0.1, f"{body} came {published_at + delay - at:.1f} s early"
 
 
 def test_histories_survive_failures():
@@ -130,8 +130,8 @@ def test_histories_survive_failures():
             connection.call(1, "queue.bind", queue="second", exchange="chat")
             Api(cluster.nodes[2]).post("/bindings/%2F/e/chat/q/third", {"routing_key": ""}, expect=201)
             for queue in ("second", "third"):
-                kit.check_equal(kit.bodies_of(kit.consume(connection, queue, 10)), kit.numbered(300)[290:], f"history in {queue}")
-                kit.check(kit.get(connection, queue) is None, f"{queue} has more than that")
+                assert kit.bodies_of(kit.consume(connection, queue, 10)) == kit.numbered(300)[290:], f"history in {queue}"
+                assert kit.get(connection, queue) is None, f"{queue} has more than that"
 
 
 def test_a_key_can_be_published_right_behind_its_ack():
@@ -144,7 +144,7 @@ def test_a_key_can_be_published_right_behind_its_ack():
             publisher.send("refresh", body, headers={"x-deduplication-header": "same key"})
             publisher.settle()
             delivery = kit.get(connection, "refresh", channel=2, no_ack=False)
-            kit.check(delivery and delivery.body == body, f"{body} was confirmed and not delivered")
+            assert delivery and delivery.body == body, f"{body} was confirmed and not delivered"
             connection.ack(2, delivery.fields["delivery_tag"])
 
 
@@ -160,7 +160,7 @@ def test_a_slow_consumer_without_acks_can_publish_a_key_again():
         connection.call(1, "basic.consume", queue="refresh", no_ack=True)
         for _ in range(2 * count):
             delivery = connection.poll(kit.PATIENCE)
-            kit.check(delivery, "a message that was published again was dropped")
+            assert delivery, "a message that was published again was dropped"
             if delivery.body:
                 connection.publish(2, "", "refresh", b"", headers=delivery.properties["headers"])
                 connection.flush()

@@ -36,7 +36,7 @@ def test_move_pause_and_change() -> None:
         owner = next(node for node in made.nodes if node.name == found["node"])
         other = kit.others(made, owner)[0]
         api = Api(other)
-        kit.check_equal(shovel_queues(other), [found["src_exchange_queue"]], "queues")
+        assert shovel_queues(other) == [found["src_exchange_queue"]], "queues"
         kit.terminate(owner)
         publish(other, "a", b"moved")
         api.put(PATH, shovel(paused=True), expect=204)
@@ -46,7 +46,7 @@ def test_move_pause_and_change() -> None:
         kit.wait_for("the new binding alone", lambda: keys_bound(other) == ["b"])
         publish(other, "b", b"changed")
         with kit.connected(other) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "out", 3)), [b"moved", b"paused", b"changed"], "messages")
+            assert kit.bodies_of(kit.consume(connection, "out", 3)) == [b"moved", b"paused", b"changed"], "messages"
         api.put(PATH, shovel(key="b", paused=True), expect=204)
         kit.wait_for("the pause", lambda: state(api, "feed") is None)
         api.delete(PATH)
@@ -78,8 +78,8 @@ def test_permissions_for_server_named_queues_only() -> None:
         api.put("/users/narrow", {"password": "narrow", "tags": ""})
         api.put("/permissions/%2F/narrow", {"configure": "^amq[.]gen", "write": "^amq[.]gen", "read": ".*"})
         api.put(PATH, shovel(f"amqp://narrow:narrow@{node.host}:{node.amqp_port}"))
-        kit.check("'^shovel: '" in wait_state(api, "feed", "running")["warning"], "no warning")
+        assert "'^shovel: '" in wait_state(api, "feed", "running")["warning"], "no warning"
         kit.wait_for("its consumer", lambda: api.get("/consumers"))
         publish(node, "a", b"through")
         with kit.connected(node) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "out", 1)), [b"through"], "messages")
+            assert kit.bodies_of(kit.consume(connection, "out", 1)) == [b"through"], "messages"

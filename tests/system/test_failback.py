@@ -24,7 +24,7 @@ def publish_every_kind(connection: Any, label: str) -> None:
     kit.publish(connection, "orders", body("half"), headers={"x-half-message": label})
     kit.publish(connection, "dying", body("dead"))
     connection.send(1, "basic.reject", delivery_tag=kit.get(connection, "dying", no_ack=False).fields["delivery_tag"])
-    kit.check_equal(kit.get(connection, "dying"), None, "the queue after the rejection")
+    assert kit.get(connection, "dying") is None, "the queue after the rejection"
 
 
 def fork(a: Site, b: Site) -> None:
@@ -98,7 +98,7 @@ def check_export_of_a_restored_site(copy_knows_standby: bool) -> None:
                 shutil.rmtree(data)
                 copy.rename(data)
         kit.kill(a.first)
-        kit.check_equal(export_after_failover(a, b), [b"only here"], "the exported messages")
+        assert export_after_failover(a, b) == [b"only here"], "the exported messages"
 
 
 def test_export_of_a_restored_site() -> None:
@@ -134,7 +134,7 @@ def test_export_after_an_undone_restore() -> None:
         kit.terminate(a.first, b.first)
         shutil.rmtree(data)
         original.rename(data)
-        kit.check_equal(export_after_failover(a, b), [b"only here"], "the exported messages")
+        assert export_after_failover(a, b) == [b"only here"], "the exported messages"
 
 
 def test_export_after_an_unreplicated_restart() -> None:
@@ -151,7 +151,7 @@ def test_export_after_an_unreplicated_restart() -> None:
         kit.wait_for("a new history stamp", lambda: a.status()["history_stamp"] != stamp)
         publish_one(a, b"only here")
         kit.terminate(*a.nodes)
-        kit.check_equal(export_after_failover(a, b), [b"on both", b"only here"], "the exported messages")
+        assert export_after_failover(a, b) == [b"on both", b"only here"], "the exported messages"
 
 
 def test_a_diverged_site_is_promoted_twice() -> None:
@@ -196,7 +196,7 @@ def test_failover_without_a_majority() -> None:
         b.first.start()
         b.wait(stale=True)
         for said in b.ctl("standby", "status"), b.ctl("standby", "failover", "--yes", "--timeout", "5", code=TEMPORARY):
-            kit.check("a majority" in said and "no state yet" not in said, said)
+            assert "a majority" in said and "no state yet" not in said, said
         for node in b.nodes[1:]:
             node.start()
         b.ctl("standby", "failover", "--yes")
@@ -219,26 +219,26 @@ def test_export_and_import() -> None:
         a.refuses("'nobody'", "export", path, "--primary", primary.replace("://", "://nobody:wrong@"))
 
         b.ctl("backup", b.made.dir / "backup")
-        kit.check("older timeline" in a.ctl("backup", b.made.dir / "backup", code=DATA), "the fenced site replaces no newer backup")
+        assert "older timeline" in a.ctl("backup", b.made.dir / "backup", code=DATA), "the fenced site replaces no newer backup"
 
         before = set(path.parent.iterdir())
         said = a.ctl("standby", "export", path, "--primary", primary)
-        kit.check_equal((set(path.parent.iterdir()) - before, path.stat().st_mode & 0o777), ({path}, 0o600), "the new files")
+        assert (set(path.parent.iterdir()) - before, path.stat().st_mode & 0o777) == ({path}, 0o600), "the new files"
         lines = messages_of([json.loads(text) for text in path.read_text().splitlines()])
-        kit.check_equal(sorted((body_of(line), line["kind"], line.get("queue", line.get("to_exchange"))) for line in lines), [
+        assert sorted((body_of(line), line["kind"], line.get("queue", line.get("to_exchange"))) for line in lines) == [
             (b"lost dead", "forwarded", "full"), (b"lost delayed", "delayed", "later"), (b"lost half", "half", ""),
             (b"lost high", "queued", "orders"), (b"lost low", "queued", "orders"), (b"lost new", "queued", "only-a"),
-            (b"lost stream", "stream", "events")], "the exported messages")
-        kit.check("Exported 7 messages" in said, said)
+            (b"lost stream", "stream", "events")], "the exported messages"
+        assert "Exported 7 messages" in said, said
         a.refuses("exists", "export", path, "--primary", primary, code=DATA)
         a.refuses("nothing was published", "import", path)
 
         said = b.ctl("standby", "import", path, code=DATA)
-        kit.check("only 6 of 7" in said and "1 for queue 'full'" in said, said)
-        kit.check_equal(kit.bodies_of(drain(b, "orders")),
-                        [f"{label} {kind}".encode() for kind in ("high", "low") for label in ("before", "after", "lost")], "the orders")
-        kit.check_equal((kit.bodies_of(drain(b, "only-a")), depth(b.first, "events")), ([b"lost new"], 3), "the other queues")
-        kit.check_equal(sorted(half["id"] for half in b.api.get("/half-messages")), ["after", "before", "lost"], "the transactions")
+        assert "only 6 of 7" in said and "1 for queue 'full'" in said, said
+        assert kit.bodies_of(drain(b, "orders")) == \
+            [f"{label} {kind}".encode() for kind in ("high", "low") for label in ("before", "after", "lost")], "the orders"
+        assert (kit.bodies_of(drain(b, "only-a")), depth(b.first, "events")) == ([b"lost new"], 3), "the other queues"
+        assert sorted(half["id"] for half in b.api.get("/half-messages")) == ["after", "before", "lost"], "the transactions"
 
         kit.terminate(*b.nodes[1:])
         kit.wait_for("the marks are refused without all leaders", lambda: b.api("GET", "/standby/fork").status == 503)
@@ -262,7 +262,7 @@ def test_lost_groups() -> None:
         members = {name: a.api.get(f"/queues/%2F/{name}")["members"] for name in names}
         victim = next(node for node in a.nodes[1:] if node.name in members["spare"])
         lost = [name for name in names if victim.name in members[name]]
-        kit.check_equal(len(lost), 2, f"the lost queues among {members}")
+        assert len(lost) == 2, f"the lost queues among {members}"
         kit.kill(*a.nodes)
         b.start()
         b.wait(role="standby")
@@ -278,18 +278,18 @@ def test_lost_groups() -> None:
         os.environ["WARREN_BINARY"] = str(warrend)
         export = ("export", path, "--primary", f"http://127.0.0.1:{b.first.http_port}")
         a.refuses("--skip-lost-groups", *export)
-        kit.check("has no leader" in a.ctl("backup", a.made.dir / "backup", code=UNAVAILABLE), "the refusal of a backup")
+        assert "has no leader" in a.ctl("backup", a.made.dir / "backup", code=UNAVAILABLE), "the refusal of a backup"
         said = a.ctl("standby", *export, "--skip-lost-groups")
         os.environ["WARREN_BINARY"] = str(binary)
-        kit.check("INCOMPLETE" in said and "--discard" not in said, said)
-        kit.check_equal([name for name in names if f"'{name}' in vhost '/'" in said], lost, "the queues that are not covered")
+        assert "INCOMPLETE" in said and "--discard" not in said, said
+        assert [name for name in names if f"'{name}' in vhost '/'" in said] == lost, "the queues that are not covered"
         b.ctl("standby", "import", path)
         for name in names:
-            kit.check_equal(kit.bodies_of(drain(b, name)), [b"old"] if name in lost else [b"old", b"new"], name)
+            assert kit.bodies_of(drain(b, name)) == ([b"old"] if name in lost else [b"old", b"new"]), name
         report = json.loads(a.ctl("standby", "export", a.made.dir / "all.jsonl", "--skip-lost-groups", "--formatter", "json"))
-        kit.check_equal((report["result"], report["messages"], len(report["lost_groups"])), ("partial", 4, 2), "without --primary")
+        assert (report["result"], report["messages"], len(report["lost_groups"])) == ("partial", 4, 2), "without --primary"
 
-        kit.check("index is missing" in a.ctl("backup", "verify", copy, code=DATA), "the copy has no backup.json")
+        assert "index is missing" in a.ctl("backup", "verify", copy, code=DATA), "the copy has no backup.json"
         (copy / "backup.json.new").rename(copy / "backup.json")
         for words in ("backup", "verify"), ("backup",), ("restore",):
-            kit.check("partial copy" in b.ctl(*words, copy, code=DATA), f"{words} with a renamed index")
+            assert "partial copy" in b.ctl(*words, copy, code=DATA), f"{words} with a renamed index"

@@ -1,5 +1,7 @@
 """cluster.replace_failed_after_ms: a node that stays down is replaced, but only where that is safe."""
 
+import pytest
+
 import faults
 import kit
 from test_membership import SETTINGS, Load, check_nothing_lost, placements
@@ -15,7 +17,7 @@ def wait_for_event(cluster, text):
     kit.wait_for(f"a node logs {text}", lambda: any(text in kit.read_log(node) for node in cluster.nodes), 60)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_failed_node_is_replaced():
     """The replicas of a node that stays down are rebuilt under load, the cluster survives another failure, and the node can return"""
     with kit.cluster(nodes=4, settings={**REPLACING, "cluster.rejoin_after_removal": "true"}) as cluster:
@@ -33,14 +35,14 @@ def test_a_failed_node_is_replaced():
         check_nothing_lost(cluster.node(2), load)
 
         wait_for_event(cluster, "member not_replaced node=3 name=warren@node3 reason=\"too few nodes")
-        kit.check_equal(member_ids(cluster.node(1)), [1, 2, 3], "the members of a cluster that has no node to spare")
+        assert member_ids(cluster.node(1)) == [1, 2, 3], "the members of a cluster that has no node to spare"
 
         for number in (3, 4):
             cluster.node(number).start()
         kit.wait_for("the removed node rejoins", lambda: len(member_ids(cluster.node(1))) == 4, 90)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_drained_node_and_a_last_replica_are_kept():
     """A drained node is not replaced, nor is a node that has the only replica of a queue; both return with their data"""
     with kit.cluster(nodes=5, settings=REPLACING) as cluster:
@@ -54,17 +56,17 @@ def test_a_drained_node_and_a_last_replica_are_kept():
         asked.change("POST", f"/api/cluster/members/{drained.number}/drain")
         kit.kill(drained, holder)
         wait_for_event(cluster, f"member not_replaced node={holder.number} name={holder.name} reason=\"a Raft group has no majority")
-        kit.check_equal(member_ids(asked), [1, 2, 3, 4, 5], "the members while a group has no majority")
+        assert member_ids(asked) == [1, 2, 3, 4, 5], "the members while a group has no majority"
 
         holder.start()
         cluster.wait_ready(60, [holder.number])
         with kit.connected(holder) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "single", 1)), [b"only copy"], "the queue with one replica")
-        kit.check(not any(f"node={drained.number} name=" in line for node in cluster.nodes for line in kit.read_log(node).splitlines()
-                          if "member replac" in line or "member not_replaced" in line), "the drained node was treated as failed")
+            assert kit.bodies_of(kit.consume(connection, "single", 1)) == [b"only copy"], "the queue with one replica"
+        assert not any(f"node={drained.number} name=" in line for node in cluster.nodes for line in kit.read_log(node).splitlines()
+                       if "member replac" in line or "member not_replaced" in line), "the drained node was treated as failed"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_replica_without_a_free_node_stays():
     """A queue with a replica on every node keeps the failed node in the cluster, which gets its share back when it returns"""
     with kit.cluster(nodes=4, settings=REPLACING) as cluster:
@@ -83,7 +85,7 @@ def test_a_replica_without_a_free_node_stays():
         kit.wait_for("node 4 receives replicas again", lambda: len(on_node_4()) > 1, 60)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_lost_group_without_queues_is_ignored():
     """A node can be removed once the queues that needed it are deleted, and their lost Raft groups fail no check afterwards"""
     with kit.cluster(nodes=4, settings={**REPLACING, "publish_timeout_ms": 5000}) as cluster:
@@ -119,7 +121,7 @@ def leave_dead_letters_pending(cluster, bodies):
     return holder
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_dead_letters_of_a_deleted_queue_stop_the_replacement():
     """A node that has the only copy of pending dead letters stays a member, and forwards them when it returns"""
     with kit.cluster(nodes=4, settings=REPLACING) as cluster:
@@ -129,10 +131,10 @@ def test_dead_letters_of_a_deleted_queue_stop_the_replacement():
         wait_for_event(cluster, f"member not_replaced node={failed.number} name={failed.name} reason=\"a Raft group has no majority")
         kit.start(cluster, failed)
         with kit.connected(failed) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "target", 20, timeout=60)), kit.numbered(20), "the dead letters")
+            assert kit.bodies_of(kit.consume(connection, "target", 20, timeout=60)) == kit.numbered(20), "the dead letters"
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_a_leaving_node_that_restarts_hands_over_its_dead_letters():
     """A Raft group without queues does not count as lost while its only replica is slow to elect itself"""
     bodies = [body.ljust(200000) for body in kit.numbered(20)]
@@ -153,4 +155,4 @@ def test_a_leaving_node_that_restarts_hands_over_its_dead_letters():
         faults.of(leaving).clear()
         kit.wait_for("the node exits", lambda: "node stopped" in kit.read_log(leaving)[logged:], 90)
         with kit.connected(witness) as connection:
-            kit.check(set(kit.bodies_of(kit.consume(connection, "target", 20, timeout=60))) == set(bodies), "the dead letters differ")
+            assert set(kit.bodies_of(kit.consume(connection, "target", 20, timeout=60))) == set(bodies), "the dead letters differ"

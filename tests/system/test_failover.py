@@ -30,18 +30,18 @@ def consumer_keeps_what_it_holds(settings):
             held = [consumer.poll(kit.PATIENCE) for _ in range(10)]
             kit.kill(leader)
             kit.publish(publisher, queue, kit.numbered(30)[10:])
-        kit.check(consumer.poll(1) is None, "something came although the prefetch was used up")
+        assert consumer.poll(1) is None, "something came although the prefetch was used up"
         events = list(held)
         for event in held:
             consumer.ack(1, event.fields["delivery_tag"])
         while len(events) < 30:
             event = consumer.poll(kit.PATIENCE)
-            kit.check(event is not None and event.name == "basic.deliver", f"{event} after {len(events)} messages")
+            assert event is not None and event.name == "basic.deliver", f"{event} after {len(events)} messages"
             events.append(event)
             consumer.ack(1, event.fields["delivery_tag"])
-        kit.check_equal(kit.bodies_of(events), kit.numbered(30), "each message once and in order")
-        kit.check(not any(event.fields["redelivered"] for event in events), "a message was marked as redelivered")
-        kit.check(consumer.poll(1) is None, "something came twice")
+        assert kit.bodies_of(events) == kit.numbered(30), "each message once and in order"
+        assert not any(event.fields["redelivered"] for event in events), "a message was marked as redelivered"
+        assert consumer.poll(1) is None, "something came twice"
         kit.wait_for("the queue is empty", lambda: kit.queue_facts(home, queue)["messages"] == 0)
         consumer.close()
 
@@ -58,19 +58,19 @@ def test_disconnected_consumer_gives_back():
         kit.publish(consumer, queue, [b"m"])
         consumer.call(1, "basic.consume", queue=queue, consumer_tag="c")
         held = consumer.poll(kit.PATIENCE)
-        kit.check_equal(held.body, b"m", "delivered")
+        assert held.body == b"m", "delivered"
         home.process.send(signal.SIGSTOP)
         began = time.monotonic()
         kit.wait_for("the message for others", lambda: kit.queue_facts(kit.others(cluster, home)[0], queue)["messages_ready"], 60)
-        kit.check(1 < time.monotonic() - began < given_up, "neither at once nor when the node is given up")
+        assert 1 < time.monotonic() - began < given_up, "neither at once nor when the node is given up"
         got = kit.get(other, queue)
-        kit.check_equal((got.body, got.fields["redelivered"]), (b"m", True), "what another consumer gets")
+        assert (got.body, got.fields["redelivered"]) == (b"m", True), "what another consumer gets"
         home.process.send(signal.SIGCONT)
         event = consumer.poll(kit.PATIENCE)
-        kit.check_equal((event.name, event.fields["consumer_tag"]), ("basic.cancel", "c"), "what the consumer hears")
+        assert (event.name, event.fields["consumer_tag"]) == ("basic.cancel", "c"), "what the consumer hears"
         consumer.ack(1, held.fields["delivery_tag"])
         kit.publish(consumer, queue, [b"next"])
-        kit.check_equal(kit.get(consumer, queue).body, b"next", "its connection goes on")
+        assert kit.get(consumer, queue).body == b"next", "its connection goes on"
 
 
 def test_stream_is_exact_through_leader_changes():
@@ -109,9 +109,9 @@ def test_stream_is_exact_through_leader_changes():
         books.settle()
         kit.wait_for("all messages have come", lambda: drain(0.2) or len(got) >= 12000)
         drain(1)
-        kit.check(not books.nacked and not books.returned, "something was nacked or returned")
-        kit.check_equal(got, kit.numbered(12000), "the stream")
-        kit.check_equal(flagged, 0, "messages marked as redelivered")
+        assert not books.nacked and not books.returned, "something was nacked or returned"
+        assert got == kit.numbered(12000), "the stream"
+        assert flagged == 0, "messages marked as redelivered"
         publisher.close()
         consumer.close()
 
@@ -131,8 +131,8 @@ def test_publish_and_close_is_applied_once():
             kit.kill(leader)
             with kit.connected(survivor) as connection:
                 kit.publish(connection, queue, [b"fence"])
-                kit.check_equal(kit.bodies_of([kit.get(connection, queue) for _ in range(2)]), [b"once", b"fence"], "messages")
-                kit.check(kit.get(connection, queue) is None, "there was more than that")
+                assert kit.bodies_of([kit.get(connection, queue) for _ in range(2)]) == [b"once", b"fence"], "messages"
+                assert kit.get(connection, queue) is None, "there was more than that"
             kit.start(cluster, leader)
 
 
@@ -150,15 +150,14 @@ def test_topology_is_everywhere_at_once():
             here.call(1, "queue.bind", queue=queue, exchange="x", routing_key=f"key.{at}")
             there.send(f"key.{at}", b"bound", exchange="x")
             there.settle()
-            kit.check_equal(there.returned, [], "returned messages")
-            kit.check_equal(kit.declare(connections[(at + 2) % 3], queue, passive=True).fields["message_count"], 2,
-                            f"messages of {queue}")
+            assert there.returned == [], "returned messages"
+            assert kit.declare(connections[(at + 2) % 3], queue, passive=True).fields["message_count"] == 2, f"messages of {queue}"
         for at in range(0, 30, 2):
             connections[at % 3].call(1, "queue.delete", queue=f"fresh.{at}")
             there = publishers[(at + 1) % 3]
             there.send(f"key.{at}", b"gone", exchange="x")
             there.settle()
-            kit.check_equal(there.returned, [b"gone"], f"returned messages after fresh.{at} was deleted")
+            assert there.returned == [b"gone"], f"returned messages after fresh.{at} was deleted"
             there.returned.clear()
         for connection in connections:
             connection.close()
@@ -170,9 +169,9 @@ def test_topology_is_everywhere_at_once():
                     connection.open_channel(at + 2)
                     try:
                         count = kit.declare(connection, f"fresh.{at}", channel=at + 2, passive=True).fields["message_count"]
-                        kit.check(at % 2 == 1 and count == 2, f"fresh.{at} with {count} messages on {node.name}")
+                        assert at % 2 == 1 and count == 2, f"fresh.{at} with {count} messages on {node.name}"
                     except amqp.ChannelClosed as closed:
-                        kit.check(at % 2 == 0 and closed.code == 404, f"fresh.{at} on {node.name}: {closed}")
+                        assert at % 2 == 0 and closed.code == 404, f"fresh.{at} on {node.name}: {closed}"
 
 
 def test_confirmed_survives_kill_of_all():
@@ -188,17 +187,17 @@ def test_confirmed_survives_kill_of_all():
                     for queue in queues:
                         books.send(queue, body)
                 books.settle()
-                kit.check(not books.nacked, "something was nacked")
+                assert not books.nacked, "something was nacked"
                 kit.kill(*cluster.nodes)
             kept += 300
             kit.start(cluster, *cluster.nodes)
             with kit.connected(cluster.nodes[0]) as connection:     # Unlike a listing, a declare waits for the new leader.
                 counts = [kit.declare(connection, queue, passive=True).fields["message_count"] for queue in queues]
-            kit.check_equal(counts, [kept] * 6, f"messages after round {number}")
+            assert counts == [kept] * 6, f"messages after round {number}"
         wanted = [body for number in range(3) for body in kit.numbered(300, f"round{number}.")]
         with kit.connected(cluster.nodes[2]) as connection:
             for queue in queues:
-                kit.check_equal(kit.bodies_of(kit.consume(connection, queue, kept)), wanted, queue)
+                assert kit.bodies_of(kit.consume(connection, queue, kept)) == wanted, queue
 
 
 def test_minority_refuses_and_heals():
@@ -216,7 +215,7 @@ def test_minority_refuses_and_heals():
         began = time.monotonic()
         try:
             books.settle(timeout=patience + SLACK)
-            kit.check(not books.confirmed, f"{len(books.confirmed)} messages were confirmed without a majority")
+            assert not books.confirmed, f"{len(books.confirmed)} messages were confirmed without a majority"
             answer = f"{len(books.nacked)} nacks"
         except (amqp.Closed, amqp.ChannelClosed) as closed:
             answer = f"closed with {closed}"
@@ -237,7 +236,7 @@ def test_minority_refuses_and_heals():
             while message := kit.get(healed, "few"):
                 got.append(message.body)
             # What was refused may be there or not; what was confirmed is, and nothing is there twice.
-            kit.check(got[0] == b"before" and got[-1] == b"after" and len(set(got)) == len(got), f"messages: {got}")
+            assert got[0] == b"before" and got[-1] == b"after" and len(set(got)) == len(got), f"messages: {got}"
 
 
 def test_sigterm_stops_in_good_order():
@@ -273,11 +272,11 @@ def test_sigterm_stops_in_good_order():
                 pass
             raise AssertionError("the client was not closed")
         except amqp.Closed as closed:
-            kit.check_equal(closed.code, 320, f"reply code of the close ({closed})")
-        kit.check_equal(child.returncode, 0, "exit code")
+            assert closed.code == 320, f"reply code of the close ({closed})"
+        assert child.returncode == 0, "exit code"
         print(f"longest wait for twelve confirms while the node stopped: {longest * 1000:.0f} ms")
-        kit.check(longest < ELECTION, f"publishers waited for {longest:.1f} s, as long as for an election")
-        kit.check(not books.nacked and not books.returned, "something was nacked or returned")
+        assert longest < ELECTION, f"publishers waited for {longest:.1f} s, as long as for an election"
+        assert not books.nacked and not books.returned, "something was nacked or returned"
         publisher.close()
 
 
@@ -292,7 +291,7 @@ def test_sigterm_right_after_a_restart_hands_over():
             seconds.append(time.monotonic() - began)
             kit.start(cluster, node)
         print("stopped in " + ", ".join(f"{one:.2f}" for one in seconds) + " s")
-        kit.check(max(seconds) < STOP_TRANSFER, f"a stop took {max(seconds):.1f} s: somebody's leadership was not taken over")
+        assert max(seconds) < STOP_TRANSFER, f"a stop took {max(seconds):.1f} s: somebody's leadership was not taken over"
 
 
 def test_restarted_node_finds_queues_at_once():
@@ -308,7 +307,7 @@ def test_restarted_node_finds_queues_at_once():
             with kit.connected(node) as connection:
                 kit.publish(connection, f"found.{at}", [b"at once"])
                 connection.open_channel(2)
-                kit.check_equal(kit.declare(connection, f"found.{at}", channel=2, passive=True).fields["message_count"], 51, "messages")
+                assert kit.declare(connection, f"found.{at}", channel=2, passive=True).fields["message_count"] == 51, "messages"
 
 
 def test_global_prefetch_counts_over_queues():
@@ -330,10 +329,10 @@ def test_global_prefetch_counts_over_queues():
             if event is None and held:
                 consumer.ack(1, held.pop(0))
                 continue
-            kit.check(event is not None and event.name == "basic.deliver", f"{event} after {len(seen)} messages")
+            assert event is not None and event.name == "basic.deliver", f"{event} after {len(seen)} messages"
             held.append(event.fields["delivery_tag"])
-            kit.check(len(held) <= most, f"{len(held)} messages at once, {most} are allowed")
-            kit.check(event.body not in seen, f"{event.body} came twice")
+            assert len(held) <= most, f"{len(held)} messages at once, {most} are allowed"
+            assert event.body not in seen, f"{event.body} came twice"
             seen[event.body] = event.fields["consumer_tag"]
             if len(seen) == 60:
                 victim = next(node for node in kit.others(cluster, home))
@@ -342,5 +341,5 @@ def test_global_prefetch_counts_over_queues():
                 consumer.ack(1, held.pop(0))
         for queue in queues:
             bodies = [body for body, tag in seen.items() if tag == queue]
-            kit.check_equal(bodies, kit.numbered(each, f"{queue}/"), f"what came of {queue}")
+            assert bodies == kit.numbered(each, f"{queue}/"), f"what came of {queue}"
         consumer.close()

@@ -34,13 +34,13 @@ def test_set_with_one_upstream_twice() -> None:
         api.put("/parameters/federation-upstream-set/%2F/both", {"value": entries})
         federate(api, "^amq.fanout$", {"federation-upstream-set": "both"})
         wait_running(api, 2)
-        kit.check_equal(len({link["id"] for link in api.get("/federation-links")}), 2, "IDs")
+        assert len({link["id"] for link in api.get("/federation-links")}) == 2, "IDs"
         series = [line for line in made.nodes[0].get("/metrics")[1].decode().splitlines() if line.startswith("warren_link_up")]
-        kit.check_equal(len(set(series)), 2, "series")
+        assert len(set(series)) == 2, "series"
         with kit.connected(made.nodes[0], vhost="up") as there:
             for source in sources:
                 kit.publish(there, "k", [source.encode()], exchange=source)
-                kit.check_equal(kit.bodies_of(kit.consume(here, "all", 1)), [source.encode()], "the message")
+                assert kit.bodies_of(kit.consume(here, "all", 1)) == [source.encode()], "the message"
         api.put("/parameters/federation-upstream-set/%2F/both", {"value": entries[1:]}, expect=204)
         kit.wait_for("one queue", lambda: [one["exchange"] for one in api.get("/federation-downstreams")] == ["amq.direct"])
 
@@ -79,7 +79,7 @@ def test_repairs_at_the_upstream() -> None:
         with kit.connected(made.nodes[0], vhost="up") as there:
             for case in cases:
                 kit.publish(there, "0", [case.encode()], exchange=f"x.{case}")
-                kit.check_equal(kit.bodies_of(kit.consume(here, case, 1)), [case.encode()], "the message")
+                assert kit.bodies_of(kit.consume(here, case, 1)) == [case.encode()], "the message"
 
 
 def test_queue_follows_demand() -> None:
@@ -99,13 +99,13 @@ def test_queue_follows_demand() -> None:
                 job = slow.poll(kit.PATIENCE)
                 time.sleep(0.1)     # the work
                 waiting = kit.declare(other, "jobs", passive=True).fields["message_count"]
-                kit.check(waiting <= 8, f"{waiting} jobs wait behind a slow consumer")
+                assert waiting <= 8, f"{waiting} jobs wait behind a slow consumer"
                 slow.ack(1, job.fields["delivery_tag"])
         with kit.connected(made.nodes[2]) as fast:
             began = time.monotonic()
             rest = kit.bodies_of(kit.consume(fast, "jobs", jobs - 15, prefetch=20))
             print(f"{len(rest) / (time.monotonic() - began):.0f} jobs a second")
-            kit.check_equal(sorted(rest), sorted(kit.numbered(jobs)[15:]), "the other jobs")
+            assert sorted(rest) == sorted(kit.numbered(jobs)[15:]), "the other jobs"
 
 
 def test_oversized_message_waits_for_its_group() -> None:
@@ -124,7 +124,7 @@ def test_oversized_message_waits_for_its_group() -> None:
         while len(received) < len(jobs) and (job := here.poll(kit.PATIENCE)):
             received.append(job.body)
             here.ack(1, job.fields["delivery_tag"])
-        kit.check_equal(received, jobs, "the jobs")
+        assert received == jobs, "the jobs"
 
 
 def test_queue_follows_a_new_active_consumer() -> None:
@@ -140,14 +140,14 @@ def test_queue_follows_a_new_active_consumer() -> None:
                 kit.publish(there, queue, jobs[:1])
                 first.call(1, "basic.consume", queue=queue)
                 held = first.poll(kit.PATIENCE)
-                kit.check(held, "the first job does not come")
+                assert held, "the first job does not come"
                 second.call(1, "basic.consume", queue=queue, arguments={"x-priority": 5})
                 first.ack(1, held.fields["delivery_tag"])
                 kit.declare(first, queue, passive=True)
                 kit.publish(there, queue, jobs[1:])
             for body in jobs[1:]:
                 job = second.poll(kit.PATIENCE)
-                kit.check_equal(job and job.body, body, queue)
+                assert (job and job.body) == body, queue
 
 
 def test_queue_heeds_its_limits() -> None:
@@ -163,13 +163,13 @@ def test_queue_heeds_its_limits() -> None:
                 kit.declare(here, queue, arguments=arguments)
         federate(api, "^jobs")
         for queue in "jobs.short", "jobs.small", "jobs.tiny":
-            kit.check_equal(kit.bodies_of(kit.consume(here, queue, len(jobs), prefetch=10)), jobs, queue)
+            assert kit.bodies_of(kit.consume(here, queue, len(jobs), prefetch=10)) == jobs, queue
         with kit.connected(made.nodes[0]) as slow:
             slow.call(1, "basic.qos", prefetch_count=5, **{"global": True})
             slow.call(1, "basic.consume", queue="jobs.shared")
-            kit.check(all(slow.poll(kit.PATIENCE) for _ in range(5)), "the first jobs do not come")
+            assert all(slow.poll(kit.PATIENCE) for _ in range(5)), "the first jobs do not come"
             waiting = kit.declare(here, "jobs.shared", passive=True).fields["message_count"]
-            kit.check(waiting <= 10, f"{waiting} jobs wait behind a full channel")
+            assert waiting <= 10, f"{waiting} jobs wait behind a full channel"
 
 
 def test_queue_takes_its_messages_back() -> None:
@@ -186,4 +186,4 @@ def test_queue_takes_its_messages_back() -> None:
             marks = {"x-deduplication-header": "key", "x-producer-id": "p", "x-producer-sequence": 1}
             kit.publish(here, "jobs", [b"job"], headers=marks)
             kit.consume(there, "jobs", 1, ack=False)
-        kit.check_equal(kit.bodies_of(kit.consume(here, "jobs", 1)), [b"job"], "the job")
+        assert kit.bodies_of(kit.consume(here, "jobs", 1)) == [b"job"], "the job"

@@ -10,7 +10,6 @@ import threading
 
 import kit
 from http_api import Api
-from kit import check, check_equal
 from places import ROOT
 
 LIMITED = ("--username", "limited", "--password", "secret")
@@ -25,7 +24,7 @@ class Ctl:
     def __call__(self, *words, code=0, says=""):
         done = subprocess.run([ROOT / "ha/bin/warrenctl", "--url", self.url, *map(str, words)], capture_output=True, text=True, check=False)
         said = done.stdout + done.stderr
-        check(done.returncode == code and says in said, f"{words}: wanted {code} and {says!r}, got {done.returncode}: {said[-1500:]}")
+        assert done.returncode == code and says in said, f"{words}: wanted {code} and {says!r}, got {done.returncode}: {said[-1500:]}"
         return done
 
     def json(self, *words):
@@ -65,19 +64,19 @@ def test_search():
         kit.get(connection, "orders", no_ack=False)
         for words in (("--message-id", "i"), ("--correlation-id", "c"), ("--text", "üß"), ("--header", "n=7", "--header", "s = a=b"),
                       ("--headers", '{"b": true}')):
-            check_equal(ctl.column("payload", *words), [odd], f"the matches of {words}")
+            assert ctl.column("payload", *words) == [odd], f"the matches of {words}"
         ctl("search_messages", "--header", "n=8", "--header", "s=a=b", says="No messages")
-        check_equal(ctl.column("payload", "--routing-key", "events"), ["e0", "e1", "e2"], "by routing key")
-        check_equal(ctl.column("payload", "--queue", "events", "--offset", 2), ["e2"], "from an offset")
-        check_equal(ctl.column("payload", "--state", "Ready, retry"), [f"m{n}" for n in range(1, 1100)] + [odd], "all pages")
+        assert ctl.column("payload", "--routing-key", "events") == ["e0", "e1", "e2"], "by routing key"
+        assert ctl.column("payload", "--queue", "events", "--offset", 2) == ["e2"], "from an offset"
+        assert ctl.column("payload", "--state", "Ready, retry") == [f"m{n}" for n in range(1, 1100)] + [odd], "all pages"
         ctl("browse_messages", "orders", "--state", "unacked", says="user=guest")
-        check_equal(len(ctl("browse_messages", "orders", "-s", says="more messages may match").stdout.splitlines()), 20, "rows")
+        assert len(ctl("browse_messages", "orders", "-s", says="more messages may match").stdout.splitlines()) == 20, "rows"
         for formatter in ("table", "pretty_table", "erlang", "csv"):
             text = ctl("browse_messages", "orders", "--message-id", "i", "--formatter", formatter, says="Grüße").stdout
-            check("\x1b" not in text, f"a control character in {formatter}")
-        check(next(csv.DictReader(text.splitlines()))["payload"].startswith("'="), "a formula in CSV")
+            assert "\x1b" not in text, f"a control character in {formatter}"
+        assert next(csv.DictReader(text.splitlines()))["payload"].startswith("'="), "a formula in CSV"
         for queue, position, body in (("orders", 1, "m1"), ("orders", 1050, "m1050"), ("events", 2, "e1")):
-            check_equal(ctl.json("peek", queue, position)[0], {"keys": "payload", "values": body}, "peek")
+            assert ctl.json("peek", queue, position)[0] == {"keys": "payload", "values": body}, "peek"
         ctl("peek", "events", 4, code=69, says="does not have a message")
         kit.declare(connection, "private", exclusive=True)
         ctl("peek", "private", 1, code=69, says="exclusive")
@@ -88,7 +87,7 @@ def test_search():
         ctl.add_limited_user("^events$")
         ctl("search_messages", *LIMITED, says="skipped 1101 messages of queue 'orders': you have no read permission")
         first = kit.get(connection, "orders")
-        check_equal((first.body, first.fields["redelivered"]), (b"m1", False), "the next delivery")
+        assert (first.body, first.fields["redelivered"]) == (b"m1", False), "the next delivery"
 
 
 def test_actions_and_trace():
@@ -108,13 +107,13 @@ def test_actions_and_trace():
         ctl("return_messages", "dead", "--id", found, says="Returned 1 of 1 message to 'orders'")
         ctl("return_messages", "dead", "--id", found, code=65, says="not in the queue")
         ctl.wait_for(["order"], "--queue", "orders", "--state", "ready")
-        check_equal([f"{event['queue']} {event['event']}" for event in ctl.json("trace", "4711")["events"]
-                     if event["event"] != "forwarded"],
-                    ["orders published", "orders delivered", "orders rejected", "orders dead_lettered", "dead arrived", "dead moved",
-                     "orders arrived"], "the timeline")
+        assert [f"{event['queue']} {event['event']}" for event in ctl.json("trace", "4711")["events"]
+                if event["event"] != "forwarded"] == \
+            ["orders published", "orders delivered", "orders rejected", "orders dead_lettered", "dead arrived", "dead moved",
+             "orders arrived"], "the timeline"
         ctl("trace", "4712", says="No events")
         rows = list(csv.DictReader(ctl("trace", "4711", "--formatter", "csv", says="not traced (1): parked").stdout.splitlines()))
-        check("guest" in rows[0]["description"] and all(row["event"] for row in rows), f"the timeline as CSV: {rows}")
+        assert "guest" in rows[0]["description"] and all(row["event"] for row in rows), f"the timeline as CSV: {rows}"
 
         kit.publish(connection, "parked", kit.numbered(150))
         ids = ctl.column("id", "--queue", "parked")
@@ -138,11 +137,11 @@ def test_export_and_import():
             kit.declare(connection, queue, arguments={"x-queue-type": kind})
             kit.publish(connection, queue, bodies, headers={"raw": b"\xff\x00"}, message_id="i")
             ctl("download_message", ctl.column("id", "--queue", queue)[1], saved)
-            check(saved.read_bytes() == bodies[1], f"the body from {queue}")
+            assert saved.read_bytes() == bodies[1], f"the body from {queue}"
             saved.unlink()
         ctl("export_messages", first, says="Exported 6 messages")
         ctl("export_messages", first, code=65, says="already exists")
-        check_equal(first.stat().st_mode & 0o077, 0, "access for others")
+        assert first.stat().st_mode & 0o077 == 0, "access for others"
         ctl("add_vhost", "copy")
         ctl("set_permissions", "-p", "copy", "guest", ".*", ".*", ".*")
         ctl("import_messages", first, "-p", "copy", says="Imported 6 messages")
@@ -150,13 +149,13 @@ def test_export_and_import():
         for kind in ("queued", "stream"):
             before, after = ([(base64.b64decode(line["body_base64"]), line["properties_base64"], line["queue"])
                               for line in lines_of(path) if line.get("kind") == kind] for path in (first, second))
-            check(before == after and [item[0] for item in after] == bodies, f"the copies of kind {kind}")
+            assert before == after and [item[0] for item in after] == bodies, f"the copies of kind {kind}"
         ctl("import_messages", first, "--queue", "none", code=65, says="nothing was published")
         ctl("export_messages", partial, "--queue", "none", code=65)
-        check(not partial.exists(), "a failed export has left a file")
+        assert not partial.exists(), "a failed export has left a file"
         ctl.add_limited_user("^orders$")
         ctl("export_messages", partial, "--text", "text", *LIMITED, code=69, says="3 messages of queue 'events'")
-        check_equal(lines_of(partial)[-1]["messages"], 1, "the messages that could be read")
+        assert lines_of(partial)[-1]["messages"] == 1, "the messages that could be read"
         consumed = ctl.column("id", "--queue", "orders")[0]
         kit.get(connection, "orders")
         ctl("download_message", consumed, saved, code=65, says="was not found")
@@ -182,11 +181,11 @@ def test_messages_outside_queues():
         ctl("browse_messages", "orders", says="to_exchange=later, due=")
         for message in ctl.json("search_messages"):
             ctl("download_message", message["id"], cluster.dir / message["state"])
-            check_equal((cluster.dir / message["state"]).read_text(), message["state"], "the body")
+            assert (cluster.dir / message["state"]).read_text() == message["state"], "the body"
         ctl("export_messages", path, "--queue", "orders", says="Exported 3 messages")
         ctl("import_messages", path, "-p", "copy", "--queue", "orders", code=65, says="before they are due")
         ctl("import_messages", path, "-p", "copy", code=65, says="only 2 of 3")
-        check_equal(sorted(ctl.column("state", "-p", "copy")), ["delayed", "half"], "the imported messages")
+        assert sorted(ctl.column("state", "-p", "copy")) == ["delayed", "half"], "the imported messages"
         ctl("import_messages", f"{path}.remaining", "--queue", "orders", says="Imported 1 message")
         ctl.wait_for(["forwarding"], "-p", "copy", "--state", "ready")
 
@@ -219,4 +218,4 @@ def test_elections_and_older_nodes():
         Ctl(server.server_port)("peek", "q", 1, "-q", says="found")
         Ctl(server.server_port)("peek", "q", 1, "-q", code=69, says="too old")
         server.shutdown()
-    check_equal(requests, [("/api/queues/%2F/q/peek", cursor) for cursor in (None, "c", "c", None)], "the requests")
+    assert requests == [("/api/queues/%2F/q/peek", cursor) for cursor in (None, "c", "c", None)], "the requests"

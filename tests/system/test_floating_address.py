@@ -7,6 +7,8 @@ import socket
 import subprocess
 import time
 
+import pytest
+
 import kit
 import proxy_pair
 from cluster import Cluster
@@ -45,7 +47,7 @@ def check_stays(pair):
     """Watches for longer than a move takes, because no event says that nothing will happen."""
     before = [proxy.states() for proxy in pair.proxies]
     time.sleep(MOVE_LIMIT_S)
-    kit.check_equal([proxy.states() for proxy in pair.proxies], before, "the VRRP states")
+    assert [proxy.states() for proxy in pair.proxies] == before, "the VRRP states"
 
 
 def fail_over(pair, fault):
@@ -64,17 +66,18 @@ def fail_over(pair, fault):
     return pause
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_moves_and_stays():
     """The address moves when HAProxy dies or hangs or its machine vanishes, and does not move back"""
     with running_pair() as pair:
         for fault in FAULTS:
             pause = fail_over(pair, fault)
-            kit.check(pause < MOVE_LIMIT_S * kit.busyness(), f"{fault.__name__}: the move took {pause:.2f} s")
+            assert pause < MOVE_LIMIT_S * kit.busyness(), f"{fault.__name__}: the move took {pause:.2f} s"
 
 
-@kit.long
-@kit.limit(180)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(180)
 def test_isolated_or_full():
     """A proxy that reaches no node releases the address, and a proxy at its connection limit keeps it"""
     with running_pair("--maxconn=5") as pair, contextlib.ExitStack() as clients:
@@ -82,13 +85,13 @@ def test_isolated_or_full():
             fail_over(pair, Proxy.isolate)
         for _ in range(8):
             clients.enter_context(socket.create_connection(pair.address))
-        kit.check(not is_served(pair), "HAProxy is not at its limit")
+        assert not is_served(pair), "HAProxy is not at its limit"
         check_stays(pair)
 
 
-@kit.long
-@kit.alone
-@kit.limit(600)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(600)
 def test_time_to_move():
     """Measures ten moves for each fault, spread over the interval of keepalived's checks"""
     with running_pair() as pair:
@@ -98,7 +101,7 @@ def test_time_to_move():
                 time.sleep(tenths / 10)
                 pauses.append(fail_over(pair, fault))
             print(f"{fault.__name__}: {min(pauses):.2f} to {max(pauses):.2f} s")
-            kit.check(max(pauses) < MOVE_LIMIT_S, f"{fault.__name__}: the moves took {pauses} s")
+            assert max(pauses) < MOVE_LIMIT_S, f"{fault.__name__}: the moves took {pauses} s"
 
 
 def test_mistakes():
@@ -109,4 +112,4 @@ def test_mistakes():
                            ("--address=192.0.2.3", "not one of"), ("--interface=eth0\n}", "not the name of"),
                            ("--stats-socket=/run/a;b", "absolute path"), ("--router-id=256", "from 1 to 255")):
         done = subprocess.run([ROOT / "ha/haproxy/keepalived", *valid, option], capture_output=True, text=True, check=False)
-        kit.check(done.returncode == 2 and wanted in done.stderr and not done.stdout, str(done))
+        assert done.returncode == 2 and wanted in done.stderr and not done.stdout, str(done)

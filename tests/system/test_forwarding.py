@@ -77,7 +77,7 @@ def test_a_retry_passes_the_deduplication_window():
             reject(connection, "jobs", 1)
             wait_for_messages(connection, "jobs", 1)
         kit.publish(connection, "jobs", [b"duplicate"], headers={"x-deduplication-header": "key"})
-        kit.check_equal((kit.get(connection, "jobs").body, kit.get(connection, "jobs")), (b"job", None), "what the queue holds")
+        assert (kit.get(connection, "jobs").body, kit.get(connection, "jobs")) == (b"job", None), "what the queue holds"
 
 
 def test_a_deleted_vhost_takes_its_delayed_and_half_messages():
@@ -103,10 +103,10 @@ def test_a_deleted_vhost_takes_its_delayed_and_half_messages():
             publisher.send("", b"new", "later", headers={"x-delay": 1000})  # It is due after the old vhost's message.
             publisher.settle()
             kit.wait_for("a message", lambda: ready(new, "mail"))
-            kit.check_equal(kit.get(new, "mail").body, b"new", "the first message in the new vhost")
+            assert kit.get(new, "mail").body == b"new", "the first message in the new vhost"
             kit.wait_for("the old messages are freed",
                          lambda: kit.metric(node, "warren_messages_postponed") + kit.metric(node, "warren_messages_half") == 0)
-            kit.check_equal(kit.get(new, "mail"), None, "another message")
+            assert kit.get(new, "mail") is None, "another message"
 
 
 def test_a_move_keeps_the_order_when_the_target_is_sometimes_full():
@@ -118,8 +118,8 @@ def test_a_move_keeps_the_order_when_the_target_is_sometimes_full():
         kit.publish(connection, "source", bodies)
         Api(cluster.nodes[0]).post("/queues/%2F/source/actions", {"action": "move", "to": "target"})
         kit.wait_for("the target is full", lambda: ready(connection, "target") >= 50)
-        kit.check_equal(kit.bodies_of(kit.consume(connection, "target", len(bodies), prefetch=10)), bodies, "the order")
-        kit.check_equal((kit.get(connection, "source"), kit.get(connection, "target")), (None, None), "what is left")
+        assert kit.bodies_of(kit.consume(connection, "target", len(bodies), prefetch=10)) == bodies, "the order"
+        assert (kit.get(connection, "source"), kit.get(connection, "target")) == (None, None), "what is left"
 
 
 def test_a_source_is_not_empty_until_its_moved_messages_have_arrived():
@@ -136,7 +136,7 @@ def test_a_source_is_not_empty_until_its_moved_messages_have_arrived():
         wait_for_messages(connection, "source", len(bodies))
         api.post("/queues/%2F/source/actions", {"action": "move", "to": "target"})
         api.delete("/queues/%2F/source?if-empty=true")
-        kit.check_equal(kit.bodies_of(kit.consume(connection, "target", len(bodies))), bodies, "the moved messages")
+        assert kit.bodies_of(kit.consume(connection, "target", len(bodies))) == bodies, "the moved messages"
 
 
 def queues_that_share_only_a_leader(cluster, connection):
@@ -196,8 +196,8 @@ def test_refused_dead_letters_survive_a_stale_leader():
         kit.start(cluster, leader, *followers)
         api.delete("/policies/%2F/full")
         with kit.connected(leader) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, target, len(bodies))), bodies, "the dead letters")
-            kit.check_equal(kit.get(connection, target), None, "one more dead letter")
+            assert kit.bodies_of(kit.consume(connection, target, len(bodies))) == bodies, "the dead letters"
+            assert kit.get(connection, target) is None, "one more dead letter"
 
 
 def test_a_shovel_within_a_vhost_is_a_move():
@@ -233,7 +233,7 @@ def test_a_transaction_replaces_a_key():
             worker.send(1, "basic.ack", delivery_tag=kit.get(worker, "work", no_ack=False).fields["delivery_tag"])
             worker.publish(1, "", "work", b"new", headers=key)
             worker.call(1, "tx.commit")
-        kit.check_equal(kit.bodies_of(kit.consume(connection, "work", 1)), [b"new"], "the queue after the commit")
+        assert kit.bodies_of(kit.consume(connection, "work", 1)) == [b"new"], "the queue after the commit"
 
 
 def test_a_full_target_delays_no_other_move():
@@ -261,7 +261,7 @@ def test_a_forwarded_fanout_is_written_once():
         kit.publish(connection, "", [bytes(1 << 20)], "later", headers={"x-delay": 1})
         for number in range(200):
             wait_for_messages(connection, f"q{number}", 1)
-        kit.check(written() - before < 100 << 20, f"{written() - before} bytes were written")
+        assert written() - before < 100 << 20, f"{written() - before} bytes were written"
 
 
 def test_delayed_messages_outlive_a_transient_exchange():
@@ -279,7 +279,7 @@ def test_delayed_messages_outlive_a_transient_exchange():
         kit.start(cluster, *cluster.nodes)
         with kit.connected(cluster.nodes[0]) as connection:
             declare(connection)
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "due", 5)), kit.numbered(5), "the delayed messages")
+            assert kit.bodies_of(kit.consume(connection, "due", 5)) == kit.numbered(5), "the delayed messages"
 
 
 def test_a_new_transient_exchange_knows_no_producer():
@@ -310,7 +310,7 @@ def test_the_window_of_a_transient_exchange_survives_a_restart():
         publish([1, 2])
         kit.terminate(*cluster.nodes)
         kit.start(cluster, *cluster.nodes)
-        kit.check_equal(publish([1, 2, 3]), 3, "messages in the queue")
+        assert publish([1, 2, 3]) == 3, "messages in the queue"
 
 
 def test_a_history_is_no_route_for_dead_letters():
@@ -324,7 +324,7 @@ def test_a_history_is_no_route_for_dead_letters():
         kit.wait_for("the dead letters wait", lambda: kit.metric(cluster.nodes[0], "warren_messages_postponed") == 5)
         kit.declare(connection, "failed")
         connection.call(1, "queue.bind", queue="failed", exchange="recent")
-        kit.check_equal(sorted(kit.bodies_of(kit.consume(connection, "failed", 5))), kit.numbered(5), "the dead letters")
+        assert sorted(kit.bodies_of(kit.consume(connection, "failed", 5))) == kit.numbered(5), "the dead letters"
 
 
 def test_waiting_dead_letters_keep_their_strategy():
@@ -355,7 +355,7 @@ def test_waiting_dead_letters_keep_their_strategy():
         kit.wait_for("the new policy is in force", follows_new_policy)
         for body in kit.numbered(5):
             wait_for_messages(connection, "full", 1)
-            kit.check_equal(kit.get(connection, "full").body, body, "the next dead letter")
+            assert kit.get(connection, "full").body == body, "the next dead letter"
 
 
 def test_a_second_attempt_is_no_cycle():
@@ -387,5 +387,5 @@ def test_a_move_ends_although_its_messages_return():
         while request.get("from", "") is not None and moved <= 2 * count:
             reply = api.post("/queues/%2F/parked/actions", request).json
             request["from"], moved = reply["next"], moved + reply["moved"]
-        kit.check_equal(moved, 2 * count, "moved messages")
+        assert moved == 2 * count, "moved messages"
         wait_for_messages(connection, "parked", 2 * count)

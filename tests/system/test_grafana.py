@@ -21,11 +21,11 @@ def test_every_figure_of_the_dashboard_exists():
         kit.declare(connection, "q")
         kit.publish(connection, "q", kit.numbered(10))
         status, body = cluster.leader("q").get("/metrics")  # Some figures are served only for the groups that a node leads.
-        kit.check_equal(status, 200, "/metrics")
+        assert status == 200, "/metrics"
         served = set(re.findall(r"^([a-z_]+)", body.decode(), re.MULTILINE))
         drawn = {(title, name) for title, expression in expressions() for name in re.findall(r"\b((?:rabbitmq|warren)_[a-z_]+)\b(?!=|\s*[,)]\s*(?:rabbitmq_node|rabbitmq_identity))", expression)}
         labels = {"rabbitmq_cluster", "rabbitmq_node"}
         missing = sorted((title, name) for title, name in drawn if name not in served | labels | OF_A_PAIR | {"warren_witness_up"})
-        kit.check(len(drawn) > 30 and not missing, f"not served: {missing}")
+        assert len(drawn) > 30 and not missing, f"not served: {missing}"
         for label in labels:
-            kit.check(f'{label}="' in body.decode(), f"no label {label}")
+            assert f'{label}="' in body.decode(), f"no label {label}"

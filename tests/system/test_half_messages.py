@@ -10,6 +10,8 @@ import sys
 import tempfile
 from typing import Any
 
+import pytest
+
 import kit
 from http_api import Api
 from places import ROOT
@@ -61,7 +63,7 @@ def lose_a_node(cluster: Any, number: int, service: OrderService) -> None:
     kit.start(cluster, cluster.nodes[number])
 
 
-@kit.limit(420)
+@pytest.mark.limit(420)
 def test_orders_and_messages_agree_wherever_the_service_dies() -> None:
     """The order service of the manual, killed at each of its lines and within its client, and leaders with it"""
     with kit.cluster(settings={"checkpoint.log_bytes": 65536}) as cluster, tempfile.TemporaryDirectory() as name:
@@ -69,7 +71,7 @@ def test_orders_and_messages_agree_wherever_the_service_dies() -> None:
         soon = {"half-check-after": 500, "half-checks": 1000}
         Api(cluster.nodes[0]).put("/policies/%2F/orders", {"pattern": "^orders$", "apply-to": "exchanges", "definition": soon})
         steps, inside = service.take("0"), service.take("+0")
-        kit.check(steps > 30 and inside > 300, f"the service took {steps} steps, and {inside} with its client's")
+        assert steps > 30 and inside > 300, f"the service took {steps} steps, and {inside} with its client's"
         moments = [str(step) for step in range(1, steps + 1)]
         moments += [f"+{1 + at * inside // INSIDE}" for at in range(INSIDE)]
         for at, moment in enumerate(moments):
@@ -80,10 +82,10 @@ def test_orders_and_messages_agree_wherever_the_service_dies() -> None:
                 lose_a_node(cluster, at % 3, service)
         while open_halves(cluster):
             code, said = service.run("0")
-            kit.check_equal(code, 0, f"the exit code of the answering service, which said {said}")
+            assert code == 0, f"the exit code of the answering service, which said {said}"
         taken = service.taken()
-        kit.check(10 < len(taken) < service.orders, f"{len(taken)} of {service.orders} orders were taken")
+        assert 10 < len(taken) < service.orders, f"{len(taken)} of {service.orders} orders were taken"
         with kit.connected(cluster.nodes[0]) as connection:
             sent = sorted(kit.bodies_of(kit.consume(connection, "shipping", len(taken))))
-            kit.check_equal(sent, taken, "messages, and orders in the database")
-            kit.check_equal(kit.get(connection, "shipping"), None, "one message more")
+            assert sent == taken, "messages, and orders in the database"
+            assert kit.get(connection, "shipping") is None, "one message more"

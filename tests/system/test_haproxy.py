@@ -35,7 +35,7 @@ def test_master_dies_clients_find_their_queues_on_the_backup():
         kit.declare(client, "work")
         kit.publish(client, "work", kit.numbered(100))
         before = opened(master)
-        kit.check(opened(backup) == 0 and opened(last) == 0 and before >= 1, "clients were not all on the master")
+        assert opened(backup) == 0 and opened(last) == 0 and before >= 1, "clients were not all on the master"
         kit.kill(master)
         began = time.monotonic()
         try:
@@ -46,10 +46,10 @@ def test_master_dies_clients_find_their_queues_on_the_backup():
             pass
         client = connect_anew(cluster)
         print(f"a client was served again after {time.monotonic() - began:.2f} s")
-        kit.check(opened(backup) >= 1 and opened(last) == 0, "clients are not all on the first backup")
-        kit.check_equal(kit.declare(client, "work", passive=True).fields["message_count"], 100, "messages on the backup")
+        assert opened(backup) >= 1 and opened(last) == 0, "clients are not all on the first backup"
+        assert kit.declare(client, "work", passive=True).fields["message_count"] == 100, "messages on the backup"
         kit.publish(client, "work", kit.numbered(10, "after"))
-        kit.check_equal(kit.bodies_of(kit.consume(client, "work", 60)), kit.numbered(60), "messages in order")
+        assert kit.bodies_of(kit.consume(client, "work", 60)) == kit.numbered(60), "messages in order"
 
         kit.start(cluster, master)
 
@@ -58,8 +58,8 @@ def test_master_dies_clients_find_their_queues_on_the_backup():
                 return opened(master) > 0
         kit.wait_for("new clients go to the master again", is_back)
         # The client on the backup stays there and loses nothing.
-        kit.check_equal(kit.bodies_of(kit.consume(client, "work", 50)), kit.numbered(100)[60:] + kit.numbered(10, "after"),
-                        "the rest, over the connection to the backup")
+        assert kit.bodies_of(kit.consume(client, "work", 50)) == kit.numbered(100)[60:] + kit.numbered(10, "after"), \
+            "the rest, over the connection to the backup"
         client.close()
 
 
@@ -92,10 +92,10 @@ def test_health_checks_tell_the_truth():
     """/health/live, ready and leader: 200 or 503 with a reason, without credentials"""
     with kit.cluster() as cluster:
         codes = [[node.get(f"/health/{check}")[0] for check in ("live", "ready")] for node in cluster.nodes]
-        kit.check_equal(codes, [[200, 200]] * 3, "live and ready of all nodes")
+        assert codes == [[200, 200]] * 3, "live and ready of all nodes"
         kit.wait_for("one leader of the meta group", lambda: sorted(  # it may be on its way to another node
             node.get("/health/leader")[0] for node in cluster.nodes) == [200, 503, 503])
-        kit.check_equal(cluster.nodes[0].get("/health/nonsense")[0], 404, "an unknown check")
+        assert cluster.nodes[0].get("/health/nonsense")[0] == 404, "an unknown check"
         survivor = cluster.nodes[0]
         kit.kill(*cluster.nodes[1:])
 
@@ -103,7 +103,7 @@ def test_health_checks_tell_the_truth():
             status, body = survivor.get("/health/ready")
             return status == 503 and b"majority" in body
         kit.wait_for("the survivor says that it sees no majority", refuses)
-        kit.check_equal(survivor.get("/health/live")[0], 200, "live without a majority")
+        assert survivor.get("/health/live")[0] == 200, "live without a majority"
         kit.start(cluster, cluster.nodes[1])
         kit.wait_for("ready with a majority again", lambda: survivor.get("/health/ready")[0] == 200)
 
@@ -178,7 +178,7 @@ def test_maintenance_of_an_operator_stays():
             thinks.tell(f"set server amqp_nodes/node2 state {state}")
             asked = int(thinks(2, "agent_health") or 0)
             for _ in range(4):  # agents are asked every half second
-                kit.check(thinks(2).startswith(shown), f"{shown} became {thinks(2)} ({asked})")
+                assert thinks(2).startswith(shown), f"{shown} became {thinks(2)} ({asked})"
                 time.sleep(0.5)
             thinks.tell("set server amqp_nodes/node2 state ready")
             kit.wait_for("it is used again", lambda: thinks(2) == "UP")
@@ -220,7 +220,7 @@ def connect_until(thinks, there):
     """Six clients, and more while the node in question has none of them: what HAProxy thinks of loads decides."""
     clients = []
     while len(clients) < 6 or not there():
-        kit.check(len(clients) < 60, "the node gets no clients")
+        assert len(clients) < 60, "the node gets no clients"
         clients.append(kit.connect(thinks.address))
     return clients
 
@@ -240,8 +240,8 @@ def test_drained_node_keeps_its_clients():
             kit.wait_for("HAProxy gives it no weight", lambda: thinks(2, "weight") == "0")
             before = opened(node)
             later = [kit.connect(thinks.address) for _ in range(6)]
-            kit.check_equal(opened(node), before, "connections opened on the node that drains")
-            kit.check(thinks(2) == "UP" and int(thinks(2, "scur")) >= 1, "HAProxy cut the clients of the node that drains")
+            assert opened(node) == before, "connections opened on the node that drains"
+            assert thinks(2) == "UP" and int(thinks(2, "scur")) >= 1, "HAProxy cut the clients of the node that drains"
             for number, client in enumerate([*clients, *later]):     # those of the drained node, too
                 kit.declare(client, f"q{number}")
                 kit.publish(client, f"q{number}", kit.numbered(10))
@@ -287,10 +287,10 @@ def test_other_zones_are_backups():
         kit.wait_for("the zones are known", lambda: all(
             [member["zone"] for member in node.get_json("/api/cluster/members")["members"]] == ["az1", "az2", "az3"]
             for node in cluster.nodes))
-        kit.check("az1, az2, az3" in configuration("--zone", "AZ2", code=65), "the refusal does not list the zones")
+        assert "az1, az2, az3" in configuration("--zone", "AZ2", code=65), "the refusal does not list the zones"
         for mode in ("balance", "warren"):
-            kit.check_equal(re.findall(r"(?m)^ +server (\w+) .*?(backup|)$", configuration("--zone", " az2", "--mode", mode)),
-                            [("node2", ""), ("node1", "backup"), ("node3", "backup")], f"the servers in {mode} mode")
+            assert re.findall(r"(?m)^ +server (\w+) .*?(backup|)$", configuration("--zone", " az2", "--mode", mode)) == \
+                [("node2", ""), ("node1", "backup"), ("node3", "backup")], f"the servers in {mode} mode"
         options = ("--backup=node1", "--backup=node3", "--return-clients", "--patience-ms=10000")
         with front(cluster, None, pathlib.Path(folder), *options) as thinks, contextlib.ExitStack() as clients:
             def check_four_clients(status, wanted):

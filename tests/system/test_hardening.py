@@ -65,31 +65,31 @@ def test_the_steps_of_hardening():
         node.process.start([cluster.binary, "--config", str(config)])
         kit.wait_for("the node is up", lambda: request(https, context, "operator", PASSWORD) == 200, timeout=60)
         # 1: a user of our own, and no guest
-        kit.check_equal(request(https, context, "guest", "guest"), 401, "guest")
+        assert request(https, context, "guest", "guest") == 401, "guest"
         # 2: no plain port; 3: nobody without a certificate, nobody with a password
-        kit.check(closed(node.host, node.amqp_port), "the plain port answers")
-        kit.check(not talks(amqps, context), "a client without a certificate got an answer")
+        assert closed(node.host, node.amqp_port), "the plain port answers"
+        assert not talks(amqps, context), "a client without a certificate got an answer"
         person = authority.issue("operator", "/CN=operator")
         raw = authority.context(person).wrap_socket(socket.create_connection(("127.0.0.1", amqps), timeout=10),
                                                     server_hostname="localhost")
         with raw:
             raw.sendall(HEADER)
             start = raw.recv(4096)
-            kit.check(b"EXTERNAL" in start and b"PLAIN" not in start, f"offered: {start!r}")
+            assert b"EXTERNAL" in start and b"PLAIN" not in start, f"offered: {start!r}"
             raw.sendall(LOGIN)
-            kit.check_equal(raw.recv(4096), b"", "an answer to a password")
-            kit.check("unknown authentication mechanism 'PLAIN'" in kit.read_log(node), "the log does not say why")
+            assert raw.recv(4096) == b"", "an answer to a password"
+            assert "unknown authentication mechanism 'PLAIN'" in kit.read_log(node), "the log does not say why"
         # passwords are judged, and kept as configured
-        kit.check_equal([request(https, context, "operator", PASSWORD, "/api/users/a", "PUT", f'{{"password":"{word}","tags":""}}')
-                         for word in ("short", "long enough for it")], [400, 201], "new passwords")
+        assert [request(https, context, "operator", PASSWORD, "/api/users/a", "PUT", f'{{"password":"{word}","tags":""}}')
+                for word in ("short", "long enough for it")] == [400, 201], "new passwords"
         # 9: files are the service's own; nothing secret is in what it writes down
         mode = stat.S_IMODE(data.stat().st_mode)
-        kit.check(not mode & 0o027, f"data_dir has mode {mode:o}")
+        assert not mode & 0o027, f"data_dir has mode {mode:o}"
         log = kit.read_log(node)
         for secret in (PASSWORD, (cluster.dir / "secret").read_text().strip()):
-            kit.check(secret not in log, "a secret is in the log")
+            assert secret not in log, "a secret is in the log"
         found = subprocess.run(["grep", "-rlF", PASSWORD, str(data)], capture_output=True, text=True, check=False)
-        kit.check_equal(found.stdout, "", "files with the password")
+        assert found.stdout == "", "files with the password"
 
 
 def talks(port, context):
@@ -109,8 +109,8 @@ def test_no_user_at_all():
             kit.connect(node)
             raise AssertionError("guest was let in")
         except amqp.Closed as refusal:
-            kit.check_equal(refusal.code, 403, "reply code")
-        kit.check_equal(status_of(node), 401, "HTTP")
+            assert refusal.code == 403, "reply code"
+        assert status_of(node) == 401, "HTTP"
 
 
 def status_of(node):

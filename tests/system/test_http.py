@@ -2,6 +2,8 @@
 
 import http.client
 
+import pytest
+
 import amqp
 import kit
 from http_api import Admin, Api, name
@@ -14,25 +16,25 @@ def test_objects():
         one.put("/queues/%2F/orders", {"durable": True, "arguments": {"x-max-length": 10}})
         one.put("/queues/%2F/orders", {"durable": True, "arguments": {"x-max-length": 10}}, expect=204)
         refusal = one.put("/queues/%2F/orders", {"durable": False}, expect=400).json
-        kit.check_equal(refusal["error"], "bad_request", "error")
-        kit.check("inequivalent arg 'durable' for queue 'orders' in vhost '/'" in refusal["reason"], refusal["reason"])
+        assert refusal["error"] == "bad_request", "error"
+        assert "inequivalent arg 'durable' for queue 'orders' in vhost '/'" in refusal["reason"], refusal["reason"]
         one.put("/queues/%2F/amq.mine", expect=401)
         one.put("/queues/nowhere/orders", expect=404)
         one.put("/exchanges/%2F/routes", {"type": "topic", "durable": True})
         one.put("/exchanges/%2F/other", {"type": "no such type"}, expect=400)
         queue = two.get("/queues/%2F/orders")
-        kit.check_equal(queue["arguments"], {"x-max-length": 10}, "arguments on another node")
-        kit.check_equal(two.get("/exchanges/%2F/routes")["type"], "topic", "type on another node")
+        assert queue["arguments"] == {"x-max-length": 10}, "arguments on another node"
+        assert two.get("/exchanges/%2F/routes")["type"] == "topic", "type on another node"
 
         location = one.post("/bindings/%2F/e/routes/q/orders", {"routing_key": "a.*/b c", "arguments": {"x": 1}},
                             expect=201).headers["Location"]
         key = two.get("/bindings/%2F/e/routes/q/orders")[0]["properties_key"]
-        kit.check_equal(location, f"orders/{name(key)}", "Location")
+        assert location == f"orders/{name(key)}", "Location"
         binding = two.get(f"/bindings/%2F/e/routes/q/orders/{name(key)}")
-        kit.check_equal((binding["routing_key"], binding["arguments"]), ("a.*/b c", {"x": 1}), "binding")
+        assert (binding["routing_key"], binding["arguments"]) == ("a.*/b c", {"x": 1}), "binding"
         one.post("/bindings/%2F/e/routes/e/amq.fanout", expect=201)
-        kit.check_equal(len(two.get("/exchanges/%2F/routes/bindings/source")), 2, "bindings of the exchange")
-        kit.check_equal([b["source"] for b in two.get("/queues/%2F/orders/bindings")], ["", "routes"], "of the queue")
+        assert len(two.get("/exchanges/%2F/routes/bindings/source")) == 2, "bindings of the exchange"
+        assert [b["source"] for b in two.get("/queues/%2F/orders/bindings")] == ["", "routes"], "of the queue"
         one.post("/bindings/%2F/e/routes/q/missing", expect=404)
         two.delete(f"/bindings/%2F/e/routes/q/orders/{name(key)}")
         two.delete(f"/bindings/%2F/e/routes/q/orders/{name(key)}", expect=404)
@@ -52,20 +54,19 @@ def test_protocol():
     """Unknown paths, wrong methods, passwords and bodies get 404, 405, 401 and 400 in RabbitMQ's form"""
     with kit.cluster(nodes=1) as cluster:
         api = Api(cluster.nodes[0])
-        kit.check_equal(api("GET", "/nothing", expect=404).json, {"error": "Object Not Found", "reason": "Not Found"}, "404")
-        kit.check_equal(api("PATCH", "/queues", expect=405).headers["Allow"], "HEAD, GET, OPTIONS", "Allow")
-        kit.check_equal(api("OPTIONS", "/queues/%2F/q", expect=200).headers["Allow"], "HEAD, GET, PUT, DELETE, OPTIONS", "Allow")
-        kit.check_equal(api("HEAD", "/overview", expect=200).body, b"", "body of HEAD")
+        assert api("GET", "/nothing", expect=404).json == {"error": "Object Not Found", "reason": "Not Found"}, "404"
+        assert api("PATCH", "/queues", expect=405).headers["Allow"] == "HEAD, GET, OPTIONS", "Allow"
+        assert api("OPTIONS", "/queues/%2F/q", expect=200).headers["Allow"] == "HEAD, GET, PUT, DELETE, OPTIONS", "Allow"
+        assert api("HEAD", "/overview", expect=200).body == b"", "body of HEAD"
         stranger = Api(cluster.nodes[0], password="wrong")("GET", "/overview", expect=401)
-        kit.check_equal(stranger.json, {"error": "not_authorized", "reason": "Login failed"}, "401")
-        kit.check("Basic" in stranger.headers["WWW-Authenticate"], "no challenge")
+        assert stranger.json == {"error": "not_authorized", "reason": "Login failed"}, "401"
+        assert "Basic" in stranger.headers["WWW-Authenticate"], "no challenge"
         for scheme in ("basic", "BASIC", "basic  "):
             api("GET", "/overview", expect=200, Authorization=scheme + api.login.removeprefix("Basic"))
         for login in ("Basic", "Basic !", "Basic Z3Vlc3Q=", "Bearer Z3Vlc3Q6Z3Vlc3Q="):    # none, no base64, no colon, another scheme
             api("GET", "/overview", expect=401, Authorization=login)
         for body in ("{bad", "[]", "null", '"text"'):
-            kit.check_equal(api("PUT", "/queues/%2F/q", body, expect=400).json,
-                            {"error": "bad_request", "reason": "not_json"}, body)
+            assert api("PUT", "/queues/%2F/q", body, expect=400).json == {"error": "bad_request", "reason": "not_json"}, body
         api("PUT", "/queues/%2F/q", {"durable": "perhaps"}, expect=400)
         api("PUT", "/queues/%2F/" + 300 * "q", {}, expect=400)
         api("PUT", "/queues/%2F/q", {"arguments": [1]}, expect=400)
@@ -85,27 +86,27 @@ def test_lists():
             api.put(f"/queues/%2F/q{number:02}", {"arguments": {"x-max-length": 100 - number}})
         page = api.get("/queues?page=2&page_size=10&columns=name,arguments.x-max-length")
         items = page.pop("items")
-        kit.check_equal(page, {"filtered_count": 25, "item_count": 10, "page": 2, "page_count": 3, "page_size": 10,
-                               "total_count": 25}, "page")
-        kit.check_equal(items[0], {"name": "q10", "arguments": {"x-max-length": 90}}, "first of page 2")
+        assert page == {"filtered_count": 25, "item_count": 10, "page": 2, "page_count": 3, "page_size": 10,
+                        "total_count": 25}, "page"
+        assert items[0] == {"name": "q10", "arguments": {"x-max-length": 90}}, "first of page 2"
         names = [queue["name"] for queue in api.get("/queues/%2F?sort=arguments.x-max-length&columns=name")]
-        kit.check_equal(names[:2], ["q24", "q23"], "sorted by an argument")
+        assert names[:2] == ["q24", "q23"], "sorted by an argument"
         names = [queue["name"] for queue in api.get("/queues?sort=durable&columns=name")]
-        kit.check_equal(names, sorted(names), "equals, which stand by name")
+        assert names == sorted(names), "equals, which stand by name"
         names = [queue["name"] for queue in api.get("/queues?sort=name&sort_reverse=true")]
-        kit.check_equal(names[0], "q24", "reversed")
+        assert names[0] == "q24", "reversed"
         page = api.get("/queues?page=1&name=Q0&use_regex=false")
-        kit.check_equal((page["filtered_count"], page["total_count"]), (10, 25), "filtered by a part of the name")
+        assert (page["filtered_count"], page["total_count"]) == (10, 25), "filtered by a part of the name"
         page = api.get("/queues?page=1&name=" + name("^q.[05]$") + "&use_regex=true")
-        kit.check_equal([queue["name"] for queue in page["items"]], ["q00", "q05", "q10", "q15", "q20"], "by regex")
+        assert [queue["name"] for queue in page["items"]] == ["q00", "q05", "q10", "q15", "q20"], "by regex"
         for queue, messages in (("q07", 3), ("q19", 5), ("q11", 1)):
             for _ in range(messages):
                 api.post("/exchanges/%2F/amq.default/publish", {"properties": {}, "routing_key": queue, "payload": "x",
                                                                 "payload_encoding": "string"})
         for order in ("messages", "messages_ready", "messages_ready,name"):     # the last one has to make JSON of all queues first
             page = api.get(f"/queues?page=1&page_size=4&sort={order}&sort_reverse=true&columns=name,messages")
-            kit.check_equal([(queue["name"], queue["messages"]) for queue in page["items"]],
-                            [("q19", 5), ("q07", 3), ("q11", 1), ("q24", 0)], f"the longest queues, by {order}")
+            assert [(queue["name"], queue["messages"]) for queue in page["items"]] == [("q19", 5), ("q07", 3), ("q11", 1), ("q24", 0)], \
+                f"the longest queues, by {order}"
         api("GET", "/queues?page=9", expect=400)
         api("GET", "/queues?page=0", expect=400)
         api("GET", "/queues?page=1&page_size=501", expect=400)
@@ -128,43 +129,43 @@ def test_messages():
         def get(count=10, ackmode="ack_requeue_true", **fields):
             return other.post("/queues/%2F/box/get", {"count": count, "ackmode": ackmode, "encoding": "auto", **fields}).json
 
-        kit.check_equal(publish("héllo"), {"routed": True}, "published")
-        kit.check_equal(publish("AAH/", "base64"), {"routed": True}, "published bytes")
-        kit.check_equal(publish("x", key="nobody"), {"routed": False}, "unroutable")
+        assert publish("héllo") == {"routed": True}, "published"
+        assert publish("AAH/", "base64") == {"routed": True}, "published bytes"
+        assert publish("x", key="nobody") == {"routed": False}, "unroutable"
         first, second = get()
         shown = {**properties, "headers": {**properties["headers"], "none": "undefined"}}     # void, as RabbitMQ shows it
-        kit.check_equal(first["properties"], shown, "properties")
-        kit.check_equal((first["payload"], first["payload_encoding"], first["payload_bytes"]), ("héllo", "string", 6), "text")
-        kit.check_equal((first["message_count"], first["redelivered"], first["exchange"]), (1, False, ""), "facts")
-        kit.check_equal((second["payload"], second["payload_encoding"]), ("AAH/", "base64"), "bytes")
-        kit.check_equal([m["redelivered"] for m in get(ackmode="reject_requeue_true")], [True, True], "requeued")
-        kit.check_equal(get(1, truncate=2, encoding="base64")[0]["payload"], "aMM=", "truncated")
-        kit.check_equal(len(get(1, "reject_requeue_false")), 1, "rejected")
-        kit.check_equal([m["payload"] for m in get(ackmode="ack_requeue_false")], ["AAH/"], "left")
-        kit.check_equal(get(), [], "left after all")
+        assert first["properties"] == shown, "properties"
+        assert (first["payload"], first["payload_encoding"], first["payload_bytes"]) == ("héllo", "string", 6), "text"
+        assert (first["message_count"], first["redelivered"], first["exchange"]) == (1, False, ""), "facts"
+        assert (second["payload"], second["payload_encoding"]) == ("AAH/", "base64"), "bytes"
+        assert [m["redelivered"] for m in get(ackmode="reject_requeue_true")] == [True, True], "requeued"
+        assert get(1, truncate=2, encoding="base64")[0]["payload"] == "aMM=", "truncated"
+        assert len(get(1, "reject_requeue_false")) == 1, "rejected"
+        assert [m["payload"] for m in get(ackmode="ack_requeue_false")] == ["AAH/"], "left"
+        assert get() == [], "left after all"
         other.post("/queues/%2F/box/get", {"count": 1, "encoding": "auto"}, expect=400)
         other.post("/queues/%2F/none/get", {"count": 1, "encoding": "auto", "ackmode": "ack_requeue_true"}, expect=404)
         api.post("/exchanges/%2F/none/publish", {"properties": {}, "routing_key": "", "payload": "", "payload_encoding":
                                                  "string"}, expect=400)
         api.post("/exchanges/%2F/amq.default/publish", {"properties": {}, "routing_key": "box", "payload": "*",
                                                         "payload_encoding": "base64"}, expect=400)
-        kit.check_equal(api.get("/connections"), [], "connections that the API itself makes are not shown")
+        assert api.get("/connections") == [], "connections that the API itself makes are not shown"
 
 
 def use_admin(admin):
     admin("declare", "queue", "name=orders", "durable=true")
     admin("declare", "exchange", "name=routes", "type=topic")
     admin("declare", "binding", "source=routes", "destination=orders", "routing_key=a.#")
-    kit.check_equal(admin("publish", "exchange=routes", "routing_key=a.b", "payload=hello"), "Message published\n", "published")
+    assert admin("publish", "exchange=routes", "routing_key=a.b", "payload=hello") == "Message published\n", "published"
     got = admin.rows("get", "queue=orders", "ackmode=ack_requeue_true")
-    kit.check_equal(got[0]["payload"], "hello", "got")
+    assert got[0]["payload"] == "hello", "got"
     kit.wait_for("the count", lambda: admin.rows("list", "queues", "name", "messages") == [{"name": "orders", "messages": 1}])
     admin("purge", "queue", "name=orders")
-    kit.check_equal(len(admin.rows("list", "bindings")), 2, "bindings")
-    kit.check("orders" in admin("list", "queues"), "table of queues")
+    assert len(admin.rows("list", "bindings")) == 2, "bindings"
+    assert "orders" in admin("list", "queues"), "table of queues"
     admin("delete", "exchange", "name=routes")
     admin("delete", "queue", "name=orders")
-    kit.check_equal(admin.rows("list", "queues"), [], "queues")
+    assert admin.rows("list", "queues") == [], "queues"
     admin("show", "overview")
 
 
@@ -180,7 +181,7 @@ def test_rabbitmqadmin_of_a_node():
         node, script = cluster.nodes[1], cluster.dir / "rabbitmqadmin"
         for path, part in (("/cli/", b"rabbitmqadmin"), ("/cli/rabbitmqadmin", b"#!/usr/bin/env python3")):
             status, body = fetch(node, path)
-            kit.check(status == 200 and part in body, f"{path}: {status} {body[:100]!r}")
+            assert status == 200 and part in body, f"{path}: {status} {body[:100]!r}"
         script.write_bytes(body)
         admin = Admin(node, str(script))
         use_admin(admin)
@@ -195,9 +196,9 @@ def test_rabbitmqadmin_of_a_node():
         admin("delete", "user", "name=ann")
         admin("delete", "policy", "name=short")
         admin("import", str(file))
-        kit.check_equal(admin.rows("-V", "shop", "list", "queues", "name", "type"), [{"name": "q1", "type": "quorum"}], "imported")
-        kit.check("| q1 " in admin("list", "queues"), "table")
-        kit.check_equal(admin("-f", "tsv", "list", "queues", "name", "vhost"), "name\tvhost\nq1\tshop\n", "tsv")
+        assert admin.rows("-V", "shop", "list", "queues", "name", "type") == [{"name": "q1", "type": "quorum"}], "imported"
+        assert "| q1 " in admin("list", "queues"), "table"
+        assert admin("-f", "tsv", "list", "queues", "name", "vhost") == "name\tvhost\nq1\tshop\n", "tsv"
         for wrong in (("declare", "queue"), ("delete", "queue", "name=none"), ("list", "nothing"), ("declare", "queue", "name")):
             try:
                 admin(*wrong)
@@ -226,12 +227,12 @@ def test_connections():
         first.call(1, "basic.consume", queue="work", consumer_tag="worker", arguments={"x-priority": 3})
         kit.publish(second, "work", kit.numbered(20))
         connections = api.get("/connections?sort=user_provided_name")
-        kit.check_equal([c["user_provided_name"] for c in connections], ["first", "second"], "names")
-        kit.check_equal([c["node"] for c in connections], [cluster.nodes[0].name, cluster.nodes[1].name], "nodes")
+        assert [c["user_provided_name"] for c in connections] == ["first", "second"], "names"
+        assert [c["node"] for c in connections] == [cluster.nodes[0].name, cluster.nodes[1].name], "nodes"
         one = api.get("/connections/" + name(connections[0]["name"]))
-        kit.check_equal((one["vhost"], one["user"], one["state"], one["channels"], one["port"]),
-                        ("/", "guest", "running", 1, cluster.nodes[0].amqp_port), "facts of a connection")
-        kit.check(one["recv_oct"] > 0 and "capabilities" in one["client_properties"], "octets and properties")
+        assert (one["vhost"], one["user"], one["state"], one["channels"], one["port"]) == \
+            ("/", "guest", "running", 1, cluster.nodes[0].amqp_port), "facts of a connection"
+        assert one["recv_oct"] > 0 and "capabilities" in one["client_properties"], "octets and properties"
 
         def consuming_and_publishing():
             """Confirmed is not delivered yet."""
@@ -240,24 +241,23 @@ def test_connections():
             return found[0]["messages_unacknowledged"] == 7 and found
 
         consuming, publishing = kit.wait_for("the deliveries", consuming_and_publishing)
-        kit.check_equal((consuming["consumer_count"], consuming["prefetch_count"], consuming["confirm"]), (1, 7, False),
-                        "the consuming channel")
-        kit.check_equal((publishing["confirm"], publishing["message_stats"]["publish"],
-                         publishing["message_stats"]["confirm"]), (True, 20, 20), "the publishing channel")
-        kit.check_equal(len(api.get("/connections/" + name(connections[0]["name"]) + "/channels")), 1, "of a connection")
+        assert (consuming["consumer_count"], consuming["prefetch_count"], consuming["confirm"]) == (1, 7, False), "the consuming channel"
+        assert (publishing["confirm"], publishing["message_stats"]["publish"],
+                publishing["message_stats"]["confirm"]) == (True, 20, 20), "the publishing channel"
+        assert len(api.get("/connections/" + name(connections[0]["name"]) + "/channels")) == 1, "of a connection"
         shown = api.get("/channels/" + name(consuming["name"]))
-        kit.check_equal(shown["consumer_details"][0]["consumer_tag"], "worker", "consumer of the channel")
+        assert shown["consumer_details"][0]["consumer_tag"] == "worker", "consumer of the channel"
         consumer, = api.get("/consumers/%2F")
-        kit.check_equal((consumer["queue"], consumer["consumer_tag"], consumer["ack_required"], consumer["prefetch_count"],
-                         consumer["arguments"], consumer["channel_details"]["name"]),
-                        ({"name": "work", "vhost": "/"}, "worker", True, 7, {"x-priority": 3}, consuming["name"]), "consumer")
+        assert (consumer["queue"], consumer["consumer_tag"], consumer["ack_required"], consumer["prefetch_count"],
+                consumer["arguments"], consumer["channel_details"]["name"]) == \
+            ({"name": "work", "vhost": "/"}, "worker", True, 7, {"x-priority": 3}, consuming["name"]), "consumer"
         queue = api.get("/queues/%2F/work")
-        kit.check_equal([c["consumer_tag"] for c in queue["consumer_details"]], ["worker"], "consumers of the queue")
+        assert [c["consumer_tag"] for c in queue["consumer_details"]] == ["worker"], "consumers of the queue"
         kit.wait_for("counts", lambda: (q := api.get("/queues/%2F/work"))["messages_unacknowledged"] == 7
                      and q["messages_ready"] == 13)
         totals = api.get("/overview")
-        kit.check_equal((totals["object_totals"]["connections"], totals["object_totals"]["channels"],
-                         totals["object_totals"]["consumers"]), (2, 2, 1), "object totals")
+        assert (totals["object_totals"]["connections"], totals["object_totals"]["channels"],
+                totals["object_totals"]["consumers"]) == (2, 2, 1), "object totals"
         kit.wait_for("messages of the cluster", lambda: api.get("/overview")["queue_totals"]["messages"] == 20)
 
         api.put("/users/watcher", {"password": "watcher", "tags": "monitoring"})
@@ -267,10 +267,10 @@ def test_connections():
         try:
             raise AssertionError(f"{second.poll(kit.PATIENCE)} instead of a close")
         except amqp.Closed as closed:
-            kit.check_equal(str(closed), "320 CONNECTION_FORCED - enough", "reason")
+            assert str(closed) == "320 CONNECTION_FORCED - enough", "reason"
         kit.wait_for("one connection", lambda: len(api.get("/connections")) == 1)
         api.delete("/connections/" + name(connections[1]["name"]), expect=404)
-        kit.check_equal(api.get("/overview")["message_stats"]["publish"], 20, "what a closed connection published still counts")
+        assert api.get("/overview")["message_stats"]["publish"] == 20, "what a closed connection published still counts"
 
 
 def test_rates():
@@ -313,8 +313,8 @@ def test_fewer_replicas():
             kit.declare(connection, f"q{number}")
             kit.publish(connection, f"q{number}", kit.numbered(number + 1)) if number == 0 else None
         for node in cluster.nodes:
-            kit.check_equal(node.get_json("/api/queues/%2F/q0")["messages"], 1, f"count as {node.name} shows it")
-            kit.check_equal(len(node.get_json("/api/queues")), 6, "queues")
+            assert node.get_json("/api/queues/%2F/q0")["messages"] == 1, f"count as {node.name} shows it"
+            assert len(node.get_json("/api/queues")) == 6, "queues"
 
 
 def test_nodes():
@@ -322,9 +322,9 @@ def test_nodes():
     with kit.cluster() as cluster:
         api = Api(cluster.nodes[0])
         nodes = api.get("/nodes")
-        kit.check_equal([(n["name"], n["running"]) for n in nodes], [(n.name, True) for n in cluster.nodes], "nodes")
-        kit.check(all(n["mem_used"] > 0 and n["fd_used"] > 0 and n["uptime"] >= 0 and n["disk_free"] > 0 for n in nodes), "facts")
-        kit.check_equal(api.get("/nodes/" + name(cluster.nodes[1].name))["os_pid"], str(cluster.nodes[1].process.pid()), "pid")
+        assert [(n["name"], n["running"]) for n in nodes] == [(n.name, True) for n in cluster.nodes], "nodes"
+        assert all(n["mem_used"] > 0 and n["fd_used"] > 0 and n["uptime"] >= 0 and n["disk_free"] > 0 for n in nodes), "facts"
+        assert api.get("/nodes/" + name(cluster.nodes[1].name))["os_pid"] == str(cluster.nodes[1].process.pid()), "pid"
         api("GET", "/nodes/nobody", expect=404)
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, "q")
@@ -339,10 +339,10 @@ def test_nodes():
         kit.wait_for("figures of storage", stored)
         leader = api.get("/queues/%2F/q")["leader"]
         memory = api.get(f"/nodes/{name(leader)}/memory")["memory"]
-        kit.check(memory["binary"] >= 500000 and memory["quorum_queue_procs"] > 0, f"memory: {memory}")
+        assert memory["binary"] >= 500000 and memory["quorum_queue_procs"] > 0, f"memory: {memory}"
         parts = sum(value for key, value in memory.items() if key not in ("strategy", "total"))
-        kit.check_equal(parts, memory["total"]["rss"], "memory is told once")
-        kit.check_equal(api.get(f"/nodes/{name(leader)}/memory/relative")["memory"]["total"], 100, "relative")
+        assert parts == memory["total"]["rss"], "memory is told once"
+        assert api.get(f"/nodes/{name(leader)}/memory/relative")["memory"]["total"] == 100, "relative"
         kit.kill(cluster.nodes[2])
         kit.wait_for("a node that does not run", lambda: [n["running"] for n in api.get("/nodes")] == [True, True, False])
 
@@ -365,7 +365,7 @@ def test_single_active_consumer():
         kit.wait_for("the other one", lambda: shown() == [("second", True, "single_active")])
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_fields_of_queues():
     """Owner, idleness, priorities, memory, capacity and the oldest message's time of a queue, whichever node is asked"""
     with kit.cluster(settings={"checkpoint.log_bytes": "64KiB"}) as cluster, kit.connected(cluster.nodes[0]) as connection:
@@ -378,29 +378,29 @@ def test_fields_of_queues():
                     "properties": {"priority": priority, "timestamp": 1700000000 + priority}, "routing_key": "levels",
                     "payload": "x", "payload_encoding": "string"})
         owner = {key: api.get("/connections")[0][key] for key in ("name", "peer_host", "peer_port")}
-        kit.check_equal(other.get("/queues/%2F/mine")["owner_pid_details"], owner, "owner, asked of another node")
+        assert other.get("/queues/%2F/mine")["owner_pid_details"] == owner, "owner, asked of another node"
         listed = {q["name"]: q for q in other.get("/queues")}
-        kit.check_equal((listed["mine"]["owner_pid_details"], "owner_pid_details" in listed["levels"]), (owner, False), "in a list")
-        kit.check(all("owner_token" not in q for q in listed.values()), "an inner number is shown")
+        assert (listed["mine"]["owner_pid_details"], "owner_pid_details" in listed["levels"]) == (owner, False), "in a list"
+        assert all("owner_token" not in q for q in listed.values()), "an inner number is shown"
 
         kit.wait_for("seven messages", lambda: other.get("/queues/%2F/levels")["messages"] == 7)
         queue = other.get("/queues/%2F/levels")
-        kit.check_equal((queue["backing_queue_status"]["priority_lengths"], queue["backing_queue_status"]["len"]),
-                        ({"0": 2, "1": 0, "2": 0, "3": 5}, 7), "backing queue")
-        kit.check_equal(queue["head_message_timestamp"], 1700000003, "time of the first message")
-        kit.check_equal((queue["messages_ram"], queue["message_bytes_ram"], queue["messages_paged_out"]), (7, 7, 0), "in memory")
-        kit.check(queue["memory"] > 7, f"memory: {queue['memory']}")
+        assert (queue["backing_queue_status"]["priority_lengths"], queue["backing_queue_status"]["len"]) == \
+            ({"0": 2, "1": 0, "2": 0, "3": 5}, 7), "backing queue"
+        assert queue["head_message_timestamp"] == 1700000003, "time of the first message"
+        assert (queue["messages_ram"], queue["message_bytes_ram"], queue["messages_paged_out"]) == (7, 7, 0), "in memory"
+        assert queue["memory"] > 7, f"memory: {queue['memory']}"
         connection.call(1, "basic.consume", queue="levels", consumer_tag="idle", no_ack=True)
         kit.wait_for("capacity of a queue whose consumer waits",
                      lambda: other.get("/queues/%2F/levels")["consumer_capacity"] > 0, timeout=60)
         kit.wait_for("an idle queue", lambda: "idle_since" in api.get("/queues/%2F/levels"), timeout=60)
         kit.wait_for("an idle channel", lambda: "idle_since" in other.get("/channels")[0], timeout=60)
-        kit.check(api.get("/queues/%2F/levels")["idle_since"].endswith("+00:00"), "form of idle_since")
+        assert api.get("/queues/%2F/levels")["idle_since"].endswith("+00:00"), "form of idle_since"
         kit.publish(connection, "levels", kit.numbered(1))
         kit.wait_for("a queue that works again", lambda: "idle_since" not in api.get("/queues/%2F/levels"), timeout=60)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_disk_reads_and_writes():
     """message_stats count what checkpoints write to segments, and what deliveries read from there"""
     with kit.cluster(nodes=1, settings={"checkpoint.log_bytes": "64KiB"}) as cluster, kit.connected(cluster.nodes[0]) as connection:
@@ -410,7 +410,7 @@ def test_disk_reads_and_writes():
         kit.wait_for("writes", lambda: api.get("/queues/%2F/deep")["message_stats"]["disk_writes"] > 0, timeout=60)
         queue = kit.wait_for("messages in segments alone", lambda: (q := api.get("/queues/%2F/deep"))["messages_paged_out"] > 0
                              and q, timeout=60)
-        kit.check_equal(queue["messages_ram"] + queue["messages_paged_out"], 500, "in memory and not")
+        assert queue["messages_ram"] + queue["messages_paged_out"] == 500, "in memory and not"
         for _ in range(500):
             connection.call(1, "basic.get", queue="deep", no_ack=True)
         kit.wait_for("reads", lambda: api.get("/queues/%2F/deep")["message_stats"]["disk_reads"] > 0)

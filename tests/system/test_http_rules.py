@@ -14,10 +14,10 @@ def test_a_request_is_no_connection():
         api = Api(made.nodes[0])
         api.put("/vhost-limits/%2F/max-connections", {"value": 0}, expect=204)
         api.put("/queues/%2F/q", {"durable": True})
-        kit.check_equal(api.post("/exchanges/%2F/amq.default/publish", message("q")).json, {"routed": True}, "the publish")
+        assert api.post("/exchanges/%2F/amq.default/publish", message("q")).json == {"routed": True}, "the publish"
         for mode, count in ("reject_requeue_true", 1), ("ack_requeue_false", 1), ("ack_requeue_false", 0):
             got = api.post("/queues/%2F/q/get", {"count": 5, "encoding": "auto", "ackmode": mode}).json
-            kit.check_equal(len(got), count, f"messages got with {mode}")
+            assert len(got) == count, f"messages got with {mode}"
 
 
 def test_routed_false_means_that_no_queue_has_it():
@@ -28,9 +28,9 @@ def test_routed_false_means_that_no_queue_has_it():
         api.put("/queues/%2F/q", {"durable": True})
         for queue in "full", "q":
             api.post(f"/bindings/%2F/e/amq.fanout/q/{queue}", expect=201)
-        kit.check_equal(api.post("/exchanges/%2F/amq.default/publish", message("full")).json, {"routed": False}, "a rejection")
-        kit.check_equal(api.post("/exchanges/%2F/amq.fanout/publish", message("")).json, {"routed": False, "maybe_partial": True},
-                        "a rejection by one of two queues")
+        assert api.post("/exchanges/%2F/amq.default/publish", message("full")).json == {"routed": False}, "a rejection"
+        assert api.post("/exchanges/%2F/amq.fanout/publish", message("")).json == {"routed": False, "maybe_partial": True}, \
+            "a rejection by one of two queues"
         api.post("/exchanges/%2F/amq.default/publish", message("q", headers={"x-half-message": "1"}))
         kit.kill(*made.nodes[1:])
         api.post("/exchanges/%2F/amq.default/publish", message("", headers={"x-half-commit": "1"}), expect=503)
@@ -57,12 +57,12 @@ def test_super_streams_need_permissions_on_every_partition():
         grant("^visits(-0)?$", ".*")
         anna.delete(path, expect=401)
         anna.delete("/stream/super-streams/%2F/missing", expect=401)
-        kit.check_equal(queues(), ["visits-0", "visits-1"], "partitions after the refusal")
+        assert queues() == ["visits-0", "visits-1"], "partitions after the refusal"
         grant("^visits", "^$")
         anna.delete(path)
         admin.put("/vhost-limits/%2F/max-queues", {"value": 1}, expect=204)
         admin.put(path, {"partitions": 2}, expect=400)
-        kit.check_equal(queues(), [], "partitions after a creation that reached the queue limit")
+        assert queues() == [], "partitions after a creation that reached the queue limit"
 
 
 def test_fetched_messages_have_the_headers_that_consumers_see():
@@ -79,11 +79,11 @@ def test_fetched_messages_have_the_headers_that_consumers_see():
             for _ in range(4):
                 api.post("/exchanges/%2F/amq.default/publish", message(queue))
         for offset, wanted in ("first", [0, 1]), (1, [1, 2]), (3, [3]), (9, []), ("next", []):
-            kit.check_equal(headers("s", "x-stream-offset", offset=offset), wanted, f"offsets from {offset}")
+            assert headers("s", "x-stream-offset", offset=offset) == wanted, f"offsets from {offset}"
         for queue, offset in ("s", "soon"), ("q", "first"):
             body = {"count": 1, "encoding": "auto", "ackmode": "ack_requeue_true", "offset": offset}
             api.post(f"/queues/%2F/{queue}/get", body, expect=400)
-        kit.check_equal([headers("q", "x-delivery-count") for _ in range(2)], [[None, None], [1, 1]], "delivery counts")
+        assert [headers("q", "x-delivery-count") for _ in range(2)] == [[None, None], [1, 1]], "delivery counts"
 
 
 def test_what_amqp_cannot_carry() -> None:
@@ -112,7 +112,7 @@ def test_import_without_permissions() -> None:
         refusals = {ann.post("/definitions/%2F", {"queues": [{"name": "mine"}], "bindings": [
             {"source": source, "destination": "mine", "destination_type": "queue"}]}, expect=400).json["reason"].replace(source, "")
             for source in ("amq.direct", "absent")}
-        kit.check_equal((len(refusals), admin.get("/queues")), (1, []), f"the refusals {refusals}, and the queues")
+        assert (len(refusals), admin.get("/queues")) == (1, []), f"the refusals {refusals}, and the queues"
 
 
 def test_policy_within_permissions() -> None:
@@ -142,7 +142,7 @@ def test_long_dead_letter_key() -> None:
         api.post("/exchanges/%2F/amq.default/publish", message("source"))
         api.post("/queues/%2F/source/get", get)
         letters = kit.wait_for("the dead letter", lambda: api.post("/queues/%2F/grave/get", get).json)
-        kit.check_equal(letters[0]["routing_key"], "source", "its routing key")
+        assert letters[0]["routing_key"] == "source", "its routing key"
 
 
 def test_import_without_a_majority() -> None:
@@ -163,7 +163,7 @@ def test_an_abandoned_half_message_needs_the_permissions_of_a_publish():
             headers = {"x-half-message": f"{exchange} {key}", **headers}
             body = {"routing_key": key, "payload": "m", "payload_encoding": "string", "properties": {"headers": headers}}
             reply = anna.post(f"/exchanges/%2F/{exchange}/publish", body, expect=expect)
-            kit.check(expect == 200 or "topic" in reply.json["reason"] or "internal" in reply.json["reason"], str(reply.json))
+            assert expect == 200 or "topic" in reply.json["reason"] or "internal" in reply.json["reason"], str(reply.json)
 
         admin.put("/users/anna", {"password": "secret", "tags": "management"})
         admin.put("/permissions/%2F/anna", {"configure": "", "write": ".*", "read": ""})
@@ -192,4 +192,4 @@ def test_an_exclusive_queue_keeps_its_messages():
         for action in ("move", "replay"):
             api.post("/queues/%2F/private/actions", {"action": action, "to": "shared", "id": "1"}, expect=400)
         api.post("/queues/%2F/shared/actions", {"action": "move", "to": "private"})
-        kit.check_equal(kit.bodies_of(kit.consume(owner, "private", 2)), [b"private", b"shared"], "the owner's messages")
+        assert kit.bodies_of(kit.consume(owner, "private", 2)) == [b"private", b"shared"], "the owner's messages"

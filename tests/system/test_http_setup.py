@@ -37,43 +37,43 @@ def test_vhosts_and_users():
         api.put("/vhosts/shop", {"description": "orders", "tags": "a,b"})
         api.put("/vhosts/shop", {"description": "all orders"}, expect=204)
         vhost = other.get("/vhosts/shop")
-        kit.check_equal((vhost["description"], vhost["tags"]), ("all orders", ["a", "b"]), "vhost on another node")
-        kit.check_equal(sorted(v["name"] for v in other.get("/vhosts")), ["/", "shop"], "vhosts")
-        kit.check_equal(other.get("/vhosts/shop/permissions")[0]["user"], "guest", "who made it may use it")
+        assert (vhost["description"], vhost["tags"]) == ("all orders", ["a", "b"]), "vhost on another node"
+        assert sorted(v["name"] for v in other.get("/vhosts")) == ["/", "shop"], "vhosts"
+        assert other.get("/vhosts/shop/permissions")[0]["user"] == "guest", "who made it may use it"
         api.put("/vhosts/typed", {"default_queue_type": "quorum"})
         other.put("/queues/typed/q", {"durable": True})
         queue = other.get("/queues/typed/q")
-        kit.check_equal((queue["type"], queue["arguments"]), ("quorum", {"x-queue-type": "quorum"}), "a queue's type")
+        assert (queue["type"], queue["arguments"]) == ("quorum", {"x-queue-type": "quorum"}), "a queue's type"
         api.put("/vhosts/typed", {"default_queue_type": "heap"}, expect=400)
         api.delete("/vhosts/typed")
         api.put("/users/ann", {"password": "secret", "tags": "management"})
         api.put("/users/bob", {"password": "x"}, expect=400)
         for body, why in (({"password_hash": "no hash"}, '{not_base64,<<"no hash">>}'),
                           ({"password_hash": "", "password": "x"}, "both_password_and_password_hash_are_provided")):
-            kit.check_equal(api.put("/users/bob", {"tags": "", **body}, expect=400).json["reason"], why, f"a user of {body}")
-        kit.check_equal(other.get("/users/ann")["tags"], ["management"], "tags")
-        kit.check_equal([u["name"] for u in other.get("/users/without-permissions")], ["ann"], "without permissions")
+            assert api.put("/users/bob", {"tags": "", **body}, expect=400).json["reason"] == why, f"a user of {body}"
+        assert other.get("/users/ann")["tags"] == ["management"], "tags"
+        assert [u["name"] for u in other.get("/users/without-permissions")] == ["ann"], "without permissions"
         api.put("/permissions/shop/ann", {"configure": "^ann", "write": "^ann", "read": ".*"})
         api.put("/permissions/shop/ann", {"configure": "^ann"}, expect=400)
         api.put("/permissions/nowhere/ann", {"configure": "", "write": "", "read": ""}, expect=400)
-        kit.check_equal(other.get("/permissions/shop/ann"), {"vhost": "shop", "user": "ann", "configure": "^ann",
-                                                             "write": "^ann", "read": ".*"}, "permission")
+        assert other.get("/permissions/shop/ann") == {"vhost": "shop", "user": "ann", "configure": "^ann",
+                                                      "write": "^ann", "read": ".*"}, "permission"
         api.put("/topic-permissions/shop/ann", {"exchange": "amq.topic", "write": "^a", "read": ".*"})
-        kit.check_equal(other.get("/topic-permissions/shop/ann")[0]["exchange"], "amq.topic", "topic permission")
-        kit.check_equal(len(other.get("/users/ann/permissions")), 1, "permissions of a user")
+        assert other.get("/topic-permissions/shop/ann")[0]["exchange"] == "amq.topic", "topic permission"
+        assert len(other.get("/users/ann/permissions")) == 1, "permissions of a user"
 
         ann = Api(cluster.nodes[1], "ann", "secret")
-        kit.check_equal(ann.get("/whoami"), {"name": "ann", "tags": ["management"], "is_internal_user": True}, "whoami")
-        kit.check_equal([v["name"] for v in ann.get("/vhosts")], ["shop"], "vhosts that ann sees")
+        assert ann.get("/whoami") == {"name": "ann", "tags": ["management"], "is_internal_user": True}, "whoami"
+        assert [v["name"] for v in ann.get("/vhosts")] == ["shop"], "vhosts that ann sees"
         ann.put("/queues/shop/ann.box")
         refusal = ann.put("/queues/shop/box", expect=401).json
-        kit.check("configure access to queue 'box' in vhost 'shop' refused for user 'ann'" in refusal["reason"], refusal)
+        assert "configure access to queue 'box' in vhost 'shop' refused for user 'ann'" in refusal["reason"], refusal
         ann("GET", "/queues/%2F", expect=401)
         ann("GET", "/users", expect=401)
         ann.put("/vhosts/mine", expect=401)
-        kit.check_equal([q["name"] for q in ann.get("/queues")], ["ann.box"], "queues that ann sees")
+        assert [q["name"] for q in ann.get("/queues")] == ["ann.box"], "queues that ann sees"
         connection = kit.connect(cluster.nodes[2], user="ann", password="secret", vhost="shop")
-        kit.check_equal(kit.declare(connection, "ann.box", passive=True).fields["queue"], "ann.box", "by AMQP")
+        assert kit.declare(connection, "ann.box", passive=True).fields["queue"] == "ann.box", "by AMQP"
         connection.close()
 
         api.delete("/topic-permissions/shop/ann")
@@ -88,7 +88,7 @@ def test_vhosts_and_users():
         other("GET", "/queues/shop", expect=404)
         api.post("/users/bulk-delete", {"users": ["ann"]}, expect=204)
         other("GET", "/users/ann", expect=404)
-        kit.check_equal(Api(cluster.nodes[1], "ann", "secret")("GET", "/whoami").status, 401, "after the user's end")
+        assert Api(cluster.nodes[1], "ann", "secret")("GET", "/whoami").status == 401, "after the user's end"
 
 
 def test_policies_and_parameters():
@@ -96,29 +96,29 @@ def test_policies_and_parameters():
     with kit.cluster() as cluster:
         api, other = Api(cluster.nodes[0]), Api(cluster.nodes[1])
         api.put("/policies/%2F/short", {"pattern": "^q", "definition": {"max-length": 5}, "apply-to": "queues", "priority": 2.0})
-        kit.check_equal(other.get("/policies/%2F/short"), {"vhost": "/", "name": "short", "pattern": "^q", "priority": 2,
-                                                           "apply-to": "queues", "definition": {"max-length": 5}}, "policy")
+        assert other.get("/policies/%2F/short") == {"vhost": "/", "name": "short", "pattern": "^q", "priority": 2,
+                                                    "apply-to": "queues", "definition": {"max-length": 5}}, "policy"
         api.put("/queues/%2F/q1")
         api.put("/queues/%2F/other")
         api.put("/policies/%2F/bad", {"pattern": "^q"}, expect=400)
         bad = api.put("/policies/%2F/bad", {"pattern": "(", "definition": {"max-length": 5}}, expect=400).json
-        kit.check("regular expression" in bad["reason"], bad)
+        assert "regular expression" in bad["reason"], bad
         api.put("/operator-policies/%2F/cap", {"pattern": ".*", "definition": {"max-length": 9}, "apply-to": "queues"})
-        kit.check_equal([p["name"] for p in other.get("/operator-policies/%2F")], ["cap"], "operator policies")
+        assert [p["name"] for p in other.get("/operator-policies/%2F")] == ["cap"], "operator policies"
         queue = other.get("/queues/%2F/q1")
-        kit.check_equal((queue["policy"], queue["operator_policy"], queue["effective_policy_definition"]),
-                        ("short", "cap", {"max-length": 5}), "policies of a queue")
-        kit.check_equal(other.get("/queues/%2F/other")["policy"], None, "a queue that no policy fits")
+        assert (queue["policy"], queue["operator_policy"], queue["effective_policy_definition"]) == ("short", "cap", {"max-length": 5}), \
+            "policies of a queue"
+        assert other.get("/queues/%2F/other")["policy"] is None, "a queue that no policy fits"
         api.put("/global-parameters/colour", {"value": {"a": [1, 2]}})
-        kit.check_equal(other.get("/global-parameters/colour"), {"name": "colour", "value": {"a": [1, 2]}}, "global parameter")
+        assert other.get("/global-parameters/colour") == {"name": "colour", "value": {"a": [1, 2]}}, "global parameter"
         api.put("/vhost-limits/%2F/max-queues", {"value": 50}, expect=204)
         api.put("/vhost-limits/%2F/bogus", {"value": 5}, expect=400)
-        kit.check_equal(other.get("/vhost-limits"), [{"vhost": "/", "value": {"max-queues": 50}}], "vhost limits")
+        assert other.get("/vhost-limits") == [{"vhost": "/", "value": {"max-queues": 50}}], "vhost limits"
         api.put("/user-limits/guest/max-connections", {"value": 7}, expect=204)
-        kit.check_equal(other.get("/user-limits/guest"), [{"user": "guest", "value": {"max-connections": 7}}], "user limits")
-        kit.check_equal(other.get("/users/guest")["limits"], {"max-connections": 7}, "limits of the user")
+        assert other.get("/user-limits/guest") == [{"user": "guest", "value": {"max-connections": 7}}], "user limits"
+        assert other.get("/users/guest")["limits"] == {"max-connections": 7}, "limits of the user"
         api.put("/cluster-name", {"name": "east"}, expect=204)
-        kit.check_equal(other.get("/cluster-name"), {"name": "east"}, "cluster name")
+        assert other.get("/cluster-name") == {"name": "east"}, "cluster name"
         for path in ("/policies/%2F/short", "/operator-policies/%2F/cap", "/global-parameters/colour",
                      "/vhost-limits/%2F/max-queues", "/user-limits/guest/max-connections"):
             other.delete(path)
@@ -131,23 +131,23 @@ def test_definitions():
         api = Api(cluster.nodes[0])
         api.post("/definitions", OLD_FILE, expect=204)
         api.post("/definitions", OLD_FILE, expect=204)  # once more changes nothing
-        kit.check_equal(api.get("/users/old")["tags"], ["administrator", "impersonator"], "tags of an old user")
-        kit.check_equal(api.get("/queues/legacy/ha.orders")["arguments"], {"x-max-length": 100, "x-queue-mode": "lazy"}, "queue")
+        assert api.get("/users/old")["tags"] == ["administrator", "impersonator"], "tags of an old user"
+        assert api.get("/queues/legacy/ha.orders")["arguments"] == {"x-max-length": 100, "x-queue-mode": "lazy"}, "queue"
         binding = api.get("/bindings/legacy/e/routes/q/ha.orders")[0]
-        kit.check_equal(binding["arguments"], {"x-match": "all", "kind": "order", "size": 3}, "binding")
-        kit.check_equal(api.get("/vhost-limits/legacy"), [{"vhost": "legacy", "value": {"max-queues": 3}}], "limits")
+        assert binding["arguments"] == {"x-match": "all", "kind": "order", "size": 3}, "binding"
+        assert api.get("/vhost-limits/legacy") == [{"vhost": "legacy", "value": {"max-queues": 3}}], "limits"
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, "private", exclusive=True)
             first = api.get("/definitions")
-        kit.check_equal([q["name"] for q in first["queues"]], ["ha.orders"], "exclusive queues are nobody else's")
+        assert [q["name"] for q in first["queues"]] == ["ha.orders"], "exclusive queues are nobody else's"
         refused = api.post("/definitions", {"queues": [{"name": "amq.wrong", "vhost": "legacy", "arguments": {}},
                                                        {"name": "fine", "vhost": "legacy", "arguments": {}}]}, expect=400).json
-        kit.check("amq.wrong" in refused["reason"], refused)
+        assert "amq.wrong" in refused["reason"], refused
         api("GET", "/queues/legacy/fine", expect=404)
         api.post("/definitions/legacy", {"queues": [{"name": "third", "arguments": {}}], "bindings": [
             {"source": "routes", "destination": "third", "destination_type": "queue", "routing_key": "k", "arguments": {}}]},
                  expect=204)
-        kit.check_equal(len(api.get("/queues/legacy/third/bindings")), 2, "of a file of one vhost")
+        assert len(api.get("/queues/legacy/third/bindings")) == 2, "of a file of one vhost"
         api.delete("/queues/legacy/third")
     with kit.cluster(nodes=1) as cluster:
         api = Api(cluster.nodes[0])
@@ -155,7 +155,7 @@ def test_definitions():
         second = api.get("/definitions")
         for export in (first, second):      # Each cluster keeps its own ID.
             export["global_parameters"] = [one for one in export["global_parameters"] if one["name"] != "internal_cluster_id"]
-        kit.check_equal(json.dumps(second), json.dumps(first), "the second export")
+        assert json.dumps(second) == json.dumps(first), "the second export"
 
 
 def test_rabbitmqadmin_setup():
@@ -167,7 +167,7 @@ def test_rabbitmqadmin_setup():
         admin("declare", "permission", "vhost=shop", "user=ann", "configure=.*", "write=.*", "read=.*")
         admin("declare", "policy", "name=short", "pattern=^q", 'definition={"max-length": 5}', "apply-to=queues")
         admin("-V", "shop", "declare", "queue", "name=q1")
-        kit.check_equal(sorted(row["name"] for row in admin.rows("list", "users", "name")), ["ann", "guest"], "users")
+        assert sorted(row["name"] for row in admin.rows("list", "users", "name")) == ["ann", "guest"], "users"
         admin("list", "vhosts", "name", "messages")
         admin("list", "permissions")
         admin("list", "policies")
@@ -175,9 +175,9 @@ def test_rabbitmqadmin_setup():
         admin("delete", "vhost", "name=shop")
         admin("delete", "user", "name=ann")
         admin("import", str(file))
-        kit.check_equal([row["vhost"] for row in admin.rows("list", "queues", "vhost")], ["shop"], "queues after the import")
+        assert [row["vhost"] for row in admin.rows("list", "queues", "vhost")] == ["shop"], "queues after the import"
         connection = kit.connect(cluster.nodes[1], user="ann", password="secret", vhost="shop")
-        kit.check_equal(kit.declare(connection, "q1", passive=True).fields["message_count"], 0, "as the imported user")
+        assert kit.declare(connection, "q1", passive=True).fields["message_count"] == 0, "as the imported user"
         connection.close()
 
 
@@ -191,15 +191,15 @@ def test_checks():
                       "metadata-store/initialized", "metadata-store/initialized/with-data",
                       "quorum-queues-without-elected-leaders/all-vhosts/",
                       "quorum-queues-without-elected-leaders/vhost/%2F/pattern/.%2A"):
-            kit.check_equal(api.get("/health/checks/" + check)["status"], "ok", check)
+            assert api.get("/health/checks/" + check)["status"] == "ok", check
         api("GET", "/health/checks/port-listener/1", expect=503)
         api("GET", "/health/checks/port-listener/abc", expect=400)
         api("GET", f"/health/checks/port-listener/{node.amqp_port:07}1", expect=400)
         api("GET", "/health/checks/certificate-expiration/1/years", expect=200)
         api("GET", "/health/checks/certificate-expiration/1/minutes", expect=400)
-        kit.check_equal(api("GET", "/health/checks/protocol-listener/mqtt", expect=503).json["missing"], "mqtt", "missing")
-        kit.check_equal(api.get("/aliveness-test/%2F"), {"status": "ok"}, "aliveness")
-        kit.check_equal(api.get("/healthchecks/node")["status"], "ok", "old health check")
+        assert api("GET", "/health/checks/protocol-listener/mqtt", expect=503).json["missing"] == "mqtt", "missing"
+        assert api.get("/aliveness-test/%2F") == {"status": "ok"}, "aliveness"
+        assert api.get("/healthchecks/node")["status"] == "ok", "old health check"
         kit.kill(cluster.nodes[2])
         kit.wait_for("a node that may not go", lambda: api("GET", "/health/checks/node-is-quorum-critical").status == 503)
         api("GET", "/health/checks/reached-target-cluster-size", expect=503)
@@ -209,21 +209,21 @@ def test_odds():
     """Smaller paths that tools call: whoami, version, extensions, login, feature flags, rebalance, reset"""
     with kit.cluster(nodes=1) as cluster:
         api = Api(cluster.nodes[0])
-        kit.check_equal(api.get("/whoami"), {"name": "guest", "tags": ["administrator"], "is_internal_user": True}, "whoami")
-        kit.check(isinstance(api.get("/version"), str), "version")
-        kit.check(api.get("/extensions"), "extensions")
-        kit.check(all(flag["state"] == "enabled" for flag in api.get("/feature-flags")), "feature flags")
+        assert api.get("/whoami") == {"name": "guest", "tags": ["administrator"], "is_internal_user": True}, "whoami"
+        assert isinstance(api.get("/version"), str), "version"
+        assert api.get("/extensions"), "extensions"
+        assert all(flag["state"] == "enabled" for flag in api.get("/feature-flags")), "feature flags"
         api.put("/feature-flags/stream_queue/enable", expect=204)
         api.put("/feature-flags/no_such_flag/enable", expect=400)
-        kit.check_equal(api.get("/deprecated-features/used"), [], "deprecated features")
+        assert api.get("/deprecated-features/used") == [], "deprecated features"
         api.post("/rebalance/queues", expect=204)
         api.delete("/reset")
         api("POST", "/login", "username=guest&password=guest", expect=200)
         api("POST", "/login", "username=guest&password=wrong", expect=401)
         attempts = api.get("/auth/attempts/" + name(cluster.nodes[0].name))
         http = next(entry for entry in attempts if entry["protocol"] == "http")
-        kit.check(http["auth_attempts_failed"] >= 1 and http["auth_attempts_succeeded"] >= 5, http)
-        kit.check_equal(len(api.get("/auth/hash_password/secret")["ok"]), 48, "a password's hash")
+        assert http["auth_attempts_failed"] >= 1 and http["auth_attempts_succeeded"] >= 5, http
+        assert len(api.get("/auth/hash_password/secret")["ok"]) == 48, "a password's hash"
         try:
             kit.connect(cluster.nodes[0], password="wrong")
             raise AssertionError("a wrong password was taken")
@@ -239,7 +239,7 @@ def test_shovels():
         kit.declare(connection, "here")
         kit.declare(connection, "there")
         refusal = api.put("/parameters/shovle/%2F/mover", {"value": {}}, expect=400)
-        kit.check("component shovle not found" in refusal.json["reason"], f"an unknown component: {refusal.body}")
+        assert "component shovle not found" in refusal.json["reason"], f"an unknown component: {refusal.body}"
         api.put("/parameters/shovel/%2F/mover", {"value": {"src-uri": uri, "src-queue": "here", "dest-uri": uri,
                                                            "dest-queue": "there"}})
         for each in (api, other):
@@ -248,13 +248,13 @@ def test_shovels():
                 == [("mover", "/", "dynamic", "running")], timeout=60)
         kit.publish(connection, "here", kit.numbered(10))
         kit.wait_for("moved messages", lambda: other.get("/queues/%2F/there")["messages"] == 10)
-        kit.check(other.get("/shovels/vhost/%2F/mover")["node"] in [node.name for node in cluster.nodes], "node")
+        assert other.get("/shovels/vhost/%2F/mover")["node"] in [node.name for node in cluster.nodes], "node"
         other.delete("/shovels/vhost/%2F/mover/restart")
         kit.wait_for("a restarted shovel", lambda: [s["state"] for s in api.get("/shovels")] == ["running"], timeout=60)
         other.delete("/shovels/vhost/%2F/mover")
         kit.wait_for("no shovel", lambda: other.get("/shovels") == [], timeout=60)
         other.delete("/shovels/vhost/%2F/mover", expect=404)
-        kit.check_equal(api.get("/federation-links"), [], "federation links")
+        assert api.get("/federation-links") == [], "federation links"
 
 
 def test_definitions_at_start():
@@ -271,12 +271,12 @@ def test_definitions_at_start():
             kit.wait_for("the file's queue", lambda: api("GET", "/bindings/legacy/e/routes/q/ha.orders").status == 200
                          and len(api.get("/bindings/legacy/e/routes/q/ha.orders")) == 1)
             kit.wait_for("each node's word", lambda: all("definitions loaded" in kit.read_log(node) for node in cluster.nodes))
-            kit.check(not any("definitions refused" in kit.read_log(node) for node in cluster.nodes), "something was refused")
+            assert not any("definitions refused" in kit.read_log(node) for node in cluster.nodes), "something was refused"
             doers = [node.number for node in cluster.nodes if "refused=0" in kit.read_log(node)]
-            kit.check_equal(len(doers), 1, f"nodes that brought the files in: {doers}")
+            assert len(doers) == 1, f"nodes that brought the files in: {doers}"
             kit.wait_for("two files that two nodes left to it",
                          lambda: sum(kit.read_log(node).count(f" by={doers[0]}") for node in cluster.nodes) == 4)
-            kit.check_equal(sorted(user["name"] for user in api.get("/users")), ["boss", "old"], "users")
+            assert sorted(user["name"] for user in api.get("/users")) == ["boss", "old"], "users"
             Api(cluster.nodes[0])("GET", "/overview", expect=401)  # guest was not made
             form = ('--mark\r\nContent-Disposition: form-data; name="file"; filename="d.json"\r\n\r\n'
                     '{"queues": [{"name": "by-form", "vhost": "legacy", "durable": true, "arguments": {}}]}\r\n--mark--\r\n')
@@ -288,31 +288,31 @@ def test_definitions_at_start():
 def test_definitions_of_each_version():
     """Files as RabbitMQ 3.6 to 4.1 write them come in without edits: users log in, queues and bindings are there, twice is once"""
     files = sorted((pathlib.Path(__file__).parent / "definitions").glob("*.json"))
-    kit.check_equal(len(files), 10, "files")
+    assert len(files) == 10, "files"
     with kit.cluster(nodes=1) as cluster:
         api = Api(cluster.nodes[0])
         for path in files:
             file = json.loads(path.read_text())
             for _ in range(2):
                 answer = api("POST", "/definitions", path.read_text())
-                kit.check(answer.status == 204, f"{path.name}: {answer.status} {answer.body[:1000]}")
+                assert answer.status == 204, f"{path.name}: {answer.status} {answer.body[:1000]}"
             exported = api.get("/definitions/v")
             for kind in ("queues", "exchanges", "policies"):
-                kit.check({thing["name"] for thing in file[kind]} <= {thing["name"] for thing in exported[kind]},
-                          f"{path.name}: {kind} {exported[kind]}")
+                assert {thing["name"] for thing in file[kind]} <= {thing["name"] for thing in exported[kind]}, \
+                    f"{path.name}: {kind} {exported[kind]}"
             for binding in file["bindings"]:
-                kit.check(any(all(other[key] == value for key, value in binding.items() if key != "vhost")
-                              for other in exported["bindings"]), f"{path.name}: {binding} is not in {exported['bindings']}")
+                assert any(all(other[key] == value for key, value in binding.items() if key != "vhost")
+                           for other in exported["bindings"]), f"{path.name}: {binding} is not in {exported['bindings']}"
             for queue in file["queues"]:
                 shown = api.get(f"/queues/v/{name(queue['name'])}")
-                kit.check_equal(shown["arguments"], queue["arguments"], f"{path.name}: {queue['name']}")
-                kit.check_equal(shown["type"], queue["arguments"].get("x-queue-type", "classic"), f"{path.name}: type")
+                assert shown["arguments"] == queue["arguments"], f"{path.name}: {queue['name']}"
+                assert shown["type"] == queue["arguments"].get("x-queue-type", "classic"), f"{path.name}: type"
             for user in file["users"]:
                 connection = kit.connect(cluster.nodes[0], user=user["name"], password="secret", vhost="v")
                 kit.declare(connection, file["queues"][0]["name"], passive=True)
                 connection.close()
                 tags = user["tags"] if isinstance(user["tags"], list) else [tag for tag in user["tags"].split(",") if tag]
-                kit.check_equal(api.get("/users/" + user["name"])["tags"], tags, f"{path.name}: tags")
+                assert api.get("/users/" + user["name"])["tags"] == tags, f"{path.name}: tags"
             api.delete("/vhosts/v/deletion/protection")
             api.delete("/vhosts/v")
             for user in file["users"]:
@@ -328,10 +328,10 @@ def test_hashes_that_do_not_say_how():
             digest = hashlib.new(algorithm, b"saltsecret").digest()
             user = {"name": "app", "tags": "management", "password_hash": base64.b64encode(b"salt" + digest).decode()}
             api.post("/definitions", {**version, "users": [user]}, expect=204)
-            kit.check_equal(Api(cluster.nodes[0], "app", "secret")("GET", "/whoami").status, 200, f"who logs in, from {version}")
+            assert Api(cluster.nodes[0], "app", "secret")("GET", "/whoami").status == 200, f"who logs in, from {version}"
             api.delete("/users/app")
         reason = api.post("/definitions", {"users": [{"name": "app", "tags": "", "password_hash": "?"}]}, expect=400).json["reason"]
-        kit.check_equal(reason, 'user app: {not_base64,<<"?">>}', "a hash that is none")
+        assert reason == 'user app: {not_base64,<<"?">>}', "a hash that is none"
 
 
 def test_definitions_report_each_failure():
@@ -346,14 +346,14 @@ def test_definitions_report_each_failure():
         with kit.cluster(settings={"load_definitions": str(path)}) as cluster:
             api = Api(cluster.nodes[0])
             kit.wait_for("each node's word", lambda: all("definitions loaded" in kit.read_log(node) for node in cluster.nodes))
-            kit.check_equal(len(api.get("/queues/%2F/fine/bindings")), 2, "what stands beside the refused")
+            assert len(api.get("/queues/%2F/fine/bindings")) == 2, "what stands beside the refused"
             told = [line for node in cluster.nodes for line in kit.read_log(node).splitlines() if "definitions refused" in line]
-            kit.check_equal(len(told), 30, "refusals in all logs")
-            kit.check(all(sum(f"{queue['name']}:" in line for line in told) == 1 for queue in wrong), told)
+            assert len(told) == 30, "refusals in all logs"
+            assert all(sum(f"{queue['name']}:" in line for line in told) == 1 for queue in wrong), told
             api.delete("/queues/%2F/fine")
             reasons = api.post("/definitions?skip_refused=true", file, expect=400).json["reason"].splitlines()
-            kit.check_equal(len(reasons), 30, f"reasons over HTTP: {reasons}")
-            kit.check_equal(len(api.get("/queues/%2F/fine/bindings")), 2, "what stands beside the refused, over HTTP")
+            assert len(reasons) == 30, f"reasons over HTTP: {reasons}"
+            assert len(api.get("/queues/%2F/fine/bindings")) == 2, "what stands beside the refused, over HTTP"
 
 
 def test_definitions_are_checked_before_the_first():
@@ -389,14 +389,14 @@ def test_definitions_are_checked_before_the_first():
                           "queue amq.bad: ", "queue bad: PRECONDITION_FAILED - invalid arg 'x-max-length'",
                           "queue bad: NOT_ALLOWED - vhost nowhere not found", "unknown exchange type 'none'",
                           "no queue 'missing' in vhost 'new'", "no exchange 'none' in vhost 'new'"):
-                kit.check(words in reasons, f"{words} is not in {reasons}")
-            kit.check_equal(json.dumps(api.get("/definitions")), before, f"definitions after POST {path}")
+                assert words in reasons, f"{words} is not in {reasons}"
+            assert json.dumps(api.get("/definitions")) == before, f"definitions after POST {path}"
         api.post("/cluster/definitions/check", file, expect=204)
-        kit.check_equal(json.dumps(api.get("/definitions")), before, "definitions after a check of a sound file")
+        assert json.dumps(api.get("/definitions")) == before, "definitions after a check of a sound file"
         for path in ("/definitions", "/cluster/definitions/check", "/definitions"):
             api.post(path, file, expect=204)
-        kit.check_equal(len(api.get("/queues/new/q/bindings")), 3, "bindings of what was imported")
-        kit.check_equal(len(api.get("/queues/%2F/there.q/bindings")), 2, "bindings of what was there")
+        assert len(api.get("/queues/new/q/bindings")) == 3, "bindings of what was imported"
+        assert len(api.get("/queues/%2F/there.q/bindings")) == 2, "bindings of what was there"
 
 
 def test_federation_links():
@@ -412,13 +412,13 @@ def test_federation_links():
             kit.wait_for("a running link", lambda each=each: [link["status"] for link in each.get("/federation-links")]
                          == ["running"], timeout=60)
         link, = other.get("/federation-links/%2F")
-        kit.check_equal([link[key] for key in ("upstream", "type", "exchange", "vhost", "status")],
-                        ["east", "exchange", "fed.x", "/", "running"], "facts of the link")
-        kit.check(link["uri"].startswith(uri), f"uri: {link['uri']}")
-        kit.check(link["id"] and link["node"] in [node.name for node in down.nodes] and "local_connection" in link, link)
-        kit.check_equal(api.get("/federation-links/state/down"), [], "links that are down")
+        assert [link[key] for key in ("upstream", "type", "exchange", "vhost", "status")] == \
+            ["east", "exchange", "fed.x", "/", "running"], "facts of the link"
+        assert link["uri"].startswith(uri), f"uri: {link['uri']}"
+        assert link["id"] and link["node"] in [node.name for node in down.nodes] and "local_connection" in link, link
+        assert api.get("/federation-links/state/down") == [], "links that are down"
         api.put("/vhosts/empty")
-        kit.check_equal(api.get("/federation-links/empty"), [], "links of another vhost")
+        assert api.get("/federation-links/empty") == [], "links of another vhost"
         path = f"/federation-links/vhost/%2F/{name(link['id'])}/{name(link['node'])}/restart"
         other.delete(path)
         kit.wait_for("a restarted link", lambda: [each["status"] for each in api.get("/federation-links")] == ["running"], timeout=60)
@@ -426,7 +426,7 @@ def test_federation_links():
         kit.kill(up.nodes[0])
         kit.wait_for("a link that is down", lambda: [each["upstream"] for each in api.get("/federation-links/state/down")]
                      == ["east"], timeout=60)
-        kit.check_equal(other.get("/federation-links/%2F/state/down")[0]["id"], link["id"], "the same link")
+        assert other.get("/federation-links/%2F/state/down")[0]["id"] == link["id"], "the same link"
         api.delete("/parameters/federation-upstream/%2F/east")
         kit.wait_for("no link", lambda: api.get("/federation-links") == [], timeout=60)
 
@@ -450,11 +450,11 @@ def test_login_attempts_by_source():
             return [(row["remote_address"], row["auth_attempts"], row["auth_attempts_failed"], row["auth_attempts_succeeded"])
                     for row in rows]
 
-        kit.check_equal(source("amqp091", "guest"), [("127.0.0.1", 3, 0, 3)], "good logins")
-        kit.check_equal(source("amqp091", "mallory"), [("127.0.0.1", 1, 1, 0)], "a bad login")
-        kit.check_equal(source("http", "eve"), [("127.0.0.1", 1, 1, 0)], "a bad login by HTTP")
+        assert source("amqp091", "guest") == [("127.0.0.1", 3, 0, 3)], "good logins"
+        assert source("amqp091", "mallory") == [("127.0.0.1", 1, 1, 0)], "a bad login"
+        assert source("http", "eve") == [("127.0.0.1", 1, 1, 0)], "a bad login by HTTP"
         total = next(row for row in api.get(path) if row["protocol"] == "amqp091")
-        kit.check_equal((total["auth_attempts"], total["auth_attempts_failed"]), (4, 1), "all together")
+        assert (total["auth_attempts"], total["auth_attempts_failed"]) == (4, 1), "all together"
         api.delete(path)
-        kit.check_equal((source("amqp091", "guest"), source("http", "eve")), ([], []), "after a reset")
+        assert (source("amqp091", "guest"), source("http", "eve")) == ([], []), "after a reset"
         api("GET", "/auth/attempts/nobody/source", expect=404)

@@ -38,18 +38,18 @@ def test_strangers_on_the_management_port():
         with contextlib.ExitStack() as stack:
             list(strangers(node, CROWD, b"GET / HTTP/1.1\r\nHost: x\r\nX-Slow: ", stack))
             for _ in range(3):
-                kit.check_equal(ask(node, "/health/live")[0], 200, "health while slow clients have all places")
+                assert ask(node, "/health/live")[0] == 200, "health while slow clients have all places"
         before = memory(node)
         with contextlib.ExitStack() as stack:
             head = b"POST /api/definitions HTTP/1.1\r\nHost: x\r\nContent-Length: 9999999\r\n\r\n"
             for client in strangers(node, BODIES, head, stack):
                 client.sendall(bytes(SIZE << 20))
             grown = memory(node) - before
-            kit.check(grown >> 20 < kit.mebibytes(BODIES * SIZE // 4), f"{grown >> 20} MiB for bodies of strangers")
+            assert grown >> 20 < kit.mebibytes(BODIES * SIZE // 4), f"{grown >> 20} MiB for bodies of strangers"
         tries = [ask(node, "/api/whoami", f"guest:wrong{at}") for at in range(5)]
-        kit.check_equal([status for status, _ in tries], [401] * 5, "wrong passwords")
-        kit.check(tries[3][1] >= 0.25 and tries[4][1] >= 0.5, f"the fourth and fifth no came after {tries[3][1]} and {tries[4][1]} s")
-        kit.check_equal(ask(node, "/api/whoami", "guest:guest")[0], 200, "the right one")
+        assert [status for status, _ in tries] == [401] * 5, "wrong passwords"
+        assert tries[3][1] >= 0.25 and tries[4][1] >= 0.5, f"the fourth and fifth no came after {tries[3][1]} and {tries[4][1]} s"
+        assert ask(node, "/api/whoami", "guest:guest")[0] == 200, "the right one"
 
 
 def test_last_response_arrives():
@@ -58,4 +58,4 @@ def test_last_response_arrives():
         for head, status in ((b"Connection: close", b"401"), (b"X-Long: " + b"x" * 200000, b"431")):
             client, = strangers(cluster.nodes[0], 1, b"GET /api/overview HTTP/1.1\r\nHost: x\r\n" + head + b"\r\n\r\n", stack)
             client.sendall(bytes(SIZE << 20))   # More than the sockets' buffers hold.
-            kit.check_equal(client.makefile("rb").read().split()[1], status, "the status")
+            assert client.makefile("rb").read().split()[1] == status, "the status"

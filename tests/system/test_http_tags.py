@@ -28,14 +28,14 @@ def test_monitoring_only_looks() -> None:
             admin.put(path, body)
         ann = make_user(cluster.nodes[0], "ann", "monitoring,policymaker")
         for path in LIST_AS_OTHERS:
-            kit.check_equal(ann.get(path), admin.get(path), path)
-        kit.check_equal(ann.get("/parameters"), [], "parameters of vhosts that ann may not enter")
+            assert ann.get(path) == admin.get(path), path
+        assert ann.get("/parameters") == [], "parameters of vhosts that ann may not enter"
         for method, path, body in (("GET", "/parameters/shovel/shop/copy", None), ("GET", "/definitions/shop", None),
                                    ("PUT", "/parameters/shovel/shop/copy", SHOVEL), ("DELETE", "/policies/shop/short", None),
                                    ("POST", "/queues/shop/box/actions", {"action": "move", "to": "other"}),
                                    ("DELETE", "/queues/shop/box", None), ("PUT", "/queues/shop/new", {})):
             reply = ann(method, path, body, expect=401)
-            kit.check_equal(reply.json["reason"], "User not authorised to access virtual host", f"{method} {path}")
+            assert reply.json["reason"] == "User not authorised to access virtual host", f"{method} {path}"
         ann.put("/policies/%2F/short", {"pattern": "x", "definition": {"max-length": 1}})
 
 
@@ -45,7 +45,7 @@ def test_policymaker_sets_global_parameters() -> None:
         admin = Api(cluster.nodes[0])
         ann = make_user(cluster.nodes[0], "ann", "policymaker")
         ann.put("/global-parameters/colour", {"value": "red"})
-        kit.check_equal(admin.get("/global-parameters/colour"), {"name": "colour", "value": "red"}, "what ann set")
+        assert admin.get("/global-parameters/colour") == {"name": "colour", "value": "red"}, "what ann set"
         ann.delete("/global-parameters/colour")
         make_user(cluster.nodes[0], "bob", "monitoring")("PUT", "/global-parameters/colour", {"value": "red"}, expect=401)
 
@@ -63,11 +63,11 @@ def test_listings_follow_permissions() -> None:
                 connection.call(1, "exchange.declare", exchange=exchange, type="fanout")
                 connection.call(1, "queue.bind", queue="checks", exchange=exchange)
                 kit.publish(connection, "", [b"x"], exchange, headers={"x-half-message": exchange}, reply_to="checks")
-            kit.check_equal(len(admin.get("/half-messages")), 2, "half messages")
-            kit.check_equal([half["exchange"] for half in ann.get("/half-messages")], ["team"], "those that ann sees")
+            assert len(admin.get("/half-messages")) == 2, "half messages"
+            assert [half["exchange"] for half in ann.get("/half-messages")] == ["team"], "those that ann sees"
         client = Client("127.0.0.1", port)
         client.create("team.log")
         client.declare(1, "team.log", "till")
         client.publish(1, 7, [b"x"])
         client.close()
-        kit.check_equal([api.get("/stream/%2F/team.log/tracking")["writers"] for api in (admin, ann)], [{"till": 7}, {}], "publishers")
+        assert [api.get("/stream/%2F/team.log/tracking")["writers"] for api in (admin, ann)] == [{"till": 7}, {}], "publishers"

@@ -9,22 +9,22 @@ def test_product_and_version_are_what_the_configuration_says():
     with kit.cluster(nodes=1, settings={"product.name": "Lapin", "product.version": "4.1.9"}) as cluster:
         with kit.connected(cluster.nodes[0]) as connection:
             told = connection.server_properties
-            kit.check_equal((told["product"], told["version"]), ("Lapin", "4.1.9"), "server properties")
-            kit.check("Warren" in told["information"], f"Warren is not named in {told}")
+            assert (told["product"], told["version"]) == ("Lapin", "4.1.9"), "server properties"
+            assert "Warren" in told["information"], f"Warren is not named in {told}"
         overview = Api(cluster.nodes[0]).get("/overview")
-        kit.check_equal((overview["product_name"], overview["product_version"]), ("Lapin", "4.1.9"), "overview")
+        assert (overview["product_name"], overview["product_version"]) == ("Lapin", "4.1.9"), "overview"
 
 
 def test_cluster_name():
     """The cluster is called as configured until somebody says otherwise: clients, links and the API are told the new name"""
     with kit.cluster(nodes=2, settings={"cluster.name": "old", "cluster_tags.region": "eu", "cluster_tags.tier": "2"}) as cluster:
         apis = [Api(node) for node in cluster.nodes]
-        kit.check_equal(apis[0].get("/overview")["cluster_tags"], {"region": "eu", "tier": "2"}, "cluster tags")
+        assert apis[0].get("/overview")["cluster_tags"] == {"region": "eu", "tier": "2"}, "cluster tags"
         with kit.connected(cluster.nodes[0]) as connection:
-            kit.check_equal(connection.server_properties["cluster_name"], "old", "as configured")
+            assert connection.server_properties["cluster_name"] == "old", "as configured"
         apis[0].put("/cluster-name", {"name": "new"}, expect=204)
         with kit.connected(cluster.nodes[1]) as connection:
-            kit.check_equal(connection.server_properties["cluster_name"], "new", "as set")
+            assert connection.server_properties["cluster_name"] == "new", "as set"
             for queue in ("from", "to"):
                 kit.declare(connection, queue)
             apis[1].put("/parameters/shovel/%2F/s", {"value": {"src-uri": "amqp://", "src-queue": "from",
@@ -32,7 +32,7 @@ def test_cluster_name():
                                                                "add-forward-headers": True}})
             kit.publish(connection, "from", [b"one"])
             message = kit.wait_for("the message", lambda: kit.get(connection, "to"))
-            kit.check_equal(message.properties["headers"]["x-shovelled"][0]["shovelled-by"], "new", "shovelled-by")
+            assert message.properties["headers"]["x-shovelled"][0]["shovelled-by"] == "new", "shovelled-by"
 
 
 def test_client_properties_are_kept_and_shown():
@@ -40,9 +40,9 @@ def test_client_properties_are_kept_and_shown():
     with kit.cluster() as cluster, kit.connected(cluster.nodes[0], name="till 7"):
         shown, = Api(cluster.nodes[1]).get("/connections")
         properties = shown["client_properties"]
-        kit.check_equal((properties["product"], properties["connection_name"], shown["user_provided_name"]),
-                        ("warren-scripts", "till 7", "till 7"), "client properties")
-        kit.check_equal(properties["capabilities"]["consumer_cancel_notify"], True, "capabilities")
+        assert (properties["product"], properties["connection_name"], shown["user_provided_name"]) == \
+            ("warren-scripts", "till 7", "till 7"), "client properties"
+        assert properties["capabilities"]["consumer_cancel_notify"] is True, "capabilities"
 
 
 def test_zero_bytes_in_names():
@@ -51,10 +51,10 @@ def test_zero_bytes_in_names():
         kit.declare(client, "receipts\0")
         client.call(1, "basic.consume", queue="receipts\0", consumer_tag="printer\0")
         api = Api(cluster.nodes[1])
-        kit.check_equal([c["user_provided_name"] for c in api.get("/connections")], ["till\0 7"], "connections")
-        kit.check_equal([c["consumer_tag"] for c in api.get("/consumers")], ["printer\0"], "consumers")
+        assert [c["user_provided_name"] for c in api.get("/connections")] == ["till\0 7"], "connections"
+        assert [c["consumer_tag"] for c in api.get("/consumers")] == ["printer\0"], "consumers"
         queue, = api.get("/queues")
-        kit.check_equal(queue["name"], "receipts\0", "queues")
+        assert queue["name"] == "receipts\0", "queues"
         kit.wait_for("its consumer", lambda: api.get("/queues/%2F/receipts%00")["consumers"] == 1)
 
 
@@ -69,7 +69,7 @@ def test_direct_reply_from_another_node():
             request = delivery(server, client)
             server.publish(1, "", request.properties["reply_to"], b"answer " + request.body, correlation_id=request.properties["correlation_id"])
             reply = delivery(client, server)
-            kit.check_equal((reply.body, reply.properties["correlation_id"]), (b"answer %d" % number, str(number)), "reply")
+            assert (reply.body, reply.properties["correlation_id"]) == (b"answer %d" % number, str(number)), "reply"
             if number == 1:
                 kit.kill(leader)
 

@@ -4,6 +4,8 @@ import pathlib
 import signal
 import time
 
+import pytest
+
 import kit
 from cluster_node import Node
 
@@ -26,7 +28,7 @@ def are_idle(nodes: list[Node]) -> bool:
     return all(wake_ups(node) - count <= WAKE_UPS_MAX * SPAN for node, count in zip(nodes, before))
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_wakes_seldom_and_notices_a_hang() -> None:
     """Idle nodes wake up a few times a second; a client's heartbeats go on, and a leader that hangs is replaced"""
     with kit.cluster(settings={"shards": 1, "cluster.groups": 3}) as cluster:
@@ -35,12 +37,12 @@ def test_wakes_seldom_and_notices_a_hang() -> None:
             queue, leader = kit.queue_led_by(cluster, connection, "idle", kit.others(cluster, home))
         kit.wait_for("all nodes are idle", lambda: are_idle(cluster.nodes), 90)
         with kit.connected(home, heartbeat=2) as connection:
-            kit.check_equal(connection.poll(3 * SPAN), None, "what comes to a client that only has heartbeats")
+            assert connection.poll(3 * SPAN) is None, "what comes to a client that only has heartbeats"
             leader.process.send(signal.SIGSTOP)
             began = time.monotonic()
             kit.publish(connection, queue, [b"after a long time"])
             took = time.monotonic() - began
             leader.process.send(signal.SIGCONT)
-            kit.check_equal(kit.get(connection, queue).body, b"after a long time", "what the queue has")
+            assert kit.get(connection, queue).body == b"after a long time", "what the queue has"
         print(f"confirmed {took:.1f} s after the idle leader hung")
-        kit.check(took < kit.seconds(TAKEOVER) * kit.busyness(), f"the first confirm took {took:.1f} s")
+        assert took < kit.seconds(TAKEOVER) * kit.busyness(), f"the first confirm took {took:.1f} s"

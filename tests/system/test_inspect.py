@@ -5,7 +5,6 @@ import subprocess
 
 import kit
 from http_api import Api
-from kit import check, check_equal
 from ports import free_base_port
 from stream_client import Client
 from test_backup_tools import HOUR_MS, STREAM, declare_delayed_exchange, depth
@@ -23,7 +22,7 @@ def replies(api, path, **request):
         found = []
         while not found or found[-1]["next"]:
             reply = api("POST", path, {**request, "cursor": found[-1]["next"] if found else None})
-            check(reply.status in (200, 503), f"{path}: {reply.status} {reply.body}")
+            assert reply.status in (200, 503), f"{path}: {reply.status} {reply.body}"
             if reply.status == 503 or any(row["reason"] == "no_leader" for row in reply.json["skipped"]):
                 return None
             found.append(reply.json)
@@ -75,14 +74,14 @@ def test_every_state():
         kit.publish(connection, "events", [b"stream"])
         for node in cluster.nodes:
             found = peek(Api(node), "q", count=2)
-            check_equal(payloads(found), ["retry", "unacked", "ready", "forwarding", "delayed", "half"], "the messages")
-            check_equal([message.get("delivery_count") for message in found[:3]], [1, 0, 0], "the delivery counts")
-            check(found[0]["due_at_ms"] and found[1]["holder"]["user"] == "guest" and " -> " in found[1]["holder"]["connection"], found)
-            check_equal(found[3]["properties"]["headers"]["x-death"][0]["queue"], "q", "the history of the waiting dead letter")
-            check_equal(payloads(peek(Api(node), "q", id=found[3]["id"])), ["forwarding"], "that message by its ID")
-            check_equal(peek(Api(node), "dead"), [], "the messages of another queue")
+            assert payloads(found) == ["retry", "unacked", "ready", "forwarding", "delayed", "half"], "the messages"
+            assert [message.get("delivery_count") for message in found[:3]] == [1, 0, 0], "the delivery counts"
+            assert found[0]["due_at_ms"] and found[1]["holder"]["user"] == "guest" and " -> " in found[1]["holder"]["connection"], found
+            assert found[3]["properties"]["headers"]["x-death"][0]["queue"] == "q", "the history of the waiting dead letter"
+            assert payloads(peek(Api(node), "q", id=found[3]["id"])) == ["forwarding"], "that message by its ID"
+            assert peek(Api(node), "dead") == [], "the messages of another queue"
             everything = joined(replies(Api(node), SEARCH), "messages")
-            check_equal(([message["state"] for message in everything], len(everything)), (payloads(everything), 7), "the states")
+            assert ([message["state"] for message in everything], len(everything)) == (payloads(everything), 7), "the states"
 
 
 def test_filters_and_deep_queues():
@@ -94,21 +93,21 @@ def test_filters_and_deep_queues():
             kit.publish(connection, queue, bodies)
             kit.publish(connection, queue, [b"\xffneedle"], message_id="m", correlation_id="c", headers={"order": 4711}, priority=2)
         ctl(cluster.node(1), "backup", cluster.dir / "backup")     # Its checkpoint pages the queue out.
-        check_equal(payloads(peek(api, "q", count=777))[1:], [body.decode() for body in bodies], "the queue")
-        check_equal([message["offset"] for message in peek(api, "events", offset=7990, count=3)], list(range(7990, 8001)), "the stream")
+        assert payloads(peek(api, "q", count=777))[1:] == [body.decode() for body in bodies], "the queue"
+        assert [message["offset"] for message in peek(api, "events", offset=7990, count=3)] == list(range(7990, 8001)), "the stream"
         for wanted in ({"message_id": "m"}, {"correlation_id": "c"}, {"headers": {"order": "4711"}}, {"text": "needle"}):
             found = replies(api, SEARCH, **wanted)
-            check_equal([message["queue"] for message in joined(found, "messages")], ["q", "events"], str(wanted))
-            check_equal(sum(reply["scanned"] for reply in found), found[0]["total"], "the progress")
+            assert [message["queue"] for message in joined(found, "messages")] == ["q", "events"], str(wanted)
+            assert sum(reply["scanned"] for reply in found) == found[0]["total"], "the progress"
         needle, = peek(api, "q", routing_key="q", headers={"order": 4711})
-        check_equal(base64.b64decode(needle["payload"]), b"\xffneedle", "a binary body")
-        check_equal(payloads(peek(api, "q", id=needle["id"], payload_offset=1, truncate=4)), ["need"], "a part of the body")
+        assert base64.b64decode(needle["payload"]) == b"\xffneedle", "a binary body"
+        assert payloads(peek(api, "q", id=needle["id"], payload_offset=1, truncate=4)) == ["need"], "a part of the body"
         for wrong in ({"mesage_id": "m"}, {"count": 0}, {"cursor": "x"}, {"states": ["gone"]}, {"text": ""}, {"text": "x" * 70000}):
             api.post(SEARCH, wrong, expect=400)
         damage(cluster.node(1), b"body 06000")
         found = replies(api, "/queues/%2F/q/peek", text="body 0600")
-        check_equal((len(joined(found, "messages")), joined(found, "skipped")),
-                    (9, [{"queue": "q", "reason": "unreadable", "messages": 1}]), "the search past the damage")
+        assert (len(joined(found, "messages")), joined(found, "skipped")) == (9, [{"queue": "q", "reason": "unreadable", "messages": 1}]), \
+            "the search past the damage"
 
 
 def test_actions_and_permissions():
@@ -127,19 +126,19 @@ def test_actions_and_permissions():
         kit.get(connection, "dead", no_ack=False)
         kit.wait_for("the dead letter", lambda: depth(node, "dead") == 4)
         held, moved, deleted, returned = joined(replies(reader, SEARCH), "messages")
-        check({"queue": "private", "reason": "exclusive", "messages": 1} in joined(replies(api, SEARCH), "skipped"), "the exclusive queue")
+        assert {"queue": "private", "reason": "exclusive", "messages": 1} in joined(replies(api, SEARCH), "skipped"), "the exclusive queue"
         api.post("/queues/%2F/private/peek", expect=400)
         reader.post("/queues/%2F/q/peek", expect=401)
         reader.post("/queues/%2F/dead/messages", {"action": "return", "ids": [returned["id"]]}, expect=401)
-        check_equal(act(mover, "dead", "return", [returned, moved]), ["not_permitted", "not_dead_lettered"], "refused returns")
-        check_equal(act(api, "other", "delete", [deleted]), ["gone"], "the ID of another queue")
-        check_equal(act(api, "dead", "delete", [{"id": deleted["id"] + "0"}]), ["gone"], "the ID of other content")
-        check_equal(act(api, "dead", "move", [moved], to="missing"), ["no_target"], "a missing target")
-        check_equal(act(mover, "dead", "move", [moved, held, moved], to="other"), ["done", "unavailable", "gone"], "the moves")
-        check_equal(act(reader, "dead", "delete", [deleted]) + act(api, "dead", "return", [returned]), ["done"] * 2, "the others")
-        check_equal([kit.consume(connection, queue, 1)[0].body for queue in ("q", "other")], [b"returned", b"moved"], "the arrivals")
+        assert act(mover, "dead", "return", [returned, moved]) == ["not_permitted", "not_dead_lettered"], "refused returns"
+        assert act(api, "other", "delete", [deleted]) == ["gone"], "the ID of another queue"
+        assert act(api, "dead", "delete", [{"id": deleted["id"] + "0"}]) == ["gone"], "the ID of other content"
+        assert act(api, "dead", "move", [moved], to="missing") == ["no_target"], "a missing target"
+        assert act(mover, "dead", "move", [moved, held, moved], to="other") == ["done", "unavailable", "gone"], "the moves"
+        assert act(reader, "dead", "delete", [deleted]) + act(api, "dead", "return", [returned]) == ["done"] * 2, "the others"
+        assert [kit.consume(connection, queue, 1)[0].body for queue in ("q", "other")] == [b"returned", b"moved"], "the arrivals"
         actions = {entry["action"] for entry in api.get("/cluster/audit")}
-        check({"queue.moved", "queue.messages.deleted", "queue.messages.returned"} <= actions, actions)
+        assert {"queue.moved", "queue.messages.deleted", "queue.messages.returned"} <= actions, actions
 
 
 def test_topic_permissions_and_hidden_keys():
@@ -153,14 +152,14 @@ def test_topic_permissions_and_hidden_keys():
         api.post("/bindings/%2F/e/events/q/hr", {"routing_key": "hr.#"}, expect=201)
         kit.publish(connection, "hr.salary", [b"secret"], exchange="events", headers={"x-half-message": "t", "BCC": ["hidden"]})
         refused = replies(sales, SEARCH)
-        check_equal(joined(refused, "messages") + peek(sales, "hr"), [], "what a user with topic permissions finds")
-        check_equal(joined(refused, "skipped"), [{"exchange": "events", "reason": "not_permitted", "messages": 1}], "the gaps")
+        assert joined(refused, "messages") + peek(sales, "hr") == [], "what a user with topic permissions finds"
+        assert joined(refused, "skipped") == [{"exchange": "events", "reason": "not_permitted", "messages": 1}], "the gaps"
         for caller, shown, hidden in (reader, "bcc_withheld", "bcc_base64"), (api, "bcc_base64", "bcc_withheld"):
             message, = joined(replies(caller, SEARCH, exact=True), "messages")
-            check(message["payload"] == "secret" and shown in message and hidden not in message, message)
+            assert message["payload"] == "secret" and shown in message and hidden not in message, message
         api.delete("/exchanges/%2F/events")
-        check_equal([payloads(joined(replies(caller, SEARCH), "messages")) for caller in (sales, reader)], [[], ["secret"]],
-                    "what is found after the exchange is deleted")
+        assert [payloads(joined(replies(caller, SEARCH), "messages")) for caller in (sales, reader)] == [[], ["secret"]], \
+            "what is found after the exchange is deleted"
 
 
 def test_messages_without_a_source():
@@ -172,16 +171,16 @@ def test_messages_without_a_source():
         declare_delayed_exchange(connection, "full")
         kit.publish(connection, "", [b"due"], "later", headers={"x-delay": 1})
         kit.publish(connection, "source", [b"moved"])
-        check_equal(act(api, "source", "move", peek(api, "source"), to="full"), ["done"], "the move")
+        assert act(api, "source", "move", peek(api, "source"), to="full") == ["done"], "the move"
         api.delete("/queues/%2F/source")
         kit.wait_for("both are arriving", lambda: sorted(payloads(peek(api, "full", states=["arriving"]))) == ["due", "moved"])
         kit.publish(connection, "", [b"delayed"], "later", headers={"x-delay": HOUR_MS})
         kit.publish(connection, "full", [b"half"], headers={"x-half-message": "t"})
-        check_equal(joined(replies(user(cluster.node(1), "reader", "management", "^amq", ""), SEARCH), "messages"), [], "a reader's view")
+        assert joined(replies(user(cluster.node(1), "reader", "management", "^amq", ""), SEARCH), "messages") == [], "a reader's view"
         api.delete("/vhosts/%2F")
         api.put("/vhosts/%2F")
         api.put("/permissions/%2F/guest", {"configure": ".*", "read": ".*", "write": ".*"}, expect=None)
-        check_equal(joined(replies(api, SEARCH), "messages"), [], "the messages of the new vhost")
+        assert joined(replies(api, SEARCH), "messages") == [], "the messages of the new vhost"
 
 
 def test_export_of_stream_protocol_messages():
@@ -200,7 +199,7 @@ def test_export_of_stream_protocol_messages():
         while len(found) < 4:
             found += client.messages()
         client.close()
-        check_equal([message.body for message in found], bodies * 2, "the originals and their copies")
+        assert [message.body for message in found] == bodies * 2, "the originals and their copies"
 
 
 def test_dead_lettering_after_import():
@@ -221,4 +220,4 @@ def test_dead_lettering_after_import():
         done = subprocess.run([kit.HERE.parents[1] / "ha/warrenctl", "--url", f"http://{node.host}:{node.http_port}",
                                "--username", "reader", "--password", "secret",
                                "export_messages", cluster.dir / "some", "--state", "ready"], capture_output=True, text=True, timeout=60)
-        check(done.returncode == 69 and "the 2 messages" in done.stderr and "with BCC keys" in done.stderr, done)
+        assert done.returncode == 69 and "the 2 messages" in done.stderr and "with BCC keys" in done.stderr, done

@@ -11,8 +11,9 @@ import shutil
 import signal
 from collections.abc import Iterator
 
+import pytest
+
 import kit
-from kit import check, check_equal
 from own_machine import Machine, listens, machine
 
 COOKIE = "A-COOKIE-THAT-ALL-NODES-SHARE"
@@ -62,7 +63,7 @@ class Host:
 
     def check_has(self, queue: str) -> None:
         with kit.connected((self.address, 5672)) as connection:
-            check_equal(kit.bodies_of(kit.consume(connection, queue, len(BODIES))), BODIES, f"{queue} through {self.name}")
+            assert kit.bodies_of(kit.consume(connection, queue, len(BODIES))) == BODIES, f"{queue} through {self.name}"
 
 
 @contextlib.contextmanager
@@ -93,7 +94,7 @@ def form(first: Host, *others: Host) -> None:
     first.run(f"rabbitmqctl await_online_nodes {1 + len(others)}; warrenctl await_settled")
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_nodes_join_at_once_and_stay():
     """Two nodes join at the same time; the cluster keeps the first node's data, and restarts without it on unchanged configuration"""
     with hosts(3) as (first, second, third):
@@ -101,38 +102,38 @@ def test_nodes_join_at_once_and_stay():
         first.run("rabbitmqctl add_user app secret")
         pid = second.pid_file.read_text()
         form(first, second, third)
-        check_equal(third.members(), [first.name, second.name, third.name], "the members")
-        check_equal(second.pid_file.read_text(), pid, "the process ID after the join")
-        check("audit join address=127.0.1.1:25672" in second.output.read_text(), "the join left no audit line")
+        assert third.members() == [first.name, second.name, third.name], "the members"
+        assert second.pid_file.read_text() == pid, "the process ID after the join"
+        assert "audit join address=127.0.1.1:25672" in second.output.read_text(), "the join left no audit line"
         said = third.run(f"rabbitmqctl stop_app; rabbitmqctl join_cluster --ram {second.name}; rabbitmqctl start_app")
-        check("already a member" in said, f"a second join says {said}")
+        assert "already a member" in said, f"a second join says {said}"
 
         for host in (first, second, third):
             host.kill()
         second.start()
         third.start()
-        check("app" in third.run("rabbitmqctl await_startup; rabbitmqctl list_users"), "the first node's user is missing")
+        assert "app" in third.run("rabbitmqctl await_startup; rabbitmqctl list_users"), "the first node's user is missing"
         third.check_has("orders")
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_entry_script_of_a_container():
     """The script that joins, stops the node and starts it again also works when it runs a second time; the cookie is a copied file"""
     with hosts(2, started=False) as (first, second):
         del first.variables["RABBITMQ_ERLANG_COOKIE"], second.variables["RABBITMQ_ERLANG_COOKIE"]
         first.start()
         cookie = "var/lib/rabbitmq/.erlang.cookie"
-        check_equal((first.root / cookie).stat().st_mode & 0o777, 0o400, "the mode of the new cookie")
+        assert (first.root / cookie).stat().st_mode & 0o777 == 0o400, "the mode of the new cookie"
         second.run(f"mkdir -p {second.root}/var/lib/rabbitmq; cp {first.root}/{cookie} {second.root}/{cookie}")
         for _ in range(2):
             second.start()
             second.run(f"rabbitmqctl stop_app; rabbitmqctl join_cluster {first.name}; "
                        f"rabbitmqctl stop {second.pid_file}; rabbitmq-server -detached; rabbitmqctl await_startup")
-            check_equal(second.members(), [first.name, second.name], "the members")
+            assert second.members() == [first.name, second.name], "the members"
             second.run(f"warrenctl await_settled; rabbitmqctl stop --force {second.pid_file}")
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_refusals_change_nothing():
     """Messages, a wrong cookie, an unreachable node and the node's own name are refused; after reset, the join succeeds"""
     with hosts(3, started=False) as (first, second, stranger):
@@ -141,25 +142,25 @@ def test_refusals_change_nothing():
             host.start()
         second.run("rabbitmqctl await_startup")
         second.publish("kept")
-        check("holds 20 messages" in second.run(f"rabbitmqctl join_cluster {first.name}", 69), "a node with messages")
-        check("secret" in second.run(f"rabbitmqctl join_cluster {stranger.name}", 69), "another cookie")
-        check("127.0.1.9:25672" in second.run("rabbitmqctl join_cluster -t 2 rabbit@127.0.1.9", 69), "a node that does not run")
-        check("with itself" in second.run(f"rabbitmqctl join_cluster {second.name}", 70), "the node itself")
+        assert "holds 20 messages" in second.run(f"rabbitmqctl join_cluster {first.name}", 69), "a node with messages"
+        assert "secret" in second.run(f"rabbitmqctl join_cluster {stranger.name}", 69), "another cookie"
+        assert "127.0.1.9:25672" in second.run("rabbitmqctl join_cluster -t 2 rabbit@127.0.1.9", 69), "a node that does not run"
+        assert "with itself" in second.run(f"rabbitmqctl join_cluster {second.name}", 70), "the node itself"
         second.run(f"rabbitmqctl join_cluster --disc --ram {first.name}", 64)
-        check_equal(second.asides(), [], "data that was moved aside")
+        assert second.asides() == [], "data that was moved aside"
         second.check_has("kept")
 
         second.publish("given up")
         second.run("rabbitmqctl stop_app; rabbitmqctl reset; rabbitmqctl force_reset")
-        check_equal([(aside / "identity").exists() for aside in second.asides()], [True], "the old data after two resets")
-        check("start_app first" in second.run("rabbitmqctl add_user early secret", 69), "a change that would have been lost")
+        assert [(aside / "identity").exists() for aside in second.asides()] == [True], "the old data after two resets"
+        assert "start_app first" in second.run("rabbitmqctl add_user early secret", 69), "a change that would have been lost"
         second.run("rabbitmq-diagnostics check_running", 69)
         second.run(f"rabbitmqctl start_app; rabbitmqctl join_cluster {first.address}:25672")      # as in RabbitMQ 4.1, without stop_app
         second.publish("new")
         first.check_has("new")
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_members_leave_by_reset():
     """Two members reset at the same time, and hand over even a queue's only replica; with a node down, reset needs --force"""
     with hosts(3) as (first, second, third):
@@ -169,7 +170,7 @@ def test_members_leave_by_reset():
         first, second, third = sorted((first, second, third), key=lambda host: host.name not in holder)
         at_once([(host, "rabbitmqctl stop_app; rabbitmqctl reset; rabbitmqctl start_app") for host in (first, second)])
         for host in (first, second, third):
-            check_equal(host.members(), [host.name], "the members after the resets")
+            assert host.members() == [host.name], "the members after the resets"
         third.check_has("single")
         third.publish("after")
 
@@ -180,15 +181,15 @@ def test_members_leave_by_reset():
         asides = second.asides()
         second.run("rabbitmqctl stop_app")
         for command in ("reset", "force_reset"):
-            check("would lose its majority" in second.run(f"rabbitmqctl {command} -t 6", 69), f"{command} while a node is down")
-        check_equal(second.asides(), asides, "data that was moved aside")
+            assert "would lose its majority" in second.run(f"rabbitmqctl {command} -t 6", 69), f"{command} while a node is down"
+        assert second.asides() == asides, "data that was moved aside"
         third.check_has("after")
         second.run("rabbitmqctl reset --force; rabbitmqctl start_app")
-        check_equal(second.members(), [second.name], "the members after a forced reset")
-        check("audit reset leaves=false forced=true" in second.output.read_text(), "the forced reset left no audit line")
+        assert second.members() == [second.name], "the members after a forced reset"
+        assert "audit reset leaves=false forced=true" in second.output.read_text(), "the forced reset left no audit line"
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_forgotten_nodes_join_again():
     """A node that was forgotten after stop_app, or while it was down, joins again under its name"""
     with hosts(3) as (first, second, third):
@@ -196,9 +197,9 @@ def test_forgotten_nodes_join_again():
         first.publish("orders")
         third.run("rabbitmqctl stop_app")
         first.run(f"rabbitmqctl forget_cluster_node {third.name}")
-        check_equal(first.members(), [first.name, second.name], "the members")
+        assert first.members() == [first.name, second.name], "the members"
         kit.wait_for("the node waits for a reset", lambda: third.output.read_text().count("node started") == 4, 60)
-        check("reset first" in third.run("rabbitmqctl start_app", 69), "start_app of a forgotten node")
+        assert "reset first" in third.run("rabbitmqctl start_app", 69), "start_app of a forgotten node"
         third.run(f"rabbitmqctl stop {third.pid_file}")
         third.start()
         third.run(f"rabbitmqctl reset; rabbitmqctl join_cluster {first.name}; rabbitmqctl start_app; warrenctl await_settled")
@@ -208,13 +209,13 @@ def test_forgotten_nodes_join_again():
         kit.wait_for("the members refuse the node",
                      lambda: all((host.data / "members").read_text().count("removed") == 2 for host in (first, third)))
         second.start()
-        check("reset first" in second.run(f"rabbitmqctl join_cluster {first.name}", 69), "join_cluster of a forgotten node")
+        assert "reset first" in second.run(f"rabbitmqctl join_cluster {first.name}", 69), "join_cluster of a forgotten node"
         second.run(DANCE.format(third.name))
-        check_equal(second.members(), [first.name, second.name, third.name], "the members")
+        assert second.members() == [first.name, second.name, third.name], "the members"
         second.check_has("orders")
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_a_node_that_lost_its_disk_rejoins():
     """A node without peers in its configuration rejoins by itself when the members dial it, and with join_cluster when they do not"""
     with hosts(3) as (first, second, third):
@@ -225,7 +226,7 @@ def test_a_node_that_lost_its_disk_rejoins():
         shutil.rmtree(third.data)
         third.start()
         third.run("rabbitmqctl await_startup; warrenctl await_settled")
-        check_equal(third.members(), names, "the members after the loss of a disk")
+        assert third.members() == names, "the members after the loss of a disk"
 
         for host in (first, second, third):
             host.kill()
@@ -233,13 +234,13 @@ def test_a_node_that_lost_its_disk_rejoins():
         for host in (first, second, third):
             host.start()
         second.run("rabbitmqctl await_startup")
-        check_equal(first.members(), [first.name], "the members of a node that nobody has dialled")
+        assert first.members() == [first.name], "the members of a node that nobody has dialled"
         first.run(f"rabbitmqctl join_cluster {second.name}")
-        check_equal(first.members(), names, "the members after join_cluster")
+        assert first.members() == names, "the members after join_cluster"
         first.check_has("orders")
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_an_empty_node_does_not_join_another_empty_node():
     """A node that has lost its disk waits for the survivor's cluster, although another such node has started alone"""
     with hosts(3) as (first, second, third):
@@ -256,10 +257,10 @@ def test_an_empty_node_does_not_join_another_empty_node():
         third.output.write_text("")
         third.run("rabbitmq-server -detached")
         kit.wait_for("the node waits", lambda: "it has no majority" in third.output.read_text(), 60)
-        check_equal(first.members(), [first.name], "the members of the node that started alone")
+        assert first.members() == [first.name], "the members of the node that started alone"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_the_first_pod_rejoins_after_a_reset():
     """The only founder of a StatefulSet that has grown does not found a second cluster after reset and start_app"""
     with hosts(2, started=False) as pods:
@@ -272,11 +273,11 @@ def test_the_first_pod_rejoins_after_a_reset():
             pod.run("rabbitmqctl await_startup; warrenctl await_settled")
         pods[0].publish("orders")
         pods[0].run("rabbitmqctl stop_app; rabbitmqctl reset; rabbitmqctl start_app; rabbitmqctl await_startup")
-        check_equal(len(pods[0].members()), 2, "the members of the first pod's cluster")
+        assert len(pods[0].members()) == 2, "the members of the first pod's cluster"
         pods[0].check_has("orders")
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_crashes_between_the_steps():
     """A node that is killed after any step starts again, and the script can be repeated"""
     with hosts(2) as (first, second):
@@ -287,8 +288,8 @@ def test_crashes_between_the_steps():
             second.kill()
             second.start()
             second.run("rabbitmqctl await_startup")
-            check_equal(len(second.members()), count - 1, f"the members after a crash behind {steps[count - 1]}")
-            check(not (second.data / "blank-node").exists(), "the files of the blank node are still there")
+            assert len(second.members()) == count - 1, f"the members after a crash behind {steps[count - 1]}"
+            assert not (second.data / "blank-node").exists(), "the files of the blank node are still there"
 
         # The node crashes when it has left its cluster, and again while it moves its data aside.
         second.run("warrenctl await_settled; warrenctl stop_app; warrenctl leave_cluster")
@@ -299,8 +300,8 @@ def test_crashes_between_the_steps():
             (second.data / name).rename(second.data / "aside-pending" / name)
         second.start()
         second.run("rabbitmqctl await_startup")
-        check_equal(second.members(), [second.name], "the members after an interrupted reset")
-        check(all((second.data / "aside-1" / name).exists() for name in ("identity", "groups")), "the old data is not in one place")
+        assert second.members() == [second.name], "the members after an interrupted reset"
+        assert all((second.data / "aside-1" / name).exists() for name in ("identity", "groups")), "the old data is not in one place"
         second.run(DANCE.format(first.name))
         second.check_has("orders")
 
@@ -311,7 +312,7 @@ def status_for_guest(host: Host) -> int:
         return connection.getresponse().status
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_removed_node_has_no_default_user():
     """The default user cannot log in to a removed node, which still has its old data, until the node is reset"""
     with hosts(2, started=False) as (first, second):
@@ -329,7 +330,7 @@ def test_a_removed_node_has_no_default_user():
         kit.wait_for("the default user can log in", lambda: status_for_guest(second) == 200)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_join_that_was_lost_in_a_restart_fails():
     """join_cluster fails if the node exits before it has saved the request, and is then started as a cluster of its own"""
     with hosts(2) as (first, second), concurrent.futures.ThreadPoolExecutor() as pool:
@@ -341,10 +342,10 @@ def test_a_join_that_was_lost_in_a_restart_fails():
         kit.wait_for("the node exits", lambda: not (process / "exe").exists(), 60)
         obstacle.rmdir()
         second.start()
-        check("before it had joined" in join.result(), "the reason for the failure")
+        assert "before it had joined" in join.result(), "the reason for the failure"
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_nodes_on_one_machine():
     """Nodes with different ports on one machine find each other by name; a taken port does not stop a node"""
     with machine() as here:
@@ -354,13 +355,13 @@ def test_nodes_on_one_machine():
             here.environment.update(RABBITMQ_NODENAME=f"{name}@localhost", RABBITMQ_NODE_PORT=str(port), **more)
             here.start("rabbitmq-server")
             here.run(f"rabbitmqctl -n {name} await_startup")
-        check(listens(25674) and not listens(25672), "the port for other nodes is not the AMQP port plus 20000")
+        assert listens(25674) and not listens(25672), "the port for other nodes is not the AMQP port plus 20000"
         here.run("rabbitmqctl -n bunny stop_app; rabbitmqctl -n bunny reset; rabbitmqctl -n bunny join_cluster hare@localhost; "
                  "rabbitmqctl -n bunny start_app; rabbitmqctl -n hare await_online_nodes 2")
-        check("does not listen" in here.run("rabbitmqctl -n clash join_cluster hare@localhost", 69), "a node without a port for peers")
+        assert "does not listen" in here.run("rabbitmqctl -n clash join_cluster hare@localhost", 69), "a node without a port for peers"
 
 
-@kit.limit(120)
+@pytest.mark.limit(120)
 def test_messages_arrive_during_the_join():
     """A message that is confirmed after the node has accepted the join cancels the join, and is kept"""
     with hosts(2) as (first, second), kit.connected((second.address, 5672)) as connection:
@@ -374,6 +375,6 @@ def test_messages_arrive_during_the_join():
                 publisher.send("orders", b"late")
                 publisher.settle()
         if publisher.confirmed:
-            check("exit code 69" in joined.result(), f"the join says {joined.result()}")
+            assert "exit code 69" in joined.result(), f"the join says {joined.result()}"
             with kit.connected((second.address, 5672)) as again:
-                check_equal(kit.get(again, "orders").body, b"late", "the message")
+                assert kit.get(again, "orders").body == b"late", "the message"

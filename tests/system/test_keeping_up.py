@@ -3,6 +3,8 @@
 import json
 import subprocess
 
+import pytest
+
 import kit
 from places import ROOT
 
@@ -18,7 +20,7 @@ def behind(uri: str, size: int) -> tuple[int, int]:
                "--queue-pattern", f"size-{size}", "--confirm", WINDOW, "--prefetch", WINDOW, "--multi-ack-every", 10,
                "--flag", "persistent", "--drain", 60]
     ran = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False)
-    kit.check_equal(ran.returncode, 0, f"{ran.stdout[-300:]}{ran.stderr}: exit code")
+    assert ran.returncode == 0, f"{ran.stdout[-300:]}{ran.stderr}: exit code"
     at_end = json.loads(ran.stdout)
     confirmed, received = (round(at_end[f"{what}_rate"] * at_end["seconds"]) for what in ("confirmed", "received"))
     return confirmed, confirmed - received
@@ -32,18 +34,18 @@ def keep_up(nodes: int) -> None:
         for size in SIZES:
             confirmed, left = behind(f"amqp://guest:guest@{node.host}:{node.amqp_port}", size)
             print(f"{size} B: {confirmed} confirmed, {left} of them not consumed yet")
-            kit.check(confirmed > 0, f"nothing was confirmed in {SECONDS} s")
-            kit.check(left < 2 * WINDOW + confirmed * SHARE_BEHIND,
-                      f"{left} of {confirmed} messages of {size} B wait for a consumer that is not slow")
+            assert confirmed > 0, f"nothing was confirmed in {SECONDS} s"
+            assert left < 2 * WINDOW + confirmed * SHARE_BEHIND, \
+                f"{left} of {confirmed} messages of {size} B wait for a consumer that is not slow"
 
 
-@kit.heavy
+@pytest.mark.heavy
 def test_one_node() -> None:
     """One node: a consumer gets what is published beside it"""
     keep_up(1)
 
 
-@kit.heavy
+@pytest.mark.heavy
 def test_three_nodes() -> None:
     """Three nodes: a consumer gets what is published beside it"""
     keep_up(3)

@@ -12,6 +12,8 @@ import subprocess
 import tempfile
 import time
 
+import pytest
+
 import kit
 import places
 from certificates import Authority
@@ -31,7 +33,7 @@ def pass_through(node, queue, size, timeout):
     with contextlib.closing(LargeClient(node.host, node.amqp_port)) as client:
         client.put(queue, size, timeout)
         took = time.monotonic() - begin
-        kit.check_equal(client.take(queue, timeout), size, "bytes that came back")
+        assert client.take(queue, timeout) == size, "bytes that came back"
     return took
 
 
@@ -74,7 +76,7 @@ class SmallOnes:
     def late(self, begin, end, share=0.99):
         """What `share` of the confirms between two moments did not exceed, in seconds. When all have come."""
         times = sorted(took for at, took in self.times if begin <= at < end)
-        kit.check(len(times) > 100, f"{len(times)} small messages were confirmed")
+        assert len(times) > 100, f"{len(times)} small messages were confirmed"
         return times[int(len(times) * share)]
 
 
@@ -95,7 +97,7 @@ class Queues:
         return sum(f"group leads group={group} " in line for group in self.groups for line in lines)
 
     def check_leaders(self):
-        kit.check_equal(self.count_begins(), self.begins, "times that a node began to lead")
+        assert self.count_begins() == self.begins, "times that a node began to lead"
 
 
 def beside(nodes, queues, sizes, rate, calm):
@@ -117,7 +119,7 @@ def beside(nodes, queues, sizes, rate, calm):
     return usual, late
 
 
-@kit.alone
+@pytest.mark.alone
 def test_pass_through_every_node():
     """Messages of 1 to 32 MiB through each node, with small ones beside them: all are confirmed, and come back whole"""
     with kit.cluster() as cluster:
@@ -129,9 +131,9 @@ def test_pass_through_every_node():
         print(f"small ones beside: {others.late(0, math.inf) * 1000:.1f} ms")
 
 
-@kit.long
-@kit.alone
-@kit.limit(900)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(900)
 def test_all_sizes_beside_small_ones():
     """Messages of 1 to 128 MiB through each node, and 2,000 small ones a second whose 99th percentile stays under five times the usual"""
     with kit.cluster() as cluster:
@@ -144,12 +146,12 @@ def test_all_sizes_beside_small_ones():
             late = min(busy[at::count])
             told = f"p99 of small messages beside large ones through {node.name}: {late * 1000:.1f} ms, usually {usual * 1000:.1f} ms"
             print(told)
-            kit.check(late < 5 * usual, told)
+            assert late < 5 * usual, told
 
 
-@kit.long
-@kit.alone
-@kit.limit(300)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(300)
 def test_throttle_and_its_switch() -> None:
     """Beside small messages 128 MiB need a second from node to node, over TLS too, and less with throttle_large_messages = false"""
     authority = Authority(pathlib.Path(tempfile.mkdtemp()))
@@ -163,7 +165,7 @@ def test_throttle_and_its_switch() -> None:
                 took[switch] = min(pass_through(cluster.node(3), queues.large, 128 * MIB, 60) for _ in range(2))
     told = f"confirmed after {took['true']:.1f} s, and after {took['false']:.1f} s without the throttle"
     print(told)
-    kit.check(took["true"] > max(1, 1.2 * took["false"]), told)
+    assert took["true"] > max(1, 1.2 * took["false"]), told
 
 
 def peak_memory(node):
@@ -172,8 +174,8 @@ def peak_memory(node):
     return next(int(line.split()[1]) for line in lines if line.startswith("VmHWM:")) >> 10
 
 
-@kit.alone
-@kit.limit(600)
+@pytest.mark.alone
+@pytest.mark.limit(600)
 def test_several_at_once():
     """Four clients of one node publish and fetch 100 MiB each at the same time: no leader changes, no link is cut, memory is bounded"""
     with kit.cluster() as cluster:
@@ -187,14 +189,15 @@ def test_several_at_once():
             print("confirmed after", ", ".join(f"{client.result():.1f} s" for client in clients))
         queues.check_leaders()
         for node in cluster.nodes:
-            kit.check("link cut" not in kit.read_log(node), f"{node.name} cut a link")
+            assert "link cut" not in kit.read_log(node), f"{node.name} cut a link"
             peak = peak_memory(node)
             print(f"{node.name}: {peak} MiB at most")
-            kit.check(peak < kit.mebibytes(SEVERAL_MIB_MAX), f"{node.name} had {peak} MiB")
+            assert peak < kit.mebibytes(SEVERAL_MIB_MAX), f"{node.name} had {peak} MiB"
 
 
-@kit.long
-@kit.limit(900)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(900)
 def test_largest():
     """With max_message_size = 512 MiB, messages of that size pass, through each node"""
     with kit.cluster(settings={"max_message_size": 512 * MIB}) as cluster:
@@ -234,8 +237,8 @@ def slow_lines(rate, nodes=3):
         subprocess.run(["rm", "-rf", str(directory)], check=False)
 
 
-@kit.alone
-@kit.limit(240)
+@pytest.mark.alone
+@pytest.mark.limit(240)
 def test_slow_line():
     """12 MiB over lines of 100 Mbit/s: confirmed at the lines' speed, and no leader changes meanwhile"""
     with slow_lines("100mbit") as cluster:
@@ -246,13 +249,13 @@ def test_slow_line():
                 took = pass_through(node, queues.large, 12 * MIB, 60)
                 slowest = max(slowest, took)
                 # To the leader, then to two followers at once: three times a second at most, with room for a busy machine.
-                kit.check(took < 12 * kit.busyness(), f"12 MiB took {took:.1f} s")
+                assert took < 12 * kit.busyness(), f"12 MiB took {took:.1f} s"
                 print(f"12 MiB through {node.name}: {took:.1f} s")
         late = others.late(begin, math.inf)
         print(f"small ones beside: {late * 1000:.0f} ms")
         # A small message that queued behind a large one would wait for a whole hop, which is a third of the large one's time
         # or more. A busy machine slows both down, so the limit is relative.
-        kit.check(late < slowest / 5, f"p99 of small messages beside: {late * 1000:.0f} ms; a large one took {slowest:.1f} s")
+        assert late < slowest / 5, f"p99 of small messages beside: {late * 1000:.0f} ms; a large one took {slowest:.1f} s"
         queues.check_leaders()
 
 
@@ -266,7 +269,7 @@ def queue_of_group(node: Node, group: int) -> str:
     raise AssertionError(f"no new queue comes to group {group}")
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_small_ones_pass_a_large_delivery() -> None:
     """While 32 MiB are on a slow line to a consumer, small messages of the same group are confirmed and delivered at its node"""
     with slow_lines("100mbit") as cluster:
@@ -281,8 +284,8 @@ def test_small_ones_pass_a_large_delivery() -> None:
                 small.put(neighbour, 100, 60)
                 small.take(neighbour, 60)
                 moments.append(time.monotonic())
-            kit.check_equal(taken.result(), 32 * MIB, "bytes that came")
+            assert taken.result() == 32 * MIB, "bytes that came"
         longest, whole = max(end - begin for begin, end in zip(moments, moments[1:])), moments[-1] - moments[0]
         told = f"{len(moments) - 1} small ones went in and out in {whole:.1f} s, the slowest in {longest:.2f} s"
         print(told)
-        kit.check(longest < whole / 2, told)
+        assert longest < whole / 2, told

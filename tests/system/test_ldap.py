@@ -7,6 +7,8 @@ import subprocess
 import tempfile
 import time
 
+import pytest
+
 import certificates
 import directory_kit
 import kit
@@ -24,9 +26,9 @@ ALL_QUERIES = {f"queries.{name}": text for name, text in QUERIES.items()}
 def check_decisions(node, exceptions=None):
     Api(node).put("/vhosts/sales")
     for *case, code in DECISIONS:
-        kit.check_equal(decide(node, *case), (exceptions or {}).get(case[-1], code), case)
+        assert decide(node, *case) == (exceptions or {}).get(case[-1], code), case
     for user, tags in (("anna", ["administrator", "management"]), ("bob", ["management"])):
-        kit.check_equal(sorted(Api(node, user, f"{user} secret").get("/whoami")["tags"]), tags, f"the tags of {user}")
+        assert sorted(Api(node, user, f"{user} secret").get("/whoami")["tags"]) == tags, f"the tags of {user}"
     Api(node, "carl", "carl secret")("GET", "/overview", expect=401)
     Api(node, "anna", "")("GET", "/overview", expect=401)
 
@@ -38,27 +40,27 @@ def test_queries():
     with directory_kit.running() as directory, stomp_cluster(settings={**directory.settings(ALL_QUERIES), **more}) as cluster:
         node = cluster.nodes[0]
         check_decisions(node)
-        kit.check_equal(decide(node, "Doe, J. (*)", "Doe, J. (*) secret"), 530, "an escaped name binds, but has no vhost")
-        kit.check_equal([decide(node, "a.*", "a.* secret", "/", "declare", name) for name in ("a.*-1", "anna-1")], [0, 403],
-                        "a name in a regular expression")
+        assert decide(node, "Doe, J. (*)", "Doe, J. (*) secret") == 530, "an escaped name binds, but has no vhost"
+        assert [decide(node, "a.*", "a.* secret", "/", "declare", name) for name in ("a.*-1", "anna-1")] == [0, 403], \
+            "a name in a regular expression"
         for name in (" anna", r"\61nna"):
-            kit.check_equal(decide(node, name, "anna secret"), 403, name)
-        kit.check_equal([one["name"] for one in Api(node, "bob", "bob secret").get("/vhosts")], ["/", "sales"], "listed")
+            assert decide(node, name, "anna secret") == 403, name
+        assert [one["name"] for one in Api(node, "bob", "bob secret").get("/vhosts")] == ["/", "sales"], "listed"
         logged_in(node, user="bob", password="bob secret").close()
         stomp = Connection(*node.stomp)
         stomp.write(b"CONNECT\nlogin:bob\npasscode:wrong\n\n\0")
-        kit.check_equal(stomp.next().command, "ERROR", "STOMP with a wrong password")
+        assert stomp.next().command == "ERROR", "STOMP with a wrong password"
         for user, allowed in (("bob", True), ("carl", False)):
             client = stream_client.Client("127.0.0.1", stream_port, user=user, password=f"{user} secret", vhost=None)
             code = client.ask(stream_client.OPEN, stream_client.text("/"), None)[0]
-            kit.check_equal(code == stream_client.OK, allowed, f"{user} on the stream protocol")
+            assert (code == stream_client.OK) == allowed, f"{user} on the stream protocol"
             client.close()
         directory.stop()
         directory.start()
-        kit.check_equal(decide(node, "bob", "bob secret", "/", "declare", "bob-2"), 0, "after the pooled connections died")
+        assert decide(node, "bob", "bob secret", "/", "declare", "bob-2") == 0, "after the pooled connections died"
         directory.remove_member("team", "bob")
         kit.wait_for("bob loses the vhost", lambda: decide(node, "bob", "bob secret") == 530)
-        kit.check("bob secret" not in kit.read_log(node), "a password is in the log")
+        assert "bob secret" not in kit.read_log(node), "a password is in the log"
 
 
 def test_amqp10():
@@ -69,11 +71,11 @@ def test_amqp10():
               "print('open')\nc.create_sender('/exchanges/amq.direct/a')\nprint('sender')\nc.create_receiver('/queues/bob-1')\n")
     with directory_kit.running() as directory, kit.cluster(nodes=1, settings=directory.settings(ALL_QUERIES)) as cluster:
         node = cluster.nodes[0]
-        kit.check_equal(decide(node, "bob", "bob secret", "/", "declare", "bob-1"), 0, "the queue")
+        assert decide(node, "bob", "bob secret", "/", "declare", "bob-1") == 0, "the queue"
         for password, steps in (("bob secret", ["open", "sender"]), ("wrong", [])):
             done = subprocess.run(["/usr/bin/python3", "-c", script, f"127.0.0.1:{node.amqp_port}", password],
                                   capture_output=True, text=True)
-            kit.check(done.stdout.split() == steps and "unauthorized-access" in done.stderr, done.stdout + done.stderr)
+            assert done.stdout.split() == steps and "unauthorized-access" in done.stderr, done.stdout + done.stderr
 
 
 def test_lookup_over_tls():
@@ -92,11 +94,11 @@ def test_lookup_over_tls():
                 Api(node).put(f"/users/CORP%5C{user}", {"password_hash": "", "tags": "monitoring"})
                 Api(node).put(f"/permissions/%2F/CORP%5C{user}", {"configure": "^mine", "write": "", "read": ""})
             kit.wait_for("the second server is used", lambda: decide(node, "CORP\\anna", "anna secret", "/", "declare", "mine") == 0)
-            kit.check_equal(decide(node, "CORP\\anna", "anna secret", "/", "declare", "other"), 403, "internal permissions")
+            assert decide(node, "CORP\\anna", "anna secret", "/", "declare", "other") == 403, "internal permissions"
             Api(node, "CORP\\anna", "anna secret").get("/nodes")
             Api(node, "CORP\\anna", "anna secret")("GET", "/users", expect=401)     # The directory's tags do not count.
-            kit.check_equal(decide(node, "CORP\\ann*", "anna secret"), 403, "a wildcard in the filter")
-            kit.check_equal(decide(node, "CORP\\bob", "bob secret"), 403, "a user whom the cluster does not have")
+            assert decide(node, "CORP\\ann*", "anna secret") == 403, "a wildcard in the filter"
+            assert decide(node, "CORP\\bob", "bob secret") == 403, "a user whom the cluster does not have"
 
 
 def test_permissions_only():
@@ -109,8 +111,8 @@ def test_permissions_only():
         with kit.cluster(nodes=1, settings=settings) as cluster:
             node = cluster.nodes[0]
             Api(node).put("/users/bob", {"password": "local", "tags": ""})
-            kit.check_equal([decide(node, "bob", "local", "/", "declare", name) for name in ("bob-1", "anna-1")], [0, 403], "queues")
-            kit.check_equal(decide(node, "bob", "bob secret"), 403, "the directory's password")
+            assert [decide(node, "bob", "local", "/", "declare", name) for name in ("bob-1", "anna-1")] == [0, 403], "queues"
+            assert decide(node, "bob", "bob secret") == 403, "the directory's password"
             Api(node, "bob", "local").get("/overview")
 
 
@@ -125,7 +127,7 @@ def test_nobody_borrows_permissions():
             api.put(f"/users/{user}", {"password": "local", "tags": "policymaker"})
             api.put(f"/permissions/%2F/{user}", {"configure": ".*", "write": ".*", "read": ".*"})
         Api(node, "bob", "bob secret").put("/vhosts/new")
-        kit.check_equal([decide(node, "bob", password, "new") for password in ("bob secret", "local")], [530, 530], "the new vhost")
+        assert [decide(node, "bob", password, "new") for password in ("bob secret", "local")] == [530, 530], "the new vhost"
         for name, user, password in ("directory", "anna", "anna secret"), ("namesake", "bob", "local"), ("leaver", "leaver", "local"):
             Api(node, user, password).put(f"/parameters/shovel/%2F/{name}", {"value": {
                 "src-uri": "amqp://", "src-queue": f"{name}-in", "dest-uri": "amqp://", "dest-queue": f"{name}-out", "reconnect-delay": 1}})
@@ -149,11 +151,11 @@ def test_slow_directory_and_a_revoked_vhost():
         with directory_kit.slow_searches(directory.port) as (port, is_slow):
             with kit.cluster(nodes=1, settings={**settings, "auth_ldap.port": str(port), "auth_cache.cache_ttl": "0"}) as cluster:
                 node = cluster.nodes[0]
-                kit.check_equal(decide(node, "bob", "bob secret"), 0, "a member")
+                assert decide(node, "bob", "bob secret") == 0, "a member"
                 directory.remove_member("team", "bob")
                 time.sleep(2)       # The shortest time for which a decision is cached has to pass.
                 is_slow.set()
-                kit.check_equal(decide(node, "bob", "bob secret"), 530, "a former member")
+                assert decide(node, "bob", "bob secret") == 530, "a former member"
 
 
 def test_certificates():
@@ -166,8 +168,8 @@ def test_certificates():
                 "user_bind_pattern": directory_kit.PATTERN, "user_dn_pattern": "${username}-id", "dn_lookup_attribute": "uid",
                 "dn_lookup_base": PEOPLE, "queries.vhost_access": QUERIES["vhost_access"]})
             with kit.cluster(nodes=1, settings=settings) as cluster:
-                kit.check_equal(decide(cluster.nodes[0], "anna", "anna secret"), code, f"{trusted.file.name}, {name}")
-                kit.check_equal("TLS handshake" in kit.read_log(cluster.nodes[0]), code != 0, "the log names the cause")
+                assert decide(cluster.nodes[0], "anna", "anna secret") == code, f"{trusted.file.name}, {name}"
+                assert ("TLS handshake" in kit.read_log(cluster.nodes[0])) == (code != 0), "the log names the cause"
 
 
 def test_directory_hangs_during_a_failover():
@@ -191,7 +193,7 @@ def test_directory_hangs_during_a_failover():
                     return "the directory does not answer" in kit.read_log(node)
                 kit.wait_for("a permission is used while its check hangs", publish_until_noticed)
             with kit.connected(third) as guest:
-                kit.check_equal(kit.bodies_of(kit.consume(guest, "q", len(sent))), sent, "messages")
+                assert kit.bodies_of(kit.consume(guest, "q", len(sent))) == sent, "messages"
             kit.terminate(third)
             directory.hang(False)
             Api(node, "bob", "bob secret").get("/whoami")
@@ -211,13 +213,13 @@ def test_configuration():
                 "auth_ldap.other_bind.password = $(NOT_SET_ANYWHERE)", "auth_ldap.other_bind.password = encrypted:AAAA"]
     for line in mistakes:
         code, output = check_config(folder, f"{used}{line}\n")
-        kit.check(code and line.split()[0] in output, f"{line}: {output}")
-        kit.check_equal(check_config(folder, line)[0], 0, f"{line} without the backend")
-    kit.check_equal(check_config(folder, used + "auth_ldap.queries.tags = '''\n[{a,\n{constant, true}}]\n'''\n")[0], 0, "lines")
+        assert code and line.split()[0] in output, f"{line}: {output}"
+        assert check_config(folder, line)[0] == 0, f"{line} without the backend"
+    assert check_config(folder, used + "auth_ldap.queries.tags = '''\n[{a,\n{constant, true}}]\n'''\n")[0] == 0, "lines"
     (folder / "identity").touch()
     code, output = check_config(folder, used + mistakes[0])
-    kit.check(code == 0 and "auth_ldap.enabled = true" in output, output)
-    kit.check(check_config(folder, f"{used}auth_ldap.enabled = true\n{mistakes[0]}")[0], "the keys count once it is enabled")
+    assert code == 0 and "auth_ldap.enabled = true" in output, output
+    assert check_config(folder, f"{used}auth_ldap.enabled = true\n{mistakes[0]}")[0], "the keys count once it is enabled"
 
 
 def test_advanced_config():
@@ -231,7 +233,7 @@ def test_advanced_config():
         kit.terminate(node)
         (node.dir / "data" / "ldap").unlink()       # Older versions do not write this file.
         kit.start(cluster, node)
-        kit.check_equal(decide(node, "anna", "anna secret"), 403, "after an upgrade")
+        assert decide(node, "anna", "anna secret") == 403, "after an upgrade"
 
 
 class Rabbit(rabbitmq.Node):
@@ -246,8 +248,9 @@ class Rabbit(rabbitmq.Node):
         return {**super().environment(), "RABBITMQ_ADVANCED_CONFIG_FILE": str(self.dir / "advanced.config")}
 
 
-@kit.long
-@kit.limit(300)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(300)
 def test_rabbitmq_decides_the_same():
     """Debian's RabbitMQ gives the expected decisions from the same advanced.config and directory"""
     if not rabbitmq.is_installed():

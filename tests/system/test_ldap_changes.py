@@ -41,7 +41,7 @@ def close_reason(connection):
         except amqp.Closed as closed:
             return closed
     closed = kit.wait_for("the broker closes the connection", poll)
-    kit.check_equal(closed.code, 320, "the reply code")
+    assert closed.code == 320, "the reply code"
     return closed.text
 
 
@@ -81,7 +81,7 @@ def test_revoked_permissions():
         for address, lost in ("/queues/team", "queue 'team'"), ("/topic/team.a", "topic 'team.a'"):
             receivers[lost] = subprocess.Popen(["/usr/bin/python3", "-c", RECEIVER, f"127.0.0.1:{node.amqp_port}", address], text=True,
                                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-            kit.check_equal(receivers[lost].stdout.readline(), "attached\n", address)
+            assert receivers[lost].stdout.readline() == "attached\n", address
         set_shovel(Api(node, "bob", "bob secret"), "revoked", "team-in")
         set_shovel(Api(node, "anna", "anna secret"), "left", "anna-in")
 
@@ -91,11 +91,11 @@ def test_revoked_permissions():
         directory.set_password("bob", "new")
         for connection, reason in ((consumer, "lost read access to queue 'team'"), (seller, "lost access to vhost 'sales'"),
                                    (leaver, "no longer in the LDAP directory")):
-            kit.check(reason in close_reason(connection), reason)
+            assert reason in close_reason(connection), reason
         for lost, subscriber in subscribers.items():
-            kit.check(f"lost read access to {lost}" in str(frames_until_closed(subscriber)[0].body), lost)
+            assert f"lost read access to {lost}" in str(frames_until_closed(subscriber)[0].body), lost
         for lost, receiver in receivers.items():
-            kit.check(f"lost read access to {lost}" in receiver.communicate()[0], f"{lost} over AMQP 1.0")
+            assert f"lost read access to {lost}" in receiver.communicate()[0], f"{lost} over AMQP 1.0"
         with contextlib.suppress(ConnectionError):
             reader.wait_for(stream_client.CLOSE)
         for title in "revoked", "left":
@@ -122,9 +122,9 @@ def test_mqtt():
 
         proxy.code = 80
         kit.wait_for("the outage", lambda: kit.read_log(node).count("ldap_failed") >= 2)
-        kit.check_equal(mqtt_kit.code_of(lambda: log_in("carl", "will/team")), unavailable, "a login during the outage")
+        assert mqtt_kit.code_of(lambda: log_in("carl", "will/team")) == unavailable, "a login during the outage"
         watcher.publish("open", b"x")
-        kit.check_equal([client.receive().topic for client in (forbidden, allowed)], ["open"] * 2, "deliveries during the outage")
+        assert [client.receive().topic for client in (forbidden, allowed)] == ["open"] * 2, "deliveries during the outage"
         proxy.code = 0
 
         directory.remove_member("team", "bob")
@@ -133,8 +133,8 @@ def test_mqtt():
             client.subscribe(topic)
         directory.change("cn=vhost-sales," + GROUPS, "delete")
         directory.change("cn=anna," + directory_kit.PEOPLE, "delete")
-        kit.check_equal([mqtt_kit.end_of(client) for client in (forbidden, allowed, leaver)], [not_authorized] * 3, "the reason codes")
-        kit.check_equal(watcher.receive().topic, "will/open", "the first will")
+        assert [mqtt_kit.end_of(client) for client in (forbidden, allowed, leaver)] == [not_authorized] * 3, "the reason codes"
+        assert watcher.receive().topic == "will/open", "the first will"
         mqtt_kit.check_nothing_more(watcher)
 
 
@@ -207,7 +207,7 @@ def test_outage_ends_nothing():
             everything_works()
             for proxy.code in 1, 3, 11, 53, 80:     # operationsError, timeLimitExceeded, adminLimitExceeded, unwillingToPerform, other
                 survives(f"result {proxy.code}")
-            kit.check(decide(node, "bob", "bob secret") in (403, 530), "a new connection was let in")
+            assert decide(node, "bob", "bob secret") in (403, 530), "a new connection was let in"
             proxy.code = 0
             directory.hang()
             survives("a directory that hangs")
@@ -220,9 +220,9 @@ def test_outage_ends_nothing():
             kit.wait_for("the log names the cause", lambda: everything_works() and "refuses auth_ldap.other_bind" in kit.read_log(node))
             try:
                 kit.declare(consumer, "never granted")
-                kit.check(False, "a new permission was granted")
+                assert False, "a new permission was granted"
             except amqp.ChannelClosed as closed:
-                kit.check_equal(closed.code, 403, "a new permission")
+                assert closed.code == 403, "a new permission"
 
 
 def test_changed_password_without_other_bind():
@@ -233,9 +233,9 @@ def test_changed_password_without_other_bind():
             connections = [consuming(cluster.nodes[0], "bob", f"q{number}") for number in range(8)]
             directory.set_password("bob", "new")
             for connection in connections:
-                kit.check("the password has changed" in close_reason(connection), "the reason")
-            kit.check(proxy.refused_binds <= 2, f"{proxy.refused_binds} failed binds")     # Two checks can run at once.
-            kit.check_equal(decide(cluster.nodes[0], "bob", "new", "/", "declare", "q0"), 0, "the new password")
+                assert "the password has changed" in close_reason(connection), "the reason"
+            assert proxy.refused_binds <= 2, f"{proxy.refused_binds} failed binds"     # Two checks can run at once.
+            assert decide(cluster.nodes[0], "bob", "new", "/", "declare", "q0") == 0, "the new password"
 
 
 def test_slow_directory_and_a_revoked_queue():
@@ -243,11 +243,11 @@ def test_slow_directory_and_a_revoked_queue():
     with directory_kit.running() as directory, directory_kit.slow_searches(directory.port) as (port, is_slow):
         with kit.cluster(nodes=1, settings={**directory.settings({**READING, "other_bind": "anon", "port": port}), **SHORT_CACHE}) as made:
             node = made.nodes[0]
-            kit.check_equal([decide(node, "bob", "bob secret", "/", action, "team") for action in ("declare", "get")], [0, 0], "a member")
+            assert [decide(node, "bob", "bob secret", "/", action, "team") for action in ("declare", "get")] == [0, 0], "a member"
             directory.remove_member("team", "bob")
             time.sleep(2)       # The shortest time for which a decision is cached has to pass.
             is_slow.set()
-            kit.check_equal(decide(node, "bob", "bob secret", "/", "get", "team"), 403, "a former member")
+            assert decide(node, "bob", "bob secret", "/", "get", "team") == 403, "a former member"
 
 
 def test_replies_that_outlast_the_cache():
@@ -262,7 +262,7 @@ def test_replies_that_outlast_the_cache():
             consumer = consuming(made.nodes[0], "bob", "team")
             is_slow = True
             directory.remove_member("team", "bob")
-            kit.check("lost read access to queue 'team'" in close_reason(consumer), "the reason")
+            assert "lost read access to queue 'team'" in close_reason(consumer), "the reason"
 
 
 def test_names():
@@ -280,17 +280,17 @@ def test_names():
             connections = [kit.connect(node, user="bob", password=password) for password in ("local", "bob secret", token)]
             for backend, caller in callers.items():
                 for path in "/connections", "/channels":
-                    kit.check_equal([one["auth_backend"] for one in caller.get(path)], [backend], path)
+                    assert [one["auth_backend"] for one in caller.get(path)] == [backend], path
             kit.declare(connections[0], "orders")
             kit.publish(connections[0], "orders", [b"half"], headers={"x-half-message": "order"})
-            kit.check_equal([len(callers[backend].get("/half-messages")) for backend in ("internal", "oauth2")], [1, 0], "half messages")
+            assert [len(callers[backend].get("/half-messages")) for backend in ("internal", "oauth2")] == [1, 0], "half messages"
             callers["oauth2"].delete("/connections/" + name(callers["ldap"].get("/connections")[0]["name"]), expect=404)
             callers["oauth2"].delete("/connections/username/bob")
             close_reason(connections[2])
             kit.wait_for("the closed connection no longer counts", lambda: len(api.get("/connections")) == 2)
             api.put("/user-limits/bob/max-connections", {"value": 3}, expect=204)
             with kit.connected(node, user="BOB", password="bob secret"):
-                kit.check_equal(decide(node, "Bob", "bob secret"), 530, "a fourth connection under another spelling")
+                assert decide(node, "Bob", "bob secret") == 530, "a fourth connection under another spelling"
             api.delete("/users/bob")
             close_reason(connections[0])
             kit.declare(connections[1], "the directory's user is still connected")

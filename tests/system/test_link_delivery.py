@@ -21,7 +21,7 @@ def set_shovel(api, name, **value):
     value = {"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp:///far", "dest-queue": "out",
              **{key.replace("_", "-"): setting for key, setting in value.items()}}
     reply = api("PUT", f"/parameters/shovel/%2F/{name}", {"value": {k: v for k, v in value.items() if v is not None}})
-    kit.check(reply.status in (201, 204), f"the shovel is refused: {reply.body!r}")
+    assert reply.status in (201, 204), f"the shovel is refused: {reply.body!r}"
 
 
 def shovel(api, name):
@@ -83,7 +83,7 @@ def test_full_destination():
             set_shovel(api, "s")
             for queue in "out", "bound":
                 got = kit.consume(here, queue, len(bodies), prefetch=4)
-                kit.check_equal(kit.bodies_of(got), bodies, f"the messages in {queue}")
+                assert kit.bodies_of(got) == bodies, f"the messages in {queue}"
 
 
 def test_sequences_out_of_order():
@@ -111,7 +111,7 @@ def test_sequences_out_of_order():
             kit.publish(here, "", [b"5", b"repeat"], "fed", headers=headers(5))
             kit.publish(there, "", [b"4"], "fed", headers=headers(4))
             wait_ready(here, "bound", 6)
-            kit.check_equal(sorted(kit.bodies_of(kit.consume(here, "bound", 6))), [b"%d" % n for n in range(6)], "what arrived")
+            assert sorted(kit.bodies_of(kit.consume(here, "bound", 6))) == [b"%d" % n for n in range(6)], "what arrived"
 
 
 def test_undeliverable_messages():
@@ -132,16 +132,15 @@ def test_undeliverable_messages():
             bind_federated(there, here)
             federate(api, "amqp:///%2F")
             found = kit.wait_for("two undeliverable messages", lambda: shovel(api, "s").get("undeliverable") == 2 and shovel(api, "s"))
-            kit.check(found["state"] == "running" and "max-length-bytes" in found["undeliverable_reason"], f"{found}")
-            kit.check_equal(kit.metric(node, 'warren_link_undeliverable_messages{kind="shovel",vhost="/",name="s",upstream=""}'),
-                            2, "the metric")
-            kit.check("undeliverable" in kit.read_log(node), "the log does not report them")
+            assert found["state"] == "running" and "max-length-bytes" in found["undeliverable_reason"], f"{found}"
+            assert kit.metric(node, 'warren_link_undeliverable_messages{kind="shovel",vhost="/",name="s",upstream=""}') == 2, "the metric"
+            assert "undeliverable" in kit.read_log(node), "the log does not report them"
             wait_ready(here, "out", 3)
             api.delete("/policies/far/small")
-            kit.check_equal(kit.bodies_of(kit.consume(here, "out", 4)), [b"a", b"b", b"c", b"." * 2000], "what arrived")
+            assert kit.bodies_of(kit.consume(here, "out", 4)) == [b"a", b"b", b"c", b"." * 2000], "what arrived"
             api.delete("/parameters/shovel/%2F/s")
             wait_ready(there, "in", 1)
-            kit.check_equal(kit.get(there, "in").body, b"foreign user", "the message that stayed")
+            assert kit.get(there, "in").body == b"foreign user", "the message that stayed"
 
             kit.wait_for("the federation link", lambda: link(api).get("status") == "running")
             kit.publish(there, "", [b"fills its frame"], "fed", headers={"trace": "x" * 131000})
@@ -174,10 +173,10 @@ def test_count_survives():
         kit.kill(node)
         kit.start(made, node)
         with kit.connected(node) as there, kit.connected(node, vhost="far") as here:
-            kit.check_equal(kit.bodies_of(kit.consume(here, "out", 60)), kit.numbered(100)[40:], "what was moved")
+            assert kit.bodies_of(kit.consume(here, "out", 60)) == kit.numbered(100)[40:], "what was moved"
             kit.wait_for("the shovel to end", lambda: not api.get("/parameters/shovel"))
             wait_ready(there, "in", 100)
-            kit.check_equal(ready(here, "out"), 0, "further messages")
+            assert ready(here, "out") == 0, "further messages"
 
 
 def test_stream_offset_survives():
@@ -203,8 +202,8 @@ def test_stream_offset_survives():
         set_shovel(api, "new", src_prefetch_count=5)
         with kit.connected(node) as there, kit.connected(node, vhost="far") as here:
             kit.wait_for("the lags", lambda: [shovel(api, name).get("lag_messages") for name in ("all", "new")] == [0, 30])
-            kit.check_equal(kit.bodies_of(kit.consume(here, "out", 50)), kit.numbered(50, "n"), "the new messages")
-            kit.check_equal(ready(here, "all"), 150, "the copy")
+            assert kit.bodies_of(kit.consume(here, "out", 50)) == kit.numbered(50, "n"), "the new messages"
+            assert ready(here, "all") == 150, "the copy"
 
 
 def test_status_of_an_outage():
@@ -215,12 +214,12 @@ def test_status_of_an_outage():
         cable = Cable([(node.host, node.amqp_port)])
         set_shovel(api, "s", src_uri=f"amqp://guest:guest@127.0.0.1:{cable.port}?heartbeat=5")
         found = kit.wait_for("the shovel", lambda: shovel(api, "s").get("lag_messages") == 0 and shovel(api, "s"))
-        kit.check_equal(found["src_uri"], f"amqp://127.0.0.1:{cable.port}", "the address")
+        assert found["src_uri"] == f"amqp://127.0.0.1:{cable.port}", "the address"
         cable.cut()
         cut = kit.wait_for("the outage", lambda: shovel(api, "s").get("reason") and shovel(api, "s"))
         later = kit.wait_for("several attempts", lambda: shovel(api, "s")["lag_seconds"] > 2.5 and shovel(api, "s"))
-        kit.check_equal((later["timestamp"], later["lag_messages"]), (cut["timestamp"], None), "the time and the lag")
-        kit.check("warren_link_lag_messages{" not in node.get("/metrics")[1].decode(), "the metric claims to know the lag")
+        assert (later["timestamp"], later["lag_messages"]) == (cut["timestamp"], None), "the time and the lag"
+        assert "warren_link_lag_messages{" not in node.get("/metrics")[1].decode(), "the metric claims to know the lag"
         cable.close()
 
 
@@ -245,10 +244,10 @@ def test_window_follows_the_distance():
             set_shovel(api, "s", dest_uri=far, dest_queue="in", paused=True)
             kit.wait_for("the pause", lambda: not shovel(api, "s"))
             wait_ready(here, "fixed", 5000)
-            kit.check_equal(shovel(api, "fixed")["prefetch_count"], 1000, "the prefetch that was set")
+            assert shovel(api, "fixed")["prefetch_count"] == 1000, "the prefetch that was set"
             moved = ready(here, "in")
             wait_ready(there, "in", len(bodies) - moved)
-            kit.check_equal(kit.bodies_of(kit.consume(here, "in", moved)), bodies[:moved], "what was moved")
+            assert kit.bodies_of(kit.consume(here, "in", moved)) == bodies[:moved], "what was moved"
         cable.close()
 
 
@@ -275,7 +274,7 @@ def test_overflow_to_a_second_cluster():
             kit.wait_for("the shovel", lambda: shovel(api, "overflow").get("state") == "running")
             jobs = kit.numbered(local + 5 * remote)
             kit.publish(here, "jobs", jobs[:local])
-            kit.check_equal((ready(here, "jobs"), ready(there, "jobs")), (local, 0), "the queues at the limit")
+            assert (ready(here, "jobs"), ready(there, "jobs")) == (local, 0), "the queues at the limit"
             kit.publish(here, "jobs", jobs[local:])
             wait_ready(there, "jobs", remote)
             there.call(1, "queue.purge", queue="jobs")    # The helper has worked these off.
@@ -284,5 +283,5 @@ def test_overflow_to_a_second_cluster():
             cable.cut()
             wait_ready(here, "jobs.overflow", 3 * remote)
             rest = kit.consume(there, "jobs", remote) + kit.consume(here, "jobs.overflow", 3 * remote) + kit.consume(here, "jobs", local)
-            kit.check_equal(kit.bodies_of(rest), jobs[remote:], "the other jobs")
+            assert kit.bodies_of(rest) == jobs[remote:], "the other jobs"
         cable.close()

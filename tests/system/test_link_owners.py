@@ -5,7 +5,6 @@ import typing
 import kit
 from cluster_node import Node
 from http_api import Api
-from kit import check, check_equal
 
 ALL = {"configure": ".*", "write": ".*", "read": ".*"}
 SHOVEL = {"src-uri": "amqp:///shop", "src-queue": "in", "dest-uri": "amqp:///shop", "dest-queue": "out", "reconnect-delay": 1}
@@ -49,7 +48,7 @@ def test_permissions_hold_while_it_runs() -> None:
         admin.put("/permissions/shop/ann", {**ALL, "read": "^out$"}, expect=204)
         wait_for_failure(admin, "/shovels", "read access to queue 'in' in vhost 'shop' refused for user 'ann'")
         send(node, "in")
-        check_equal((ready(node, "in"), admin.get("/shovels")[0]["owner"]), (1, "ann"), "what stays in the source, and the owner")
+        assert (ready(node, "in"), admin.get("/shovels")[0]["owner"]) == (1, "ann"), "what stays in the source, and the owner"
         admin.put("/permissions/shop/ann", ALL, expect=204)
         kit.wait_for("the second message has moved", lambda: ready(node, "out") == 2)
         admin.delete("/users/ann")
@@ -106,7 +105,7 @@ def test_another_users_set() -> None:
         kit.wait_for("the link exists", lambda: admin.get("/federation-links"))
         bob.put("/parameters/federation-upstream/shop/source", {"value": {"uri": "amqp://", "queue": "out"}}, expect=204)
         wait_for_failure(admin, "/federation-links", "ACCESS_REFUSED")
-        check("different owners" in admin.get("/federation-links")[0]["owner"], "the status does not say why")
+        assert "different owners" in admin.get("/federation-links")[0]["owner"], "the status does not say why"
 
 
 def test_limits_of_the_owner() -> None:
@@ -119,7 +118,7 @@ def test_limits_of_the_owner() -> None:
         send(node, "in")
         kit.wait_for("the message has moved", lambda: ready(node, "out") == 1)
         with kit.connected(node, vhost="shop", user="ann", password="secret") as connection:
-            check_equal(kit.declare(connection, "out", passive=True).fields["message_count"], 1, "messages that the owner sees")
+            assert kit.declare(connection, "out", passive=True).fields["message_count"] == 1, "messages that the owner sees"
 
 
 def test_definitions() -> None:
@@ -133,14 +132,14 @@ def test_definitions() -> None:
             {"component": "shovel", "name": "imported", "owner": "guest", "value": {**paused, "x-owner": "guest"}}]}, expect=204)
         admin.post("/definitions/shop", {"parameters": [{"component": "shovel", "name": "unowned", "value": SHOVEL}]}, expect=204)
         exported = admin.get("/definitions")
-        check_equal(owners(exported), {"put": "ann", "imported": "ann", "unowned": None}, "the owners")
-        check_equal(ann.get("/parameters/shovel/shop/put")["value"], paused, "the value that clients see")
-        check(all("x-owner" not in parameter["value"] for parameter in exported["parameters"]), "RabbitMQ would refuse the export")
+        assert owners(exported) == {"put": "ann", "imported": "ann", "unowned": None}, "the owners"
+        assert ann.get("/parameters/shovel/shop/put")["value"] == paused, "the value that clients see"
+        assert all("x-owner" not in parameter["value"] for parameter in exported["parameters"]), "RabbitMQ would refuse the export"
         ann.post("/definitions/shop", ann.get("/definitions/shop"), expect=204)
-        check_equal(admin.get("/definitions"), exported, "definitions after the tenant imported its own export")
+        assert admin.get("/definitions") == exported, "definitions after the tenant imported its own export"
         admin.delete("/vhosts/shop")
         admin.post("/definitions", exported, expect=204)
-        check_equal(owners(admin.get("/definitions")), owners(exported), "the owners after a restore")
+        assert owners(admin.get("/definitions")) == owners(exported), "the owners after a restore"
         admin.delete("/users/ann")
         send(node, "in")
         kit.wait_for("the shovel without an owner has moved the message", lambda: ready(node, "out") == 1)

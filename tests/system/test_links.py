@@ -6,6 +6,8 @@ import os
 import pathlib
 import time
 
+import pytest
+
 import kit
 from certificates import Authority
 from cluster import Cluster
@@ -35,7 +37,7 @@ def move(node, count, tag=b""):
     with kit.connected(node) as connection:
         bodies = [b"%s%d" % (tag, number) for number in range(count)]
         kit.publish(connection, "in", bodies)
-        kit.check_equal([event.body for event in kit.consume(connection, "out", count)], bodies, "what was moved")
+        assert [event.body for event in kit.consume(connection, "out", count)] == bodies, "what was moved"
 
 
 def test_dynamic_shovel():
@@ -45,13 +47,13 @@ def test_dynamic_shovel():
         api = Api(node)
         path = "/parameters/shovel/%2F/s"
         reply = api("PUT", path, shovel(color="red"))
-        kit.check_equal(reply.status, 400, "status")
-        kit.check("Unrecognised terms" in json.loads(reply.body)["reason"], f"the reason is {reply.body!r}")
+        assert reply.status == 400, "status"
+        assert "Unrecognised terms" in json.loads(reply.body)["reason"], f"the reason is {reply.body!r}"
         api.put(path, shovel())
         found = wait_state(api, "s", "running")
         metrics = node.get("/metrics")[1].decode()
-        kit.check('rabbitmq_shovel_dynamic{status="running"} 1' in metrics, "the shovel is not in the metrics")
-        kit.check_equal((found["node"], found["type"], found["src_queue"]), (node.name, "dynamic", "in"), "the shovel")
+        assert 'rabbitmq_shovel_dynamic{status="running"} 1' in metrics, "the shovel is not in the metrics"
+        assert (found["node"], found["type"], found["src_queue"]) == (node.name, "dynamic", "in"), "the shovel"
         move(node, 100)
         api.delete("/shovels/vhost/%2F/s/restart")
         kit.wait_for("restarted", lambda: (state(api, "s") or {}).get("state") == "running")
@@ -61,11 +63,11 @@ def test_dynamic_shovel():
         with kit.connected(node) as connection:
             kit.publish(connection, "in", [b"waits"])
             time.sleep(1)
-            kit.check(kit.get(connection, "out") is None, "a paused shovel has moved a message")
+            assert kit.get(connection, "out") is None, "a paused shovel has moved a message"
         api.put(path, shovel(), expect=204)
         wait_state(api, "s", "running")
         with kit.connected(node) as connection:
-            kit.check_equal(kit.consume(connection, "out", 1)[0].body, b"waits", "the message after the pause")
+            assert kit.consume(connection, "out", 1)[0].body == b"waits", "the message after the pause"
         api.delete(path)
         kit.wait_for("deleted", lambda: state(api, "s") is None)
 
@@ -77,7 +79,7 @@ def test_lag():
         api = Api(node)
         api.put("/parameters/shovel/%2F/slow", shovel(**{"rate-limit": 20, "src-prefetch-count": 5}))
         wait_state(api, "slow", "running")
-        kit.check(state(api, "slow")["lag_seconds"] < 2, "nothing waits, and it is behind")
+        assert state(api, "slow")["lag_seconds"] < 2, "nothing waits, and it is behind"
 
         def figure(name):
             return kit.metric(node, f'warren_link_{name}{{kind="shovel",vhost="/",name="slow",upstream=""}}')
@@ -85,10 +87,10 @@ def test_lag():
         with kit.connected(node) as connection:
             kit.publish(connection, "in", kit.numbered(300))    # for fifteen seconds
             behind = kit.wait_for("messages to wait", lambda: (state(api, "slow")["lag_messages"] or 0) > 50 and state(api, "slow"))
-            kit.check(behind["lag_messages"] <= 300, f"{behind}")
+            assert behind["lag_messages"] <= 300, f"{behind}"
             kit.wait_for("it to be three seconds behind", lambda: state(api, "slow")["lag_seconds"] > 3)
-            kit.check(3 <= figure("lag_seconds") <= 15 and figure("lag_messages") > 0, "the metrics")
-            kit.check_equal(len(kit.consume(connection, "out", 300)), 300, "messages")
+            assert 3 <= figure("lag_seconds") <= 15 and figure("lag_messages") > 0, "the metrics"
+            assert len(kit.consume(connection, "out", 300)) == 300, "messages"
             kit.wait_for("it to have caught up", lambda: figure("lag_seconds") == 0 and figure("lag_messages") == 0)
 
 
@@ -115,7 +117,7 @@ def test_owner_moves():
         print(f"moved after {time.monotonic() - began:.1f} s")
         with kit.connected(other) as connection:
             kit.publish(connection, "in0", [b"%d" % number for number in range(100)])
-            kit.check_equal(len(kit.consume(connection, "out0", 100)), 100, "messages")
+            assert len(kit.consume(connection, "out0", 100)) == 100, "messages"
 
 
 def test_static_shovel_over_tls():
@@ -132,15 +134,15 @@ def test_static_shovel_over_tls():
                 "shovel.bad.src-queue": "in", "shovel.bad.dest-uri": "amqp://", "shovel.bad.dest-queue": "never"}
     with kit.cluster(nodes=1, settings={name: str(value) for name, value in settings.items()}) as made:
         api = Api(made.nodes[0])
-        kit.check_equal(wait_state(api, "good", "running")["type"], "static", "type")
+        assert wait_state(api, "good", "running")["type"] == "static", "type"
         move(made.nodes[0], 100)
         with kit.connected(made.nodes[0]) as connection:
             big = b"b" * 3_000_000
             kit.publish(connection, "in", [big])
-            kit.check(kit.consume(connection, "out", 1)[0].body == big, "a large message came broken")
+            assert kit.consume(connection, "out", 1)[0].body == big, "a large message came broken"
         bad = wait_state(api, "bad", "terminated")
-        kit.check("certificate" in bad["reason"], f"the reason is {bad['reason']}")
-        kit.check("guest:guest" not in json.dumps(api.get("/shovels")) + kit.read_log(made.nodes[0]), "a password is shown")
+        assert "certificate" in bad["reason"], f"the reason is {bad['reason']}"
+        assert "guest:guest" not in json.dumps(api.get("/shovels")) + kit.read_log(made.nodes[0]), "a password is shown"
 
 
 def test_exchange_federation_inside():
@@ -157,9 +159,9 @@ def test_exchange_federation_inside():
                                           "apply-to": "exchanges"})
             link = kit.wait_for("the link running", lambda: next(
                 (one for one in api.get("/federation-links") if one["status"] == "running"), None), 60, 0.2)
-            kit.check_equal((link["exchange"], link["upstream_exchange"], link["type"]), ("here", "there", "exchange"), "link")
+            assert (link["exchange"], link["upstream_exchange"], link["type"]) == ("here", "there", "exchange"), "link"
             kit.publish(connection, "a.b", [b"federated"], exchange="there")
-            kit.check_equal(kit.consume(connection, "q", 1)[0].body, b"federated", "message")
+            assert kit.consume(connection, "q", 1)[0].body == b"federated", "message"
             connection.call(1, "queue.bind", queue="q", exchange="here", routing_key="late")
             kit.wait_for("the new binding there", lambda: any(
                 one["routing_key"] == "late" for one in api.get("/exchanges/%2F/there/bindings/source")))
@@ -211,11 +213,11 @@ def open_federation_and_shovel(north, south, heartbeat):
 
 def downstream(node):
     found = Api(node).get("/federation-downstreams")
-    kit.check_equal([(one["downstream"], one["exchange"]) for one in found], [("south", "fed")], "downstreams")
+    assert [(one["downstream"], one["exchange"]) for one in found] == [("south", "fed")], "downstreams"
     return found[0]
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_silent_cut():
     """packets between two clusters are dropped without a word, while messages come: both ends know it within two heartbeats, and
     what each owes; then everything arrives"""
@@ -236,21 +238,21 @@ def test_silent_cut():
                 for what, question in questions.items():
                     if what not in seen and question():
                         seen[what] = time.monotonic() - began
-                kit.check(time.monotonic() - began < 2 * heartbeat + 5 * kit.busyness(), f"not seen in time, only {seen}")
+                assert time.monotonic() - began < 2 * heartbeat + 5 * kit.busyness(), f"not seen in time, only {seen}"
             print(", ".join(f"{what}: {after:.1f} s" for what, after in seen.items()))
             kit.publish(there, "", kit.numbered(count - sent), exchange="fed")
             kit.publish(here, "in", kit.numbered(count - sent))
         link = Api(south).get("/federation-links")[0]
-        kit.check("heartbeat" in link["error"], f"the reason is {link['error']}")
-        kit.check("guest:guest" not in json.dumps(Api(south).get("/parameters")), "a listing shows a password")
-        kit.check_equal(downstream(north)["messages"], count, "messages that north owes south")
+        assert "heartbeat" in link["error"], f"the reason is {link['error']}"
+        assert "guest:guest" not in json.dumps(Api(south).get("/parameters")), "a listing shows a password"
+        assert downstream(north)["messages"] == count, "messages that north owes south"
         kit.wait_for("what the shovel owes", lambda: state(Api(south), "s")["lag_messages"] == count)
-        kit.check_equal([kit.metric(south, 'warren_link_lag_messages{kind="shovel",vhost="/",name="s",upstream=""}'),
-                         kit.metric(south, 'warren_link_up{kind="shovel",vhost="/",name="s",upstream=""}'),
-                         kit.metric(north, 'warren_downstream_up{vhost="/",exchange="fed",downstream="south"}'),
-                         kit.metric(north, 'warren_downstream_messages{vhost="/",exchange="fed",downstream="south"}')],
-                        [count, 0, 0, count], "metrics")
+        assert [kit.metric(south, 'warren_link_lag_messages{kind="shovel",vhost="/",name="s",upstream=""}'),
+                kit.metric(south, 'warren_link_up{kind="shovel",vhost="/",name="s",upstream=""}'),
+                kit.metric(north, 'warren_downstream_up{vhost="/",exchange="fed",downstream="south"}'),
+                kit.metric(north, 'warren_downstream_messages{vhost="/",exchange="fed",downstream="south"}')] == [count, 0, 0, count], \
+            "metrics"
         line.heal()
         for node, queue in ((south, "q"), (north, "out")):
             with kit.connected(node) as connection:
-                kit.check(len(set(kit.bodies_of(kit.consume(connection, queue, count, timeout=100)))) == count, f"{queue} has not all")
+                assert len(set(kit.bodies_of(kit.consume(connection, queue, count, timeout=100)))) == count, f"{queue} has not all"

@@ -42,7 +42,7 @@ def test_unread_pipe() -> None:
             kit.wait_for("the file has them", lambda: (folder / "warren.log").read_text().count("connection closed") > CONNECTIONS)
             process.terminate()
             told = process.stderr.read().decode()
-            kit.check_equal(process.wait(kit.PATIENCE), 0, "exit code")
-            kit.check(re.search(r"log_lines_dropped count=\d+", told), "nothing says that lines are missing")
+            assert process.wait(kit.PATIENCE) == 0, "exit code"
+            assert re.search(r"log_lines_dropped count=\d+", told), "nothing says that lines are missing"
         finally:
             process.kill()

@@ -3,6 +3,8 @@
 import concurrent.futures
 import threading
 
+import pytest
+
 import kit
 import malformed
 from malformed_cases import CASES
@@ -30,7 +32,7 @@ class Healthy(threading.Thread):
                 body = b"%d" % self.count
                 self.connection.publish(1, "", "healthy", body)
                 event = self.connection.poll(10)
-                kit.check(event and event.body == body, f"message {self.count} did not come back: {event}")
+                assert event and event.body == body, f"message {self.count} did not come back: {event}"
                 self.count += 1
         except BaseException as error:
             self.trouble = error
@@ -60,10 +62,10 @@ def play(node, cases, threads=THREADS):
         return [text for text in pool.map(one, cases) if text]
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_malformed_clients():
     """hundreds of malformed clients get RabbitMQ's reply codes; a healthy connection and the memory do not notice"""
-    kit.check(len(CASES) >= CASES_MIN, f"only {len(CASES)} cases")
+    assert len(CASES) >= CASES_MIN, f"only {len(CASES)} cases"
     # Small caches of the log: what the healthy connection publishes must not be what grows.
     with kit.cluster(nodes=1, settings={"wal.cache_size": "1MiB", "checkpoint.log_bytes": "1MiB", "wal.file_size": "2MiB"}) as cluster:
         node = cluster.nodes[0]
@@ -81,6 +83,6 @@ def test_malformed_clients():
             growth = node.process.resident_mib() - before
         finally:
             healthy.finish()
-        kit.check(not wrong, "\n".join(wrong[:20]))
-        kit.check(growth <= kit.mebibytes(GROWTH_MAX_MIB), f"{growth:.1f} MiB more after {ROUNDS} rounds of {len(quick)} cases")
+        assert not wrong, "\n".join(wrong[:20])
+        assert growth <= kit.mebibytes(GROWTH_MAX_MIB), f"{growth:.1f} MiB more after {ROUNDS} rounds of {len(quick)} cases"
         print(f"{len(CASES)} cases, {ROUNDS} rounds more: {growth:+.1f} MiB; {healthy.count} messages beside them")

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pathlib
 
+import pytest
+
 import kit
 from manual_pages import check, commands, run_pages
 from places import ROOT
@@ -11,20 +13,20 @@ from places import ROOT
 
 def test_pages_are_in_order() -> None:
     """Links lead somewhere, the tables of keys are those of the program, prose is wrapped; every page with commands is run here"""
-    kit.check_equal(check.faults(kit.binary()), [], "faults; tests/manual/run --write mends most")
+    assert check.faults(kit.binary()) == [], "faults; tests/manual/run --write mends most"
     tests = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "tests" / "system").glob("test_manual*.py"))
     pages = [page for page in check.manual() if commands.script_of(page.read_text(encoding="utf-8"))]
-    kit.check_equal([page for page in pages if str(page.relative_to(ROOT)) not in tests], [], "pages whose commands nobody runs")
+    assert [page for page in pages if str(page.relative_to(ROOT)) not in tests] == [], "pages whose commands nobody runs"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_readme() -> None:
     """The first screen: a cluster, a message that outlives the leader of its queue, a program with pika"""
     said = run_pages({"README.md": {"tests/run ": "tests/run --help "}})
-    kit.check("amqp-get -q orders\nhello+ " in said and said.endswith("hello again\n"), f"what was said:\n{said[-3000:]}")
+    assert "amqp-get -q orders\nhello+ " in said and said.endswith("hello again\n"), f"what was said:\n{said[-3000:]}"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_contributing() -> None:
     """One test of each rung, as docs/internals/contributing.md tells a newcomer; and a drill"""
     build = pathlib.Path(kit.binary()).resolve().parent

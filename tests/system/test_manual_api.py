@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import kit
+import pytest
+
 from manual_pages import run_pages, start_cluster
 
 
-@kit.limit(120)
+@pytest.mark.limit(120)
 def test_api_and_log() -> None:
     """Listing queues and cluster events, pausing a queue, and reading the log"""
     pages = ["docs/reference/http-api.md", "docs/operate/logging.md"]
     said = run_pages({page: {} for page in pages}, {pages[0]: start_cluster()})
     for expected in ('"name":"orders"', '"kind":"started"', "Z INFO  "):
-        kit.check(expected in said, f"{expected} is not in the output:\n{said[-3000:]}")
+        assert expected in said, f"{expected} is not in the output:\n{said[-3000:]}"

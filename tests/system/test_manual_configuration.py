@@ -16,7 +16,7 @@ def test_configuration() -> None:
     said = run_pages({"docs/operate/configure.md": {"warrend --config": f"{kit.binary()} --config"}, "docs/reference/metrics.md": {}},
                      before={"docs/operate/configure.md": start_cluster()})
     for text in ("warren_members 3", "# TYPE rabbitmq_detailed_queue_messages_ready gauge"):
-        kit.check(text in said, f"{text!r} is missing from the output:\n{said[-3000:]}")
+        assert text in said, f"{text!r} is missing from the output:\n{said[-3000:]}"
 
 
 def test_example_of_mistakes() -> None:
@@ -26,7 +26,7 @@ def test_example_of_mistakes() -> None:
         file.write("heartbeet = 30\nchannel_max = 70000\n")
     done = subprocess.run([kit.binary(), "--config", "mistakes.conf", "--check-config"], cwd=os.environ["TMPDIR"],
                           capture_output=True, text=True, check=False)
-    kit.check_equal((done.returncode, done.stderr), (78, shown.partition("\n")[2]), "exit code and output")
+    assert (done.returncode, done.stderr) == (78, shown.partition("\n")[2]), "exit code and output"
 
 
 def test_metrics_reference() -> None:
@@ -48,14 +48,14 @@ def test_metrics_reference() -> None:
         always = heads(scrape("/metrics/detailed"))
         for family in {family for metric in listed for family in metric.families}:
             found = heads(scrape(f"/metrics/detailed?family={family}")) - always
-            kit.check_equal(found, {(m.name, m.type, m.help) for m in listed if family in m.families}, f"the family {family}")
+            assert found == {(m.name, m.type, m.help) for m in listed if family in m.families}, f"the family {family}"
             exported |= found
     # These exist only while a shovel or a federation link does.
     of_links = re.compile(r"warren_(link|downstream)_|rabbitmq_(shovel|federation)_")
-    kit.check_equal(sum(1 for m in listed if of_links.match(m.name)), 9, "metrics of shovels and federation links")
-    kit.check_equal(exported ^ {(m.name, m.type, m.help) for m in listed if not of_links.match(m.name)}, set(), "metrics that differ")
+    assert sum(1 for m in listed if of_links.match(m.name)) == 9, "metrics of shovels and federation links"
+    assert exported ^ {(m.name, m.type, m.help) for m in listed if not of_links.match(m.name)} == set(), "metrics that differ"
     for name, labels in re.findall(r"^(warren_\w+)(\{.*\})? ", each, re.MULTILINE):
-        kit.check_equal([label for label in re.findall(r'(\w+)="', labels) if label != "le"], check.metrics.labels_of(name), name)
+        assert [label for label in re.findall(r'(\w+)="', labels) if label != "le"] == check.metrics.labels_of(name), name
 
 
 def test_outdated_limit_is_found() -> None:
@@ -65,4 +65,4 @@ def test_outdated_limit_is_found() -> None:
                                        ("2 ms", "No", "`WAIT_MS`", 1), ("4 MiB", "No", "`BYTES_MAX` - 1", 1),
                                        ("4 KiB", "`frame_max`", "", 0), ("8 KiB", "`frame_max`", "", 1), ("4 MiB", "No", "`GONE_MAX`", 1)):
         found = list(check.limits.faults_of_row(["A limit", value, key, "", source], known, {"frame_max": 4096}))
-        kit.check_equal(len(found), faults, f"faults for {value}, {key} and {source}")
+        assert len(found) == faults, f"faults for {value}, {key} and {source}"

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import kit
+import pytest
+
 from manual_pages import run_pages, start_cluster
 
 PAGE = "docs/operate/drills.md"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_first_drill() -> None:
     """A user with the permissions of docs/operate/drills.md can run a drill, and the drill passes"""
     output = run_pages({PAGE: {}}, {PAGE: start_cluster()})
-    kit.check("all promises kept" in output, f"the drill printed:\n{output[-3000:]}")
+    assert "all promises kept" in output, f"the drill printed:\n{output[-3000:]}"

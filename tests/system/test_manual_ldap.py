@@ -18,7 +18,7 @@ def test_example():
         (node.dir / "conf.d" / "ldap.conf").write_text(
             example.replace("ldap.example.com", "127.0.0.1").replace("389", str(directory.port)) + "auth_ldap.timeout = 20000\n")
         kit.start(cluster, node)
-        kit.check_equal([directory_kit.decide(node, user, f"{user} secret") for user in ("bob", "carl")], [0, 530], "staff")
+        assert [directory_kit.decide(node, user, f"{user} secret") for user in ("bob", "carl")] == [0, 530], "staff"
         Api(node, "anna", "anna secret").get("/users")
         Api(node, "bob", "bob secret")("GET", "/users", expect=401)
         Api(node).get("/users")

@@ -8,6 +8,8 @@ import shutil
 import socket
 import ssl
 
+import pytest
+
 import kit
 from certificates import Authority, openssl
 from manual_pages import commands, own_network, run_pages, start_cluster
@@ -16,17 +18,17 @@ from places import ROOT
 TLS_PORTS = ("listeners.ssl.default", "stream.listeners.ssl.default", "management.ssl.port")
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_monitoring_and_links() -> None:
     """Health checks, users and permissions, the search for a message, shovels and federation"""
     pages = ["docs/operate/monitoring.md", "docs/operate/authentication.md", "docs/operate/authorization.md",
              "docs/operate/missing-messages.md", "docs/operate/shovels.md", "docs/operate/federation.md", "docs/operate/link-status.md"]
     said = run_pages({page: {} for page in pages}, {pages[0]: start_cluster()})
     for expected in ('{"status":"ok"}', "drop_unroutable", "to-archive"):
-        kit.check(expected in said, f"{expected} is not in the output:\n{said[-3000:]}")
+        assert expected in said, f"{expected} is not in the output:\n{said[-3000:]}"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_find_messages() -> None:
     """A dead letter is found, sent back, traced, exported and imported"""
     page = "docs/operate/find-messages.md"
@@ -34,10 +36,10 @@ def test_find_messages() -> None:
     changes = {command: wait + command for command in ("warrenctl search_messages --header", "warrenctl trace")}
     said = run_pages({page: changes}, {page: start_cluster()})
     for expected in ("reason=rejected", "Saved 12 bytes", "Returned 1 of 1", "\tpublished\t", "\tmoved\t", "Imported 2 messages"):
-        kit.check(expected in said, f"{expected} is not in the output:\n{said[-5000:]}")
+        assert expected in said, f"{expected} is not in the output:\n{said[-5000:]}"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_two_sites() -> None:
     """Two linked clusters on one machine"""
     run_pages({"docs/operate/two-sites.md": {"--dedup ": f"--dedup --rounds 1 --binary {kit.binary()} "}})
@@ -68,7 +70,7 @@ def serves_certificate_of(authority: Authority, port: int) -> bool:
     return True
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_certificate_rotation() -> None:
     """The TLS page: all certificates and their authority are replaced while the cluster runs, and nodes can reconnect at each step"""
     own_network()
@@ -110,12 +112,12 @@ def test_certificate_rotation() -> None:
             try:
                 commands.run(folder, f"export WARREN_URL=http://127.0.0.1:{cluster.nodes[0].http_port}\n{check_expiry}", changes={})
             except commands.PageFailed as failure:
-                kit.check("clustering" in str(failure), f"the check does not name the peer listener: {failure}")
+                assert "clustering" in str(failure), f"the check does not name the peer listener: {failure}"
                 return False
             return True
 
         client = kit.connect(("127.0.0.1", int(settings["listeners.ssl.default"].format(node=1))), tls=old.context(), heartbeat=0)
-        kit.check(not expiry_check_passes(), "certificates that expire in two days pass the check")
+        assert not expiry_check_passes(), "certificates that expire in two days pass the check"
         for number in (1, 2, 3):
             run_on(number, trust_both)
         rotate_on(1)
@@ -125,6 +127,6 @@ def test_certificate_rotation() -> None:
         for number in (1, 2, 3):
             run_on(number, "cp new-ca.pem next && mv next /etc/warren/cluster-ca.pem")
         restart_third_node()
-        kit.check(expiry_check_passes(), "the new certificates fail the check")
+        assert expiry_check_passes(), "the new certificates fail the check"
         kit.declare(client, "opened before the rotation")
         client.close()

@@ -1,6 +1,5 @@
 """The example on the page about OAuth 2 does what the page says."""
 
-import kit
 from manual_pages import run_pages
 
 
@@ -8,5 +7,5 @@ def test_example() -> None:
     """A token that OpenSSL has signed is explained, declares a queue and lists it"""
     said = run_pages({"docs/operate/oauth2.md": {}})
     for expected in ("The token is accepted.", "configure ann-* in vhost %2F", "openid: it does not begin with the scope prefix"):
-        kit.check(expected in said, f"{expected} is not in the output:\n{said[-3000:]}")
-    kit.check_equal(said.splitlines().count("ann-orders"), 2, "lines that name the queue")
+        assert expected in said, f"{expected} is not in the output:\n{said[-3000:]}"
+    assert said.splitlines().count("ann-orders") == 2, "lines that name the queue"

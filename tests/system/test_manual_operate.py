@@ -10,6 +10,8 @@ import signal
 import subprocess
 import sys
 
+import pytest
+
 import kit
 from manual_pages import commands, own_network, run_pages, start_cluster
 from places import ROOT
@@ -35,18 +37,18 @@ WAITING = 1000    # messages in each queue when everything begins
 QUEUES = {"classic": {}, "mirrored": {}, "quorum": {"x-queue-type": "quorum"}}
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_install() -> None:
     """A node runs from the source tree"""
     own_tree = {"cmake -S . -B build -G Ninja && ninja -C build warrend": f"mkdir build && ln -s {kit.binary()} build/warrend"}
     run_pages({"docs/operate/install.md": own_tree})
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_rolling_restart() -> None:
     """The rolling restart of the manual restarts each of three nodes"""
     output = run_pages({"docs/operate/upgrade.md": {}}, {"docs/operate/upgrade.md": start_cluster()})
-    kit.check_equal(output.count("successfully shut down"), 3, "nodes that were restarted")
+    assert output.count("successfully shut down") == 3, "nodes that were restarted"
 
 
 def node_of(folder: pathlib.Path, configuration: str, number: int) -> subprocess.Popen[bytes]:
@@ -57,14 +59,14 @@ def node_of(folder: pathlib.Path, configuration: str, number: int) -> subprocess
     own = re.sub(r"(?m)^(node\.name = warren@)\w+$", rf"\g<1>{'abcd'[number - 1]}", own)
     own = re.sub(r"(?m)^((?:listeners|management|cluster)\.(?:tcp|listen)[.\w]* = 10\.0\.0\.)\d", rf"\g<1>{number}", own)
     for path in ("/var/lib/warren", "/run/warren", "/var/log/warren", "/etc/warren"):
-        kit.check(path in own, f"the configuration of the page has no {path}")
+        assert path in own, f"the configuration of the page has no {path}"
         own = own.replace(path, str(place))
     (place / "secret").write_text("a secret of three servers\n")
     (place / "warren.conf").write_text(own)
     return subprocess.Popen([kit.binary(), "--config", str(place / "warren.conf")], stderr=subprocess.DEVNULL)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_three_servers() -> None:
     """Three servers form a cluster as the manual describes, a failed one is replaced, and HAProxy accepts its configuration"""
     own_network()
@@ -84,7 +86,7 @@ def test_three_servers() -> None:
             commands.run(folder, login + UNTIL_C_IS_GONE + forget, changes={})
             servers.append(node_of(folder, joiner, 4))
             said = commands.run(folder, login + joined + "warrenctl cluster_status\n" + haproxy, changes={})
-            kit.check("warren@d" in said and "warren@c" not in said, f"at the end:\n{said}")
+            assert "warren@d" in said and "warren@c" not in said, f"at the end:\n{said}"
         finally:
             for server in servers:
                 server.kill()
@@ -113,8 +115,8 @@ def prepare_rabbitmq(rabbit: rabbitmq.Node) -> None:
             kit.publish(connection, queue, [b"%d" % -number for number in range(1, WAITING + 1)])
 
 
-@kit.limit(240)
-@kit.heavy
+@pytest.mark.limit(240)
+@pytest.mark.heavy
 def test_migrate() -> None:
     """From RabbitMQ to Warren and back by the commands of the page, under load: every confirmed message arrives"""
     if not rabbitmq.is_installed():
@@ -138,7 +140,7 @@ def test_migrate() -> None:
             for script in (commands.script_of(there), prelude + commands.script_of(back)):
                 kit.wait_for("traffic flows", lambda: all(len(sink.counts) > 100 for _, sink in flows))
                 commands.run(folder, script, changes=first)
-                kit.check_equal(warren.nodes[0].get_json("/api/queues/%2F/clicks")["messages"], WAITING, "messages of the stream")
+                assert warren.nodes[0].get_json("/api/queues/%2F/clicks")["messages"] == WAITING, "messages of the stream"
                 seen = [len(sink.counts) for _, sink in flows]
                 kit.wait_for("it goes on", lambda: all(len(sink.counts) > before + 100 for (_, sink), before in zip(flows, seen)))
             for stream, sink in flows:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import kit
+import pytest
+
 from manual_pages import run_pages
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_command_line() -> None:
     """A whole deployment with the command line tools: set-up, adding a node, removing two nodes, and plugins"""
     output = run_pages({"docs/reference/command-line.md": {}, "docs/operate/scripting.md": {}})
     for expected in ("to 1 queue:\n  orders", "nothing would change", "has left the cluster", "rabbitmq_federation\nrabbitmq_shovel\n"):
-        kit.check(expected in output, f"{expected!r} is missing in:\n{output}")
+        assert expected in output, f"{expected!r} is missing in:\n{output}"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 import kit
 from manual_pages import commands, own_network
 from pair import Pair
@@ -14,7 +16,7 @@ ON_THIS_MACHINE = {"warrenctl standby enable --peer b1,b2,b3": "warrenctl --dir 
                    "ha/cluster up --standby": "touch .cluster/paired; ha/cluster up --standby"}
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_runbook() -> None:
     """Set-up, switchover, failover, failback, a restart, a new secret, removal and a backup, in the order of the page"""
     own_network()
@@ -25,7 +27,7 @@ def test_runbook() -> None:
             script = commands.script_of((ROOT / PAGE).read_text(encoding="utf-8"))
             said = commands.run(folder, f"export WARREN_BINARY={kit.binary()}\n{script}", changes=ON_THIS_MACHINE, patience=200)
             for expected in ("Role: standby", "amqp-get -q orders\norder 1", "run warrenctl standby confirm"):
-                kit.check(expected in said, f"{expected!r} is not in the output:\n{said[-6000:]}")
-            kit.check_equal(pair.status(1)["role"], "alone", "the role of site 1 at the end")
+                assert expected in said, f"{expected!r} is not in the output:\n{said[-6000:]}"
+            assert pair.status(1)["role"] == "alone", "the role of site 1 at the end"
             with kit.connected(pair.address()) as connection:
-                kit.check_equal(kit.get(connection, "orders").body, b"order 2", "the message that was published after the failover")
+                assert kit.get(connection, "orders").body == b"order 2", "the message that was published after the failover"

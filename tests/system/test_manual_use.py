@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import kit
+import pytest
+
 from manual_pages import run_pages, start_cluster
 
 
 def check_output(output: str, lines: list[str]) -> None:
     for line in lines:
-        kit.check(f"\n{line}\n" in output, f"the output has no line {line!r}:\n{output}")
+        assert f"\n{line}\n" in output, f"the output has no line {line!r}:\n{output}"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_features() -> None:
     """Each feature's page, on one cluster"""
     pages = ["docs/use/queues.md", "docs/use/retention.md", "docs/use/dead-letters.md", "docs/use/delayed-messages.md",
@@ -22,7 +23,7 @@ def test_features() -> None:
                           "3 messages", "[0, 1, 2, 3, 4, 5]", "[4, 5]", "[2, 5]"])
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_recipes() -> None:
     """docs/use/recipes.md: each recipe prints what the page says"""
     output = run_pages({"docs/use/recipes.md": {}})

@@ -5,6 +5,8 @@ import socket
 import ssl
 import time
 
+import pytest
+
 import kit
 from amqp_codec import FRAME_METHOD, PROTOCOL_HEADER, encode_frame, encode_method
 from test_tls import secured
@@ -39,7 +41,7 @@ def open_idle(port, context=None):
     got = b""
     while CHANNEL_OPEN_OK not in got:
         part = client.recv(4096)
-        kit.check(part, f"closed after {got!r}")
+        assert part, f"closed after {got!r}"
         got += part
     return client
 
@@ -74,25 +76,27 @@ def costs(node, count, port, context=None):
             client.close()
 
 
-@kit.long
-@kit.limit(300)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(300)
 def test_ten_thousand_idle_connections():
     """10,000 idle connections with a channel each: under 200 MB in one node, under 20 KiB each"""
     room_for(CONNECTIONS)
     with kit.cluster(nodes=1, settings={"heartbeat": "0"}) as cluster:
         node = cluster.nodes[0]
         whole, each = costs(node, CONNECTIONS, node.amqp_port)
-        kit.check(whole < NODE_MAX, f"the node has {whole >> 20} MiB")
-        kit.check(each < EACH_MAX, f"a connection costs {each:.0f} bytes")
+        assert whole < NODE_MAX, f"the node has {whole >> 20} MiB"
+        assert each < EACH_MAX, f"a connection costs {each:.0f} bytes"
         kit.wait_for("they are gone", lambda: kit.metric(node, "rabbitmq_connections") <= 1)
 
 
-@kit.long
-@kit.limit(300)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(300)
 def test_idle_connections_over_tls():
     """2,000 idle connections over TLS: a bounded cost each"""
     room_for(TLS_CONNECTIONS)
     with secured({"heartbeat": "0"}) as made:
         context = made.authority.context(version=ssl.TLSVersion.TLSv1_3)
         _, each = costs(made.node, TLS_CONNECTIONS, made.port, context)
-        kit.check(each < TLS_EACH_MAX, f"a connection costs {each:.0f} bytes")
+        assert each < TLS_EACH_MAX, f"a connection costs {each:.0f} bytes"

@@ -5,6 +5,8 @@ import pathlib
 import subprocess
 import time
 
+import pytest
+
 import kit
 from places import ROOT
 
@@ -63,10 +65,10 @@ def many_queues(count, declare_limit, restart_limit):
               f"restart of one {restart:.1f} s, of all {restart_all:.1f} s")
         with kit.connected(node) as client:
             for at in range(0, count, max(count // 50, 10) // 10 * 10):
-                kit.check_equal(kit.get(client, f"many.{at}").body, b"%d" % at, f"message of many.{at}")
-        kit.check(declared < kit.seconds(declare_limit), f"{count} declares took {declared:.1f} s, limit {declare_limit} s")
-        kit.check(idle < kit.seconds(IDLE_CPU), f"an idle node uses {idle * 100:.1f} % of a core")
-        kit.check(max(restart, restart_all) < kit.seconds(restart_limit), f"restart took {max(restart, restart_all):.1f} s")
+                assert kit.get(client, f"many.{at}").body == b"%d" % at, f"message of many.{at}"
+        assert declared < kit.seconds(declare_limit), f"{count} declares took {declared:.1f} s, limit {declare_limit} s"
+        assert idle < kit.seconds(IDLE_CPU), f"an idle node uses {idle * 100:.1f} % of a core"
+        assert max(restart, restart_all) < kit.seconds(restart_limit), f"restart took {max(restart, restart_all):.1f} s"
 
 
 def bench(node, *words):
@@ -74,7 +76,7 @@ def bench(node, *words):
     command = [ROOT / "build" / "warren-bench", "--uri", f"amqp://guest:guest@{node.host}:{node.amqp_port}", "--quiet", "--json", "-",
                *words]
     ran = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False)
-    kit.check_equal(ran.returncode, 0, f"{ran.stdout[-300:]}{ran.stderr}: exit code")
+    assert ran.returncode == 0, f"{ran.stdout[-300:]}{ran.stderr}: exit code"
     return json.loads(ran.stdout)
 
 
@@ -85,15 +87,15 @@ def drain(client, queue, count, held_back, timeout):
     began = time.monotonic()
     for at in range(count):
         event = client.poll(60)
-        kit.check(event is not None, f"nothing comes any more after {at} of {count} messages")
-        kit.check(int(event.body.split(b" ", 1)[0]) == at, f"{event.body[:20]} came, {at} was next")
+        assert event is not None, f"nothing comes any more after {at} of {count} messages"
+        assert int(event.body.split(b" ", 1)[0]) == at, f"{event.body[:20]} came, {at} was next"
         tag = event.fields["delivery_tag"]
         if at % UNACKED_EVERY == UNACKED_EVERY // 2:
             held_back.append(tag)
         else:
             client.ack(1, tag)
         if at % 10000 == 0:
-            kit.check(time.monotonic() < began + kit.seconds(timeout), f"{at} of {count} messages in {timeout} s")
+            assert time.monotonic() < began + kit.seconds(timeout), f"{at} of {count} messages in {timeout} s"
     client.flush()
     return count / (time.monotonic() - began)
 
@@ -121,7 +123,7 @@ def deep_backlog(count, fill_limit, drain_limit, slower):
                 books.confirmed.clear()  # ten million would be a backlog of their own
             if at % 20000 == 0:
                 peak = max(peak, *(node.process.resident_mib() for node in cluster.nodes))
-                kit.check(time.monotonic() - began < kit.seconds(fill_limit), f"{at} messages in {fill_limit} s")
+                assert time.monotonic() - began < kit.seconds(fill_limit), f"{at} messages in {fill_limit} s"
         books.settle()
         filled = count / (time.monotonic() - began)
         peak = max(peak, *(node.process.resident_mib() for node in cluster.nodes))
@@ -143,9 +145,9 @@ def deep_backlog(count, fill_limit, drain_limit, slower):
         left = kit.metric(home, "warren_segment_bytes")
         print(f"{count} messages: in {filled:.0f}/s, out {deep:.0f}/s (short queue {short:.0f}/s), peak resident {peak:.0f} MiB, "
               f"segments {disk / 1e6:.0f} MB, {left / 1e6:.1f} MB after the drain with {len(held)} held back")
-        kit.check(peak < kit.mebibytes(RESIDENT_MIB), f"a node has grown to {peak:.0f} MiB")
-        kit.check(deep > short / slower, f"the deep queue drains at {deep:.0f}/s, a short one at {short:.0f}/s")
-        kit.check(disk == 0 or left < disk / 4, f"{left:.0f} of {disk:.0f} bytes of segments are still there")
+        assert peak < kit.mebibytes(RESIDENT_MIB), f"a node has grown to {peak:.0f} MiB"
+        assert deep > short / slower, f"the deep queue drains at {deep:.0f}/s, a short one at {short:.0f}/s"
+        assert disk == 0 or left < disk / 4, f"{left:.0f} of {disk:.0f} bytes of segments are still there"
         for tag in held:
             reader.ack(1, tag)
         reader.flush()
@@ -154,22 +156,23 @@ def deep_backlog(count, fill_limit, drain_limit, slower):
         reader.close()
 
 
-@kit.alone
-@kit.limit(120)
+@pytest.mark.alone
+@pytest.mark.limit(120)
 def test_two_thousand_queues():
     """2,000 mirrored queues: declared in seconds over one connection, idle CPU under 3 %, restart in seconds"""
     many_queues(2000, declare_limit=40, restart_limit=20)  # a wait in each declare would take minutes
 
 
-@kit.alone
-@kit.limit(150)
+@pytest.mark.alone
+@pytest.mark.limit(150)
 def test_deep_backlog():
     """300,000 messages waiting: memory stays bounded, the drain is fast, the disk is free again, unacked ones hold nothing up"""
     deep_backlog(300_000, fill_limit=80, drain_limit=80, slower=4)  # seconds only: noise counts
 
 
-@kit.long
-@kit.limit(600)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(600)
 def test_twenty_thousand_queues():
     """20,000 mirrored queues: declared in under a minute over one connection, idle CPU under 3 %, restart in seconds"""
     many_queues(20_000, declare_limit=60, restart_limit=20)
@@ -188,22 +191,24 @@ def some_in_each(count, each, resident_mib, start_limit):
         kit.start(cluster, node)
         started = time.monotonic() - began
         drained = bench(node, *words, "-x", 0, "-y", producers, "--prefetch", 100, "--cmessages", count * each // producers, "-p")
-        kit.check_equal(drained["received"], count * each, "messages received")
+        assert drained["received"] == count * each, "messages received"
         kit.wait_for("all queues are empty", lambda: node.get_json("/api/overview")["queue_totals"]["messages"] == 0)
         print(f"{count} queues with {each} messages each: resident {resident:.0f} MiB, started in {started:.1f} s")
-        kit.check(resident < kit.mebibytes(resident_mib), f"the node has grown to {resident:.0f} MiB")
-        kit.check(started < kit.seconds(start_limit) * kit.busyness(), f"the start took {started:.1f} s")
+        assert resident < kit.mebibytes(resident_mib), f"the node has grown to {resident:.0f} MiB"
+        assert started < kit.seconds(start_limit) * kit.busyness(), f"the start took {started:.1f} s"
 
 
-@kit.long
-@kit.limit(900)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(900)
 def test_hundred_thousand_queues():
     """100,000 queues with 5 messages each on one node: memory, a start after a kill, and all of them drained"""
     some_in_each(100_000, each=5, resident_mib=400, start_limit=5)
 
 
-@kit.long
-@kit.limit(3000)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(3000)
 def test_ten_million_messages():
     """10 million messages waiting: under 256 MiB resident, the drain is fast, the disk is free again"""
     deep_backlog(10_000_000, fill_limit=1200, drain_limit=1500, slower=2)

@@ -4,6 +4,8 @@ import subprocess
 import threading
 import time
 
+import pytest
+
 import kit
 from test_small_truths import warrenctl
 
@@ -47,7 +49,7 @@ class Load:
         self.connection.close()
         if self.trouble:
             raise self.trouble
-        kit.check(not self.books.nacked and not self.books.returned, "messages were refused")
+        assert not self.books.nacked and not self.books.returned, "messages were refused"
         print(f"{len(self.books.confirmed)} confirmed; the longest wait was {self.longest * 1000:.0f} ms")
 
 
@@ -57,8 +59,8 @@ def check_nothing_lost(node, load):
         for queue in QUEUES:
             wanted = [body for body in load.books.confirmed if body.startswith(queue.encode() + b" ")]
             got = kit.bodies_of(kit.consume(connection, queue, len(wanted)))
-            kit.check(got == wanted, f"{queue}: {len(got)} of {len(wanted)} messages, or another order")
-            kit.check(kit.get(connection, queue) is None, f"{queue} has more than was published")
+            assert got == wanted, f"{queue}: {len(got)} of {len(wanted)} messages, or another order"
+            assert kit.get(connection, queue) is None, f"{queue} has more than was published"
 
 
 def grow(cluster):
@@ -88,7 +90,7 @@ def placements(cluster, but=0):
     return cluster.helper(but).get_json("/api/cluster/groups")
 
 
-@kit.limit(360)
+@pytest.mark.limit(360)
 def test_three_become_five_and_three_again():
     """Two nodes join and two founders leave, under load: nothing is lost, and the newcomers carry the cluster"""
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -98,15 +100,15 @@ def test_three_become_five_and_three_again():
             grow(cluster)
         cluster.wait_settled(90)
         held = {number for group in placements(cluster) for number in group["placement"]}
-        kit.check(held == {1, 2, 3, 4, 5}, f"replicas are on {held}")
+        assert held == {1, 2, 3, 4, 5}, f"replicas are on {held}"
         check_level(cluster)
         leave(cluster, 1)
         leave(cluster, 2)
         for group in placements(cluster):
-            kit.check(set(group["placement"]) == {3, 4, 5}, f"group {group} has replicas elsewhere")
+            assert set(group["placement"]) == {3, 4, 5}, f"group {group} has replicas elsewhere"
         load.stop()
         check_nothing_lost(cluster.node(4), load)
-        kit.check(not (cluster.node(1).dir / "data" / "removed").read_text() == "", "node 1 does not know that it was removed")
+        assert not (cluster.node(1).dir / "data" / "removed").read_text() == "", "node 1 does not know that it was removed"
         cluster.node(1).start()
         kit.wait_for("a node that was removed refuses to start", lambda: "removed from its cluster" in kit.read_log(cluster.node(1)))
 
@@ -180,11 +182,11 @@ def replace_under_load(megabytes, settings, patience):
         finally:
             load.stop()
         transfers = kit.read_log(newcomer).count("transfer_installed group=1 ") + kit.read_log(newcomer).count("group=1 transfer_installed")
-        kit.check(transfers <= 2, f"group 1 was brought {transfers} times")
+        assert transfers <= 2, f"group 1 was brought {transfers} times"
         kit.lead(cluster, "deep", newcomer)
         with kit.connected(newcomer) as connection:
             events = kit.consume(connection, "deep", count, timeout=60)
-            kit.check(kit.bodies_of(events) == bodies, "the messages are not those that were sent")
+            assert kit.bodies_of(events) == bodies, "the messages are not those that were sent"
         return took
 
 
@@ -193,25 +195,26 @@ def test_a_new_cluster_is_ready_for_everything():
     with kit.cluster() as cluster:
         for node in cluster.nodes:
             seen = node.get_json("/api/cluster/members")
-            kit.check(seen["level"] > 0, f"{node.name} is ready and knows no level")
-            kit.check_equal({member["level"] for member in seen["members"]}, {seen["level"]}, "the members' levels")
+            assert seen["level"] > 0, f"{node.name} is ready and knows no level"
+            assert {member["level"] for member in seen["members"]} == {seen["level"]}, "the members' levels"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_node_is_replaced_under_full_load():
     """A newcomer gets everything while clients publish and consume as fast as they can: checkpoints do not overtake it"""
     replace_under_load(40, {"cluster.groups": 1, "wal.file_size": "4MiB", "checkpoint.log_bytes": "2MiB",
                             "cluster.transfer_rate": "8000000"}, 120)
 
 
-@kit.long
-@kit.limit(900)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(900)
 def test_a_large_node_is_replaced_under_full_load():
     """The same with a gigabyte to bring and the usual settings"""
     replace_under_load(1000, {}, 600)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_dead_node_is_replaced():
     """A node dies for good, is forgotten, and another one takes its place, under load; its number is refused afterwards"""
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -221,7 +224,7 @@ def test_a_dead_node_is_replaced():
         try:
             cluster.helper(1).change("DELETE", "/api/cluster/members/3")
         except kit.Problem as refused:
-            kit.check("still running" in str(refused), f"the refusal says {refused}")
+            assert "still running" in str(refused), f"the refusal says {refused}"
         else:
             raise AssertionError("a node that runs was forgotten")
         kit.kill(dead)
@@ -232,7 +235,7 @@ def test_a_dead_node_is_replaced():
         grow(cluster)
         cluster.wait_settled(90, wanted=[1, 2, 4])
         for group in placements(cluster):
-            kit.check(sorted(group["placement"]) == [1, 2, 4], f"group {group} is not on 1, 2 and 4")
+            assert sorted(group["placement"]) == [1, 2, 4], f"group {group} is not on 1, 2 and 4"
         kit.wait_for_saved_removal(cluster.nodes[:2], 3)
         dead.start()
         kit.wait_for("node 3 is told that it was removed", lambda: "was removed from the cluster" in kit.read_log(dead))
@@ -249,18 +252,18 @@ def never_ready(node):
 
     def drains():
         ready, reason = node.health()
-        kit.check(not ready, f"it was ready for a moment before it was revived, after {said[-1:]}")
+        assert not ready, f"it was ready for a moment before it was revived, after {said[-1:]}"
         said.append(reason)
         return "draining" in reason
 
     kit.wait_for("it knows that it drains", drains, timeout=60, interval=0.001)
     limit = time.monotonic() + DRAINED_LOOK
     while time.monotonic() < limit:
-        kit.check(drains(), f"it drained, and then said {said[-1]}")
+        assert drains(), f"it drained, and then said {said[-1]}"
         time.sleep(0.02)
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_drain_and_revive():
     """A drained node leads nothing and is not ready; revived, it leads again; no confirm waits long"""
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -270,12 +273,12 @@ def test_drain_and_revive():
         cluster.helper(0).change("POST", "/api/cluster/members/2/drain")
         kit.wait_for("node 2 leads nothing", lambda: all(group["leader"] not in (0, 2) for group in placements(cluster, 2)), timeout=60)
         ready, reason = node.health()
-        kit.check(not ready and "draining" in reason, f"a drained node says {ready} {reason}")
-        kit.check(node.get_json("/api/nodes/" + node.name)["being_drained"], "/api/nodes does not show it")
+        assert not ready and "draining" in reason, f"a drained node says {ready} {reason}"
+        assert node.get_json("/api/nodes/" + node.name)["being_drained"], "/api/nodes does not show it"
         kit.terminate(node)
         node.start()
         never_ready(node)
-        kit.check(all(group["leader"] != 2 for group in placements(cluster, 2)), "it leads again before it was revived")
+        assert all(group["leader"] != 2 for group in placements(cluster, 2)), "it leads again before it was revived"
         cluster.helper(2).change("POST", "/api/cluster/members/2/revive")
         kit.wait_for("node 2 is ready", node.is_ready)
         kit.wait_for("node 2 leads something", lambda: any(group["leader"] == 2 for group in placements(cluster, 2)), timeout=60)
@@ -292,10 +295,10 @@ def test_drain_with_a_single_replica():
         node = cluster.leader("alone")
         warrenctl(node, "await_online_quorum_plus_one")
         warrenctl(node, "drain")
-        kit.check(cluster.leader("alone") is node, "the queue has lost its leader")
+        assert cluster.leader("alone") is node, "the queue has lost its leader"
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_a_changed_address_is_learnt():
     """A node comes back under another address: the others take it from the node itself, and one whose configuration has the old one serves with it"""
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -323,7 +326,7 @@ def test_a_changed_address_is_learnt():
             kit.publish(connection, "q", kit.numbered(5))
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_lost_majority_is_recovered():
     """Two of three nodes are lost for good: the last one goes on by explicit command with all that it has, and grows again"""
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -337,11 +340,11 @@ def test_a_lost_majority_is_recovered():
         kit.terminate(last)
         command = [cluster.binary, "--config", str(last.dir / "warren.conf"), "--force-lost-majority"]
         refused = subprocess.run(command + ["yes"], capture_output=True, text=True, check=False)
-        kit.check(refused.returncode != 0 and "confirmed messages may be lost" in refused.stderr, f"it says {refused.stderr!r}")
+        assert refused.returncode != 0 and "confirmed messages may be lost" in refused.stderr, f"it says {refused.stderr!r}"
         done = subprocess.run(command + ["confirmed messages may be lost"], capture_output=True, text=True, check=False)
-        kit.check(done.returncode == 0 and "5 Raft groups" in done.stdout, f"it says {done.stdout!r} {done.stderr!r}")
+        assert done.returncode == 0 and "5 Raft groups" in done.stdout, f"it says {done.stdout!r} {done.stderr!r}"
         audit = (last.dir / "data" / "audit").read_text()
-        kit.check("force-lost-majority node=1" in audit, f"the audit record says {audit!r}")
+        assert "force-lost-majority node=1" in audit, f"the audit record says {audit!r}"
         last.start()
         cluster.wait_ready(60, [1])
         check_nothing_lost(last, load)
@@ -355,7 +358,7 @@ def test_a_lost_majority_is_recovered():
         with kit.connected(cluster.node(4)) as connection:
             kit.publish(connection, QUEUES[0], kit.numbered(50))
             kit.kill(cluster.node(1))
-            kit.check(kit.bodies_of(kit.consume(connection, QUEUES[0], 50)) == kit.numbered(50), "messages are missing")
+            assert kit.bodies_of(kit.consume(connection, QUEUES[0], 50)) == kit.numbered(50), "messages are missing"
 
 
 def start_on(node, data, *words):
@@ -367,7 +370,7 @@ def start_on(node, data, *words):
     node.process.start([node.cluster.binary, "--config", str(config), *words])
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_machine_is_used_again_after_a_reset():
     """A node that has left does not start on its old data; with --reset and a new number it joins, and the old data stays aside"""
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -381,14 +384,14 @@ def test_a_machine_is_used_again_after_a_reset():
         identity = (data / "identity").read_text()
 
         start_on(gone, data)
-        kit.check(gone.process.wait_gone(kit.PATIENCE), "a node that has left starts on its old data")
-        kit.check("--reset" in kit.read_log(gone).splitlines()[-1], f"its last words: {gone.process.last_output(3)}")
+        assert gone.process.wait_gone(kit.PATIENCE), "a node that has left starts on its old data"
+        assert "--reset" in kit.read_log(gone).splitlines()[-1], f"its last words: {gone.process.last_output(3)}"
 
         again = cluster.add_node()
         start_on(again, data, "--reset")
         cluster.wait_ready(60, [again.number])
         cluster.wait_settled(60)
-        kit.check((data.parent / "data.aside-1" / "identity").read_text() == identity, "the old data is not aside")
-        kit.check((data / "identity").read_text() != identity, "the new node has the old identity")
+        assert (data.parent / "data.aside-1" / "identity").read_text() == identity, "the old data is not aside"
+        assert (data / "identity").read_text() != identity, "the new node has the old identity"
         with kit.connected(again) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "kept", 100)), kit.numbered(100), "messages")
+            assert kit.bodies_of(kit.consume(connection, "kept", 100)) == kit.numbered(100), "messages"

@@ -60,12 +60,11 @@ def test_order_outlives_leaders_and_consumers() -> None:
                     continue
                 number = int(event.body)
                 key = number % KEYS
-                kit.check(not any(other.holds(key) for other in workers if other is not worker),
-                          f"message {number} came while another consumer held one of customer {key}")
-                kit.check(event.fields["redelivered"] or number > last[key],
-                          f"message {number} of customer {key} came after {last[key]}")
-                kit.check(number in seen or number == last[key] + KEYS or last[key] == -1,
-                          f"message {number} of customer {key} overtook one after {last[key]}")
+                assert not any(other.holds(key) for other in workers if other is not worker), \
+                    f"message {number} came while another consumer held one of customer {key}"
+                assert event.fields["redelivered"] or number > last[key], f"message {number} of customer {key} came after {last[key]}"
+                assert number in seen or number == last[key] + KEYS or last[key] == -1, \
+                    f"message {number} of customer {key} overtook one after {last[key]}"
                 last[key] = max(last[key], number)
                 seen.add(number)
                 worker.held.append((event.fields["delivery_tag"], key))

@@ -3,7 +3,6 @@
 import kit
 import mqtt_codec as codec
 from http_api import Api
-from kit import check, check_equal
 from mqtt_kit import PERSISTENT, check_nothing_more, code_of, end_of, logged_in, mqtt_cluster, ping, will_for
 from oauth2_kit import BACKENDS, signer
 from test_auth_http import Judge
@@ -21,7 +20,7 @@ def add_user(api, name, **permissions):
 
 def allow_topics(api, user, read=".*", write=".*"):
     reply = api("PUT", f"/topic-permissions/%2F/{user}", {"exchange": "amq.topic", "read": read, "write": write})
-    check(reply.status < 300, f"setting topic permissions: {reply.status}")
+    assert reply.status < 300, f"setting topic permissions: {reply.status}"
 
 
 def check_vhosts(node, api):
@@ -33,15 +32,15 @@ def check_vhosts(node, api):
     here = logged_in(node, "same", **PERSISTENT)
     here.subscribe("v")
     there = create()
-    check(not there.connack.session_present, "another vhost's session is present")
+    assert not there.connack.session_present, "another vhost's session is present"
     there.publish("v", b"x", retain=True)
     there.subscribe("v")
-    check(there.receive().retain, "the retained message")
+    assert there.receive().retain, "the retained message"
     check_nothing_more(here)
     api.delete("/vhosts/other")
-    check_equal(end_of(there), 0x98, "the end of the vhost")
+    assert end_of(there) == 0x98, "the end of the vhost"
     again = create()
-    check(not again.connack.session_present, "a deleted vhost's session is present")
+    assert not again.connack.session_present, "a deleted vhost's session is present"
     again.subscribe("v")
     check_nothing_more(again)
     here.unsubscribe("v")
@@ -53,12 +52,12 @@ def check_other_users(node, api):
     owner.subscribe("owned")
     for login in sensor, reader:
         for clean in True, False:
-            check_equal(code_of(lambda: logged_in(node, "owned", clean=clean, **login)), NOT_AUTHORIZED, f"a takeover by {login}")
+            assert code_of(lambda: logged_in(node, "owned", clean=clean, **login)) == NOT_AUTHORIZED, f"a takeover by {login}"
     check_nothing_more(owner)
     first = logged_in(node, "meter", **sensor, **PERSISTENT)
-    check(logged_in(node, "meter", **sensor, **PERSISTENT).connack.session_present, "the same user needs no permission")
-    check_equal(end_of(first), 0x8e, "the older connection")
-    check(logged_in(node, "meter", **PERSISTENT).connack.session_present, "a user with permissions on the queue takes over")
+    assert logged_in(node, "meter", **sensor, **PERSISTENT).connack.session_present, "the same user needs no permission"
+    assert end_of(first) == 0x8e, "the older connection"
+    assert logged_in(node, "meter", **PERSISTENT).connack.session_present, "a user with permissions on the queue takes over"
 
 
 def check_revoked_topics(node, api):
@@ -67,19 +66,19 @@ def check_revoked_topics(node, api):
     client.subscribe("secret", 1)
     client.subscribe("open/+", 1)
     allow_topics(api, "limited", read=r"^(open|\$last)", write=r"^\$last")
-    check_equal([code_of(lambda: client.subscribe("secret", 0)), code_of(lambda: client.publish("secret", b""))], [NOT_AUTHORIZED] * 2,
-                "without disconnect_on_unauthorized")
+    assert [code_of(lambda: client.subscribe("secret", 0)), code_of(lambda: client.publish("secret", b""))] == [NOT_AUTHORIZED] * 2, \
+        "without disconnect_on_unauthorized"
     publisher.publish("secret", b"")
-    check_equal(client.receive().qos, 1, "the QoS after a refused SUBSCRIBE")
+    assert client.receive().qos == 1, "the QoS after a refused SUBSCRIBE"
     client.write(codec.packet(codec.DISCONNECT, b"\4"))
     end_of(client)
     for topic in "secret", "open/a":
         publisher.publish(topic, b"")
     client = logged_in(node, "limited", **login)
-    check_equal(client.receive().topic, "open/a", "the first message after the topic and the will's were forbidden")
-    check_equal(publisher.publish("secret", b""), 0x10, "PUBACK once the subscription has ended")
+    assert client.receive().topic == "open/a", "the first message after the topic and the will's were forbidden"
+    assert publisher.publish("secret", b"") == 0x10, "PUBACK once the subscription has ended"
     check_nothing_more(client)
-    check_equal(code_of(lambda: logged_in(node, "limited", will=will_for("secret"), **login)), NOT_AUTHORIZED, "a forbidden will")
+    assert code_of(lambda: logged_in(node, "limited", will=will_for("secret"), **login)) == NOT_AUTHORIZED, "a forbidden will"
 
 
 def check_client_id_variable(node, api):
@@ -91,9 +90,9 @@ def check_client_id_variable(node, api):
                                       ("+", "+", False), ("#", "one", False), ("one", "{client_id}", False)):
         client = logged_in(node, client_id, **login)
         wanted = None if allowed else NOT_AUTHORIZED
-        check_equal(code_of(lambda: client.subscribe(f"d/{level}/#")), wanted, f"{client_id} subscribes to {level}")
+        assert code_of(lambda: client.subscribe(f"d/{level}/#")) == wanted, f"{client_id} subscribes to {level}"
         if level != "+":
-            check_equal(code_of(lambda: client.publish(f"d/{level}/a", b"")), wanted, f"{client_id} publishes to {level}")
+            assert code_of(lambda: client.publish(f"d/{level}/a", b"")) == wanted, f"{client_id} publishes to {level}"
         client.close()
 
 
@@ -104,16 +103,16 @@ def check_forged_headers(node, api):
     with kit.connected(node) as channel:
         kit.publish(channel, "f.amqp", [b""], "amq.topic", headers=forged)
         message = client.receive()
-        check_equal((message.topic, message.qos, message.retain), ("f/amqp", 1, False), "a message with forged headers")
+        assert (message.topic, message.qos, message.retain) == ("f/amqp", 1, False), "a message with forged headers"
         kit.declare(channel, "seen")
         kit.declare(channel, "dying", arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "amq.topic",
                                                  "x-dead-letter-routing-key": "f.dead"})
         for queue in "seen", "dying":
             channel.call(1, "queue.bind", queue=queue, exchange="amq.topic", routing_key="born.#")
         client.publish("born/a.b", b"x", qos=2, retain=True, user_properties=[("CC", "f.cc"), ("x-opt-mqtt-client-id", "other")])
-        check_equal(kit.consume(channel, "seen", 1)[0].properties, {"delivery_mode": 2}, "what AMQP sees of an MQTT message")
+        assert kit.consume(channel, "seen", 1)[0].properties == {"delivery_mode": 2}, "what AMQP sees of an MQTT message"
     message = client.receive()
-    check_equal((message.topic, message.qos, message.retain), ("f/dead", 1, False), "its dead letter")
+    assert (message.topic, message.qos, message.retain) == ("f/dead", 1, False), "its dead letter"
 
 
 def test_isolation():
@@ -130,14 +129,14 @@ def test_limits():
         node = cluster.nodes[0]
         logged_in(node, "offline", **PERSISTENT).close()
         client = logged_in(node, "online")
-        check_equal(code_of(lambda: logged_in(node, "third")), QUOTA_EXCEEDED, "a session beyond the limit")
+        assert code_of(lambda: logged_in(node, "third")) == QUOTA_EXCEEDED, "a session beyond the limit"
         for qos in 1, 2:
             client.publish("kept", b"%d" % qos, qos, retain=True)
-            check_equal(code_of(lambda: client.publish("more", b"x", qos, retain=True)), QUOTA_EXCEEDED, f"a second topic at QoS {qos}")
+            assert code_of(lambda: client.publish("more", b"x", qos, retain=True)) == QUOTA_EXCEEDED, f"a second topic at QoS {qos}"
             old = logged_in(node, "offline", version=codec.V311)
-            check_equal(code_of(lambda: old.publish("more", b"x", qos, retain=True)), 0, "MQTT 3 is disconnected without a reply")
+            assert code_of(lambda: old.publish("more", b"x", qos, retain=True)) == 0, "MQTT 3 is disconnected without a reply"
         client.subscribe("+")
-        check_equal(client.receive().payload, b"2", "the retained message")
+        assert client.receive().payload == b"2", "the retained message"
         check_nothing_more(client)
 
 
@@ -154,19 +153,19 @@ def test_failing_backend():
         client.close()
         watcher.publish("a", b"kept")
         living = logged_in(node, "anna-2", will=will_for("will"), **login)
-        check_equal((judge.about("/user")[0]["client_id"], judge.about("/topic")[0]["variable_map.client_id"]), ("anna-1", "anna-1"),
-                    "the client ID in the backend's requests")
+        assert (judge.about("/user")[0]["client_id"], judge.about("/topic")[0]["variable_map.client_id"]) == ("anna-1", "anna-1"), \
+            "the client ID in the backend's requests"
 
         judge.rules["/topic"] = lambda form: 500
         kit.wait_for("the failure", lambda: code_of(lambda: logged_in(node, "anna-1", **login).close()) == UNAVAILABLE)
         kit.wait_for("the failure for the will's topic",
                      lambda: code_of(lambda: logged_in(node, "anna-3", will=will_for("will"), **login).close()) == UNAVAILABLE)
         add_user(Api(node), "unrelated")    # All connections are checked again.
-        check_equal(ping(living), [], "the open connection")
+        assert ping(living) == [], "the open connection"
         living.abort()
-        check_equal(watcher.receive().payload, b"gone", "the will")
+        assert watcher.receive().payload == b"gone", "the will"
         judge.rules["/topic"] = lambda form: "allow"
-        check_equal(kit.wait_for("the recovery", lambda: logged_in(node, "anna-1", **login)).receive().payload, b"kept", "the message")
+        assert kit.wait_for("the recovery", lambda: logged_in(node, "anna-1", **login)).receive().payload == b"kept", "the message"
 
 
 def test_token_renewal():
@@ -182,8 +181,8 @@ def test_token_renewal():
 
         client = logged_in(cluster.nodes[0], user=None, password=None, **token("a"))
         client.subscribe("a")
-        check_equal(renew("*"), None, "a wider token")
+        assert renew("*") is None, "a wider token"
         client.subscribe("b")
-        check_equal(renew("a"), NOT_AUTHORIZED, "a token that does not cover a subscription")
+        assert renew("a") == NOT_AUTHORIZED, "a token that does not cover a subscription"
         client = logged_in(cluster.nodes[0], user=None, password=None, **token("a"))
-        check_equal((code_of(lambda: client.subscribe("b")), end_of(client)), (NOT_AUTHORIZED,) * 2, "SUBACK, and then DISCONNECT")
+        assert (code_of(lambda: client.subscribe("b")), end_of(client)) == (NOT_AUTHORIZED,) * 2, "SUBACK, and then DISCONNECT"

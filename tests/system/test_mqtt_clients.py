@@ -8,6 +8,8 @@ import shutil
 import socket
 import threading
 
+import pytest
+
 import kit
 import mqtt_codec as codec
 from certificates import Authority
@@ -46,7 +48,7 @@ def verdict_of(client):
     return json.loads(said.partition(b"done ")[2])
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_failover():
     """Paho and MQTT.js lose nothing acknowledged and get QoS 2 once, through HAProxy, while their nodes and leaders are killed"""
     require_mqttjs()
@@ -71,7 +73,7 @@ def test_failover():
                 kit.start(cluster, victim)
             for client in clients:
                 client.stdin.close()
-                kit.check_equal(verdict_of(client), {"lost": [], "duplicated": []}, client.args[1])
+                assert verdict_of(client) == {"lost": [], "duplicated": []}, client.args[1]
 
 
 def check_session_and_retained(port, version, *more):
@@ -82,10 +84,10 @@ def check_session_and_retained(port, version, *more):
     run("sub", *session, "-E")
     for qos in 1, 2:
         run("pub", "-q", qos, "-t", f"{version}/live/{qos}", "-m", "queued")
-    kit.check_equal(run("sub", *session, "-C", 2, "-F", "%t %q %p").splitlines(),
-                    [f"{version}/live/1 1 queued", f"{version}/live/2 2 queued"], f"the session of version {version}")
+    assert run("sub", *session, "-C", 2, "-F", "%t %q %p").splitlines() == [f"{version}/live/1 1 queued", f"{version}/live/2 2 queued"], \
+        f"the session of version {version}"
     run("pub", "-q", 0, "-r", "-t", f"{version}/kept/a", "-m", "retained")
-    kit.check_equal(run("sub", "-t", f"{version}/kept/+", "-C", 1), "retained\n", f"the retained message of version {version}")
+    assert run("sub", "-t", f"{version}/kept/+", "-C", 1) == "retained\n", f"the retained message of version {version}"
 
 
 def relay_twice(listener, node):
@@ -107,7 +109,7 @@ def check_repeated_publish(node):
         with running(*mosquitto("sub", listener.getsockname()[1], *session)) as client:
             for payload in b"first", b"second", b"third":
                 publisher.publish("interrupted", payload, 2)
-                kit.check_equal(kit.wait_for("a message", client.stdout.read), payload + b"\n", "the next message")
+                assert kit.wait_for("a message", client.stdout.read) == payload + b"\n", "the next message"
 
 
 def test_mosquitto_clients():
@@ -155,7 +157,7 @@ def test_proxy_protocol():
                   running(*mosquitto("sub", secure, "-A", "127.0.0.3", "-i", "tls", "-t", "a", "--cafile", authority.file)),
                   running("node", "-e", script, f"ws://127.0.0.1:{web}/ws")):
                 kit.wait_for("three clients", lambda: len(peers()) == 3)
-                kit.check_equal(peers(), {"plain": ("127.0.0.2", False), "tls": ("127.0.0.3", True), "web": ("127.0.0.4", False)}, "peers")
+                assert peers() == {"plain": ("127.0.0.2", False), "tls": ("127.0.0.3", True), "web": ("127.0.0.4", False)}, "peers"
 
 
 def test_browser():
@@ -167,5 +169,5 @@ def test_browser():
         node, page = cluster.nodes[0], cluster.dir / "index.html"
         page.write_text(PAGE % node.web_mqtt)
         shutil.copy(MODULES / "mqtt/dist/mqtt.min.js", cluster.dir)
-        kit.check_equal(output_of("/usr/bin/python3", CLIENTS / "mqtt_browser.py", page.as_uri(), f"http://127.0.0.1:{node.http_port}",
-                                  "shop-window"), "orders/1 shipped air\n", "the page")
+        assert output_of("/usr/bin/python3", CLIENTS / "mqtt_browser.py", page.as_uri(), f"http://127.0.0.1:{node.http_port}",
+                         "shop-window") == "orders/1 shipped air\n", "the page"

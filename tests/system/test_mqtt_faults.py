@@ -4,10 +4,11 @@ import signal
 import socket
 import time
 
+import pytest
+
 import kit
 import mqtt_codec as codec
 from http_api import Api
-from kit import check, check_equal
 from mqtt_client import Connection
 from mqtt_codec import Packet
 from mqtt_kit import (PERSISTENT, check_nothing_more, code_of, end_of, logged_in, mqtt_cluster, ping, queue_names, send,
@@ -27,10 +28,10 @@ def check_deletions(node, api):
         api.delete(path)
         if "bindings" in path:
             client.write(codec.packet(codec.PINGREQ))
-        check_equal(end_of(client), ADMINISTRATIVE_ACTION, f"after DELETE {path}")
+        assert end_of(client) == ADMINISTRATIVE_ACTION, f"after DELETE {path}"
         client = logged_in(node, "robbed", **PERSISTENT)
         client.publish("robbed", b"restored")
-        check_equal(client.receive().payload, b"restored", "the subscription")
+        assert client.receive().payload == b"restored", "the subscription"
 
 
 def check_consumer_timeout(node, api):
@@ -39,9 +40,9 @@ def check_consumer_timeout(node, api):
     client.subscribe("slow", 2)
     logged_in(node).publish("slow", b"", 2)
     first = client.wait_for(codec.PUBLISH)
-    check_equal(end_of(client), codec.FIRST_ERROR, "the consumer timeout")
+    assert end_of(client) == codec.FIRST_ERROR, "the consumer timeout"
     again = logged_in(node, "slow", **PERSISTENT).wait_for(codec.PUBLISH)
-    check_equal((again.id, again.dup), (first.id, True), "the message")
+    assert (again.id, again.dup) == (first.id, True), "the message"
 
 
 def check_vanished_messages(node, api):
@@ -75,7 +76,7 @@ def check_packet_ids(node, api):
     client.wait_for(codec.PUBLISH)
     client.subscribe("wrapped", 1)
     publisher.publish("wrapped", b"new")
-    check(client.wait_for(codec.PUBLISH).id != old.id, "two messages have the same ID")
+    assert client.wait_for(codec.PUBLISH).id != old.id, "two messages have the same ID"
 
 
 def check_vanishing_clients(node, api):
@@ -108,11 +109,11 @@ def check_alarm(node, api):
     limit_memory(1000000)
     kit.wait_for("the alarm", lambda: any(one["mem_alarm"] for one in api.get("/nodes")))
     send(client, 9, "alarm", b"3")
-    check_equal([client.receive().payload for _ in range(3)], [b"0", b"1", b"2"], "messages whose acknowledgements follow a PUBLISH")
-    check_equal(ping(client), [], "during the alarm")
+    assert [client.receive().payload for _ in range(3)] == [b"0", b"1", b"2"], "messages whose acknowledgements follow a PUBLISH"
+    assert ping(client) == [], "during the alarm"
     limit_memory(1 << 40)
     client.wait_for(codec.PUBACK, 9)
-    check_equal(client.receive().payload, b"3", "after the alarm")
+    assert client.receive().payload == b"3", "after the alarm"
 
 
 def test_stuck_sessions():
@@ -131,7 +132,7 @@ def check_last_publishes(node, api):
         hasty = Connection(*node.mqtt)
         hasty.write(connect + publishes("last", payloads) + ending)
         hasty.socket.shutdown(socket.SHUT_WR)
-        check_equal([client.receive().payload for _ in payloads], payloads, f"the messages before {ending} and a half-close")
+        assert [client.receive().payload for _ in payloads] == payloads, f"the messages before {ending} and a half-close"
 
 
 def check_full_queue(node, api):
@@ -140,11 +141,11 @@ def check_full_queue(node, api):
     client.subscribe("full", 2)
     client.close()
     publisher.publish("full", b"fits")
-    check_equal([code_of(lambda: one.publish("full", b"refused")) for one in (publisher, logged_in(node, version=codec.V311))], [0x97, 0],
-                "PUBACK in MQTT 5, and none in MQTT 3")
+    assert [code_of(lambda: one.publish("full", b"refused")) for one in (publisher, logged_in(node, version=codec.V311))] == [0x97, 0], \
+        "PUBACK in MQTT 5, and none in MQTT 3"
     publisher.publish("full", b"waits", 2)
     client = logged_in(node, "full", **PERSISTENT)
-    check_equal([client.receive().payload for _ in range(2)], [b"fits", b"waits"], "what was acknowledged")
+    assert [client.receive().payload for _ in range(2)] == [b"fits", b"waits"], "what was acknowledged"
 
 
 def check_unsent_messages(node, api):
@@ -162,8 +163,8 @@ def check_unsent_messages(node, api):
             client.close()
         client = logged_in(node, "behind", **PERSISTENT)
         second, third = client.receive(), client.receive()
-        check_equal((second.payload, third.payload, third.dup), (b"second", b"third", False), "the messages")
-        check(takes_over or not second.dup, "a message that was never sent has DUP")
+        assert (second.payload, third.payload, third.dup) == (b"second", b"third", False), "the messages"
+        assert takes_over or not second.dup, "a message that was never sent has DUP"
 
 
 def check_expired_delivery(node, api):
@@ -201,7 +202,7 @@ def test_publisher_behind_a_full_queue():
         began = time.monotonic()
         for qos in 2, 1, 2, 1, 2, 1:
             publisher.publish("other", b"", qos)
-        check(time.monotonic() - began < 3 * wait_s, "the publisher waited at each change of its QoS")
+        assert time.monotonic() - began < 3 * wait_s, "the publisher waited at each change of its QoS"
 
 
 def meta_leader(cluster):
@@ -209,7 +210,7 @@ def meta_leader(cluster):
     return cluster.node(number)
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_failing_nodes():
     """A will survives its node, and never follows the client's next message; without a majority nothing is acknowledged"""
     with mqtt_cluster(nodes=3, settings={"cluster.groups": 3, "publish_timeout_ms": 5000}) as cluster:
@@ -227,20 +228,20 @@ def test_failing_nodes():
             send(client, 1, f"status/{name}", b"online")
         messages = [watcher.receive() for _ in names * 2]
         for name in names:
-            check_equal([one.payload for one in messages if one.topic == f"status/{name}"], [b"offline", b"online"], name)
+            assert [one.payload for one in messages if one.topic == f"status/{name}"] == [b"offline", b"online"], name
         frozen.process.send(signal.SIGCONT)
-        check(all(end_of(client) in (0x8e, ADMINISTRATIVE_ACTION) for client in older), "the older connections end")
+        assert all(end_of(client) in (0x8e, ADMINISTRATIVE_ACTION) for client in older), "the older connections end"
 
         kit.kill(first)
-        check_equal(sorted((one.topic, one.payload) for one in (watcher.receive() for _ in names)),
-                    [(f"status/{name}", b"dead") for name in names], "the wills of a dead node's clients")
+        assert sorted((one.topic, one.payload) for one in (watcher.receive() for _ in names)) == \
+            [(f"status/{name}", b"dead") for name in names], "the wills of a dead node's clients"
         kit.kill(frozen)
         kit.wait_for("the node misses its peers", lambda: sum(one["running"] for one in second.get_json("/api/nodes")) == 1)
         kit.wait_for("the meta group has no leader", lambda: not second.get_json("/api/cluster/groups")[0]["leader"])
-        check_equal(code_of(lambda: watcher.publish("unknown", b"")), codec.FIRST_ERROR, "a publish that seems to have no subscribers")
+        assert code_of(lambda: watcher.publish("unknown", b"")) == codec.FIRST_ERROR, "a publish that seems to have no subscribers"
 
 
-@kit.limit(120)
+@pytest.mark.limit(120)
 def test_downtime():
     """The expiry of a session counts neither the time for which its client was connected to a node that died, nor an outage"""
     with mqtt_cluster() as cluster:
@@ -248,7 +249,7 @@ def test_downtime():
         login = {"clean": False, "session_expiry": expiry}
         connected = logged_in(node, "connected", **login)
         connected.subscribe("kept")
-        check_equal(connected.poll(expiry), None, "a packet for an idle client")
+        assert connected.poll(expiry) is None, "a packet for an idle client"
         offline = logged_in(node, "offline", **login)
         offline.subscribe("kept")
         offline.close()
@@ -259,5 +260,5 @@ def test_downtime():
         kit.start(cluster, node)
         for name in "offline", "connected":
             client = logged_in(node, name, **login)
-            check(client.connack.session_present, f"the session {name} has expired")
-            check_equal(client.receive().payload, b"kept", name)
+            assert client.connack.session_present, f"the session {name} has expired"
+            assert client.receive().payload == b"kept", name

@@ -3,6 +3,8 @@
 import contextlib
 import time
 
+import pytest
+
 import kit
 import amqp
 import amqp10_codec
@@ -14,7 +16,6 @@ import places
 import stomp_kit
 from amqp10_codec import symbol
 from http_api import Api
-from kit import check_equal
 from mqtt_codec import Packet
 from mqtt_kit import logged_in, mqtt_cluster
 from oauth2_kit import BACKENDS, signer
@@ -81,7 +82,7 @@ def test_every_pair_of_protocols():
         def check(protocol, messages):
             """Each message is its key, body, correlation ID, content type and headers. Private headers must not appear."""
             messages[-1][-1].pop("receipt", None)   # As in RabbitMQ, it stays among the headers of a STOMP message.
-            check_equal(messages, [(f"from.{name}", name.encode(), "id", "text/plain", {"from": name}) for name in origins], protocol)
+            assert messages == [(f"from.{name}", name.encode(), "id", "text/plain", {"from": name}) for name in origins], protocol
 
         check("MQTT", [(one.topic.replace("/", "."), one.payload, one.properties["correlation_data"].decode(),
                         one.properties["content_type"], dict(one.properties["user_properties"]))
@@ -115,24 +116,24 @@ def test_request_and_response():
         stomp.call("SUBSCRIBE", {"destination": "/amq/queue/for-stomp"})
         request = stomp.next().headers
         stomp.call("SEND", {"destination": f"/topic/{request['x-reply-to-topic']}", "correlation-id": request["correlation-id"]}, b"STOMP")
-        check_equal([(one.payload, one.properties["correlation_data"]) for one in (client.receive() for _ in range(3))],
-                    [(b"091", b"id"), (b"10", b"id"), (b"STOMP", b"id")], "the replies")
+        assert [(one.payload, one.properties["correlation_data"]) for one in (client.receive() for _ in range(3))] == \
+            [(b"091", b"id"), (b"10", b"id"), (b"STOMP", b"id")], "the replies"
 
         client.subscribe("service")
         bound_queue(channel, "replies", "replies.amqp")
         kit.publish(channel, "service", [b"091"], "amq.topic", headers={"x-reply-to-topic": "replies.amqp"}, correlation_id="id")
         send(node, "/exchanges/amq.topic/service", [in_amqp10(b"10", reply_to="/exchanges/amq.topic/replies.amqp")])
         for request in client.receive(), client.receive():
-            kit.check("response_topic" in request.properties, f"no Response Topic in {request}")
+            assert "response_topic" in request.properties, f"no Response Topic in {request}"
             client.publish(request.properties["response_topic"], request.payload, correlation_data=request.properties["correlation_data"])
-        check_equal([(one.body, one.properties["correlation_id"]) for one in kit.consume(channel, "replies", 2)],
-                    [(b"091", "id"), (b"10", "id")], "the replies of the MQTT service")
+        assert [(one.body, one.properties["correlation_id"]) for one in kit.consume(channel, "replies", 2)] == \
+            [(b"091", "id"), (b"10", "id")], "the replies of the MQTT service"
 
         client.publish("requests", b"?", response_topic="replies/client", correlation_data=b"\xff\0")
         request = amqp10_codec.sections(receive(node, "for-10", 1)[0])[amqp10_codec.PROPERTIES]
         send(node, request.field(4), [sections((amqp10_codec.PROPERTIES, [*[None] * 5, request.field(5)]), (AMQP_VALUE, "text"))])
-        check_equal(client.receive().properties, {"correlation_data": b"\xff\0", "content_type": "message/vnd.rabbitmq.amqp"},
-                    "a reply with a binary correlation ID and a value as its body")
+        assert client.receive().properties == {"correlation_data": b"\xff\0", "content_type": "message/vnd.rabbitmq.amqp"}, \
+            "a reply with a binary correlation ID and a value as its body"
 
 
 def test_policies():
@@ -147,14 +148,14 @@ def test_policies():
         subscriber.close()
         publisher = logged_in(node)
         publisher.publish("t", b"first")
-        check_equal(code_of(lambda: publisher.publish("t", b"refused")), QUOTA_EXCEEDED, "QoS 1")
+        assert code_of(lambda: publisher.publish("t", b"refused")) == QUOTA_EXCEEDED, "QoS 1"
         publisher.publish("t", b"once", qos=2)
         logged_in(node).publish("t", b"retained", retain=True)
         subscriber = logged_in(node, "subscriber", **PERSISTENT)
         first = subscriber.wait_for(codec.PUBLISH)
         subscriber.write(codec.packet(codec.PUBACK, first.id.to_bytes(2, "big") + bytes([codec.FIRST_ERROR])))
-        check_equal({subscriber.receive().payload for _ in range(2)}, {b"once", b"retained"}, "the messages that have waited")
-        check_equal(kit.consume(channel, "dead", 1)[0].body, b"first", "the dead letter")
+        assert {subscriber.receive().payload for _ in range(2)} == {b"once", b"retained"}, "the messages that have waited"
+        assert kit.consume(channel, "dead", 1)[0].body == b"first", "the dead letter"
 
 
 def leave_state(node):
@@ -176,7 +177,7 @@ def leave_state(node):
 
 def check_state(node, unreleased_id, is_fork=False):
     subscriber, publisher = logged_in(node, "subscriber", **PERSISTENT), logged_in(node, "publisher", **PERSISTENT)
-    check_equal([one.connack.session_present for one in (subscriber, publisher)], [True, True], "Session Present")
+    assert [one.connack.session_present for one in (subscriber, publisher)] == [True, True], "Session Present"
     subscriber.wait_for(codec.PUBREL, unreleased_id)
     subscriber.acknowledge(codec.PUBCOMP, unreleased_id)
     if is_fork:    # Since the cut, the subscriber may have got further IDs, and the publisher may have released 99.
@@ -187,12 +188,12 @@ def check_state(node, unreleased_id, is_fork=False):
         publisher.acknowledge(codec.PUBREL, 99)
     publisher.write(codec.publish(codec.V5, Packet(codec.PUBLISH, 99, topic="live/new", qos=2)))
     publisher.wait_for(codec.PUBREC)
-    check_equal([(one.topic, one.qos, one.properties["subscription_ids"]) for one in (subscriber.receive() for _ in range(3))],
-                [("live/queued", 1, [7]), ("live/unreleased", 2, [7]), ("live/new", 2, [7])], "the session's messages")
+    assert [(one.topic, one.qos, one.properties["subscription_ids"]) for one in (subscriber.receive() for _ in range(3))] == \
+        [("live/queued", 1, [7]), ("live/unreleased", 2, [7]), ("live/new", 2, [7])], "the session's messages"
     subscriber.subscribe("kept/#")
     kept = subscriber.receive()
-    check_equal((kept.topic, kept.payload, kept.retain, kept.properties["user_properties"]), ("kept/a", b"retained", True, [("unit", "K")]),
-                "the retained message")
+    assert (kept.topic, kept.payload, kept.retain, kept.properties["user_properties"]) == ("kept/a", b"retained", True, [("unit", "K")]), \
+        "the retained message"
 
 
 def test_backup():
@@ -215,7 +216,7 @@ def test_standby():
         pair(a, b)
         unreleased_id = leave_state(a.first)
         wait_caught_up(a, b)
-        check_equal(code_of(lambda: logged_in(b.first)), UNAVAILABLE, "CONNECT at the standby")
+        assert code_of(lambda: logged_in(b.first)) == UNAVAILABLE, "CONNECT at the standby"
         fail_over(a, b)
         check_state(b.first, unreleased_id, is_fork=True)
 
@@ -240,11 +241,11 @@ def test_federation():
         for topic, identifier in ("early/a", 1), ("late/b/c", 2):
             publisher.publish(topic, b"federated", user_properties=[("site", "there")])
             message = subscriber.receive()
-            check_equal((message.topic, message.qos, message.properties["subscription_ids"]), (topic, 1, [identifier]), "the message")
-            kit.check(("site", "there") in message.properties["user_properties"], f"the properties: {message.properties}")
+            assert (message.topic, message.qos, message.properties["subscription_ids"]) == (topic, 1, [identifier]), "the message"
+            assert ("site", "there") in message.properties["user_properties"], f"the properties: {message.properties}"
         subscriber.close()
         kit.wait_for("the bindings upstream are removed", lambda: not upstream_keys())
-        check_equal([link["status"] for link in api.get("/federation-links")], ["running"], "the link")
+        assert [link["status"] for link in api.get("/federation-links")] == ["running"], "the link"
 
 
 def test_definitions():
@@ -260,12 +261,12 @@ def test_definitions():
             Api(each).post("/definitions", definitions, expect=204)
         check_state(node, unreleased_id)
         logged_in(node).publish("other/a", b"still subscribed")
-        check_equal([one.receive().payload for one in (connected, shared)], [b"still subscribed"] * 2, "after the import")
+        assert [one.receive().payload for one in (connected, shared)] == [b"still subscribed"] * 2, "after the import"
         for client_id in "subscriber", "connected":
             client = logged_in(other, client_id, **PERSISTENT)
             client.subscribe("live/#")
             client.publish(f"live/{client_id}", b"")
-            check_equal(client.receive().topic, f"live/{client_id}", "in the cluster that imported the definitions")
+            assert client.receive().topic == f"live/{client_id}", "in the cluster that imported the definitions"
 
 
 def test_oauth2():
@@ -276,13 +277,13 @@ def test_oauth2():
         client = logged_in(node, "device", user="any", password=sign(scopes, padding="x" * 20000))
         client.subscribe("eu/+")
         client.publish("eu/1", b"allowed")
-        check_equal(client.receive().payload, b"allowed", "the message")
-        check_equal(code_of(lambda: client.publish("us/1", b"")), NOT_AUTHORIZED, "a topic outside the scope")
-        check_equal(code_of(lambda: logged_in(node, user="any", password=sign(aud="other"))), BAD_LOGIN, "a token for another audience")
+        assert client.receive().payload == b"allowed", "the message"
+        assert code_of(lambda: client.publish("us/1", b"")) == NOT_AUTHORIZED, "a topic outside the scope"
+        assert code_of(lambda: logged_in(node, user="any", password=sign(aud="other"))) == BAD_LOGIN, "a token for another audience"
         lifetime = round(3 * kit.busyness()) + 1
         expiry, short = time.time() + lifetime, logged_in(node, user="any", password=sign(lifetime=lifetime))
-        check_equal(short.wait_for(codec.DISCONNECT).codes, [TOKEN_EXPIRED], "the end of the token")
-        kit.check(time.time() > expiry - 2, "the client was disconnected before its token expired")
+        assert short.wait_for(codec.DISCONNECT).codes == [TOKEN_EXPIRED], "the end of the token"
+        assert time.time() > expiry - 2, "the client was disconnected before its token expired"
 
 
 def test_ldap():
@@ -295,14 +296,14 @@ def test_ldap():
         anna = log_in("anna")
         anna.subscribe("anna-id")
         anna.publish("anna-id", b"allowed")
-        check_equal(anna.receive().payload, b"allowed", "the message")
-        check_equal([code_of(lambda: anna.publish("bob-id", b"")), code_of(lambda: log_in("bob").subscribe("bob-id")),
-                     code_of(lambda: log_in("carl")), code_of(lambda: log_in("bob", "wrong"))],
-                    [NOT_AUTHORIZED, NOT_AUTHORIZED, NOT_AUTHORIZED, BAD_LOGIN], "a topic, a queue, a vhost and a password")
+        assert anna.receive().payload == b"allowed", "the message"
+        assert [code_of(lambda: anna.publish("bob-id", b"")), code_of(lambda: log_in("bob").subscribe("bob-id")),
+                code_of(lambda: log_in("carl")), code_of(lambda: log_in("bob", "wrong"))] == \
+            [NOT_AUTHORIZED, NOT_AUTHORIZED, NOT_AUTHORIZED, BAD_LOGIN], "a topic, a queue, a vhost and a password"
 
 
-@kit.limit(600)
-@kit.heavy
+@pytest.mark.limit(600)
+@pytest.mark.heavy
 def test_feature_level():
     """MQTT clients are refused while a node runs an older version, and accepted once all nodes are upgraded"""
     with places.prepared_cluster(binary=str(released_program(LAST_RELEASE)), settings={"cluster.groups": 2}) as cluster:
@@ -314,8 +315,8 @@ def test_feature_level():
             first = cluster.nodes[0]
             for node in cluster.nodes:
                 if node is not first:
-                    check_equal([code_of(lambda: logged_in(first, "a", version=version)) for version in (codec.V5, codec.V311)],
-                                [UNAVAILABLE, UNAVAILABLE_V3], f"CONNECT before the upgrade of {node.name}")
+                    assert [code_of(lambda: logged_in(first, "a", version=version)) for version in (codec.V5, codec.V311)] == \
+                        [UNAVAILABLE, UNAVAILABLE_V3], f"CONNECT before the upgrade of {node.name}"
                 kit.terminate(node)
                 kit.start(cluster, node)
             kit.wait_for("the feature level", lambda: level_of(cluster) >= LEVEL_OF_MQTT)

@@ -7,7 +7,7 @@ import kit
 import mqtt_codec as codec
 from certificates import Authority
 from http_api import Api
-from kit import check, check_equal, metric
+from kit import metric
 from mqtt_client import Connection
 from mqtt_kit import WebConnection, logged_in, mqtt_cluster
 from ports import free_base_port, is_free
@@ -53,17 +53,17 @@ def test_logins_and_vhosts():
         def secure(*login):
             return outcome(api, Connection("127.0.0.1", port, context), *login)
 
-        check_equal(plain("1"), ("ann", "usual"), "an anonymous client")
-        check_equal(secure("CN=bob"), ("bob", "usual"), "a client with a certificate")
-        check_equal(secure("CN=bob", "ann", "secret"), ("ann", "usual"), "a client with a certificate and a password")
-        check_equal(secure("CN=ann"), INVALID_CLIENT_ID, "a client ID that is not the certificate's")
-        check_equal(outcome(api, WebConnection("127.0.0.1", port + 1, context), "CN=bob"), ("bob", "usual"), "Web MQTT with TLS")
+        assert plain("1") == ("ann", "usual"), "an anonymous client"
+        assert secure("CN=bob") == ("bob", "usual"), "a client with a certificate"
+        assert secure("CN=bob", "ann", "secret") == ("ann", "usual"), "a client with a certificate and a password"
+        assert secure("CN=ann") == INVALID_CLIENT_ID, "a client ID that is not the certificate's"
+        assert outcome(api, WebConnection("127.0.0.1", port + 1, context), "CN=bob") == ("bob", "usual"), "Web MQTT with TLS"
         api.put("/global-parameters/mqtt_port_to_vhost_mapping", {"value": {str(node.mqtt[1]): "port", str(port): "port"}})
-        check_equal(plain("2", "bob", "secret"), ("bob", "port"), "a port with a vhost")
-        check_equal(plain("3", "a:b:bob", "secret"), ("bob", "a:b"), "a user name with a vhost")
-        check_equal(secure("CN=bob"), ("bob", "port"), "a certificate on a port with a vhost")
+        assert plain("2", "bob", "secret") == ("bob", "port"), "a port with a vhost"
+        assert plain("3", "a:b:bob", "secret") == ("bob", "a:b"), "a user name with a vhost"
+        assert secure("CN=bob") == ("bob", "port"), "a certificate on a port with a vhost"
         api.put("/global-parameters/mqtt_default_vhosts", {"value": {"bob": "certificate"}})
-        check_equal(secure("CN=bob"), ("bob", "certificate"), "a certificate with a vhost")
+        assert secure("CN=bob") == ("bob", "certificate"), "a certificate with a vhost"
         api.get("/health/checks/protocol-listener/mqtt,mqtts,web-mqtt")
 
 
@@ -73,17 +73,17 @@ def test_limits_and_metrics():
                 "mqtt.max_session_expiry_interval_seconds": 100}
     with mqtt_cluster(settings=settings) as cluster:
         node, api = cluster.nodes[0], Api(cluster.nodes[0])
-        check_equal(outcome(api, Connection(*node.mqtt), "anonymous"), BAD_CREDENTIALS, "an anonymous client")
+        assert outcome(api, Connection(*node.mqtt), "anonymous") == BAD_CREDENTIALS, "an anonymous client"
         web = logged_in(node, "web", web=True, keep_alive=120, session_expiry=1000)
-        check_equal([web.connack.properties[name] for name in ("server_keep_alive", "session_expiry")], [60, 100], "the limits in CONNACK")
-        check_equal(outcome(api, WebConnection(*node.web_mqtt), "second", "guest", "guest"), QUOTA_EXCEEDED, "a second WebSocket")
+        assert [web.connack.properties[name] for name in ("server_keep_alive", "session_expiry")] == [60, 100], "the limits in CONNACK"
+        assert outcome(api, WebConnection(*node.web_mqtt), "second", "guest", "guest") == QUOTA_EXCEEDED, "a second WebSocket"
         clients = {"mqtt310": logged_in(node, "a", version=codec.V31), "mqtt311": logged_in(node, "b", version=codec.V311), "mqtt50": web}
         for count, (label, client) in enumerate(clients.items(), 1):
             for _ in range(count):
                 client.publish(label, b"kept", retain=True)
-            check_equal(metric(node, f'rabbitmq_global_messages_received_total{{protocol="{label}"}}'), count, f"the messages of {label}")
-        check_equal(metric(node, 'rabbitmq_global_messages_received_total{protocol="amqp091"}'), 0, "the messages of AMQP")
-        check_equal([metric(node, f"warren_mqtt_{name}") for name in ("sessions", "retained_messages")], [3, 3], "the gauges")
+            assert metric(node, f'rabbitmq_global_messages_received_total{{protocol="{label}"}}') == count, f"the messages of {label}"
+        assert metric(node, 'rabbitmq_global_messages_received_total{protocol="amqp091"}') == 0, "the messages of AMQP"
+        assert [metric(node, f"warren_mqtt_{name}") for name in ("sessions", "retained_messages")] == [3, 3], "the gauges"
 
 
 def test_upgrade_opens_no_port():
@@ -95,5 +95,5 @@ def test_upgrade_opens_no_port():
             kit.kill(node)
             cluster.settings = {**usual, **settings}
             kit.start(cluster, node)
-            check_equal([not is_free(port) for _, port in (node.mqtt, node.web_mqtt)], [listens] * 2, f"the listeners with {settings}")
-        check("set mqtt.enabled = true" in kit.read_log(node), "the log does not say how to enable MQTT")
+            assert [not is_free(port) for _, port in (node.mqtt, node.web_mqtt)] == [listens] * 2, f"the listeners with {settings}"
+        assert "set mqtt.enabled = true" in kit.read_log(node), "the log does not say how to enable MQTT"

@@ -3,6 +3,8 @@
 import contextlib
 import time
 
+import pytest
+
 import kit
 from http_api import Api
 from stream_client import Client
@@ -52,31 +54,31 @@ def listed(cluster, *kinds):
 
 
 def check_item(item, **wanted):
-    kit.check_equal({name: item[name] for name in wanted}, wanted, "the listed item")
+    assert {name: item[name] for name in wanted} == wanted, "the listed item"
 
 
 def discard(cluster, item):
-    kit.check_equal(Api(cluster.nodes[0]).delete(f"{PATH}/{item['id']}", expect=200).json, {"discarded": item["discards"]}, "the reply")
+    assert Api(cluster.nodes[0]).delete(f"{PATH}/{item['id']}", expect=200).json == {"discarded": item["discards"]}, "the reply"
 
 
 def check_damage_ends(cluster, discarded):
     kit.wait_for("the damage marks end", lambda: all(damaged_files(node) == 0 for node in cluster.nodes), 60)
     api = Api(cluster.nodes[0])
-    kit.check_equal(api.get(PATH)["messages"], [], "the list")
+    assert api.get(PATH)["messages"] == [], "the list"
     kit.wait_for("the ledger counts the discards",
                  lambda: api.get("/overview")["ledger"]["discarded_by_reason"].get("damaged", 0) == discarded)
 
 
 def receive(connection, count):
     events = [connection.poll(60) for _ in range(count)]
-    kit.check(all(events), "a message did not arrive")
+    assert all(events), "a message did not arrive"
     return kit.bodies_of(events)
 
 
 def check_queue_has(cluster, queue, bodies):
     with kit.connected(cluster.nodes[0]) as connection:
-        kit.check_equal(kit.bodies_of(kit.consume(connection, queue, len(bodies), timeout=60)), bodies, f"the messages of {queue}")
-        kit.check_equal(kit.get(connection, queue), None, f"a further message of {queue}")
+        assert kit.bodies_of(kit.consume(connection, queue, len(bodies), timeout=60)) == bodies, f"the messages of {queue}"
+        assert kit.get(connection, queue) is None, f"a further message of {queue}"
 
 
 def discard_unread(cluster, connection, kind):
@@ -95,17 +97,17 @@ def check_queued(nodes):
         damage_everywhere(cluster, connection, LOST, b"message 00004")
         blocked.call(1, "basic.qos", prefetch_count=2)
         blocked.call(1, "basic.consume", queue="orders")
-        kit.check_equal(receive(blocked, 1), BODIES[:1], "the first message")
+        assert receive(blocked, 1) == BODIES[:1], "the first message"
         held, ready = listed(cluster, "queued", "queued")
         check_item(held, vhost="/", queue="orders", position=1, messages=1, discards=1)
         discard(cluster, held)
-        kit.check_equal(receive(blocked, 1), BODIES[2:3], "the message that takes the free place in the prefetch")
+        assert receive(blocked, 1) == BODIES[2:3], "the message that takes the free place in the prefetch"
         check_item(listed(cluster, "queued")[0], id=ready["id"], position=4)
         discard(cluster, ready)
         blocked.ack(1, 2, multiple=True)
-        kit.check_equal(receive(blocked, 1), BODIES[3:4], "the last intact message")
+        assert receive(blocked, 1) == BODIES[3:4], "the last intact message"
         check_damage_ends(cluster, 2)
-        kit.check_equal(Api(cluster.nodes[0]).get("/queues/%2F/orders")["messages"], 1, "messages in the queue")
+        assert Api(cluster.nodes[0]).get("/queues/%2F/orders")["messages"] == 1, "messages in the queue"
 
 
 def test_queued_on_one_node():
@@ -166,7 +168,7 @@ def check_delayed(nodes):
         kit.publish(connection, "", BODIES, "later", headers={"x-delay": HOUR_MS})
         check_item(discard_unread(cluster, connection, "delayed"), vhost="/", queue=None, exchange="later", messages=1)
         check_damage_ends(cluster, 1)
-        kit.check_equal(Api(cluster.nodes[0]).get("/overview")["ledger"]["stored"], len(INTACT), "delayed messages")
+        assert Api(cluster.nodes[0]).get("/overview")["ledger"]["stored"] == len(INTACT), "delayed messages"
 
 
 def test_delayed_on_one_node():
@@ -189,7 +191,7 @@ def check_half(nodes):
         for number in range(len(BODIES)):
             publisher.send("", b"t%d" % number, headers={"x-half-commit": f"t{number}"})
             publisher.settle()
-        kit.check_equal(publisher.nacked, [b"t1"], "the commits that were refused")
+        assert publisher.nacked == [b"t1"], "the commits that were refused"
         check_queue_has(cluster, "target", INTACT)
         check_damage_ends(cluster, 1)
 
@@ -241,15 +243,15 @@ def check_stream(nodes):
         with kit.connected(cluster.nodes[0]) as blocked, contextlib.closing(Client("127.0.0.1", base + nodes, timeout=60)) as client:
             subscribe(blocked)
             client.subscribe(1, "events", 0)
-            kit.check_equal(receive(blocked, 4), bodies[:4], "the messages before the damage")
-            kit.check_equal([message.offset for message in read(client, 4)], [0, 1, 2, 3], "offsets in the stream protocol")
+            assert receive(blocked, 4) == bodies[:4], "the messages before the damage"
+            assert [message.offset for message in read(client, 4)] == [0, 1, 2, 3], "offsets in the stream protocol"
             item, = listed(cluster, "stream")
             check_item(item, queue="events", position=4, messages=1, discards=6, discards_below_offset=6)
             warning = Tools(cluster).run("warrenctl", "discard_damaged_messages", item["id"], code=69)
-            kit.check("below offset 6" in warning and "1 damaged and 5 INTACT" in warning, f"the warning: {warning}")
+            assert "below offset 6" in warning and "1 damaged and 5 INTACT" in warning, f"the warning: {warning}"
             discard(cluster, item)
-            kit.check_equal(receive(blocked, 3), bodies[6:], "the messages of the next segment")
-            kit.check_equal([message.offset for message in read(client, 3)], [6, 7, 8], "offsets after the discard")
+            assert receive(blocked, 3) == bodies[6:], "the messages of the next segment"
+            assert [message.offset for message in read(client, 3)] == [6, 7, 8], "offsets after the discard"
         check_damage_ends(cluster, 6)
         node = cluster.nodes[-1]
         if nodes > 1:  # It returns by a snapshot transfer.
@@ -263,7 +265,7 @@ def check_stream(nodes):
             kit.start(cluster, node)
         with kit.connected(node) as reader:
             subscribe(reader)
-            kit.check_equal(receive(reader, 3), bodies[6:], "the stream after a restart")
+            assert receive(reader, 3) == bodies[6:], "the stream after a restart"
 
 
 def test_stream_on_one_node():
@@ -283,7 +285,7 @@ def test_stream_has_grown():
         kit.publish(connection, "events", BODIES, window=0)
         damage_everywhere(cluster, connection, LOST, files="stream")
         subscribe(blocked)
-        kit.check_equal(receive(blocked, 1), BODIES[:1], "the first message")
+        assert receive(blocked, 1) == BODIES[:1], "the first message"
         item, = listed(cluster, "stream")
         kit.publish(connection, "events", [b"newer"])
         Api(cluster.nodes[0]).delete(f"{PATH}/{item['id']}", expect=404)
@@ -291,7 +293,7 @@ def test_stream_has_grown():
         check_item(item, discards=6)
         discard(cluster, item)
         kit.publish(connection, "events", [b"newest"])
-        kit.check_equal(receive(blocked, 1), [b"newest"], "the first message after the discard")
+        assert receive(blocked, 1) == [b"newest"], "the first message after the discard"
         check_damage_ends(cluster, 6)
 
 
@@ -302,14 +304,14 @@ def blocked_consumer(nodes):
         kit.publish(connection, "orders", BODIES)
         damage_everywhere(cluster, connection, LOST)
         blocked.call(1, "basic.consume", queue="orders")
-        kit.check_equal(receive(blocked, 1), BODIES[:1], "the first message")
+        assert receive(blocked, 1) == BODIES[:1], "the first message"
         yield cluster, blocked, listed(cluster, "queued")[0]
 
 
 def check_refused(api, item):
     """The status depends on whether a repair pass has updated the list meanwhile."""
     reply = api("DELETE", f"{PATH}/{item['id']}")
-    kit.check(reply.status in (404, 409), f"the reply: {reply.status} {reply.body}")
+    assert reply.status in (404, 409), f"the reply: {reply.status} {reply.body}"
 
 
 def test_a_possible_good_copy_is_kept():
@@ -321,11 +323,11 @@ def test_a_possible_good_copy_is_kept():
         check_refused(api, item)
         kit.start(cluster, node)
         check_refused(api, item)
-        kit.check_equal(receive(blocked, 4), BODIES[1:], "the other messages")
+        assert receive(blocked, 4) == BODIES[1:], "the other messages"
         check_damage_ends(cluster, 0)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_damage_that_holds_up_a_leaving_node():
     """A new replica that the damage keeps empty does not prevent the discard, and is filled afterwards"""
     bodies = messages(60)   # They fill their first segments, so no checkpoint moves the damaged one.
@@ -342,12 +344,12 @@ def test_damage_that_holds_up_a_leaving_node():
         kit.wait_for("the transfer fails", lambda: any("transfer_write_failed" in kit.read_log(node) for node in cluster.nodes), 60)
         Tools(cluster).run("warrenctl", "scrub", "--all-nodes", "--no-wait")
         discard(cluster, listed(cluster, "queued")[0])
-        kit.check(cluster.node(leaving).process.wait_gone(kit.seconds(90)), "the node has not left")
+        assert cluster.node(leaving).process.wait_gone(kit.seconds(90)), "the node has not left"
         cluster.remove_node(leaving)
         check_queue_has(cluster, "orders", bodies[:1] + bodies[2:])
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_transfer_may_have_the_good_copy():
     """The discard is refused if a new replica has received the message before the damage occurred"""
     bodies, alone = messages(200), {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}
@@ -373,7 +375,7 @@ def test_restored_file_is_verified_again():
     with blocked_consumer(1) as (cluster, blocked, item):
         damage(cluster.nodes[0], FILES["queue"], b"}essage 00001")
         check_refused(Api(cluster.nodes[0]), item)
-        kit.check_equal(receive(blocked, 4), BODIES[1:], "the other messages")
+        assert receive(blocked, 4) == BODIES[1:], "the other messages"
 
 
 def test_command_permissions_and_audit():
@@ -382,21 +384,21 @@ def test_command_permissions_and_audit():
         node, tools = cluster.nodes[0], Tools(cluster)
         make_user(node, "bob", "management")("GET", PATH, expect=401)
         watcher = make_user(node, "ann", "monitoring,policymaker")
-        kit.check_equal(watcher.get(PATH)["messages"], [item], "what a monitoring user sees")
+        assert watcher.get(PATH)["messages"] == [item], "what a monitoring user sees"
         watcher.delete(f"{PATH}/{item['id']}", expect=401)
         for wrong in ("x", "1-queued", item["id"] + "0", item["id"].removesuffix("-1-1") + "-0-1", "%00"):
-            kit.check(Api(node)("DELETE", f"{PATH}/{wrong}").status in (400, 404), f"the ID {wrong} is accepted")
+            assert Api(node)("DELETE", f"{PATH}/{wrong}").status in (400, 404), f"the ID {wrong} is accepted"
         row, = tools.rows("list_damaged_messages", name="warrenctl")
         check_item(row, id=item["id"], vhost="/", queue="orders", kind="queued", position=1, messages=1)
         tools.run("warrenctl", "discard_damaged_messages", "1-queued-1-0-9", "--force", code=65)
         warning = tools.run("warrenctl", "discard_damaged_messages", item["id"], code=69)
-        kit.check("queue 'orders'" in warning and "--force" in warning, f"the warning: {warning}")
+        assert "queue 'orders'" in warning and "--force" in warning, f"the warning: {warning}"
         tools.run("warrenctl", "discard_damaged_messages", item["id"], "--force", "--dry-run")
-        kit.check_equal(Api(node).get("/queues/%2F/orders")["messages"], len(BODIES), "messages before the confirmation")
+        assert Api(node).get("/queues/%2F/orders")["messages"] == len(BODIES), "messages before the confirmation"
         tools.run("warrenctl", "discard_damaged_messages", item["id"], "--force")
-        kit.check_equal(receive(blocked, 3), BODIES[2:], "the other messages")
+        assert receive(blocked, 3) == BODIES[2:], "the other messages"
         entry, = kit.wait_for("the audit entry", lambda: Api(node).get("/cluster/audit?action=damaged.messages.discarded"))
-        kit.check("orders" in str(entry) and item["id"] in str(entry), f"the audit entry: {entry}")
+        assert "orders" in str(entry) and item["id"] in str(entry), f"the audit entry: {entry}"
 
 
 def test_only_replica_has_a_damaged_index():
@@ -410,13 +412,13 @@ def test_only_replica_has_a_damaged_index():
         Tools(cluster).run("warrenctl", "scrub", code=65)
         kit.wait_for("the replica is listed", lambda: [item["state"] for item in Api(node).get(PATH)["replicas"]] == ["no_good_copy"])
         kit.wait_for("the metric", lambda: kit.metric(node, "warren_repairs_without_good_copy") == 1)
-        kit.check_equal(kit.metric(node, "warren_repairs_running"), 0, "running repairs")
+        assert kit.metric(node, "warren_repairs_running") == 0, "running repairs"
         damage_page_indexes(node)  # This flips the bits back.
         check_damage_ends(cluster, 0)
         check_queue_has(cluster, "orders", bodies)
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_replica_without_a_source():
     """The queues of a replica that cannot be rebuilt are named"""
     with kit.cluster(settings=SMALL) as cluster:
@@ -434,8 +436,8 @@ def test_replica_without_a_source():
                 return reply.status == 200 and [replica["state"] for replica in reply.json["replicas"]] == ["no_good_copy"] * 3
         kit.wait_for("the replicas are listed", states, 120, 0.5)
         rows = Tools(cluster).rows("list_damaged_replicas", name="warrenctl")
-        kit.check_equal([(row["group"], row["vhost"], row["queue"]) for row in rows], [(1, "/", "traffic")] * 3, "the rows")
-        kit.check("no damage" not in Tools(cluster).run("warrenctl", "scrub", code=65), "scrub overlooks the closed replica")
+        assert [(row["group"], row["vhost"], row["queue"]) for row in rows] == [(1, "/", "traffic")] * 3, "the rows"
+        assert "no damage" not in Tools(cluster).run("warrenctl", "scrub", code=65), "scrub overlooks the closed replica"
 
 
 def test_half_message_outlasts_blocked_status_checks():

@@ -9,6 +9,8 @@ import struct
 import subprocess
 import time
 
+import pytest
+
 import kit
 import amqp
 import amqp10_kit
@@ -70,12 +72,12 @@ def check_bad_tokens(node, sign, other):
         ("not_before", sign(nbf=time.time() + 900)),
     ]
     for check, token in cases:
-        kit.check_equal(explain(node, token)["failed_check"], check, f"the check that {token[:200]} fails")
+        assert explain(node, token)["failed_check"] == check, f"the check that {token[:200]} fails"
     for check, token in dict(cases[1:]).items():
-        kit.check(logs_in(node, sign()), "a good token, which also ends the delay after failed logins")
-        kit.check(not logs_in(node, token), f"a token that fails the check {check} has logged in")
+        assert logs_in(node, sign()), "a good token, which also ends the delay after failed logins"
+        assert not logs_in(node, token), f"a token that fails the check {check} has logged in"
         kit.wait_for(f"the log names the check {check}", lambda: f"check={check} " in kit.read_log(node))
-        kit.check(token.split(".")[1] not in kit.read_log(node), "the log has a token")
+        assert token.split(".")[1] not in kit.read_log(node), "the log has a token"
 
 
 def check_shapes(node, sign):
@@ -86,10 +88,9 @@ def check_shapes(node, sign):
     for token, user, tags, permissions in ((keycloak, "kc", ["management"], [("configure", "kc-*"), ("read", "*")]),
                                            (entra, "5f0e", [], [("write", "amq.default")])):
         found = explain(node, token)
-        kit.check_equal((found["accepted"], found["user"], found["tags"],
-                         [(one["permission"], one["name"]) for one in found["permissions"]]),
-                        (True, user, tags, permissions), "a provider's token")
-        kit.check(logs_in(node, token), f"{user} logs in")
+        assert (found["accepted"], found["user"], found["tags"],
+                [(one["permission"], one["name"]) for one in found["permissions"]]) == (True, user, tags, permissions), "a provider's token"
+        assert logs_in(node, token), f"{user} logs in"
 
 
 def check_permissions(node, sign):
@@ -103,13 +104,12 @@ def check_permissions(node, sign):
             return refusal(lambda: connection.call(1, "basic.qos")) is None
 
     own = "warren.configure:*/{sub}-*"
-    kit.check(declares(sign(own), "ann-1") and not declares(sign(own), "bob-1"), "a claim in a scope")
-    kit.check(not declares(sign(own, sub="*"), "bob-1"), "a claim is a pattern")
-    kit.check(not declares(sign("warren.read:*/*", sub="guest"), "q"), "a token has the permissions of an internal user")
-    kit.check(not logs_in(node, sign("warren.read:other/*")), "a vhost without a scope")
-    kit.check_equal([publishes("warren.write:*/*/eu.*", "eu.1"), publishes("warren.write:*/*/eu.*", "us.1"),
-                     publishes("warren.write:*/*", "eu.1")],
-                    [True, False, False], "routing keys")
+    assert declares(sign(own), "ann-1") and not declares(sign(own), "bob-1"), "a claim in a scope"
+    assert not declares(sign(own, sub="*"), "bob-1"), "a claim is a pattern"
+    assert not declares(sign("warren.read:*/*", sub="guest"), "q"), "a token has the permissions of an internal user"
+    assert not logs_in(node, sign("warren.read:other/*")), "a vhost without a scope"
+    assert [publishes("warren.write:*/*/eu.*", "eu.1"), publishes("warren.write:*/*/eu.*", "us.1"),
+            publishes("warren.write:*/*", "eu.1")] == [True, False, False], "routing keys"
 
 
 def check_http(node, sign):
@@ -119,9 +119,8 @@ def check_http(node, sign):
         admin.put(f"/queues/shop/{queue}", {"durable": True})
     scopes = "warren.tag:policymaker warren.read:shop/mine* warren.configure:shop/mine* warren.write:shop/amq.default"
     api = bearer(node, sign(scopes, sub="guest"))
-    kit.check_equal(api.get("/whoami"), {"name": "guest", "tags": ["policymaker"], "is_internal_user": False}, "whoami")
-    kit.check_equal({queue["vhost"] for queue in api.get("/queues")} | {vhost["name"] for vhost in api.get("/vhosts")}, {"shop"},
-                    "listings")
+    assert api.get("/whoami") == {"name": "guest", "tags": ["policymaker"], "is_internal_user": False}, "whoami"
+    assert {queue["vhost"] for queue in api.get("/queues")} | {vhost["name"] for vhost in api.get("/vhosts")} == {"shop"}, "listings"
     api("GET", "/users", expect=401)
     api.post("/queues/shop/mine/peek", {})
     api.post("/queues/shop/secret/peek", {}, expect=401)
@@ -152,11 +151,11 @@ def check_warrenctl(node, sign):
 
     code, said = ctl("explain_token", "--token", sign("warren.tag:administrator"),
                      text=f"Bearer {sign('warren.read:%2F/a* warren.read:///x')}\r\n")
-    kit.check(code == 0 and "read a* in vhost %2F" in said and "warren.read:///x: it is neither" in said, said)
+    assert code == 0 and "read a* in vhost %2F" in said and "warren.read:///x: it is neither" in said, said
     code, said = ctl("explain_token", sign(aud="other"))
-    kit.check(code == 65 and "the token is for 'other'" in said, said)
+    assert code == 65 and "the token is for 'other'" in said, said
     code, said = ctl("list_users", WARREN_TOKEN=sign("warren.tag:management"))
-    kit.check(code != 0 and "refused the token" in said, said)
+    assert code != 0 and "refused the token" in said, said
 
 
 def test_decisions():
@@ -165,7 +164,7 @@ def test_decisions():
         other, curve = Signer(sign.path.parent, "other"), Signer(sign.path.parent, "curve", "ES256")
         with kit.cluster(nodes=1, settings={**SETTINGS, **sign.settings, **curve.settings}) as cluster:
             node = cluster.nodes[0]
-            kit.check(logs_in(node, curve()) and logs_in(node, sign(padding="x" * 45000)), "an EC key, and a large token")
+            assert logs_in(node, curve()) and logs_in(node, sign(padding="x" * 45000)), "an EC key, and a large token"
             check_bad_tokens(node, sign, other)
             for check in (check_shapes, check_permissions, check_http, check_warrenctl):
                 check(node, sign)
@@ -177,18 +176,18 @@ def check_amqp_renewal(node, sign):
 
     for token in (sign(sub="bob"), sign(lifetime=-1), sign("warren.read:other/*"), "guest"):
         with kit.connected(node, password=sign()) as connection:
-            kit.check_equal(renew(connection, token), 530, "a bad new token")
+            assert renew(connection, token) == 530, "a bad new token"
     with kit.connected(node, password=sign()) as connection:
         kit.declare(connection, "q")
         connection.open_channel(2)
         connection.call(2, "basic.consume", queue="q")
         connection.publish(1, "amq.direct", "k", b"")
-        kit.check_equal(renew(connection, sign("warren.configure:*/*")), None, "a token with fewer scopes")
-        kit.check_equal(connection.poll(kit.PATIENCE).fields["reply_code"], 403, "the consumer's channel")
+        assert renew(connection, sign("warren.configure:*/*")) is None, "a token with fewer scopes"
+        assert connection.poll(kit.PATIENCE).fields["reply_code"] == 403, "the consumer's channel"
         connection.publish(1, "amq.direct", "k", b"")
-        kit.check_equal(refusal(lambda: connection.call(1, "basic.qos")), 403, "a publish that the old token allowed")
+        assert refusal(lambda: connection.call(1, "basic.qos")) == 403, "a publish that the old token allowed"
         renew(connection, sign(lifetime=round(3 * kit.busyness()) + 2))
-        kit.check_equal(refusal(lambda: wait_for_close(connection)), 320, "the end of a shorter token")
+        assert refusal(lambda: wait_for_close(connection)) == 320, "the end of a shorter token"
 
 
 def renew_stream(client, token):
@@ -207,21 +206,20 @@ def test_renewal_and_expiry():
         short = sign(lifetime=round(6 * kit.busyness()) + 2, padding="x" * 20000)
         renewed = subprocess.Popen(["node", "-e", AMQPLIB, str(node.amqp_port), short, sign()], text=True,
                                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={**os.environ, "NODE_PATH": str(MODULES)})
-        kit.check_equal(renewed.stdout.readline(), "renewed\n", "amqplib")
+        assert renewed.stdout.readline() == "renewed\n", "amqplib"
         renewed_stream = stream_client.Client(*address, password=short)
-        kit.check_equal(renew_stream(renewed_stream, sign()), stream_client.OK, "a stream client's new token")
+        assert renew_stream(renewed_stream, sign()) == stream_client.OK, "a stream client's new token"
         plain, stomp = kit.connect(node, password=short), logged_in(node, password=short)
         reader = stream_client.Client(*address, password=short)
         for first in (sign(), "guest"):
-            kit.check(renew_stream(stream_client.Client(*address, password=first), sign(sub="bob")) != stream_client.OK,
-                      "another user's token")
+            assert renew_stream(stream_client.Client(*address, password=first), sign(sub="bob")) != stream_client.OK, "another user's token"
         check_amqp_renewal(node, sign)
-        kit.check_equal(refusal(lambda: wait_for_close(plain)), 320, "AMQP at the expiry")
-        kit.check("expired" in repr(frames_until_closed(stomp)), "STOMP at the expiry")
+        assert refusal(lambda: wait_for_close(plain)) == 320, "AMQP at the expiry"
+        assert "expired" in repr(frames_until_closed(stomp)), "STOMP at the expiry"
         with contextlib.suppress(ConnectionError):
             reader.wait_for(stream_client.CLOSE)
-        kit.check_equal(renewed.communicate("\n")[0], "open\n", "amqplib after the first token's expiry")
-        kit.check_equal(renewed_stream.create("s"), stream_client.OK, "the renewed stream connection")
+        assert renewed.communicate("\n")[0] == "open\n", "amqplib after the first token's expiry"
+        assert renewed_stream.create("s") == stream_client.OK, "the renewed stream connection"
 
 
 def test_amqp10():
@@ -231,7 +229,7 @@ def test_amqp10():
         tokens = [sign(padding="x" * 10000), sign("warren.read:*/*"), sign(lifetime=round(4 * kit.busyness()) + 2)]
         done = subprocess.run(["/usr/bin/python3", kit.HERE / "clients" / "proton_tokens.py", str(cluster.nodes[0].amqp_port), *tokens],
                               capture_output=True, text=True, check=False)
-        kit.check("have expired" in done.stdout, done.stdout + done.stderr[-2000:])
+        assert "have expired" in done.stdout, done.stdout + done.stderr[-2000:]
 
         node, wide = cluster.nodes[0], sign("warren.configure:*/* warren.write:*/* warren.read:*/*/*")
         with contextlib.closing(amqp10_kit.Client(node.host, node.amqp_port, password=wide)) as client:
@@ -239,9 +237,9 @@ def test_amqp10():
             client.request("PUT", "/auth/tokens", sign("warren.read:*/*/eu").encode())
             try:
                 client.request("PUT", "/auth/tokens", sign("warren.read:*/*/us").encode())
-                kit.check(False, "a subscriber keeps a topic that its new token does not allow")
+                assert False, "a subscriber keeps a topic that its new token does not allow"
             except amqp.Closed as error:
-                kit.check("read access to topic 'eu'" in str(error), str(error))
+                assert "read access to topic 'eu'" in str(error), str(error)
 
 
 def test_exchange_becomes_a_topic_exchange():
@@ -261,7 +259,7 @@ def test_exchange_becomes_a_topic_exchange():
                 publisher.settle()
         except amqp.ChannelClosed as closed:
             code = closed.code if "forbidden" in str(closed) else str(closed)
-        kit.check_equal(code, 403, "the second publish")
+        assert code == 403, "the second publish"
 
 
 def test_token_only_identifies():
@@ -271,8 +269,8 @@ def test_token_only_identifies():
     with signer() as sign, kit.cluster(nodes=1, settings={**settings, **sign.settings}) as cluster:
         node = cluster.nodes[0]
         Api(node).put("/users/ann", {"password": "local", "tags": "monitoring"})
-        kit.check_equal(bearer(node, sign("warren.tag:administrator")).get("/whoami")["tags"], ["monitoring"], "the tags")
-        kit.check(not logs_in(node, sign(header={"kid": 'x" forged="'})), "an unknown key")
+        assert bearer(node, sign("warren.tag:administrator")).get("/whoami")["tags"] == ["monitoring"], "the tags"
+        assert not logs_in(node, sign(header={"kid": 'x" forged="'})), "an unknown key"
         kit.wait_for("the refusal is logged", lambda: "x? forged=?" in kit.read_log(node))
 
 
@@ -287,21 +285,22 @@ def test_permissions_from_the_http_backend():
         with kit.cluster(nodes=1, settings=settings) as cluster:
             node, token = cluster.nodes[0], sign(f"{EVERYTHING} warren.tag:administrator", sub="anna")
             Api(node).put("/users/anna", {"password": "local", "tags": "administrator"})
-            kit.check_equal(bearer(node, token)("GET", "/whoami").status, 401, "the HTTP API")
+            assert bearer(node, token)("GET", "/whoami").status == 401, "the HTTP API"
             with kit.connected(node, user="ignored", password=token) as connection:
                 kit.declare(connection, "anna-1")
-                kit.check_equal(refusal(lambda: kit.declare(connection, "bob-1")), 403, "a queue that the service denies")
-            kit.check_equal(judge.about("/user"), [], "tokens that were sent to the service")
+                assert refusal(lambda: kit.declare(connection, "bob-1")) == 403, "a queue that the service denies"
+            assert judge.about("/user") == [], "tokens that were sent to the service"
 
 
-@kit.long
-@kit.limit(400)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(400)
 def test_rabbitmq_decides_the_same():
     """Debian's RabbitMQ gives the same decisions for the same configuration and tokens"""
     if not rabbitmq.is_installed():
         raise kit.Skip("RabbitMQ is not installed")
     done = subprocess.run([ROOT / "tests" / "differential" / "tokens"], capture_output=True, text=True, check=False)
-    kit.check_equal(done.returncode, 0, done.stdout + done.stderr)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_keys_that_an_earlier_version_ignored():
@@ -312,7 +311,7 @@ def test_keys_that_an_earlier_version_ignored():
         (node.dir / "data" / "oauth2").unlink()
         cluster.settings["auth_oauth2.resource_servers.1.id"] = "$(NOT_SET)"
         kit.start(cluster, node)
-        kit.check(not logs_in(node, sign(EVERYTHING)) and "auth_oauth2.enabled = true" in kit.read_log(node), "the upgraded node")
+        assert not logs_in(node, sign(EVERYTHING)) and "auth_oauth2.enabled = true" in kit.read_log(node), "the upgraded node"
         kit.terminate(node)
         del cluster.settings["auth_oauth2.resource_servers.1.id"]
         cluster.settings.update({"auth_oauth2.enabled": "true", "management.disable_basic_auth": "true"})

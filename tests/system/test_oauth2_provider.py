@@ -7,6 +7,8 @@ import subprocess
 import tempfile
 import threading
 
+import pytest
+
 import kit
 from certificates import Authority
 from cluster_node import HTTP_OFFSET
@@ -50,25 +52,25 @@ def test_rotation_and_outage():
         with kit.cluster(nodes=1, settings=settings) as cluster:
             node, oldest = cluster.nodes[0], provider.token()
             rotate_under_load(node, provider)
-            kit.check(provider.tell("retire") <= 6, "the node has fetched the keys more often than they changed")
-            kit.check(not logs_in(node, stranger()), "an unknown key")  # It also makes the node fetch the keys.
+            assert provider.tell("retire") <= 6, "the node has fetched the keys more often than they changed"
+            assert not logs_in(node, stranger()), "an unknown key"  # It also makes the node fetch the keys.
             kit.wait_for("a retired key is refused", lambda: not logs_in(node, oldest))
             token = provider.token()
             for fault in (lambda: provider.process.send_signal(signal.SIGSTOP), provider.stop):
                 fault()
                 kit.kill(node)
                 kit.start(cluster, node)
-                kit.check(logs_in(node, token), "the saved keys")
-            kit.check(not logs_in(node, oldest), "a retired key is among the saved ones")
+                assert logs_in(node, token), "the saved keys"
+            assert not logs_in(node, oldest), "a retired key is among the saved ones"
             kit.wait_for("the log names the outage", lambda: "auth oauth2_fetch_failed" in kit.read_log(node))
             kit.terminate(node)
             cluster.settings["auth_oauth2.issuer"] += "/other"
             del cluster.settings["auth_oauth2.verify_iss"]
             kit.start(cluster, node)
-            kit.check(not logs_in(node, token), "the saved keys of another issuer")
+            assert not logs_in(node, token), "the saved keys of another issuer"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_single_sign_on():
     """Chromium logs in through HAProxy, renews its token and logs out; the client secret stays on the nodes"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():
@@ -83,7 +85,7 @@ def test_single_sign_on():
             provider.start(page)
             for node in cluster.nodes:
                 kit.wait_for(f"{node.name} has found the provider", lambda: "oauth_end_session_endpoint" in node.get_json("/api/auth"))
-                kit.check("page secret" not in str(node.get_json("/api/auth")), "the client secret is public")
+                assert "page secret" not in str(node.get_json("/api/auth")), "the client secret is public"
             done = subprocess.run(["/usr/bin/python3", kit.HERE / "clients" / "page_sign_on.py", page], capture_output=True, text=True,
                                   check=False)
-            kit.check(done.returncode == 0, done.stderr[-4000:])
+            assert done.returncode == 0, done.stderr[-4000:]

@@ -25,14 +25,14 @@ def waits_to_be_replaced(node: typing.Any, wanted: str) -> None:
     kit.wait_for(f"{node.name} waits", lambda: "node waits_to_join" in kit.read_log(node)[before:])
     kit.kill(node)
     words = kit.read_log(node)[before:]
-    kit.check(wanted in words and "node started" not in words, f"the log does not say what is wrong: {words}")
+    assert wanted in words and "node started" not in words, f"the log does not say what is wrong: {words}"
 
 
 @contextlib.contextmanager
 def without(folder: pathlib.Path, pattern: str, aside: pathlib.Path) -> collections.abc.Iterator[None]:
     """Files that somebody has deleted, until they are put back."""
     moved = [(path, aside / str(at)) for at, path in enumerate(sorted(folder.glob(pattern)))]
-    kit.check(moved, f"there is no {pattern}")
+    assert moved, f"there is no {pattern}"
     aside.mkdir()
     for path, kept in moved:
         shutil.move(path, kept)
@@ -60,7 +60,7 @@ def test_a_node_without_its_log_refuses() -> None:
                 waits_to_be_replaced(node, wanted)
         kit.start(cluster, *cluster.nodes)
         with kit.connected(node) as connection:
-            kit.check(kit.bodies_of(kit.consume(connection, "kept", COUNT)) == kit.numbered(COUNT), "messages are missing")
+            assert kit.bodies_of(kit.consume(connection, "kept", COUNT)) == kit.numbered(COUNT), "messages are missing"
 
 
 def test_old_copies() -> None:
@@ -89,8 +89,8 @@ def test_old_copies() -> None:
             shutil.move(node.dir / "copy", data(node))
         kit.start(cluster, *cluster.nodes)
         with kit.connected(cluster.nodes[0]) as connection:
-            kit.check(kit.bodies_of(kit.consume(connection, "kept", COUNT)) == kit.numbered(COUNT), "messages are missing")
-            kit.check(kit.get(connection, "kept") is None, "the copy has more than was there")
+            assert kit.bodies_of(kit.consume(connection, "kept", COUNT)) == kit.numbered(COUNT), "messages are missing"
+            assert kit.get(connection, "kept") is None, "the copy has more than was there"
 
 
 def test_a_running_node_locks_its_data() -> None:
@@ -104,12 +104,12 @@ def test_a_running_node_locks_its_data() -> None:
 
         for words in [], ["--reset-only"], ["--reset"], ["--force-lost-majority", "confirmed messages may be lost"]:
             done = warrend(*words)
-            kit.check(done.returncode == 70 and f"{data(node)} is in use by another running node" in done.stderr, str(done))
-        kit.check((data(node) / "identity").exists(), "the data was moved")
-        kit.check_equal(warrend("--check-config").returncode, 0, "exit code of a check")
+            assert done.returncode == 70 and f"{data(node)} is in use by another running node" in done.stderr, str(done)
+        assert (data(node) / "identity").exists(), "the data was moved"
+        assert warrend("--check-config").returncode == 0, "exit code of a check"
         kit.kill(node)
-        kit.check_equal(warrend("--reset-only").returncode, 0, "exit code of a reset of the stopped node")
-        kit.check(not data(node).exists(), "the data was not moved")
+        assert warrend("--reset-only").returncode == 0, "exit code of a reset of the stopped node"
+        assert not data(node).exists(), "the data was not moved"
 
 
 def test_a_reset_moves_all_the_data_and_nothing_else() -> None:
@@ -123,7 +123,7 @@ def test_a_reset_moves_all_the_data_and_nothing_else() -> None:
             (folder / "warren.conf").write_text(f"data_dir = {folder}/{data_dir}/\n")
             subprocess.run([str(kit.binary()), "--config", str(folder / "warren.conf"), "--reset-only"], timeout=kit.PATIENCE, check=True)
         for path in "link/aside-1/wal", "link/lost+found", "plain.aside-1/wal":
-            kit.check((folder / path).exists(), f"{path} is missing")
+            assert (folder / path).exists(), f"{path} is missing"
 
 
 def test_members_do_not_join_a_founder_that_lost_its_disk() -> None:
@@ -149,9 +149,9 @@ def test_members_do_not_join_a_founder_that_lost_its_disk() -> None:
         kit.wait_for("the refusal", lambda: "link refused" in kit.read_log(second)[before:])
         third.start()
         cluster.wait_ready(60, [2, 3])
-        kit.check("link up node=1" not in kit.read_log(second)[before:], "a member has connected to the new cluster")
+        assert "link up node=1" not in kit.read_log(second)[before:], "a member has connected to the new cluster"
         with kit.connected(second) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "kept", COUNT)), kit.numbered(COUNT), "the messages")
+            assert kit.bodies_of(kit.consume(connection, "kept", COUNT)) == kit.numbered(COUNT), "the messages"
 
         warrenctl(second, "forget_cluster_node", founder.name)
         kit.wait_for_saved_removal([second], 1)
@@ -159,7 +159,7 @@ def test_members_do_not_join_a_founder_that_lost_its_disk() -> None:
         before = len(kit.read_log(second))
         second.start()
         kit.wait_for("the refusal of the former member", lambda: "link refused" in kit.read_log(second)[before:])
-        kit.check("link up node=1" not in kit.read_log(second)[before:], "a member has connected to the former member")
+        assert "link up node=1" not in kit.read_log(second)[before:], "a member has connected to the former member"
 
 
 def test_a_wiped_node_elects_no_outdated_leader() -> None:
@@ -181,8 +181,7 @@ def test_a_wiped_node_elects_no_outdated_leader() -> None:
         outdated.start()
         kit.wait_for("the refusal", lambda: "node ID 1 is already in use" in kit.read_log(outdated)[before:])
         log = kit.read_log(outdated)[before:]
-        kit.check("link up node=1" not in log and "data directory differs" not in log and "group leads" not in log,
-                  "the wiped node could vote")
+        assert "link up node=1" not in log and "data directory differs" not in log and "group leads" not in log, "the wiped node could vote"
         kit.start(cluster, complete)
         with kit.connected(complete) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "kept", COUNT)), kit.numbered(COUNT), "the messages")
+            assert kit.bodies_of(kit.consume(connection, "kept", COUNT)) == kit.numbered(COUNT), "the messages"

@@ -7,6 +7,8 @@ import shutil
 import subprocess
 from collections.abc import Iterator
 
+import pytest
+
 import kit
 from places import free_base_port
 
@@ -42,7 +44,7 @@ def serving(root: pathlib.Path, port: int) -> Iterator[None]:
         try:
             yield
             process.terminate()
-            kit.check_equal(process.wait(kit.PATIENCE), 0, "exit code")
+            assert process.wait(kit.PATIENCE) == 0, "exit code"
         finally:
             process.kill()
 
@@ -54,15 +56,15 @@ def test_installs_below_its_prefix() -> None:
         raise kit.Skip("the binary under test was not built in a folder of cmake")
     told = subprocess.run(["cmake", "--install", build, "--prefix", prefix], capture_output=True, text=True, check=True).stdout
     places = [line.partition(": ")[2] for line in told.splitlines() if line.startswith("-- Installing: ")]
-    kit.check_equal([place for place in places if not place.startswith(f"{prefix}/")], [], "files elsewhere")
+    assert [place for place in places if not place.startswith(f"{prefix}/")] == [], "files elsewhere"
     unit = (prefix / "lib/systemd/system/warren.service").read_text()
-    kit.check(f"ExecStart={prefix}/bin/warrend --config {prefix}/etc/warren/warren.conf" in unit, unit)
+    assert f"ExecStart={prefix}/bin/warrend --config {prefix}/etc/warren/warren.conf" in unit, unit
     said = subprocess.run([prefix / "bin/warrenctl", "version"], capture_output=True, text=True, check=True).stdout
-    kit.check(said.strip()[:1].isdigit(), f"the tool says {said!r}")
+    assert said.strip()[:1].isdigit(), f"the tool says {said!r}"
     needed = subprocess.run(["readelf", "-d", prefix / "bin/warrend"], capture_output=True, text=True, check=True).stdout
     for library, name, licence in ("libldap", "openldap", "OpenLDAP Public License"), ("libraft", "libraft", "LGPL"):
         if f"[{library}" not in needed:
-            kit.check(licence in (prefix / f"share/doc/warren/copyright.{name}").read_text(), f"the notice of {library}")
+            assert licence in (prefix / f"share/doc/warren/copyright.{name}").read_text(), f"the notice of {library}"
 
 
 def test_part_of_another_project() -> None:
@@ -81,8 +83,8 @@ endif()
     subprocess.run(["cmake", "--build", folder / "build", "--target", "base"], check=True, capture_output=True)
 
 
-@kit.limit(900)
-@kit.heavy
+@pytest.mark.limit(900)
+@pytest.mark.heavy
 def test_fresh_systems() -> None:
     """apt installs the package alone on a fresh Debian 12 and 13; the node serves, the tools work, a purge leaves the data"""
     folder, mirror = pathlib.Path(os.environ["TMPDIR"]), source()
@@ -92,29 +94,29 @@ def test_fresh_systems() -> None:
         command = ["mmdebstrap", "--variant=apt", f"--customize-hook=copy-in {made} /",
                    f'--customize-hook=chroot "$1" apt-get install -y --no-install-recommends /{made.name}', release, root, mirror]
         installed = subprocess.run(command, capture_output=True, text=True, check=False)
-        kit.check(installed.returncode == 0, installed.stderr[-3000:])
+        assert installed.returncode == 0, installed.stderr[-3000:]
         with serving(root, port):
             kit.wait_for("the node serves", lambda port=port: kit.connect(("127.0.0.1", port)).close() is None)
             with kit.connected(("127.0.0.1", port)) as connection:
                 kit.declare(connection, "q")
                 kit.publish(connection, "q", kit.numbered(10))
-                kit.check_equal(kit.bodies_of(kit.consume(connection, "q", 10)), kit.numbered(10), "messages")
+                assert kit.bodies_of(kit.consume(connection, "q", 10)) == kit.numbered(10), "messages"
             ctl = ["chroot", root, "rabbitmqctl", "list_queues", "--quiet", "--no-table-headers"]
             listed = subprocess.run(ctl, capture_output=True, text=True, check=False)
-            kit.check(listed.stdout.startswith("q\t"), f"{release}: {listed}")
+            assert listed.stdout.startswith("q\t"), f"{release}: {listed}"
         checked = subprocess.run(["chroot", root, "warrend", "--config", "/etc/warren/warren.conf", "--check-config"],
                                  capture_output=True, text=True, check=False)
-        kit.check_equal(checked.returncode, 0, f"a check by root: {checked.stderr}")
+        assert checked.returncode == 0, f"a check by root: {checked.stderr}"
         strangers = [path for place in ("var/lib/warren", "var/log/warren") for path in (root / place).rglob("*")
                      if path.stat().st_uid == 0]
-        kit.check_equal(strangers, [], "files that the service cannot write")
-        kit.check_equal((root / "etc/warren/warren.conf").stat().st_mode & 0o777, 0o640, "mode of the configuration")
-        kit.check((root / "usr/bin/rabbitmq-server").exists(), "the package has no rabbitmq-server")
+        assert strangers == [], "files that the service cannot write"
+        assert (root / "etc/warren/warren.conf").stat().st_mode & 0o777 == 0o640, "mode of the configuration"
+        assert (root / "usr/bin/rabbitmq-server").exists(), "the package has no rabbitmq-server"
         subprocess.run(["chroot", root, "python3", "-m", "compileall", "-q", "/usr/share/warren/ha/ctl/api.py"], check=True)
         purged = subprocess.run(["chroot", root, "apt-get", "purge", "-y", "warren"], capture_output=True, text=True, check=False)
-        kit.check("/var/lib/warren was not removed" in purged.stdout and (root / "var/lib/warren/identity").exists(), purged.stdout)
-        kit.check(not (root / "usr/bin/rabbitmqctl").is_symlink(), "a tool without its package")
-        kit.check(not (root / "usr/share/warren").exists(), f"the purge left {list((root / 'usr/share/warren').rglob('*'))}")
+        assert "/var/lib/warren was not removed" in purged.stdout and (root / "var/lib/warren/identity").exists(), purged.stdout
+        assert not (root / "usr/bin/rabbitmqctl").is_symlink(), "a tool without its package"
+        assert not (root / "usr/share/warren").exists(), f"the purge left {list((root / 'usr/share/warren').rglob('*'))}"
 
 
 def test_root_works_as_the_service() -> None:
@@ -132,13 +134,13 @@ def test_root_works_as_the_service() -> None:
     def run(*arguments: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run([str(kit.binary()), *settings, *arguments], capture_output=True, text=True, check=False)
 
-    kit.check_equal(run("--check-config").returncode, 0, "exit code of a check")
-    kit.check_equal([*data.iterdir(), *logs.iterdir()], [], "files that a check wrote")
+    assert run("--check-config").returncode == 0, "exit code of a check"
+    assert [*data.iterdir(), *logs.iterdir()] == [], "files that a check wrote"
     (data / "identity").write_text("old")
     os.chown(data / "identity", nobody, nobody)
-    kit.check_equal(run("--reset-only").returncode, 0, "exit code of a reset")
+    assert run("--reset-only").returncode == 0, "exit code of a reset"
     left = list(folder.rglob("identity"))
-    kit.check_equal([(path.stat().st_uid, path.parent == data) for path in left], [(nobody, False)], "what was put aside")
+    assert [(path.stat().st_uid, path.parent == data) for path in left] == [(nobody, False)], "what was put aside"
     os.chown(logs, 0, 0)
     refused = run("--check-config")
-    kit.check(refused.returncode == 78 and "open log file" in refused.stderr, f"a log that the service cannot write: {refused}")
+    assert refused.returncode == 78 and "open log file" in refused.stderr, f"a log that the service cannot write: {refused}"

@@ -8,6 +8,8 @@ import subprocess
 import threading
 import time
 
+import pytest
+
 import kit
 from http_api import Api
 from stream_client import Client
@@ -56,8 +58,8 @@ def traffic(node, with_audit):
             thread.join(10)
 
 
-@kit.limit(600)
-@kit.heavy
+@pytest.mark.limit(600)
+@pytest.mark.heavy
 def test_an_operators_tour():
     """Log in, look at everything, add, publish, get, delete; a node that dies shows at once; nothing is loaded from elsewhere"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():
@@ -83,15 +85,15 @@ def test_an_operators_tour():
                     program.stdin.write("done\n")
                     program.stdin.flush()
             error = program.stderr.read()
-            kit.check(program.wait(60) == 0, f"after {lines[-1:]}:\n{error[-4000:]}")
-            kit.check_equal(sum(line.startswith("ok: ") for line in lines), STEPS, "steps of the tour")
+            assert program.wait(60) == 0, f"after {lines[-1:]}:\n{error[-4000:]}"
+            assert sum(line.startswith("ok: ") for line in lines) == STEPS, "steps of the tour"
         finally:
             program.kill()
             program.wait()
             stack.close()
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_a_log_queue():
     """Its ends, its readers and how far they are behind, resetting a stored offset, reading from an offset, and replay"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():
@@ -106,17 +108,17 @@ def test_a_log_queue():
             kit.publish(connection, "log", kit.numbered(300, "message "))
             connection.call(1, "basic.qos", prefetch_count=10)
             connection.call(1, "basic.consume", queue="log", consumer_tag="slow", arguments={"x-stream-offset": 100})
-            kit.check_equal(len([connection.poll(kit.PATIENCE) for _ in range(10)]), 10, "messages in hand")
+            assert len([connection.poll(kit.PATIENCE) for _ in range(10)]) == 10, "messages in hand"
             client.store_offset("log", "app", 250)
             told = subprocess.run(["/usr/bin/python3", str(TOUR.with_name("page_streams.py")), f"http://127.0.0.1:{node.http_port}",
                                    *filter(None, [os.environ.get(PICTURES)])], capture_output=True, text=True, timeout=120,
                                   check=False)
-            kit.check(told.returncode == 0, told.stderr[-4000:])
+            assert told.returncode == 0, told.stderr[-4000:]
             kit.wait_for("the replayed messages", lambda: Api(node).get("/queues/%2F/again")["messages"] == 15)
         client.close()
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_health_needs_the_monitoring_tag():
     """The header says "healthy" only to a user who may see the nodes"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():
@@ -128,4 +130,4 @@ def test_health_needs_the_monitoring_tag():
             Api(node, "admin", "secret").put("/users/guest", {"password": "guest", "tags": tag}, expect=204)
             told = subprocess.run(["/usr/bin/python3", str(TOUR.with_name("page_health.py")), f"http://127.0.0.1:{node.http_port}"],
                                   capture_output=True, text=True, timeout=80, check=False)
-            kit.check_equal(told.stdout.strip(), wanted, f"the header with the tag {tag} ({told.stderr[-2000:]})")
+            assert told.stdout.strip() == wanted, f"the header with the tag {tag} ({told.stderr[-2000:]})"

@@ -1,5 +1,7 @@
 """Finding, tracing and replaying messages on the management page, and its picture of the cluster, in a real Chromium."""
 
+import pytest
+
 import kit
 from http_api import Api, name
 from test_page_views import browse, publish
@@ -19,7 +21,7 @@ def take(api, queue, mode="ack_requeue_false"):
     return api.post(f"/queues/%2F/{name(queue)}/get", {"count": 100, "ackmode": mode, "encoding": "auto"}).json
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_dead_lettered_order():
     """An operator finds a dead-lettered order by its key, reads its history and sends it back"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
@@ -39,10 +41,10 @@ def test_dead_lettered_order():
         browse(cluster.nodes[0], "order", SCRIPT)
         kit.wait_for("the returned order", lambda: api.get("/queues/%2F/orders")["messages"] == 1)
         for queue, orders in ("orders", [4711]), ("orders.dead", [4710, 4712]):
-            kit.check_equal([message["payload"].encode() for message in take(api, queue)], [ORDER % order for order in orders], queue)
+            assert [message["payload"].encode() for message in take(api, queue)] == [ORDER % order for order in orders], queue
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_browsing():
     """Holders, paging, stopping, moving, deleting and downloading; markup stays text; a reader is offered less"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
@@ -65,11 +67,11 @@ def test_browsing():
         api.put("/permissions/%2F/reader", {"configure": "", "write": "", "read": "^jobs$"})
         browse(cluster.nodes[0], "browsing", SCRIPT)
         left = [(message["payload"], message["redelivered"]) for message in take(api, "jobs")]
-        kit.check_equal(left, [(f"job {number:02}", False) for number in range(3, 30)], "the browsed messages")
-        kit.check_equal([message["payload"] for message in take(api, "<u>odd</u>")], ["<u>body</u>", "job 01"], "the destination")
+        assert left == [(f"job {number:02}", False) for number in range(3, 30)], "the browsed messages"
+        assert [message["payload"] for message in take(api, "<u>odd</u>")] == ["<u>body</u>", "job 01"], "the destination"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_cluster_and_vhosts():
     """The picture shows zones, a dead witness and links; the selected vhost filters lists and is remembered"""
     with cluster_of(*in_zones("east", "west", "office"), witness=3) as cluster:

@@ -4,6 +4,8 @@ import base64
 import pathlib
 import subprocess
 
+import pytest
+
 import kit
 from http_api import Api, name
 from pair import temporary_pair
@@ -15,7 +17,7 @@ def browse(node, scenario, script="page_views.py"):
         raise kit.Skip("needs the packages chromium, chromium-driver and python3-selenium")
     command = ["/usr/bin/python3", kit.HERE / "clients" / script, f"http://{node.host}:{node.http_port}", scenario]
     done = subprocess.run(command, capture_output=True, text=True, timeout=150, check=False)
-    kit.check(done.returncode == 0, done.stderr[-5000:])
+    assert done.returncode == 0, done.stderr[-5000:]
 
 
 def publish(api, queue, body, **properties):
@@ -23,7 +25,7 @@ def publish(api, queue, body, **properties):
                                                     "payload": base64.b64encode(body).decode(), "payload_encoding": "base64"})
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_messages():
     """Properties, dead-letter history, JSON with exact numbers, hex, and markup that stays text"""
     with kit.cluster(nodes=1) as cluster:
@@ -40,7 +42,7 @@ def test_messages():
         browse(cluster.nodes[0], "messages")
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_actions():
     """Actions follow the queue type, tags and permissions; streams are no backlog, and hide none"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
@@ -60,13 +62,13 @@ def test_actions():
             api.put(f"/permissions/%2F/{user}", {"configure": "", "write": "", "read": "", permission: "^ord"})
         reader, check = Api(cluster.nodes[0], "reader", "reader"), ["read", "queue", "orders"]
         for vhost, expected in ("/", True), ("missing", False):
-            kit.check_equal(reader.post("/whoami/access", {"vhost": vhost, "checks": [check]}).json, [expected], vhost)
+            assert reader.post("/whoami/access", {"vhost": vhost, "checks": [check]}).json == [expected], vhost
         for invalid in None, [1], [check[:2]], [["eat", "queue", "q"]], [check] * 201:
             reader.post("/whoami/access", {"checks": invalid}, expect=400)
         browse(cluster.nodes[0], "actions")
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_outage():
     """A node's history outlasts its failure and its restart; the banner is one line, without duplicates"""
     with kit.cluster() as cluster:
@@ -87,15 +89,15 @@ def test_outage():
         before = sample_times()[2]
         kit.kill(victim)
         browse(first, "outage")
-        kit.check(before in sample_times(), "the dead node's samples are lost")
-        kit.check_equal(starts(), 1, "the dead node's own events")
+        assert before in sample_times(), "the dead node's samples are lost"
+        assert starts() == 1, "the dead node's own events"
         kit.start(cluster, victim)
         kit.wait_for("both starts", lambda: starts() == 2)
         times = sample_times()
-        kit.check(before in times and times == sorted(set(times), reverse=True), f"samples after the restart: {times}")
+        assert before in times and times == sorted(set(times), reverse=True), f"samples after the restart: {times}"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_stale_standby():
     """A standby node without a quorum does not present its role and recovery point as current"""
     with temporary_pair((1, 2), kit.binary(), {"cluster.groups": "2"}, wan_ms=10) as pair:

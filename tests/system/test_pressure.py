@@ -9,6 +9,8 @@ import subprocess
 import sys
 import time
 
+import pytest
+
 import kit
 from amqp_codec import FRAME_METHOD, PROTOCOL_HEADER, encode_frame, encode_message, encode_method
 from test_many_connections import CHANNEL_OPEN_OK, memory
@@ -45,7 +47,7 @@ def stubborn(node, count, *words, buffer=16 << 10):
             got = b""
             while CHANNEL_OPEN_OK not in got:
                 part = client.recv(4096)
-                kit.check(part, f"closed after {got!r}")
+                assert part, f"closed after {got!r}"
                 got += part
             client.sendall(b"".join(words))
         yield clients
@@ -66,7 +68,7 @@ def settled(node, seconds=3.0):
     return last
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_consumers_that_never_read():
     """Consumers that never read, with acks or without, cost a bounded amount each; another one gets everything"""
     with kit.cluster(nodes=1, settings={"heartbeat": 0, "vm_memory_high_watermark.relative": 0}) as cluster:
@@ -82,15 +84,15 @@ def test_consumers_that_never_read():
                 kit.wait_for("each is there", lambda: kit.declare(connection, "theirs", passive=True).fields["consumer_count"]
                              >= READERS)
                 kit.publish(connection, "ours", kit.numbered(500))
-                kit.check_equal(len(kit.consume(connection, "ours", 500)), 500, "messages of somebody who reads")
+                assert len(kit.consume(connection, "ours", 500)) == 500, "messages of somebody who reads"
                 grown = settled(node) - before
                 print(f"{READERS} consumers that do not read: {grown / READERS / (1 << 20):.1f} MiB each")
-                kit.check(grown >> 20 < kit.mebibytes(READERS * EACH_MAX_MIB), f"{grown >> 20} MiB for {READERS} clients")
+                assert grown >> 20 < kit.mebibytes(READERS * EACH_MAX_MIB), f"{grown >> 20} MiB for {READERS} clients"
             kit.wait_for("what they held is back", lambda: kit.declare(connection, "theirs", passive=True).fields["consumer_count"]
                          == 0)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_publishers_that_never_read():
     """Publishers that never read their returns, confirms and answers are not read any more; another one goes on"""
     with kit.cluster(nodes=1, settings={"heartbeat": 0, "vm_memory_high_watermark.relative": 0}) as cluster:
@@ -101,13 +103,13 @@ def test_publishers_that_never_read():
         with stubborn(node, READERS, method(1, "confirm.select")) as clients, kit.connected(node, heartbeat=0) as connection:
             with concurrent.futures.ThreadPoolExecutor(READERS) as pool:
                 pushed = list(pool.map(push, clients, [unroutable] * READERS))
-            kit.check(max(pushed) < TAKEN_MAX, f"{max(pushed) >> 20} MiB were taken from a client that reads nothing")
+            assert max(pushed) < TAKEN_MAX, f"{max(pushed) >> 20} MiB were taken from a client that reads nothing"
             kit.declare(connection, "ours")
             kit.publish(connection, "ours", kit.numbered(500))
             grown = settled(node) - before
             print(f"{READERS} publishers that do not read: {grown / READERS / (1 << 20):.1f} MiB each, "
                   f"{sum(pushed) / READERS / (1 << 20):.1f} MiB taken from each")
-            kit.check(grown >> 20 < kit.mebibytes(READERS * EACH_MAX_MIB), f"{grown >> 20} MiB for {READERS} clients")
+            assert grown >> 20 < kit.mebibytes(READERS * EACH_MAX_MIB), f"{grown >> 20} MiB for {READERS} clients"
 
 
 def push(client, data):
@@ -143,12 +145,12 @@ def test_a_peer_that_is_gone_without_a_word():
             client = subprocess.Popen([sys.executable, "-c", CONSUMER, node.host, str(node.amqp_port), *paths],
                                       stdout=subprocess.PIPE, text=True)
             try:
-                kit.check_equal(client.stdout.readline(), "ready\n", "the client")
+                assert client.stdout.readline() == "ready\n", "the client"
                 kit.publish(connection, "held", kit.numbered(20))
                 client.send_signal(signal.SIGSTOP)
                 got = kit.consume(connection, "held", 20, timeout=60)
-                kit.check_equal(sorted(kit.bodies_of(got)), sorted(kit.numbered(20)), "messages")
-                kit.check("missed heartbeats from client, timeout: 1s" in kit.read_log(node), "the log does not say why")
+                assert sorted(kit.bodies_of(got)) == sorted(kit.numbered(20)), "messages"
+                assert "missed heartbeats from client, timeout: 1s" in kit.read_log(node), "the log does not say why"
             finally:
                 client.kill()
                 client.wait()

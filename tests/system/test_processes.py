@@ -4,7 +4,6 @@ import os
 import subprocess
 import time
 
-from kit import check
 from processes import descendants
 
 WATCHED = 1.5       # seconds
@@ -19,9 +18,9 @@ def test_descendants_that_end() -> None:
             seen, end = set(), time.monotonic() + WATCHED
             while time.monotonic() < end:
                 found = descendants(os.getpid())
-                check(calm.pid in found, f"{calm.pid} runs and is not in {found}")
+                assert calm.pid in found, f"{calm.pid} runs and is not in {found}"
                 seen.update(found)
-            check(len(seen) > MANY, f"only {len(seen)} processes were seen")
+            assert len(seen) > MANY, f"only {len(seen)} processes were seen"
         finally:
             busy.kill()
             calm.kill()

@@ -6,6 +6,8 @@ import http.client
 import re
 import time
 
+import pytest
+
 import amqp
 import kit
 import ports
@@ -42,7 +44,7 @@ def scrape(node, path="/metrics", port=None):
         if line.startswith("# ") or response.status != 200:
             continue
         match = re.fullmatch(r'([a-z_]+)(\{(?:[a-z_]+="(?:[^"\\]|\\.)*",?)+\})? ([0-9.e+-]+)', line)
-        kit.check(match, f"no line of the text format: {line}")
+        assert match, f"no line of the text format: {line}"
         found.setdefault(match[1], {})[match[2] or ""] = float(match[3])
     return response.status, found
 
@@ -65,7 +67,7 @@ def test_metrics():
 
         status, found = scrape(node, port=port)
         missing = [name for name in DASHBOARD if "rabbitmq_" + name not in found]
-        kit.check_equal((status, missing), (200, []), "what the dashboard misses")
+        assert (status, missing) == (200, []), "what the dashboard misses"
 
         def value(name):
             return sum(found["rabbitmq_" + name].values())
@@ -80,20 +82,19 @@ def test_metrics():
             kit.wait_for(f"{name} = {wanted}", lambda name=name, wanted=wanted: (
                 found.clear(), found.update(scrape(node, port=port)[1]), value(name) == wanted)[2])
         buckets = found["rabbitmq_message_size_bytes_bucket"]
-        kit.check_equal([buckets[f'{{protocol="amqp091",le="{top}"}}'] for top in ("100.0", "1000.0", "10000.0", "+Inf")],
-                        [8, 8, 9, 9], "sizes")
+        assert [buckets[f'{{protocol="amqp091",le="{top}"}}'] for top in ("100.0", "1000.0", "10000.0", "+Inf")] == [8, 8, 9, 9], "sizes"
 
         status, each = scrape(node, "/metrics/per-object", port)
-        kit.check_equal(each["rabbitmq_queue_messages_ready"]['{vhost="/",queue="deep"}'], 5, "of one queue")
-        kit.check_equal(len(each["rabbitmq_connection_channels"]), 1, "of one connection")
-        kit.check_equal(list(each["rabbitmq_channel_messages_published_total"].values()), [9], "of one channel")
+        assert each["rabbitmq_queue_messages_ready"]['{vhost="/",queue="deep"}'] == 5, "of one queue"
+        assert len(each["rabbitmq_connection_channels"]) == 1, "of one connection"
+        assert list(each["rabbitmq_channel_messages_published_total"].values()) == [9], "of one channel"
         status, chosen = scrape(node, "/metrics/detailed?family=queue_coarse_metrics&family=exchange_names&queue=deep", port)
-        kit.check_equal(chosen["rabbitmq_detailed_queue_messages"], {'{vhost="/",queue="deep"}': 5}, "detailed")
-        kit.check_equal(len(chosen["rabbitmq_cluster_exchange_name"]), 5, "exchange names: without the nameless and internal ones")
-        kit.check("rabbitmq_detailed_connection_channels" not in chosen, "a family that was not asked for")
-        kit.check_equal(set(scrape(node, "/metrics/detailed", port)[1]), {"rabbitmq_identity_info", "rabbitmq_build_info"}, "none")
-        kit.check_equal(scrape(node, "/api/overview", port)[0], 404, "the API on the port of metrics")
-        kit.check_equal(scrape(node)[0], 401, "metrics on the management port without credentials")
+        assert chosen["rabbitmq_detailed_queue_messages"] == {'{vhost="/",queue="deep"}': 5}, "detailed"
+        assert len(chosen["rabbitmq_cluster_exchange_name"]) == 5, "exchange names: without the nameless and internal ones"
+        assert "rabbitmq_detailed_connection_channels" not in chosen, "a family that was not asked for"
+        assert set(scrape(node, "/metrics/detailed", port)[1]) == {"rabbitmq_identity_info", "rabbitmq_build_info"}, "none"
+        assert scrape(node, "/api/overview", port)[0] == 404, "the API on the port of metrics"
+        assert scrape(node)[0] == 401, "metrics on the management port without credentials"
 
 
 # Further figures that agents collect, of all objects together and of each; without the prefix.
@@ -141,7 +142,7 @@ def test_counters_never_fall():
         after = scrape(node, port=port)[1]
         fallen = [f"{metric}{labels}: {value} became {after[metric].get(labels)}" for metric, values in before.items()
                   if metric.endswith("_total") for labels, value in values.items() if after[metric].get(labels, 0) < value]
-        kit.check(not fallen, "\n".join(fallen))
+        assert not fallen, "\n".join(fallen)
 
 
 def test_every_object():
@@ -154,7 +155,7 @@ def test_every_object():
             connection.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
         kit.publish(connection, "", [b"12345"] * 3, exchange="amq.fanout", timestamp=1234567890)
         connection.publish(1, "amq.direct", "nowhere", b"dropped")
-        kit.check_equal(connection.poll(10).name, "basic.ack", "what no queue wants is confirmed")
+        assert connection.poll(10).name == "basic.ack", "what no queue wants is confirmed"
         kit.get(connection, "q")
         held = kit.get(connection, "q", no_ack=False)
         connection.ack(1, held.fields["delivery_tag"])
@@ -170,7 +171,7 @@ def test_every_object():
                   *(f"channel_{name}" for name in CHANNEL), "consumer_prefetch"]
         for path in ("/metrics", "/metrics/per-object"):
             found = scrape(node, path, port)[1]
-            kit.check_equal([name for name in wanted if "rabbitmq_" + name not in found], [], f"what {path} misses")
+            assert [name for name in wanted if "rabbitmq_" + name not in found] == [], f"what {path} misses"
         q, other = labels_of(vhost="/", queue="q"), labels_of(vhost="/", queue="other")
 
         def of_queue(name, labels):
@@ -178,27 +179,27 @@ def test_every_object():
 
         for name, value in {"get_total": 1, "get_ack_total": 1, "get_empty_total": 1, "messages_delivered_ack_total": 1,
                             "messages_delivered_total": 0, "messages_published_total": 3, "messages_ram": 0}.items():
-            kit.check_equal(of_queue(name, q), value, f"{name} of q")
+            assert of_queue(name, q) == value, f"{name} of q"
         for name, value in {"messages_ready": 3, "messages_ram": 3, "messages_ready_ram": 3, "messages_ram_bytes": 15,
                             "messages_paged_out": 0, "head_message_timestamp": 1234567890}.items():
-            kit.check_equal(of_queue(name, other), value, f"{name} of other")
-        kit.check(of_queue("process_memory_bytes", other) > of_queue("process_memory_bytes", q) > 0, "memory of queues")
-        kit.check_equal(q in found["rabbitmq_queue_head_message_timestamp"], False, "an empty queue has no head")
+            assert of_queue(name, other) == value, f"{name} of other"
+        assert of_queue("process_memory_bytes", other) > of_queue("process_memory_bytes", q) > 0, "memory of queues"
+        assert (q in found["rabbitmq_queue_head_message_timestamp"]) is False, "an empty queue has no head"
 
         fanout, direct = labels_of(vhost="/", exchange="amq.fanout"), labels_of(vhost="/", exchange="amq.direct")
         for name, labels, value in (("published", fanout, 3), ("confirmed", fanout, 3), ("published", direct, 1),
                                     ("unroutable_dropped", direct, 1), ("unroutable_dropped", fanout, 0), ("unroutable_returned", direct, 0)):
-            kit.check_equal(found[f"rabbitmq_exchange_messages_{name}_total"][labels], value, f"{name} {labels}")
+            assert found[f"rabbitmq_exchange_messages_{name}_total"][labels] == value, f"{name} {labels}"
         pair = labels_of(queue_vhost="/", queue="other", exchange_vhost="/", exchange="amq.fanout")
-        kit.check_equal(found["rabbitmq_queue_exchange_messages_published_total"][pair], 3, "from the exchange to the queue")
+        assert found["rabbitmq_queue_exchange_messages_published_total"][pair] == 3, "from the exchange to the queue"
         channel = next(iter(found["rabbitmq_channel_consumers"]))
-        kit.check_equal(found["rabbitmq_channel_messages_published_total"][channel[:-1] + "," + fanout[1:]], 3, "channel and exchange")
-        kit.check_equal(found["rabbitmq_channel_messages_acked_total"][channel[:-1] + "," + q[1:]], 2, "channel and queue")
+        assert found["rabbitmq_channel_messages_published_total"][channel[:-1] + "," + fanout[1:]] == 3, "channel and exchange"
+        assert found["rabbitmq_channel_messages_acked_total"][channel[:-1] + "," + q[1:]] == 2, "channel and queue"
         chosen = scrape(node, "/metrics/detailed?family=channel_queue_exchange_metrics", port)[1]
-        kit.check_equal(set(chosen["rabbitmq_detailed_queue_messages_published_total"].values()), {3}, "channel, queue and exchange")
-        kit.check(found["rabbitmq_io_write_bytes_total"][""] > 0 and found["rabbitmq_io_sync_time_seconds_total"][""] > 0, "the log's I/O")
-        kit.check(max(found["rabbitmq_raft_entry_commit_latency_seconds"].values()) < 10, "commit latency")
-        kit.check(found["warren_commits_total"][""] > 0, "commits")
+        assert set(chosen["rabbitmq_detailed_queue_messages_published_total"].values()) == {3}, "channel, queue and exchange"
+        assert found["rabbitmq_io_write_bytes_total"][""] > 0 and found["rabbitmq_io_sync_time_seconds_total"][""] > 0, "the log's I/O"
+        assert max(found["rabbitmq_raft_entry_commit_latency_seconds"].values()) < 10, "commit latency"
+        assert found["warren_commits_total"][""] > 0, "commits"
         connection.close()
 
         def kept():
@@ -268,8 +269,8 @@ def test_change_of_leader():
         kit.wait_for("the dead member lacks entries",
                      lambda: sum(sum(one["warren_replica_lag_entries"].values()) for one in map(scrape_with_login, staying)) > 0)
         for one in map(scrape_with_login, staying):
-            kit.check(one["warren_leaderless_seconds_bucket"]['{le="+Inf"}'] == one["warren_leaderless_seconds_count"][""],
-                      "the last bucket has them all")
+            assert one["warren_leaderless_seconds_bucket"]['{le="+Inf"}'] == one["warren_leaderless_seconds_count"][""], \
+                "the last bucket has them all"
 
 
 FAMILIES = """queue_coarse_metrics queue_consumer_count queue_metrics queue_delivery_metrics queue_exchange_metrics exchange_metrics
@@ -288,24 +289,24 @@ def test_detailed_families():
         kit.get(connection, "q")
         for family in FAMILIES:
             found = scrape_with_login(node, f"/metrics/detailed?family={family}")
-            kit.check(len(found) > 2, f"{family} brings nothing")
-            kit.check(all(name.startswith(("rabbitmq_detailed_", "rabbitmq_cluster_")) or name.endswith("_info") for name in found), family)
+            assert len(found) > 2, f"{family} brings nothing"
+            assert all(name.startswith(("rabbitmq_detailed_", "rabbitmq_cluster_")) or name.endswith("_info") for name in found), family
         bindings = scrape_with_login(node, "/metrics/detailed?family=exchange_bindings")["rabbitmq_cluster_exchange_bindings"]
-        kit.check_equal(bindings[labels_of(vhost="/", exchange="amq.topic", type="topic")], 1, "bindings of amq.topic")
-        kit.check_equal(bindings[labels_of(vhost="/", exchange="amq.fanout", type="fanout")], 0, "bindings of amq.fanout")
-        kit.check_equal(scrape_with_login(node, "/metrics/detailed?family=vhost_status")["rabbitmq_cluster_vhost_status"],
-                        {labels_of(vhost="/"): 1}, "vhosts")
+        assert bindings[labels_of(vhost="/", exchange="amq.topic", type="topic")] == 1, "bindings of amq.topic"
+        assert bindings[labels_of(vhost="/", exchange="amq.fanout", type="fanout")] == 0, "bindings of amq.fanout"
+        assert scrape_with_login(node, "/metrics/detailed?family=vhost_status")["rabbitmq_cluster_vhost_status"] == \
+            {labels_of(vhost="/"): 1}, "vhosts"
         everything = "&".join(f"family={family}" for family in FAMILIES)
         for path in ("/metrics", "/metrics/per-object", f"/metrics/detailed?{everything}", "/metrics/memory-breakdown"):
             text = node.get(path)[1].decode()
             heads = re.findall(r"^# TYPE (\S+)", text, re.MULTILINE)
-            kit.check_equal(sorted(name for name in set(heads) if heads.count(name) > 1), [], f"families that {path} has twice")
+            assert sorted(name for name in set(heads) if heads.count(name) > 1) == [], f"families that {path} has twice"
             lines = [line.rpartition(" ")[0] for line in text.splitlines() if not line.startswith("#")]
-            kit.check_equal(sorted(line for line in set(lines) if lines.count(line) > 1)[:5], [], f"lines that {path} has twice")
+            assert sorted(line for line in set(lines) if lines.count(line) > 1)[:5] == [], f"lines that {path} has twice"
             helped = re.findall(r"^# HELP (\S+) \S", text, re.MULTILINE)
-            kit.check_equal(helped, heads, f"{path}: each family has type and help")
+            assert helped == heads, f"{path}: each family has type and help"
         nothing = scrape_with_login(node, "/metrics/detailed?family=queue_coarse_metrics&vhost=elsewhere")
-        kit.check("rabbitmq_detailed_queue_messages" not in nothing, "of another vhost")
+        assert "rabbitmq_detailed_queue_messages" not in nothing, "of another vhost"
 
 
 def test_gzip_and_cost():
@@ -314,13 +315,13 @@ def test_gzip_and_cost():
     with kit.cluster(nodes=1, settings={"prometheus.tcp.port": port, "prometheus.tcp.ip": "127.0.0.1"}) as cluster:
         node = cluster.nodes[0]
         _, headers, packed = fetch(node, "/metrics", port, **{"Accept-Encoding": "deflate, gzip;q=0.5"})
-        kit.check_equal(headers["Content-Encoding"], "gzip", "encoding")
+        assert headers["Content-Encoding"] == "gzip", "encoding"
         text = gzip.decompress(packed).decode()
-        kit.check("rabbitmq_build_info{" in text and len(packed) < len(text) / 3, f"{len(packed)} bytes of {len(text)}")
+        assert "rabbitmq_build_info{" in text and len(packed) < len(text) / 3, f"{len(packed)} bytes of {len(text)}"
         for refusal in ("identity", "gzip;q=0", "x-gzipped"):
             _, headers, plain = fetch(node, "/metrics", port, **{"Accept-Encoding": refusal})
-            kit.check(headers["Content-Encoding"] is None and plain.startswith(b"# TYPE"), refusal)
-        kit.check_equal(headers["Content-Type"], "text/plain; version=0.0.4", "type")
+            assert headers["Content-Encoding"] is None and plain.startswith(b"# TYPE"), refusal
+        assert headers["Content-Type"] == "text/plain; version=0.0.4", "type"
         labels = 'registry="default",content_type="text/plain; version=0.0.4"'
 
         def told():
@@ -328,8 +329,8 @@ def test_gzip_and_cost():
             return found["telemetry_scrape_duration_seconds_count"]["{" + labels + "}"] >= 4 and found
 
         found = kit.wait_for("four scrapes to be counted", told)
-        kit.check(found["telemetry_scrape_size_bytes_sum"]["{" + labels + "}"] > 4 * len(text) / 2, "sizes")
-        kit.check_equal(found["telemetry_scrape_encoded_size_bytes_sum"]["{" + labels + ',encoding="gzip"}'], len(packed), "gzip's size")
+        assert found["telemetry_scrape_size_bytes_sum"]["{" + labels + "}"] > 4 * len(text) / 2, "sizes"
+        assert found["telemetry_scrape_encoded_size_bytes_sum"]["{" + labels + ',encoding="gzip"}'] == len(packed), "gzip's size"
 
 
 def test_keys():
@@ -341,13 +342,13 @@ def test_keys():
     with kit.cluster(nodes=1, settings=settings) as cluster, kit.connected(cluster.nodes[0]) as connection:
         node = cluster.nodes[0]
         kit.declare(connection, "q")
-        kit.check_equal(fetch(node, "/figures", port)[0].status, 401, "without credentials")
-        kit.check_equal(fetch(node, "/metrics", port, **login)[0].status, 404, "the usual path")
-        kit.check_equal(fetch(node, "/figures", port, **login)[0].status, 200, "with credentials")
+        assert fetch(node, "/figures", port)[0].status == 401, "without credentials"
+        assert fetch(node, "/metrics", port, **login)[0].status == 404, "the usual path"
+        assert fetch(node, "/figures", port, **login)[0].status == 200, "with credentials"
         kit.wait_for("a line for each queue",   # a new one has figures a moment after its declare-ok
                      lambda: b'rabbitmq_queue_messages_ready{vhost="/",queue="q"} 0' in fetch(node, "/figures", port, **login)[2])
-        kit.check_equal(fetch(node, "/figures/detailed?family=ra_metrics", port, **login)[0].status, 200, "below it")
-        kit.check_equal(fetch(node, "/metrics", **login)[0].status, 200, "the management port keeps its path")
+        assert fetch(node, "/figures/detailed?family=ra_metrics", port, **login)[0].status == 200, "below it"
+        assert fetch(node, "/metrics", **login)[0].status == 200, "the management port keeps its path"
 
 
 def test_logins_by_source():
@@ -363,19 +364,19 @@ def test_logins_by_source():
                 pass
         found = scrape_with_login(node, "/metrics/detailed?family=auth_attempt_detailed_metrics")
         ours = labels_of(remote_address="127.0.0.1", username="mallory", protocol="amqp091")
-        kit.check_equal(found["rabbitmq_detailed_auth_attempts_detailed_failed_total"][ours], 2, "wrong passwords")
-        kit.check_equal(found["rabbitmq_detailed_auth_attempts_detailed_total"][ours], 2, "attempts")
+        assert found["rabbitmq_detailed_auth_attempts_detailed_failed_total"][ours] == 2, "wrong passwords"
+        assert found["rabbitmq_detailed_auth_attempts_detailed_total"][ours] == 2, "attempts"
         right = labels_of(remote_address="127.0.0.1", username="guest", protocol="amqp091")
-        kit.check_equal(found["rabbitmq_detailed_auth_attempts_detailed_succeeded_total"][right], 1, "right passwords")
+        assert found["rabbitmq_detailed_auth_attempts_detailed_succeeded_total"][right] == 1, "right passwords"
         http_ones = labels_of(remote_address="127.0.0.1", username="guest", protocol="http")
-        kit.check(found["rabbitmq_detailed_auth_attempts_detailed_total"][http_ones] >= 1, "logins over HTTP")
+        assert found["rabbitmq_detailed_auth_attempts_detailed_total"][http_ones] >= 1, "logins over HTTP"
 
         def told():
             return {(one["username"], one["protocol"]): one for one in node.get_json(f"/api/auth/attempts/{node.name}/source")}
 
-        kit.check_equal(told()["mallory", "amqp091"]["auth_attempts_failed"], 2, "in the API")
+        assert told()["mallory", "amqp091"]["auth_attempts_failed"] == 2, "in the API"
         node.change("DELETE", f"/api/auth/attempts/{node.name}/source")
-        kit.check(("mallory", "amqp091") not in told(), "a reset forgets")
+        assert ("mallory", "amqp091") not in told(), "a reset forgets"
 
 
 def test_who_is_to_blame():
@@ -386,7 +387,7 @@ def test_who_is_to_blame():
         def waits(cause):
             return scrape_with_login(node)["warren_waits_total"][labels_of(cause=cause)]
 
-        kit.check_equal([waits(cause) for cause in ("slow_reader", "unanswered_publishes", "busy_shard")], [0, 0, 0], "at first")
+        assert [waits(cause) for cause in ("slow_reader", "unanswered_publishes", "busy_shard")] == [0, 0, 0], "at first"
         with kit.connected(node) as publisher, kit.connected(node) as deaf:
             kit.declare(publisher, "q")
             deaf.call(1, "basic.consume", queue="q", no_ack=True)
@@ -403,8 +404,9 @@ def test_who_is_to_blame():
             kit.wait_for("the publisher to be noticed", ahead)
 
 
-@kit.long
-@kit.limit(900)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(900)
 def test_a_hundred_thousand_queues():
     """With 100,000 queues /metrics takes less than a second, and a line for each object little memory"""
     port = ports.free_base_port()
@@ -419,7 +421,7 @@ def test_a_hundred_thousand_queues():
                     connection.send(channel, "queue.declare", queue=f"queue-{number}", durable=True)
                 for _ in channels:
                     event = connection.poll(30)
-                    kit.check(event is not None and event.name == "queue.declare-ok", f"{event} instead of queue.declare-ok")
+                    assert event is not None and event.name == "queue.declare-ok", f"{event} instead of queue.declare-ok"
         kit.wait_for("all queues", lambda: kit.metric(node, "rabbitmq_queues") == count)
 
         def timed(path):
@@ -432,6 +434,6 @@ def test_a_hundred_thousand_queues():
         each, body = timed("/metrics/per-object")
         grown = kit.metric(node, "rabbitmq_process_resident_memory_bytes") - resident
         print(f"/metrics {seconds * 1000:.0f} ms; per object {each:.1f} s, {len(body) / 2**20:.0f} MiB, memory grew {grown / 2**20:.1f} MiB")
-        kit.check(seconds < 1, f"/metrics took {seconds:.2f} s")
-        kit.check_equal(body.count(b"rabbitmq_queue_messages_ready{"), count, "lines of queues")
-        kit.check(grown < 16 << 20, f"memory grew by {grown / 2**20:.1f} MiB for {len(body) / 2**20:.0f} MiB of text")
+        assert seconds < 1, f"/metrics took {seconds:.2f} s"
+        assert body.count(b"rabbitmq_queue_messages_ready{") == count, "lines of queues"
+        assert grown < 16 << 20, f"memory grew by {grown / 2**20:.1f} MiB for {len(body) / 2**20:.0f} MiB of text"

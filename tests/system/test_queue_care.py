@@ -42,15 +42,15 @@ def test_a_pause_outlives_its_leader_and_a_restart() -> None:
         kit.kill(leader)
         witness = kit.others(cluster, leader)[0]
         with kit.connected(witness) as client:
-            kit.check_equal(kit.get(client, "orders"), None, "a get from a paused queue")
-            kit.check(is_refused(client, "orders"), "a publish was taken")
+            assert kit.get(client, "orders") is None, "a get from a paused queue"
+            assert is_refused(client, "orders"), "a publish was taken"
         kit.kill(*kit.others(cluster, leader))
         kit.start(cluster, *cluster.nodes)
         for node in cluster.nodes:
             check_paused(node, "both")
         tools.run("warrenctl", "resume_queue", "orders")
         with kit.connected(witness) as client:
-            kit.check_equal(kit.bodies_of(kit.consume(client, "orders", 100)), kit.numbered(100), "what has waited")
+            assert kit.bodies_of(kit.consume(client, "orders", 100)) == kit.numbered(100), "what has waited"
 
 
 MESSAGES = 20000
@@ -86,12 +86,12 @@ def test_a_move_that_is_killed_moves_the_rest() -> None:
         with subprocess.Popen([BIN / "warrenctl", *words], stdout=subprocess.PIPE) as command:
             kit.kill(leader)
             print(command.communicate()[0].decode())
-            kit.check_equal(command.returncode, 0, "exit code of the second run")
+            assert command.returncode == 0, "exit code of the second run"
         with kit.connected(witness) as client:
-            kit.check_equal(kit.bodies_of(kit.consume(client, "orders", MESSAGES // 2)), good, "what stays")
-            kit.check_equal(sorted(kit.bodies_of(kit.consume(client, "parked", MESSAGES // 2))), sorted(bad), "what moves")
+            assert kit.bodies_of(kit.consume(client, "orders", MESSAGES // 2)) == good, "what stays"
+            assert sorted(kit.bodies_of(kit.consume(client, "parked", MESSAGES // 2))) == sorted(bad), "what moves"
             for queue in ("orders", "parked"):
-                kit.check_equal(kit.get(client, queue), None, f"more in {queue}")
+                assert kit.get(client, queue) is None, f"more in {queue}"
 
 
 def test_a_conditional_delete_over_http_is_not_ignored():

@@ -7,6 +7,8 @@ import shutil
 import socket
 import tempfile
 
+import pytest
+
 import kit
 import places
 from namespaces import Namespaces
@@ -26,7 +28,7 @@ def status_of(node, path):
     return node.get(path, kit.PATIENCE)[0]
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_group_without_a_majority_leaves_the_nodes_ready():
     """With two of five nodes down, the others stay ready, also after a restart, and report the groups without a leader"""
     with kit.cluster(nodes=5, settings={"cluster.groups": 5, "cluster.replicas": 3}) as cluster:
@@ -70,7 +72,7 @@ def cluster_in_namespaces(settings):
             cluster.stop()
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_partial_partition_sends_clients_elsewhere():
     """Two nodes that cannot reach each other's leaders are not ready, and the node that reaches both stays ready"""
     with cluster_in_namespaces({"cluster.groups": 3, "cluster.replicas": 1, "shards": "{node}"}) as (cluster, network):
@@ -101,6 +103,6 @@ def test_forget_without_a_majority():
                 local.sendall(b"DELETE /api/cluster/members/4 HTTP/1.0\r\n\r\n")     # Node 4 may have joined in the meantime.
                 return local.makefile().read()
         reply = kit.wait_for("the node answers", delete_member)
-        kit.check(" 503 " in reply and "majority" in reply, f"the API says {reply}")
+        assert " 503 " in reply and "majority" in reply, f"the API says {reply}"
         said = Tools(cluster).ctl("--url", f"unix:{alone.expand(sockets)}", "forget_cluster_node", lost.name, code=69)
-        kit.check("majority" in said and "not in the cluster" not in said, f"forget_cluster_node says {said}")
+        assert "majority" in said and "not in the cluster" not in said, f"forget_cluster_node says {said}"

@@ -11,6 +11,8 @@ import signal
 import time
 from collections.abc import Iterator
 
+import pytest
+
 import kit
 import places
 from certificates import Authority
@@ -74,7 +76,7 @@ def fill(node: Node, queue: str = "kept", **fields: object) -> None:
 
 def check_messages(node: Node, queue: str = "kept") -> None:
     with kit.connected(node) as connection:
-        kit.check_equal(kit.bodies_of(kit.consume(connection, queue, COUNT)), kit.numbered(COUNT), "the messages")
+        assert kit.bodies_of(kit.consume(connection, queue, COUNT)) == kit.numbered(COUNT), "the messages"
 
 
 def edit_config(node: Node, *replacements: tuple[str, str]) -> None:
@@ -112,7 +114,7 @@ def damage_log(node: Node) -> tuple[pathlib.Path, bytes]:
     return path.relative_to(data(node)), bytes(content)
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_every_node_loses_its_disk() -> None:
     """Each node is wiped in turn and rejoins under load; the old configurations then restart the whole cluster"""
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -124,7 +126,7 @@ def test_every_node_loses_its_disk() -> None:
             wait_until_whole(cluster)
             load.stop()
             check_nothing_lost(victim, load)
-        kit.check_equal([identity(node) for node in cluster.nodes], [4, 5, 6], "the node IDs")
+        assert [identity(node) for node in cluster.nodes] == [4, 5, 6], "the node IDs"
         fill(cluster.nodes[0])
         kit.kill(*cluster.nodes)
         (data(cluster.nodes[0]) / "members").unlink()   # Its configuration alone must lead to the others.
@@ -132,7 +134,7 @@ def test_every_node_loses_its_disk() -> None:
         check_messages(cluster.nodes[0])
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_founding_needs_every_founder() -> None:
     """Founders without node.id, and with TLS between them, wait for the last one; SIGTERM ends the wait"""
     authority = Authority(pathlib.Path(os.environ["TMPDIR"]))
@@ -147,28 +149,28 @@ def test_founding_needs_every_founder() -> None:
         kit.terminate(third)
         kit.start(cluster, first, third)
         wait_until_whole(cluster)
-        kit.check_equal([identity(node) for node in cluster.nodes], [1, 2, 3], "the node IDs")
+        assert [identity(node) for node in cluster.nodes] == [1, 2, 3], "the node IDs"
         fill(first)
         wipe(second)
         kit.start(cluster, second)
         check_messages(second)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_majority_founds_a_cluster_that_is_marked_as_new() -> None:
     """With the file new-cluster two founders of three serve, and the third takes its own ID when it comes"""
     with places.prepared_cluster(binary=kit.binary(), settings=SETTINGS) as cluster, kit.explained(cluster):
         kit.start(cluster, *cluster.nodes[:2])
-        kit.check(not list(cluster.dir.glob("*/data/new-cluster")), "the marker has outlived the founding")
+        assert not list(cluster.dir.glob("*/data/new-cluster")), "the marker has outlived the founding"
         fill(cluster.nodes[0])
         edit_config(cluster.nodes[2])
         cluster.nodes[2].start()
         wait_until_whole(cluster)
-        kit.check_equal(identity(cluster.nodes[2]), 3, "the late founder's ID")
+        assert identity(cluster.nodes[2]) == 3, "the late founder's ID"
         check_messages(cluster.nodes[2])
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_two_empty_nodes_wait_for_the_survivor() -> None:
     """Two wiped nodes neither found a cluster nor outvote the survivor, and join it once it has been forced to go on"""
     with kit.cluster(settings={**SETTINGS, "cluster.founders_timeout_ms": 0}) as cluster:
@@ -185,16 +187,16 @@ def test_two_empty_nodes_wait_for_the_survivor() -> None:
         for node in wiped:
             wait_for_reason(node, "a cluster exists, but it has no majority")
         kit.terminate(survivor)
-        kit.check(not list(cluster.dir.glob("node-[23]/data/identity")), "an empty node has taken an identity")
+        assert not list(cluster.dir.glob("node-[23]/data/identity")), "an empty node has taken an identity"
         survivor.process.start([cluster.binary, "--config", str(survivor.dir / "warren.conf"),
                                 "--force-lost-majority", "confirmed messages may be lost"])
-        kit.check(survivor.process.wait_gone(kit.PATIENCE), "the forced recovery does not end")
+        assert survivor.process.wait_gone(kit.PATIENCE), "the forced recovery does not end"
         survivor.start()
         wait_until_whole(cluster)
         check_messages(wiped[0])
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_the_only_replica_of_a_queue_holds_the_replacement_up() -> None:
     """A node with a damaged log keeps its data and waits while it has a queue's only replica; then the data moves aside"""
     with kit.cluster(settings={**SETTINGS, "checkpoint.log_bytes": "64MiB"}) as cluster:
@@ -207,18 +209,18 @@ def test_the_only_replica_of_a_queue_holds_the_replacement_up() -> None:
         path, content = damage_log(victim)
         victim.start()
         wait_for_reason(victim, f"has no healthy majority without node {victim.number}")
-        kit.check((data(victim) / path).read_bytes() == content, "the damaged log was changed before the cluster agreed")
+        assert (data(victim) / path).read_bytes() == content, "the damaged log was changed before the cluster agreed"
         for old in 1, 2:
             (data(victim) / f"damaged-{old}" / "groups").mkdir(parents=True)
         witness.change("DELETE", "/api/queues/%2F/single", timeout=PATIENCE)
         kit.wait_for("the data has moved", lambda: "node data_moved_aside" in kit.read_log(victim), PATIENCE)
         cluster.wait_ready(PATIENCE)
-        kit.check((data(victim) / "damaged-3" / path).read_bytes() == content, "the damaged log was not kept")
-        kit.check_equal(len(list(data(victim).glob("damaged-*"))), 3, "the copies that are kept")
+        assert (data(victim) / "damaged-3" / path).read_bytes() == content, "the damaged log was not kept"
+        assert len(list(data(victim).glob("damaged-*"))) == 3, "the copies that are kept"
         check_messages(victim)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_an_empty_group_of_two_survives_a_lost_disk() -> None:
     """The Raft group of a deleted queue with two replicas grows, so that a lost disk leaves no replica without a leader"""
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -236,7 +238,7 @@ def test_an_empty_group_of_two_survives_a_lost_disk() -> None:
         kit.wait_for("every group has a leader", lambda: all(group["leader"] for group in witness.get_json("/api/cluster/groups")))
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_namesake_does_not_replace_a_running_member() -> None:
     """A second process under a member's name waits; a node with a name of its own gets an ID without asking for one"""
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -245,14 +247,14 @@ def test_a_namesake_does_not_replace_a_running_member() -> None:
         edit_config(extra, WITHOUT_ID, (r"^node\.name = .*", "node.name = warren@node2"))
         extra.start()
         wait_for_reason(extra, "node 2 is running with this node's name")
-        kit.check_equal([member["id"] for member in cluster.members(but=4)["members"]], [1, 2, 3], "the members")
+        assert [member["id"] for member in cluster.members(but=4)["members"]] == [1, 2, 3], "the members"
         kit.terminate(extra)
         edit_config(extra, (r"^node\.name = .*", "node.name = warren@node4"))
         kit.start(cluster, extra)
         check_messages(extra)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_the_only_founder_rejoins_its_grown_cluster() -> None:
     """A wiped node without peers in its configuration hears from its cluster, instead of founding another"""
     with kit.cluster(nodes=1, settings=SETTINGS) as cluster:
@@ -267,7 +269,7 @@ def test_the_only_founder_rejoins_its_grown_cluster() -> None:
         check_messages(founder)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_empty_founders_wait_for_a_later_member() -> None:
     """Both founders of a grown cluster lose their disks, hear from the third node, and do not found another cluster"""
     with kit.cluster(nodes=2, settings=SETTINGS) as cluster:
@@ -281,7 +283,7 @@ def test_empty_founders_wait_for_a_later_member() -> None:
             wait_for_reason(node, "a cluster exists, but it has no majority")
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_forgotten_node_rejoins_if_configured() -> None:
     """With cluster.rejoin_after_removal, a node that was removed while it was down moves its data aside and joins again"""
     with kit.cluster(settings={**SETTINGS, "cluster.rejoin_after_removal": "true"}) as cluster:
@@ -294,11 +296,11 @@ def test_a_forgotten_node_rejoins_if_configured() -> None:
         third.start()
         kit.wait_for("it has a new ID", lambda: "node admitted id=4" in kit.read_log(third), PATIENCE)
         wait_until_whole(cluster)
-        kit.check((data(third) / "damaged-1" / "groups").exists(), "the old data was not kept")
+        assert (data(third) / "damaged-1" / "groups").exists(), "the old data was not kept"
         check_messages(third)
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_crashes_while_a_node_rejoins() -> None:
     """A node with a damaged log is killed later and later in its start, until it has rejoined; its old log is kept"""
     with kit.cluster(settings={**SETTINGS, "checkpoint.log_bytes": "64MiB"}) as cluster:
@@ -314,12 +316,12 @@ def test_crashes_while_a_node_rejoins() -> None:
             kit.kill(victim)
         victim.start()
         wait_until_whole(cluster)
-        kit.check((data(victim) / "damaged-1" / path).read_bytes() == content, "the damaged log was not kept")
+        assert (data(victim) / "damaged-1" / path).read_bytes() == content, "the damaged log was not kept"
         check_messages(victim)
 
 
-@kit.limit(600)
-@kit.heavy
+@pytest.mark.limit(600)
+@pytest.mark.heavy
 def test_during_a_rolling_upgrade() -> None:
     """Beside the last release, a new node joins with its node.id, and a wiped one waits until the level has risen"""
     old, new = str(released_program(LAST_RELEASE)), str(kit.binary())
@@ -330,7 +332,7 @@ def test_during_a_rolling_upgrade() -> None:
         fourth = cluster.add_node()
         cluster.binary = new
         kit.start(cluster, fourth)
-        kit.check_equal((identity(fourth), identity(fourth, "generation")), (4, 0), "the new node's ID and generation")
+        assert (identity(fourth), identity(fourth, "generation")) == (4, 0), "the new node's ID and generation"
         cluster.wait_settled(PATIENCE)
         first, second, third, _ = cluster.nodes
         wipe(third)
@@ -341,12 +343,13 @@ def test_during_a_rolling_upgrade() -> None:
             kit.terminate(node)
             kit.start(cluster, node, timeout=PATIENCE)
         cluster.wait_ready(PATIENCE)
-        kit.check_equal(identity(third), 5, "the wiped node's ID")
+        assert identity(third) == 5, "the wiped node's ID"
         check_messages(third)
 
 
-@kit.long
-@kit.limit(3000)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(3000)
 def test_many_replacements() -> None:
     """80 replacements in a row, so that node IDs are reused, with restarts of all nodes in between: nothing is lost"""
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -363,12 +366,12 @@ def test_many_replacements() -> None:
             if turn % 10 == 9:
                 kit.kill(*cluster.nodes)
                 kit.start(cluster, *cluster.nodes)
-        kit.check(all(identity(node, "generation") > 1 for node in cluster.nodes), "no node ID was reused")
+        assert all(identity(node, "generation") > 1 for node in cluster.nodes), "no node ID was reused"
         for path in cluster.dir.glob("*/data/shard-*/replicas"):
-            kit.check(" joined 0 0" not in path.read_text(), f"{path} has a replica without a floor")
+            assert " joined 0 0" not in path.read_text(), f"{path} has a replica without a floor"
         check_messages(cluster.nodes[0])
         with kit.connected(cluster.nodes[0]) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, QUEUES[0], 80)), [b"%d" % turn for turn in range(80)], "the messages")
+            assert kit.bodies_of(kit.consume(connection, QUEUES[0], 80)) == [b"%d" % turn for turn in range(80)], "the messages"
 
 
 def check_import_avoids_lost_group(count):
@@ -395,19 +398,19 @@ def check_import_avoids_lost_group(count):
                 kit.publish(connection, name, [b"message"])
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_import_avoids_a_lost_group():
     """An import puts no queue into the empty Raft group that was lost with a disk, although the other one fills up meanwhile"""
     check_import_avoids_lost_group(5)  # The fifth queue gets a second Raft group.
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_import_replaces_a_lost_group():
     """The same if the lost group was the only one of its kind"""
     check_import_avoids_lost_group(2)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_restarted_node_avoids_a_lost_group():
     """A node that has never seen a leader of a lost Raft group does not take that group for a new one"""
     alone = {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}
@@ -427,7 +430,7 @@ def test_restarted_node_avoids_a_lost_group():
             kit.publish(connection, "orders", [b"message"])
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_group_that_never_had_a_leader_is_avoided():
     """A Raft group that was founded on a hanging node does not count as new for ever"""
     alone = {"durable": True, "auto_delete": False, "arguments": {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}}
@@ -449,7 +452,7 @@ def test_group_that_never_had_a_leader_is_avoided():
                 kit.publish(connection, name, [b"message"])
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_reply_queues_avoid_a_lost_group():
     """Direct reply-to works while an ordinary Raft group is lost, although that group is the emptiest"""
     with kit.cluster(settings={"cluster.groups": 3, "cluster.replicas": 1}) as cluster:
@@ -467,7 +470,7 @@ def test_reply_queues_avoid_a_lost_group():
             connection.call(1, "basic.consume", queue="amq.rabbitmq.reply-to", no_ack=True)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_start_app_after_a_forced_reset():
     """The new member does not stay drained by the stop_app of its former self"""
     with kit.cluster(settings=SETTINGS) as cluster:

@@ -5,6 +5,8 @@ import signal
 import subprocess
 import time
 
+import pytest
+
 import faults
 import kit
 import places
@@ -50,10 +52,10 @@ def check_old_policies_stay_lifted(nodes):
             with kit.connected(node) as connection:
                 for queue in limited + kept:
                     kit.publish(connection, queue, kit.numbered(20))
-                kit.check_equal([ready(connection, queue) for queue in limited], [published] * 4, "messages without a limit")
+                assert [ready(connection, queue) for queue in limited] == [published] * 4, "messages without a limit"
             replayable = [api.post(f"/queues/%2F/{queue}/actions", {"action": "replay", "dry_run": True}).json["messages"]
                           for queue in kept]
-            kit.check_equal(replayable, [published] * 4, "messages kept for replay")
+            assert replayable == [published] * 4, "messages kept for replay"
 
 
 def test_a_restart_applies_no_old_policy_on_one_node():
@@ -117,7 +119,7 @@ def test_a_node_that_refuses_connections_expires_nothing():
             def start():
                 api.post("/this-node/listeners/resume", expect=204)
                 with kit.connected(node) as connection:
-                    kit.check_equal(ready(connection, "work"), 20, "messages of the queue with x-expires")
+                    assert ready(connection, "work") == 20, "messages of the queue with x-expires"
             shut_out_and_commit(node, stop, start)
         kit.wait_for("the unused queue expires after all", lambda: "work" not in [queue["name"] for queue in node.get_json("/api/queues")])
 
@@ -158,7 +160,7 @@ def test_an_unavailable_check_queue_abandons_no_half_message():
             kit.publish(connection, "orders", [b"order"], headers={"x-half-message": "1", **checks})
             time.sleep(3)    # Three times as long as the transaction would otherwise stay open.
             kit.publish(connection, "orders", [b""], headers={"x-half-commit": "1"})
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "orders", 1)), [b"order"], "the committed message")
+            assert kit.bodies_of(kit.consume(connection, "orders", 1)) == [b"order"], "the committed message"
 
 
 def test_a_stalled_disk_abandons_no_half_message():
@@ -179,7 +181,7 @@ def test_a_stalled_disk_abandons_no_half_message():
                 kit.publish(connection, "orders", [transaction.encode()], headers={"x-half-message": transaction, **checks})
             kit.wait_for("each only check has expired three times", lambda: (removed(node, "checks", "expired") or 0) >= 6)
             kit.publish(connection, "orders", [b""], headers={"x-half-commit": "committed"})
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "orders", 1)), [b"committed"], "the committed message")
+            assert kit.bodies_of(kit.consume(connection, "orders", 1)) == [b"committed"], "the committed message"
         faults.of(stalled).clear()
         kit.wait_for("the other transaction is abandoned", lambda: not node.get_json("/api/half-messages"))
 
@@ -196,7 +198,7 @@ def test_an_unavailable_meta_group_abandons_no_half_message():
             kit.publish(connection, "checks", [b"order"], headers={"x-half-message": "1", **checks})
             kit.kill(*kit.others(cluster, kept))
         time.sleep(10)    # The transaction would otherwise be abandoned after 8 s.
-        kit.check_equal(len(kept.get_json("/api/half-messages")), 1, "open transactions")
+        assert len(kept.get_json("/api/half-messages")) == 1, "open transactions"
 
 
 def test_an_acked_key_can_be_published_again_at_once():
@@ -208,7 +210,7 @@ def test_an_acked_key_can_be_published_again_at_once():
         for body in kit.numbered(30):
             kit.publish(producer, "refresh", [body], headers={"x-deduplication-header": "same key"})
             delivery = consumer.poll(10)
-            kit.check(delivery and delivery.body == body, f"{body} was confirmed and not delivered")
+            assert delivery and delivery.body == body, f"{body} was confirmed and not delivered"
             consumer.ack(1, delivery.fields["delivery_tag"])
             # The reply proves that the node has read the ack. It does not involve the queue, so it flushes nothing.
             consumer.call(1, "exchange.declare", exchange="amq.direct", passive=True)
@@ -241,8 +243,8 @@ def test_a_conditional_delete_takes_no_confirmed_message():
             kit.declare(producer, "tidy")
             kit.publish(producer, "tidy", [b"precious"])
             until_published.close()
-            kit.check(cleaner.poll(kit.PATIENCE).name in ("queue.delete-ok", "channel.close"), "the reply to the delete")
-            kit.check_equal(ready(producer, "tidy"), 1, "confirmed messages")
+            assert cleaner.poll(kit.PATIENCE).name in ("queue.delete-ok", "channel.close"), "the reply to the delete"
+            assert ready(producer, "tidy") == 1, "confirmed messages"
 
 
 def test_a_new_cluster_groups_messages_as_soon_as_it_is_ready():
@@ -254,7 +256,7 @@ def test_a_new_cluster_groups_messages_as_soon_as_it_is_ready():
             for customer, body in (("ann", b"ann 1"), ("ann", b"ann 2"), ("bob", b"bob 1")):
                 kit.publish(first, "changes", [body], headers={"customer": customer})
             held = [kit.get(connection, "changes", no_ack=False).body for connection in (first, second)]
-            kit.check_equal(held, [b"ann 1", b"bob 1"], "what two clients hold at once")
+            assert held == [b"ann 1", b"bob 1"], "what two clients hold at once"
 
 
 def force(cluster, node, group):
@@ -285,8 +287,8 @@ def check_queue_group_follows_the_meta_group(checkpointed):
             wait_for_messages(connection, "failed", 1)
             for number in range(3):  # They get the IDs of the queues that the meta group has lost.
                 kit.declare(connection, f"new{number}")
-                kit.check_equal(ready(connection, f"new{number}"), 0, "messages in a new queue")
-        kit.check("topology_rewound" in kit.read_log(ahead), "the log does not mention the lost changes")
+                assert ready(connection, f"new{number}") == 0, "messages in a new queue"
+        assert "topology_rewound" in kit.read_log(ahead), "the log does not mention the lost changes"
 
 
 def test_a_queue_group_follows_a_meta_group_that_lost_changes():
@@ -299,7 +301,7 @@ def test_a_queue_group_follows_a_meta_group_that_is_behind_a_checkpoint():
     check_queue_group_follows_the_meta_group(checkpointed=True)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_a_survivor_that_was_ahead_discards_its_replica():
     """After a forced recovery, a survivor with a longer log gets a new copy, and as the leader it has the same messages"""
     with kit.cluster(settings={"cluster.groups": 1}) as cluster:
@@ -317,11 +319,11 @@ def test_a_survivor_that_was_ahead_discards_its_replica():
         kit.start(cluster, behind)
         with kit.connected(behind) as connection:
             kit.publish(connection, "work", kit.numbered(5))
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "work", 3, prefetch=3))[0], b"before", "the first message")
+            assert kit.bodies_of(kit.consume(connection, "work", 3, prefetch=3))[0] == b"before", "the first message"
         kit.start(cluster, ahead)
         kit.lead(cluster, "work", ahead)
         with kit.connected(ahead) as connection:
-            kit.check_equal(kit.bodies_of(iter(lambda: kit.get(connection, "work"), None)), kit.numbered(5)[2:], "the other messages")
+            assert kit.bodies_of(iter(lambda: kit.get(connection, "work"), None)) == kit.numbered(5)[2:], "the other messages"
 
 
 def test_a_frozen_node_expires_messages_by_the_policy_that_was_set_meanwhile():
@@ -379,7 +381,7 @@ def test_a_node_in_a_silent_partition_applies_no_limit_that_may_be_lifted():
                 silent_since = time.monotonic()
                 kit.wait_for("the silence to last", lambda: time.monotonic() > silent_since + answered_without_it_s)
                 kit.publish(connection, queue, kit.numbered(20))
-                kit.check_equal(ready(connection, queue), 21, "messages in the queue")
+                assert ready(connection, queue) == 21, "messages in the queue"
         with kit.connected(alone) as connection:
             wait_for_messages(connection, queue, 2)
 
@@ -399,7 +401,7 @@ def check_limit_stays_lifted(cluster, candidates):
         time.sleep(second_look_s)
         faults.of(stalled).clear()
         kit.publish(connection, queue, kit.numbered(20))
-        kit.check_equal(ready(connection, queue), 21, "messages in the queue")
+        assert ready(connection, queue) == 21, "messages in the queue"
 
 
 def test_a_limit_stays_lifted_after_a_disk_stall():
@@ -408,8 +410,8 @@ def test_a_limit_stays_lifted_after_a_disk_stall():
         check_limit_stays_lifted(cluster, cluster.nodes)
 
 
-@kit.limit(600)
-@kit.heavy
+@pytest.mark.limit(600)
+@pytest.mark.heavy
 def test_a_limit_stays_lifted_after_a_disk_stall_during_an_upgrade():
     """The same on an upgraded node while another node holds the cluster at feature level 4"""
     old = str(released_program(LEVEL_4_RELEASE))

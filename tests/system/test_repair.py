@@ -2,6 +2,8 @@
 
 import struct
 
+import pytest
+
 import kit
 from http_api import Api
 from test_damaged_files import (FILES, SMALL, check_nobody_stopped, containing, damage, damaged_files, fill, messages,
@@ -26,8 +28,8 @@ def check_serves_its_own_copy(cluster, node, kind, bodies):
     """The node leads and delivers everything without finding more damage."""
     found = log_count(node, "file_damaged")
     kit.lead(cluster, kind, node)
-    kit.check(read_all(node, kind, len(bodies)) == bodies, "the messages are not those that were sent")
-    kit.check_equal(log_count(node, "file_damaged"), found, "reports of damage")
+    assert read_all(node, kind, len(bodies)) == bodies, "the messages are not those that were sent"
+    assert log_count(node, "file_damaged") == found, "reports of damage"
     check_nobody_stopped(cluster)
 
 
@@ -39,7 +41,7 @@ def check_leader_is_patched(kind):
         kit.lead(cluster, kind, leader)
         for text in (b"message 00007", b"message 00041"):
             damage(leader, FILES[kind], text)
-        kit.check(read_all(leader, kind, len(bodies)) == bodies, "the messages are not those that were sent")
+        assert read_all(leader, kind, len(bodies)) == bodies, "the messages are not those that were sent"
         wait_until_repaired(leader)
         kit.wait_for("the node has both messages again", lambda: not containing(leader, FILES[kind], b"}essage")
                      and containing(leader, FILES[kind], b"message 00007") and containing(leader, FILES[kind], b"message 00041"))
@@ -66,7 +68,7 @@ def test_replicas_repair_each_other():
         for node in cluster.nodes:
             for number in {1, 2, 3} - {node.number}:
                 damage(node, FILES["queue"], b"message %05d" % number)
-        kit.check(read_all(cluster.nodes[0], "queue", len(bodies)) == bodies, "the messages are not those that were sent")
+        assert read_all(cluster.nodes[0], "queue", len(bodies)) == bodies, "the messages are not those that were sent"
         for node in cluster.nodes:
             node.change("POST", f"/api/nodes/{node.name}/scrub")  # The consumer has not read every damaged file.
         for node in cluster.nodes:
@@ -82,7 +84,7 @@ def test_deleted_stream_files_are_fetched_again():
         fill(cluster, "stream", bodies[:40])
         for node, suffix in zip(cluster.nodes, (".data", ".index")):
             path, = kit.wait_for("the stream is stored", lambda: containing(node, FILES["stream"], b"message 00039"))
-            kit.check(read_all(node, "stream", 40) == bodies[:40], "the node has not stored everything")
+            assert read_all(node, "stream", 40) == bodies[:40], "the node has not stored everything"
             path.with_suffix(suffix).unlink()
             kit.wait_for("the loss is noticed", lambda: read_all(node, "stream", 40) and log_count(node, "file_damaged"))
         for node in cluster.nodes[:2]:
@@ -101,11 +103,11 @@ def test_no_good_copy_is_named_and_kept():
             damage(node, FILES["queue"], b"message 00001")
         with kit.connected(cluster.nodes[0]) as connection:
             connection.call(1, "basic.consume", queue="queue")
-            kit.check_equal(connection.poll(kit.PATIENCE).body, bodies[0], "the first message")
+            assert connection.poll(kit.PATIENCE).body == bodies[0], "the first message"
             for node in cluster.nodes:
                 kit.wait_for(f"{node.name} names the message", lambda: log_count(node, 'queue="queue" kind=queued position=1 messages=1'))
             damage(cluster.nodes[2], FILES["queue"], b"}essage 00001")  # This flips the bit back.
-            kit.check_equal(connection.poll(60).body, bodies[1], "the restored message")
+            assert connection.poll(60).body == bodies[1], "the restored message"
         for node in cluster.nodes:
             wait_until_repaired(node)
 
@@ -132,7 +134,7 @@ def test_rebuild_at_start():
                 spoil(path)
             kit.start(cluster, node)
             kit.wait_for("the replica is rebuilt", lambda: log_count(node, "replica rebuilt") > done, 60)
-        kit.check_equal(list((node.dir / "data").glob("groups/*/new-*")), [], "staged files")
+        assert list((node.dir / "data").glob("groups/*/new-*")) == [], "staged files"
         check_serves_its_own_copy(cluster, node, "queue", bodies)
 
 
@@ -146,7 +148,7 @@ def test_rebuild_without_a_majority():
         flip_bit(node.dir / "data/groups/1/manifest", 30)
         kit.start(cluster, node)
         kit.wait_for("the replica is rebuilt", lambda: log_count(node, "replica rebuilt"), 60)
-        kit.check(read_all(node, "queue", len(bodies)) == bodies, "the messages are not those that were sent")
+        assert read_all(node, "queue", len(bodies)) == bodies, "the messages are not those that were sent"
 
 
 def damage_page_indexes(node):
@@ -159,7 +161,7 @@ def damage_page_indexes(node):
                 flip_bit(path, at + 100)
                 damaged += 1
             at += 12 + size
-    kit.check(damaged, "the node has no page index on disk")
+    assert damaged, "the node has no page index on disk"
 
 
 def check_page_index_is_rebuilt(leads):
@@ -172,12 +174,12 @@ def check_page_index_is_rebuilt(leads):
         damage_page_indexes(node)
         with kit.connected(node) as connection:
             got = kit.bodies_of(kit.consume(connection, "queue", LONG_QUEUE - 1500, timeout=60, prefetch=100))
-        kit.check(got == bodies[:len(got)], "the messages are not those that were sent")
+        assert got == bodies[:len(got)], "the messages are not those that were sent"
         kit.wait_for("the replica is rebuilt", lambda: log_count(node, "replica rebuilt"), 60)
         check_serves_its_own_copy(cluster, node, "queue", bodies[len(got):])
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_broken_replica_has_the_last_good_copy():
     """A replica that awaits its rebuild gives its peers a message that is damaged on both, and is then rebuilt from them"""
     bodies = messages(30)
@@ -215,9 +217,9 @@ def test_move_does_not_skip_a_damaged_page_index():
         with kit.connected(leader) as connection:
             kit.declare(connection, "target")
             warrenctl(leader, "move_messages", "queue", "target")
-            kit.check_equal(kit.declare(connection, "queue", passive=True).fields["message_count"], 0, "messages in the source")
+            assert kit.declare(connection, "queue", passive=True).fields["message_count"] == 0, "messages in the source"
             got = kit.bodies_of(kit.consume(connection, "target", LONG_QUEUE, timeout=60))
-        kit.check(got == bodies, "the messages are not those that were sent")
+        assert got == bodies, "the messages are not those that were sent"
 
 
 def test_move_waits_at_a_damaged_page_index():
@@ -233,7 +235,7 @@ def test_move_waits_at_a_damaged_page_index():
 
             def moves_nothing():
                 answer = Api(node).post("/queues/%2F/queue/actions", request).json
-                kit.check(answer["next"], "the move claims to have finished")
+                assert answer["next"], "the move claims to have finished"
                 request["from"] = answer["next"]
                 return damaged_files(node) and not answer["moved"]
             kit.wait_for("the move waits", moves_nothing)

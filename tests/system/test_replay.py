@@ -35,7 +35,7 @@ class Reader:
         bodies = []
         while len(bodies) < count:
             event = self.connection.poll(kit.PATIENCE)
-            kit.check(event is not None and event.name == "basic.deliver", f"{event} after {len(bodies)} messages")
+            assert event is not None and event.name == "basic.deliver", f"{event} after {len(bodies)} messages"
             bodies.append(event.body)
             self.offsets.append(event.properties["headers"]["x-stream-offset"])
             if acks:
@@ -56,17 +56,17 @@ def test_named_readers() -> None:
             kit.publish(connection, "log", bodies)
         name = {"x_stream_reference": "billing", "x_stream_offset": "first"}
         first = Reader(cluster.nodes[0], "log", **name)
-        kit.check_equal(first.take(300), bodies[:300], "without a stored offset it begins at x-stream-offset")
+        assert first.take(300) == bodies[:300], "without a stored offset it begins at x-stream-offset"
         first.take(50, acks=False)
         first.close()
         leader = kit.wait_for("a leader", lambda: cluster.leader("log"))
         kit.kill(leader)
         for node, begin, end in zip(kit.others(cluster, leader), (300, 600), (600, 1000)):
             reader = Reader(node, "log", **name)
-            kit.check_equal(reader.take(end - begin), bodies[begin:end], "it goes on behind the last ack")
+            assert reader.take(end - begin) == bodies[begin:end], "it goes on behind the last ack"
             reader.close()
         other = Reader(kit.others(cluster, leader)[0], "log", x_stream_reference="audit", x_stream_offset=990)
-        kit.check_equal(other.take(10), bodies[990:], "another name has an offset of its own")
+        assert other.take(10) == bodies[990:], "another name has an offset of its own"
         other.close()
 
 
@@ -86,7 +86,7 @@ def test_filters() -> None:
         for wanted, takes in cases:
             expected = [body for i, body in enumerate(bodies) if takes(i)]
             reader = Reader(node, "log", x_filter=wanted, x_stream_offset="first")
-            kit.check_equal(reader.take(len(expected)), expected, f"what {wanted} takes")
+            assert reader.take(len(expected)) == expected, f"what {wanted} takes"
             reader.close()
         check_refused(node, "log", "expected all, any, all-with-x, or any-with-x", x_filter={"x-match": "some"})
 
@@ -95,7 +95,7 @@ def check_refused(node: Node, queue: str, words: str, **arguments: typing.Any) -
     try:
         Reader(node, queue, **arguments)
     except amqp.ChannelClosed as error:
-        kit.check(error.code == 406 and words in str(error), f"said {error}")
+        assert error.code == 406 and words in str(error), f"said {error}"
         return
     raise AssertionError(f"{arguments} was taken")
 
@@ -141,14 +141,14 @@ def test_replay_while_leaders_die() -> None:
                 kit.publish(connection, "orders", bodies[begin:begin + 500])
                 kit.kill(leader)
                 kit.publish(connection, "orders", bodies[begin + 500:begin + 1000])
-                kit.check_equal(kit.bodies_of(kit.consume(connection, "orders", 1000)), bodies[begin:begin + 1000], "a consumer")
+                assert kit.bodies_of(kit.consume(connection, "orders", 1000)) == bodies[begin:begin + 1000], "a consumer"
             kit.start(cluster, leader)
         readers = [Reader(node, "orders", x_replay_from="first") for node in cluster.nodes]
         for reader in readers:
-            kit.check_equal(reader.take(3000), bodies, "what came")
-            kit.check_equal(reader.offsets, list(range(3000)), "offsets")
+            assert reader.take(3000) == bodies, "what came"
+            assert reader.offsets == list(range(3000)), "offsets"
             reader.close()
-        kit.check_equal(kit.queue_facts(cluster.nodes[0], "orders")["messages"], 0, "messages in the queue")
+        assert kit.queue_facts(cluster.nodes[0], "orders")["messages"] == 0, "messages in the queue"
 
 
 def test_where_a_replay_begins_and_ends() -> None:
@@ -172,16 +172,16 @@ def test_where_a_replay_begins_and_ends() -> None:
         for begin, expected in (("first", [b"rejected"]), (3, kit.numbered(10)[2:]), (now, kit.numbered(10)),
                                 ("1h", [b"rejected"]), (0, [b"rejected"])):
             reader = Reader(node, "dead", x_replay_from=begin)
-            kit.check_equal(reader.take(len(expected)), expected, f"from {begin}")
+            assert reader.take(len(expected)) == expected, f"from {begin}"
             reader.close()
         blue = Reader(node, "dead", x_replay_from="first", x_filter={"color": "blue"}, x_stream_reference="blue")
-        kit.check_equal(blue.take(4), kit.numbered(4), "only what is blue")
+        assert blue.take(4) == kit.numbered(4), "only what is blue"
         blue.close()
         blue = Reader(node, "dead", x_replay_from="first", x_stream_reference="blue")
-        kit.check_equal(blue.take(6), kit.numbered(10)[4:], "behind the stored offset")
+        assert blue.take(6) == kit.numbered(10)[4:], "behind the stored offset"
         Api(node).delete("/policies/%2F/keep")
         event = blue.connection.poll(kit.PATIENCE)
-        kit.check(event is not None and event.name == "basic.cancel", f"{event} when the policy goes")
+        assert event is not None and event.name == "basic.cancel", f"{event} when the policy goes"
 
 
 def test_a_replay_into_another_queue() -> None:
@@ -203,7 +203,7 @@ def test_a_replay_into_another_queue() -> None:
             kit.publish(connection, "orders", [b"red"], headers={"color": "red"})
             connection.call(1, "queue.purge", queue="orders")
         listed = node.get_json("/api/queues/%2F/orders")
-        kit.check_equal((listed["messages"], listed["kept_messages"]), (0, REPLAYED + 2), "messages, and what is kept")
+        assert (listed["messages"], listed["kept_messages"]) == (0, REPLAYED + 2), "messages, and what is kept"
 
         def replay(target: str, *words: str) -> str:
             said: str = tools.run("warrenctl", "replay_messages", "orders", target, *words)
@@ -211,19 +211,19 @@ def test_a_replay_into_another_queue() -> None:
 
         red = ("--headers", '{"color":"red"}')
         for words, count in (((), REPLAYED + 2), (("--from", begin), REPLAYED + 1), (("--from", "10", "--until", "20"), 10), (red, 1)):
-            kit.check_equal(replay("again", *words, "--dry-run"), f"{count} messages would be copied", f"{words}")
-        kit.check_equal(replay("again", "--from", begin), f"{REPLAYED + 1} messages were copied", "a replay")
+            assert replay("again", *words, "--dry-run") == f"{count} messages would be copied", f"{words}"
+        assert replay("again", "--from", begin) == f"{REPLAYED + 1} messages were copied", "a replay"
         reader = Reader(node, "orders", x_replay_from=REPLAYED + 1, x_stream_reference="r")
         reader.take(1)  # its place is not that of a replay with the same name
         reader.close()
         for count in (1, 0):
-            kit.check_equal(replay("red", *red, "--id", "r"), f"{count} messages were copied", "the same replay twice")
+            assert replay("red", *red, "--id", "r") == f"{count} messages were copied", "the same replay twice"
         with kit.connected(node) as connection:
             events = kit.consume(connection, "again", REPLAYED + 1)
-            kit.check_equal(kit.bodies_of(events), [*bodies, b"red"], "the copies")
-            kit.check_equal((events[0].fields["routing_key"], events[0].properties["app_id"]), ("orders", "shop"), "as they were")
-            kit.check_equal(kit.get(connection, "again"), None, "one more")
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "red", 1)), [b"red"], "only what is red")
+            assert kit.bodies_of(events) == [*bodies, b"red"], "the copies"
+            assert (events[0].fields["routing_key"], events[0].properties["app_id"]) == ("orders", "shop"), "as they were"
+            assert kit.get(connection, "again") is None, "one more"
+            assert kit.bodies_of(kit.consume(connection, "red", 1)) == [b"red"], "only what is red"
 
 
 def test_a_replay_of_a_stream() -> None:
@@ -244,13 +244,13 @@ def test_a_replay_of_a_stream() -> None:
             client = Client("127.0.0.1", base + 1)
             client.declare(1, "log")
             client.publish(1, 1, [b"\0Su\xa0\x03two", b"\0Su\xa0\x05three"])
-            kit.check_equal(replay("--from", "1", "--dry-run"), "3 messages would be copied", "a dry run")
-            kit.check_equal(replay("--headers", '{"release":7}', "--until", "1"), "1 messages were copied", "by headers")
-            kit.check_equal(replay("--from", "1"), "3 messages were copied", "a replay")
+            assert replay("--from", "1", "--dry-run") == "3 messages would be copied", "a dry run"
+            assert replay("--headers", '{"release":7}', "--until", "1") == "1 messages were copied", "by headers"
+            assert replay("--from", "1") == "3 messages were copied", "a replay"
             events = kit.consume(connection, "again", 4)
-            kit.check_equal(kit.bodies_of(events), [b"zero", b"one", b"two", b"three"], "the copies")
-            kit.check_equal(events[1].properties["headers"], {"release": 7, "list": [1, 2]}, "what AMQP 1.0 has no place for")
-            kit.check_equal([event.fields["routing_key"] for event in events], ["log"] * 4, "routing keys")
+            assert kit.bodies_of(events) == [b"zero", b"one", b"two", b"three"], "the copies"
+            assert events[1].properties["headers"] == {"release": 7, "list": [1, 2]}, "what AMQP 1.0 has no place for"
+            assert [event.fields["routing_key"] for event in events] == ["log"] * 4, "routing keys"
         kit.wait_for("nothing that is so young", lambda: replay("--from", "1s", "--dry-run") == "0 messages would be copied")
 
 
@@ -271,7 +271,7 @@ def test_copies_while_the_leader_dies() -> None:
             kit.publish(connection, "orders", bodies, headers={"release": 7}, app_id="shop")
             connection.call(1, "queue.purge", queue="orders")
         command = ("replay_messages", "orders", "again", "--from", begin)
-        kit.check(f"{COPIED} messages would be copied" in tools.run("warrenctl", *command, "--dry-run"), "the dry run")
+        assert f"{COPIED} messages would be copied" in tools.run("warrenctl", *command, "--dry-run"), "the dry run"
         leader = kit.wait_for("a leader", lambda: cluster.leader("orders"))
         witness = kit.others(cluster, leader)[0]
         words = (str(BIN / "warrenctl"), *command, "--url", f"http://{witness.host}:{witness.http_port}")
@@ -279,12 +279,12 @@ def test_copies_while_the_leader_dies() -> None:
             kit.wait_for("the first copies", lambda: kit.queue_facts(witness, "again")["messages"] > 0, interval=0.01)
             kit.kill(leader)
             said = running.communicate(timeout=kit.PATIENCE * 2)[0]
-        kit.check_equal(running.returncode, 0, said)
+        assert running.returncode == 0, said
         with kit.connected(witness) as connection:
             events = kit.consume(connection, "again", COPIED)
-            kit.check_equal(kit.bodies_of(events), bodies, "the copies")
-            kit.check_equal(events[0].properties["app_id"], "shop", "their properties")
-            kit.check_equal(kit.get(connection, "again"), None, "one more")
+            assert kit.bodies_of(events) == bodies, "the copies"
+            assert events[0].properties["app_id"] == "shop", "their properties"
+            assert kit.get(connection, "again") is None, "one more"
 
 
 def test_an_alarm_holds_a_replay_back() -> None:
@@ -299,10 +299,10 @@ def test_an_alarm_holds_a_replay_back() -> None:
         tools.run("warrenctl", "set_disk_free_limit", "1000000GB")
         kit.wait_for("the alarm", lambda: Api(node)("GET", "/health/checks/alarms").status == 503)
         answer = Api(node).post("/queues/%2F/log/actions", {"action": "replay", "to": "again", "id": "once"}).json
-        kit.check_equal((answer["copied"], answer["next"]), (0, 0), "the progress during the alarm")
-        kit.check("10 messages would be" in tools.run("warrenctl", "replay_messages", "log", "again", "--dry-run"), "a dry run")
+        assert (answer["copied"], answer["next"]) == (0, 0), "the progress during the alarm"
+        assert "10 messages would be" in tools.run("warrenctl", "replay_messages", "log", "again", "--dry-run"), "a dry run"
         tools.run("warrenctl", "set_disk_free_limit", "1MB")
-        kit.check("10 messages were copied" in tools.run("warrenctl", "replay_messages", "log", "again", "--id", "once"), "the rest")
+        assert "10 messages were copied" in tools.run("warrenctl", "replay_messages", "log", "again", "--id", "once"), "the rest"
 
 
 def test_an_interrupted_replay_says_how_to_resume() -> None:
@@ -323,10 +323,10 @@ def test_an_interrupted_replay_says_how_to_resume() -> None:
                 kit.kill(node)
             said = running.communicate(timeout=kit.PATIENCE * 2)[0]
         options = said.partition("Resume it with ")[2].partition("\n")[0].split()
-        kit.check("--id" in options, said)
+        assert "--id" in options, said
         kit.start(cluster, node)
         Api(node).delete("/policies/%2F/full")
         Tools(cluster).run("warrenctl", "replay_messages", "log", "again", *options)
         with kit.connected(node) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "again", REPLAYED)), bodies, "the copies")
-            kit.check_equal(kit.get(connection, "again"), None, "one more")
+            assert kit.bodies_of(kit.consume(connection, "again", REPLAYED)) == bodies, "the copies"
+            assert kit.get(connection, "again") is None, "one more"

@@ -36,7 +36,7 @@ def test_after_a_close() -> None:
                 client.call(1, "basic.consume", queue="passing")
                 kit.consume(client, "kept", 500, ack=False)
             with kit.connected(after) as client:
-                kit.check_equal(kit.declare(client, "kept", passive=True).fields["message_count"], 500, "what was unacked")
+                assert kit.declare(client, "kept", passive=True).fields["message_count"] == 500, "what was unacked"
                 kit.declare(client, "own", exclusive=True, durable=False)
                 kit.declare(client, "passing", auto_delete=True, durable=False)
                 client.call(1, "basic.consume", queue="passing")
@@ -52,7 +52,7 @@ def test_after_an_error() -> None:
                 client.call(1, "channel.flow", active=False)
                 raise AssertionError("540 was to come")
             except amqp.Closed as closed:
-                kit.check_equal(closed.code, 540, "the end")
+                assert closed.code == 540, "the end"
             with kit.connected(after) as client:
                 kit.declare(client, "own", exclusive=True, durable=False)
 
@@ -72,7 +72,7 @@ def test_after_a_break() -> None:
                         kit.declare(other, "own", exclusive=True, durable=False)
                         raise AssertionError("two owners")
                     except amqp.ChannelClosed as closed:
-                        kit.check_equal(closed.code, 405, "the refusal")
+                        assert closed.code == 405, "the refusal"
 
 
 def test_consumer_after_a_break() -> None:
@@ -88,4 +88,4 @@ def test_consumer_after_a_break() -> None:
                 kit.declare(back, "passing", auto_delete=True, durable=False)
                 back.call(1, "basic.consume", queue="passing")
                 kit.publish(back, "passing", kit.numbered(1))
-                kit.check_equal(kit.declare(back, "passing", passive=True).fields["consumer_count"] > 0, True, "a consumer")
+                assert (kit.declare(back, "passing", passive=True).fields["consumer_count"] > 0) is True, "a consumer"

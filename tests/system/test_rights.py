@@ -38,8 +38,7 @@ def test_permissions():
         kit.declare(ann, "mine")
         kit.publish(ann, "mine", [b"1"])
         text = refusal(amqp.ChannelClosed, lambda: kit.declare(ann, "theirs"))
-        kit.check_equal(text, (403, "ACCESS_REFUSED - configure access to queue 'theirs' in vhost '/' refused for user 'ann'"),
-                        "refusal")
+        assert text == (403, "ACCESS_REFUSED - configure access to queue 'theirs' in vhost '/' refused for user 'ann'"), "refusal"
         ann.open_channel(2)
         publisher = kit.Publisher(ann, 2)
         publisher.send("mine", b"2")
@@ -49,13 +48,12 @@ def test_permissions():
         def publish():
             publisher.send("mine", b"3")
             publisher.settle()
-        kit.check_equal(refusal(amqp.ChannelClosed, publish),
-                        (403, "ACCESS_REFUSED - write access to exchange 'amq.default' in vhost '/' refused for user 'ann'"),
-                        "refusal after a change")
+        assert refusal(amqp.ChannelClosed, publish) == \
+            (403, "ACCESS_REFUSED - write access to exchange 'amq.default' in vhost '/' refused for user 'ann'"), "refusal after a change"
         kit.wait_for("what was allowed is there", lambda: kit.queue_facts(there, "mine")["messages"] == 2)
         api.delete("/permissions/%2F/ann")
-        kit.check_equal(refusal(amqp.Closed, lambda: kit.connect(there, **ANN)),
-                        (530, "NOT_ALLOWED - access to vhost '/' refused for user 'ann'"), "refusal at the door")
+        assert refusal(amqp.Closed, lambda: kit.connect(there, **ANN)) == \
+            (530, "NOT_ALLOWED - access to vhost '/' refused for user 'ann'"), "refusal at the door"
 
 
 def test_deleted_users_and_vhosts():
@@ -73,15 +71,15 @@ def test_deleted_users_and_vhosts():
         kit.publish(home, "box", [b"kept"])
         api.delete("/users/ann")
         for connection in ann:
-            kit.check_equal(ending(connection), (320, "CONNECTION_FORCED - user 'ann' is deleted"), "ann's end")
-        kit.check_equal(kit.declare(guest, "box", passive=True).fields["message_count"], 10, "guest is still in")
+            assert ending(connection) == (320, "CONNECTION_FORCED - user 'ann' is deleted"), "ann's end"
+        assert kit.declare(guest, "box", passive=True).fields["message_count"] == 10, "guest is still in"
         api.delete("/vhosts/shop")
-        kit.check_equal(ending(guest), (320, "CONNECTION_FORCED - vhost 'shop' is deleted"), "guest's end")
+        assert ending(guest) == (320, "CONNECTION_FORCED - vhost 'shop' is deleted"), "guest's end"
         api.put("/vhosts/shop")
         api.put("/permissions/shop/guest", {"configure": ".*", "write": ".*", "read": ".*"}, expect=204)
         again = kit.connect(cluster.nodes[0], vhost="shop")
-        kit.check_equal(kit.declare(again, "box").fields["message_count"], 0, "a new queue of the same name")
-        kit.check_equal(kit.declare(home, "box", passive=True).fields["message_count"], 1, "the other vhost's queue")
+        assert kit.declare(again, "box").fields["message_count"] == 0, "a new queue of the same name"
+        assert kit.declare(home, "box", passive=True).fields["message_count"] == 1, "the other vhost's queue"
 
 
 def test_limits():
@@ -97,8 +95,8 @@ def test_limits():
                 kit.connect(node, **ANN).close()
                 return False
             except amqp.Closed as error:
-                kit.check_equal((error.code, error.text), (
-                    530, "NOT_ALLOWED - connection refused for user 'ann': user connection limit (2) is reached"), "refusal")
+                assert (error.code, error.text) == (
+                    530, "NOT_ALLOWED - connection refused for user 'ann': user connection limit (2) is reached"), "refusal"
                 return True
         for node in cluster.nodes:
             kit.wait_for("the node knows that ann has two connections", lambda at=node: full(at))
@@ -106,15 +104,15 @@ def test_limits():
         kit.wait_for("there is room again", lambda: not full(cluster.nodes[0]))
         api.put("/user-limits/ann/max-channels", {"value": 1}, expect=204)
         text = refusal(amqp.Closed, lambda: first.open_channel(2))
-        kit.check_equal(text, (530, "NOT_ALLOWED - number of channels opened for user 'ann' has reached the maximum allowed "
-                                    "user limit of (1)"), "channels")
+        assert text == (530, "NOT_ALLOWED - number of channels opened for user 'ann' has reached the maximum allowed "
+                             "user limit of (1)"), "channels"
         api.delete("/user-limits/ann/max-connections")
         api.put("/vhost-limits/%2F/max-queues", {"value": 1}, expect=204)
         guest = kit.connect(cluster.nodes[2])
         kit.declare(guest, "one")
         code, text = refusal(amqp.ChannelClosed, lambda: kit.declare(guest, "two"))
-        kit.check_equal((code, text), (406, "PRECONDITION_FAILED - cannot declare queue 'two': queue limit in vhost '/' (1) "
-                                            "is reached"), "queues")
+        assert (code, text) == (406, "PRECONDITION_FAILED - cannot declare queue 'two': queue limit in vhost '/' (1) "
+                                     "is reached"), "queues"
 
 
 def test_policies():
@@ -164,13 +162,13 @@ def test_policy_for_dead_letters():
         api.put("/policies/%2F/ae", {"pattern": "^narrow$", "apply-to": "exchanges",
                                      "definition": {"alternate-exchange": "rest"}})
         kit.publish(client, "nowhere", [b"x"], exchange="narrow")
-        kit.check_equal(bytes(kit.get(client, "lost").body), b"x", "by the alternate exchange")
+        assert bytes(kit.get(client, "lost").body) == b"x", "by the alternate exchange"
 
         def overflows():
             kit.publish(client, "short", [b"1", b"2"])
             return kit.get(client, "dead")
         kit.wait_for("a message dies into the policy's exchange", overflows)
         code = api.put("/policies/%2F/bad", {"pattern": "(", "definition": {"max-length": 1}}, expect=400).json
-        kit.check("Validation failed" in code["reason"], code)
+        assert "Validation failed" in code["reason"], code
         code = api.put("/policies/%2F/bad", {"pattern": "", "definition": {"max-lenght": 1}}, expect=400).json
-        kit.check("are not recognised policy settings" in code["reason"], code)
+        assert "are not recognised policy settings" in code["reason"], code

@@ -8,6 +8,8 @@ import pathlib
 import struct
 import subprocess
 
+import pytest
+
 import faults
 import kit
 from http_api import Api
@@ -46,7 +48,7 @@ def test_follower_is_repaired_without_a_reader():
         fill(cluster, "stream", bodies)
         node = kit.others(cluster, cluster.leader("queue"), cluster.leader("stream"))[0]
         kit.wait_for("a pass", lambda: kit.metric(node, "warren_scrub_passes_total"))
-        kit.check_equal(kit.metric(node, "warren_scrub_found_files_total"), 0, "damaged files before the damage")
+        assert kit.metric(node, "warren_scrub_found_files_total") == 0, "damaged files before the damage"
         index, = (node.dir / "data").glob("groups/*/run-*.index")
         for spoil in (lambda: damage(node, FILES["queue"], b"message 00007"), lambda: damage(node, FILES["stream"], b"message 00008"),
                       lambda: flip_bit(index, 70), lambda: flip_bit(index, 1)):
@@ -55,7 +57,7 @@ def test_follower_is_repaired_without_a_reader():
             kit.wait_for("the damage is found", lambda: integrity(node)["scrub"]["found_files"] > before["scrub"]["found_files"])
             kit.wait_for("the repair", lambda: integrity(node)["repairs"]["completed"] > before["repairs"]["completed"]
                          and integrity(node)["damaged_files"] == 0 and not integrity(node)["repairs"]["running"], 60)
-        kit.check("found no damage" in ctl(cluster, node, "scrub"), "the result of a pass after the repairs")
+        assert "found no damage" in ctl(cluster, node, "scrub"), "the result of a pass after the repairs"
         check_nobody_stopped(cluster)
 
 
@@ -74,7 +76,7 @@ def test_damage_below_the_page_cache():
             ctl(cluster, node, "scrub", code=FOUND_DAMAGE)
             kit.wait_for("the repair", lambda: is_healthy(node), 60)
             ctl(cluster, node, "scrub")
-        kit.check_equal(read_all(node, "stream", 10), messages(10), "the stream")
+        assert read_all(node, "stream", 10) == messages(10), "the stream"
 
 
 def test_no_false_alarms_under_load():
@@ -92,7 +94,7 @@ def test_no_false_alarms_under_load():
                        for node in cluster.nodes)
         kit.wait_for("passes and comparisons", has_done_enough, 30, interval=0)
         for node in cluster.nodes:
-            kit.check_equal((integrity(node)["scrub"]["found_files"], integrity(node)["mismatches"]), (0, 0), f"findings of {node.name}")
+            assert (integrity(node)["scrub"]["found_files"], integrity(node)["mismatches"]) == (0, 0), f"findings of {node.name}"
 
 
 def test_other_files_are_replaced():
@@ -114,16 +116,16 @@ def test_other_files_are_replaced():
             with contextlib.suppress(FileNotFoundError):  # The last checkpoint may have freed it.
                 flip_bit(path, 1)
         (data / "reached-0").unlink()
-        kit.check("damaged files" in ctl(cluster, node, "scrub", code=FOUND_DAMAGE), "the result does not name the damage")
+        assert "damaged files" in ctl(cluster, node, "scrub", code=FOUND_DAMAGE), "the result does not name the damage"
         kit.wait_for("the files are replaced", lambda: is_healthy(node), 60)
-        kit.check_equal({name: (data / name).read_bytes() for name in texts}, texts, "the metadata files")
+        assert {name: (data / name).read_bytes() for name in texts} == texts, "the metadata files"
         kit.wait_for("the damaged log files are deleted", lambda: not any(path.exists() for path in damaged_logs))
         ctl(cluster, node, "scrub")
         kit.kill(node)
         kit.start(cluster, node)
         kit.lead(cluster, "queue", node)
-        kit.check(read_all(node, "queue", len(bodies)) == bodies, "the messages are not those that were sent")
-        kit.check("rebuilding" not in kit.read_log(node), "the node needed its peers to start")
+        assert read_all(node, "queue", len(bodies)) == bodies, "the messages are not those that were sent"
+        assert "rebuilding" not in kit.read_log(node), "the node needed its peers to start"
 
 
 def test_command_and_health_check():
@@ -131,24 +133,24 @@ def test_command_and_health_check():
     with kit.cluster(nodes=1, settings={**SMALL, "scrub.rate": "1MiB"}) as cluster:
         node = cluster.nodes[0]
         fill(cluster, "queue", messages(160))
-        kit.check("Last complete scrub: none yet" in ctl(cluster, node, "status"), "the status before the first pass")
+        assert "Last complete scrub: none yet" in ctl(cluster, node, "status"), "the status before the first pass"
         ctl(cluster, node, "scrub", "--no-wait")
         ctl(cluster, node, "scrub", "--timeout", "0.7", code=75)
         kit.terminate(node)
         kit.start(cluster, node)
         resumed = integrity(node)["scrub"]
-        kit.check(resumed["running"] or resumed["completed_at"], "the pass does not continue after a restart")
+        assert resumed["running"] or resumed["completed_at"], "the pass does not continue after a restart"
         done = subprocess.run([str(BIN / "warrenctl"), "scrub", "--all-nodes"], env={**os.environ, "WARREN_DIR": str(cluster.dir)},
                               capture_output=True, text=True, timeout=kit.seconds(120), check=True)
-        kit.check("found no damage" in done.stdout and " % (" in done.stderr, f"the result and the progress: {done}")
-        kit.check("ago" in ctl(cluster, node, "check_data_integrity") and "ago" in ctl(cluster, node, "cluster_status"), "the age")
+        assert "found no damage" in done.stdout and " % (" in done.stderr, f"the result and the progress: {done}"
+        assert "ago" in ctl(cluster, node, "check_data_integrity") and "ago" in ctl(cluster, node, "cluster_status"), "the age"
 
         damage(node, FILES["queue"], b"message 00007")
         result = json.loads(ctl(cluster, node, "scrub", "--formatter", "json", code=FOUND_DAMAGE))
-        kit.check_equal(result["nodes"][node.name]["damaged_files"], 1, "damaged files")
+        assert result["nodes"][node.name]["damaged_files"] == 1, "damaged files"
         kit.wait_for("no good copy", lambda: kit.metric(node, "warren_repairs_without_good_copy") == 1)
-        kit.check("Damaged files: 1" in ctl(cluster, node, "check_data_integrity", code=69), "the check does not name the damage")
-        kit.check(node.is_ready(), "damage makes the node unready")
+        assert "Damaged files: 1" in ctl(cluster, node, "check_data_integrity", code=69), "the check does not name the damage"
+        assert node.is_ready(), "damage makes the node unready"
 
 
 def test_overdue_pass_fails_the_check():
@@ -163,7 +165,7 @@ def change_manifest(path, old, new):
     checksum = ctypes.CDLL("libxxhash.so.0").XXH3_64bits
     checksum.restype, checksum.argtypes = ctypes.c_uint64, (ctypes.c_char_p, ctypes.c_size_t)
     content = path.read_bytes()[:-8]
-    kit.check(old in content, f"{path} does not contain {old}")
+    assert old in content, f"{path} does not contain {old}"
     content = content.replace(old, new)
     path.write_bytes(content + struct.pack("<Q", checksum(content, len(content))))
 
@@ -189,16 +191,16 @@ def test_divergent_replica_is_rebuilt():
             node.change("POST", f"/api/nodes/{node.name}/scrub")
             return condition()
         kit.wait_for("both report it", lambda: compares_until(lambda: all(integrity(one)["differing_replicas"] for one in (node, witness))))
-        kit.check("whose replicas differ" in ctl(cluster, node, "scrub", code=FOUND_DAMAGE), "the result does not name the mismatch")
-        kit.check(all("state_differs" in kit.read_log(one) and "rebuild" not in kit.read_log(one) for one in (node, witness)),
-                  "the logs while no majority agrees")
+        assert "whose replicas differ" in ctl(cluster, node, "scrub", code=FOUND_DAMAGE), "the result does not name the mismatch"
+        assert all("state_differs" in kit.read_log(one) and "rebuild" not in kit.read_log(one) for one in (node, witness)), \
+            "the logs while no majority agrees"
 
         kit.start(cluster, absent)
         kit.wait_for("the rebuild", lambda: compares_until(lambda: "replica rebuilt" in kit.read_log(node)), 60)
         kit.wait_for("all agree", lambda: compares_until(lambda: all(map(is_healthy, cluster.nodes))))
-        kit.check(limit in (node.dir / "data/groups/1/manifest").read_bytes(), "the rebuilt replica has the wrong limit")
-        kit.check(all("replica rebuilding" not in kit.read_log(one) for one in (witness, absent)), "a correct replica was rebuilt")
-        kit.check(read_all(node, "queue", len(bodies)) == bodies, "the messages are not those that were sent")
+        assert limit in (node.dir / "data/groups/1/manifest").read_bytes(), "the rebuilt replica has the wrong limit"
+        assert all("replica rebuilding" not in kit.read_log(one) for one in (witness, absent)), "a correct replica was rebuilt"
+        assert read_all(node, "queue", len(bodies)) == bodies, "the messages are not those that were sent"
 
 
 def write_meta_checkpoint(cluster, connection):
@@ -225,10 +227,10 @@ def test_divergent_meta_replica_is_reported():
         kit.wait_for("another node leads the meta group", lambda: node.get("/health/leader")[0] == 503)
         elsewhere = f"http://{cluster.nodes[1].host}:{cluster.nodes[1].http_port}"
         said = ctl(cluster, node, "--url", elsewhere, "check_data_integrity", code=69)
-        kit.check(f"Node {node.name} failed the check" in said, f"through another node's URL, the command says {said}")
+        assert f"Node {node.name} failed the check" in said, f"through another node's URL, the command says {said}"
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_page_shows_damage():
     """The node's page starts a pass, and the banner and the table of nodes show what it has found"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():
@@ -240,4 +242,4 @@ def test_page_shows_damage():
         told = subprocess.run(["/usr/bin/python3", str(TOUR.with_name("page_integrity.py")), f"http://127.0.0.1:{node.http_port}",
                                node.name, *filter(None, [os.environ.get(PICTURES)])], capture_output=True, text=True, timeout=170,
                               check=False)
-        kit.check(told.returncode == 0, told.stderr[-4000:])
+        assert told.returncode == 0, told.stderr[-4000:]

@@ -10,6 +10,8 @@ import string
 import subprocess
 import typing
 
+import pytest
+
 import kit
 import roots
 from certificates import Authority
@@ -88,7 +90,7 @@ def run(command: list[str | pathlib.Path]) -> subprocess.CompletedProcess[str]:
 
 def must(outcome: Outcome, changes: bool) -> None:
     """It succeeded, and has changed something, or nothing."""
-    kit.check(outcome.code == 0 and (outcome.changes > 0) == changes, f"{outcome.changes} changes, {outcome.text[-3000:]}")
+    assert outcome.code == 0 and (outcome.changes > 0) == changes, f"{outcome.changes} changes, {outcome.text[-3000:]}"
 
 
 def with_version(version: str, old: pathlib.Path, folder: pathlib.Path) -> pathlib.Path:
@@ -105,7 +107,7 @@ def deploy(operator: Operator) -> None:
     """The role founds a cluster; in what it has done the script finds nothing to do."""
     first = operator.rack.servers[0]
     must(operator.script("up", dry_run=True), changes=True)
-    kit.check(operator.rack.run(first, "dpkg -s warren").returncode != 0, "a dry run installed the package")
+    assert operator.rack.run(first, "dpkg -s warren").returncode != 0, "a dry run installed the package"
     must(operator.role("up"), changes=True)
     must(operator.script("up", dry_run=True), changes=False)
     with operator.client(first, PROXY_PORT) as connection:
@@ -115,12 +117,12 @@ def deploy(operator: Operator) -> None:
 
 def upgrade(operator: Operator, tool: Tool, package_file: pathlib.Path) -> None:
     operator.package = package_file
-    kit.check(operator.script("up", dry_run=True).code != 0, "a cluster that runs was to be upgraded without care")
+    assert operator.script("up", dry_run=True).code != 0, "a cluster that runs was to be upgraded without care"
     must(tool("upgrade"), changes=True)
     installed = {operator.rack.run(server, "dpkg-query -W -f '${Version}' warren").stdout for server in operator.rack.servers}
-    kit.check_equal(installed, {package_file.name.split("_")[1]}, "versions")
+    assert installed == {package_file.name.split("_")[1]}, "versions"
     again = operator.script("upgrade", dry_run=True)
-    kit.check_equal(again.text.count("is already installed"), len(operator.rack.servers), "servers that report a skipped package")
+    assert again.text.count("is already installed") == len(operator.rack.servers), "servers that report a skipped package"
 
 
 def replace(operator: Operator, tool: Tool, name: str) -> None:
@@ -139,10 +141,10 @@ def restore(operator: Operator) -> None:
         kit.declare(connection, "later", durable=True)
     must(operator.role("restore", "/var/backups/monday"), changes=True)
     listed = operator.rack.run(servers[2], "warrenctl -q list_queues name --no-table-headers").stdout.split()
-    kit.check_equal(listed, ["kept"], "queues of the restored cluster")
-    kit.check("Cluster name: north" in operator.rack.run(servers[2], "warrenctl cluster_status").stdout, "the cluster's name")
+    assert listed == ["kept"], "queues of the restored cluster"
+    assert "Cluster name: north" in operator.rack.run(servers[2], "warrenctl cluster_status").stdout, "the cluster's name"
     with operator.client(servers[2]) as connection:
-        kit.check_equal(kit.bodies_of(kit.consume(connection, "kept", 20)), kit.numbered(20), "messages on the new server")
+        assert kit.bodies_of(kit.consume(connection, "kept", 20)) == kit.numbered(20), "messages on the new server"
 
 
 def machines() -> tuple[pathlib.Path, pathlib.Path, pathlib.Path]:
@@ -155,7 +157,7 @@ def machines() -> tuple[pathlib.Path, pathlib.Path, pathlib.Path]:
     return folder, made, roots.make_base(folder, "bookworm", source(), made)
 
 
-@kit.limit(1200)
+@pytest.mark.limit(1200)
 def test_life_of_a_cluster() -> None:
     """The role brings up three servers with systemd and TLS, upgrades, replaces and restores them; the script does it anew"""
     live(*machines())
@@ -175,8 +177,9 @@ def live(folder: pathlib.Path, made: pathlib.Path, base: pathlib.Path) -> None:
         must(operator.script("up"), changes=True)
 
 
-@kit.long
-@kit.limit(1200)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(1200)
 def test_life_by_the_script() -> None:
     """The script alone: a second run changes nothing, an upgrade, and two founders replaced before all restart"""
     live_by_script(*machines())
@@ -193,8 +196,9 @@ def live_by_script(folder: pathlib.Path, made: pathlib.Path, base: pathlib.Path)
         must(operator.script("save", "/var/backups/monday"), changes=True)
 
 
-@kit.long
-@kit.limit(1200)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(1200)
 def test_life_of_a_pair() -> None:
     """Both tools set up a pair, upgrade the site that is the standby first, and rebuild a lost site only after a failover"""
     folder, made, base = machines()
@@ -205,7 +209,7 @@ def test_life_of_a_pair() -> None:
 
         def ctl(server: roots.Server, words: str) -> str:
             done = rack.run(server, f"warrenctl {words}")
-            kit.check(done.returncode == 0, str(done))
+            assert done.returncode == 0, str(done)
             return done.stdout
 
         def started_first() -> roots.Server:
@@ -215,21 +219,21 @@ def test_life_of_a_pair() -> None:
             def count() -> int:
                 with operator.client(first, PROXY_PORT) as connection:
                     return int(kit.declare(connection, "kept", passive=True).fields["message_count"])
-            kit.check_equal(kit.wait_for("the queue through HAProxy", count), 20, "messages")
+            assert kit.wait_for("the queue through HAProxy", count) == 20, "messages"
 
         deploy(operator)
         must(operator.role("up"), changes=False)
         upgrade(operator, operator.role, with_version("0.9.8", made, folder))
-        kit.check(started_first() is second, "the role has not upgraded the standby first")
+        assert started_first() is second, "the role has not upgraded the standby first"
         ctl(first, "standby switchover")
         check_messages()
         upgrade(operator, operator.script, with_version("0.9.9", made, folder))
-        kit.check(started_first() is first, "the script has not upgraded the standby first")
+        assert started_first() is first, "the script has not upgraded the standby first"
         second.lose_disk()
         rack.boot(second)
         for tool in (operator.script, operator.role):
             refused = tool("up")
-            kit.check(refused.code != 0 and "fail over to it first" in refused.text, refused.text[-3000:])
+            assert refused.code != 0 and "fail over to it first" in refused.text, refused.text[-3000:]
         ctl(first, "standby failover --yes")
         must(operator.script("up"), changes=True)
         ctl(first, "standby switchover")
@@ -267,7 +271,7 @@ def test_mistakes() -> None:
             (listed, "up", "cannot read the state of these servers", 1)):
         inventory.write_text("[warren]\n" + text.format(port=port) if text else "")
         done = run([DEPLOY / "servers", "--dry-run", inventory, word])
-        kit.check(wanted in done.stderr and done.returncode == code, f"{word} {text!r}: {done}")
+        assert wanted in done.stderr and done.returncode == code, f"{word} {text!r}: {done}"
 
 
 def test_inventories_of_any_editor() -> None:
@@ -277,4 +281,4 @@ def test_inventories_of_any_editor() -> None:
     for encoding, line_end in (("utf-8-sig", "\n"), ("utf-16", "\r\n"), ("utf-8", "\r\n"), ("utf-8", "\r")):
         inventory.write_bytes(text.replace("\n", line_end).encode(encoding))
         done = run([DEPLOY / "servers", "--dry-run", inventory, "up"])
-        kit.check("b: another server has warren_id=1" in done.stderr and done.returncode == 64, f"{encoding} {line_end!r}: {done}")
+        assert "b: another server has warren_id=1" in done.stderr and done.returncode == 64, f"{encoding} {line_end!r}: {done}"

@@ -3,6 +3,8 @@
 import contextlib
 import json
 
+import pytest
+
 import kit
 import roots
 from test_servers import PASSWORD, Operator, machines, must, replace, upgrade, with_version
@@ -25,7 +27,7 @@ def operator_of(count):
 
 def output(operator, name, command):
     done = operator.rack.run(operator.rack.servers[operator.names.index(name)], command)
-    kit.check(done.returncode == 0, str(done))
+    assert done.returncode == 0, str(done)
     return done.stdout
 
 
@@ -39,7 +41,7 @@ def add_message(operator, expected):
     """Checks the number of messages through the floating address, and publishes one more."""
     def connect():
         connection = kit.connect((operator.rack.switch.floating_address, 5672), user="admin", password=PASSWORD, timeout=5)
-        kit.check_equal(kit.declare(connection, "kept").fields["message_count"], expected, "messages")
+        assert kit.declare(connection, "kept").fields["message_count"] == expected, "messages"
         return connection
     with contextlib.closing(kit.wait_for("a client is served at the floating address", connect, 60)) as connection:
         kit.publish(connection, "kept", [b"message"], delivery_mode=2)
@@ -67,11 +69,12 @@ def powered_off(operator, names):
 def check_refused(operator, wanted):
     for tool in (operator.script, operator.role):
         refused = tool("up")
-        kit.check(refused.code != 0 and wanted in refused.text and not refused.changes, refused.text[-3000:])
+        assert refused.code != 0 and wanted in refused.text and not refused.changes, refused.text[-3000:]
 
 
-@kit.long
-@kit.limit(1800)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(1800)
 def test_master_and_backup():
     """Two servers with a proxy each and a witness: either server fails; upgrade, replace, save, restore, and no degraded mode"""
     with operator_of(3) as operator:
@@ -81,9 +84,9 @@ def test_master_and_backup():
         operator.more.append("warren_mode=Warren")
         must(operator.script("up"), changes=True)
         must(operator.role("up"), changes=False)
-        kit.check_equal(proxied(operator, "c"), "c (b)", "HAProxy's nodes")
+        assert proxied(operator, "c") == "c (b)", "HAProxy's nodes"
         status = json.loads(output(operator, "b", "warrenctl -q cluster_status --formatter json"))
-        kit.check_equal(status["witness_nodes"], ["warren@a"], "the witness")
+        assert status["witness_nodes"] == ["warren@a"], "the witness"
         output(operator, "c", "warrenctl environment | grep 'preferred_leaders = warren@c,warren@b'")
         add_message(operator, 0)
         for count, name in enumerate("bc", 1):
@@ -99,14 +102,15 @@ def test_master_and_backup():
         for value in ("false", "true"):
             (folder / "settings.conf").write_text(f"cluster.allow_degraded = {value}\n")
             must(outcome := operator.script("up"), changes=True)
-            kit.check_equal(outcome.text.count("interrupts the service"), 2, "warnings")
+            assert outcome.text.count("interrupts the service") == 2, "warnings"
         add_message(operator, 3)
         operator.variables = {}
         check_refused(operator, "has the data of a witness")
 
 
-@kit.long
-@kit.limit(1800)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(1800)
 def test_two_data_centres():
     """The role sets up four servers in two zones and a witness, and upgrades them. The cluster survives the loss of either zone"""
     with operator_of(5) as operator:
@@ -115,7 +119,7 @@ def test_two_data_centres():
                               "e": "warren_zone=third warren_witness=yes"}
         must(operator.role("up"), changes=True)
         must(operator.script("up"), changes=False)
-        kit.check_equal([proxied(operator, name) for name in "ac"], ["a b (c) (d)", "c d (a) (b)"], "HAProxy's nodes")
+        assert [proxied(operator, name) for name in "ac"] == ["a b (c) (d)", "c d (a) (b)"], "HAProxy's nodes"
         output(operator, "a", "warrenctl check_zone_loss")
         add_message(operator, 0)
         for count, names in enumerate(("ab", "cd"), 1):
@@ -127,19 +131,20 @@ def test_two_data_centres():
         check_refused(operator, "keepalived.conf has local changes")
 
 
-@kit.long
-@kit.limit(1800)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(1800)
 def test_added_to_a_pair():
     """Both tools warn about two nodes. A witness then joins them, and a standby with a witness of its own takes over"""
     with operator_of(6) as operator:
         names, operator.names, operator.proxies = operator.names, ["a", "b"], ["a", "b"]
         for tool in (operator.script, operator.role):
             outcome = tool("up")
-            kit.check(outcome.code == 0 and "without a witness survive no failure" in outcome.text, outcome.text[-3000:])
+            assert outcome.code == 0 and "without a witness survive no failure" in outcome.text, outcome.text[-3000:]
         add_message(operator, 0)
         operator.names, operator.standby, operator.variables = names, "d", dict.fromkeys("cd", "warren_witness=true")
         must(operator.role("up"), changes=True)
         must(operator.script("up"), changes=False)
-        kit.check_equal(proxied(operator, "a"), "a b e f", "HAProxy's nodes")
+        assert proxied(operator, "a") == "a b e f", "HAProxy's nodes"
         output(operator, "a", "warrenctl standby switchover")
         add_message(operator, 1)

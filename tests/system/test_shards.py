@@ -4,6 +4,8 @@ import collections
 import pathlib
 import subprocess
 
+import pytest
+
 import kit
 import test_disk
 import test_failover
@@ -38,7 +40,7 @@ def test_one_client_over_all_groups():
             kit.declare(client, queue)
             client.call(1, "queue.bind", queue=queue, exchange="all")
         groups = {kit.queue_facts(home, queue)["group"] for queue in queues}
-        kit.check({group % 3 for group in groups} == {0, 1, 2}, f"the queues' groups {groups} are not on all shards")
+        assert {group % 3 for group in groups} == {0, 1, 2}, f"the queues' groups {groups} are not on all shards"
         books = kit.Publisher(client)
         victim = cluster.nodes[1]
         for at in range(EACH):
@@ -48,7 +50,7 @@ def test_one_client_over_all_groups():
             books.send(queues[at % QUEUES], b"one %d" % at)
             books.settle(50)
         books.settle()
-        kit.check(not books.nacked and not books.returned, "something was nacked or returned")
+        assert not books.nacked and not books.returned, "something was nacked or returned"
         client.close()
         kit.start(cluster, victim)
         kit.kill(*cluster.nodes)
@@ -57,7 +59,7 @@ def test_one_client_over_all_groups():
             for number, queue in enumerate(queues):
                 wanted = [body for at in range(EACH)
                           for body in [b"all %d" % at] + ([b"one %d" % at] if at % QUEUES == number else [])]
-                kit.check_equal(kit.bodies_of(kit.consume(client, queue, len(wanted))), wanted, queue)
+                assert kit.bodies_of(kit.consume(client, queue, len(wanted))) == wanted, queue
 
 
 def test_restart_from_a_checkpoint_of_the_topology():
@@ -76,7 +78,7 @@ def test_restart_from_a_checkpoint_of_the_topology():
         for _ in range(3):  # a connection on each shard
             with kit.connected(node) as client:
                 for queue in queues:
-                    kit.check_equal(kit.declare(client, queue, passive=True).fields["message_count"], 1, f"messages of {queue}")
+                    assert kit.declare(client, queue, passive=True).fields["message_count"] == 1, f"messages of {queue}"
 
 
 def test_everyday_work_with_shards():
@@ -85,7 +87,7 @@ def test_everyday_work_with_shards():
         for node in cluster.nodes:
             result = subprocess.run([python_with_pika(), str(SCRIPTS / "pika_everyday.py"), node.host, str(node.amqp_port)],
                                     capture_output=True, text=True, timeout=30, check=False)
-            kit.check(result.returncode == 0, f"{node.name}: {result.stdout}{result.stderr}")
+            assert result.returncode == 0, f"{node.name}: {result.stdout}{result.stderr}"
 
 
 def test_connections_spread_over_threads():
@@ -96,16 +98,16 @@ def test_connections_spread_over_threads():
         for at, client in enumerate(clients):
             kit.declare(client, f"load.{at}")
         before = cpu_seconds(node)
-        kit.check_equal(sorted(before), ["shard-0", "shard-1", "shard-2"], "threads")
+        assert sorted(before) == ["shard-0", "shard-1", "shard-2"], "threads"
         spread = collections.Counter(connection["shard"] for connection in node.get_json("/api/connections"))
-        kit.check_equal(dict(spread), {0: 3, 1: 3, 2: 3}, "connections by shard")
+        assert dict(spread) == {0: 3, 1: 3, 2: 3}, "connections by shard"
         for _ in range(3):
             for at, client in enumerate(clients):
                 kit.publish(client, f"load.{at}", [b"x" * 100] * 600, window=600)
         after = cpu_seconds(node)
         used = {name: after[name] - before[name] for name in before}
         print(used)
-        kit.check(min(used.values()) * 5 > max(used.values()), f"CPU seconds by thread: {used}")
+        assert min(used.values()) * 5 > max(used.values()), f"CPU seconds by thread: {used}"
         for client in clients:
             client.close()
 
@@ -125,19 +127,19 @@ def restart_with(cluster: Cluster, node: Node, shards: int) -> None:
     kit.terminate(node)
     cluster.settings["shards"] = shards
     kit.start(cluster, node)
-    kit.check_equal(node.get_json(f"/api/nodes/{node.name}")["processors"], shards, f"shards of {node.name}")
+    assert node.get_json(f"/api/nodes/{node.name}")["processors"] == shards, f"shards of {node.name}"
 
 
 def check_promises(ledger: Ledger) -> None:
     figures = ledger.figures()
     print(figures)
-    kit.check_equal(len(ledger.missing()), 0, "confirmed messages that were lost")
+    assert len(ledger.missing()) == 0, "confirmed messages that were lost"
     for name in ("duplicated_unflagged", "redelivered_on_open_channel", "reordered", "resurrected", "returned", "foreign"):
-        kit.check_equal(figures[name], 0, name)
-    kit.check(figures["confirmed"] > 200, "hardly any load")
+        assert figures[name] == 0, name
+    assert figures["confirmed"] > 200, "hardly any load"
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_rolling_change() -> None:
     """Three nodes go from one shard to two, to three and back one by one, under load: nothing is lost, nothing comes back"""
     with kit.cluster(settings={"shards": 1}) as cluster:
@@ -146,17 +148,17 @@ def test_rolling_change() -> None:
                           rate=400, size=200)
         traffic.start()
         try:
-            kit.check(traffic.wait_steady(kit.PATIENCE), f"no traffic: {traffic.problems()}")
+            assert traffic.wait_steady(kit.PATIENCE), f"no traffic: {traffic.problems()}"
             for shards in (2, 3, 1):
                 for node in cluster.nodes:
                     restart_with(cluster, node, shards)
-                    kit.check(traffic.wait_steady(kit.PATIENCE), f"no traffic after {node.name}: {traffic.problems()}")
+                    assert traffic.wait_steady(kit.PATIENCE), f"no traffic after {node.name}: {traffic.problems()}"
             unconfirmed = traffic.finish_publishing(kit.PATIENCE)
             traffic.finish_consuming(kit.PATIENCE)
         finally:
             traffic.finish_publishing(1)
             traffic.stop_consumers()
-        kit.check_equal(unconfirmed, 0, "messages that nobody confirmed")
+        assert unconfirmed == 0, "messages that nobody confirmed"
         check_promises(ledger)
 
 
@@ -174,8 +176,8 @@ def test_disk_without_room_for_a_change() -> None:
             kit.start(cluster, node)
             line = next(line for line in kit.read_log(node).splitlines() if "shards_kept" in line)
             print(line)
-            kit.check("shards=1 wanted=30" in line and "MiB are free" in line, f"the line does not say why: {line}")
+            assert "shards=1 wanted=30" in line and "MiB are free" in line, f"the line does not say why: {line}"
             subprocess.run(["mount", "-o", "remount,size=400m", str(node.dir / "data")], check=True)
             restart_with(cluster, node, 30)
             with kit.connected(node) as client:
-                kit.check_equal(kit.bodies_of(kit.consume(client, "kept", 100)), kit.numbered(100), "messages")
+                assert kit.bodies_of(kit.consume(client, "kept", 100)) == kit.numbered(100), "messages"

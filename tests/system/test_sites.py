@@ -5,6 +5,8 @@ import os
 import pathlib
 import subprocess
 
+import pytest
+
 import kit
 import places
 import two_sites as sites
@@ -19,7 +21,7 @@ CLUSTER = str(places.ROOT / "ha" / "lib" / "cluster_command.py")
 
 def cluster_command(*words, expect=0):
     result = subprocess.run(["/usr/bin/python3", CLUSTER, *words], capture_output=True, text=True, timeout=120, check=False)
-    kit.check(result.returncode == expect, f"ha/cluster {' '.join(words)}: {result.returncode}\n{result.stdout}{result.stderr}")
+    assert result.returncode == expect, f"ha/cluster {' '.join(words)}: {result.returncode}\n{result.stdout}{result.stderr}"
     return result.stdout + result.stderr
 
 
@@ -37,7 +39,7 @@ def two_bases():
     raise kit.Skip("no free ports for two sites")
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_two_sites():
     """ha/cluster up --sites 2: two clusters, linked both ways; again it changes nothing; verbs of either site"""
     directory = pathlib.Path(os.environ["TMPDIR"]) / "sites"
@@ -46,25 +48,25 @@ def test_two_sites():
     try:
         first = cluster_command("up", "--sites", "2", "--nodes", "1", "--base-port", str(base), "--binary", str(kit.binary()), *where)
         for site in sites.SITES:
-            kit.check(f"test message from site {site} to site {3 - site}: received in" in first, f"no message sent:\n{first}")
+            assert f"test message from site {site} to site {3 - site}: received in" in first, f"no message sent:\n{first}"
         before = json.loads(cluster_command("status", "--json", *where))["sites"]
-        kit.check_equal([one["base_port"] for one in before], [base, base + sites.PORT_STEP], "base ports")
+        assert [one["base_port"] for one in before] == [base, base + sites.PORT_STEP], "base ports"
         again = cluster_command("up", *where)
-        kit.check("already linked" in again and "started" not in again, f"the second `up` has changed something:\n{again}")
+        assert "already linked" in again and "started" not in again, f"the second `up` has changed something:\n{again}"
         after = json.loads(cluster_command("status", "--json", *where))["sites"]
-        kit.check_equal([[node["pid"] for node in one["nodes"]] for one in after],
-                        [[node["pid"] for node in one["nodes"]] for one in before], "processes")
-        kit.check("select one with" in cluster_command("kill", "1", *where, expect=1), "a verb without --site")
+        assert [[node["pid"] for node in one["nodes"]] for one in after] == [[node["pid"] for node in one["nodes"]] for one in before], \
+            "processes"
+        assert "select one with" in cluster_command("kill", "1", *where, expect=1), "a verb without --site"
         cluster_command("kill", "1", "--site", "2", *where)
-        kit.check_equal([one["nodes"][0]["state"] for one in json.loads(cluster_command("status", "--json", *where))["sites"]],
-                        ["up", "down"], "states")
+        assert [one["nodes"][0]["state"] for one in json.loads(cluster_command("status", "--json", *where))["sites"]] == ["up", "down"], \
+            "states"
         cluster_command("start", "1", "--site", "2", *where)
         clusters = sites.clusters_of(directory)
         for site, cluster in clusters.items():
             sites.wait_linked(cluster, sites.CHECK)
             sites.send_across(cluster, clusters[sites.other(site)])
         cluster_command("down", "--wipe", *where)
-        kit.check(not directory.exists(), "--wipe has left something")
+        assert not directory.exists(), "--wipe has left something"
     finally:
         for site in sites.SITES:
             try:
@@ -78,25 +80,25 @@ def drill(fault, *words):
     result = subprocess.run(["/usr/bin/python3", DRILL, "--sites", "2", "--fault", fault, "--rounds", "1", "--rate", "300",
                              "--queues", "2", "--json", "-", "--binary", str(kit.binary()), *words],
                             capture_output=True, text=True, timeout=165, check=False)
-    kit.check(result.returncode == 0, f"exit code {result.returncode}\n{result.stdout}{result.stderr}")
+    assert result.returncode == 0, f"exit code {result.returncode}\n{result.stdout}{result.stderr}"
     report = json.loads(result.stdout)
-    kit.check(report["confirmed"] > 300, f"hardly any traffic: {report}")
+    assert report["confirmed"] > 300, f"hardly any traffic: {report}"
     for site, figures in report["sites"].items():
-        kit.check(figures["delivered"] > 300 and not figures["lost"], f"site {site}: {figures}")
+        assert figures["delivered"] > 300 and not figures["lost"], f"site {site}: {figures}"
     return report
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_drill_everything():
     """ha/drill --sites 2 --dedup: a slow line, a cut, nodes of both sides killed; each message once per site"""
     report = drill("cut-slow-kill", "--dedup")
-    kit.check_equal([figures["duplicated"] for figures in report["sites"].values()], [0, 0], "duplicated")
+    assert [figures["duplicated"] for figures in report["sites"].values()] == [0, 0], "duplicated"
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_drill_cut_in_namespaces():
     """ha/drill --sites 2 --fault cut-link: packets between two network namespaces are dropped without a word"""
     why = why_no_namespaces()
     if why:
         raise kit.Skip(why)
-    kit.check_equal(drill("cut-link")["line"], "namespaces", "line")
+    assert drill("cut-link")["line"] == "namespaces", "line"

@@ -21,7 +21,7 @@ def warrenctl(node, *words, expect=0):
     """Both of its outputs."""
     done = subprocess.run([str(places.ROOT / "ha" / "warrenctl"), "--url", f"http://{node.host}:{node.http_port}", *words],
                           capture_output=True, text=True, timeout=60, check=False)
-    kit.check_equal(done.returncode, expect, f"exit code of {' '.join(words)} ({done.stdout}{done.stderr})")
+    assert done.returncode == expect, f"exit code of {' '.join(words)} ({done.stdout}{done.stderr})"
     return done.stdout + done.stderr
 
 
@@ -35,7 +35,7 @@ def test_a_new_queue_is_new():
             began = datetime.datetime.now(datetime.timezone.utc)
             kit.declare(connection, "new")
             since = kit.wait_for("the new queue to be idle", lambda: api.get("/queues/%2F/new").get("idle_since"))
-        kit.check(datetime.datetime.fromisoformat(since) >= began - datetime.timedelta(milliseconds=1), f"idle since {since}, made {began}")
+        assert datetime.datetime.fromisoformat(since) >= began - datetime.timedelta(milliseconds=1), f"idle since {since}, made {began}"
 
 
 def test_a_declaration_is_compared_with_what_is_in_force():
@@ -44,7 +44,7 @@ def test_a_declaration_is_compared_with_what_is_in_force():
         api, path = Api(made.nodes[0]), "/queues/%2F/single"
         api.put(path, {"durable": True, "arguments": {"x-quorum-initial-group-size": 1}})
         refusal = api.put(path, {"durable": True, "arguments": {"x-quorum-initial-group-size": 3}}, expect=400).json
-        kit.check("received '3' but current is '1'" in refusal["reason"], refusal["reason"])
+        assert "received '3' but current is '1'" in refusal["reason"], refusal["reason"]
         safe = {"durable": True, "arguments": {"x-dead-letter-strategy": "at-least-once"}}
         api.put(path, safe, expect=400)
         api.post("/definitions", {"queues": [{"name": "single", "vhost": "/", **safe}]}, expect=204)
@@ -66,11 +66,11 @@ def test_an_empty_disk_is_told():
             except OSError:
                 return ""
         said = kit.wait_for("it to say why", lambda: "has no majority" in reason() and reason())
-        kit.check("start the other nodes" in said, f"it does not say what to do: {said}")
+        assert "start the other nodes" in said, f"it does not say what to do: {said}"
         kit.wait_for("warrenctl to give the same reason", lambda: said in warrenctl(lost, "explain", "node", expect=69))
         kit.kill(lost)
         kit.start(made, made.nodes[1])
-        kit.check("The node is down" in warrenctl(made.nodes[0], "explain", "node", "node3"), "a node by its short name")
+        assert "The node is down" in warrenctl(made.nodes[0], "explain", "node", "node3"), "a node by its short name"
 
 
 def test_certificates_by_name():
@@ -85,10 +85,10 @@ def test_certificates_by_name():
         end = subprocess.run(["openssl", "x509", "-enddate", "-noout", "-dateopt", "iso_8601", "-in", str(certificate)], check=True,
                              capture_output=True, text=True).stdout.strip().partition("=")[2].replace(" ", "T")
         said = warrenctl(made.nodes[0], "check_certificate_expiration", "--within", "50", "--unit", "years", expect=69)
-        kit.check(f"amqp/ssl at 127.0.0.1:{port}: {end}" in said, f"{said} does not have {end}")
-        kit.check(f"stream/ssl at 127.0.0.1:{port + 1}: {end}" in said, f"{said} does not have the stream listener")
-        kit.check('protocol="stream/ssl"' in str(made.nodes[0].get("/metrics")[1]), "the metric does not have the stream listener")
-        kit.check_equal(warrenctl(made.nodes[0], "certificates").count("BEGIN CERTIFICATE"), 2, "certificates shown")
+        assert f"amqp/ssl at 127.0.0.1:{port}: {end}" in said, f"{said} does not have {end}"
+        assert f"stream/ssl at 127.0.0.1:{port + 1}: {end}" in said, f"{said} does not have the stream listener"
+        assert 'protocol="stream/ssl"' in str(made.nodes[0].get("/metrics")[1]), "the metric does not have the stream listener"
+        assert warrenctl(made.nodes[0], "certificates").count("BEGIN CERTIFICATE") == 2, "certificates shown"
         warrenctl(made.nodes[0], "check_certificate_expiration", "--within", "0", "--unit", "days")
 
 
@@ -105,8 +105,8 @@ def test_leaving_is_a_success():
             kit.wait_for("the others see it", lambda: any(member["id"] == leaver.number and member["running"] for member in
                                                           witness.get_json("/api/cluster/members")["members"]))
             witness.change("POST", f"/api/cluster/members/{leaver.number}/leave")
-            kit.check_equal(process.wait(kit.LIMIT / 2), EXIT_LEFT, "exit code")
+            assert process.wait(kit.LIMIT / 2) == EXIT_LEFT, "exit code"
         finally:
             process.kill()
             process.wait()
-        kit.check(f"SuccessExitStatus={EXIT_LEFT}\n" in UNIT and f"RestartPreventExitStatus=78 {EXIT_LEFT}\n" in UNIT, "the unit")
+        assert f"SuccessExitStatus={EXIT_LEFT}\n" in UNIT and f"RestartPreventExitStatus=78 {EXIT_LEFT}\n" in UNIT, "the unit"

@@ -6,6 +6,8 @@ import shutil
 import subprocess
 import time
 
+import pytest
+
 import kit
 from places import ROOT
 
@@ -13,15 +15,15 @@ QUIET_SPANS, QUIET_SECONDS = 10, 3.0    # the quietest counts: after its start a
 QUIET_WAKES = 18                        # a second, of all threads; 10 are usual, 20 soon after the start
 
 
-@kit.limit(600)
-@kit.heavy
+@pytest.mark.limit(600)
+@pytest.mark.heavy
 def test_instructions_of_a_message() -> None:
     """A small message and a turn of the loop cost no more instructions than they should"""
     if not shutil.which("valgrind") or kit.is_sanitized():
         raise kit.Skip("this needs valgrind, and a program without sanitizers")
     counted = subprocess.run([ROOT / "tests" / "bench" / "instructions", "--binary", kit.binary(), "--check"],
                              capture_output=True, text=True, check=False)
-    kit.check_equal(counted.returncode, 0, f"{counted.stdout}{counted.stderr}: exit code")
+    assert counted.returncode == 0, f"{counted.stdout}{counted.stderr}: exit code"
 
 
 def wakes(pid: int) -> int:
@@ -46,4 +48,4 @@ def test_a_quiet_node_sleeps() -> None:
             if quietest <= QUIET_WAKES:
                 break
         print(f"{quietest:.1f} a second")
-        kit.check(quietest <= QUIET_WAKES, f"{quietest:.1f} wake-ups a second, not {QUIET_WAKES} at most")
+        assert quietest <= QUIET_WAKES, f"{quietest:.1f} wake-ups a second, not {QUIET_WAKES} at most"

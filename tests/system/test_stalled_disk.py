@@ -28,7 +28,7 @@ def within_pause(what, action):
     began = time.monotonic()
     result = action()
     took, limit = time.monotonic() - began, kit.seconds(PAUSE_MAX_S) * kit.busyness()
-    kit.check(took <= limit, f"{what} took {took:.1f} s, more than {limit:.1f} s")
+    assert took <= limit, f"{what} took {took:.1f} s, more than {limit:.1f} s"
     return result
 
 
@@ -51,22 +51,22 @@ def test_clients_continue_on_every_node():
             faults.of(victim).hang(faults.SYNCS | faults.WRITES | faults.READS)
             within_pause("the first declare and publish", lambda: declare_and_publish(near, "first"))
             within_pause("a publish to the stream", lambda: kit.publish(far, "stream", [b"read me"]))
-            kit.check_equal(within_pause("the stream's delivery", lambda: reader.poll(kit.PATIENCE)).body, b"read me", "body")
+            assert within_pause("the stream's delivery", lambda: reader.poll(kit.PATIENCE)).body == b"read me", "body"
             for number in range(DECLARES):
                 within_pause("a declare", lambda: kit.declare(far, f"queue-{number}"))
             within_pause("a publish to the last queue", lambda: kit.publish(near, f"queue-{DECLARES - 1}", [b"last"]))
 
             kit.wait_for("the health check fails", lambda: victim.get("/health/ready")[0] == 503)
-            kit.check(b"disk" in victim.get("/health/ready")[1], "the health check names the disk")
-            kit.check_equal(victim.get("/health/serving")[0], 200, "/health/serving")
-            kit.check_equal(kit.metric(victim, "warren_disk_stalled"), 1, "warren_disk_stalled")
-            kit.check_equal(kit.metric(victim, "warren_groups_led"), 0, "groups that the node leads")
-            kit.check("disk stalled" in kit.read_log(victim), "the log reports the stall")
+            assert b"disk" in victim.get("/health/ready")[1], "the health check names the disk"
+            assert victim.get("/health/serving")[0] == 200, "/health/serving"
+            assert kit.metric(victim, "warren_disk_stalled") == 1, "warren_disk_stalled"
+            assert kit.metric(victim, "warren_groups_led") == 0, "groups that the node leads"
+            assert "disk stalled" in kit.read_log(victim), "the log reports the stall"
 
             faults.of(victim).clear()
             kit.wait_for("the node is ready again", lambda: victim.get("/health/ready")[0] == 200)
             kit.wait_for("the node has caught up", lambda: kit.has_all(victim, "first"))
-            kit.check_equal(kit.get(near, "first").body, b"new", "the first message")
+            assert kit.get(near, "first").body == b"new", "the first message"
 
 
 def test_one_disk_stalls_after_another():
@@ -110,13 +110,13 @@ def test_stream_readers_of_every_shard_continue():
             for reader in (first, second):
                 reader.call(1, "basic.qos", prefetch_count=10)
                 reader.call(1, "basic.consume", queue="stream", arguments={"x-stream-offset": "first"})
-                kit.check_equal(reader.poll(kit.PATIENCE).body, b"before", "body")
+                assert reader.poll(kit.PATIENCE).body == b"before", "body"
             faults.of(victim).hang(faults.SYNCS)
             kit.publish(writer, "queue", [b"hangs"])
             kit.wait_for("the stall", lambda: kit.metric(victim, "warren_disk_stalls_total"))
             kit.publish(writer, "stream", [b"after"])
             for reader in (first, second):
-                kit.check_equal(within_pause("a delivery", lambda: reader.poll(kit.PATIENCE)).body, b"after", "body")
+                assert within_pause("a delivery", lambda: reader.poll(kit.PATIENCE)).body == b"after", "body"
 
 
 def test_clients_continue_while_the_members_are_saved():
@@ -147,7 +147,7 @@ def test_deliveries_from_segments_continue():
         with kit.connected(victim) as connection:
             faults.of(victim).hang(faults.READS)
             events = within_pause("the deliveries", lambda: kit.consume(connection, "deep", len(bodies)))
-            kit.check(kit.bodies_of(events) == bodies, "the messages arrive in order")
+            assert kit.bodies_of(events) == bodies, "the messages arrive in order"
 
 
 def test_equally_slow_disks_keep_their_leaders():
@@ -161,5 +161,5 @@ def test_equally_slow_disks_keep_their_leaders():
         for node in cluster.nodes:
             faults.of(node).delay_syncs(1400)
         kit.publish(connection, "slow", kit.numbered(2))
-        kit.check(sum(kit.metric(node, "warren_disk_stalls_total") for node in cluster.nodes) >= 2, "the stalls are counted")
-        kit.check_equal([kit.metric(node, "warren_leaderships_total") for node in cluster.nodes], before, "leaderships")
+        assert sum(kit.metric(node, "warren_disk_stalls_total") for node in cluster.nodes) >= 2, "the stalls are counted"
+        assert [kit.metric(node, "warren_leaderships_total") for node in cluster.nodes] == before, "leaderships"

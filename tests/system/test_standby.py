@@ -17,7 +17,6 @@ import kit
 import amqp
 import places
 from http_api import Api
-from kit import check, check_equal
 from ports import free_base_port
 from stream_client import OK, QUERY_OFFSET, Client, text
 from test_links import wait_state
@@ -38,14 +37,14 @@ class Site:
         done = subprocess.run([sys.executable, places.ROOT / "ha/bin/warrenctl", "--url", f"http://127.0.0.1:{self.first.http_port}",
                                "--timeout", str(kit.PATIENCE * kit.busyness()), *words], stdin=subprocess.DEVNULL, capture_output=True,
                               text=True, check=False)
-        check_equal(done.returncode, code, f"warrenctl {' '.join(map(str, words))} ({done.stdout} {done.stderr})")
+        assert done.returncode == code, f"warrenctl {' '.join(map(str, words))} ({done.stdout} {done.stderr})"
         return done.stdout + done.stderr
 
     def refuses(self, reason: str, *words: Any, code: int = UNAVAILABLE) -> None:
         role = self.status()["role"]
         said = self.ctl("standby", *words, code=code)
-        check(reason in said, f"'{reason}' is not in: {said}")
-        check_equal(self.status()["role"], role, "the role after a refusal")
+        assert reason in said, f"'{reason}' is not in: {said}"
+        assert self.status()["role"] == role, "the role after a refusal"
 
     def status(self) -> dict[str, Any]:
         return dict(self.first.get_json("/api/standby"))
@@ -114,24 +113,24 @@ def check_refuses_clients(site: Site, role: str) -> None:
     reason = site.status()["refusal"]
     try:
         kit.connect(site.first, user="only-on-the-primary").close()
-        check(False, f"a {role} site accepts an AMQP client")
+        assert False, f"a {role} site accepts an AMQP client"
     except amqp.LOSSES as error:
-        check("320" in str(error) and reason[:100] in str(error), f"the refusal of AMQP: {error}")
+        assert "320" in str(error) and reason[:100] in str(error), f"the refusal of AMQP: {error}"
     try:
         Client("127.0.0.1", site.base + STREAM_PORT + 1).close()
-        check(False, f"a {role} site accepts a stream client")
+        assert False, f"a {role} site accepts a stream client"
     except AssertionError as error:
-        check("answered with 15" in str(error), f"the refusal of the stream protocol: {error}")
+        assert "answered with 15" in str(error), f"the refusal of the stream protocol: {error}"
     site.wait_healthy("member")
     for name in ("ready", "serving"):
         status, body = site.first.get(f"/health/{name}")
-        check_equal((status, json.loads(body)), (503, {"status": "failed", "reason": reason, "site_role": role}), name)
-    check(site.agent().startswith("down#"), "the agent's reply")
+        assert (status, json.loads(body)) == (503, {"status": "failed", "reason": reason, "site_role": role}), name
+    assert site.agent().startswith("down#"), "the agent's reply"
     for method, path in (("POST", "/exchanges/%2F/amq.default/publish"), ("POST", "/queues/%2F/q/get"), ("PUT", "/queues/%2F/q"),
                          ("DELETE", "/queues/%2F/q"), ("DELETE", "/queues/%2F/q/contents"), ("POST", "/queues/%2F/q/actions"),
                          ("DELETE", "/cluster/damaged-messages/1"), ("GET", "/aliveness-test/%2F"),
                          ("GET", "/health/checks/ready-to-serve-clients")):
-        check_equal(site.api(method, path, expect=503).json["reason"], reason, f"{method} {path}")
+        assert site.api(method, path, expect=503).json["reason"] == reason, f"{method} {path}"
 
 
 def fill_with_every_kind(site: Site) -> None:
@@ -164,19 +163,19 @@ def fill_with_every_kind(site: Site) -> None:
 def check_every_kind(site: Site) -> None:
     Api(site.first, "shop", "secret").get("/whoami")
     with kit.connected(site.first) as c:
-        check_equal(kit.bodies_of(kit.consume(c, "plain", 2001)), [*kit.numbered(2000), b"L" * (3 << 20)], "the backlog")
+        assert kit.bodies_of(kit.consume(c, "plain", 2001)) == [*kit.numbered(2000), b"L" * (3 << 20)], "the backlog"
         kit.publish(c, "", [b""], headers={"x-half-commit": "t1"})
-        check_equal(kit.bodies_of(kit.consume(c, "halves", 1)), [b"half"], "the half message")
+        assert kit.bodies_of(kit.consume(c, "halves", 1)) == [b"half"], "the half message"
         publisher = kit.Publisher(c)
         publisher.send("unique", b"duplicate", headers={"x-deduplication-header": "key"})
         publisher.settle()
     for queue, bodies in (("ranked", [b"high", b"low"]), ("dead", [b"dropped"]), ("short", [b"kept"]), ("unique", [b"original"])):
-        check_equal(kit.bodies_of(drain(site, queue)), bodies, queue)
+        assert kit.bodies_of(drain(site, queue)) == bodies, queue
     kit.wait_for("the delayed message", lambda: site.api.get("/exchanges/%2F/later")["messages_delayed"] == 1)
     with contextlib.closing(Client("127.0.0.1", site.base + STREAM_PORT + 1)) as client:
-        check_equal(client.stored_offset("events", "reader"), 41, "the stored offset")
+        assert client.stored_offset("events", "reader") == 41, "the stored offset"
         client.subscribe(1, "events", 99)
-        check_equal(client.messages()[-1].offset, 99, "the stream's last offset")
+        assert client.messages()[-1].offset == 99, "the stream's last offset"
 
 
 def test_switchover_and_back() -> None:
@@ -187,7 +186,7 @@ def test_switchover_and_back() -> None:
         check_refuses_clients(b, "standby")
         for command in ("await_startup", "check_running", "list_queues"):
             b.ctl(command)
-        check("Role: standby" in b.ctl("cluster_status"), "the role in cluster_status")
+        assert "Role: standby" in b.ctl("cluster_status"), "the role in cluster_status"
         client = kit.connect(a.first)
         kit.declare(client, "acked")
         kit.publish(client, "acked", [b"done", b"held", b"waiting"])
@@ -196,26 +195,26 @@ def test_switchover_and_back() -> None:
         a.ctl("standby", "switchover")
         try:
             client.poll(kit.PATIENCE)
-            check(False, "a client of the former primary stays connected")
+            assert False, "a client of the former primary stays connected"
         except amqp.LOSSES as error:
-            check("320" in str(error), f"the end of the client: {error}")
-        check("already the standby" in a.ctl("standby", "switchover"), "a repeated switchover")
+            assert "320" in str(error), f"the end of the client: {error}"
+        assert "already the standby" in a.ctl("standby", "switchover"), "a repeated switchover"
         check_refuses_clients(a, "standby")
         b.wait_healthy()
-        check(b.agent().startswith("up"), "the agent's reply on the new primary")
+        assert b.agent().startswith("up"), "the agent's reply on the new primary"
         check_every_kind(b)
-        check_equal([(one.body, one.fields["redelivered"]) for one in drain(b, "acked")], [(b"held", True), (b"waiting", False)], "acked")
+        assert [(one.body, one.fields["redelivered"]) for one in drain(b, "acked")] == [(b"held", True), (b"waiting", False)], "acked"
         with kit.connected(b.first) as connection:
             kit.publish(connection, "acked", [b"from b"])
         a.ctl("await_online_quorum_plus_one")       # a rolling restart of the standby
         kit.terminate(a.nodes[1])
         a.nodes[1].start()
         a.wait_healthy("member")
-        check_equal(a.status()["copy_bytes"], 0, "bytes of a base copy")
+        assert a.status()["copy_bytes"] == 0, "bytes of a base copy"
         b.ctl("standby", "switchover")
         a.wait_healthy()
-        check_equal((kit.bodies_of(drain(a, "acked")), drain(a, "plain")), ([b"from b"], []), "the queues after the way back")
-        check("standby.switchover" in str(a.api.get("/cluster/audit")), "the audit trail")
+        assert (kit.bodies_of(drain(a, "acked")), drain(a, "plain")) == ([b"from b"], []), "the queues after the way back"
+        assert "standby.switchover" in str(a.api.get("/cluster/audit")), "the audit trail"
 
 
 def test_failover_fencing_and_failback() -> None:
@@ -231,10 +230,10 @@ def test_failover_fencing_and_failback() -> None:
         b.refuses("Add --yes", "failover")
         a.first.process.send(signal.SIGSTOP)
         kit.wait_for("the RPO grows", lambda: b.status()["rpo_ms"] > 1000)
-        check("Age of the standby's state" in b.ctl("standby", "failover", "--yes"), "the age is shown")
+        assert "Age of the standby's state" in b.ctl("standby", "failover", "--yes"), "the age is shown"
         Api(b.first, "local", "secret")("GET", "/whoami", expect=401)
         b.wait_healthy()
-        check_equal([(one.body, one.fields["redelivered"]) for one in drain(b, "q")], [(b"m1", True), (b"m2", True)], "the messages")
+        assert [(one.body, one.fields["redelivered"]) for one in drain(b, "q")] == [(b"m1", True), (b"m2", True)], "the messages"
         with kit.connected(b.first) as connection:
             kit.publish(connection, "q", [b"new"])
         a.first.process.send(signal.SIGCONT)
@@ -245,7 +244,7 @@ def test_failover_fencing_and_failback() -> None:
         b.wait(has_standby=True, peer_role="standby")
         b.ctl("standby", "switchover")
         a.wait_healthy()
-        check_equal([(one.body, one.fields["redelivered"]) for one in drain(a, "q")], [(b"new", False)], "the messages after the failback")
+        assert [(one.body, one.fields["redelivered"]) for one in drain(a, "q")] == [(b"new", False)], "the messages after the failback"
 
 
 def test_replaced_standby() -> None:
@@ -260,8 +259,8 @@ def test_replaced_standby() -> None:
             kit.publish(connection, "q", [b"after"])
         a.ctl("standby", "switchover")
         c.wait_healthy()
-        check_equal([one.body for one in drain(c, "q")], [b"after"], "the messages")
-        check_equal(b.status()["role"], "standby", "the role of the replaced standby")
+        assert [one.body for one in drain(c, "q")] == [b"after"], "the messages"
+        assert b.status()["role"] == "standby", "the role of the replaced standby"
         b.api("GET", "/definitions", expect=409)
 
 
@@ -279,15 +278,15 @@ def test_failback_given_up() -> None:
         b.ctl("standby", "failover", "--yes")
         a.start()
         a.wait(role="fenced")
-        check(b.status()["timeline"] > 1000, "a failover's timeline comes from the clock")
+        assert b.status()["timeline"] > 1000, "a failover's timeline comes from the clock"
         b.ctl("standby", "disable")     # With a wrong address, the primary accepts no standby and sends no base copy.
         b.ctl("standby", "enable", "--peer", f"127.0.0.1:{b.base + 9}", "--secret-file", a.secret)
         a.api.post("/standby/follow", {"discard": True})    # The API is faster than the sites reconnect.
-        check("add --discard" in a.api("POST", "/standby/failover", {}).json["reason"], "the reason for the refusal")
+        assert "add --discard" in a.api("POST", "/standby/failover", {}).json["reason"], "the reason for the refusal"
         a.refuses("add --discard", "failover", "--yes")
         a.ctl("standby", "failover", "--yes", "--discard")
         b.wait(role="fenced")
-        check_equal([one.body for one in drain(a, "q")], [b"only here"], "the messages")
+        assert [one.body for one in drain(a, "q")] == [b"only here"], "the messages"
 
 
 def test_single_replica_queue() -> None:
@@ -354,8 +353,8 @@ def check_restored_primary(restarts: int) -> None:
         b.start()
         kit.wait_for("the problem", lambda: "lacks data" in (b.status()["problem"] or ""))
         said = b.ctl("standby", "failover", "--yes")
-        check("switchover" not in said, f"the warning recommends a command that is refused: {said}")
-        check_equal(len(drain(b, "q")), 5, "the messages of the standby")
+        assert "switchover" not in said, f"the warning recommends a command that is refused: {said}"
+        assert len(drain(b, "q")) == 5, "the messages of the standby"
         a.wait(role="fenced")
         b.api("GET", "/standby/fork", expect=409)   # An export would miss the messages with reused numbers.
         a.api.put("/users/local", {"password": "secret", "tags": ""})   # Accounts can be changed on a fenced site too.
@@ -395,7 +394,7 @@ def test_primary_restored_to_before_its_promotion() -> None:
         b.ctl("standby", "failover", "--yes")
         kit.wait_for("the problem", lambda: "lacks data" in (a.status()["problem"] or ""))
         a.ctl("standby", "failover", "--yes")
-        check_equal(kit.bodies_of(drain(a, "q")), [b"m"], "the messages of the standby")
+        assert kit.bodies_of(drain(a, "q")) == [b"m"], "the messages of the standby"
         b.wait(role="fenced")
 
 
@@ -457,7 +456,7 @@ def test_restart_awaits_confirmation() -> None:
         a.refuses("no standby is connected", "switchover")
         a.ctl("standby", "disable")
         a.wait(role="alone", peers=[])
-        check_equal(json.loads(a.ctl("standby", "status", "--formatter", "json"))["rpo_ms"], None, "the RPO in JSON")
+        assert json.loads(a.ctl("standby", "status", "--formatter", "json"))["rpo_ms"] is None, "the RPO in JSON"
         kit.wait_for("the port is closed", lambda: socket.socket().connect_ex(("127.0.0.1", a.base + 1)))
 
 
@@ -473,12 +472,12 @@ def test_mistakes_change_nothing() -> None:
         b.refuses("cannot reach", *follow[:-1], b.secret)
         with socket.create_server(("127.0.0.1", a.base + 1)):
             said = a.ctl("standby", "enable", "--peer", b.peers, "--secret-file", a.secret, code=UNAVAILABLE)
-            check("standby.listen" in said and "in use" in said, f"a port that is taken: {said}")
+            assert "standby.listen" in said and "in use" in said, f"a port that is taken: {said}"
         a.wait(role="primary", listen_problem=None)
-        check_equal(a.secret.stat().st_mode & 0o777, 0o600, "the mode of the secret file")
+        assert a.secret.stat().st_mode & 0o777 == 0o600, "the mode of the secret file"
         b.refuses("different secret", *follow[:-1], b.secret)
         b.refuses("different secret", "enable", *follow[1:-1], b.secret)
-        check_equal(kit.read_log(a.first).count("standby peer_refused"), 1, "log lines about wrong secrets")
+        assert kit.read_log(a.first).count("standby peer_refused") == 1, "log lines about wrong secrets"
         for port in (a.first.amqp_port, a.first.http_port, a.first.link_port):
             b.refuses("not the standby port", "follow", "--peer", f"127.0.0.1:{port}", "--secret-file", a.secret)
         other.wait_healthy()
@@ -499,13 +498,13 @@ def test_mistakes_change_nothing() -> None:
         b.secret.write_bytes(b"\xef\xbb\xbf" + a.secret.read_bytes().strip() + b" \r\n")
         b.ctl("standby", *follow[:-1], b.secret)
         said = b.ctl("join_cluster", f"127.0.0.1:{a.first.link_port}", code=UNAVAILABLE)
-        check("role standby" in said, f"a standby without messages joins another cluster: {said}")
+        assert "role standby" in said, f"a standby without messages joins another cluster: {said}"
 
         b.api.put("/users/watcher", {"password": "secret", "tags": "monitoring"})
         watcher = Api(b.first, "watcher", "secret")
         watcher.post("/standby/failover", expect=401)
         shown = str([watcher.get("/standby"), b.api.get("/cluster/audit"), a.api.get("/definitions"), kit.read_log(b.first)])
-        check(a.secret.read_text().strip() not in shown, "the secret is shown")
+        assert a.secret.read_text().strip() not in shown, "the secret is shown"
 
 
 def test_links_follow_the_primary_role() -> None:
@@ -538,7 +537,7 @@ def test_links_follow_the_primary_role() -> None:
                 for exchange in ("amq.direct", "amq.topic"):
                     kit.publish(remote, "k", [exchange.encode()], exchange=exchange)
                     with kit.connected(primary.first) as connection:
-                        check_equal(kit.bodies_of(kit.consume(connection, "q", 1)), [exchange.encode()], "the message")
+                        assert kit.bodies_of(kit.consume(connection, "q", 1)) == [exchange.encode()], "the message"
 
             check_links(a, b)
             before = remote_queues()
@@ -551,5 +550,5 @@ def test_links_follow_the_primary_role() -> None:
             a.wait(peer_role="standby")
             a.ctl("standby", "switchover")
             check_links(b, a)
-            check_equal(remote_queues(), before, "the queues at the remote broker")
-            check("queue.deleted" not in str(Api(third.nodes[0]).get("/cluster/audit")), "a queue at the remote broker was deleted")
+            assert remote_queues() == before, "the queues at the remote broker"
+            assert "queue.deleted" not in str(Api(third.nodes[0]).get("/cluster/audit")), "a queue at the remote broker was deleted"

@@ -10,7 +10,7 @@ from test_standby_links import fail_over
 
 def damage(node, mark, suffixes=(".seg", ".data")):
     files = [path for path in node.dir.rglob("*") if path.suffix in suffixes and mark in path.read_bytes()]
-    kit.check(files, f"no segment has {mark}")
+    assert files, f"no segment has {mark}"
     for path in files:
         with open(path, "r+b") as file:
             file.seek(file.read().index(mark))
@@ -41,19 +41,19 @@ def test_export():
             return said, [] if code else sorted(map(body_of, messages_of([json.loads(line) for line in path.read_text().splitlines()])))
 
         damage(a.first, b"before the cut")
-        kit.check_equal(export("whole")[1], late, "the exported messages")
+        assert export("whole")[1] == late, "the exported messages"
         for body in (late.pop(4), late.pop(1)):
             damage(a.first, body)
-        kit.check("--skip-damaged" in export("refused", code=DATA)[0], "the advice")
+        assert "--skip-damaged" in export("refused", code=DATA)[0], "the advice"
         said, bodies = export("partial", "--skip-damaged")
-        kit.check_equal(bodies, late, "the intact messages")
-        kit.check("1 message of queue 'queue'" in said and "1 message of queue 'stream'" in said, said)
+        assert bodies == late, "the intact messages"
+        assert "1 message of queue 'queue'" in said and "1 message of queue 'stream'" in said, said
         b.ctl("standby", "import", a.made.dir / "partial")
         for path in a.first.dir.rglob("*.index"):
             path.write_bytes(path.read_bytes()[:-1])
-        kit.check_equal(export("short", "--skip-damaged")[1][:3], late[:3], "the messages before the missing byte")
+        assert export("short", "--skip-damaged")[1][:3] == late[:3], "the messages before the missing byte"
         for path in a.first.dir.rglob("*.data"):
             path.write_bytes(b"")
         said, bodies = export("truncated", "--skip-damaged")
-        kit.check_equal(bodies, late[:2], "the messages of the queue")
-        kit.check("3 messages of queue 'stream'" in said, said)
+        assert bodies == late[:2], "the messages of the queue"
+        assert "3 messages of queue 'stream'" in said, said

@@ -3,6 +3,8 @@
 import hashlib
 import time
 
+import pytest
+
 import kit
 from http_api import Api
 from test_backup_tools import STREAM, depth
@@ -47,7 +49,7 @@ def test_shovels_miss_nothing_after_a_failover():
                     kit.publish(connection, name, [b"add 1"] * count)
             for name in SOURCES:
                 kit.wait_for(f"{total} messages have come from the {name}", lambda name=name: depth(outside, name) >= total)
-                kit.check_equal(depth(outside, name), total, f"messages from the {name}")
+                assert depth(outside, name) == total, f"messages from the {name}"
             kit.wait_for(f"{total} messages have come over AMQP 1.0", lambda: depth(outside, "amqp10") >= total)
 
         pair(a, b)
@@ -96,8 +98,8 @@ def test_a_backup_lacks_the_key_of_the_pair():
         def files_with_key(folder):
             return [path for path in folder.rglob("*") if path.is_file() and path.name != "reserve" and key in path.read_bytes()]
 
-        kit.check(files_with_key(a.first.dir / "data"), "the test does not know the key")
-        kit.check_equal(files_with_key(a.made.dir / "backup"), [], "files with the key")
+        assert files_with_key(a.first.dir / "data"), "the test does not know the key"
+        assert files_with_key(a.made.dir / "backup") == [], "files with the key"
 
 
 def test_a_shovel_waits_for_a_stream_that_was_empty():
@@ -111,7 +113,7 @@ def test_a_shovel_waits_for_a_stream_that_was_empty():
         kit.wait_for("the shovel consumes", lambda: api.get("/consumers"))
         api.delete("/queues/%2F/empty")
         kit.wait_for("the shovel waits for its stream", lambda: "NOT_FOUND" in str(api.get("/shovels")))
-        kit.check_equal([queue["name"] for queue in api.get("/queues")], ["out"], "the queues")
+        assert [queue["name"] for queue in api.get("/queues")] == ["out"], "the queues"
 
 
 def test_a_relative_start_skips_nothing():
@@ -134,7 +136,7 @@ def test_a_relative_start_skips_nothing():
         b.wait_healthy()
         with kit.connected(b.first) as destination:
             for name in starts:
-                kit.check_equal(kit.bodies_of(kit.consume(destination, name, 3)), kit.numbered(3), name)
+                assert kit.bodies_of(kit.consume(destination, name, 3)) == kit.numbered(3), name
 
 
 def test_the_last_batch_survives_a_crash():
@@ -156,8 +158,9 @@ def test_the_last_batch_survives_a_crash():
         kit.wait_for("the whole batch has arrived", lambda: depth(b.first, "out") == len(batch.json))
 
 
-@kit.long
-@kit.limit(180)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(180)
 def test_a_restored_shovel_keeps_its_remaining_time():
     """A shovel whose deadline has passed since the backup still delivers its restored messages, and then ends"""
     with two_sites() as (a, b):

@@ -11,6 +11,8 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
+import pytest
+
 import kit
 import places
 from pair import Pair, free_pair_port, temporary_pair
@@ -37,15 +39,15 @@ def small_pair() -> Iterator[Pair]:
 def drill(fault: str, *words: str) -> dict[str, Any]:
     done = subprocess.run([sys.executable, DRILL, "--fault", fault, "--rounds", "1", "--rate", "300", "--queues", "2", "--json", "-",
                            "--binary", str(kit.binary()), *words], capture_output=True, text=True, check=False)
-    kit.check(done.returncode in (0, 1) and bool(done.stdout), f"exit code {done.returncode}\n{done.stderr}")
+    assert done.returncode in (0, 1) and bool(done.stdout), f"exit code {done.returncode}\n{done.stderr}"
     report = dict(json.loads(done.stdout))
-    kit.check(done.returncode == 0, f"{report['broken_promises']} {report['examples']}\n{done.stderr}")
+    assert done.returncode == 0, f"{report['broken_promises']} {report['examples']}\n{done.stderr}"
     print(report["events"])
-    kit.check(report["confirmed"] > 300, f"hardly any traffic: {report}")
+    assert report["confirmed"] > 300, f"hardly any traffic: {report}"
     return report
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_local_pair() -> None:
     """ha/cluster up --standby pairs sites of different sizes; a drill switches them; the other subcommands work on either site"""
     directory = pathlib.Path(os.environ["TMPDIR"]) / "pair"
@@ -53,39 +55,39 @@ def test_local_pair() -> None:
 
     def status() -> dict[str, Any]:
         return dict(json.loads(cluster_command("status", "--json", *where)))
-    kit.check("require --standby" in cluster_command("up", "--wan-ms", "20", *where, expect=1), "--wan-ms without --standby")
+    assert "require --standby" in cluster_command("up", "--wan-ms", "20", *where, expect=1), "--wan-ms without --standby"
     try:
         first = cluster_command("up", "--standby", "--nodes", "1", "--standby-nodes", "3", "--wan-ms", "20", *FEW_GROUPS,
                                 "--base-port", str(free_pair_port()), "--binary", str(kit.binary()), *where)
-        kit.check("site 1: primary" in first and "site 2: standby" in first, first)
+        assert "site 1: primary" in first and "site 2: standby" in first, first
         again = cluster_command("up", *where)
-        kit.check("started" not in again and "is now the standby" not in again, f"the second `up` has changed something:\n{again}")
-        kit.check("select one with" in cluster_command("kill", "1", *where, expect=1), "a subcommand without --site")
+        assert "started" not in again and "is now the standby" not in again, f"the second `up` has changed something:\n{again}"
+        assert "select one with" in cluster_command("kill", "1", *where, expect=1), "a subcommand without --site"
         cluster_command("kill", "2", "--site", "2", *where)
-        kit.check_equal([[node["state"] for node in site["nodes"]] for site in status()["sites"]], [["up"], ["up", "down", "up"]], "states")
+        assert [[node["state"] for node in site["nodes"]] for site in status()["sites"]] == [["up"], ["up", "down", "up"]], "states"
         cluster_command("start", "2", "--site", "2", *where)
         Pair(directory).ctl(2, "-n", "2", "await_startup", "-t", "30")
         report = drill("switchover", *where)
-        kit.check_equal([event["what"] for event in report["events"]], ["switchover to site 2", "switchover to site 1"], "events")
-        kit.check_equal(status()["primary"], 1, "the primary")
+        assert [event["what"] for event in report["events"]] == ["switchover to site 2", "switchover to site 1"], "events"
+        assert status()["primary"] == 1, "the primary"
     finally:
         if directory.exists():
             cluster_command("down", "--wipe", *where)
-    kit.check(not directory.exists(), "--wipe has left something")
+    assert not directory.exists(), "--wipe has left something"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_drill_loses_a_site() -> None:
     """ha/drill --fault lose-site: the standby has at least what it advertised"""
     report = drill("lose-site", "--nodes", "1", "--hold", "0", *FEW_GROUPS)
-    kit.check(report["rpo_measured_ms"] <= report["rpo_advertised_ms"] and report["longest_recovery_ms"] > 0, str(report["events"]))
+    assert report["rpo_measured_ms"] <= report["rpo_advertised_ms"] and report["longest_recovery_ms"] > 0, str(report["events"])
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_drill_fails_back() -> None:
     """ha/drill --fault failback: HAProxy leaves a cut-off primary that is still ready, and its export has what the new one lacks"""
     report = drill("failback", "--nodes", "1", "--hold", "0", *FEW_GROUPS)
-    kit.check(report["only_in_export"] > 0 and report["events"][-1]["what"] == "switchover to site 1", str(report["events"]))
+    assert report["only_in_export"] > 0 and report["events"][-1]["what"] == "switchover to site 1", str(report["events"])
 
 
 def test_old_primary_stays_healthy() -> None:
@@ -93,20 +95,21 @@ def test_old_primary_stays_healthy() -> None:
     with temporary_pair((3, 1), kit.binary(), {"cluster.groups": "3"}, wan_ms=0) as pair:
         traffic = Traffic(StandbyLedger(), [pair.address()], [f"q{number}" for number in range(6)], 1200, 16)
         traffic.start()
-        kit.check(traffic.wait_steady(kit.PATIENCE), traffic.problems())
+        assert traffic.wait_steady(kit.PATIENCE), traffic.problems()
         pair.ctl(1, "standby", "switchover")
         end = time.monotonic() + SILENT_AFTER_S + 0.5
-        kit.check_equal(traffic.finish_publishing(kit.PATIENCE), 0, "unconfirmed messages")
+        assert traffic.finish_publishing(kit.PATIENCE) == 0, "unconfirmed messages"
         traffic.stop_consumers()
         kit.wait_for("the time after which a leader counts as silent", lambda: time.monotonic() > end)
         pair.sites[1].wait_ready(SILENT_AFTER_S * kit.busyness())
 
 
-@kit.long
-@kit.limit(600)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(600)
 def test_ten_switchovers() -> None:
     """Two sites of three nodes switch over and back ten times under load, and lose nothing"""
-    kit.check_equal(len(drill("switchover", "--rounds", "10", "--rate", "1000")["events"]), 20, "switchovers")
+    assert len(drill("switchover", "--rounds", "10", "--rate", "1000")["events"]) == 20, "switchovers"
 
 
 def test_ledger_excuses_only_what_a_failover_gives_up() -> None:
@@ -129,8 +132,8 @@ def test_ledger_excuses_only_what_a_failover_gives_up() -> None:
     ledger.exported = {key(early_lost), key(exported)}
     for mark in (early_acked, flagged, unflagged):
         ledger.note_delivery(mark, mark != unflagged, 2, {})
-    kit.check_equal(sorted(ledger.missing()), [key(early_lost), key(not_exported)], "lost")
-    kit.check_equal((ledger.broken["resurrected"], ledger.broken["duplicated_unflagged"]), ([early_acked], [unflagged]), "returned")
+    assert sorted(ledger.missing()) == [key(early_lost), key(not_exported)], "lost"
+    assert (ledger.broken["resurrected"], ledger.broken["duplicated_unflagged"]) == ([early_acked], [unflagged]), "returned"
 
 
 def test_metrics() -> None:
@@ -139,17 +142,17 @@ def test_metrics() -> None:
         nodes = pair.nodes()
         for node, role in zip(nodes, ("primary", "standby")):
             text = node.get("/metrics")[1].decode()
-            kit.check(f'warren_site_info{{role="{role}",' in text and all(f"\n{name} " in text for name in OF_A_PAIR), text[-3000:])
+            assert f'warren_site_info{{role="{role}",' in text and all(f"\n{name} " in text for name in OF_A_PAIR), text[-3000:]
         pair.wan.send(signal.SIGSTOP)
         kit.wait_for("both report silence", lambda: all(kit.metric(node, name) > 1.5 for node in nodes for name in OF_A_PAIR))
         pair.wan.send(signal.SIGCONT)
         kit.wait_for("both report a low RPO", lambda: all(kit.metric(node, "warren_standby_rpo_seconds") < 1.5 for node in nodes))
         text = pair.ctl(1, "haproxy-config", "--other-site", "b1=127.0.0.2, 127.0.0.3:1:2")
         for line in (f"server b1 127.0.0.2:{nodes[0].amqp_port} check port {nodes[0].http_port}", "server other-site-2 127.0.0.3:1 "):
-            kit.check(line in text, f"{line!r} is not in:\n{text}")
+            assert line in text, f"{line!r} is not in:\n{text}"
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_page() -> None:
     """The overview of both sites shows the RPO, and every view of the standby shows its role"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():
@@ -158,4 +161,4 @@ def test_page() -> None:
         done = subprocess.run(["/usr/bin/python3", str(kit.HERE / "clients" / "page_standby.py"),
                                *(f"http://127.0.0.1:{node.http_port}" for node in pair.nodes()), *filter(None, [os.environ.get(PICTURES)])],
                               capture_output=True, text=True, timeout=170, check=False)
-        kit.check(done.returncode == 0, done.stderr[-4000:])
+        assert done.returncode == 0, done.stderr[-4000:]

@@ -3,6 +3,8 @@
 import contextlib
 import os
 
+import pytest
+
 import kit
 import witness_kit
 from test_standby import check_every_kind, fill_with_every_kind, pair, prepared_site, wait_caught_up
@@ -53,7 +55,7 @@ def test_switchover_and_failover():
         b.ctl("standby", "failover", "--yes")
         a.wait(role="fenced")
         said = a.ctl("standby", "export", a.made.dir / "lost.jsonl", "--primary", f"http://127.0.0.1:{b.first.http_port}")
-        kit.check("Exported 0 messages" in said, said)
+        assert "Exported 0 messages" in said, said
         b.refuses("nothing was published: this node is a witness", "import", a.made.dir / "lost.jsonl",
                   "--url", f"http://127.0.0.1:{b.nodes[2].http_port}")
         a.ctl("standby", "follow", "--discard")
@@ -63,7 +65,8 @@ def test_switchover_and_failover():
         check_every_kind(a)
 
 
-@kit.long
+@pytest.mark.long
+@pytest.mark.alone
 def test_degraded_standby_follows():
     """A standby that lacks a server takes its first base copy, which needs a new Raft group for a stream."""
     with witness_sites() as (a, b):
@@ -76,7 +79,8 @@ def test_degraded_standby_follows():
         check_every_kind(b)
 
 
-@kit.long
+@pytest.mark.long
+@pytest.mark.alone
 def test_degraded_backup_and_restore():
     """A degraded cluster is backed up, and restored into another one."""
     with witness_sites() as (a, b):
@@ -90,7 +94,8 @@ def test_degraded_backup_and_restore():
         check_every_kind(b)
 
 
-@kit.long
+@pytest.mark.long
+@pytest.mark.alone
 def test_link_through_the_witness():
     """The sites reach each other through their witnesses."""
     with witness_sites() as (a, b):

@@ -50,7 +50,7 @@ def test_examples_of_the_manual() -> None:
             wait_state(Api(node), source, "running")
             with kit.connected(node) as connection:
                 kit.publish(connection, source, [b"moved"])
-                kit.check_equal(kit.bodies_of(kit.consume(connection, destination, 1)), [b"moved"], destination)
+                assert kit.bodies_of(kit.consume(connection, destination, 1)) == [b"moved"], destination
 
 
 def test_on_some_nodes() -> None:
@@ -67,14 +67,14 @@ def test_on_some_nodes() -> None:
             shovels = api.get("/shovels")
             return [one["node"] for one in shovels] if [one["state"] for one in shovels] == ["running"] * 2 else []
 
-        kit.check(plain.name not in kit.wait_for("both shovels, once each", running_on), "a node without the file runs one")
+        assert plain.name not in kit.wait_for("both shovels, once each", running_on), "a node without the file runs one"
         for node in configured:
             with kit.connected(plain) as connection:
                 kit.publish(connection, "", [node.name.encode()], exchange="in")
                 message = kit.consume(connection, "out", 1)[0]
-            kit.check_equal((message.body, message.properties["app_id"]), (node.name.encode(), "first"), "the message")
-            kit.check({"x-shovelled", "x-shovelled-timestamp"} <= set(message.properties["headers"]), "the headers")
-            kit.check_equal(len(shovel_queues(plain)), 1, "queues")
+            assert (message.body, message.properties["app_id"]) == (node.name.encode(), "first"), "the message"
+            assert {"x-shovelled", "x-shovelled-timestamp"} <= set(message.properties["headers"]), "the headers"
+            assert len(shovel_queues(plain)) == 1, "queues"
             kit.terminate(node)
             (node.dir / "advanced.config").unlink()
             kit.start(made, node)

@@ -12,7 +12,6 @@ import stream_client
 import witness_kit
 from certificates import Authority
 from http_api import Api
-from kit import check, check_equal
 from ports import free_base_port, is_free
 from stomp_client import Connection, encode
 from stomp_kit import (BINARY, CLOSE, PING, PONG, TEXT, WebConnection, check_fails, frames_until_closed, logged_in, stomp_cluster,
@@ -34,17 +33,17 @@ def acknowledgements(node):
     client.call("SEND", {"destination": "/queue/other"}, b"other")
     client.call("SUBSCRIBE", {"id": "a:b", "destination": "/queue/other", "ack": "client-individual"})
     client.call("NACK", {"id": client.next().headers["ack"]})
-    check_equal(client.next().headers["redelivered"], "true", "after NACK")
+    assert client.next().headers["redelivered"] == "true", "after NACK"
     client.call("SUBSCRIBE", {"id": 1, "destination": "/queue/work", "ack": "client", "prefetch-count": 2})
     _, second = client.next(), client.next()
-    check_equal(client.poll(0.1), None, "a message beyond the prefetch")
+    assert client.poll(0.1) is None, "a message beyond the prefetch"
     client.call("ACK", {"id": second.headers["ack"]})
     third, _ = client.next(), client.next()
     client.call("UNSUBSCRIBE", {"id": 1})
     client.call("NACK", {"id": third.headers["ack"], "requeue": "false"})
     client.close()
     with kit.connected(node) as amqp:
-        check_equal([kit.get(amqp, queue).body for queue in ("work", "other")], [b"m3", b"other"], "the unacknowledged messages")
+        assert [kit.get(amqp, queue).body for queue in ("work", "other")] == [b"m3", b"other"], "the unacknowledged messages"
 
 
 def topics(node):
@@ -53,17 +52,17 @@ def topics(node):
     client.call("SUBSCRIBE", durable)
     client.call("SUBSCRIBE", {"id": "passing", "destination": "/exchange/amq.topic/#"})
     client.close()
-    check_equal(set(queues(node)) - before, {"stomp-subscription-aaykUhGn_9g-dgt_nDYUJQ"}, "the queue, as RabbitMQ names it")
+    assert set(queues(node)) - before == {"stomp-subscription-aaykUhGn_9g-dgt_nDYUJQ"}, "the queue, as RabbitMQ names it"
     client = logged_in(node)
     client.call("SEND", {"destination": "/topic/news.a%2Fb"}, b"missed")
     client.call("SUBSCRIBE", durable)
-    check_equal(client.next().headers["destination"], "/topic/news.a%2Fb", "the destination")
+    assert client.next().headers["destination"] == "/topic/news.a%2Fb", "the destination"
     client.call("UNSUBSCRIBE", durable)
-    check_equal(set(queues(node)), before, "the queues after UNSUBSCRIBE")
+    assert set(queues(node)) == before, "the queues after UNSUBSCRIBE"
     for body in kit.numbered(3):
         client.call("SUBSCRIBE", {"id": 1, "destination": "/queue/user", "auto-delete": "true"})
         logged_in(node).call("SEND", {"destination": "/queue/user"}, body)
-        check_equal(client.next().body, body, "an auto-delete queue is declared again, and suits a sender")
+        assert client.next().body == body, "an auto-delete queue is declared again, and suits a sender"
         client.call("UNSUBSCRIBE", {"id": 1})
 
 
@@ -74,9 +73,9 @@ def replies_and_cancellation(node):
         client.call("SEND", {"destination": "/queue/service", "reply-to": "/temp-queue/r"})
         server.call("SEND", {"destination": server.next().headers["reply-to"]}, body)
         reply = client.next()
-        check_equal((reply.headers["subscription"], reply.body), ("/temp-queue/r", body), "the reply")
+        assert (reply.headers["subscription"], reply.body) == ("/temp-queue/r", body), "the reply"
     Api(node).delete("/queues/%2F/service")
-    check_equal(check_fails(server, "Server cancelled subscription").headers["subscription"], "1", "the subscription")
+    assert check_fails(server, "Server cancelled subscription").headers["subscription"] == "1", "the subscription"
 
 
 def transactions(node):
@@ -89,9 +88,9 @@ def transactions(node):
     for name in "bc":
         client.send("COMMIT", {"transaction": name, "receipt": "commit"})
     answers = [(frame.command, frame.headers["receipt-id"]) for frame in (client.next() for _ in range(4))]
-    check_equal(answers, [("RECEIPT", "b"), ("RECEIPT", "commit"), ("ERROR", "c"), ("ERROR", "commit")], "the answers")
+    assert answers == [("RECEIPT", "b"), ("RECEIPT", "commit"), ("ERROR", "c"), ("ERROR", "commit")], "the answers"
     client.call("SUBSCRIBE", {"destination": "/queue/small"})
-    check_equal(bodies(client, 2), [b"direct", b"b"], "the queue")
+    assert bodies(client, 2) == [b"direct", b"b"], "the queue"
 
 
 def sending_and_leaving(node):
@@ -100,7 +99,7 @@ def sending_and_leaving(node):
             hasty.sendall(b"CONNECT\r\n\r\n\0\r\nSEND\r\ndestination: /queue/hasty%d\r\n\r\nhello\0" % number)
         client = logged_in(node)
         client.call("SUBSCRIBE", {"destination": f"/queue/hasty{number}"})
-        check_equal(client.next().body, b"hello", "the message of a client that did not wait for any reply")
+        assert client.next().body == b"hello", "the message of a client that did not wait for any reply"
 
 
 def test_messaging():
@@ -129,8 +128,8 @@ def test_failed_transaction_keeps_input():
         for destination, ack_first in ("/queue/full", False), ("/queue/full", True), ("/topic/a/b", True):
             kit.publish(amqp, "in", [b"job"])
             errors = commit_with_ack(logged_in(cluster.nodes[0]), "in", {"destination": destination}, ack_first)
-            check(kit.get(amqp, "in"), f"the message was lost on its way to {destination}")
-            check_equal(errors[-1], "Transaction incomplete", "the last frame")
+            assert kit.get(amqp, "in"), f"the message was lost on its way to {destination}"
+            assert errors[-1] == "Transaction incomplete", "the last frame"
 
 
 def test_transaction_reuses_deduplication_key():
@@ -142,7 +141,7 @@ def test_transaction_reuses_deduplication_key():
             client = logged_in(cluster.nodes[0])
             client.call("SEND", send, b"original")
             commit_with_ack(client, "q", send, ack_first)
-            check_equal([got and got.body for got in (kit.get(amqp, "q"), kit.get(amqp, "q"))], [b"", None], "the queue")
+            assert [got and got.body for got in (kit.get(amqp, "q"), kit.get(amqp, "q"))] == [b"", None], "the queue"
 
 
 def test_unread_deliveries():
@@ -173,7 +172,7 @@ def test_disconnect_waits_for_slow_reader():
             *messages, last = frames_until_closed(client)
             while message := kit.get(amqp, f"q{count}"):
                 messages.append(message)
-            check_equal((len({one.body for one in messages}), last.command), (count, "RECEIPT"), "the messages, and the last frame")
+            assert (len({one.body for one in messages}), last.command) == (count, "RECEIPT"), "the messages, and the last frame"
 
 
 def test_consumer_gauge():
@@ -184,7 +183,7 @@ def test_consumer_gauge():
         Api(node).put("/parameters/shovel/%2F/s", {"value": shovel})
         client.call("SUBSCRIBE", {"destination": "/queue/q"})
         kit.wait_for("both consumers", lambda: kit.metric(node, "rabbitmq_consumers") == 2)
-        check_equal(kit.metric(node, 'rabbitmq_global_consumers{protocol="amqp091"}'), 2, "the consumers")
+        assert kit.metric(node, 'rabbitmq_global_consumers{protocol="amqp091"}') == 2, "the consumers"
 
 
 def test_other_protocols():
@@ -198,17 +197,17 @@ def test_other_protocols():
         node, client = cluster.nodes[0], logged_in(cluster.nodes[0])
         client.call("SEND", {"destination": "/queue/q", **headers}, b"\0\xff")
         got = kit.get(amqp, "q")
-        check_equal((got.properties.pop("headers")["a:\\"], got.properties, got.body), ("ü\r\n", properties, b"\0\xff"), "over AMQP")
+        assert (got.properties.pop("headers")["a:\\"], got.properties, got.body) == ("ü\r\n", properties, b"\0\xff"), "over AMQP"
         table = {"a:\\": "ü\r\n", "count": 7, "nested": {"a": 1}, "nul": "\0", "content-length": "1", "ack": "forged"}
         kit.publish(amqp, "q", [bytes(3 << 20)], headers=table, **properties)
         client.call("SUBSCRIBE", {"destination": "/queue/q"})
-        check_equal(dict(list(client.next().headers.items())[3:]), {**headers, "count": "7", "content-length": "3145728"}, "over STOMP")
+        assert dict(list(client.next().headers.items())[3:]) == {**headers, "count": "7", "content-length": "3145728"}, "over STOMP"
 
         for colour in "red", "blue", "red":
             client.call("SEND", {"destination": "/queue/s", "x-queue-type": "stream", "x-stream-filter-value": colour, "size": "XL"})
         native = stream_client.Client("127.0.0.1", port)
         native.subscribe(1, "s", 0)
-        check(b"\xa1\x04size\xa1\x02XL" in native.messages()[0].body, "the header is no application property")
+        assert b"\xa1\x04size\xa1\x02XL" in native.messages()[0].body, "the header is no application property"
         native.declare(1, "s")
         native.publish(1, 1, [b"\0\x53\x74\xc1\x0a\x02\xa1\x04size\xa1\x01S\0\x53\x75\xa0\x02hi"])
         for start, wanted in (({"x-stream-offset": "offset=2"}, ["2 XL", "3 S"]), ({"x-stream-offset": "timestamp=1"}, ["0 XL", "1 XL"]),
@@ -217,16 +216,16 @@ def test_other_protocols():
                 reader.call("SUBSCRIBE", {"destination": "/amq/queue/s", "ack": "client", "prefetch-count": 1, **start})
                 for expected in wanted:
                     seen = reader.next().headers
-                    check_equal(f"{seen['x-stream-offset']} {seen['size']}", expected, f"the stream from {start}")
+                    assert f"{seen['x-stream-offset']} {seen['size']}" == expected, f"the stream from {start}"
                     reader.call("ACK", {"id": seen["ack"]})
 
         with contextlib.closing(logged_in(node, web=True)):
-            check_equal({one["protocol"] for one in Api(node).get("/connections")}, {"AMQP 0-9-1", "stream", "STOMP 1.2", "Web STOMP 1.2"},
-                        "the connections")
-        check("Q_/queue/q" in [one["consumer_tag"] for one in Api(node).get("/consumers")], "the consumer is not listed")
+            assert {one["protocol"] for one in Api(node).get("/connections")} == {"AMQP 0-9-1", "stream", "STOMP 1.2", "Web STOMP 1.2"}, \
+                "the connections"
+        assert "Q_/queue/q" in [one["consumer_tag"] for one in Api(node).get("/consumers")], "the consumer is not listed"
         Api(node).get("/health/checks/protocol-listener/stomp,web-stomp")
         for name, wanted in ("messages_confirmed_total", [4, 1]), ("publishers", [1, 1]):
-            check_equal([kit.metric(node, f'rabbitmq_global_{name}{{protocol="{one}"}}') for one in ("stomp", "amqp091")], wanted, name)
+            assert [kit.metric(node, f'rabbitmq_global_{name}{{protocol="{one}"}}') for one in ("stomp", "amqp091")] == wanted, name
 
 
 def test_unsubscribe_from_a_stream():
@@ -238,7 +237,7 @@ def test_unsubscribe_from_a_stream():
         first, _ = client.next(), client.next()
         client.call("UNSUBSCRIBE", {"id": 1})
         client.call("ACK", {"id": first.headers["ack"]})
-        check_equal([one["messages_unacknowledged"] for one in Api(cluster.nodes[0]).get("/channels")], [0], "the deliveries")
+        assert [one["messages_unacknowledged"] for one in Api(cluster.nodes[0]).get("/channels")] == [0], "the deliveries"
 
 
 def test_websocket():
@@ -249,22 +248,22 @@ def test_websocket():
         basic = f"Authorization: Basic {base64.b64encode(b'guest:guest').decode()}\r\n"
         client = WebConnection(*node.web, path="/ws?a=b",
                                headers=f"Origin: https://shop.example\r\nSec-WebSocket-Protocol: v10.stomp, v12.stomp\r\n{basic}")
-        check("s3pPLMBiTxaQ9kYGzzhZRbK+xOo=" in client.response and "Protocol: v12.stomp" in client.response, client.response)
+        assert "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=" in client.response and "Protocol: v12.stomp" in client.response, client.response
         client.log_in("ignored", "ignored")
         for status, request in (("404", {"path": "/"}), ("403", {"headers": "Origin: https://other.example\r\n"}),
                                 ("431", {"headers": f"Cookie: {'x' * 40000}\r\n"}), ("400", {"preface": b"CONNECT\n\n\0"})):
-            check_equal(WebConnection(*node.web, **request).response.split()[1], status, "the status")
+            assert WebConnection(*node.web, **request).response.split()[1] == status, "the status"
         for code, data in (1002, b"\x81\x01x"), (1007, websocket_frame(TEXT, b"\xff")), (1000, websocket_frame(CLOSE, b"\x03\xe8")):
             other = WebConnection(*node.web)
             other.socket.sendall(data)
-            check_equal((frames_until_closed(other), other.received), ([], [(CLOSE, code.to_bytes(2, "big"))]), "the end")
+            assert (frames_until_closed(other), other.received) == ([], [(CLOSE, code.to_bytes(2, "big"))]), "the end"
 
         client.call("SUBSCRIBE", {"destination": "/queue/q"})
         for body, opcode in (b"", TEXT), ("é".encode() * 200, TEXT), (b"\xff" * 500000, BINARY):
             frame = encode("SEND", {"destination": "/queue/q"}, body)
             client.socket.sendall(websocket_frame(opcode, frame[:9], final=False) + websocket_frame(PING, b"hi") +
                                   websocket_frame(0, frame[9:]))
-            check_equal((client.next().body, client.received[-1][0], client.received[-2]), (body, opcode, (PONG, b"hi")), "the echo")
+            assert (client.next().body, client.received[-1][0], client.received[-2]) == (body, opcode, (PONG, b"hi")), "the echo"
 
 
 def test_listener_settings():
@@ -285,13 +284,13 @@ def test_listener_settings():
         secure = Connection("127.0.0.1", port, authority.context(authority.issue("ann", "/CN=ann")))
         secure.call("SEND", {"destination": "/topic/ann"})
         web = WebConnection(*node.web, preface=proxied)
-        check("server" not in web.log_in("ann", "secret").headers and web.received[0][0] == BINARY, f"CONNECTED: {web.received}")
-        check_equal({(one["user"], one["peer_host"], one["ssl"]) for one in api.get("/connections")},
-                    {("ann", "127.0.0.1", True), ("ann", "192.0.2.7", False)}, "the connections")
+        assert "server" not in web.log_in("ann", "secret").headers and web.received[0][0] == BINARY, f"CONNECTED: {web.received}"
+        assert {(one["user"], one["peer_host"], one["ssl"]) for one in api.get("/connections")} == \
+            {("ann", "127.0.0.1", True), ("ann", "192.0.2.7", False)}, "the connections"
         for preface, reason in (b"", b"limit reached"), (proxied, b"Access refused for user 'guest'"):
             refused = Connection(*node.stomp)
             refused.write(preface + b"CONNECT\n\n\0")
-            check(reason in check_fails(refused, "Bad CONNECT").body, f"the reason is not {reason}")
+            assert reason in check_fails(refused, "Bad CONNECT").body, f"the reason is not {reason}"
         for client, command in (secure, "SEND"), (web, "SUBSCRIBE"):
             client.send(command, {"destination": "/topic/bob"})
             check_fails(client, "access_refused")
@@ -315,8 +314,8 @@ def test_clients_that_do_not_read():
         idle.call("SUBSCRIBE", {"destination": "/queue/q"})
         kit.publish(amqp, "q", [body] * count, window=20)
         ready = kit.declare(amqp, "q").fields["message_count"]
-        check(ready > count / 2, f"only {ready} of {count} messages stayed in the queue")
-        check(all(idle.next().body == body for _ in range(count)), "a body differs")
+        assert ready > count / 2, f"only {ready} of {count} messages stayed in the queue"
+        assert all(idle.next().body == body for _ in range(count)), "a body differs"
 
 
 def test_receipts_need_a_majority():
@@ -328,16 +327,21 @@ def test_receipts_need_a_majority():
         kit.kill(*cluster.nodes[1:])
         client.send("SEND", {"destination": "/queue/q", "receipt": "r"}, b"late")
         sent_at = time.monotonic()
-        kit.wait_for("a heart-beat", lambda: check_equal(client.poll(0.1), None, "an answer") or client.heard_at > sent_at + 0.3)
+
+        def has_heart_beat():
+            assert client.poll(0.1) is None, "an answer"
+            return client.heard_at > sent_at + 0.3
+
+        kit.wait_for("a heart-beat", has_heart_beat)
         cluster.nodes[1].start()
-        check_equal({client.next().command, client.next().command}, {"RECEIPT", "MESSAGE"}, "the frames after the recovery")
+        assert {client.next().command, client.next().command} == {"RECEIPT", "MESSAGE"}, "the frames after the recovery"
 
 
 def enable_plugin(node):
     """Returns the command's warnings."""
     command = [kit.HERE.parents[1] / "ha/bin/rabbitmq-plugins", "--url", f"http://guest:guest@{node.host}:{node.http_port}"]
     done = subprocess.run([*command, "enable", "rabbitmq_web_stomp"], capture_output=True, text=True, timeout=60)
-    check_equal(done.returncode, 0, f"the exit code ({done.stderr})")
+    assert done.returncode == 0, f"the exit code ({done.stderr})"
     return done.stderr
 
 
@@ -345,7 +349,7 @@ def test_plugin_on_witness():
     """A playbook can enable the plugins on all nodes, including the witness"""
     with witness_kit.cluster(settings={"cluster.groups": 1}) as cluster:
         enable_plugin(cluster.nodes[2])
-        check_equal(Api(cluster.nodes[2]).get("/this-node/plugins")["enabled"], ["rabbitmq_web_stomp"], "the plugins")
+        assert Api(cluster.nodes[2]).get("/this-node/plugins")["enabled"] == ["rabbitmq_web_stomp"], "the plugins"
 
 
 def test_upgrade_opens_no_port():
@@ -359,6 +363,6 @@ def test_upgrade_opens_no_port():
             kit.kill(node)
             cluster.settings = {**usual, **settings}
             kit.start(cluster, node)
-            check_equal([not is_free(port) for _, port in (node.stomp, node.web)], [listens] * 2, f"the listeners with {settings}")
-            check_equal("stomp.enabled = true" in enable_plugin(node), not listens, "whether rabbitmq-plugins warns")
-        check("set stomp.enabled = true" in kit.read_log(node), "the log does not say how to enable STOMP")
+            assert [not is_free(port) for _, port in (node.stomp, node.web)] == [listens] * 2, f"the listeners with {settings}"
+            assert ("stomp.enabled = true" in enable_plugin(node)) == (not listens), "whether rabbitmq-plugins warns"
+        assert "set stomp.enabled = true" in kit.read_log(node), "the log does not say how to enable STOMP"

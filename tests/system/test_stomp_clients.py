@@ -23,7 +23,7 @@ def require_stompjs():
 
 def output_of(*command):
     done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False)
-    kit.check(done.returncode == 0, f"{command[0]} failed:\n{done.stdout[-2000:]}{done.stderr[-2000:]}")
+    assert done.returncode == 0, f"{command[0]} failed:\n{done.stdout[-2000:]}{done.stderr[-2000:]}"
     return done.stdout
 
 
@@ -80,11 +80,11 @@ def test_browser():
         page = cluster.dir / "index.html"
         page.write_text(html.replace("localhost:15674", "%s:%d" % cluster.nodes[0].web))
         shutil.copy(MODULES / "@stomp/stompjs/bundles/stomp.umd.min.js", cluster.dir)
-        kit.check_equal(output_of("/usr/bin/python3", CLIENTS / "stomp_browser.py", page.as_uri()), "Order 1 has shipped\n", "the page")
+        assert output_of("/usr/bin/python3", CLIENTS / "stomp_browser.py", page.as_uri()) == "Order 1 has shipped\n", "the page"
 
 
 def test_drill():
     """ha/drill --stomp keeps its promises while a leader is killed"""
     report = json.loads(output_of(ROOT / "ha/drill", "--stomp", "--binary", kit.binary(), "--rounds", 1, "--hold", 0.2, "--rate", 400,
                                   "--set", "shards=1", "--json", "-"))
-    kit.check(report["confirmed"] > 0 and not report["broken_promises"], f"the report: {report}")
+    assert report["confirmed"] > 0 and not report["broken_promises"], f"the report: {report}"

@@ -3,6 +3,8 @@
 import re
 import tempfile
 
+import pytest
+
 import kit
 import amqp
 import rabbitmq
@@ -64,8 +66,9 @@ def replies(node):
         yield [re.sub(r"(session-|amq\.gen-|RabbitMQ/)[-.\w]+", r"\1", str(frame)) for frame in frames]
 
 
-@kit.long
-@kit.limit(300)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(300)
 def test_same_replies():
     """Warren answers STOMP frames as RabbitMQ 4 does"""
     if not rabbitmq.newer_prefix():
@@ -80,4 +83,4 @@ def test_same_replies():
     with stomp_cluster() as cluster:
         differences = [f"{text}\n  RabbitMQ: {theirs}\n  Warren:   {ours}"
                        for text, theirs, ours in zip(CONVERSATIONS, expected, replies(cluster.nodes[0])) if theirs != ours]
-    kit.check(not differences, "\n".join(differences))
+    assert not differences, "\n".join(differences)

@@ -16,6 +16,8 @@ import tempfile
 import threading
 from collections.abc import Iterable, Iterator
 
+import pytest
+
 import certificates
 import kit
 import places
@@ -53,7 +55,7 @@ def extend_time_limits(tests: pathlib.Path) -> None:
         path.write_text(text)
     helpers = tests / "support" / "util.ts"
     text, count = re.subn(r"(function eventually\(.*\{\n)", rf"\1  timeout *= {TIMEOUT_FACTOR}\n", helpers.read_text())
-    kit.check_equal(count, 1, "definitions of eventually()")
+    assert count == 1, "definitions of eventually()"
     helpers.write_text(text)
 
 
@@ -89,7 +91,7 @@ def remove_races(tests: pathlib.Path) -> None:
     """Applies RACES to a copy of the client's tests. Their assertions stay as they are."""
     for name, old, new in RACES:
         text = (tests / name).read_text()
-        kit.check(old in text, f"{name} does not contain {old!r}")
+        assert old in text, f"{name} does not contain {old!r}"
         (tests / name).write_text(text.replace(old, new, 1))
 
 
@@ -149,7 +151,7 @@ def failures(place: pathlib.Path, node: Node, without: Iterable[str] = ()) -> di
     told = json.loads(report.read_text())
     failed = {test["fullTitle"]: test["err"].get("message", "") for test in told["failures"]}
     print(f"{told['stats']['passes']} of {told['stats']['tests']} passed in {told['stats']['duration'] / 1000:.0f} s")
-    kit.check(without or failed or told["stats"]["tests"] == TESTS, f"not {TESTS} tests ran")
+    assert without or failed or told["stats"]["tests"] == TESTS, f"not {TESTS} tests ran"
     return {name: why for name, why in failed.items() if name not in MAY_FAIL}
 
 
@@ -169,19 +171,20 @@ ONE_NODE = {"listeners.tcp.more": f"127.0.0.1:{AMQP}", "stream.listeners.tcp.def
             "stream.listeners.ssl.default": f"127.0.0.1:{TLS_STREAM}"}
 
 
-@kit.limit(300)
+@pytest.mark.limit(300)
 def test_javascript() -> None:
     """What the JavaScript client's own tests want of a server, without the slow ones"""
     with made_ready(1, ONE_NODE) as (cluster, place):
-        kit.check_equal(failures(place, cluster.nodes[0], SLOW), {}, "tests that failed")
+        assert failures(place, cluster.nodes[0], SLOW) == {}, "tests that failed"
 
 
-@kit.long
-@kit.limit(600)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(600)
 def test_javascript_whole() -> None:
     """All of them"""
     with made_ready(1, ONE_NODE) as (cluster, place):
-        kit.check_equal(failures(place, cluster.nodes[0]), {}, "tests that failed")
+        assert failures(place, cluster.nodes[0]) == {}, "tests that failed"
 
 
 def test_javascript_reads_dead_letters() -> None:
@@ -194,15 +197,15 @@ def test_javascript_reads_dead_letters() -> None:
         done = subprocess.run(["node", pathlib.Path(__file__).parent / "clients" / "stream_first_message.js", str(STREAM), "dead"],
                               env={**os.environ, "NODE_PATH": str(NODE_MODULES)}, capture_output=True, text=True,
                               timeout=kit.PATIENCE, check=False)
-        kit.check(done.returncode == 0, done.stderr)
+        assert done.returncode == 0, done.stderr
         message = json.loads(done.stdout)
         death, = json.loads(message["annotations"]["x-opt-deaths-json"])
-        kit.check_equal((message["body"], death["queue"], death["reason"], death["ttl"]), ("late", "work", "expired", 1), "the message")
+        assert (message["body"], death["queue"], death["reason"], death["ttl"]) == ("late", "work", "expired", 1), "the message"
         other = Client("127.0.0.1", STREAM)
         other.subscribe(0, "dead", 0)
-        kit.check(b"\xa3\x0cx-opt-deaths\xf0" in other.messages()[0].body, "other clients get RabbitMQ's array")
+        assert b"\xa3\x0cx-opt-deaths\xf0" in other.messages()[0].body, "other clients get RabbitMQ's array"
         other.close()
-        kit.check_equal([message["annotations"][f"x-{which}-death-queue"] for which in ("first", "last")], ["work"] * 2, "the queues")
+        assert [message["annotations"][f"x-{which}-death-queue"] for which in ("first", "last")] == ["work"] * 2, "the queues"
 
 
 # What its tests cannot find behind one address, and why.
@@ -223,8 +226,9 @@ def kill_leaders(cluster: Cluster, stopped: threading.Event) -> None:
             return
 
 
-@kit.long
-@kit.limit(600)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(600)
 def test_javascript_through_haproxy() -> None:
     """The same through HAProxy in front of three nodes, while leaders die"""
     listeners = {"stream.listeners.tcp.default": f"127.0.0.1:{STREAM_OF_NODES // 10}{{node}}",
@@ -239,4 +243,4 @@ def test_javascript_through_haproxy() -> None:
             stopped.set()
             killer.join()
         unexpected = {name: why for name, why in failed.items() if name not in NOT_BEHIND_ONE_ADDRESS}
-        kit.check_equal(unexpected, {}, "tests that failed")
+        assert unexpected == {}, "tests that failed"

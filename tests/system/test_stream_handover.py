@@ -44,7 +44,7 @@ def test_a_subscription_that_times_out_leaves_its_group() -> None:
             client.ask(SUBSCRIBE, b"\0" + text("log") + struct.pack(">HH", 1, 10) + properties, NOT_AVAILABLE)
         leader_of(cluster, "log")
         client.subscribe(1, "log", 0, **GROUP)
-        kit.check_equal(client.turn(), (1, True), "the consumer update")
+        assert client.turn() == (1, True), "the consumer update"
 
 
 def test_an_activation_that_times_out_is_reported() -> None:
@@ -61,4 +61,4 @@ def test_an_activation_that_times_out_is_reported() -> None:
         with frozen(*kit.others(cluster, node)):
             first.go_on(0)
             first.wait_for(METADATA_UPDATE)
-        kit.check_equal(second.turn(), (0, True), "the consumer update")
+        assert second.turn() == (0, True), "the consumer update"

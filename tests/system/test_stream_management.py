@@ -4,6 +4,8 @@ import contextlib
 import struct
 import typing
 
+import pytest
+
 import kit
 from cluster import Cluster
 from http_api import Api, name
@@ -17,7 +19,7 @@ def pairs(properties: dict[str, str]) -> bytes:
 
 def create(client: Client, stream: str, **arguments: str) -> None:
     named = {key.replace("_", "-"): value for key, value in arguments.items()}
-    kit.check_equal(client.ask(CREATE, text(stream) + pairs(named), None)[0], OK, f"the answer to Create {stream}")
+    assert client.ask(CREATE, text(stream) + pairs(named), None)[0] == OK, f"the answer to Create {stream}"
 
 
 def peer_of(client: Client) -> str:
@@ -60,25 +62,25 @@ def test_clients_are_listed() -> None:
     with scene() as (_, api, writer, reader):
         reader.subscribe(3, "log", 0, 0, name="app")
         connections = {found["name"]: found for found in api.get("/stream/connections")}
-        kit.check_equal(set(connections), {peer_of(writer), peer_of(reader)}, "connections")
-        kit.check_equal({found["protocol"] for found in connections.values()}, {"stream"}, "their protocol")
+        assert set(connections) == {peer_of(writer), peer_of(reader)}, "connections"
+        assert {found["protocol"] for found in connections.values()} == {"stream"}, "their protocol"
         publisher, = api.get("/stream/publishers/%2F/log")
-        kit.check_equal({key: publisher[key] for key in ("publisher_id", "reference", "published", "confirmed", "errored")},
-                        {"publisher_id": 7, "reference": "me", "published": 300, "confirmed": 300, "errored": 0}, "publisher")
-        kit.check_equal(publisher["connection_details"]["name"], peer_of(writer), "the publisher's connection")
+        assert {key: publisher[key] for key in ("publisher_id", "reference", "published", "confirmed", "errored")} == \
+            {"publisher_id": 7, "reference": "me", "published": 300, "confirmed": 300, "errored": 0}, "publisher"
+        assert publisher["connection_details"]["name"] == peer_of(writer), "the publisher's connection"
         consumer, = api.get(f"/stream/connections/%2F/{name(peer_of(reader))}/consumers")
-        kit.check_equal({key: consumer[key] for key in ("subscription_id", "offset_lag", "credits", "consumed", "active")},
-                        {"subscription_id": 3, "offset_lag": 300, "credits": 0, "consumed": 0, "active": True}, "consumer")
-        kit.check_equal(consumer["properties"], {"name": "app"}, "its properties")
-        kit.check_equal(api.get("/stream/consumers"), [consumer], "all consumers")
-        kit.check_equal(api.get(f"/stream/connections/%2F/{name(peer_of(reader))}/publishers"), [], "the reader's publishers")
-        kit.check_equal([found["consumer_tag"] for found in api.get("/consumers")], ["stream.subid-3"], "/api/consumers")
+        assert {key: consumer[key] for key in ("subscription_id", "offset_lag", "credits", "consumed", "active")} == \
+            {"subscription_id": 3, "offset_lag": 300, "credits": 0, "consumed": 0, "active": True}, "consumer"
+        assert consumer["properties"] == {"name": "app"}, "its properties"
+        assert api.get("/stream/consumers") == [consumer], "all consumers"
+        assert api.get(f"/stream/connections/%2F/{name(peer_of(reader))}/publishers") == [], "the reader's publishers"
+        assert [found["consumer_tag"] for found in api.get("/consumers")] == ["stream.subid-3"], "/api/consumers"
         for path in ("connections/nope", "connections/%2F/nope", "connections/%2F/nope/consumers", "publishers/%2F/nope",
                      "consumers/nope"):
             api("GET", f"/stream/{path}", expect=404)
         api.delete(f"/stream/connections/%2F/{name(peer_of(reader))}")
         kit.wait_for("the reader is gone", lambda: not api.get("/stream/consumers"))
-        kit.check_equal(len(api.get("/stream/publishers")), 1, "publishers that stay")
+        assert len(api.get("/stream/publishers")) == 1, "publishers that stay"
 
 
 def test_counts_are_current_on_every_node() -> None:
@@ -94,7 +96,7 @@ def test_counts_are_current_on_every_node() -> None:
                 count += 10
                 found = Api(node).get(path)
                 counts = {row["messages"] for row in (found if isinstance(found, list) else [found])}
-                kit.check_equal(counts, {count}, f"messages in {path} on {node.name}")
+                assert counts == {count}, f"messages in {path} on {node.name}"
 
 
 def test_lag_and_offsets() -> None:
@@ -103,25 +105,25 @@ def test_lag_and_offsets() -> None:
         with kit.connected(cluster.nodes[0]) as connection:
             connection.call(1, "basic.qos", prefetch_count=10)
             connection.call(1, "basic.consume", queue="log", consumer_tag="slow", arguments={"x-stream-offset": 100})
-            kit.check_equal(len([connection.poll(kit.PATIENCE) for _ in range(10)]), 10, "messages in hand")
+            assert len([connection.poll(kit.PATIENCE) for _ in range(10)]) == 10, "messages in hand"
             reader.subscribe(1, "log", 0, 100)
             while sum(found["offset_lag"] for found in api.get("/stream/consumers")):
                 reader.messages()
             queue = kit.wait_for("both readers", lambda: (found := api.get("/queues/%2F/log"))["consumers"] == 2 and found)
-            kit.check_equal({key: queue[key] for key in ("type", "messages", "first_offset", "next_offset", "committed_offset",
-                                                         "max_offset_lag", "readers")},
-                            {"type": "stream", "messages": 300, "first_offset": 0, "next_offset": 300, "committed_offset": 299,
-                             "max_offset_lag": 190,
-                             "readers": {node.name: 1 for node in cluster.nodes[:2]}}, "the queue")
-            kit.check(queue["segments"] >= 3 and queue["first_timestamp"] <= queue["last_timestamp"], f"runs of {queue}")
+            assert {key: queue[key] for key in ("type", "messages", "first_offset", "next_offset", "committed_offset",
+                                                "max_offset_lag", "readers")} == \
+                {"type": "stream", "messages": 300, "first_offset": 0, "next_offset": 300, "committed_offset": 299,
+                 "max_offset_lag": 190,
+                 "readers": {node.name: 1 for node in cluster.nodes[:2]}}, "the queue"
+            assert queue["segments"] >= 3 and queue["first_timestamp"] <= queue["last_timestamp"], f"runs of {queue}"
             lags = {found["consumer_tag"]: found["offset_lag"] for found in queue["consumer_details"]}
-            kit.check_equal(lags, {"slow": 190, "stream.subid-1": 0}, "lags")
+            assert lags == {"slow": 190, "stream.subid-1": 0}, "lags"
         writer.store_offset("log", "app", 250)
         tracking = "/stream/%2F/log/tracking"
         kit.wait_for("the offset", lambda: api.get(tracking) == {"offsets": {"app": 250}, "writers": {"me": 300}})
-        kit.check_equal(api.get(f"{tracking}?type=writer"), {"writers": {"me": 300}}, "producers alone")
+        assert api.get(f"{tracking}?type=writer") == {"writers": {"me": 300}}, "producers alone"
         api.put(f"{tracking}/offsets/app", {"offset": 17}, expect=204)
-        kit.check_equal(reader.stored_offset("log", "app"), 17, "where its readers go on")
+        assert reader.stored_offset("log", "app") == 17, "where its readers go on"
         api.put(f"{tracking}/offsets/nobody", {"offset": 17}, expect=404)
 
 
@@ -133,21 +135,21 @@ def test_super_streams() -> None:
         api.put(path + "keys", {"binding-keys": "eu, us,"}, expect=204)
         bound = {found["destination"]: (found["routing_key"], found["arguments"])
                  for found in api.get("/exchanges/%2F/keys/bindings/source")}
-        kit.check_equal(bound, {"keys-eu": ("eu", {"x-stream-partition-order": 0}),
-                                "keys-us": ("us", {"x-stream-partition-order": 1})}, "bindings")
-        kit.check_equal(api.get("/queues/%2F/two-1")["arguments"],
-                        {"x-queue-type": "stream", "x-max-age": "1h", "x-max-length-bytes": 1000000}, "arguments")
+        assert bound == {"keys-eu": ("eu", {"x-stream-partition-order": 0}),
+                         "keys-us": ("us", {"x-stream-partition-order": 1})}, "bindings"
+        assert api.get("/queues/%2F/two-1")["arguments"] == {"x-queue-type": "stream", "x-max-age": "1h", "x-max-length-bytes": 1000000}, \
+            "arguments"
         for body in ({}, {"partitions": 0}, {"partitions": "x"}, {"partitions": 1001}, {"partitions": 1, "binding-keys": "a"},
                      {"partitions": 2, "arguments": {"max-age": "1x"}}):
             api.put(path + "bad", body, expect=400)
         api.put(path + "two", {"partitions": 3}, expect=400)
         names = {found["name"] for found in api.get("/queues")}
-        kit.check_equal(names, {"log", "two-0", "two-1", "keys-eu", "keys-us"}, "queues")
+        assert names == {"log", "two-0", "two-1", "keys-eu", "keys-us"}, "queues"
         api("GET", "/exchanges/%2F/bad", expect=404)
         api.delete(path + "two")
         api.delete(path + "two", expect=404)
         api.delete(path + "amq.direct", expect=404)
-        kit.check_equal({found["name"] for found in api.get("/queues")}, {"log", "keys-eu", "keys-us"}, "queues that stay")
+        assert {found["name"] for found in api.get("/queues")} == {"log", "keys-eu", "keys-us"}, "queues that stay"
 
 
 def test_listings_show_the_policy_in_force() -> None:
@@ -161,12 +163,12 @@ def test_listings_show_the_policy_in_force() -> None:
         mixed = {"max-age": "7D", "max-length-bytes": 1000, "message-ttl": 60000}
         api.put("/policies/%2F/mixed", {"pattern": ".*", "definition": mixed})
         api.put("/operator-policies/%2F/top", {"pattern": "^log$", "definition": {"max-length": 5}})
-        kit.check_equal(listed("log"), [None, None, {}], "the stream")
-        kit.check_equal(listed("plain"), ["mixed", None, {"max-length-bytes": 1000, "message-ttl": 60000}], "the queue")
+        assert listed("log") == [None, None, {}], "the stream"
+        assert listed("plain") == ["mixed", None, {"max-length-bytes": 1000, "message-ttl": 60000}], "the queue"
         api.put("/policies/%2F/mixed", {"pattern": ".*", "definition": {**mixed, "initial-cluster-size": 1}}, expect=204)
         api.put("/operator-policies/%2F/top", {"pattern": "^log$", "definition": {"max-length": 5, "max-length-bytes": 9000000}},
                 expect=204)
-        kit.check_equal(listed("log"), ["mixed", "top", {"initial-cluster-size": 1, "max-length-bytes": 9000000}], "the stream")
+        assert listed("log") == ["mixed", "top", {"initial-cluster-size": 1, "max-length-bytes": 9000000}], "the stream"
 
 
 def test_policies_and_definitions() -> None:
@@ -177,8 +179,8 @@ def test_policies_and_definitions() -> None:
         api.put("/policies/%2F/keep", {"pattern": "^log$", "apply-to": "streams", "definition": wish})
         api.put("/operator-policies/%2F/top", {"pattern": ".*", "apply-to": "streams", "definition": {"max-length-bytes": 90000}})
         queue = api.get("/queues/%2F/log")
-        kit.check_equal([queue["policy"], queue["operator_policy"]], ["keep", "top"], "policies of the log")
-        kit.check_equal(queue["effective_policy_definition"], {**wish, "max-length-bytes": 90000}, "what counts")
+        assert [queue["policy"], queue["operator_policy"]] == ["keep", "top"], "policies of the log"
+        assert queue["effective_policy_definition"] == {**wish, "max-length-bytes": 90000}, "what counts"
         kit.wait_for("what is too much goes", lambda: api.get("/queues/%2F/log")["first_offset"] > 0)
         for bad in ({"max-age": "7x"}, {"stream-max-segment-size-bytes": 3000000001}, {"stream-filter-size-bytes": 3},
                     {"member-placement-tag": "t" * 64}):
@@ -187,8 +189,8 @@ def test_policies_and_definitions() -> None:
             api.put("/operator-policies/%2F/bad", {"pattern": ".*", "apply-to": "streams", "definition": bad}, expect=400)
         api.put("/stream/super-streams/%2F/two", {"partitions": 2}, expect=204)
         before = api.get("/definitions")
-        kit.check_equal({found["name"]: found["arguments"]["x-queue-type"] for found in before["queues"]},
-                        {"log": "stream", "two-0": "stream", "two-1": "stream"}, "queues that go out")
+        assert {found["name"]: found["arguments"]["x-queue-type"] for found in before["queues"]} == \
+            {"log": "stream", "two-0": "stream", "two-1": "stream"}, "queues that go out"
         api.delete("/stream/super-streams/%2F/two")
         api.delete("/queues/%2F/log")
         api.delete("/policies/%2F/keep")
@@ -197,10 +199,10 @@ def test_policies_and_definitions() -> None:
         for kind in ("queues", "exchanges", "bindings", "policies"):
             def order(found: dict[str, typing.Any]) -> str:
                 return str(sorted(found.items(), key=str))
-            kit.check_equal(sorted(after[kind], key=order), sorted(before[kind], key=order), kind)
+            assert sorted(after[kind], key=order) == sorted(before[kind], key=order), kind
 
 
-@kit.limit(90)
+@pytest.mark.limit(90)
 def test_rates_and_totals() -> None:
     """Deliveries and acks of a stream are summed over nodes and protocols, with rates; what it retains is no backlog"""
     with scene() as (cluster, api, _, reader), kit.connected(cluster.nodes[0]) as connection:
@@ -214,7 +216,7 @@ def test_rates_and_totals() -> None:
         def counts(path: str) -> list[int]:
             return [api.get(path)["message_stats"][key] for key in ("deliver_no_ack", "deliver", "deliver_get", "ack")]
         kit.wait_for("the stream's counters", lambda: counts("/queues/%2F/log") == [300, 10, 310, 10])
-        kit.check_equal(counts("/vhosts/%2F"), [300, 10, 310, 10], "the vhost's counters")
+        assert counts("/vhosts/%2F") == [300, 10, 310, 10], "the vhost's counters"
         kit.wait_for("an ack rate", lambda: api.get("/queues/%2F/log")["message_stats"]["ack_details"]["rate"] > 0)
 
         def sampled() -> bool:
@@ -225,4 +227,4 @@ def test_rates_and_totals() -> None:
             vhost = Api(node).get("/vhosts/%2F?lengths_age=10&lengths_incr=1")
             for total in (totals, vhost):
                 samples = {one["sample"] for one in total["messages_ready_details"]["samples"]}
-                kit.check_equal(samples | {total["messages_ready"], total["messages"]}, {0}, "the backlog and its samples")
+                assert samples | {total["messages_ready"], total["messages"]} == {0}, "the backlog and its samples"

@@ -45,7 +45,7 @@ def knows_logs(cluster: Cluster) -> None:
 
 
 def create(client: Client, stream: str) -> None:
-    kit.check_equal(client.create(stream), OK, f"the answer to Create {stream}")
+    assert client.create(stream) == OK, f"the answer to Create {stream}"
 
 
 def read(client: Client, count: int) -> list[Message]:
@@ -71,22 +71,22 @@ def test_both_protocols() -> None:
             connection.call(1, "basic.qos", prefetch_count=10)
             connection.call(1, "basic.consume", queue="log", arguments={"x-stream-offset": "first"})
             events = [connection.poll(kit.PATIENCE) for _ in range(4)]
-            kit.check_equal(kit.bodies_of(events), [b"one", b"two", b"three", b"four"], "read over AMQP 0-9-1")
-            kit.check_equal([event.fields["routing_key"] for event in events], ["log"] * 4, "their routing keys")
+            assert kit.bodies_of(events) == [b"one", b"two", b"three", b"four"], "read over AMQP 0-9-1"
+            assert [event.fields["routing_key"] for event in events] == ["log"] * 4, "their routing keys"
         client.store_offset("log", "early", 2**64 - 1)
-        kit.check_equal(client.stored_offset("log", "early"), 2**64 - 1, "the offset before the first message")
+        assert client.stored_offset("log", "early") == 2**64 - 1, "the offset before the first message"
         client.store_offset("log", "reader", 2)
-        kit.check_equal(client.stored_offset("log", "reader"), 2, "stored offset")
+        assert client.stored_offset("log", "reader") == 2, "stored offset"
         client.close()
         kit.terminate(node)
         kit.start(cluster, node)
         client = Client("127.0.0.1", base + 1)
-        kit.check_equal(client.sequence("log", "me"), 3, "the publisher's highest id")
-        kit.check_equal(client.stored_offset("log", "reader"), 2, "stored offset after a restart")
+        assert client.sequence("log", "me") == 3, "the publisher's highest id"
+        assert client.stored_offset("log", "reader") == 2, "stored offset after a restart"
         client.subscribe(1, "log", 2)
         found = read(client, 2)
-        kit.check_equal([message.offset for message in found], [2, 3], "offsets")
-        kit.check(found[1].body.endswith(b"\0Su\xa0\x04four"), f"the last message is {found[1].body!r}")
+        assert [message.offset for message in found] == [2, 3], "offsets"
+        assert found[1].body.endswith(b"\0Su\xa0\x04four"), f"the last message is {found[1].body!r}"
         client.close()
 
 
@@ -111,8 +111,8 @@ def test_leaders_die() -> None:
         for first in range(900, 3000, 100):   # the last frame again, as after a lost connection
             writer.publish(1, 1 + first, bodies[first:first + 100])
         found += read(reader, 3000 - len(found))
-        kit.check_equal([message.body for message in found], bodies, "each message once and in order")
-        kit.check_equal([message.offset for message in found], list(range(3000)), "offsets")
+        assert [message.body for message in found] == bodies, "each message once and in order"
+        assert [message.offset for message in found] == list(range(3000)), "offsets"
         writer.close()
         reader.close()
 
@@ -130,19 +130,19 @@ def test_one_address() -> None:
         client = reach()
         create(client, "log")
         named = client.ask_plainly(METADATA, struct.pack(">i", 1) + text("log"))
-        kit.check(text("127.0.0.1") + struct.pack(">I", listen) in named, "Metadata names another address")
+        assert text("127.0.0.1") + struct.pack(">I", listen) in named, "Metadata names another address"
         client.declare(1, "log", "me")
         client.publish(1, 1, bodies[:200])
         client.subscribe(1, "log", 0)
         found = read(client, 100)
         kit.kill(cluster.nodes[0])
         client = reach()
-        kit.check_equal(client.sequence("log", "me"), 200, "the publisher's highest id")
+        assert client.sequence("log", "me") == 200, "the publisher's highest id"
         client.declare(1, "log", "me")
         client.publish(1, 101, bodies[100:])
         client.subscribe(1, "log", len(found))
         found += read(client, len(bodies) - len(found))
-        kit.check_equal([message.body for message in found], bodies, "each message once and in order")
+        assert [message.body for message in found] == bodies, "each message once and in order"
         client.close()
 
 
@@ -156,20 +156,20 @@ def test_users_of_an_http_server() -> None:
         knows_logs(cluster)
         anna = Client("127.0.0.1", base + 1, user="anna", password="secret word")
         create(anna, "anna's")
-        kit.check_equal(anna.create("bob's"), ACCESS_REFUSED, "a stream of somebody else's")
+        assert anna.create("bob's") == ACCESS_REFUSED, "a stream of somebody else's"
         anna.declare(1, "anna's")
         anna.publish(1, 1, [b"one"])
         anna.subscribe(1, "anna's", 0)
-        kit.check_equal([message.body for message in read(anna, 1)], [b"one"], "what she reads")
+        assert [message.body for message in read(anna, 1)] == [b"one"], "what she reads"
         said = "welcome"
         try:
             Client("127.0.0.1", base + 1, user="anna", password="wrong")
         except AssertionError as refusal:
             said = str(refusal)
-        kit.check("answered with 8" in said, f"a wrong password: {said}")
+        assert "answered with 8" in said, f"a wrong password: {said}"
         name, = [one["name"] for one in node.get_json("/api/connections") if one["user"] == "anna"]
         node.change("DELETE", f"/api/connections/{urllib.parse.quote(name)}")
-        kit.check_equal(anna.file.read(), b"", "what she gets before her socket is closed")
+        assert anna.file.read() == b"", "what she gets before her socket is closed"
 
 
 def join(client: Client, stream: str, **more: str) -> None:
@@ -191,15 +191,15 @@ def test_one_of_a_team_reads() -> None:
             join(member, "log")
         writer.publish(1, 1, kit.numbered(10))
         for place, end in enumerate((lambda: team[0].unsubscribe(1), lambda: team[1].close(), lambda: kit.kill(homes[2]))):
-            kit.check_equal(team[place].turn(), (1, True), f"whose turn it is, member {place}")
+            assert team[place].turn() == (1, True), f"whose turn it is, member {place}"
             team[place].go_on(place)
-            kit.check_equal(team[place].messages()[0].offset, place, "where it goes on")
+            assert team[place].messages()[0].offset == place, "where it goes on"
             end()
         began = time.monotonic()
-        kit.check_equal(team[3].turn(), (1, True), "the last one")
-        kit.check(time.monotonic() - began < 5, "a dead node's reader was missed late")
+        assert team[3].turn() == (1, True), "the last one"
+        assert time.monotonic() - began < 5, "a dead node's reader was missed late"
         team[3].go_on(9)
-        kit.check_equal([message.offset for message in team[3].messages()], [9], "what the last one reads")
+        assert [message.offset for message in team[3].messages()] == [9], "what the last one reads"
 
 
 def test_partitions_are_shared_out() -> None:
@@ -212,16 +212,16 @@ def test_partitions_are_shared_out() -> None:
         first.create_super_stream("super", 2)
         for client, stream in ((first, "super-0"), (second, "super-1")):
             join(client, stream, super_stream="super")
-            kit.check_equal(client.turn(), (1, True), f"the first reader of {stream}")
+            assert client.turn() == (1, True), f"the first reader of {stream}"
             client.go_on(0)
         join(third, "super-0", super_stream="super")
         join(fourth, "super-1", super_stream="super")
-        kit.check_equal(second.turn(), (1, False), "the second partition is another's")
+        assert second.turn() == (1, False), "the second partition is another's"
         second.go_on(0)
-        kit.check_equal(fourth.turn(), (1, True), "the other one")
+        assert fourth.turn() == (1, True), "the other one"
         fourth.go_on(0)
         fourth.close()
-        kit.check_equal(second.turn(), (1, True), "the partition is back")
+        assert second.turn() == (1, True), "the partition is back"
         for client in (first, second, third):
             client.close()
 
@@ -249,7 +249,7 @@ def test_line_breaks_in_names() -> None:
             create(client, stream)
         client.declare(1, "a\r\nb")
         client.delete("a\r\nb")
-        kit.check_equal(sorted(queue["name"] for queue in Api(cluster.nodes[0]).get("/queues")), ["\n", "ab"], "the streams")
+        assert sorted(queue["name"] for queue in Api(cluster.nodes[0]).get("/queues")) == ["\n", "ab"], "the streams"
         client.close()
 
 
@@ -262,10 +262,10 @@ def test_incomplete_super_stream() -> None:
         api.put("/vhost-limits/%2F/max-queues", {"value": 2}, expect=204)
         client = Client("127.0.0.1", base + 1)
         client.create_super_stream("visits", 3, PRECONDITION_FAILED)
-        kit.check_equal(api.get("/queues"), [], "partitions after the refusal")
+        assert api.get("/queues") == [], "partitions after the refusal"
         client.create_super_stream("visits", 2)
         client.create_super_stream("visits", 2, EXISTS)
-        kit.check_equal(sorted(queue["name"] for queue in api.get("/queues")), ["visits-0", "visits-1"], "the partitions")
+        assert sorted(queue["name"] for queue in api.get("/queues")) == ["visits-0", "visits-1"], "the partitions"
         client.close()
 
 
@@ -275,16 +275,16 @@ def test_cluster_command() -> None:
     with tempfile.TemporaryDirectory() as directory:
         def run(*words: str) -> None:
             done = subprocess.run([places.ROOT / "ha" / "cluster", *words, "--dir", directory], capture_output=True, text=True, check=False)
-            kit.check_equal(done.returncode, 0, f"ha/cluster {words[0]} ({done.stderr})")
+            assert done.returncode == 0, f"ha/cluster {words[0]} ({done.stderr})"
         try:
             run("up", "--nodes", "1", "--base-port", str(base), "--binary", str(kit.binary()))
             knows_logs(Cluster(directory))
             client = kit.wait_for("a way through HAProxy", lambda: Client("127.0.0.1", base - 120))
             create(client, "log")
             named = client.ask_plainly(METADATA, struct.pack(">i", 1) + text("log"))
-            kit.check(text("127.0.0.1") + struct.pack(">I", base - 120) in named, "Metadata does not name HAProxy")
+            assert text("127.0.0.1") + struct.pack(">I", base - 120) in named, "Metadata does not name HAProxy"
             run("term", "1")
-            kit.check_equal(client.file.read(), b"", "what the client gets when its node stops")
+            assert client.file.read() == b"", "what the client gets when its node stops"
         finally:
             run("down")
 
@@ -300,7 +300,7 @@ def test_deletion_is_reported_at_once() -> None:
             publisher.declare(1, "log")
             other.delete("log")
             publisher.ask_plainly(METADATA, struct.pack(">i", 0))
-            kit.check_equal([frame.key for frame in publisher.events], [METADATA_UPDATE], "frames before the answer")
+            assert [frame.key for frame in publisher.events] == [METADATA_UPDATE], "frames before the answer"
             publisher.events.clear()
 
 
@@ -318,7 +318,7 @@ def test_requeued_messages_reach_the_next_reader() -> None:
                 if is_new:
                     with kit.connected(node) as writer:
                         kit.publish(writer, "log", expected)
-                kit.check_equal(kit.bodies_of([connection.poll(kit.PATIENCE) for _ in expected]), expected, "what the reader gets")
+                assert kit.bodies_of([connection.poll(kit.PATIENCE) for _ in expected]) == expected, "what the reader gets"
                 if acked:
                     connection.ack(1, acked)
                 connection.send(1, "basic.nack", delivery_tag=0, multiple=True, requeue=True)

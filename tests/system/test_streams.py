@@ -19,7 +19,7 @@ def read(node, queue, count, offset="first", prefetch=100, **arguments):
         connection.call(1, "basic.consume", queue=queue, arguments={"x-stream-offset": offset, **arguments})
         while len(events) < count:
             event = connection.poll(kit.PATIENCE)
-            kit.check(event is not None and event.name == "basic.deliver", f"{event} after {len(events)} of {count} messages")
+            assert event is not None and event.name == "basic.deliver", f"{event} after {len(events)} of {count} messages"
             events.append(event)
             connection.ack(1, event.fields["delivery_tag"])
     return events
@@ -40,17 +40,17 @@ def test_read_again():
             kit.publish(connection, "log", kit.numbered(1000), content_type="text/plain", headers={"x": 1, "list": [1, "a"]})
             for _ in range(2):
                 events = read(node, "log", 1000)
-                kit.check_equal(kit.bodies_of(events), kit.numbered(1000), "all of it")
-                kit.check_equal(offsets_of(events), list(range(1000)), "offsets")
+                assert kit.bodies_of(events) == kit.numbered(1000), "all of it"
+                assert offsets_of(events) == list(range(1000)), "offsets"
             headers = events[7].properties["headers"]
-            kit.check_equal(headers, {"x-stream-offset": 7, "x": 1, "list": [1, "a"]}, "headers")
-            kit.check_equal(events[7].properties["content_type"], "text/plain", "properties")
-            kit.check_equal(kit.bodies_of(read(node, "log", 10, 500)), kit.numbered(510)[500:], "from an offset")
+            assert headers == {"x-stream-offset": 7, "x": 1, "list": [1, "a"]}, "headers"
+            assert events[7].properties["content_type"] == "text/plain", "properties"
+            assert kit.bodies_of(read(node, "log", 10, 500)) == kit.numbered(510)[500:], "from an offset"
         kit.terminate(node)
         kit.start(cluster, node)
         with kit.connected(node) as connection:
             kit.publish(connection, "log", [b"one more"])
-            kit.check_equal(kit.bodies_of(read(node, "log", 1001)), kit.numbered(1000) + [b"one more"], "after a restart")
+            assert kit.bodies_of(read(node, "log", 1001)) == kit.numbered(1000) + [b"one more"], "after a restart"
 
 
 def test_cancel_without_acks():
@@ -76,13 +76,13 @@ def test_cancel_without_acks():
         for _ in range(32):
             last = read_without_acks(2048)[-1].fields["delivery_tag"]
         read_without_acks(1)
-        kit.check_equal(unacked(), [1 + 65536 + 1], "the deliveries up to the limit")
-        kit.check_equal(offsets_of(read_without_acks(1)), [0], "the next reader's offset")
-        kit.check_equal(unacked(), [2], "the queue's delivery and the last reader's")
+        assert unacked() == [1 + 65536 + 1], "the deliveries up to the limit"
+        assert offsets_of(read_without_acks(1)) == [0], "the next reader's offset"
+        assert unacked() == [2], "the queue's delivery and the last reader's"
         connection.ack(1, last - 1)
         connection.ack(1, last, multiple=True)
-        kit.check_equal(offsets_of(read_without_acks(1)), [0], "the offset after the late acks")
-        kit.check_equal(unacked(), [2], "the deliveries of the last two readers")
+        assert offsets_of(read_without_acks(1)) == [0], "the offset after the late acks"
+        assert unacked() == [2], "the deliveries of the last two readers"
 
 
 class Reader:
@@ -98,14 +98,14 @@ class Reader:
         """Until it has so many."""
         while len(self.bodies) < count:
             event = self.connection.poll(kit.PATIENCE)
-            kit.check(event is not None and event.name == "basic.deliver", f"{event} after {len(self.bodies)} messages")
+            assert event is not None and event.name == "basic.deliver", f"{event} after {len(self.bodies)} messages"
             self.bodies.append(event.body)
             self.offsets.append(event.properties["headers"]["x-stream-offset"])
             self.connection.ack(1, event.fields["delivery_tag"])
 
     def has_read(self, bodies):
-        kit.check_equal(self.bodies, bodies, "each message once and in order")
-        kit.check_equal(self.offsets, list(range(self.offsets[0], self.offsets[0] + len(bodies))), "offsets without a gap")
+        assert self.bodies == bodies, "each message once and in order"
+        assert self.offsets == list(range(self.offsets[0], self.offsets[0] + len(bodies))), "offsets without a gap"
 
 
 def test_readers_outlive_leaders():
@@ -148,7 +148,7 @@ def refused(node, code, words, method, **fields):
             connection.call(1, "basic.qos", prefetch_count=fields.pop("prefetch", 10))
         connection.call(1, method, *fields.pop("replies", ()), **fields)
     except (amqp.Closed, amqp.ChannelClosed) as error:
-        kit.check_equal((error.code, str(error).split(" - ", 1)[-1]), (code, words), method)
+        assert (error.code, str(error).split(" - ", 1)[-1]) == (code, words), method
     else:
         raise AssertionError(f"{method} {fields} was taken")
     finally:
@@ -196,17 +196,17 @@ def test_retention_and_times():
                 connection.call(1, "queue.bind", queue=queue, exchange="amq.fanout", routing_key="")
             kit.publish(connection, "k", [b"%06d" % at + b"x" * 10000 for at in range(500)], exchange="amq.fanout")
             kit.wait_for("the young one is empty", lambda: kit.queue_facts(node, "young")["messages"] == 0)
-            kit.check_equal(kit.queue_facts(node, "plain")["messages"], 500, "the ordinary one")
+            assert kit.queue_facts(node, "plain")["messages"] == 500, "the ordinary one"
             kept = kit.queue_facts(node, "small")["messages"]
-            kit.check(80 <= kept <= 100, f"{kept} messages of 10 kB are kept")
+            assert 80 <= kept <= 100, f"{kept} messages of 10 kB are kept"
             events = read(node, "small", kept)
-            kit.check_equal(offsets_of(events), list(range(500 - kept, 500)), "the newest")
-            kit.check_equal(events[-1].body[:6], b"000499", "the last")
+            assert offsets_of(events) == list(range(500 - kept, 500)), "the newest"
+            assert events[-1].body[:6] == b"000499", "the last"
             kit.publish(connection, "small", [b"a"], headers={"x-stream-filter-value": "a"})
             kit.publish(connection, "small", [b"b"], headers={"x-stream-filter-value": "b"})
-            kit.check_equal(kit.bodies_of(read(node, "small", 1, **{"x-stream-filter": "b"})), [b"b"], "filtered")
-            kit.check_equal(offsets_of(read(node, "small", 1, "1h")), [500 - kept + 0], "an hour ago")
-            kit.check_equal(kit.bodies_of(read(node, "small", 2, 500)), [b"a", b"b"], "from an offset")
+            assert kit.bodies_of(read(node, "small", 1, **{"x-stream-filter": "b"})) == [b"b"], "filtered"
+            assert offsets_of(read(node, "small", 1, "1h")) == [500 - kept + 0], "an hour ago"
+            assert kit.bodies_of(read(node, "small", 2, 500)) == [b"a", b"b"], "from an offset"
             connection.call(1, "queue.delete", queue="small")
 
 
@@ -222,10 +222,10 @@ def test_readers_hear_of_the_end():
             for tag in ("full", "idle"):
                 reader.call(1, "basic.consume", queue="log", consumer_tag=tag,
                             arguments={"x-stream-offset": "first" if tag == "full" else "next"})
-            kit.check_equal(reader.poll(kit.PATIENCE).name, "basic.deliver", "the only one")
+            assert reader.poll(kit.PATIENCE).name == "basic.deliver", "the only one"
             connection.call(1, "queue.delete", queue="log")
             cancelled = [reader.poll(kit.PATIENCE) for _ in range(2)]
-            kit.check_equal(sorted(event.fields["consumer_tag"] for event in cancelled), ["full", "idle"], "cancelled")
+            assert sorted(event.fields["consumer_tag"] for event in cancelled) == ["full", "idle"], "cancelled"
 
 
 def test_replica_that_was_away():
@@ -242,6 +242,6 @@ def test_replica_that_was_away():
         kit.start(cluster, away)
         kit.wait_for("the replica has it all", lambda: kit.has_all(away, "log"), 60)
         events = read(away, "log", 3000, prefetch=500)
-        kit.check_equal([body[:6] for body in kit.bodies_of(events)], [body[:6] for body in bodies], "all of it")
-        kit.check_equal(offsets_of(events), list(range(3000)), "offsets")
-        kit.check("transfer_installed" in kit.read_log(away), "the log reached so far: nothing was transferred")
+        assert [body[:6] for body in kit.bodies_of(events)] == [body[:6] for body in bodies], "all of it"
+        assert offsets_of(events) == list(range(3000)), "offsets"
+        assert "transfer_installed" in kit.read_log(away), "the log reached so far: nothing was transferred"

@@ -51,7 +51,7 @@ class Secured:
         try:
             connection = context.wrap_socket(raw, server_hostname=name)
             connection.sendall(HEADER)
-            kit.check(connection.recv(1) == b"\x01", "no connection.start")
+            assert connection.recv(1) == b"\x01", "no connection.start"
             return connection
         except BaseException:
             raw.close()
@@ -87,22 +87,22 @@ def test_everyday_work_over_tls():
     """pika does its everyday work over TLS 1.2 and 1.3; the API says how each connection is protected"""
     with secured({"shards": "2"}) as made:
         output = run(made, [python_with_pika(), str(SCRIPTS / "pika_everyday.py")], str(made.authority.file))
-        kit.check_equal(output.count("ok: "), STEPS, "steps of pika_everyday.py")
+        assert output.count("ok: ") == STEPS, "steps of pika_everyday.py"
         for version, name in ((ssl.TLSVersion.TLSv1_2, "tlsv1.2"), (ssl.TLSVersion.TLSv1_3, "tlsv1.3")):
             with made.handshake(made.authority.context(version=version)) as connection:
                 listed = kit.wait_for("the connection is listed", lambda: [
                     c for c in made.node.get_json("/api/connections") if c["ssl"]
                     and c["peer_port"] == connection.getsockname()[1]])[0]
-                kit.check_equal(listed["ssl_protocol"], name, "ssl_protocol")
-                kit.check("gcm" in listed["ssl_cipher"] and listed["ssl_hash"] == "aead", f"ssl_cipher: {listed}")
+                assert listed["ssl_protocol"] == name, "ssl_protocol"
+                assert "gcm" in listed["ssl_cipher"] and listed["ssl_hash"] == "aead", f"ssl_cipher: {listed}"
 
 
 def test_versions_and_ciphers():
     """ssl_options.versions and ciphers bound what is agreed on"""
     with secured({"ssl_options.versions.1": "tlsv1.2", "ssl_options.ciphers.1": "ECDHE-ECDSA-AES128-GCM-SHA256"}) as made:
         with made.handshake(made.authority.context()) as connection:
-            kit.check_equal(connection.cipher()[:2], ("ECDHE-ECDSA-AES128-GCM-SHA256", "TLSv1.2"), "agreed on")
-        kit.check(refused(made, made.authority.context(version=ssl.TLSVersion.TLSv1_3)), "TLS 1.3 was served")
+            assert connection.cipher()[:2] == ("ECDHE-ECDSA-AES128-GCM-SHA256", "TLSv1.2"), "agreed on"
+        assert refused(made, made.authority.context(version=ssl.TLSVersion.TLSv1_3)), "TLS 1.3 was served"
         kit.wait_for("a line says why", lambda: "unsupported protocol" in made.log())
 
 
@@ -113,20 +113,20 @@ def test_client_certificates():
     with secured(settings) as made:
         guest = made.authority.issue("guest", "/O=Example/CN=guest")
         nobody = made.authority.issue("nobody", "/CN=nobody")
-        kit.check_equal(pika_tls(made, "external", *guest).strip(), "ok", "guest, by its certificate")
+        assert pika_tls(made, "external", *guest).strip() == "ok", "guest, by its certificate"
         with made.handshake(made.authority.context(guest)):
             listed = kit.wait_for("the connection is listed", lambda: made.node.get_json("/api/connections"))[0]
-            kit.check_equal(listed["peer_cert_subject"], "CN=guest,O=Example", "peer_cert_subject")
-            kit.check_equal(listed["peer_cert_issuer"], "CN=ca", "peer_cert_issuer")
+            assert listed["peer_cert_subject"] == "CN=guest,O=Example", "peer_cert_subject"
+            assert listed["peer_cert_issuer"] == "CN=ca", "peer_cert_issuer"
         try:
             pika_tls(made, "external", *nobody)
             raise AssertionError("nobody was let in") from None
         except AssertionError as error:
-            kit.check("ProbableAuthenticationError" in str(error), f"nobody: {error}")
-        kit.check(refused(made, made.authority.context()), "a client without a certificate was served")
+            assert "ProbableAuthenticationError" in str(error), f"nobody: {error}"
+        assert refused(made, made.authority.context()), "a client without a certificate was served"
         kit.wait_for("a line says so", lambda: "peer did not return a certificate" in made.log())
         stranger = Authority(directory("strangers"), "stranger").issue("guest", "/CN=guest")
-        kit.check(refused(made, made.authority.context(stranger)), "another authority's certificate was taken")
+        assert refused(made, made.authority.context(stranger)), "another authority's certificate was taken"
         kit.wait_for("a line says so", lambda: "certificate was refused" in made.log())
 
 
@@ -137,13 +137,13 @@ def test_name_in_the_alternative_names():
                 "ssl_cert_login_san_index": "1"}
     with secured(settings) as made:
         certificate = made.authority.issue("guest", "/CN=x", "email:first@example.com,email:guest,DNS:guest.example.com")
-        kit.check_equal(pika_tls(made, "external", *certificate).strip(), "ok", "guest, by its second e-mail address")
+        assert pika_tls(made, "external", *certificate).strip() == "ok", "guest, by its second e-mail address"
         other = made.authority.issue("other", "/CN=guest", "email:guest")
         try:
             pika_tls(made, "external", *other)
             raise AssertionError("it was let in") from None
         except AssertionError as error:
-            kit.check("ProbableAuthenticationError" in str(error), f"a certificate without a second address: {error}")
+            assert "ProbableAuthenticationError" in str(error), f"a certificate without a second address: {error}"
         kit.wait_for("a line says why", lambda: "does not contain the name" in made.log())
 
 
@@ -157,7 +157,7 @@ def test_server_names():
                   "ssl_options.sni.2.certfile": second[0], "ssl_options.sni.2.keyfile": second[1]}, authority) as made:
         for name, wanted in (("one.example.com", "one"), ("x.any.example.com", "any"), ("localhost", "localhost")):
             with made.handshake(authority.context(), name) as connection:
-                kit.check_equal(subject(connection), wanted, f"the certificate for {name}")
+                assert subject(connection) == wanted, f"the certificate for {name}"
 
 
 def break_file(path):
@@ -173,26 +173,26 @@ def test_certificates_are_read_again():
         holder = subprocess.Popen([python_with_pika(), str(SCRIPTS / "pika_tls.py"), "127.0.0.1", str(made.port),
                                    str(made.authority.file), "hold"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         try:
-            kit.check_equal(holder.stdout.readline(), "ok\n", "the client before")
+            assert holder.stdout.readline() == "ok\n", "the client before"
 
             def served():
                 with made.handshake(made.authority.context()) as connection:
                     return subject(connection)
             made.authority.issue("server", "/CN=fresh")
             kit.wait_for("the new certificate is served", lambda: served() == "fresh")
-            kit.check("certificates_read" in made.log(), "no line says so")
+            assert "certificates_read" in made.log(), "no line says so"
             before = made.log().count("certificates_kept")     # one, if it has looked when there was half of the new pair
             break_file(made.settings["ssl_options.certfile"])
             kit.wait_for("a line says that the old ones are kept", lambda: made.log().count("certificates_kept") > before)
-            kit.check_equal(served(), "fresh", "with a broken file")
-            kit.check_equal(made.log().count("certificates_kept"), before + 1, "lines about one broken file")
+            assert served() == "fresh", "with a broken file"
+            assert made.log().count("certificates_kept") == before + 1, "lines about one broken file"
             made.authority.issue("server", "/CN=third")
             made.node.process.send(signal.SIGHUP)
             kit.wait_for("SIGHUP reads it", lambda: served() == "third")
             holder.stdin.write("\n")
             holder.stdin.flush()
-            kit.check_equal(holder.stdout.readline(), "ok\n", "the client that was there all the time")
-            kit.check_equal(holder.wait(60), 0, "its exit code")
+            assert holder.stdout.readline() == "ok\n", "the client that was there all the time"
+            assert holder.wait(60) == 0, "its exit code"
         finally:
             holder.kill()
             holder.wait()
@@ -217,7 +217,7 @@ def test_wrong_files_stop_the_start():
         sets = [word for key, value in {**base, **change}.items() for word in ("--set", f"{key}={value}")]
         result = subprocess.run([str(kit.binary()), "--check-config", *sets], capture_output=True, text=True, timeout=20,
                                 check=False)
-        kit.check(result.returncode != 0 and words in result.stderr, f"{change}: {result.returncode} {result.stderr!r}")
+        assert result.returncode != 0 and words in result.stderr, f"{change}: {result.returncode} {result.stderr!r}"
 
 
 def test_strangers_at_the_ports():
@@ -237,8 +237,8 @@ def test_strangers_at_the_ports():
                 stranger.sendall(words)
                 kit.wait_for(line, lambda line=line: line in made.log())
         lines = [line for line in made.log().splitlines() if " connection " in line]
-        kit.check_equal(len(lines), 4, f"lines about connections {lines}")
-        kit.check_equal(kit.metric(made.node, "rabbitmq_connections_opened_total") - before, 2, "connections that are counted")
+        assert len(lines) == 4, f"lines about connections {lines}"
+        assert kit.metric(made.node, "rabbitmq_connections_opened_total") - before == 2, "connections that are counted"
 
 
 def ends_within(stranger, seconds):
@@ -261,7 +261,7 @@ def test_slow_and_silent_clients_are_sent_away():
                                (made.addresses()[0], b"\x16\x03\x01")):
             with socket.create_connection(address, timeout=kit.PATIENCE) as stranger:
                 stranger.sendall(first)
-                kit.check(ends_within(stranger, kit.PATIENCE), f"still there after {first!r}")
+                assert ends_within(stranger, kit.PATIENCE), f"still there after {first!r}"
         kit.wait_for("a line about the TLS handshake", lambda: "TLS handshake timeout" in made.log())
         with socket.create_connection(plain, timeout=kit.PATIENCE) as drip:
             drip.settimeout(0.3)
@@ -278,7 +278,7 @@ def test_slow_and_silent_clients_are_sent_away():
                 raise AssertionError("a client that sends a byte now and then is still there")
         silent = kit.connect(made.node, heartbeat=1)
         silent.call(1, "queue.declare", queue="mine", exclusive=True)
-        kit.check(ends_within(silent._socket.dup(), kit.PATIENCE), "a client without heartbeats is still there")
+        assert ends_within(silent._socket.dup(), kit.PATIENCE), "a client without heartbeats is still there"
 
         def gone():
             return all(queue["name"] != "mine" for queue in made.node.get_json("/api/queues"))
@@ -300,7 +300,7 @@ def test_links_over_tls():
         kit.kill(leader)
         survivor = next(node for node in (second, third) if node is not leader)
         with kit.connected(survivor) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "work", 500)), kit.numbered(500), "after the leader's death")
+            assert kit.bodies_of(kit.consume(connection, "work", 500)) == kit.numbered(500), "after the leader's death"
         kit.start(cluster, leader)
         plain = kit.others(cluster, survivor)[0]
         kit.terminate(plain)
@@ -334,21 +334,21 @@ def test_https():
         context.check_hostname = True
         for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
             status, body, name = https_get(port, authority.context(version=version))
-            kit.check_equal((status, name), (200, "before"), f"overview over {version}")
-            kit.check(b"rabbitmq_version" in body, f"overview: {body[:200]}")
-        kit.check_equal(https_get(port, context, "/health/ready")[0], 200, "/health/ready")
+            assert (status, name) == (200, "before"), f"overview over {version}"
+            assert b"rabbitmq_version" in body, f"overview: {body[:200]}"
+        assert https_get(port, context, "/health/ready")[0] == 200, "/health/ready"
         listeners = {(entry["protocol"], entry["port"]) for entry in node.get_json("/api/nodes")[0].get("listeners", [])}
         listeners |= {(entry["protocol"], entry["port"]) for entry in node.get_json("/api/overview").get("listeners", [])}
-        kit.check(("https", port) in listeners, f"listeners: {listeners}")
+        assert ("https", port) in listeners, f"listeners: {listeners}"
         check = "/api/health/checks/certificate-expiration"
-        kit.check_equal([https_get(port, context, f"{check}/{within}")[0] for within in ("1/days", "1/weeks")], [200, 503],
-                        "a certificate that ends in two days, within a day and within a week")
+        assert [https_get(port, context, f"{check}/{within}")[0] for within in ("1/days", "1/weeks")] == [200, 503], \
+            "a certificate that ends in two days, within a day and within a week"
         authority.issue("web", "/CN=after")
         kit.wait_for("the new certificate is served", lambda: https_get(port, context)[2] == "after")
         before = kit.read_log(node).count("http certificates_kept")
         break_file(certificate)
         kit.wait_for("a line says that the old ones are kept", lambda: kit.read_log(node).count("http certificates_kept") > before)
-        kit.check_equal(https_get(port, context)[2], "after", "with a broken file")
+        assert https_get(port, context)[2] == "after", "with a broken file"
         authority.issue("web", "/CN=third")
         node.process.send(signal.SIGHUP)
         kit.wait_for("SIGHUP reads it", lambda: https_get(port, context)[2] == "third")
@@ -365,15 +365,15 @@ def test_https_rules():
                 "management.ssl.fail_if_no_peer_cert": "true", "management.ssl.versions.1": "tlsv1.3",
                 "prometheus.ssl.port": metrics, "prometheus.ssl.certfile": certificate, "prometheus.ssl.keyfile": key}
     with kit.cluster(nodes=1, settings={name: str(value) for name, value in settings.items()}) as cluster:
-        kit.check_equal(https_get(port, authority.context(client))[0], 200, "with a certificate")
+        assert https_get(port, authority.context(client))[0] == 200, "with a certificate"
         for what, context in (("without a certificate", authority.context()),
                               ("with an older version", authority.context(client, ssl.TLSVersion.TLSv1_2))):
             try:
-                kit.check(False, f"{what}: {https_get(port, context)[0]}")
+                assert False, f"{what}: {https_get(port, context)[0]}"
             except OSError as error:
                 print(what, error)
-        kit.check_equal(https_get(metrics, authority.context(), "/metrics")[0], 200, "metrics")
-        kit.check_equal(https_get(metrics, authority.context(), "/api/overview")[0], 404, "the API on the port of metrics")
+        assert https_get(metrics, authority.context(), "/metrics")[0] == 200, "metrics"
+        assert https_get(metrics, authority.context(), "/api/overview")[0] == 404, "the API on the port of metrics"
         slow = http.client.HTTPSConnection("127.0.0.1", port, timeout=kit.PATIENCE, context=authority.context(client))
         slow.putrequest("PUT", "/api/vhosts/slow")
         for name, value in (("Authorization", AUTHORIZATION), ("Content-Type", "application/json"), ("Content-Length", "2")):
@@ -382,9 +382,9 @@ def test_https_rules():
         authority.issue("web", "/CN=after")
         kit.wait_for("the new certificate is served", lambda: https_get(port, authority.context(client))[2] == "after")
         slow.send(b"}")
-        kit.check_equal(slow.getresponse().status, 201, "a request that began before")
+        assert slow.getresponse().status == 201, "a request that began before"
         slow.close()
-        kit.check("certificates_kept" not in kit.read_log(cluster.nodes[0]), "a line about a broken file")
+        assert "certificates_kept" not in kit.read_log(cluster.nodes[0]), "a line about a broken file"
 
 
 HAPROXY = """
@@ -438,12 +438,12 @@ def test_proxy_protocol():
         for port, what in ((base, "v2"), (base + 1, "v1"), (base + 2, "TLS behind v2"), (made.node.amqp_port, "direct")):
             with kit.wait_for(f"{what}: a connection", lambda port=port: open_through(port)) as client:
                 listed = kit.wait_for(f"{what}: the client's own address", lambda client=client: seen(client))[0]
-                kit.check_equal(listed["ssl"], port == base + 2, f"{what}: ssl")
+                assert listed["ssl"] == (port == base + 2), f"{what}: ssl"
         with socket.create_connection(("127.0.0.1", made.node.amqp_port), timeout=kit.PATIENCE) as liar:
             liar.sendall(b"PROXY TCP4 10.1.2.3 10.1.2.4 nonsense 5672\r\n" + HEADER)
-            kit.check(ends_within(liar, kit.PATIENCE), "a damaged header was taken")
+            assert ends_within(liar, kit.PATIENCE), "a damaged header was taken"
         kit.wait_for("a line says so", lambda: "invalid PROXY protocol header" in made.log())
-        kit.check_equal(made.log().count("connection refused"), 1, "lines about refused connections")
+        assert made.log().count("connection refused") == 1, "lines about refused connections"
 
 
 def test_proxy_protocol_from_others():
@@ -451,21 +451,21 @@ def test_proxy_protocol_from_others():
     with secured({"proxy_protocol": "true"}) as made:
         with socket.create_connection(("127.0.0.1", made.node.amqp_port), timeout=kit.PATIENCE) as direct:
             direct.sendall(HEADER)
-            kit.check(ends_within(direct, kit.PATIENCE), "a client without the header was served")
+            assert ends_within(direct, kit.PATIENCE), "a client without the header was served"
         kit.wait_for("a line says so", lambda: "no PROXY protocol header" in made.log())
         with socket.create_connection(("127.0.0.1", made.node.amqp_port), timeout=kit.PATIENCE) as proxied:
             proxied.sendall(b"PROXY TCP4 10.1.2.3 10.1.2.4 4711 5672\r\n" + HEADER)
-            kit.check(proxied.recv(1) == b"\x01", "a proxied client was not served")
+            assert proxied.recv(1) == b"\x01", "a proxied client was not served"
             listed = kit.wait_for("it is listed", lambda: made.node.get_json("/api/connections"))[0]
-            kit.check_equal((listed["peer_host"], listed["peer_port"], listed["host"]), ("10.1.2.3", 4711, "10.1.2.4"), "its ends")
+            assert (listed["peer_host"], listed["peer_port"], listed["host"]) == ("10.1.2.3", 4711, "10.1.2.4"), "its ends"
             proxied.sendall(LOGIN)
             kit.wait_for("guest may not log in from there", lambda: "Login was refused" in made.log())
         with socket.create_connection(("127.0.0.1", made.node.amqp_port), timeout=kit.PATIENCE) as proxied:
             proxied.sendall(b"PROXY TCP4 127.0.0.9 127.0.0.1 4711 5672\r\n" + HEADER + LOGIN)
-            kit.check(proxied.recv(1) == b"\x01", "a proxied client was not served")
+            assert proxied.recv(1) == b"\x01", "a proxied client was not served"
             kit.wait_for("guest may from a loopback address that the proxy tells",
                          lambda: [c for c in made.node.get_json("/api/connections") if c["user"] == "guest"])
     with secured({"proxy_protocol": "auto", "proxy_protocol.trusted.1": "10.0.0.0/8"}, Authority(directory("ca2"))) as made:
         with socket.create_connection(("127.0.0.1", made.node.amqp_port), timeout=kit.PATIENCE) as liar:
             liar.sendall(b"PROXY TCP4 10.1.2.3 10.1.2.4 4711 5672\r\n" + HEADER)
-            kit.check_equal(liar.recv(8), HEADER, "the answer to who is not believed")
+            assert liar.recv(8) == HEADER, "the answer to who is not believed"

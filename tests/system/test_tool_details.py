@@ -4,7 +4,6 @@ import json
 
 import kit
 from http_api import Api, name
-from kit import check, check_equal
 from test_ctl import Tools
 from warren_tools import run as run_tool
 
@@ -22,13 +21,13 @@ def test_binding_keys() -> None:
             api.post(BETWEEN, {"routing_key": key}, expect=201)
         api.post(BETWEEN, {"routing_key": "*", "arguments": {"a": 1}}, expect=201)
         for binding in api.get(BETWEEN):
-            check_equal(api.get(f"{BETWEEN}/{name(binding['properties_key'])}"), binding, "a binding by its properties_key")
+            assert api.get(f"{BETWEEN}/{name(binding['properties_key'])}") == binding, "a binding by its properties_key"
         for key in keys:
             found = api.get(f"{BETWEEN}/{name(key)}")
-            check_equal((found["routing_key"], found["arguments"]), (key, {}), "a binding by its key")
+            assert (found["routing_key"], found["arguments"]) == (key, {}), "a binding by its key"
             api.delete(f"{BETWEEN}/{name(key)}")
             api.delete(f"{BETWEEN}/{name(key)}", expect=404)
-        check_equal(sorted(binding["routing_key"] for binding in api.get(BETWEEN)), ["", "*", "a+b", "~"], "the other bindings")
+        assert sorted(binding["routing_key"] for binding in api.get(BETWEEN)) == ["", "*", "a+b", "~"], "the other bindings"
 
 
 def test_void_arguments_and_idle_samples() -> None:
@@ -39,15 +38,15 @@ def test_void_arguments_and_idle_samples() -> None:
         api.put("/exchanges/%2F/x", {"type": "headers", "arguments": arguments})
         api.post("/bindings/%2F/e/x/q/q", {"arguments": arguments}, expect=201)
         shown = [api.get("/queues/%2F/q"), api.get("/exchanges/%2F/x"), *api.get("/bindings/%2F/e/x/q/q")]
-        check_equal([one["arguments"] for one in shown], [{"v": "undefined", "list": ["undefined"], "table": {"v": "undefined"}}] * 3,
-                    "arguments in the API")
+        assert [one["arguments"] for one in shown] == [{"v": "undefined", "list": ["undefined"], "table": {"v": "undefined"}}] * 3, \
+            "arguments in the API"
         exported = api.get("/definitions")
-        check_equal([exported[kind][0]["arguments"] for kind in ("queues", "exchanges", "bindings")], [arguments] * 3, "definitions")
-        check('{"v",undefined}' in Tools(cluster).ctl("list_queues", "arguments"), "void in list_queues")
+        assert [exported[kind][0]["arguments"] for kind in ("queues", "exchanges", "bindings")] == [arguments] * 3, "definitions"
+        assert '{"v",undefined}' in Tools(cluster).ctl("list_queues", "arguments"), "void in list_queues"
         ranges = "?lengths_age=10&lengths_incr=5&msg_rates_age=10&msg_rates_incr=5"
         for queue in (api.get(f"/queues/%2F/q{ranges}"), *api.get(f"/queues{ranges}")):
             for details in (queue["messages_details"], queue["messages_ready_details"], queue["message_stats"]["publish_details"]):
-                check_equal(([one["sample"] for one in details["samples"]], details["avg"]), ([0, 0, 0], 0), "samples and average")
+                assert ([one["sample"] for one in details["samples"]], details["avg"]) == ([0, 0, 0], 0), "samples and average"
 
 
 def test_parameter_passwords() -> None:
@@ -57,13 +56,13 @@ def test_parameter_passwords() -> None:
         Api(node).put("/users/maker", {"password": "x", "tags": "policymaker"})
         Api(node).put("/permissions/%2F/maker", {"configure": ".*", "write": ".*", "read": ".*"})
         tools.ctl("set_parameter", "federation-upstream", "east", json.dumps(value))
-        check_equal([json.loads(row["value"]) for row in tools.rows("list_parameters")], [value], "for an administrator")
+        assert [json.loads(row["value"]) for row in tools.rows("list_parameters")] == [value], "for an administrator"
         for words in (("list_parameters", "--username", "maker", "--password", "x"), ("list_parameters", "--hide-passwords"), ("report",)):
             said = tools.ctl(*words)
-            check("link:***@" in said and "top-secret" not in said, f"{words}: {said}")
-        check("top-secret" not in kit.read_log(node) + json.dumps(Api(node).get("/cluster/audit")), "the log or the audit trail")
+            assert "link:***@" in said and "top-secret" not in said, f"{words}: {said}"
+        assert "top-secret" not in kit.read_log(node) + json.dumps(Api(node).get("/cluster/audit")), "the log or the audit trail"
         tools.ctl("set_global_parameter", "nothing", '{"a":null}')
-        check('nothing\t{"a":null}' in tools.ctl("list_global_parameters"), "null in a listed value")
+        assert 'nothing\t{"a":null}' in tools.ctl("list_global_parameters"), "null in a listed value"
 
 
 def test_import_and_the_importing_user() -> None:
@@ -74,8 +73,8 @@ def test_import_and_the_importing_user() -> None:
         login = ("--username", "admin", "--password", "new")
         users = [{"name": "admin", "password": "old", "tags": "administrator"}, {"name": "app", "password": "x", "tags": ""}]
         tools.ctl(*login, "import_definitions", "--keep-login", text=json.dumps({"users": users}))
-        check("app" in tools.ctl(*login, "list_users"), "the other user was not imported")
+        assert "app" in tools.ctl(*login, "list_users"), "the other user was not imported"
         large = {"users": users, "global_parameters": [{"name": f"p{at}", "value": at} for at in range(501)]}
         code, _, complaints = run_tool(("rabbitmqctl", *login, "import_definitions"), {"WARREN_DIR": str(cluster.dir)}, json.dumps(large))
-        check(code == 0 and "replaces the password of user 'admin'" in complaints, f"{code}: {complaints}")
-        check_equal(Api(node, "admin", "old").get("/global-parameters/p500")["value"], 500, "the last entry")
+        assert code == 0 and "replaces the password of user 'admin'" in complaints, f"{code}: {complaints}"
+        assert Api(node, "admin", "old").get("/global-parameters/p500")["value"] == 500, "the last entry"

@@ -2,7 +2,6 @@
 
 import kit
 from http_api import Api
-from kit import check, check_equal
 from test_backup_tools import depth
 from test_inspect import DEAD_LETTERS, SMALL, act, joined, peek, reject, replies, user
 from test_standby import pair, two_sites
@@ -53,15 +52,15 @@ def test_survives_failover():
         kit.kill(leader)
         node = kit.others(cluster, leader)[0]
         api = Api(node)
-        check_equal(act(api, "dead", "return", peek(api, "dead")), ["done"], "the return")
+        assert act(api, "dead", "return", peek(api, "dead")) == ["done"], "the return"
         with kit.connected(node) as connection:
             kit.consume(connection, "q", 1)
         api.delete("/queues/%2F/dead")
         wait_for_story(api, "4711", "q", f"{first_stay} arrived delivered acked")
         wait_for_story(api, "4711", "dead", "arrived moved forwarded")
         found = replies(user(node, "reader", "management", "^q$", ""), TRACE, key="4711")
-        check_equal({(event["queue"], event.get("user", "guest")) for event in joined(found, "events")}, {("q", "guest")}, "the events")
-        check_equal(joined(found, "skipped"), [{"queue": "dead", "reason": "not_permitted"}], "what is left out")
+        assert {(event["queue"], event.get("user", "guest")) for event in joined(found, "events")} == {("q", "guest")}, "the events"
+        assert joined(found, "skipped") == [{"queue": "dead", "reason": "not_permitted"}], "what is left out"
 
 
 def test_reasons_and_limits():
@@ -81,12 +80,12 @@ def test_reasons_and_limits():
         for queue in (*cases, "purged"):
             wait_for_story(api, "key", queue, f"published discarded:{queue}")
         wait_for_story(api, "key", "lost", "published dead_lettered:expired discarded:unroutable")
-        check("more specific key" in api.post(TRACE, {"key": "before"}, expect=400).json["reason"], "a key of too many messages")
+        assert "more specific key" in api.post(TRACE, {"key": "before"}, expect=400).json["reason"], "a key of too many messages"
         set_policy(api, bytes=1)
         wait_for_story(api, "key", "purged", "")
         api.delete("/policies/%2F/trace")
         wait_for_story(api, "key", "kept", "published tracing_stopped")
-        check("kept" in replies(api, TRACE, key="key")[0]["untraced"], "the untraced queues")
+        assert "kept" in replies(api, TRACE, key="key")[0]["untraced"], "the untraced queues"
         set_policy(api, age="1s")
         wait_for_story(api, "key", "kept", "")
 
@@ -116,8 +115,8 @@ def test_damage_can_be_discarded():
         fill(connection, "q", "the damaged key")
         wait_for_story(api, "the damaged key", "q", "published")
         damage(node, b"the damaged key", (".data",))
-        check_equal(joined(replies(api, TRACE, key="x"), "skipped"), [{"queue": "q", "reason": "unreadable"}], "what is left out")
+        assert joined(replies(api, TRACE, key="x"), "skipped") == [{"queue": "q", "reason": "unreadable"}], "what is left out"
         row, = kit.wait_for("the damage is listed", lambda: api.get("/cluster/damaged-messages")["messages"])
-        check_equal((row["kind"], row["queue"]), ("trace", "q"), "the damage")
+        assert (row["kind"], row["queue"]) == ("trace", "q"), "the damage"
         ctl(node, "discard_damaged_messages", row["id"], "--force")
-        check_equal((joined(replies(api, TRACE, key="x"), "skipped"), depth(node, "q")), ([], 8001), "the state after the discard")
+        assert (joined(replies(api, TRACE, key="x"), "skipped"), depth(node, "q")) == ([], 8001), "the state after the discard"

@@ -25,12 +25,12 @@ def test_transient_ends_with_the_last_process():
             kit.kill(node)
             kit.start(cluster, node)
         for kind in ("queues", "exchanges"):
-            kit.check_equal(names(cluster.nodes[0], kind), everything, f"{kind} after each node restarted")
+            assert names(cluster.nodes[0], kind) == everything, f"{kind} after each node restarted"
         kit.wait_for("the node that came last has the messages", lambda: kit.queue_facts(cluster.nodes[2], "transient")["messages"] == 10)
 
         owner = kit.connect(cluster.nodes[1])
         kit.declare(owner, "mine", exclusive=True)
-        kit.check("mine" in names(cluster.nodes[0], "queues"), "no exclusive queue")
+        assert "mine" in names(cluster.nodes[0], "queues"), "no exclusive queue"
         kit.kill(*cluster.nodes)
         kit.start(cluster, *cluster.nodes)
         for kind in ("queues", "exchanges"):
@@ -38,7 +38,7 @@ def test_transient_ends_with_the_last_process():
         with kit.connected(cluster.nodes[2]) as connection:
             declare_all(connection)
             found = kit.declare(connection, "transient", durable=False).fields["message_count"]
-            kit.check_equal(found, 0, "messages of the queue before")
+            assert found == 0, "messages of the queue before"
 
 
 def test_transient_declared_again_stays():
@@ -52,9 +52,9 @@ def test_transient_declared_again_stays():
         with kit.connected(second) as connection:
             kit.declare(connection, "again", durable=False)
             connection.call(1, "exchange.declare", exchange="again", type="topic", durable=False)
-            kit.check("transient" in names(first, "queues"), "it went although node 3 may still have been there")
+            assert "transient" in names(first, "queues"), "it went although node 3 may still have been there"
             kit.start(cluster, last)
             for kind in ("queues", "exchanges"):
                 kit.wait_for(f"transient {kind} to go", lambda: names(first, kind) == {"durable", "again"})
             kit.publish(connection, "again", [b"hello"])
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "again", 1)), [b"hello"], "delivered")
+            assert kit.bodies_of(kit.consume(connection, "again", 1)) == [b"hello"], "delivered"

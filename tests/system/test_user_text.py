@@ -8,7 +8,6 @@ import socket
 
 import kit
 from http_api import Admin, Api, name
-from kit import check, check_equal
 from test_ctl import Tools
 
 FIELD = re.compile(r'(\w+)=("(?:\\.|[^"\\])*"|\S*)')
@@ -34,9 +33,9 @@ def test_log_fields() -> None:
         log = "\n".join(line for line in kit.read_log(node).splitlines() if "state=running by" in line)
         for event, keys in (("link shovel", "vhost name state reason"), ("connection closed", "peer user reason"),
                             ("audit user.created", "by source protocol name")):
-            check_equal(keys_of(log, event), keys.split(), event)
+            assert keys_of(log, event) == keys.split(), event
         fields = next(line["fields"] for line in api.get("/this-node/log?lines=200")["lines"] if line["msg"].startswith("link shovel"))
-        check_equal((fields["name"], fields["state"]), (FORGERY, "terminated"), "the fields in JSON")
+        assert (fields["name"], fields["state"]) == (FORGERY, "terminated"), "the fields in JSON"
 
 
 def test_tools() -> None:
@@ -54,9 +53,9 @@ def test_tools() -> None:
                     tools.run("warrenctl", "explain", "queue", "=1+1"),
                     Admin(cluster.nodes[0], str(RABBITMQADMIN))("-f", "tsv", "list", "queues", "name")]
         for output in outputs:
-            check("forged" in output and not re.search("[\x00-\x08\x0b-\x1f\x7f-\x9f]|^forged", output, re.MULTILINE), repr(output))
-        check(hostile in [row["name"] for row in tools.rows("list_policies")], "JSON has the name as it is")
-        check_equal([row[0] for row in csv.reader(outputs[2].splitlines())][1:3], ["'=1+1", "'@sum"], "CSV")
+            assert "forged" in output and not re.search("[\x00-\x08\x0b-\x1f\x7f-\x9f]|^forged", output, re.MULTILINE), repr(output)
+        assert hostile in [row["name"] for row in tools.rows("list_policies")], "JSON has the name as it is"
+        assert [row[0] for row in csv.reader(outputs[2].splitlines())][1:3] == ["'=1+1", "'@sum"], "CSV"
 
 
 def test_passwords_in_uris() -> None:
@@ -82,5 +81,5 @@ def test_passwords_in_uris() -> None:
         kit.wait_for("all links have failed", lambda: failures() == 2 * len(passwords))
         shown += [json.dumps(api.get(path)) for path in ("/shovels", "/federation-links", "/parameters", "/cluster/audit")]
         for text in [*shown, kit.read_log(node)]:
-            check("Hush" not in text and "Psst" not in text, text)
-        check_equal(api.get("/shovels")[0]["src_uri"], f"amqp://{address}", "a password with @ does not change the host")
+            assert "Hush" not in text and "Psst" not in text, text
+        assert api.get("/shovels")[0]["src_uri"] == f"amqp://{address}", "a password with @ does not change the host"

@@ -29,7 +29,7 @@ def publish(node, messages, queue="q", **fields):
 
 def check_delivers(node, messages, queue="q"):
     with kit.connected(node) as connection:
-        kit.check_equal([event.body for event in kit.consume(connection, queue, len(messages))], messages, "the messages")
+        assert [event.body for event in kit.consume(connection, queue, len(messages))] == messages, "the messages"
 
 
 def wait_for_log(node, text):
@@ -43,7 +43,7 @@ def wait_until_unready(node):
 def ctl(node, *arguments):
     command = [kit.HERE.parents[1] / "ha/warrenctl", "--url", f"http://guest:guest@{node.host}:{node.http_port}", *arguments]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60)
-    kit.check_equal(done.returncode, 0, f"{arguments}: {done.stderr}")
+    assert done.returncode == 0, f"{arguments}: {done.stderr}"
     return done.stdout
 
 
@@ -66,14 +66,14 @@ def test_failover_in_both_directions():
         for failed, survivor in ((first, second), (second, first)):
             kit.kill(failed)
             sent += publish(survivor, bodies(failed.name, 1200, 10_000))
-            kit.check(witness_kit.logs_degraded(survivor) and witness_kit.logs_degraded(witness), "degraded mode is not logged")
+            assert witness_kit.logs_degraded(survivor) and witness_kit.logs_degraded(witness), "degraded mode is not logged"
             kit.start(cluster, failed)
             witness_kit.wait_healthy(cluster)
         check_delivers(second, sent)
         kit.terminate(witness)
-        kit.check_equal([path for path in (witness.dir / "data").rglob("*")
-                         if path.is_file() and path.name != "reserve" and MARK in path.read_bytes()], [], "files with bodies")
-        kit.check("group leads " not in kit.read_log(witness), "the witness has led a group")
+        assert [path for path in (witness.dir / "data").rglob("*")
+                if path.is_file() and path.name != "reserve" and MARK in path.read_bytes()] == [], "files with bodies"
+        assert "group leads " not in kit.read_log(witness), "the witness has led a group"
 
 
 def test_a_stale_server_waits():
@@ -85,15 +85,15 @@ def test_a_stale_server_waits():
         kit.wait_for_saved_members(cluster)
         kit.terminate(backup)
         publish(master, bodies("one"))
-        kit.check("no other server" in refusal(master, "POST", "/api/cluster/members/1/leave", {}), "the last server may leave")
+        assert "no other server" in refusal(master, "POST", "/api/cluster/members/1/leave", {}), "the last server may leave"
         kit.kill(master, witness)
         witness.start()
         backup.start()
         wait_for_log(backup, "group=0 refused_by_witness")
-        kit.check(not backup.health()[0], "the stale server is ready")
+        assert not backup.health()[0], "the stale server is ready"
 
         kit.terminate(backup, witness)
-        kit.check_equal(run_warrend(backup, "--force-lost-majority", "confirmed messages may be lost").returncode, 0, "forcing")
+        assert run_warrend(backup, "--force-lost-majority", "confirmed messages may be lost").returncode == 0, "forcing"
         kit.start(cluster, backup)
         wait_for_status("/api/health/checks/degraded", 503, backup)
         shutil.rmtree(master.dir / "data")
@@ -113,8 +113,8 @@ def test_degraded_mode_can_be_forbidden():
         publisher.send("q", b"unconfirmed")
         wait_until_unready(first)
         publisher.take(0.1)
-        kit.check_equal(publisher.confirmed, [], "confirms")
-        kit.check("cluster degraded" not in kit.read_log(first), "degraded mode began")
+        assert publisher.confirmed == [], "confirms"
+        assert "cluster degraded" not in kit.read_log(first), "degraded mode began"
         kit.kill(first)
         cluster.settings["cluster.allow_degraded"] = "true"
         kit.start(cluster, first)
@@ -145,8 +145,8 @@ def test_membership_without_degraded_mode():
         witness_kit.wait_healthy(cluster)
         first, witness, second = cluster.nodes
         publish(first, bodies("both"))
-        kit.check_equal(sorted(kit.queue_facts(first, "q")["members"]), [first.name, second.name], "the replicas")
-        kit.check("allow_degraded" in refusal(first, "POST", "/api/cluster/members/3/leave", {}), "a server may leave")
+        assert sorted(kit.queue_facts(first, "q")["members"]) == [first.name, second.name], "the replicas"
+        assert "allow_degraded" in refusal(first, "POST", "/api/cluster/members/3/leave", {}), "a server may leave"
 
 
 def test_a_lone_server_despite_the_setting():
@@ -253,7 +253,7 @@ def test_a_witness_joins_two_servers():
         kit.kill(witness)
         for node, value in ((first, "true"), (witness, "false")):
             refused = run_warrend(node, "--set", f"node.witness={value}")
-            kit.check(refused.returncode and "cannot change its role" in refused.stdout + refused.stderr, f"another role: {refused}")
+            assert refused.returncode and "cannot change its role" in refused.stdout + refused.stderr, f"another role: {refused}"
 
 
 def test_a_restart_while_the_second_server_copies():
@@ -271,8 +271,8 @@ def test_a_restart_while_the_second_server_copies():
         kit.start(cluster, first)
         for queue in "abc":
             publish(first, bodies("after", 1), queue)
-        kit.check(not cluster.members()["settled"], "the copy ended before the check")
-        kit.check(witness_kit.logs_degraded(first), "messages were confirmed on one disk without a report")
+        assert not cluster.members()["settled"], "the copy ended before the check"
+        assert witness_kit.logs_degraded(first), "messages were confirmed on one disk without a report"
 
 
 def test_degraded_mode_lasts_until_every_group_is_copied():
@@ -284,7 +284,7 @@ def test_degraded_mode_lasts_until_every_group_is_copied():
         witness_kit.wait_healthy(cluster)
         kit.wait_for_saved_members(cluster)
         kit.terminate(first, second, witness)
-        kit.check_equal(run_warrend(first, "--force-lost-majority", "confirmed messages may be lost").returncode, 0, "forcing")
+        assert run_warrend(first, "--force-lost-majority", "confirmed messages may be lost").returncode == 0, "forcing"
         kit.start(cluster, first)
         ctl(first, "forget_cluster_node", second.name)
 
@@ -295,7 +295,7 @@ def test_degraded_mode_lasts_until_every_group_is_copied():
         shutil.rmtree(second.dir / "data")
         kit.start(cluster, second)
         kit.wait_for("degraded mode has ended", lambda: not witness_kit.logs_degraded(first), 60)
-        kit.check_equal(placement_sizes(), {2}, "the servers per group when degraded mode ends")
+        assert placement_sizes() == {2}, "the servers per group when degraded mode ends"
 
 
 def test_a_new_queue_avoids_a_group_with_one_replica():
@@ -307,7 +307,7 @@ def test_a_new_queue_avoids_a_group_with_one_replica():
         Api(first).put("/policies/%2F/small", {"pattern": "^small$", "definition": {"initial-cluster-size": 1}})
         kit.wait_for("the stream has one replica", lambda: len(members_of(first, "small")) == 1)
         publish(first, bodies("default", 1), "default", arguments=stream)
-        kit.check_equal(len({queue["group"] for queue in first.get_json("/api/queues")}), 2, "the number of Raft groups")
+        assert len({queue["group"] for queue in first.get_json("/api/queues")}) == 2, "the number of Raft groups"
 
 
 def test_the_second_copy_is_restored():
@@ -326,8 +326,8 @@ def test_the_second_copy_is_restored():
             kit.wait_for(f"{queue} is on both servers", lambda queue=queue: members_of(first, queue) == [first.name, second.name], 60)
         witness_kit.wait_healthy(cluster)
         reply = Api(first)("DELETE", "/queues/quorum/%2F/q/replicas/delete", {"node": second.name})
-        kit.check("with a witness" in str(reply.json), f"the second replica can be removed: {reply.json}")
-        kit.check(not any(group["without"] for group in first.get_json("/api/cluster/groups")), "the exclusion is still stored")
+        assert "with a witness" in str(reply.json), f"the second replica can be removed: {reply.json}"
+        assert not any(group["without"] for group in first.get_json("/api/cluster/groups")), "the exclusion is still stored"
 
 
 def test_damage_to_the_only_copy():
@@ -343,13 +343,13 @@ def test_damage_to_the_only_copy():
         kit.start(cluster, first, second)
         wait_for_log(second, "transfer_write_failed")
 
-        kit.check("The witness votes" in ctl(first, "explain", "queue", "q"), "explain queue ignores the witness")
+        assert "The witness votes" in ctl(first, "explain", "queue", "q"), "explain queue ignores the witness"
         kit.terminate(second)
         cluster.wait_ready(kit.READY_TIMEOUT, [first.number])
         ctl(first, "forget_cluster_node", second.name)
         row = kit.wait_for("the damaged message is listed", lambda: ctl(first, "list_damaged_messages", "--silent").split(), 60, 0.5)
         ctl(first, "discard_damaged_messages", row[0], "--force")
-        kit.check_equal(run_warrend(second, "--reset-only").returncode, 0, "the reset")
+        assert run_warrend(second, "--reset-only").returncode == 0, "the reset"
         kit.start(cluster, second)
         witness_kit.wait_healthy(cluster)
         kit.kill(first)

@@ -7,6 +7,8 @@ import signal
 import socket
 import subprocess
 
+import pytest
+
 import faults
 import kit
 import witness_kit
@@ -31,7 +33,7 @@ def warnings(node):
 
 
 def check_has(text, part):
-    kit.check(part in text, f"{part!r} is missing in {text!r}")
+    assert part in text, f"{part!r} is missing in {text!r}"
 
 
 def refusal(node, method, path, body):
@@ -55,7 +57,7 @@ def publish(node, *bodies):
 
 def failed_start(config, *words):
     done = subprocess.run([kit.binary(), "--config", config, *words], capture_output=True, text=True, check=False, timeout=kit.PATIENCE)
-    kit.check(done.returncode, f"warrend {words} has succeeded")
+    assert done.returncode, f"warrend {words} has succeeded"
     return done.stderr
 
 
@@ -71,22 +73,22 @@ def test_healthy_pair():
         for path in (DEGRADED, QUORUM, MIRROR, "/health/member", "/api/health/checks/data-integrity"):
             wait_for_status(path, 200, *cluster.nodes)
         for node in cluster.nodes:
-            kit.check_equal(warnings(node), "", "warnings")
+            assert warnings(node) == "", "warnings"
             names = ("degraded", "groups_without_leader", "witness", f'witness_up{{witness="{witness.name}"}}')
-            kit.check_equal([kit.metric(node, f"warren_{name}") for name in names], [0, 0, node is witness, 1], "metrics")
+            assert [kit.metric(node, f"warren_{name}") for name in names] == [0, 0, node is witness, 1], "metrics"
             kit.wait_for("the message is counted", lambda: kit.queue_facts(node, "q").get("messages") == 1)
             queue = kit.queue_facts(node, "q")
-            kit.check_equal([sorted(queue["members"]), sorted(queue["online"])], [[a.name, b.name]] * 2, "replicas")
-            kit.check("two_nodes" not in kit.read_log(node), "a pair with a witness has logged the warning for two nodes")
-        kit.check_equal([(one["witness"], one["replicas_on_the_move"]) for one in a.get_json("/api/nodes")],
-                        [(False, []), (False, []), (True, [])], "nodes")
-        kit.check_equal(sorted(kit.queue_facts(witness, "stream")["members"]), [a.name, b.name], "the stream's replicas")
-        kit.check_equal([node.get_json("/api/overview")["queue_totals"]["messages"] for node in cluster.nodes], [1] * 3, "totals")
-        kit.check_equal(raft_status(a), [(a.name, "voter", True), (b.name, "voter", True), (witness.name, "witness", True)], "Raft status")
+            assert [sorted(queue["members"]), sorted(queue["online"])] == [[a.name, b.name]] * 2, "replicas"
+            assert "two_nodes" not in kit.read_log(node), "a pair with a witness has logged the warning for two nodes"
+        assert [(one["witness"], one["replicas_on_the_move"]) for one in a.get_json("/api/nodes")] == \
+            [(False, []), (False, []), (True, [])], "nodes"
+        assert sorted(kit.queue_facts(witness, "stream")["members"]) == [a.name, b.name], "the stream's replicas"
+        assert [node.get_json("/api/overview")["queue_totals"]["messages"] for node in cluster.nodes] == [1] * 3, "totals"
+        assert raft_status(a) == [(a.name, "voter", True), (b.name, "voter", True), (witness.name, "witness", True)], "Raft status"
         for words in (["check_if_degraded"], ["upgrade", "plan"], ["message_totals"], ["scrub"], ["status"], ["check_port_connectivity"]):
             ctl(witness, *words)
         check_has(ctl(a, "grow", witness.name, "all"), "is a witness")
-        kit.check(witness.name not in ctl(a, "grow_to_count", "3") + ctl(a, "rebalance", "all"), "the witness counts as a server")
+        assert witness.name not in ctl(a, "grow_to_count", "3") + ctl(a, "rebalance", "all"), "the witness counts as a server"
 
 
 def test_witness_serves_nobody():
@@ -96,7 +98,7 @@ def test_witness_serves_nobody():
         publish(a, b"one")
         for path in ("/health/ready", "/health/serving", "/api/health/checks/ready-to-serve-clients", "/api/aliveness-test/%2F"):
             status, body = witness.get(path)
-            kit.check_equal(status, 503, path)
+            assert status == 503, path
             check_has(json.loads(body)["reason"], REFUSAL)
         with socket.create_connection((witness.host, witness.standby_port), kit.PATIENCE) as agent:
             check_has(agent.recv(200).decode(), f"down#{REFUSAL}")
@@ -104,7 +106,7 @@ def test_witness_serves_nobody():
             check_has(refusal(witness, "POST", f"/api/{path}", {}), REFUSAL)
         check_has(kit.read_log(witness), "amqp=none")
         listeners = a.get_json(f"/api/nodes/{witness.name}")["listeners"]
-        kit.check_equal({one["protocol"] for one in listeners}, {"clustering", "http"}, "listeners")
+        assert {one["protocol"] for one in listeners} == {"clustering", "http"}, "listeners"
 
         for number in range(12):
             shovel = {"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-exchange": "amq.topic"}
@@ -142,8 +144,8 @@ def test_failures():
         wait_for_status(QUORUM, 503, a, b)
         wait_for_status(MIRROR, 200, a, b)
         check_has(warnings(a), f"The witness {witness.name} is down")
-        kit.check_equal(kit.metric(a, f'warren_witness_up{{witness="{witness.name}"}}'), 0, "metric")
-        kit.check_equal(raft_status(a)[2], (witness.name, "witness", False), "Raft status")
+        assert kit.metric(a, f'warren_witness_up{{witness="{witness.name}"}}') == 0, "metric"
+        assert raft_status(a)[2] == (witness.name, "witness", False), "Raft status"
         check_has(failed_start(witness.dir / "warren.conf", "--force-lost-majority", "yes"), "cannot be used on a witness")
         kit.start(cluster, witness)
         wait_for_status(QUORUM, 200, a, b)
@@ -151,7 +153,7 @@ def test_failures():
         os.kill(int(b.get_json(f"/api/nodes/{b.name}")["os_pid"]), signal.SIGSTOP)
         publish(a, b"two")
         for node in (a, witness):
-            kit.check_equal([node.get(DEGRADED)[0], kit.metric(node, "warren_degraded")], [503, 1], "reports at the first confirm")
+            assert [node.get(DEGRADED)[0], kit.metric(node, "warren_degraded")] == [503, 1], "reports at the first confirm"
         kit.kill(b)
         wait_for_status("/health/ready", 200, a)
         wait_for_status(QUORUM, 503, a, witness)
@@ -175,12 +177,12 @@ def test_forbidden_degraded_mode():
         cluster.settings = {**cluster.settings, "cluster.allow_degraded": "false"}
         kit.start(cluster, b)
         wait_for_status(QUORUM, 200, witness)
-        kit.check_equal(a.get(QUORUM, kit.PATIENCE)[0], 503, "the quorum check")
+        assert a.get(QUORUM, kit.PATIENCE)[0] == 503, "the quorum check"
         kit.kill(a)
         kit.wait_for("the partner names the setting", lambda: "cluster.allow_degraded" in b.health()[1])
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_rolling_restart():
     """The manual's rolling restart needs no --force on any node"""
     with witness_kit.cluster(settings=SETTINGS) as cluster:
@@ -191,12 +193,12 @@ def test_rolling_restart():
             ctl(node, "revive")
             node.start()
             ctl(node, "await_startup")
-            kit.check("stop_costs_majority" not in kit.read_log(node), "the stop was logged as a loss of the majority")
+            assert "stop_costs_majority" not in kit.read_log(node), "the stop was logged as a loss of the majority"
         with kit.connected(cluster.nodes[0]) as connection:
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "q", 3)), [node.name.encode() for node in cluster.nodes], "messages")
+            assert kit.bodies_of(kit.consume(connection, "q", 3)) == [node.name.encode() for node in cluster.nodes], "messages"
 
 
-@kit.limit(180)
+@pytest.mark.limit(180)
 def test_reset_and_join():
     """A witness can be reset, which leaves a pair that warns, and can join again"""
     with witness_kit.cluster(settings=SETTINGS) as cluster:
@@ -209,8 +211,8 @@ def test_reset_and_join():
         ctl(witness, "join_cluster", f"{a.host}:{a.link_port}")
         ctl(witness, "start_app")
         wait_for_status(QUORUM, 200, *cluster.nodes)
-        kit.check_equal([warnings(a), kit.metric(witness, "warren_witness")], ["", 1], "warnings and role")
-        kit.check_equal(kit.read_log(a).count("cluster two_nodes"), 1, "warnings in the log")
+        assert [warnings(a), kit.metric(witness, "warren_witness")] == ["", 1], "warnings and role"
+        assert kit.read_log(a).count("cluster two_nodes") == 1, "warnings in the log"
 
 
 def test_forget_a_server():
@@ -233,7 +235,7 @@ def test_server_leaves():
         ctl(b, "leave_cluster", "-t", "30")
         check_has(refusal(a, "POST", "/api/cluster/members/1/leave", {}), "precondition_failed")
         with kit.connected(a) as connection:
-            kit.check_equal(kit.get(connection, "q").body, b"one", "the message")
+            assert kit.get(connection, "q").body == b"one", "the message"
 
 
 def test_the_witness_stays_in_degraded_mode():
@@ -271,8 +273,9 @@ def test_two_data_centres():
         check_has(warnings(a), f"missing servers: {c.name}, {d.name}.")
 
 
-@kit.long
-@kit.limit(240)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(240)
 def test_page():
     """The page marks the witness, and has a banner in degraded mode only"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():
@@ -293,4 +296,4 @@ def test_witness_without_peers():
                                        f"management.tcp = 127.0.0.1:{free_base_port()}\n")
     for words in (["--check-config"], []):
         check_has(failed_start(folder / "alone.conf", *words), "a witness cannot be a cluster by itself")
-    kit.check(not (folder / "alone").exists(), "the data directory was created")
+    assert not (folder / "alone").exists(), "the data directory was created"

@@ -8,6 +8,8 @@ import re
 import subprocess
 import time
 
+import pytest
+
 import faults
 import kit
 import places
@@ -66,7 +68,7 @@ def leaderships(*nodes):
     return sum(kit.metric(node, "warren_leaderships_total") for node in nodes)
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_check_and_drain():
     """In zones of 2+2+1 nodes, a drained zone can be killed, and the check names what a further loss would stop"""
     odd = 'c/"ü" 1'
@@ -75,27 +77,27 @@ def test_check_and_drain():
         wait_for_critical(b1, {"a": [], "b": [], odd: []})
         wait_for_leaders(a1, a2)
         ctl(c, "await_settled")
-        kit.check("survives its loss" in ctl(c, "check_zone_loss", odd), "the check of one zone")
-        kit.check_equal(c.get(f"{CHECK}/nowhere")[0], 404, "status for an unknown zone")
-        kit.check("the zones are a, b" in ctl(c, "drain_zone", "nowhere", code=65), "the zones are not listed")
+        assert "survives its loss" in ctl(c, "check_zone_loss", odd), "the check of one zone"
+        assert c.get(f"{CHECK}/nowhere")[0] == 404, "status for an unknown zone"
+        assert "the zones are a, b" in ctl(c, "drain_zone", "nowhere", code=65), "the zones are not listed"
         with kit.connected(c) as connection:
             kit.declare(connection, "orders")
             kit.publish(connection, "orders", [b"before"])
             ctl(c, "drain_zone", "A")
-            kit.check(not leaders(c) & {1, 2}, "a drained node leads")
+            assert not leaders(c) & {1, 2}, "a drained node leads"
             wait_for_leaders(b2)
             kit.kill(a1, a2)
             kit.publish(connection, "orders", [b"after"])
-            kit.check_equal(kit.bodies_of(kit.consume(connection, "orders", 2)), [b"before", b"after"], "messages")
+            assert kit.bodies_of(kit.consume(connection, "orders", 2)) == [b"before", b"after"], "messages"
 
         wait_for_critical(b1, {"a": [], "b": [0, 1, 2, 3, 4], odd: [0, 1, 2, 3, 4]})    # b1 has no queue replicas.
-        kit.check_equal([b1.get(path)[0] for path in (CHECK, f"{CHECK}/a", f"{CHECK}/b")], [503, 200, 503], "statuses")
-        kit.check_equal([kit.metric(c, f'warren_zone_critical_groups{{lost_zone="{zone}"}}') for zone in "ab"], [0, 5], "metrics")
+        assert [b1.get(path)[0] for path in (CHECK, f"{CHECK}/a", f"{CHECK}/b")] == [503, 200, 503], "statuses"
+        assert [kit.metric(c, f'warren_zone_critical_groups{{lost_zone="{zone}"}}') for zone in "ab"] == [0, 5], "metrics"
         for text in (ctl(c, "check_zone_loss", code=69), ctl(c, "cluster_status"), ctl(c, "drain_zone", "b", code=69)):
             for part in ("does NOT survive", "meta group", "'orders' in vhost '/'", "down: warren@node1, warren@node2"):
-                kit.check(part in text, f"{part} is missing in {text}")
+                assert part in text, f"{part} is missing in {text}"
         ctl(c, "revive_zone", "a")
-        kit.check_equal({one["state"] for one in c.get_json("/api/cluster/members")["members"]}, {"member"}, "states")
+        assert {one["state"] for one in c.get_json("/api/cluster/members")["members"]} == {"member"}, "states"
 
 
 def test_meta_group_and_single_replicas():
@@ -116,13 +118,13 @@ def test_witness():
         with cluster_of(*in_zones("a", "b", "w"), witness=3, **{"cluster.allow_degraded": allowed}) as cluster:
             node = cluster.nodes[0]
             wait_for_critical(node, {"a": stopped, "b": stopped, "w": []})
-            kit.check("warren@node3 (witness)" in ctl(node, "cluster_status"), "the witness is not marked")
-            kit.check("no node that can lead" in ctl(node, "set_preferred_leaders", "zone:w", code=65), "the witness was accepted")
-            kit.check("node3" not in ctl(node, "haproxy-config"), "HAProxy would use the witness")
-            kit.check_equal("not safe to stop" in ctl(node, "explain", "node", node.name), bool(stopped), "explain warns")
+            assert "warren@node3 (witness)" in ctl(node, "cluster_status"), "the witness is not marked"
+            assert "no node that can lead" in ctl(node, "set_preferred_leaders", "zone:w", code=65), "the witness was accepted"
+            assert "node3" not in ctl(node, "haproxy-config"), "HAProxy would use the witness"
+            assert ("not safe to stop" in ctl(node, "explain", "node", node.name)) == bool(stopped), "explain warns"
 
 
-@kit.limit(240)
+@pytest.mark.limit(240)
 def test_leaders_follow_the_preference():
     """Leaders follow one list although the nodes' keys differ, and they follow the parameter, an order, a failure and a return"""
     key = "cluster.preferred_leaders"
@@ -130,7 +132,7 @@ def test_leaders_follow_the_preference():
         first, second, third = cluster.nodes
         wait_for_leaders(third)
         servers = re.findall(r"(?m)^\s*server (\S+)", ctl(first, "haproxy-config", "--mode", "warren"))
-        kit.check_equal(servers[:3], ["node3", "node2", "node1"], "HAProxy's order")
+        assert servers[:3] == ["node3", "node2", "node1"], "HAProxy's order"
         with kit.connected(first) as connection:
             kit.declare(connection, "orders")
         kit.lead(cluster, "orders", first)
@@ -141,10 +143,10 @@ def test_leaders_follow_the_preference():
         wait_for_leaders(first)
         parameters = first.get_json("/api/definitions")["global_parameters"]
         exported = {one["name"]: one["value"] for one in parameters if "leaders" in one["name"]}
-        kit.check_equal(exported, {"preferred_leaders": [first.name, second.name]}, "exported parameters")
+        assert exported == {"preferred_leaders": [first.name, second.name]}, "exported parameters"
         first.change("POST", "/api/definitions", body={"global_parameters": [{"name": "preferred_leaders", "value": ["warren@far"]}]})
         wait_for_leaders(third)
-        kit.check("no node that can lead: warren@far" in ctl(first, "cluster_status"), "the foreign name is not reported")
+        assert "no node that can lead: warren@far" in ctl(first, "cluster_status"), "the foreign name is not reported"
 
         kit.kill(third)
         wait_for_leaders(second)
@@ -178,16 +180,17 @@ def test_malformed_lists():
                 node.change(method, path, body=body)
                 raise AssertionError(f"{path} has accepted the list")
             except kit.Problem as problem:
-                kit.check("item 2 has no name" in str(problem), str(problem))
-        kit.check("No node has a zone" in ctl(node, "check_zone_loss"), "the check without zones")
+                assert "item 2 has no name" in str(problem), str(problem)
+        assert "No node has a zone" in ctl(node, "check_zone_loss"), "the check without zones"
         (node.dir / "bad.conf").write_text("cluster.preferred_leaders = a, a\n")
         done = subprocess.run([kit.binary(), "--check-config", "--config", node.dir / "bad.conf"],
                               capture_output=True, text=True, check=False)
-        kit.check(done.returncode and "item 2 repeats item 1" in done.stderr, done.stderr)
+        assert done.returncode and "item 2 repeats item 1" in done.stderr, done.stderr
 
 
-@kit.long
-@kit.limit(400)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(400)
 def test_a_sick_preferred_node_causes_no_flapping():
     """While the preferred node's disk hangs, the next preference keeps the leaders"""
     with faults.cluster(settings={**SETTINGS, "cluster.preferred_leaders": "warren@node1, warren@node3"}) as cluster:
@@ -204,13 +207,14 @@ def test_a_sick_preferred_node_causes_no_flapping():
             while time.monotonic() < end:
                 kit.publish(connection, "orders", [b"m"])
                 time.sleep(0.5)
-            kit.check_equal(leaderships(*cluster.nodes), before, "leaderships")
+            assert leaderships(*cluster.nodes) == before, "leaderships"
         faults.of(first).clear()
         wait_for_leaders(first)
 
 
-@kit.long
-@kit.limit(400)
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.limit(400)
 def test_attempts_to_return_to_a_full_disk_are_rare():
     """A preferred node whose disk is full loses its leaders, is rarely tried again, and gets them back with free space"""
     with faults.cluster(settings={**SETTINGS, "cluster.preferred_leaders": "warren@node1, warren@node3"}) as cluster:
@@ -224,7 +228,7 @@ def test_attempts_to_return_to_a_full_disk_are_rare():
             before = leaderships(*cluster.nodes)
             time.sleep(25)    # There is time for one attempt in each of the five groups.
             changes = leaderships(*cluster.nodes) - before
-            kit.check(changes <= 10, f"{changes} leader changes")
+            assert changes <= 10, f"{changes} leader changes"
             faults.of(first).free_disk()
             wait_for_leaders(first)
 
@@ -236,14 +240,14 @@ def test_drain_through_haproxy():
         for zone in ("z1", "z2"):
             tools.run("warrenctl", "--url", url, "drain_zone", zone)
         wait_for_leaders(cluster.node(3))
-        kit.check("none would serve clients" in ctl(cluster.node(3), "drain_zone", "z3", code=69), "the reason for the refusal")
+        assert "none would serve clients" in ctl(cluster.node(3), "drain_zone", "z3", code=69), "the reason for the refusal"
 
 
 def test_status_prints_warnings():
     """cluster_status prints the warning about two nodes without a witness"""
     with kit.cluster(nodes=2) as cluster:
         warnings = kit.wait_for("a warning", lambda: cluster.node(1).get_json("/api/cluster/members")["warnings"])
-        kit.check(warnings[0] in ctl(cluster.node(1), "cluster_status"), "the warning is not printed")
+        assert warnings[0] in ctl(cluster.node(1), "cluster_status"), "the warning is not printed"
 
 
 def test_a_broken_connection_fails_the_check():
@@ -279,7 +283,7 @@ def test_a_full_log_fails_the_check():
         faults.of(witness).fill_disk()
         first.change("POST", "/api/cluster/members/2/drain")    # The witness has to store this entry.
         kit.wait_for("the check names the witness", lambda: witness.name in first.get_json("/api/cluster/zones", 10)["nodes_behind"])
-        kit.check(not may_stop(), "the first zone may stop")
+        assert not may_stop(), "the first zone may stop"
         faults.of(witness).free_disk()
         kit.wait_for("the check passes again", may_stop, 60)
 

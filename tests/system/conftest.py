@@ -1,0 +1,161 @@
+"""Options, test order, isolation and fixtures of the system tests. README.md describes them."""
+
+import contextlib
+import fcntl
+import inspect
+import os
+import pathlib
+import signal
+import sys
+import tempfile
+
+import pytest
+
+HERE = pathlib.Path(__file__).resolve().parent
+pytest.register_assert_rewrite(*(path.stem for path in HERE.glob("*.py") if not path.stem.startswith(("test_", "conftest"))))
+
+import isolation
+import kit
+from processes import descendants, start_time
+
+
+def pytest_addoption(parser):
+    group = parser.getgroup("warren")
+    group.addoption("--binary", type=pathlib.Path, default=kit.binary(), help="the warrend to test")
+    group.addoption("--long", action="store_true", help="run the long tests instead of the others")
+    group.addoption("--prefix", action="append", default=[], help="run the tests whose name, AREA.NAME, starts with this")
+    group.addoption("--list", action="store_true", help="print the names and titles of the tests")
+
+
+def interrupt_once(*_):
+    """A second signal must not cut the clean-up short."""
+    for number in isolation.STOP_SIGNALS:
+        signal.signal(number, lambda *_: None)
+    raise KeyboardInterrupt()
+
+
+def pytest_configure(config):
+    for number in isolation.STOP_SIGNALS:
+        signal.signal(number, interrupt_once)
+    if hasattr(config, "workerinput"):
+        isolation.prctl(isolation.PR_SET_PDEATHSIG, signal.SIGTERM)
+        return      # A worker inherits the environment.
+    binary = config.option.binary.resolve()
+    if not (binary.exists() or config.option.list or config.option.collectonly or config.option.help):
+        raise pytest.UsageError(f"{binary} is not built: cmake --build build --target warrend")
+    shared = tempfile.TemporaryDirectory(prefix="warren-system-")
+    config.add_cleanup(shared.cleanup)
+    # Tests start Python tools by the thousand, so those use this interpreter instead of a version manager's slow wrapper.
+    pathlib.Path(shared.name, "python3").symlink_to(sys.executable)
+    os.chmod(shared.name, 0o755)
+    os.environ.update(WARREN_BINARY=str(binary), SYSTEM_TEST_LOCKS=shared.name, PYTHONUNBUFFERED="1",
+                      PATH=f"{shared.name}:{os.environ['PATH']}")
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+
+
+def pytest_keyboard_interrupt():
+    """Interrupts the workers and waits for their clean-up. xdist would let their tests continue, and then kill the workers."""
+    workers = [int(pid) for pid in pathlib.Path(f"/proc/self/task/{os.getpid()}/children").read_text().split()]
+    started = [pid for worker in workers for pid in descendants(worker)]
+    for pid in workers:
+        os.kill(pid, signal.SIGTERM)
+    kit.wait_for("the tests have stopped", lambda: not any(map(start_time, started)))
+
+
+# Selection and order
+
+def name_of(item):
+    return f"{item.path.stem.removeprefix('test_')}.{item.name.removeprefix('test_')}"
+
+
+def is_marked(item, marker):
+    return item.get_closest_marker(marker) is not None
+
+
+def limit_of(item):
+    return item.get_closest_marker("limit", pytest.mark.limit(kit.LIMIT)).args[0]
+
+
+def pytest_ignore_collect(collection_path, config):
+    """Saves the time to import the files in which no prefix can match."""
+    area = f"{collection_path.stem.removeprefix('test_')}."
+    if config.option.prefix and not any(area.startswith(prefix) or prefix.startswith(area) for prefix in config.option.prefix):
+        return True
+    return None
+
+
+def in_running_order(items):
+    """Tests with high limits go first, and those that run alone go last. Heavy ones are spread out, so that few wait for another."""
+    items = sorted(items, key=limit_of, reverse=True)
+    position = {}
+    for heavy, share in ((True, 0.8), (False, 1.0)):
+        group = [item for item in items if is_marked(item, "heavy") == heavy]
+        position.update({item: share * at / len(group) for at, item in enumerate(group)})
+    return sorted(items, key=lambda item: (is_marked(item, "alone"), position[item]))
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config, items):
+    selected = set()
+    for prefix in config.option.prefix or [""]:
+        named = [item for item in items if name_of(item).startswith(prefix)]
+        # What matches only long tests, or only others, selects them with or without --long.
+        selected.update([item for item in named if config.option.lf or is_marked(item, "long") == config.option.long] or named)
+    config.hook.pytest_deselected(items=[item for item in items if item not in selected])
+    items[:] = in_running_order([item for item in items if item in selected])
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtestloop(session):
+    if not session.config.option.list:
+        return None
+    for item in sorted(session.items, key=lambda item: item.location[:2]):
+        print(f"{name_of(item):<51}", (inspect.getdoc(item.function) or "").partition("\n")[0])
+    return True
+
+
+# Running a test
+
+@contextlib.contextmanager
+def locked(name, exclusive):
+    """A lock among the workers of this run."""
+    with open(pathlib.Path(os.environ["SYSTEM_TEST_LOCKS"], f"{name}.lock"), "w") as file:
+        fcntl.flock(file, fcntl.LOCK_EX if exclusive else fcntl.LOCK_SH)
+        yield
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_protocol(item):
+    with locked("heavy", True) if is_marked(item, "heavy") else contextlib.nullcontext(), locked("machine", is_marked(item, "alone")):
+        yield
+
+
+def pytest_pyfunc_call(pyfuncitem):
+    """Fixtures run in pytest's process, and the test function runs in a fork of it."""
+    item = pyfuncitem
+    arguments = {name: item.funcargs[name] for name in inspect.signature(item.obj).parameters if name in item.funcargs}
+    result = isolation.run(lambda: item.obj(**arguments), kit.seconds(limit_of(item)))
+    item.user_properties.append(("cpu_seconds", round(result.cpu_seconds, 2)))
+    if result.outcome == "skipped":
+        raise pytest.skip.Exception(result.text, _use_item_location=True)
+    if result.outcome == "failed":
+        pytest.fail(f"{result.text}\nTo repeat it: tests/system/run {name_of(item)}", pytrace=False)
+    return True
+
+
+# Fixtures
+
+@pytest.fixture
+def cluster():
+    """A running cluster of three nodes with the default settings. A node's failed CHECK or sanitizer report fails the test."""
+    with kit.cluster() as running:
+        yield running
+        kit.print_logs(running)     # pytest shows them if the test has failed.
+
+
+@pytest.fixture
+def node():
+    """The same for a single node."""
+    with kit.cluster(nodes=1) as running:
+        yield running.nodes[0]
+        kit.print_logs(running)
