@@ -121,6 +121,13 @@ static bool refused(struct topology_result *r, const struct buf *text)
 
 bool policy_check_placement(const json_t *definition, struct topology_result *r)
 {
+    static const char *const names[] = {"dead-letter-exchange", "dead-letter-routing-key", "alternate-exchange",
+                                        "half-check-queue",     "message-group",           "half-dead-letter-exchange"};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        if (json_text(definition, names[i]).size <= TOPOLOGY_NAME_MAX) continue;
+        if (r) refuse(r, 400, "Validation failed\n\n%s must be at most %d bytes long\n", names[i], TOPOLOGY_NAME_MAX);
+        return false;
+    }
     if (json_string_length(json_object_get(definition, "member-placement-tag")) <= MEMBER_TAG_MAX) return true;
     if (r) refuse(r, 400, "Validation failed\n\nmember-placement-tag must be at most %d bytes long\n", MEMBER_TAG_MAX);
     return false;

@@ -78,6 +78,9 @@ enum rule_result declare_check_forwarding(struct principal *p, enum resource_kin
 {
     struct slice target;
     if (!amqp_table_find_string(arguments, key, &target)) return RULE_DONE;
+    if (target.size > TOPOLOGY_NAME_MAX)
+        return rule_refuse(refusal, REFUSED_PRECONDITION,
+                           "invalid arg '%s': an exchange name must be at most %d bytes long", key, TOPOLOGY_NAME_MAX);
     enum rule_result result = access_check(p, AUTH_READ, kind, name, refusal);
     return result == RULE_DONE ? access_check(p, AUTH_WRITE, RESOURCE_EXCHANGE, target, refusal) : result;
 }

@@ -62,21 +62,11 @@ static struct item_name policy_of(const struct request *r, enum registry_kind ki
     return (struct item_name){kind, r->captures[0], r->captures[1], {0}};
 }
 
-/* The registry accepts these at any length, and all replicas must go on deciding alike. False: answered 400. */
-static bool policy_names_fit(const json_t *definition, struct answer *a)
-{
-    static const char *const keys[] = {"dead-letter-routing-key", "half-check-queue", "half-dead-letter-exchange"};
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
-        if (!name_fits(json_text(definition, keys[i]), a)) return false;
-    return true;
-}
-
 static void put_policy(struct request *r, enum registry_kind kind, struct answer *a)
 {
     static const char *const needed[] = {"pattern", "definition", NULL};
     struct refusal why;
     if (!vhost_answer(r, r->captures[0], a) || !name_fits(r->captures[1], a) || !body_requires(r, needed, a)) return;
-    if (!policy_names_fit(json_object_get(r->body, "definition"), a)) return;
     json_t *value = policy_value(r->body);
     if (delegation_check_policy(r, r->captures[0], value, &why)) item_put(r, policy_of(r, kind), json_incref(value), a);
     else answer_refusal(a, &why);

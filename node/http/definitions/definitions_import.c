@@ -91,11 +91,13 @@ static void set(struct import *i, const char *what, struct item_name name, json_
 {
     struct refusal why;
     bool ok = may_set(i, name, value, &why);
-    if (ok && !i->rehearsal && (name.kind == REGISTRY_POLICY || name.kind == REGISTRY_OPERATOR_POLICY)) {
+    bool is_policy = name.kind == REGISTRY_POLICY || name.kind == REGISTRY_OPERATOR_POLICY;
+    if (ok && !i->rehearsal && is_policy) {
         policy_batch_add(&i->policies, name, value);
         return;
     }
-    if (!ok) json_decref(value);
+    /* An unchanged policy is not set again, so a value that an older version has stored does not block the import. */
+    if (!ok || (is_policy && is_stored(i, name, value))) json_decref(value);
     else if (i->rehearsal) ok = rehearsal_set(i->rehearsal, name, value, &why);
     else ok = item_set_quietly(i->request, name, value, &why);
     told(i, what, name.name, ok ? NULL : &why);

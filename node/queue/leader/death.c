@@ -84,6 +84,9 @@ bool death_compose(struct death *d, const struct queue_settings *queue, struct s
     deaths_put_copies(&d->copies, d->recent, new_key ? (struct slice){0} : original.bcc);
     d->content.bcc = buf_slice(&d->copies);
     d->exchange = d->content.exchange;
+    /* Older versions stored names that no exchange can have. Routing finds such an exchange missing, but a dead letter
+     * whose targets were decided under earlier settings is still sent, and needs a name that fits. */
+    if (d->exchange.size > TOPOLOGY_NAME_MAX) d->content.exchange = original.exchange;
     d->ttl_ms = UINT64_MAX;
     return death_look_at_headers(d);
 }
