@@ -9,15 +9,27 @@ if(NOT CMAKE_BUILD_TYPE)
     set(CMAKE_BUILD_TYPE RelWithDebInfo CACHE STRING "" FORCE)
 endif()
 set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g -fno-omit-frame-pointer") # no -DNDEBUG: checks are on in every build
+# The build type of ha/cluster and the tests, which compiles in about a third of the time. Packages and benchmarks do not use it.
+set(CMAKE_C_FLAGS_QUICK "-O1 -g1 -fno-omit-frame-pointer")
 
 set(WARREN_SANITIZE "" CACHE STRING "address,undefined or thread: builds everything with these sanitizers")
 option(WARREN_TESTS "build the tests" ${PROJECT_IS_TOP_LEVEL}) # not for who fetches Warren into a project of their own
 set(WARREN_LEVEL "" CACHE STRING "of the program, instead of its own (router/members.h): for tests of rolling upgrades")
 option(WARREN_FUZZ "build the fuzzers with clang's libFuzzer" OFF)
 
+set(is_test_build OFF)
+if(CMAKE_BUILD_TYPE STREQUAL "Quick" OR WARREN_SANITIZE OR WARREN_FUZZ)
+    set(is_test_build ON)
+endif()
+
 find_program(CCACHE ccache)
 if(CCACHE)
-    set(CMAKE_C_COMPILER_LAUNCHER ${CCACHE})
+    # In depend mode, a cache miss does not run the preprocessor twice.
+    set(ccache_settings CCACHE_DEPEND=1)
+    if(is_test_build) # All clones share these objects, so the debug information may name the directory of another clone.
+        list(APPEND ccache_settings CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1)
+    endif()
+    set(CMAKE_C_COMPILER_LAUNCHER env ${ccache_settings} ${CCACHE})
 endif()
 
 add_compile_definitions(_GNU_SOURCE)
@@ -33,13 +45,20 @@ endif()
 # A message's path crosses many files: optimising at link time saves a tenth of its instructions. The objects hold plain
 # code too, which the tests link (tests/CMakeLists.txt), so that only the program waits for it.
 option(WARREN_LTO "optimise the program at link time; OFF links faster while you work on it" ON)
-if(WARREN_LTO AND CMAKE_C_COMPILER_ID STREQUAL "GNU" AND NOT WARREN_SANITIZE AND NOT WARREN_FUZZ)
+if(WARREN_LTO AND CMAKE_C_COMPILER_ID STREQUAL "GNU" AND NOT is_test_build)
     add_compile_options(-flto=auto -ffat-lto-objects)
     add_link_options(-flto=auto)
 endif()
+if(is_test_build)
+    # Below -O2, GCC knows too little about values for these two warnings.
+    add_compile_options($<$<C_COMPILER_ID:GNU>:-Wno-format-truncation> $<$<C_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
+    find_program(LLD ld.lld)
+    if(LLD) # The tests are hundreds of programs, and lld links them faster.
+        add_link_options(-fuse-ld=lld)
+    endif()
+endif()
 if(WARREN_SANITIZE OR WARREN_FUZZ)
-    # Half the time to compile, and findings name the same lines. What GCC guesses without optimising is often wrong.
-    add_compile_options(-O1 -g1 $<$<C_COMPILER_ID:GNU>:-Wno-format-truncation> $<$<C_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
+    add_compile_options(-Og -g1) # Optimising instrumented code further takes longer than it saves.
 endif()
 if(WARREN_SANITIZE)
     add_compile_options(-fsanitize=${WARREN_SANITIZE} -fno-sanitize-recover=all)

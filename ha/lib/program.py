@@ -45,7 +45,7 @@ def build_node(say):
     build = ROOT / "build"
     if not (build / "CMakeCache.txt").exists():
         say("configuring the build")
-        run_visibly(["cmake", "-S", str(ROOT), "-B", str(build), "-G", "Ninja"], build.parent)
+        run_visibly(["cmake", "-S", str(ROOT), "-B", str(build), "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Quick"], build.parent)
     say("building build/warrend")
     jobs = str(min(os.cpu_count() or 1, 4) + 1)
     run_visibly(["cmake", "--build", str(build), "--target", "warrend", "-j", jobs], ROOT)
