@@ -121,6 +121,7 @@ static void add(struct topology *t, const struct topology_command *c, uint8_t fo
     if (m->state == MEMBER_GONE) added.history.epoch_block += BLOCKS_PER_REUSE;
     *m = added;
     inherit_orders(t, former, c->node);
+    cluster_settings_follow_members(t);
     policy_changed(t); /* Policies can name nodes. */
 }
 

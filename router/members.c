@@ -12,6 +12,7 @@ struct members *members_create(uint32_t group_count)
 
 void members_destroy(struct members *m)
 {
+    cluster_settings_close(m);
     mem_free(m->groups);
     mem_free(m);
 }
@@ -205,6 +206,7 @@ static void set_state(struct topology *t, const struct topology_command *c, bool
         refuse(r, 406, "PRECONDITION_FAILED - node %u is the last active member of the cluster", c->node);
     else if (change && c->group == MEMBER_GONE) members_remove(t, c->node);
     else if (change) m->state = (uint8_t)c->group;
+    if (change && !r->reply_code) cluster_settings_follow_members(t);
 }
 
 static void mark_witness(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
@@ -218,6 +220,7 @@ static void mark_witness(struct topology *t, const struct topology_command *c, b
     if (r->reply_code || !change) return;
     m->witness = true;
     lives_note_witness(t, c->node);
+    cluster_settings_follow_members(t);
 }
 
 static void raise_level(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
@@ -230,6 +233,7 @@ static void raise_level(struct topology *t, const struct topology_command *c, bo
     if (r->reply_code || !change) return;
     if (t->members->level < LEVEL_OF_LINKS && c->group >= LEVEL_OF_LINKS) cluster_identity_create(t);
     t->members->level = (uint16_t)c->group;
+    custody_note_unknown_past(t);
     policy_changed(t); /* arguments of queues may mean more from here on */
 }
 
@@ -240,7 +244,15 @@ void members_change(struct topology *t, const struct topology_command *c, bool c
         refuse(r, 406, "PRECONDITION_FAILED - a node ID must be between 1 and 63");
         return;
     }
+    if (!removal_guard_permits(t, c, r)) return;
     switch (c->epoch) {
+    case ACTION_SETTINGS:
+        cluster_settings_record(t, c, change, r);
+        return;
+    case ACTION_CONFIRM_CUSTODY:
+    case ACTION_GIVE_UP_QUEUE:
+        custody_change(t, c, change, r);
+        return;
     case ACTION_TELL:
         tell(t, c, change, r);
         return;
@@ -248,7 +260,7 @@ void members_change(struct topology *t, const struct topology_command *c, bool c
         set_state(t, c, change, r);
         return;
     case ACTION_SEEDED:
-        if (!change) return;
+        if (!change || (t->members->seeded && t->members->level >= LEVEL_OF_VERSION_1)) return;
         t->members->seeded = true;
         t->members->replicas = c->group < PLACED_MAX ? (uint8_t)c->group : PLACED_MAX;
         return;
@@ -300,6 +312,9 @@ void members_encode(const struct topology *t, struct buf *b)
         buf_put_counted(b, slice_str(m->tags));
     }
     placed_encode(t, b);
+    if (t->members->level < LEVEL_OF_VERSION_1) return;
+    cluster_settings_encode(t, b);
+    custody_encode(t, b);
 }
 
 static bool restore_member(struct topology *t, struct reader *r)
@@ -348,5 +363,6 @@ bool members_restore(struct topology *t, struct reader *r)
     t->members->level = level;
     for (; count; count--)
         if (!restore_member(t, r)) return false;
-    return placed_restore(t, r);
+    if (!placed_restore(t, r)) return false;
+    return level < LEVEL_OF_VERSION_1 || (cluster_settings_restore(t, r) && custody_restore(t, r));
 }

@@ -2,6 +2,7 @@
 #ifndef WARREN_ROUTER_MEMBERS_INTERNAL_H
 #define WARREN_ROUTER_MEMBERS_INTERNAL_H
 
+#include "router/custody.h"
 #include "router/replicas.h"
 #include "router/topology_internal.h"
 
@@ -17,12 +18,16 @@ enum members_action {
     ACTION_LEAD,
     ACTION_LEVEL,
     ACTION_ADMIT,
-    ACTION_WITNESS
+    ACTION_WITNESS,
+    ACTION_SETTINGS = 20,
+    ACTION_CONFIRM_CUSTODY,
+    ACTION_GIVE_UP_QUEUE,
 };
 
 struct placed_group {
     struct placed placed;
     struct placement_order order;
+    struct custody custody;
     uint64_t founders;         /* of a spare group */
     bool classed;              /* a spare group that is for somebody */
     struct replica_wish class; /* ... with this wish */
@@ -33,6 +38,7 @@ struct members {
     uint8_t replicas;
     uint16_t level;
     struct member of[MEMBERS_MAX];
+    struct slice settings[MEMBERS_MAX]; /* owned lists (cluster_settings.h): the cluster's, then by node */
     struct placed_group *groups; /* the meta group and the spare groups included */
 };
 
@@ -46,6 +52,25 @@ void members_note_epoch(struct topology *t, uint8_t node, uint32_t epoch);
 
 /* lives.c: call it when a member has turned out to be a witness. */
 void lives_note_witness(struct topology *t, uint8_t node);
+
+/* cluster_settings.c */
+void cluster_settings_record(struct topology *t, const struct topology_command *c, bool change,
+                             struct topology_result *r);
+void cluster_settings_follow_members(struct topology *t); /* Call it when a node may have ceased to be a server. */
+void cluster_settings_close(struct members *members);
+void cluster_settings_unshare(struct members *members); /* Gives a shallow copy lists of its own. */
+void cluster_settings_encode(const struct topology *t, struct buf *b);
+bool cluster_settings_restore(struct topology *t, struct reader *r);
+
+/* custody.c */
+void custody_note_placement(struct topology *t, uint32_t group,
+                            struct slice nodes); /* before it replaces the old one */
+void custody_note_deletion(struct topology *t, uint32_t group, uint64_t queue_id);
+void custody_note_unknown_past(struct topology *t); /* Any spare group may have deleted queues. */
+void custody_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r);
+bool removal_guard_permits(const struct topology *t, const struct topology_command *c, struct topology_result *r);
+void custody_encode(const struct topology *t, struct buf *b);
+bool custody_restore(struct topology *t, struct reader *r);
 
 /* placed.c. False: no such action. */
 bool placed_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r);

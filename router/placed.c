@@ -96,6 +96,7 @@ static void place(struct topology *t, const struct topology_command *c, bool cha
     if (!change) return;
     struct placed_group *g = &t->members->groups[c->group];
     bool birth = c->group > t->group_count && !g->placed.count;
+    custody_note_placement(t, c->group, c->arguments);
     g->placed.count = (uint8_t)c->arguments.size;
     memcpy(g->placed.nodes, c->arguments.data, g->placed.count);
     for (uint32_t i = 0; birth && i < g->placed.count; i++) g->founders |= bit(g->placed.nodes[i]);

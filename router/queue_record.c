@@ -48,6 +48,7 @@ void queue_remove(struct topology *t, struct queue_entry *q)
     map_u64_remove(&t->queues_by_id, q->base.id);
     ordered_remove(&t->queues, q->base.id);
     if (q->base.group <= t->group_count + t->spare_count) t->group_queues[q->base.group]--;
+    custody_note_deletion(t, q->base.group, q->base.id);
     slice_drop(q->base.name);
     slice_drop(q->base.arguments);
     mem_free(q);

@@ -138,7 +138,9 @@ static void take_members(struct topology *t, const struct topology *local)
 {
     struct placed_group *groups = t->members->groups;
     uint16_t level = t->members->level;
+    cluster_settings_close(t->members);
     *t->members = *local->members;
+    cluster_settings_unshare(t->members);
     t->members->groups = groups;
     if (level > t->members->level) t->members->level = level;
     for (uint32_t i = 0; i <= t->group_count + t->spare_count; i++) {
@@ -149,6 +151,7 @@ static void take_members(struct topology *t, const struct topology *local)
         groups[i].class = source.class;
         groups[i].class.nodes = 0; /* These are node IDs of the other cluster. */
     }
+    custody_note_unknown_past(t);
 }
 
 static bool has_prefix(const struct registry_item *item, struct slice prefix)

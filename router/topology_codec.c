@@ -6,6 +6,8 @@
 #include "router/site.h"
 
 enum { VERSION = 6, VERSION_WITH_SITE = 7, COST_RECORD = 400 /* ns, for the fiber */ };
+/* Added to the version from LEVEL_OF_VERSION_1 on, so that an older program does not take the new sections for damage. */
+enum { VERSION_STEP = 2 };
 enum {
     FLAG_DURABLE = 1,
     FLAG_EXCLUSIVE = 2,
@@ -69,7 +71,8 @@ static void encode_with_site(const struct topology *t, const struct site *site, 
 {
     uint64_t cursor = 0;
     void *record;
-    buf_put_u8(b, site->step ? VERSION_WITH_SITE : VERSION);
+    uint8_t version = site->step ? VERSION_WITH_SITE : VERSION;
+    buf_put_u8(b, topology_level(t) >= LEVEL_OF_VERSION_1 ? version + VERSION_STEP : version);
     if (site->step) site_encode(site, b);
     buf_put_le64(b, t->index);
     buf_put_le64(b, t->last_queue_id);
@@ -232,6 +235,8 @@ int topology_restore(struct topology *t, struct slice bytes, struct err *err)
 {
     struct reader r = reader_of(bytes);
     uint8_t version = reader_u8(&r);
+    bool has_step = version > VERSION_WITH_SITE;
+    if (has_step) version -= VERSION_STEP;
     if (version != VERSION && version != VERSION_WITH_SITE)
         return (int)err_set(err, ERR_VERSION, "topology: this version of Warren does not support the stored format");
     struct topology *fresh = topology_create_with_spare(t->group_count, t->spare_count);
@@ -246,6 +251,7 @@ int topology_restore(struct topology *t, struct slice bytes, struct err *err)
                             "level %d; install a newer version",
                             level, LEVEL_NOW);
     }
+    ok = ok && has_step == (topology_level(fresh) >= LEVEL_OF_VERSION_1);
     if (ok) {
         struct topology old = *t;
         *t = *fresh;

@@ -5,6 +5,7 @@
  * bytes. */
 #include "base/check.h"
 #include "base/mem.h"
+#include "router/cluster_settings.h"
 #include "router/members.h"
 #include "router/route.h"
 #include "router/topology.h"
@@ -91,11 +92,24 @@ static void commands(struct topology *t, struct slice bytes)
     }
 }
 
+/* Few sequences of commands reach a cluster that accepts settings, so this one is prepared. */
+static void settings(struct topology *t, struct slice list)
+{
+    struct slice none = {0};
+    struct topology_result result;
+    struct topology_command steps[] = {member_tell_command(1, none, none, none, none), members_level_command(LEVEL_NOW),
+                                       cluster_settings_command(1, 0, list)};
+    steps[0].group = LEVEL_NOW;
+    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) topology_apply(t, i + 1, &steps[i], &result);
+    CHECK(result.reply_code || slice_equal(cluster_settings_of_member(t, 1), list));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (!size) return 0;
     struct topology *t = topology_create_with_spare(GROUPS, SPARE);
     struct slice rest = slice_of(data + 1, size - 1);
+    if (data[0] & 2) settings(t, rest);
     if (data[0] & 1) commands(t, rest);
     else manifest(t, rest);
     check_topology(t);

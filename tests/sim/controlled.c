@@ -1,6 +1,9 @@
 /* --replicas: the product's own controller of membership runs (node/cluster/control/membership.c), queues want different numbers
  * of replicas, so that spare groups begin, and operators order replicas and leaders to and fro. At rest every group
  * must be where placement says. */
+#include <stdio.h>
+
+#include "router/cluster_settings.h"
 #include "router/members.h"
 #include "tests/sim/sim.h"
 
@@ -14,13 +17,25 @@ void controlled_setup(struct world *w)
     for (uint8_t i = 0; i < SIM_NODES_MAX; i++) w->placement.nodes[i] = (uint8_t)(i + 1);
 }
 
+static void put_setting(struct buf *list, const char *key, uint64_t value)
+{
+    char text[24];
+    snprintf(text, sizeof text, "%llu", (unsigned long long)value);
+    cluster_settings_put(list, key, text);
+}
+
 void controlled_params(struct sim_node *n, struct engine_params *params)
 {
     static const char *const nowhere[64];
     if (!upgrade_tells_levels(n->w)) return;
+    buf_clear(&n->settings);
+    put_setting(&n->settings, SETTING_REPLICAS, n->founding.replicas);
+    put_setting(&n->settings, SETTING_REPLACE_FAILED_AFTER, n->replace_failed_after_ms);
     n->membership = (struct membership_params){.name = n->name,
                                                .address = n->name,
-                                               .zone = n->zone ? n->zone : n->id % 2 ? "left" : "right",
+                                               .zone = n->zone     ? n->zone
+                                                       : n->id % 2 ? "left"
+                                                                   : "right",
                                                .tags = "",
                                                .placement_tag = "",
                                                .data_id = n->data_id,
@@ -30,6 +45,7 @@ void controlled_params(struct sim_node *n, struct engine_params *params)
                                                .level = n->level,
                                                .founding = &n->founding,
                                                .addresses = nowhere,
+                                               .settings = buf_slice(&n->settings),
                                                .replace_failed_after_ms = n->replace_failed_after_ms};
     params->membership = &n->membership;
 }

@@ -381,6 +381,7 @@ static void create_engine(struct sim_shard *s)
     struct world *w = n->w;
     for (int i = 0; i < SIM_EXECUTORS; i++) s->executors[i] = jobs_create();
     n->founding = w->placement;
+    if (n->replicas) n->founding.replicas = n->replicas;
     if (n->generation) n->founding.node_count = 0;
     s->epoch = n->epoch;
     memset(s->past, 0, sizeof s->past);
@@ -510,6 +511,7 @@ void node_destroy(struct sim_node *n)
         tear_down(n);
     }
     data_close(n);
+    buf_close(&n->settings);
     disk_destroy(n->disk);
     mem_free(n);
 }

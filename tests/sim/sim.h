@@ -195,6 +195,8 @@ struct sim_node {
     uint8_t data_id[16];
     uint16_t level;                   /* that its program knows */
     uint64_t replace_failed_after_ms; /* as cluster.replace_failed_after_ms */
+    unsigned replicas;                /* cluster.replicas in its file; 0: as the cluster was founded */
+    struct buf settings;              /* of membership.settings */
     bool removed;                     /* The cluster has replaced this node, so it stays down. */
     uint64_t upgrade_ms;              /* when it gets today's program, if it begins with an older one */
     struct membership_params membership;

@@ -89,6 +89,8 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
         return;
     case MAIL_GROUP_REPORT:
     case MAIL_GROUP_ORDER:
+    case MAIL_QUORUM_REQUEST:
+    case MAIL_QUORUM_REPLY:
         membership_mail(b, m, from_sibling);
         return;
     default:

@@ -6,7 +6,9 @@
 
 #include "base/check.h"
 #include "node/cluster/control/control_internal.h"
+#include "node/cluster/control/removal_check.h"
 #include "node/runtime/logger/logger.h"
+#include "router/cluster_settings.h"
 
 struct answer {
     struct broker *b;
@@ -79,7 +81,15 @@ static bool can_replace(struct answer *a, uint8_t former)
     const struct member *m = topology_member(a->t, former);
     for (uint32_t group = 0; group < a->b->params.group_count; group++) {
         bool is_unused = !topology_group_is_usual(a->t, group) && !topology_group_queues(a->t, group);
-        if (is_unused || has_healthy_majority_without(a, &a->reports[group], former)) continue;
+        bool may_forward = custody_holds_messages(a->t, group) && custody_nodes(a->t, group) >> former & 1;
+        if ((is_unused && !may_forward) || has_healthy_majority_without(a, &a->reports[group], former)) continue;
+        if (is_unused)
+            return say(
+                a, ADMISSION_WAIT,
+                "Raft group %u has no healthy majority without node %u, and may still hold messages that a deleted "
+                "queue was forwarding; bring that node's data back, or discard the messages with warrenctl "
+                "forget_cluster_node --force",
+                group, former);
         return say(a, ADMISSION_WAIT,
                    "Raft group %u has no healthy majority without node %u, which this node would replace; start the "
                    "other nodes, or see docs/operate/recovery.md",
@@ -87,7 +97,7 @@ static bool can_replace(struct answer *a, uint8_t former)
     }
     /* A node on another host may have been started by mistake while the member restarts. */
     if (*m->address && strcmp(m->address, a->request.address) != 0 &&
-        a->request.waited_ms < a->b->params.node_timeout_ms)
+        a->request.waited_ms < cluster_setting_number(a->t, SETTING_NODE_TIMEOUT, a->b->params.node_timeout_ms))
         return say(a, ADMISSION_WAIT,
                    "node %u has this name and another address; it is replaced if it stays down for "
                    "cluster.node_timeout_ms",
@@ -192,6 +202,16 @@ static void grant(struct answer *a, uint8_t node)
     a->reply.first_epoch = member_first_epoch(m);
 }
 
+/* The cluster's value is still that of its founding, because it cannot change before every founder has run. */
+static bool founds_alike(struct answer *a)
+{
+    uint32_t replicas =
+        topology_members_seeded(a->t) ? topology_usual_replicas(a->t) : a->b->params.membership->founding->replicas;
+    return admission_founds_alike(&a->request, replicas) ||
+           say(a, ADMISSION_REFUSED, "cluster.replicas differs: the cluster was founded with %u, but this node has %u",
+               replicas, a->request.replicas);
+}
+
 /* Returns false if the cluster does not know the applicant's data ID. */
 static bool answer_known(struct answer *a)
 {
@@ -201,6 +221,7 @@ static bool answer_known(struct answer *a)
         if (entry->removed) {
             say(a, ADMISSION_REMOVED, "this node was removed from the cluster before it started");
         } else if (!entry->generation) {
+            if (!founds_alike(a)) return true;
             a->reply.verdict = ADMISSION_FOUNDER;
             a->reply.node = (uint8_t)node;
         } else if (control_is_here(a->b) && topology_member_by_data_id(a->t, entry->data_id) == node) {
@@ -211,11 +232,22 @@ static bool answer_known(struct answer *a)
     return false;
 }
 
+/* With another list, the node would begin the Raft groups with other members than the cluster did. */
+static bool lists_same_founders(const struct answer *a)
+{
+    uint64_t founders = 0;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        const struct member *m = topology_member(a->t, (uint8_t)node);
+        if (m->state != MEMBER_UNKNOWN && !m->history.generation) founders |= UINT64_C(1) << node;
+    }
+    return !a->request.founders || a->request.founders == founders;
+}
+
 /* A founder that nobody has ever seen takes the place that the cluster has kept for it. */
 static bool is_late_founder(const struct answer *a, uint8_t former)
 {
     return former && former == a->request.node && a->request.is_listed && !a->request.has_run &&
-           !roster_has_data_id(&a->reply.roster.of[former]);
+           !roster_has_data_id(&a->reply.roster.of[former]) && lists_same_founders(a);
 }
 
 static void answer_late_founder(struct answer *a, uint8_t node)
@@ -223,6 +255,7 @@ static void answer_late_founder(struct answer *a, uint8_t node)
     struct slice none = {0};
     struct topology_command c = member_tell_command(node, slice_str(a->request.name), none, none,
                                                     slice_of(a->request.data_id, MEMBER_DATA_ID_SIZE));
+    if (!founds_alike(a)) return;
     say(a, ADMISSION_ELIGIBLE, "the cluster is admitting this node");
     if (a->request.commits) control_propose(a->b, &c);
 }
@@ -264,8 +297,12 @@ static void admit(struct answer *a, uint8_t former)
     }
     if ((former && !can_replace(a, former)) || !choose_id(a, former, &admission.node)) return;
     say(a, ADMISSION_ELIGIBLE, "the cluster is admitting this node");
-    if (!a->request.commits) return;
+    /* The reports explain an obstacle at once, but they may be seconds old. */
+    struct removal_verdict removal =
+        former ? removal_check_poll(a->b, former) : (struct removal_verdict){.is_safe = true};
+    if (!a->request.commits || !removal.is_safe) return;
     struct topology_command c = member_admit_command(a->t, &admission);
+    if (former) removal_guard_attach(&removal.guard, &c);
     control_propose(a->b, &c);
     if (a->request.is_witness) record_witness(a, &c);
     if (former)
@@ -274,6 +311,12 @@ static void admit(struct answer *a, uint8_t former)
                     "again under a new ID; check its disk\"",
                     former, admission.node, a->request.name, a->request.address);
     else broker_note(a->b, LOG_INFO, "member asks_to_join node=%u address=%s", admission.node, a->request.address);
+}
+
+bool admission_founds_alike(const struct admission_request *request, uint32_t replicas)
+{
+    uint32_t founders = (uint32_t)__builtin_popcountll(request->founders);
+    return request->replicas == replicas || (request->replicas >= founders && replicas >= founders);
 }
 
 static bool fits(struct answer *a)

@@ -23,6 +23,8 @@ struct admission_request {
     uint8_t node; /* the ID that its configuration asks for, or 0 */
     uint16_t level;
     uint32_t group_count;
+    uint8_t replicas;   /* its cluster.replicas; sent only with `founders` */
+    uint64_t founders;  /* the numbers in its list of founders, as bits; 0 if it has none, or runs an older version */
     uint32_t waited_ms; /* since it began to ask, or last heard that a member with its name is running */
     uint8_t data_id[MEMBER_DATA_ID_SIZE];
     char name[TOPOLOGY_NAME_MAX + 1];
@@ -66,6 +68,10 @@ bool admission_request_decode(struct slice bytes, const char *address, struct ad
 void admission_reply_encode(const struct admission_reply *reply, struct buf *bytes);
 /* Returns false if the bytes are malformed. */
 bool admission_reply_decode(struct slice bytes, struct admission_reply *reply);
+
+/* Returns false if the applicant, as a founder, would begin the Raft groups with other members than a founder whose
+ * cluster.replicas is `replicas`. Each of them could then elect a leader of its own. */
+bool admission_founds_alike(const struct admission_request *request, uint32_t replicas);
 
 /* Appends this member's reply to `reply`, or nothing if the request is malformed. `address` is the applicant's, and
  * `roster` is this node's. The meta group's leader proposes the admission if the request commits and all is in order. */

@@ -4,7 +4,7 @@
 #include "node/cluster/control/admission.h"
 
 enum { VERSION = 1, VERSION_OF_WITNESS = 2 /* of a request, so that older versions do not admit a witness */ };
-enum { FLAG_COMMITS = 1, FLAG_LISTED = 2, FLAG_HAS_RUN = 4 };
+enum { FLAG_COMMITS = 1, FLAG_LISTED = 2, FLAG_HAS_RUN = 4, FLAG_FOUNDERS = 0x80 };
 
 static void read_data_id(struct reader *r, uint8_t data_id[static MEMBER_DATA_ID_SIZE])
 {
@@ -24,13 +24,17 @@ void admission_request_encode(const struct admission_request *request, struct bu
 {
     buf_put_u8(bytes, request->is_witness ? VERSION_OF_WITNESS : VERSION);
     buf_put_u8(bytes, (request->commits ? FLAG_COMMITS : 0) | (request->is_listed ? FLAG_LISTED : 0) |
-                          (request->has_run ? FLAG_HAS_RUN : 0));
+                          (request->has_run ? FLAG_HAS_RUN : 0) | (request->founders ? FLAG_FOUNDERS : 0));
     buf_put_u8(bytes, request->node);
     buf_put_le16(bytes, request->level);
     buf_put_le32(bytes, request->group_count);
     buf_put_le32(bytes, request->waited_ms);
     buf_put(bytes, request->data_id, sizeof request->data_id);
     buf_put_counted(bytes, slice_str(request->name));
+    if (request->founders) {
+        buf_put_u8(bytes, request->replicas);
+        buf_put_le64(bytes, request->founders);
+    }
 }
 
 bool admission_request_decode(struct slice bytes, const char *address, struct admission_request *request)
@@ -50,6 +54,11 @@ bool admission_request_decode(struct slice bytes, const char *address, struct ad
     request->waited_ms = reader_le32(&r);
     read_data_id(&r, request->data_id);
     read_text(&r, request->name, sizeof request->name);
+    if (flags & FLAG_FOUNDERS) {
+        request->replicas = reader_u8(&r);
+        request->founders = reader_le64(&r);
+        if (!request->founders) reader_fail(&r);
+    }
     memcpy(checked.data_id, request->data_id, sizeof checked.data_id);
     roster_set_address(&checked, address);
     memcpy(request->address, checked.address, sizeof request->address);

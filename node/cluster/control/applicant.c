@@ -114,6 +114,7 @@ unsigned applicant_begin_round(struct applicant *a, uint64_t now_ms, struct buf 
     uint64_t waited_ms = now_ms - a->waits_since_ms;
     r.commits = a->commits;
     r.is_listed = a->own_number != 0;
+    r.founders = a->founders;
     if (a->own_number) r.node = a->own_number;
     r.waited_ms = waited_ms < UINT32_MAX ? (uint32_t)waited_ms : UINT32_MAX;
     admission_request_encode(&r, request);
@@ -369,7 +370,8 @@ void applicant_answer(const struct applicant *a, struct slice request, const cha
     struct admission_reply *r = mem_zalloc(sizeof *r);
     bool is_second_witness = other.is_witness && a->params.request.is_witness &&
                              memcmp(other.data_id, a->params.request.data_id, sizeof other.data_id) != 0;
-    const char *obstacle = other.group_count != a->params.request.group_count ? "cluster.groups differs"
+    const char *obstacle = other.group_count != a->params.request.group_count            ? "cluster.groups differs"
+                           : !admission_founds_alike(&other, a->params.request.replicas) ? "cluster.replicas differs"
                            : is_second_witness         ? "it is a witness too, and a cluster can have only one"
                            : a->params.request.has_run ? "it has data that it cannot use"
                            : a->params.joins_only || find_cluster(a) ? "it is waiting to join a cluster"

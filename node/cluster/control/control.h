@@ -22,6 +22,7 @@ struct membership_params {
     const struct placement *founding;  /* of the configuration; node_count 0: this node joins */
     const char *const *addresses;      /* of the founders, by node id */
     uint64_t replace_failed_after_ms;  /* cluster.replace_failed_after_ms; 0: never */
+    struct slice settings;             /* this node's values of the cluster-wide keys (router/cluster_settings.h) */
 };
 
 void membership_open(struct broker *b);
@@ -35,6 +36,8 @@ void seed_tick(struct broker *b);  /* proposes what a new cluster starts with, u
 
 /* --- what others ask --- */
 
+/* Returns the cluster's quorum_queue.member_placement_tag, which is borrowed until the topology changes. */
+const char *broker_placement_tag(const struct broker *b);
 /* Who should lead a group, of those who may: 0: nobody is known, or wanted. */
 uint8_t broker_preferred_leader(const struct broker *b, uint32_t group);
 /* Replicas that have to move before all is where placement wants it; 0 also where that is not known (shard 0 of the

@@ -6,6 +6,7 @@
 #include "node/cluster/control/control.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/port/port.h"
+#include "replication/group/quorum_proof.h"
 #include "router/members.h"
 
 enum { MEMBERSHIP_REPORT_OLD_MS = 5000 };
@@ -45,8 +46,41 @@ const struct report *control_reports(const struct broker *b);
 /* Puts a command straight into this leader's log. Unlike a port, it does not repeat the command to the next leader, by
  * when the reasons for it may be gone. */
 void control_propose(struct broker *b, const struct topology_command *c);
+/* Proposes to remove a node that holds no replica of a queue group, unless that changes before the command is applied. */
+void control_propose_removal(struct broker *b, uint8_t node);
+/* Sends mail of the membership to a node, which may be this one; moves. */
+void control_send(struct broker *b, uint8_t node, struct mail *m);
 /* Returns true for an empty spare group that will never have a leader again. */
 bool control_group_is_abandoned(struct broker *b, uint32_t group);
+
+/* removal_check.c. The state starts as all zeros. */
+struct removal_checks {
+    uint32_t begun;
+    struct removal_check *of[MEMBERS_MAX]; /* by the node that is to be removed; NULL if there is no check */
+};
+struct removal_checks *control_removal_checks(struct broker *b);
+void removal_check_answer(struct broker *b, const struct mail *request);   /* on the group's shard */
+void removal_check_take_reply(struct broker *b, const struct mail *reply); /* on shard 0 */
+/* Repeats the open requests, and ends the checks that are outdated. */
+void removal_checks_tick(struct broker *b);
+
+/* custody_report.c. The state starts as all zeros. */
+struct custody_report {
+    uint64_t version; /* of the topology's record when the proof began */
+    struct quorum_proof proof;
+    bool is_sent;
+};
+/* Call it regularly for each group that this shard leads. */
+void custody_report_tick(struct broker *b, uint32_t group, struct custody_report *report);
+
+/* own_settings.c. The state starts as all zeros. */
+struct own_settings {
+    uint64_t checked_index;      /* of the topology */
+    uint64_t logged_differences; /* their hash */
+    bool is_sent;
+};
+/* Call it regularly on shard 0. */
+void own_settings_tick(struct broker *b, struct own_settings *state);
 
 /* failed_nodes.c. The state belongs to one leadership of the meta group, and starts as all zeros. */
 struct failed_nodes {

@@ -8,6 +8,8 @@
 #include "base/check.h"
 #include "node/cluster/control/control_internal.h"
 #include "node/runtime/logger/logger.h"
+#include "router/cluster_settings.h"
+#include "router/custody.h"
 
 enum {
     FAILED_STEP_MAX_MS = 1000, /* of a longer pause between two checks, only this much counts as observed */
@@ -104,17 +106,10 @@ static bool holds_nothing(struct broker *b, const struct report *reports, uint8_
         if (!topology_group_is_there(t, group) || control_group_is_abandoned(b, group)) continue;
         bool placed = placed_nodes(topology_placed(t, group)) & bit(node);
         if (placed && !has_free_node(b, group)) *obstacle = OBSTACLE_TARGET;
-        holds |= placed || reports[group].changing || report_has_member(&reports[group], node);
+        holds |= (custody_nodes(t, group) & bit(node)) || reports[group].changing ||
+                 report_has_member(&reports[group], node);
     }
     return !holds;
-}
-
-/* The command goes straight into this leader's log. A port would repeat it to the next leader, which may have given the
- * node new replicas by then. */
-static void propose_removal(struct broker *b, uint8_t node)
-{
-    struct topology_command c = member_state_command(node, MEMBER_GONE);
-    control_propose(b, &c);
 }
 
 static void replace(struct broker *b, struct failed_nodes *f, const struct report *reports, uint8_t node)
@@ -131,7 +126,7 @@ static void replace(struct broker *b, struct failed_nodes *f, const struct repor
         f->vacated |= bit(node);
         if (holds_nothing(b, reports, node, &obstacle)) {
             f->removing |= bit(node);
-            propose_removal(b, node);
+            control_propose_removal(b, node);
         }
     }
     if (obstacle && obstacle != f->obstacle[node])
@@ -144,7 +139,9 @@ static void note_removal(struct broker *b, struct failed_nodes *f, uint8_t node)
     const struct member *member = topology_member(b->params.topology, node);
     if (!(f->removing & bit(node))) return;
     if (member->state != MEMBER_GONE) {
-        propose_removal(b, node);
+        enum obstacle ignored = OBSTACLE_NONE;
+        if (holds_nothing(b, control_reports(b), node, &ignored)) control_propose_removal(b, node);
+        else f->removing &= ~bit(node);
         return;
     }
     f->removing &= ~bit(node);
@@ -158,8 +155,10 @@ static void note_removal(struct broker *b, struct failed_nodes *f, uint8_t node)
 void failed_nodes_check(struct broker *b, struct failed_nodes *f, const struct report *reports)
 {
     const struct topology *t = b->params.topology;
-    uint64_t after_ms = b->params.membership->replace_failed_after_ms;
+    uint64_t own_ms = topology_level(t) < LEVEL_OF_VERSION_1 ? b->params.membership->replace_failed_after_ms : 0;
+    uint64_t after_ms = cluster_setting_number(t, SETTING_REPLACE_FAILED_AFTER, own_ms);
     CHECK(control_is_here(b));
+    if (!after_ms) failed_nodes_forget(b, f);
     /* Older versions do not report which nodes they reach. */
     if (!after_ms || topology_level(t) < LEVEL_OF_REPAIR) return;
     uint64_t step_ms = f->checked_ms ? b->now_ms - f->checked_ms : 0, reached = reached_by_anyone(b, reports);

@@ -28,14 +28,10 @@ static void write_placement(struct broker *b, const struct membership_params *p)
 
 bool founding_write_down(struct broker *b, const struct membership_params *p)
 {
-    bool seeded = topology_members_seeded(b->params.topology);
-    if (seeded && topology_usual_replicas(b->params.topology) == p->founding->replicas) return false;
-    if (!seeded && !p->founding->node_count) return false;
-    if (!seeded) {
-        write_members(b, p);
-        write_placement(b, p);
-    }
-    struct topology_command c = members_seeded_command(p->founding->replicas); /* or it was configured anew */
+    if (topology_members_seeded(b->params.topology) || !p->founding->node_count) return false;
+    write_members(b, p);
+    write_placement(b, p);
+    struct topology_command c = members_seeded_command(p->founding->replicas);
     question_housekeeping(b, &c);
     return true;
 }

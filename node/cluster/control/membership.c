@@ -6,6 +6,7 @@
  *
  * Replicas are removed when all that are wanted are voters, so their number does not fall on the way. */
 #include "node/cluster/control/control_internal.h"
+#include "node/cluster/control/removal_check.h"
 #include "router/site.h"
 
 enum {
@@ -25,6 +26,9 @@ struct membership {
     struct report *reports;  /* by group; shard 0 */
     struct wanted *wanted;
     struct failed_nodes failed;
+    struct removal_checks removal_checks;
+    struct own_settings own_settings;
+    struct custody_report *custody_reports; /* by group */
     bool settled;           /* nothing moves, and the plan wants nothing else */
     uint32_t moves_open;    /* groups that are not yet where they belong */
     uint32_t moves_running; /* of them, those whose new places can be filled */
@@ -36,12 +40,15 @@ void membership_open(struct broker *b)
     b->membership = mem_zalloc(sizeof *b->membership);
     b->membership->params = b->params.membership;
     b->membership->reports = mem_zalloc(b->params.group_count * sizeof *b->membership->reports);
+    b->membership->custody_reports = mem_zalloc(b->params.group_count * sizeof *b->membership->custody_reports);
     b->membership->wanted = wanted_open(b->params.group_count);
 }
 
 void membership_close(struct broker *b)
 {
     if (!b->membership) return;
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++) removal_check_reset(b, node);
+    mem_free(b->membership->custody_reports);
     mem_free(b->membership->reports);
     wanted_close(b->membership->wanted);
     mem_free(b->membership);
@@ -60,6 +67,18 @@ uint64_t control_connected_nodes(const struct broker *b)
 const struct report *control_reports(const struct broker *b)
 {
     return b->membership->reports;
+}
+
+struct removal_checks *control_removal_checks(struct broker *b)
+{
+    return &b->membership->removal_checks;
+}
+
+void control_send(struct broker *b, uint8_t node, struct mail *m)
+{
+    m->node = b->params.node;
+    if (node != b->params.node) broker_send_mail(b, node, m);
+    else membership_mail(b, m, true);
 }
 
 void control_propose(struct broker *b, const struct topology_command *c)
@@ -104,15 +123,12 @@ static void report(struct broker *b, uint32_t group)
     struct mail *m = mail_create(MAIL_GROUP_REPORT);
     m->group = group;
     m->term = host_term(b->hosts[group]);
-    m->node = b->params.node;
     m->a = s.configuration_index;
     m->b = s.changing;
     m->port = control_connected_nodes(b);
     m->part = (struct part){blob_copy(members.data, members.size), 0, (uint32_t)members.size};
     buf_close(&members);
-    uint8_t to = b->leaders[0].node;
-    if (to != b->params.node) broker_send_mail(b, to, m);
-    else membership_mail(b, m, true);
+    control_send(b, b->leaders[0].node, m);
 }
 
 /* --- orders --- */
@@ -137,14 +153,13 @@ static void order(struct broker *b, uint32_t group, enum group_order what, uint8
     m->a = what;
     m->b = node;
     m->port = r->configuration;
-    m->node = b->params.node;
-    if (r->leader != b->params.node) broker_send_mail(b, r->leader, m);
-    else membership_mail(b, m, true);
+    control_send(b, r->leader, m);
 }
 
 void membership_mail(struct broker *b, struct mail *m, bool from_sibling)
 {
-    uint16_t to = m->type == MAIL_GROUP_REPORT || m->group >= b->params.group_count ? 0 : shard_of_group(b, m->group);
+    bool is_from_leader = m->type == MAIL_GROUP_REPORT || m->type == MAIL_QUORUM_REPLY;
+    uint16_t to = is_from_leader || m->group >= b->params.group_count ? 0 : shard_of_group(b, m->group);
     (void)from_sibling;
     if (m->group >= b->params.group_count || !b->membership) {
         mail_destroy(m);
@@ -152,6 +167,8 @@ void membership_mail(struct broker *b, struct mail *m, bool from_sibling)
         b->io->post(b->io->self, to, m);
     } else {
         if (m->type == MAIL_GROUP_REPORT) take_report(b, m);
+        else if (m->type == MAIL_QUORUM_REQUEST) removal_check_answer(b, m);
+        else if (m->type == MAIL_QUORUM_REPLY) removal_check_take_reply(b, m);
         else carry_out(b, m);
         mail_destroy(m);
     }
@@ -166,7 +183,7 @@ static void plan_placement(struct broker *b)
     struct placed placed;
     m->settled = false;
     if (b->now_ms < m->plan_ms) return;
-    if (!wanted_next_change(b, m->wanted, &m->failed, m->params->founding->replicas, &group, &placed)) {
+    if (!wanted_next_change(b, m->wanted, &m->failed, topology_usual_replicas(b->params.topology), &group, &placed)) {
         m->settled = !m->moves_open && wanted_is_current(m->wanted, b->params.topology);
         return;
     }
@@ -277,6 +294,25 @@ static bool stays_abandoned(struct broker *b, uint32_t group)
            b->now_ms >= b->membership->incomplete_ms + LOST_GROUP_AFTER_MS;
 }
 
+/* A group that was lost with a removed node will never report that its deleted queues are done. */
+static void write_off_lost_groups(struct broker *b)
+{
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
+        struct custody custody = custody_of(b->params.topology, group);
+        if (!custody.deleted_queues || !stays_abandoned(b, group)) continue;
+        struct topology_command c = custody_confirm_command(group, custody.version, custody.former_nodes, true);
+        control_propose(b, &c);
+    }
+}
+
+void control_propose_removal(struct broker *b, uint8_t node)
+{
+    struct removal_guard guard = removal_guard_of(b->params.topology, node);
+    struct topology_command c = member_state_command(node, MEMBER_GONE);
+    removal_guard_attach(&guard, &c);
+    control_propose(b, &c);
+}
+
 /* Returns true if the voters that remain without `node` have a connected majority. */
 static bool works_without(const struct report *r, uint8_t node)
 {
@@ -303,11 +339,10 @@ static void let_go(struct broker *b)
             if (!topology_group_is_there(b->params.topology, g) || stays_abandoned(b, g)) continue;
             const struct report *r = &b->membership->reports[g];
             bool fresh = report_is_fresh(b, r);
-            holds = !fresh || find_member(r, node) >= 0 || is_placed(topology_placed(b->params.topology, g), node);
+            holds = !fresh || find_member(r, node) >= 0 || custody_nodes(b->params.topology, g) >> node & 1;
         }
         if (holds || b->leaders[0].node == node || !works_without(meta, node)) continue;
-        struct topology_command c = member_state_command(node, MEMBER_GONE);
-        question_housekeeping(b, &c);
+        control_propose_removal(b, node);
         return;
     }
 }
@@ -359,7 +394,7 @@ static void control(struct broker *b)
     if (!topology_members_seeded(t)) return;
     raise_level(b);
     witness_record(b);
-    witness_lift_orders(b, m->params->founding->replicas);
+    witness_lift_orders(b, topology_usual_replicas(t));
     m->moves_open = m->moves_running = 0;
     step(b, 0);
     for (uint32_t g = 1; g < b->params.group_count; g++) {
@@ -371,6 +406,7 @@ static void control(struct broker *b)
     failed_nodes_check(b, &m->failed, m->reports);
     wanted_look(m->wanted, t);
     plan_placement(b);
+    write_off_lost_groups(b);
     let_go(b);
 }
 
@@ -428,10 +464,16 @@ static void not_in_control(struct broker *b)
 void membership_tick(struct broker *b)
 {
     struct membership *m = b->membership;
-    if (!m || (b->now_ms < m->next_ms && !(control_is_here(b) && is_waited_for(b)))) return;
+    if (!m) return;
+    removal_checks_tick(b);
+    if (!b->params.shard) own_settings_tick(b, &m->own_settings);
+    if (b->now_ms < m->next_ms && !(control_is_here(b) && is_waited_for(b))) return;
     m->next_ms = b->now_ms + (broker_level_is_known(b) ? MEMBERSHIP_EVERY_MS : 0);
-    for (uint32_t g = 0; g < b->params.group_count && b->leaders[0].node; g++)
-        if (b->hosts[g] && host_leads(b->hosts[g])) report(b, g);
+    for (uint32_t g = 0; g < b->params.group_count && b->leaders[0].node; g++) {
+        if (!b->hosts[g] || !host_leads(b->hosts[g])) continue;
+        report(b, g);
+        custody_report_tick(b, g, &m->custody_reports[g]);
+    }
     if (b->params.shard) return;
     if (b->hosts[0]) tell_self(b);
     if (!control_is_here(b) || !all_members_are_connected(b)) m->incomplete_ms = b->now_ms;

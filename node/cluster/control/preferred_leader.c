@@ -4,8 +4,7 @@
 
 void broker_leader_preference(const struct broker *b, struct leader_preference *preference)
 {
-    const struct membership_params *params = b->params.membership;
-    leader_preference_read(b->params.topology, params ? params->placement_tag : "", preference);
+    leader_preference_read(b->params.topology, broker_placement_tag(b), preference);
 }
 
 void broker_leader_line(const struct broker *b, const struct leader_preference *preference, uint32_t group,

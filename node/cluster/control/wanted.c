@@ -146,7 +146,7 @@ static void fill_plan(struct broker *b, struct wanted *w, const struct failed_no
         plan->zone[node] = zone_number(t, node);
         plan->weight[node] = preference.weight[node];
     }
-    if (*b->params.membership->placement_tag) zones_of_tag(t, b->params.membership->placement_tag, plan->zone);
+    if (*broker_placement_tag(b)) zones_of_tag(t, broker_placement_tag(b), plan->zone);
     for (uint32_t g = 0; g < plan->group_count; g++) {
         const struct placed *placed = topology_placed(t, g);
         plan->groups[g].count = placed->count;

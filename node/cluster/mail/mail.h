@@ -56,6 +56,9 @@ enum mail_type {
     MAIL_DISK_STALLED, /* The sender's disk is stalled. */
     /* to any shard of any node (node/sites/standby/message.c); from level 8 on */
     MAIL_STANDBY, /* a: the destination, b: the sender, port: its way on a peer connection; part: the message */
+    /* between any node and a group's leader (node/cluster/control/removal_check.c); older versions ignore both */
+    MAIL_QUORUM_REQUEST = 48, /* port: the check; term, a: the entry that must be committed, or 0 at first */
+    MAIL_QUORUM_REPLY,        /* the same; part: four sets of nodes */
 };
 #define READER_GONE UINT64_MAX /* the log is */
 

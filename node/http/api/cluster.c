@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "node/cluster/control/preferred_leader.h"
+#include "node/cluster/control/removal_check.h"
 #include "node/http/api/degraded.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
@@ -13,14 +14,26 @@
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/runtime/shard/redundancy.h"
+#include "router/cluster_settings.h"
 #include "router/members.h"
 
-enum { FORGET_MOMENTS = 30 /* tenths of a second */ };
+enum { FORGET_POLL_MS = 25, FORGET_TIMEOUT_MS = REMOVAL_CHECK_MS - 1000 };
 
 static const char *const states[] = {
     [MEMBER_IN] = "member", [MEMBER_DRAINING] = "draining", [MEMBER_LEAVING] = "leaving", [MEMBER_GONE] = "removed"};
 
 /* --- looking --- */
+
+static json_t *differing_settings(const struct topology *t, uint8_t node)
+{
+    json_t *differences = json_array();
+    struct slice list = cluster_settings_of_member(t, node);
+    for (struct setting_difference d; cluster_settings_next_difference(t, &list, &d);)
+        json_array_append_new(differences,
+                              json_pack("{s:s, s:o, s:o}", "key", d.key, "value", json_slice(slice_str(d.own_value)),
+                                        "cluster_value", json_slice(slice_str(d.cluster_value))));
+    return differences;
+}
 
 static json_t *member_json(struct shard *s, uint8_t node)
 {
@@ -36,11 +49,12 @@ static json_t *member_json(struct shard *s, uint8_t node)
         leader_preference_line(t, &preference, g, &line);
         first += line.count && line.nodes[0] == node;
     }
-    return json_pack("{s:i, s:o, s:s, s:s, s:s, s:i, s:s, s:b, s:i, s:i, s:b, s:i}", "id", node, "name",
+    return json_pack("{s:i, s:o, s:s, s:s, s:s, s:i, s:s, s:b, s:i, s:i, s:b, s:i, s:o}", "id", node, "name",
                      json_slice(slice_str(*m->name ? m->name : shard_node_name(s, node))), "address", m->address,
                      "zone", m->zone, "tags", m->tags, "level", m->level, "state", states[m->state], "running",
                      shard_peer_connected(s, node), "replicas", replicas, "preferred_leader_of", first, "witness",
-                     broker_is_witness(shard_broker(s), node), "leader_weight", preference.weight[node]);
+                     broker_is_witness(shard_broker(s), node), "leader_weight", preference.weight[node],
+                     "differing_settings", differing_settings(t, node));
 }
 
 /* Only the leader of the meta group knows what has still to move: both are null elsewhere. */
@@ -129,6 +143,7 @@ static void look_at_groups(struct shard *s, void *arg)
         if (!topology_group_is_there(broker_topology(b), g)) continue;
         json_t *group = group_json(b, g);
         json_put(group, "preferred_leader", json_integer(broker_preferred_leader(b, g)));
+        json_put(group, "may_hold_messages", json_boolean(custody_holds_messages(broker_topology(b), g)));
         json_array_append_new(arg, group);
     }
 }
@@ -176,14 +191,21 @@ static bool find(struct request *r, struct look *l, struct answer *a)
     return l->known;
 }
 
+static void answer_change(const struct node_change_result *result, struct answer *a)
+{
+    if (!result->reply_code) answer_done(a, false);
+    else if (result->reply_code == 404) answer_not_found(a);
+    else if (result->reply_code == REMOVAL_GUARD_REFUSAL) answer_error(a, 409, "conflict", result->text);
+    else if (result->reply_code == 541) answer_error(a, 503, "service_unavailable", result->text);
+    else answer_error(a, 412, "precondition_failed", result->text);
+}
+
 static void set_state(struct request *r, uint8_t node, enum member_state state, struct answer *a)
 {
     struct topology_command c = member_state_command(node, state);
     struct node_change_result result;
-    if (!node_change(r->http->params.node, &c, &result)) answer_done(a, false);
-    else if (result.reply_code == 404) answer_not_found(a);
-    else if (result.reply_code == 541) answer_error(a, 503, "service_unavailable", result.text);
-    else answer_error(a, 412, "precondition_failed", result.text);
+    node_change(r->http->params.node, &c, &result);
+    answer_change(&result, a);
 }
 
 static void change(struct request *r, enum member_state state, struct answer *a)
@@ -211,35 +233,62 @@ void api_member_leave(struct request *r, struct answer *a)
     else set_state(r, l.node, MEMBER_LEAVING, a);
 }
 
-/* A node that has just died may have led groups: they elect another leader within moments. */
-static uint32_t stuck_groups(struct request *r, uint8_t node)
+struct removal {
+    uint8_t node;
+    bool has_begun;
+    struct removal_verdict verdict;
+};
+
+static void poll_removal(struct shard *s, void *arg)
 {
-    const struct timespec moment = {.tv_nsec = 100000000};
-    uint32_t stuck = node_stuck_groups(r->http->params.node, node);
-    for (unsigned i = 0; i < FORGET_MOMENTS && stuck; i++) {
-        nanosleep(&moment, NULL);
-        stuck = node_stuck_groups(r->http->params.node, node);
+    struct removal *removal = arg;
+    if (!removal->has_begun) removal_check_reset(shard_broker(s), removal->node);
+    removal->has_begun = true;
+    removal->verdict = removal_check_poll(shard_broker(s), removal->node);
+}
+
+static void refuse_running_node(struct answer *a)
+{
+    answer_error(a, 409, "conflict",
+                 "the node is still running; stop it first, or remove it gracefully with warrenctl leave_cluster "
+                 "(POST .../leave)");
+}
+
+static void refuse_unproven_removal(const struct removal_verdict *verdict, struct answer *a)
+{
+    char reason[TOPOLOGY_TEXT_MAX];
+    snprintf(
+        reason, sizeof reason,
+        "%u Raft groups with a replica on this node have no majority without it, among them group %u. Start this node "
+        "or another stopped node first. Forgetting the node anyway (?force=true) may permanently lose the messages in "
+        "these groups, including those that deleted queues were still forwarding",
+        verdict->unproven_groups, verdict->first_unproven);
+    answer_error(a, 409, "conflict", reason);
+}
+
+/* The timeout leaves time for elections in the groups that the node has led. */
+static void forget_if_safe(struct node *n, uint8_t node, struct answer *a)
+{
+    struct removal removal = {.node = node};
+    struct node_change_result result = {0};
+    for (uint64_t until_ms = node_uptime_ms(n) + FORGET_TIMEOUT_MS; node_uptime_ms(n) < until_ms;) {
+        struct topology_command c = member_state_command(node, MEMBER_GONE);
+        shard_call_any(node_shard(n, 0), poll_removal, &removal);
+        removal_guard_attach(&removal.verdict.guard, &c);
+        if (removal.verdict.is_safe && node_change(n, &c, &result) != REMOVAL_GUARD_REFUSAL) break;
+        nanosleep(&(struct timespec){.tv_nsec = FORGET_POLL_MS * 1000000L}, NULL);
     }
-    return stuck;
+    if (removal.verdict.is_safe) answer_change(&result, a);
+    else if (removal.verdict.is_running) refuse_running_node(a);
+    else refuse_unproven_removal(&removal.verdict, a);
 }
 
 /* What is forgotten is not asked to move anything: it must be dead. */
 void api_member_forget(struct request *r, struct answer *a)
 {
     struct look l;
-    char reason[256];
     if (!find(r, &l, a)) return;
-    if (l.up) {
-        answer_error(a, 409, "conflict",
-                     "the node is still running; stop it first, or remove it gracefully with warrenctl leave_cluster "
-                     "(POST .../leave)");
-        return;
-    }
-    uint32_t stuck = request_flag(r, "force") ? 0 : stuck_groups(r, l.node);
-    snprintf(reason, sizeof reason,
-             "%u Raft groups with a replica on this node have no majority. Start this node or another stopped node "
-             "first. Forgetting the node anyway (?force=true) may permanently lose the messages in these groups",
-             stuck);
-    if (stuck) answer_error(a, 409, "conflict", reason);
-    else set_state(r, l.node, MEMBER_GONE, a);
+    if (l.up) refuse_running_node(a);
+    else if (request_flag(r, "force")) set_state(r, l.node, MEMBER_GONE, a);
+    else forget_if_safe(r->http->params.node, l.node, a);
 }

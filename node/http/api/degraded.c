@@ -7,6 +7,7 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/state/shards.h"
 #include "node/runtime/shard/redundancy.h"
+#include "router/cluster_settings.h"
 
 struct warnings {
     bool is_degraded;
@@ -35,6 +36,19 @@ static void describe_missing_witness(struct shard *s, const struct redundancy *r
                                                     : "survives no further failure");
 }
 
+static void warn_of_settings(struct shard *s, uint8_t node, json_t *texts)
+{
+    const struct topology *t = broker_topology(shard_broker(s));
+    struct slice list = cluster_settings_of_member(t, node);
+    for (struct setting_difference d; cluster_settings_next_difference(t, &list, &d);) {
+        struct buf text = {0};
+        buf_printf(&text, "%s is '%s' on %s, but '%s' in the cluster. Set the same value on all servers.", d.key,
+                   d.own_value, member_name(s, node), d.cluster_value);
+        json_array_append_new(texts, json_slice(buf_slice(&text)));
+        buf_close(&text);
+    }
+}
+
 static void add_warnings(struct shard *s, void *arg)
 {
     struct warnings *w = arg;
@@ -50,6 +64,7 @@ static void add_warnings(struct shard *s, void *arg)
         json_array_append_new(w->texts, json_slice(buf_slice(&text)));
     }
     if (r.is_bare_pair) json_array_append_new(w->texts, json_string(TWO_NODES_WARNING));
+    for (unsigned node = 1; node < NODE_IDS; node++) warn_of_settings(s, (uint8_t)node, w->texts);
     buf_close(&text);
 }
 

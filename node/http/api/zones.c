@@ -82,7 +82,7 @@ static json_t *zones_report(struct http *h, struct slice only)
 static void add_preference(struct shard *s, void *report)
 {
     json_put(report, "preferred_leaders",
-             leader_preference_describe(broker_topology(shard_broker(s)), shard_settings(s)->placement_tag));
+             leader_preference_describe(broker_topology(shard_broker(s)), broker_placement_tag(shard_broker(s))));
 }
 
 void api_zones_list(struct request *r, struct answer *a)

@@ -3,6 +3,8 @@
 #include "node/http/metrics/metrics.h"
 #include "node/http/state/shards.h"
 #include "node/runtime/shard/redundancy.h"
+#include "router/cluster_settings.h"
+#include "router/custody.h"
 #include "router/members.h"
 
 static void put_certificate(void *arg, const char *protocol, const char *address, int64_t not_after)
@@ -17,7 +19,8 @@ static void put_certificate(void *arg, const char *protocol, const char *address
     buf_close(&labels);
 }
 
-/* A replica of a disused group counts, because it keeps this node's log from being trimmed. */
+/* A replica of a disused group counts, because it keeps this node's log from being trimmed. So does a group
+ * whose deleted queues may still have messages to forward. */
 static void count_leaderless_groups(struct shard *s, void *arg)
 {
     uint64_t *count = arg;
@@ -25,7 +28,8 @@ static void count_leaderless_groups(struct shard *s, void *arg)
     const struct node_settings *settings = shard_settings(s);
     for (uint32_t group = shard_id(s); group < settings->placement.group_count; group += settings->shard_count)
         *count += topology_group_is_there(broker_topology(b), group) && !broker_group_is_led(b, group) &&
-                  (broker_group(b, group) || !broker_group_is_disused(b, group));
+                  (broker_group(b, group) || !broker_group_is_disused(b, group) ||
+                   custody_of(broker_topology(b), group).deleted_queues);
 }
 
 static void put_witness(struct shard *s, void *arg)
@@ -42,6 +46,16 @@ static void put_witness(struct shard *s, void *arg)
     buf_close(&labels);
 }
 
+static void put_differing_settings(struct shard *s, void *arg)
+{
+    struct slice list = cluster_settings_of_member(broker_topology(shard_broker(s)), shard_settings(s)->node);
+    struct setting_difference difference;
+    uint64_t count = 0;
+    while (cluster_settings_next_difference(broker_topology(shard_broker(s)), &list, &difference)) count++;
+    expose(arg, "differing_settings", "gauge",
+           "Number of cluster-wide settings for which this node's file has another value", count);
+}
+
 bool scrape_safety(struct scrape *s, struct exposition *outer)
 {
     struct exposition own = {outer->out, "warren_"};
@@ -55,6 +69,7 @@ bool scrape_safety(struct scrape *s, struct exposition *outer)
     expose(&own, "degraded", "gauge", "1 while messages are confirmed with fewer copies, on the witness's vote",
            redundancy_is_degraded_any(s->http->params.node));
     shard_call_any(node_shard(s->http->params.node, 0), put_witness, &own);
+    shard_call_any(node_shard(s->http->params.node, 0), put_differing_settings, &own);
     each_shard(s->http, count_leaderless_groups, &leaderless);
     expose(&own, "groups_without_leader", "gauge", "Number of Raft groups for which this node knows no leader",
            leaderless);

@@ -22,7 +22,7 @@ static void survey_members(struct shard *s, void *arg)
 {
     struct zone_survey *survey = arg;
     const struct topology *t = broker_topology(shard_broker(s));
-    const char *tag = shard_settings(s)->placement_tag;
+    const char *tag = broker_placement_tag(shard_broker(s));
     uint64_t seen = 0;
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         const struct member *m = topology_member(t, node);

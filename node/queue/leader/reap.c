@@ -1,6 +1,7 @@
 /* Tidying up, by the leader of each group: ports of nodes that are gone, queues that the topology has no more, queues
  * that the topology has but whose declarer died before the group heard of it. Each command is safe to repeat. */
 #include "node/queue/leader/leader_internal.h"
+#include "router/cluster_settings.h"
 #include "router/members.h"
 
 struct chunk_writer *host_system_writer(struct host *h)
@@ -15,14 +16,16 @@ static bool is_down(struct broker *b, uint8_t node)
     if (node == b->params.node || b->io->connected(b->io->self, node)) return false;
     if (b->dead[node]) return true;
     uint64_t since = b->down_since_ms[node];
-    return since && b->now_ms - since >= b->params.node_timeout_ms;
+    uint64_t timeout = cluster_setting_number(b->params.topology, SETTING_NODE_TIMEOUT, b->params.node_timeout_ms);
+    return since && b->now_ms - since >= timeout;
 }
 
 /* Out of reach, but not given up yet. */
 static void look_at_silent(struct host *h, uint8_t node, uint32_t epoch)
 {
     struct broker *b = h->broker;
-    uint64_t timeout = b->params.disconnected_timeout_ms;
+    uint64_t timeout =
+        cluster_setting_number(b->params.topology, SETTING_DISCONNECTED_TIMEOUT, b->params.disconnected_timeout_ms);
     struct command_node_silent silent = {.node = node,
                                          .epoch = epoch,
                                          .silent_ms = b->now_ms - b->down_since_ms[node],

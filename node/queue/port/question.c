@@ -7,6 +7,8 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "router/custody.h"
+#include "router/policy.h"
 
 struct question *question_new(struct broker *b, struct backend_channel *c, uint8_t kind)
 {
@@ -225,6 +227,9 @@ void question_change(struct broker *b, struct backend_channel *c, const struct t
     q->queue_id = record->id;
     q->group = record->group;
     q->deletes_anyway = !delete_flags;
+    struct queue_arguments arguments;
+    q->dead_letters =
+        policy_queue_arguments(b->params.topology, record, &arguments) && arguments.has_dead_letter_exchange;
     if (q->deletes_anyway) send_change(q, b);
     else delete_in_group(q, delete_flags);
 }
@@ -496,6 +501,11 @@ static void delete_without_its_group(struct question *q)
                 "when the Raft group has a leader again\"",
                 (int)command.vhost.size, (const char *)command.vhost.data, (int)command.name.size,
                 (const char *)command.name.data, q->group);
+    /* This is how an operator gives a lost queue up. Its dead letters belong to other queues, and stay protected. */
+    if (!q->dead_letters && custody_of(q->broker->params.topology, q->group).deleted_queues) {
+        struct topology_command give_up = custody_give_up_command(q->group, q->queue_id);
+        question_housekeeping(q->broker, &give_up);
+    }
     delete_replied(q, q->broker, &unheard);
 }
 

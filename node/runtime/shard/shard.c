@@ -27,6 +27,7 @@ static void fill_membership(struct shard *s)
                                                .level = LEVEL_NOW,
                                                .founding = &settings->placement,
                                                .addresses = settings->peers,
+                                               .settings = settings->cluster_wide,
                                                .replace_failed_after_ms = settings->replace_failed_after_ms};
 }
 

@@ -56,6 +56,7 @@ static struct applicant *create_applicant(const struct join_params *p, const str
                                       .own_address = s->cluster_address,
                                       .ordered_address = joining->address};
     params.request.has_run = has_run;
+    params.request.replicas = (uint8_t)s->placement.replicas;
     params.request.is_witness = s->witness;
     if (s->configured_node) params.founders_timeout_ms = (uint64_t)p->config->cluster_founders_timeout_ms;
     struct applicant *a = applicant_create(&params, join_now_ms());

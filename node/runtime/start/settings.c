@@ -8,6 +8,7 @@
 #include "node/access/auth/defaults.h"
 #include "node/runtime/start/resources.h"
 #include "replication/group/group.h"
+#include "router/cluster_settings.h"
 #include "router/pattern.h"
 
 static void fill_placement(struct placement *p, const struct config *c)
@@ -87,6 +88,18 @@ static const char *node_tags(const struct config *c)
     return (const char *)text.data;
 }
 
+static void put_if_cluster_wide(void *list, const char *key, const char *value)
+{
+    if (cluster_setting_scope(key) != SETTING_LOCAL) cluster_settings_put(list, key, value);
+}
+
+static struct slice cluster_wide_settings(const struct config *c)
+{
+    struct buf list = {0};
+    config_show(c, put_if_cluster_wide, &list);
+    return buf_slice(&list);
+}
+
 /* A witness stores a few bytes for each entry, so it needs a fraction of a server's threads, files and caches. */
 static void scale_down_for_witness(struct node_settings *s)
 {
@@ -139,6 +152,7 @@ void settings_fill(struct node_settings *s, const struct config *c)
         .placement_tag = c->placement_tag,
         .preferred_leaders = c->cluster_preferred_leaders,
         .tags = node_tags(c),
+        .cluster_wide = cluster_wide_settings(c),
         .cluster_listen = *c->cluster_listen ? c->cluster_listen : NULL,
         .cluster_address = !*c->cluster_listen              ? NULL
                            : *c->cluster_advertised_address ? c->cluster_advertised_address
@@ -264,5 +278,6 @@ void settings_free(struct node_settings *s)
     auth_defaults_destroy((struct auth_defaults *)s->vhost_defaults);
     mem_free((void *)s->default_tags);
     mem_free((void *)s->tags);
+    mem_free((void *)s->cluster_wide.data);
     mem_free((void *)s->local_users);
 }

@@ -1,0 +1,171 @@
+#include "node/cluster/control/removal_check.h"
+
+#include "base/check.h"
+#include "node/cluster/control/control_internal.h"
+#include "replication/group/quorum_proof.h"
+
+enum { OLD_LEADER_WAIT_MS = 2500 /* By then, a leader without a majority has usually stepped down. */ };
+
+/* The latest reply of a group's leader. The sets have one bit for each node, and are empty until there is a reply. */
+struct evidence {
+    struct quorum_proof proof;
+    uint64_t members, voters;
+    uint64_t stored;    /* the voters that have the proof's entry */
+    uint64_t connected; /* the nodes that the leader reaches */
+};
+
+struct removal_check {
+    uint8_t node;
+    uint64_t id, began_ms;
+    struct removal_guard guard;
+    struct evidence groups[];
+};
+
+/* --- a group's leader --- */
+
+void removal_check_answer(struct broker *b, const struct mail *request)
+{
+    struct host *host = b->hosts[request->group];
+    struct quorum_proof proof = {request->term, request->a};
+    struct group_status status;
+    struct buf sets = {0};
+    if (!host || !host_leads(host)) return;
+    uint64_t stored = group_prove_quorum(host_group(host), &proof, b->now_ms);
+    group_status(host_group(host), &status);
+    buf_put_le64(&sets, group_status_nodes(&status, false));
+    buf_put_le64(&sets, group_status_nodes(&status, true));
+    buf_put_le64(&sets, stored);
+    buf_put_le64(&sets, control_connected_nodes(b));
+    struct mail *reply = mail_create(MAIL_QUORUM_REPLY);
+    reply->group = request->group;
+    reply->port = request->port;
+    reply->term = proof.term;
+    reply->a = proof.index;
+    reply->part = (struct part){blob_copy(sets.data, sets.size), 0, (uint32_t)sets.size};
+    buf_close(&sets);
+    control_send(b, request->node, reply);
+}
+
+/* --- the node that checks --- */
+
+void removal_check_take_reply(struct broker *b, const struct mail *reply)
+{
+    struct removal_check *check = control_removal_checks(b)->of[reply->port % MEMBERS_MAX];
+    if (!check || check->id != reply->port || !reply->part.blob) return;
+    struct reader sets = reader_of(part_slice(reply->part));
+    struct evidence evidence = {.proof = {reply->term, reply->a}};
+    evidence.members = reader_le64(&sets);
+    evidence.voters = reader_le64(&sets);
+    evidence.stored = reader_le64(&sets);
+    evidence.connected = reader_le64(&sets);
+    struct evidence *known = &check->groups[reply->group];
+    /* Requests that were sent before the first reply have each begun a proof. Only one of these is followed. */
+    bool continues = evidence.proof.term == known->proof.term && evidence.proof.index == known->proof.index;
+    if (!sets.failed && (continues || evidence.proof.term > known->proof.term)) *known = evidence;
+}
+
+static bool has_majority_without(const struct topology *t, uint64_t voters, uint64_t present, uint8_t node)
+{
+    int count = 0;
+    for (unsigned voter = 1; voter < MEMBERS_MAX; voter++)
+        count += (voters & present) >> voter & 1 && voter != node && member_is_current(topology_member(t, voter));
+    return count > __builtin_popcountll(voters) / 2;
+}
+
+static uint64_t possible_voters(const struct broker *b, uint32_t group)
+{
+    const struct topology *t = b->params.topology;
+    uint64_t nodes = custody_nodes(t, group);
+    bool has_witness = topology_witness(t) && (!group || __builtin_popcountll(nodes) > 1);
+    return has_witness ? nodes | UINT64_C(1) << topology_witness(t) : nodes;
+}
+
+static bool is_proven(const struct broker *b, const struct removal_check *check, uint32_t group)
+{
+    const struct topology *t = b->params.topology;
+    const struct evidence *evidence = &check->groups[group];
+    uint8_t leader = b->leaders[group].node;
+    uint64_t possible = possible_voters(b, group);
+    bool is_involved = !group || (possible | evidence->members) >> check->node & 1;
+    if (!custody_holds_messages(t, group)) return true;
+    if (evidence->members)
+        return !is_involved || has_majority_without(t, evidence->voters, evidence->stored, check->node);
+    if (!leader) return !is_involved;
+    /* A failed node must be removable during an upgrade, when a leader of the older version does not reply. */
+    return topology_member(t, leader)->level < LEVEL_OF_VERSION_1 &&
+           b->now_ms >= check->began_ms + OLD_LEADER_WAIT_MS &&
+           (!is_involved || has_majority_without(t, possible, control_connected_nodes(b), check->node));
+}
+
+static void ask_leaders(struct broker *b, const struct removal_check *check)
+{
+    for (uint32_t group = 0; group < b->params.group_count; group++) {
+        const struct evidence *evidence = &check->groups[group];
+        bool is_done = is_proven(b, check, group) && !(evidence->connected >> check->node & 1);
+        if (is_done || !b->leaders[group].node) continue;
+        struct mail *request = mail_create(MAIL_QUORUM_REQUEST);
+        request->group = group;
+        request->port = check->id;
+        request->term = evidence->proof.term;
+        request->a = evidence->proof.index;
+        control_send(b, b->leaders[group].node, request);
+    }
+}
+
+static bool is_outdated(const struct broker *b, const struct removal_check *check)
+{
+    struct removal_guard guard = removal_guard_of(b->params.topology, check->node);
+    return b->now_ms >= check->began_ms + REMOVAL_CHECK_MS ||
+           memcmp(guard.bytes, check->guard.bytes, sizeof guard.bytes) != 0;
+}
+
+void removal_check_reset(struct broker *b, uint8_t node)
+{
+    struct removal_checks *checks = control_removal_checks(b);
+    CHECK(node < MEMBERS_MAX);
+    mem_free(checks->of[node]);
+    checks->of[node] = NULL;
+}
+
+static const struct removal_check *current_check(struct broker *b, uint8_t node)
+{
+    struct removal_checks *checks = control_removal_checks(b);
+    if (checks->of[node] && !is_outdated(b, checks->of[node])) return checks->of[node];
+    removal_check_reset(b, node);
+    struct removal_check *check = mem_zalloc(sizeof *check + (b->params.group_count * sizeof *check->groups));
+    check->node = node;
+    check->id = (((uint64_t)b->epoch << 32 | ++checks->begun) * MEMBERS_MAX) + node;
+    check->began_ms = b->now_ms;
+    check->guard = removal_guard_of(b->params.topology, node);
+    checks->of[node] = check;
+    return check;
+}
+
+struct removal_verdict removal_check_poll(struct broker *b, uint8_t node)
+{
+    CHECK(b->params.shard == 0);
+    CHECK(node < MEMBERS_MAX);
+    const struct removal_check *check = current_check(b, node);
+    struct removal_verdict verdict = {.guard = check->guard};
+    uint64_t connected = control_connected_nodes(b);
+    ask_leaders(b, check);
+    for (uint32_t group = 0; group < b->params.group_count; group++) {
+        connected |= check->groups[group].connected;
+        if (is_proven(b, check, group)) continue;
+        if (!verdict.unproven_groups) verdict.first_unproven = group;
+        verdict.unproven_groups++;
+    }
+    verdict.is_running = connected >> node & 1;
+    verdict.is_safe = !verdict.is_running && !verdict.unproven_groups;
+    return verdict;
+}
+
+void removal_checks_tick(struct broker *b)
+{
+    const struct removal_checks *checks = control_removal_checks(b);
+    for (unsigned node = 1; checks->begun && node < MEMBERS_MAX; node++) {
+        if (!checks->of[node]) continue;
+        if (is_outdated(b, checks->of[node])) removal_check_reset(b, node);
+        else ask_leaders(b, checks->of[node]);
+    }
+}

@@ -1,0 +1,156 @@
+#include "router/custody.h"
+
+#include "base/check.h"
+#include "base/hash.h"
+#include "router/members_internal.h"
+#include "router/site.h"
+
+static uint32_t last_group(const struct topology *t)
+{
+    return t->group_count + t->spare_count;
+}
+
+struct custody custody_of(const struct topology *t, uint32_t group)
+{
+    CHECK(group <= last_group(t));
+    return t->members->groups[group].custody;
+}
+
+bool custody_holds_messages(const struct topology *t, uint32_t group)
+{
+    if (topology_group_is_usual(t, group) || topology_group_queues(t, group)) return true;
+    if (!topology_group_is_there(t, group)) return false;
+    /* An older version records no deletions, and a standby's own topology does not list the queues that it stores. */
+    return topology_level(t) < LEVEL_OF_VERSION_1 || !site_owns_definitions(t->site) ||
+           custody_of(t, group).deleted_queues;
+}
+
+static uint64_t set_of(struct slice nodes)
+{
+    uint64_t set = 0;
+    for (size_t i = 0; i < nodes.size; i++) set |= UINT64_C(1) << (nodes.data[i] % MEMBERS_MAX);
+    return set;
+}
+
+uint64_t custody_nodes(const struct topology *t, uint32_t group)
+{
+    const struct placed *placed = topology_placed(t, group);
+    return set_of(slice_of(placed->nodes, placed->count)) | custody_of(t, group).former_nodes;
+}
+
+/* --- changes --- */
+
+void custody_note_placement(struct topology *t, uint32_t group, struct slice nodes)
+{
+    struct custody *custody = &t->members->groups[group].custody;
+    if (topology_level(t) < LEVEL_OF_VERSION_1) return;
+    custody->former_nodes = custody_nodes(t, group) & ~set_of(nodes);
+    custody->version++;
+}
+
+void custody_note_deletion(struct topology *t, uint32_t group, uint64_t queue_id)
+{
+    if (topology_level(t) < LEVEL_OF_VERSION_1 || topology_group_is_usual(t, group) || group > last_group(t)) return;
+    struct custody *custody = &t->members->groups[group].custody;
+    custody->deleted_queues += hash_u64(queue_id);
+    custody->version++;
+}
+
+void custody_note_unknown_past(struct topology *t)
+{
+    for (uint32_t group = t->group_count + 1; group <= last_group(t); group++)
+        if (topology_group_is_there(t, group)) custody_note_deletion(t, group, UINT64_MAX);
+}
+
+struct topology_command custody_confirm_command(uint32_t group, uint64_t version, uint64_t members, bool is_drained)
+{
+    return (struct topology_command){.type = TOPOLOGY_MEMBERS,
+                                     .epoch = ACTION_CONFIRM_CUSTODY,
+                                     .group = group,
+                                     .connection = version,
+                                     .queue_id = members,
+                                     .node = is_drained};
+}
+
+struct topology_command custody_give_up_command(uint32_t group, uint64_t queue_id)
+{
+    return (struct topology_command){
+        .type = TOPOLOGY_MEMBERS, .epoch = ACTION_GIVE_UP_QUEUE, .group = group, .queue_id = queue_id};
+}
+
+void custody_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
+{
+    if (topology_level(t) < LEVEL_OF_VERSION_1 || c->group > last_group(t)) {
+        refuse(r, 406, "PRECONDITION_FAILED - the topology has no record of Raft group %u", c->group);
+        return;
+    }
+    struct custody *custody = &t->members->groups[c->group].custody;
+    if (c->epoch == ACTION_GIVE_UP_QUEUE) {
+        /* Unlike a count, the sum cannot reach zero while another deleted queue is still part of it. */
+        if (change && custody->deleted_queues) custody->deleted_queues -= hash_u64(c->queue_id);
+    } else if (c->connection != custody->version) {
+        refuse(r, 406, "PRECONDITION_FAILED - the report of Raft group %u is outdated", c->group);
+    } else if (change) {
+        custody->former_nodes &= c->queue_id;
+        if (c->node) custody->deleted_queues = 0;
+    }
+}
+
+/* --- guards --- */
+
+struct removal_guard removal_guard_of(const struct topology *t, uint8_t node)
+{
+    struct removal_guard guard = {{node}};
+    uint64_t digest = 0;
+    for (unsigned other = 1; other < MEMBERS_MAX; other++) {
+        const struct member *member = &t->members->of[other];
+        if (member_is_current(member)) digest = hash_u64(digest + ((uint64_t)member->history.generation << 8 | other));
+    }
+    for (uint32_t group = 0; group <= last_group(t); group++) {
+        uint64_t nodes = custody_nodes(t, group);
+        if (nodes >> (node % MEMBERS_MAX) & 1 && custody_holds_messages(t, group))
+            digest = hash_u64(hash_u64(digest + group) + nodes);
+    }
+    for (size_t i = 1; i < sizeof guard.bytes; i++, digest >>= 8) guard.bytes[i] = (uint8_t)digest;
+    return guard;
+}
+
+void removal_guard_attach(const struct removal_guard *guard, struct topology_command *command)
+{
+    CHECK(command->type == TOPOLOGY_MEMBERS);
+    command->vhost = slice_of(guard->bytes, sizeof guard->bytes);
+}
+
+bool removal_guard_permits(const struct topology *t, const struct topology_command *c, struct topology_result *r)
+{
+    if (topology_level(t) < LEVEL_OF_VERSION_1 || !c->vhost.size) return true;
+    struct removal_guard guard = removal_guard_of(t, c->vhost.data[0]);
+    if (slice_equal(c->vhost, slice_of(guard.bytes, sizeof guard.bytes))) return true;
+    refuse(r, REMOVAL_GUARD_REFUSAL,
+           "the members or their replicas changed while the removal of node %u was being checked; try again",
+           c->vhost.data[0]);
+    return false;
+}
+
+/* --- snapshots --- */
+
+void custody_encode(const struct topology *t, struct buf *b)
+{
+    for (uint32_t group = 0; group <= last_group(t); group++) {
+        struct custody custody = custody_of(t, group);
+        buf_put_varint(b, custody.version);
+        buf_put_varint(b, custody.former_nodes);
+        buf_put_varint(b, custody.deleted_queues);
+    }
+}
+
+bool custody_restore(struct topology *t, struct reader *r)
+{
+    for (uint32_t group = 0; group <= last_group(t); group++) {
+        struct custody *custody = &t->members->groups[group].custody;
+        custody->version = reader_varint(r);
+        custody->former_nodes = reader_varint(r);
+        custody->deleted_queues = reader_varint(r);
+    }
+    return !r->failed;
+}

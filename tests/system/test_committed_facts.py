@@ -1,0 +1,133 @@
+"""One node's configuration file and one node's outdated view decide nothing for the cluster."""
+
+import concurrent.futures
+import shutil
+import signal
+import time
+
+import pytest
+
+import kit
+import places
+from cluster_node import Problem
+from test_failed_nodes import leave_dead_letters_pending, member_ids
+from test_membership import placements
+from test_rejoin import check_messages, data, fill, wait_for_reason, wait_until_whole
+
+SMALL = {"cluster.groups": 2, "shards": 2}
+
+
+def restart_with(cluster, node, settings):
+    kit.terminate(node)
+    cluster.settings = {**SMALL, **settings}
+    kit.start(cluster, node)
+
+
+def replica_counts(cluster):
+    return {len(group["placement"]) for group in placements(cluster) if group["group"]}
+
+
+def forget(asked, node):
+    """Returns the refusal, or None."""
+    try:
+        return asked.change("DELETE", f"/api/cluster/members/{node.number}", timeout=60)
+    except Problem as refusal:
+        return str(refusal)
+
+
+def test_a_setting_changes_only_when_all_files_agree():
+    """The meta group's leader is reported instead of obeyed while the other files have another cluster.replicas"""
+    with kit.cluster(settings=SMALL) as cluster:
+        odd, *others = cluster.nodes
+        fill(odd)
+        restart_with(cluster, odd, {"cluster.replicas": 1, "mqtt.exchange": "other"})
+        odd.change("PUT", "/api/global-parameters/preferred_leaders", body={"value": [odd.name]})
+        kit.wait_for("the node logs it", lambda: 'setting_differs key=cluster.replicas value="1" cluster_value="3"' in kit.read_log(odd))
+        kit.wait_for("the node leads the meta group", lambda: cluster.members()["leader"] == odd.number, 60)
+        cluster.wait_settled(60)
+        assert replica_counts(cluster) == {3}
+        assert kit.metric(odd, "warren_differing_settings") == 2
+        status = others[0].get_json("/api/cluster/members")
+        assert {"key": "cluster.replicas", "value": "1", "cluster_value": "3"} in status["members"][0]["differing_settings"]
+        assert any(f"mqtt.exchange is 'other' on {odd.name}" in warning for warning in status["warnings"])
+
+        for node in others:
+            restart_with(cluster, node, {"cluster.replicas": 1, "mqtt.exchange": "other"})
+        kit.wait_for("the groups shrink", lambda: replica_counts(cluster) == {1}, 60)
+        kit.wait_for("the warnings end", lambda: not cluster.members()["warnings"])
+        check_messages(odd)
+
+
+def test_a_founder_with_another_replica_count_waits():
+    """It would begin the Raft groups with other members, whether it starts with the other founders or after them"""
+    with places.prepared_cluster(binary=kit.binary(), settings={**SMALL, "cluster.replicas": 1}) as cluster, kit.explained(cluster):
+        odd, second, third = cluster.nodes
+        odd.start()
+        cluster.settings = SMALL
+        second.start()
+        wait_for_reason(odd, "cluster.replicas differs")
+        kit.start(cluster, third)
+        wait_for_reason(odd, "the cluster was founded with 3, but this node has 1")
+        restart_with(cluster, odd, {})
+        wait_until_whole(cluster)
+
+
+def test_a_majority_of_a_group_cannot_be_forgotten():
+    """Two followers are forgotten through different nodes, before their leader has noticed that they are gone"""
+    with kit.cluster(nodes=5, settings={**SMALL, "cluster.groups": 1}) as cluster:
+        fill(cluster.node(1))
+        cluster.wait_settled(60)
+        group = placements(cluster)[1]
+        followers = [cluster.node(number) for number in group["placement"] if number != group["leader"]]
+        bystanders = [node for node in cluster.nodes if node.number not in group["placement"]]
+        kit.kill(*followers)
+        kit.wait_for("the nodes are down", lambda: all(kit.metric(node, "warren_members_up") == 3 for node in bystanders))
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            for refusal in pool.map(forget, bystanders, followers):
+                assert "no majority without it" in str(refusal)
+        kit.start(cluster, followers[0])
+        assert forget(bystanders[0], followers[1]) is None
+        check_messages(bystanders[0])
+
+
+def test_pending_dead_letters_of_a_deleted_queue_protect_their_node():
+    """The node is neither forgotten nor replaced by an empty one until it has forwarded them"""
+    with kit.cluster(settings=SMALL) as cluster:
+        cluster.wait_settled(60)
+        holder = leave_dead_letters_pending(cluster, kit.numbered(8))
+        asked = kit.others(cluster, holder)[0]
+        kit.kill(holder)
+        unmounted = data(holder).rename(holder.dir / "unmounted")
+        holder.start()
+        wait_for_reason(holder, "a deleted queue was forwarding")
+        assert "deleted queues were still forwarding" in str(forget(asked, holder))
+        kit.kill(holder)
+        shutil.rmtree(data(holder))
+        unmounted.rename(data(holder))
+        kit.start(cluster, holder)
+        with kit.connected(asked) as connection:
+            assert kit.bodies_of(kit.consume(connection, "target", 8, timeout=60)) == kit.numbered(8)
+        kit.wait_for("the group reports that it is empty", lambda: not placements(cluster)[-1]["may_hold_messages"])
+        kit.kill(holder)
+        kit.wait_for("the node is forgotten", lambda: forget(asked, holder) is None)
+
+
+@pytest.mark.long
+def test_one_file_does_not_turn_on_the_replacement_of_failed_nodes():
+    """The leader's own timeouts have long passed when the cluster's timeout requeues the failed node's message"""
+    with kit.cluster(nodes=4, settings=SMALL) as cluster:
+        odd, failed = cluster.node(1), cluster.node(4)
+        restart_with(cluster, odd, {"cluster.node_timeout_ms": 500, "cluster.replace_failed_after_ms": 500})
+        odd.change("PUT", "/api/global-parameters/preferred_leaders", body={"value": [odd.name]})
+        kit.wait_for("the node leads all groups", lambda: all(group["leader"] == odd.number for group in placements(cluster)), 60)
+        holding = kit.connect(failed)
+        kit.declare(holding, "held")
+        kit.publish(holding, "held", kit.numbered(1))
+        holding.call(1, "basic.get", queue="held")
+        failed.process.send(signal.SIGSTOP)
+        began = time.monotonic()
+        with kit.connected(odd) as connection:
+            kit.consume(connection, "held", 1, timeout=60)
+        assert time.monotonic() - began >= 10
+        assert "member replacing" not in kit.read_log(odd) and failed.number in member_ids(odd)
+        kit.kill(failed)

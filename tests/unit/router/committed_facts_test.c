@@ -1,0 +1,224 @@
+/* The cluster's settings, and the topology's record of which groups and nodes may hold messages. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "router/cluster_settings.h"
+#include "router/custody.h"
+#include "router/members.h"
+
+enum { GROUPS = 1, SPARE = 2 /* the only spare group */ };
+
+static struct topology *t;
+
+/* Every command is followed by a restore, so the tests cover the snapshot too. */
+static uint16_t apply(struct topology_command command)
+{
+    struct topology_result result;
+    struct buf snapshot = {0};
+    topology_apply(t, topology_index(t) + 1, &command, &result);
+    topology_encode(t, &snapshot);
+    assert_int_equal(topology_restore(t, buf_slice(&snapshot), NULL), 0);
+    buf_close(&snapshot);
+    return result.reply_code;
+}
+
+static void must_apply(struct topology_command command)
+{
+    assert_int_equal(apply(command), 0);
+}
+
+static int found_at_previous_level(void **state)
+{
+    (void)state;
+    struct slice none = {0};
+    t = topology_create_with_spare(GROUPS, 1);
+    for (uint8_t node = 1; node <= 3; node++) {
+        struct topology_command command = member_tell_command(node, none, none, none, none);
+        command.group = LEVEL_OF_VERSION_1;
+        must_apply(command);
+    }
+    must_apply(members_seeded_command(3));
+    return apply(members_level_command(LEVEL_OF_VERSION_1 - 1));
+}
+
+static int found(void **state)
+{
+    return found_at_previous_level(state) || apply(members_level_command(LEVEL_OF_VERSION_1));
+}
+
+static int destroy(void **state)
+{
+    (void)state;
+    topology_destroy(t);
+    return 0;
+}
+
+static uint16_t record(uint8_t node, const char *replicas, const char *tag)
+{
+    struct buf list = {0};
+    cluster_settings_put(&list, SETTING_REPLICAS, replicas);
+    cluster_settings_put(&list, SETTING_PLACEMENT_TAG, tag);
+    uint16_t code = apply(cluster_settings_command(node, 0, buf_slice(&list)));
+    buf_close(&list);
+    return code;
+}
+
+static void check_values(uint32_t replicas, const char *tag)
+{
+    assert_int_equal(topology_usual_replicas(t), replicas);
+    assert_string_equal(cluster_setting_text(t, SETTING_PLACEMENT_TAG, "none"), tag);
+}
+
+static void a_key_changes_when_all_servers_agree_on_it(void **state)
+{
+    (void)state;
+    struct setting_difference difference;
+    for (uint8_t node = 1; node <= 3; node++) record(node, "3", "");
+    record(1, "1", "rack");
+    record(2, "1", "hall");
+    must_apply(members_seeded_command(1));
+    check_values(3, "");
+    record(3, "1", "rack");
+    check_values(1, "");
+    struct slice list = cluster_settings_of_member(t, 2);
+    assert_true(cluster_settings_next_difference(t, &list, &difference));
+    assert_string_equal(difference.own_value, "hall");
+    assert_false(cluster_settings_next_difference(t, &list, &difference));
+    must_apply(member_state_command(2, MEMBER_GONE));
+    check_values(1, "rack");
+}
+
+static void the_first_values_are_the_majoritys_but_remove_no_replica(void **state)
+{
+    (void)state;
+    record(3, "1", "rack");
+    check_values(3, "none");
+    record(2, "1", "rack");
+    check_values(3, "rack");
+}
+
+static void a_sole_survivor_does_not_impose_its_values(void **state)
+{
+    (void)state;
+    for (uint8_t node = 1; node <= 3; node++) record(node, node == 1 ? "1" : "3", "");
+    must_apply(member_state_command(2, MEMBER_GONE));
+    must_apply(member_state_command(3, MEMBER_GONE));
+    check_values(3, "");
+}
+
+static void the_witness_has_no_say(void **state)
+{
+    (void)state;
+    must_apply(member_witness_command(t, 3));
+    assert_int_equal(record(3, "3", ""), 404);
+    record(1, "2", "");
+    record(2, "2", "");
+    check_values(2, "");
+}
+
+static void invalid_lists_are_refused(void **state)
+{
+    (void)state;
+    assert_int_equal(record(1, "0", ""), 406);
+    assert_int_equal(record(1, "10", ""), 406);
+    assert_int_equal(record(200, "3", ""), 404);
+    assert_int_equal(apply(cluster_settings_command(1, 0, slice_of("a\0b", 3))), 406);
+    assert_int_equal(apply(cluster_settings_command(1, 0, slice_of("a", 2))), 406);
+    assert_int_equal(apply(cluster_settings_command(1, 1, slice_of("a\0b", 4))), 404);
+}
+
+static void place(uint32_t group, uint8_t node)
+{
+    must_apply(members_place_command(group, &(struct placed){1, {node}}));
+}
+
+static uint64_t declare_and_delete_in_spare_group(void)
+{
+    static const char one_replica[] = "\x1bx-quorum-initial-group-sizeb\1";
+    struct topology_command command = {.type = TOPOLOGY_QUEUE_DECLARE,
+                                       .vhost = slice_str("/"),
+                                       .name = slice_str("q"),
+                                       .durable = true,
+                                       .arguments = slice_str(one_replica)};
+    must_apply(command);
+    assert_int_equal(topology_group_queues(t, SPARE), 1);
+    command.type = TOPOLOGY_QUEUE_DELETE;
+    must_apply(command);
+    return topology_last_queue_id(t);
+}
+
+static void a_group_holds_messages_until_it_reports_otherwise(void **state)
+{
+    (void)state;
+    place(SPARE, 1);
+    assert_false(custody_holds_messages(t, SPARE));
+    declare_and_delete_in_spare_group();
+    struct topology_command outdated = custody_confirm_command(SPARE, custody_of(t, SPARE).version, 1 << 1, true);
+    must_apply(custody_give_up_command(SPARE, declare_and_delete_in_spare_group()));
+    assert_int_equal(apply(outdated), 406);
+    assert_true(custody_holds_messages(t, SPARE));
+    must_apply(custody_confirm_command(SPARE, custody_of(t, SPARE).version, 1 << 1, true));
+    assert_false(custody_holds_messages(t, SPARE));
+    must_apply(custody_give_up_command(SPARE, declare_and_delete_in_spare_group()));
+    assert_false(custody_holds_messages(t, SPARE));
+}
+
+static void a_node_holds_a_replica_until_its_group_reports_the_move(void **state)
+{
+    (void)state;
+    for (uint8_t node = 1; node <= 3; node++) place(1, node);
+    assert_int_equal(custody_nodes(t, 1), 1 << 1 | 1 << 2 | 1 << 3);
+    must_apply(custody_confirm_command(1, custody_of(t, 1).version, 1 << 2, false));
+    assert_int_equal(custody_nodes(t, 1), 1 << 2 | 1 << 3);
+}
+
+static uint16_t remove_guarded(uint8_t node, struct removal_guard guard)
+{
+    struct topology_command command = member_state_command(node, MEMBER_GONE);
+    removal_guard_attach(&guard, &command);
+    return apply(command);
+}
+
+static void a_removal_is_refused_if_its_check_is_outdated(void **state)
+{
+    (void)state;
+    struct removal_guard before_other_removal = removal_guard_of(t, 2);
+    assert_int_equal(remove_guarded(1, removal_guard_of(t, 1)), 0);
+    assert_int_equal(remove_guarded(2, before_other_removal), REMOVAL_GUARD_REFUSAL);
+    struct removal_guard before_placement = removal_guard_of(t, 2);
+    place(1, 2);
+    assert_int_equal(remove_guarded(2, before_placement), REMOVAL_GUARD_REFUSAL);
+}
+
+static void a_mixed_cluster_applies_commands_as_the_older_version_does(void **state)
+{
+    (void)state;
+    assert_int_not_equal(record(1, "3", ""), 0);
+    must_apply(members_seeded_command(5));
+    check_values(5, "none");
+    assert_int_equal(remove_guarded(3, (struct removal_guard){{3}}), 0);
+    place(SPARE, 1);
+    must_apply(members_level_command(LEVEL_OF_VERSION_1));
+    assert_true(custody_holds_messages(t, SPARE));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_key_changes_when_all_servers_agree_on_it, found, destroy),
+        cmocka_unit_test_setup_teardown(the_first_values_are_the_majoritys_but_remove_no_replica, found, destroy),
+        cmocka_unit_test_setup_teardown(a_sole_survivor_does_not_impose_its_values, found, destroy),
+        cmocka_unit_test_setup_teardown(the_witness_has_no_say, found, destroy),
+        cmocka_unit_test_setup_teardown(invalid_lists_are_refused, found, destroy),
+        cmocka_unit_test_setup_teardown(a_group_holds_messages_until_it_reports_otherwise, found, destroy),
+        cmocka_unit_test_setup_teardown(a_node_holds_a_replica_until_its_group_reports_the_move, found, destroy),
+        cmocka_unit_test_setup_teardown(a_removal_is_refused_if_its_check_is_outdated, found, destroy),
+        cmocka_unit_test_setup_teardown(a_mixed_cluster_applies_commands_as_the_older_version_does,
+                                        found_at_previous_level, destroy),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
