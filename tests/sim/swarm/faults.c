@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "router/members.h"
+#include "tests/sim/swarm/admin.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/swarm.h"
 
@@ -36,6 +37,9 @@ struct faults {
     uint8_t damaged_node;     /* on which bits have flipped last; 0: none yet */
     uint64_t wipe_ms;         /* A disk is wiped as soon after this as one can be spared. */
     bool removes_replicas;    /* an order may have removed a replica */
+    uint64_t force_ms;        /* A recovery is forced as soon after this as a survivor has everything. */
+    struct config_files files;
+    struct membership_changes changes;
     struct node_faults nodes[SIM_NODES_MAX + 1];
 };
 
@@ -64,7 +68,7 @@ void faults_destroy(struct faults *f)
 
 static struct sim_node *any_node(struct faults *f)
 {
-    return f->w->nodes[1 + random_below(f->s->random, f->w->node_count)];
+    return swarm_any_node(f->s);
 }
 
 static uint64_t draw_end_ms(struct faults *f)
@@ -327,6 +331,51 @@ static void continue_wipe(struct faults *f)
     f->wipe_ms = swarm_soon_ms(f->s, (uint64_t)DRAW(f->s->random, 100, 2000));
 }
 
+/* --- the administrator --- */
+
+void faults_record(struct faults *f, enum fault fault)
+{
+    record(f, fault);
+}
+
+void faults_restart(struct faults *f, struct sim_node *n)
+{
+    if (pair_is_damaged(f)) return;
+    record(f, FAULT_RESTART);
+    stop_gracefully(f, n);
+}
+
+void faults_join(struct faults *f, struct sim_node *n)
+{
+    record(f, FAULT_JOIN);
+    n->removed = false;
+    n->upgrade_ms = 0; /* A new server has the current version. */
+    upgrade_started(n);
+    f->nodes[n->id].removed_ms = 0;
+    wipes_inject(f->s->wipes, n);
+}
+
+static void administer(struct faults *f)
+{
+    const bool *drawn = f->s->plan.faults;
+    bool removes = drawn[FAULT_FORGET] || drawn[FAULT_LEAVE];
+    if (removes || f->s->plan.replace_failed_after_ms) stop_removed_nodes(f);
+    if (removes) membership_changes_tick(f->s, &f->changes);
+    if (drawn[FAULT_SETTINGS]) config_files_tick(f->s, &f->files);
+    if (!drawn[FAULT_FORCED_RECOVERY] || f->s->phase != PHASE_LOAD) return;
+    if (!f->force_ms || (f->w->now_ms >= f->force_ms && forced_recovery_inject(f->s, any_node(f))))
+        f->force_ms = swarm_soon_ms(f->s, 3000);
+}
+
+const char *faults_admin_unfinished(const struct faults *f)
+{
+    const struct sim_node *leader = swarm_meta_leader(f->s);
+    FOR_NODES(n, f)
+        if (leader && !member_counts(topology_member(node_topology(leader), n->member)))
+            return "a node does not finish leaving";
+    return config_files_are_applied(f->s, &f->files) ? NULL : "a setting that all files have does not take effect";
+}
+
 /* --- the schedule --- */
 
 void faults_inject(struct faults *f, enum fault fault)
@@ -408,6 +457,11 @@ void faults_inject(struct faults *f, enum fault fault)
         break;
     case FAULT_WRONG_CLOCK_AT_START:
     case FAULT_WIPE:
+    case FAULT_SETTINGS:
+    case FAULT_FORGET:
+    case FAULT_LEAVE:
+    case FAULT_JOIN:
+    case FAULT_FORCED_RECOVERY:
     case FAULT_COUNT:
         break;
     }
@@ -426,7 +480,7 @@ static void inject_any(struct faults *f)
 {
     unsigned count = 0;
     enum fault drawn[FAULT_COUNT];
-    for (enum fault fault = 0; fault < FAULT_COUNT; fault++)
+    for (enum fault fault = 0; fault < FAULT_SETTINGS; fault++)
         if (f->s->plan.faults[fault] && fault != FAULT_WRONG_CLOCK_AT_START && fault != FAULT_WIPE)
             drawn[count++] = fault;
     if (f->s->plan.replace_failed_after_ms && !f->s->plan.faults[FAULT_KILL]) drawn[count++] = FAULT_KILL;
@@ -469,7 +523,7 @@ void faults_tick(struct faults *f)
     if (injects && f->w->now_ms >= f->next_ms) inject_any(f);
     if (f->upgrade_ms != NEVER && (injects ? f->w->now_ms >= f->upgrade_ms : f->s->phase != PHASE_SETUP)) upgrade(f);
     if (f->heal_ms && f->w->now_ms >= f->heal_ms) f->heal_ms = 0, world_heal(f->w);
-    if (f->s->plan.replace_failed_after_ms) stop_removed_nodes(f);
+    administer(f);
     if (injects && f->s->plan.faults[FAULT_WIPE]) {
         if (!f->wipe_ms) f->wipe_ms = swarm_soon_ms(f->s, 1500);
         continue_wipe(f);

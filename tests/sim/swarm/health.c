@@ -5,6 +5,7 @@
 #include "node/queue/leader/leader_internal.h"
 #include "replication/group/group_internal.h"
 #include "router/members.h"
+#include "tests/sim/swarm/admin.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum { LONG_DISK_QUEUE = 100 }; /* jobs */
@@ -135,7 +136,7 @@ const char *health_unfinished(const struct swarm *s)
     for (uint8_t node = 1; s->plan.faults[FAULT_BIT_FLIP] && node <= s->w->node_count; node++)
         if (node_alive(s->w->nodes[node]) && !bit_flips_are_repaired(s->w->nodes[node]))
             return "a damaged replica is not repaired";
-    return NULL;
+    return faults_admin_unfinished(s->faults);
 }
 
 bool health_disk_is_behind(const struct swarm *s)

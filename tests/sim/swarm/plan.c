@@ -69,6 +69,11 @@ static const char *const fault_names[FAULT_COUNT] = {
     [FAULT_ZONE_LOSS] = "zone-loss",
     [FAULT_ZONE_PARTITION] = "zone-partition",
     [FAULT_LEADER_PREFERENCE] = "leader-preference",
+    [FAULT_SETTINGS] = "settings",
+    [FAULT_FORGET] = "forget",
+    [FAULT_LEAVE] = "leave",
+    [FAULT_JOIN] = "join",
+    [FAULT_FORCED_RECOVERY] = "forced-recovery",
 };
 
 #define BIT(number) (UINT64_C(1) << (number))
@@ -323,7 +328,7 @@ void plan_draw_zones(struct plan *plan, unsigned percent)
     plan->zones = true;
     if (plan->nodes < PLAN_ZONES) plan->nodes = PLAN_ZONES;
     plan->replicas = (unsigned)DRAW(&random, 3, plan->nodes);
-    for (int f = FAULT_WIPE + 1; f < FAULT_COUNT; f++) plan->faults[f] = random_percent(&random, 50);
+    for (int f = FAULT_WIPE + 1; f <= FAULT_LEADER_PREFERENCE; f++) plan->faults[f] = random_percent(&random, 50);
     if (random_percent(&random, 20)) return;
     plan->witness = 1 + (unsigned)random_below(&random, plan->nodes);
     plan->levels_behind = 0;
@@ -331,6 +336,21 @@ void plan_draw_zones(struct plan *plan, unsigned percent)
     plan->forbids_degraded = !plan->faults[FAULT_WIPE] && random_percent(&random, 15);
     /* The same page: a pair's rebuild then needs an operator if it interrupts a message that goes in pieces. */
     if (plan->forbids_degraded && plan->nodes == 3 && plan->faults[FAULT_BIT_FLIP]) plan->bounds.piece_bytes = 0;
+}
+
+void plan_draw_administration(struct plan *plan)
+{
+    struct random random = {random_u64(&(struct random){plan->seed ^ 0xad314})};
+    bool *faults = plan->faults;
+    if (plan->nodes == 1) return;
+    faults[FAULT_SETTINGS] = plan->replicas > 1 && random_percent(&random, 25);
+    /* A lost node and damage on another one are two faults, of which no check can foresee the second. */
+    if (faults[FAULT_BIT_FLIP] || plan->forbids_degraded) return;
+    faults[FAULT_FORCED_RECOVERY] = random_percent(&random, 15);
+    if (faults[FAULT_WIPE] || plan->witness || !random_percent(&random, 45)) return;
+    faults[FAULT_LEAVE] = random_percent(&random, 50);
+    faults[FAULT_FORGET] = !faults[FAULT_LEAVE] || random_percent(&random, 60);
+    faults[FAULT_JOIN] = random_percent(&random, 70);
 }
 
 unsigned plan_zone_of(const struct plan *plan, unsigned node)

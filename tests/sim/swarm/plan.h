@@ -87,6 +87,11 @@ enum fault {
     FAULT_ZONE_LOSS,
     FAULT_ZONE_PARTITION,
     FAULT_LEADER_PREFERENCE,
+    FAULT_SETTINGS, /* From here on, an administrator acts on a schedule of its own (admin.h). */
+    FAULT_FORGET,
+    FAULT_LEAVE,
+    FAULT_JOIN,
+    FAULT_FORCED_RECOVERY,
     FAULT_COUNT
 };
 
@@ -165,6 +170,8 @@ void plan_for_mqtt(struct plan *plan);
 void plan_draw(struct plan *plan, uint64_t seed);
 /* With a chance of `percent`, spreads the cluster over zones, and usually makes one node the witness. */
 void plan_draw_zones(struct plan *plan, unsigned percent);
+/* Adds edited configuration files, changes of the members and forced recoveries to some plans. */
+void plan_draw_administration(struct plan *plan);
 unsigned plan_zone_of(const struct plan *plan, unsigned node);
 const char *plan_zone_name(unsigned zone);
 void plan_print(const struct plan *plan, FILE *out);

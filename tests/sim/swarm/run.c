@@ -140,6 +140,7 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     if (options->wipes) plan_for_many_wipes(plan);
     if (options->mqtt) plan_for_mqtt(plan);
     plan_draw_zones(plan, options->witness ? 100 : options->wipes ? 0 : ZONES_PERCENT);
+    if (!options->wipes) plan_draw_administration(plan);
 }
 
 void swarm_print_plan(const struct sim_options *options)

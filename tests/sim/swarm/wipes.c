@@ -4,6 +4,7 @@
 
 #include "node/cluster/control/applicant.h"
 #include "replication/group/group_internal.h"
+#include "tests/sim/swarm/admin.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum {
@@ -35,7 +36,8 @@ struct wipes *wipes_create(struct swarm *s)
     struct wipes *wipes = mem_zalloc(sizeof *wipes);
     wipes->s = s;
     wipes->w = s->w;
-    for (uint8_t id = 1; s->plan.faults[FAULT_WIPE] && id <= s->w->node_count; id++) {
+    bool has_joins = s->plan.faults[FAULT_WIPE] || s->plan.faults[FAULT_JOIN] || s->plan.faults[FAULT_FORCED_RECOVERY];
+    for (uint8_t id = 1; has_joins && id <= s->w->node_count; id++) {
         struct sim_node *n = s->w->nodes[id];
         n->name = wipes->founders[id] = addresses[id];
         n->node_id_max = (uint8_t)s->plan.node_id_max;
@@ -88,15 +90,9 @@ static bool keeps_majority_without(const struct wipes *wipes, const struct topol
     return left > voters / 2;
 }
 
-static struct sim_node *meta_leader(const struct wipes *wipes)
-{
-    struct group_status status;
-    return wipes->w->nodes[world_leader_of(wipes->w, 0, &status)];
-}
-
 bool wipes_is_minority(const struct wipes *wipes, const struct sim_node *n)
 {
-    const struct sim_node *leader = meta_leader(wipes);
+    const struct sim_node *leader = swarm_meta_leader(wipes->s);
     if (n->removed || wipes_node_waits(wipes, n) || !leader) return false;
     if (witness_is_degraded(wipes->s)) return false; /* docs/operate/witness.md: it may have the only copy. */
     for (uint32_t group = 0; group < wipes->w->placement.group_count; group++)
@@ -106,7 +102,7 @@ bool wipes_is_minority(const struct wipes *wipes, const struct sim_node *n)
 
 bool wipes_are_repaired(const struct wipes *wipes)
 {
-    const struct sim_node *leader = meta_leader(wipes);
+    const struct sim_node *leader = swarm_meta_leader(wipes->s);
     unsigned nodes = 0;
     if (!wipes->any) return true;
     if (!leader || !broker_settled(node_broker(leader))) return false;

@@ -108,6 +108,7 @@ void zones_check_survival(struct swarm *s)
 {
     /* An operator's orders and the removal of a failed node can leave a majority in one zone. */
     if (!s->plan.zones || s->plan.faults[FAULT_REPLICA_MOVE] || s->plan.replace_failed_after_ms) return;
+    if (s->plan.faults[FAULT_FORGET] || s->plan.faults[FAULT_LEAVE]) return;
     for (unsigned ms = 0; !s->w->failed && !is_settled(s); ms += 100, run_for(s, 100))
         if (ms > SETTLE_MS) world_fail(s->w, "the replicas and leaders do not reach their intended nodes");
     if (s->w->failed) return;

@@ -1,0 +1,59 @@
+/* What an administrator does to the servers of a swarm: edits their configuration files, removes and adds nodes, and forces a
+ * survivor to continue. */
+#ifndef WARREN_TESTS_SIM_SWARM_ADMIN_H
+#define WARREN_TESTS_SIM_SWARM_ADMIN_H
+
+#include "tests/sim/swarm/swarm.h"
+
+/* --- config_files.c. The state starts as all zeros. --- */
+struct config_files {
+    uint64_t next_ms;
+    unsigned replicas;    /* in the files of all nodes but the odd one */
+    unsigned ever_agreed; /* a bit for each value that `replicas` has had */
+    uint8_t odd_node;     /* Its file has other values; 0: there is none. */
+    bool must_apply;      /* No file has become odd since `replicas` was written to all of them. */
+};
+/* Edits files and restarts their nodes. Fails the run if the cluster follows a value on which the files never agreed. */
+void config_files_tick(struct swarm *s, struct config_files *files);
+/* Returns whether a change of all files has taken effect. */
+bool config_files_are_applied(const struct swarm *s, const struct config_files *files);
+
+/* --- membership.c. The state starts as all zeros. --- */
+struct membership_changes {
+    uint64_t next_ms;
+    struct forgetting {
+        uint8_t asked; /* the node that has received the request; 0: there is none */
+        uint64_t from_ms, until_ms;
+    } forgetting[SIM_NODES_MAX + 1];
+};
+/* Stops nodes and asks the cluster to forget them, lets nodes leave, and adds removed ones again. */
+void membership_changes_tick(struct swarm *s, struct membership_changes *changes);
+
+/* --- forced_recovery.c --- */
+/* Destroys the disks of all nodes but `survivor`, and forces that one to continue. Returns false, and does nothing, unless it
+ * has every committed entry, so that the model can demand every confirmed message. */
+bool forced_recovery_inject(struct swarm *s, struct sim_node *survivor);
+
+/* --- faults.c --- */
+/* Adds a fault to the history. */
+void faults_record(struct faults *f, enum fault fault);
+/* Restarts a running node gracefully. */
+void faults_restart(struct faults *f, struct sim_node *n);
+/* Starts a removed node with an empty disk. */
+void faults_join(struct faults *f, struct sim_node *n);
+/* Returns what the administrator is still waiting for, or NULL. */
+const char *faults_admin_unfinished(const struct faults *f);
+
+/* Returns the meta group's leader, or NULL. */
+static inline struct sim_node *swarm_meta_leader(const struct swarm *s)
+{
+    struct group_status status;
+    return s->w->nodes[world_leader_of(s->w, 0, &status)];
+}
+
+static inline struct sim_node *swarm_any_node(struct swarm *s)
+{
+    return s->w->nodes[1 + random_below(s->random, s->w->node_count)];
+}
+
+#endif
