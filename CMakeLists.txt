@@ -14,7 +14,6 @@ set(CMAKE_C_FLAGS_QUICK "-O1 -g1 -fno-omit-frame-pointer")
 
 set(WARREN_SANITIZE "" CACHE STRING "address,undefined or thread: builds everything with these sanitizers")
 option(WARREN_TESTS "build the tests" ${PROJECT_IS_TOP_LEVEL}) # not for who fetches Warren into a project of their own
-set(WARREN_LEVEL "" CACHE STRING "of the program, instead of its own (router/members.h): for tests of rolling upgrades")
 option(WARREN_FUZZ "build the fuzzers with clang's libFuzzer" OFF)
 
 set(is_test_build OFF)
@@ -33,9 +32,6 @@ if(CCACHE)
 endif()
 
 add_compile_definitions(_GNU_SOURCE)
-if(WARREN_LEVEL)
-    add_compile_definitions(WARREN_LEVEL=${WARREN_LEVEL})
-endif()
 add_compile_options(-Wall -Wextra -Wformat-security -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wvla
     -Wno-missing-field-initializers)
 option(WARREN_WERROR "warnings are errors" ${PROJECT_IS_TOP_LEVEL})

@@ -1,5 +1,6 @@
 /* Node IDs that the cluster assigns, and their reuse (docs/internals/decisions/0028-assigned-node-ids.md). */
 #include "base/check.h"
+#include "router/legacy.h"
 #include "router/members_internal.h"
 
 /* The holder of an ID may have used epochs that the meta group has not seen, so the next holder skips a whole block. */
@@ -60,7 +61,7 @@ struct topology_command member_admit_command(const struct topology *t, const str
 void members_note_epoch(struct topology *t, uint8_t node, uint32_t epoch)
 {
     struct member *m = &t->members->of[node];
-    if (t->members->level < LEVEL_OF_REPAIR || m->state == MEMBER_UNKNOWN) return;
+    if (t->members->level < LEVEL_OF_NODE_IDS || m->state == MEMBER_UNKNOWN) return;
     if (epoch / MEMBER_EPOCH_BLOCK > m->history.epoch_block) m->history.epoch_block = epoch / MEMBER_EPOCH_BLOCK;
 }
 
@@ -75,7 +76,7 @@ static uint32_t last_removal(const struct topology *t)
 void members_remove(struct topology *t, uint8_t node)
 {
     t->members->of[node].state = MEMBER_GONE;
-    if (t->members->level < LEVEL_OF_REPAIR) return;
+    if (t->members->level < LEVEL_OF_NODE_IDS) return;
     uint32_t removal = last_removal(t) + 1;
     t->members->of[node].history.removal = removal;
     for (unsigned other = 1; other < MEMBERS_MAX; other++)
@@ -129,7 +130,7 @@ void members_admit(struct topology *t, const struct topology_command *c, bool ch
 {
     uint8_t former = (uint8_t)c->queue_id;
     const struct member *before = topology_member(t, former);
-    bool is_valid = t->members->level >= LEVEL_OF_REPAIR && c->arguments.size == MEMBER_DATA_ID_SIZE &&
+    bool is_valid = t->members->level >= LEVEL_OF_NODE_IDS && c->arguments.size == MEMBER_DATA_ID_SIZE &&
                     c->group >= t->members->level && c->group < UINT16_MAX;
     if (is_valid && topology_member_by_data_id(t, c->arguments.data)) return; /* a repeat */
     if (!is_valid)

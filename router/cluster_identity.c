@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "router/json.h"
+#include "router/legacy.h"
 #include "router/site.h"
 #include "router/topology_internal.h"
 

@@ -1,4 +1,5 @@
 /* Exchanges: declare, delete, auto-delete. */
+#include "router/legacy.h"
 #include "router/topology_internal.h"
 
 #include "base/field_table.h"
@@ -38,7 +39,7 @@ void exchange_set_id(struct exchange_record *x, uint64_t id)
 
 void exchange_give_id(struct topology *t, struct exchange_record *x)
 {
-    if (topology_level(t) >= LEVEL_OF_ACCOUNTING) exchange_set_id(x, ++t->last_exchange_id);
+    if (topology_level(t) >= LEVEL_OF_EXCHANGE_IDS) exchange_set_id(x, ++t->last_exchange_id);
 }
 
 void exchange_remove(struct topology *t, struct exchange_record *x)
@@ -98,7 +99,7 @@ static bool default_exchange(struct slice name, struct topology_result *r)
  * command for an exchange is. */
 static bool is_reserved(const struct topology *t, const struct topology_command *c)
 {
-    return reserved_name(c->name) && !(c->exclusive && topology_level(t) >= LEVEL_OF_ACCOUNTING);
+    return reserved_name(c->name) && !(c->exclusive && topology_level(t) >= LEVEL_OF_EXCHANGE_IDS);
 }
 
 void exchange_declare(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)

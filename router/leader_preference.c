@@ -86,9 +86,8 @@ bool leader_preference_record(const struct topology *t, uint8_t node, const char
 {
     CHECK(node != SOURCE_PARAMETER);
     CHECK(!scratch->size);
-    if (topology_level(t) < LEVEL_OF_LEADER_PREFERENCE || !site_owns_definitions(topology_site(t)) ||
-        !member_is_current(topology_member(t, node)))
-        return false;
+    if (topology_level(t) < LEVEL_OLDEST_PEER) return false; /* Raising the level clears the internal state. */
+    if (!site_owns_definitions(topology_site(t)) || !member_is_current(topology_member(t, node))) return false;
     json_t *stored = stored_value(t, node), *wanted = configured_value(configured);
     bool differs = (stored || wanted) && !json_equal(stored, wanted);
     if (differs) *command = record_command(node, wanted, scratch);
@@ -126,7 +125,6 @@ static uint8_t resolve(const struct topology *t, const char *placement_tag, stru
                        json_t *unmatched)
 {
     *preference = (struct leader_preference){0};
-    if (topology_level(t) < LEVEL_OF_LEADER_PREFERENCE) return SOURCE_NONE;
     for (unsigned source = SOURCE_PARAMETER; source < SOURCE_NONE; source++) {
         struct leader_list list;
         struct err err;

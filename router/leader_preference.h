@@ -13,8 +13,6 @@
 #include "router/members.h"
 
 #define LEADER_PREFERENCE_PARAMETER "preferred_leaders"
-enum { LEVEL_OF_LEADER_PREFERENCE = 9 /* An older node would hand the leaderships back. */ };
-
 struct leader_preference {
     bool any;                    /* Some node has a weight. */
     uint8_t weight[MEMBERS_MAX]; /* by node: highest for the list's first item, and 0 if no item matches */

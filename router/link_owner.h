@@ -2,7 +2,7 @@
  *
  * The owner is a member of the parameter's stored value, so that both change in one step. Only the node writes that
  * member: it is removed from what clients send and from what they are shown. A link without an owner has the node's own
- * permissions. Nodes below LEVEL_OF_ACCOUNTING refuse a link with an owner.
+ * permissions.
  *
  * Pure; any thread. */
 #ifndef WARREN_ROUTER_LINK_OWNER_H

@@ -1,6 +1,7 @@
 #include "router/members.h"
 
 #include "router/cluster_identity.h"
+#include "router/legacy.h"
 #include "router/members_internal.h"
 
 struct members *members_create(uint32_t group_count)
@@ -57,6 +58,11 @@ bool topology_members_seeded(const struct topology *t)
 uint16_t topology_level(const struct topology *t)
 {
     return t->members->level;
+}
+
+bool topology_awaits_upgrade(const struct topology *t)
+{
+    return topology_level(t) && topology_level(t) < LEVEL_OLDEST_PEER;
 }
 
 uint16_t topology_level_of_members(const struct topology *t)
@@ -212,10 +218,8 @@ static void set_state(struct topology *t, const struct topology_command *c, bool
 static void mark_witness(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     struct member *m = &t->members->of[c->node];
-    if (t->members->level < LEVEL_OF_WITNESS)
-        refuse(r, 406, "PRECONDITION_FAILED - a witness requires feature level %d", LEVEL_OF_WITNESS);
-    else if (!member_is_current(m) || m->history.generation != c->connection ||
-             (c->arguments.size && !slice_equal(c->arguments, slice_of(m->data_id, MEMBER_DATA_ID_SIZE))))
+    if (!member_is_current(m) || m->history.generation != c->connection ||
+        (c->arguments.size && !slice_equal(c->arguments, slice_of(m->data_id, MEMBER_DATA_ID_SIZE))))
         refuse(r, 404, "NOT_FOUND - there is no node %u", c->node);
     if (r->reply_code || !change) return;
     m->witness = true;
@@ -281,8 +285,8 @@ void members_change(struct topology *t, const struct topology_command *c, bool c
 
 /* --- manifest --- */
 
-enum { STATE_HAS_HISTORY = 0x80 }; /* from LEVEL_OF_REPAIR on */
-enum { STATE_IS_WITNESS = 0x40 };  /* from LEVEL_OF_WITNESS on */
+enum { STATE_HAS_HISTORY = 0x80 };
+enum { STATE_IS_WITNESS = 0x40 };
 
 void members_encode(const struct topology *t, struct buf *b)
 {

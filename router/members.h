@@ -20,43 +20,16 @@ enum {
     MEMBER_EPOCH_BLOCK = 4096,
     PLACED_MAX = 9
 };
-/* What a program knows: a release whose commands or frames an older one would not understand raises LEVEL_NOW. The
- * cluster works at the lowest level of its members and never goes back; what is newer is proposed only at
- * topology_level() (decision 0011). */
-#ifndef WARREN_LEVEL /* the test of rolling upgrades builds a program of the next level */
-#define WARREN_LEVEL 13
-#endif
-enum { LEVEL_NOW = WARREN_LEVEL };
+/* Feature levels (decision 11). The cluster works at the lowest level of its members and never goes back. A format that
+ * is newer than LEVEL_OLDEST_PEER is used only when topology_level() allows it. */
 enum {
-    LEVEL_OF_PAUSES = 3,
-    LEVEL_OF_MESSAGE_GROUPS = 3,
-    LEVEL_OF_LOGS = 3,
-    LEVEL_OF_SHARDS = 3 /* nodes may have different numbers of them */,
-    LEVEL_OF_PLACES = 4 /* a leader says by mail where a reader of a log begins */
+    LEVEL_OLDEST_PEER = 12,  /* release 89d7b1b4; older nodes are refused */
+    LEVEL_OF_VERSION_1 = 13, /* all formats that version 1.0 adds */
+    LEVEL_NOW = LEVEL_OF_VERSION_1
 };
-/* The ledger, forwarding between groups, and settings that follow the topology's index. */
-enum { LEVEL_OF_ACCOUNTING = 5 };
-/* The cluster's identity, internal state, ports of links, and all else that commit 0931054 does not understand. */
-enum { LEVEL_OF_LINKS = 6 };
-/* Node IDs that the cluster assigns, repair from peers, and all else that commit 90600d8 does not understand. */
-enum { LEVEL_OF_REPAIR = 7 };
-/* Cuts, online backups and the standby cluster. */
-enum { LEVEL_OF_STANDBY = 8 };
-enum { LEVEL_OF_WITNESS = 9 };
-enum { LEVEL_OF_FORK_IDS = 10, LEVEL_OF_SAFE_SHRINK = 10, LEVEL_OF_WITNESS_ADMISSION = 10 };
-/* Traces, the clients of ports, and actions on single messages. */
-enum { LEVEL_OF_TRACES = 10 };
-/* Manifests can list the pages of a deep queue in spans. */
-enum { LEVEL_OF_SPANS = 10 };
-/* Envelopes of AMQP 1.0 messages, link credit, and annotations that consumers add. */
-enum { LEVEL_OF_AMQP10 = 11 };
-/* MQTT sessions, retained messages, and the details of MQTT messages. */
-enum { LEVEL_OF_MQTT = 12 };
-/* All formats that version 1.0 adds to those of release 89d7b1b4. */
-enum { LEVEL_OF_VERSION_1 = 13 };
 enum member_state { MEMBER_UNKNOWN, MEMBER_IN, MEMBER_DRAINING, MEMBER_LEAVING, MEMBER_GONE };
 
-/* What is known of the successive holders of a node ID. All zero below LEVEL_OF_REPAIR. */
+/* What is known of the successive holders of a node ID. */
 struct member_history {
     uint32_t generation;           /* how often the cluster has assigned the ID; 0 if a configuration chose it */
     uint32_t epoch_block;          /* the highest known epoch, divided by MEMBER_EPOCH_BLOCK */
@@ -109,6 +82,8 @@ uint16_t topology_level_of_members(const struct topology *t); /* the lowest; 0: 
 bool member_counts(const struct member *m);                   /* IN or DRAINING: replicas belong there */
 bool member_is_current(const struct member *m);               /* It has joined, and has not been removed. */
 uint32_t topology_member_count(const struct topology *t);     /* of current members */
+/* Returns true if the data is of a release before LEVEL_OLDEST_PEER, and the cluster has not raised its level yet. */
+bool topology_awaits_upgrade(const struct topology *t);
 /* Returns the witness, or 0 if the cluster has none that stays. */
 uint8_t topology_witness(const struct topology *t);
 /* Returns the current or removed member with this data directory, or 0. */
@@ -127,7 +102,7 @@ struct member_admission {
 };
 /* Adds a member under the next generation of an ID, and removes `former` in the same step. The new member inherits a
  * drain and the placement orders of `former`. The command is refused if either ID changes hands first, and it is safe to
- * repeat. It borrows from `a`, and requires LEVEL_OF_REPAIR. */
+ * repeat. It borrows from `a`. */
 struct topology_command member_admit_command(const struct topology *t, const struct member_admission *a);
 
 /* Adds a member (state IN), or tells its name, address, zone, tags (set .kind) and level (set .group) anew; refused
@@ -136,7 +111,7 @@ struct topology_command member_admit_command(const struct topology *t, const str
 struct topology_command member_tell_command(uint8_t node, struct slice name, struct slice address, struct slice zone,
                                             struct slice data_id);
 struct topology_command member_state_command(uint8_t node, enum member_state state);
-/* Records that the present holder of the ID is a witness. It requires LEVEL_OF_WITNESS. */
+/* Records that the present holder of the ID is a witness. */
 struct topology_command member_witness_command(const struct topology *t, uint8_t node);
 struct topology_command members_seeded_command(uint32_t replicas);
 struct topology_command members_level_command(uint16_t level); /* refused unless every member knows it */

@@ -1,4 +1,5 @@
 /* Where groups are: their replicas' places, what operators said of them, and what spare groups are for. */
+#include "router/legacy.h"
 #include "router/members_internal.h"
 
 enum { CLASSED_LOGS = 2 /* from level 3 on */ };

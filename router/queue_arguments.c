@@ -145,7 +145,7 @@ bool queue_arguments_decode(struct slice t, struct queue_arguments *a, struct to
     if (!a->expires_ms) return refuse(result, "x-expires", "zero");
     if (a->dead_letter_routing_key.data && !a->dead_letter_exchange.data)
         return refuse(result, "x-dead-letter-routing-key", "x-dead-letter-exchange is not set");
-    /* Programs before LEVEL_OF_MESSAGE_GROUPS took anything for it, so nothing is refused here; sessions do. */
+    /* Release caa49d8 took anything for it, so nothing is refused here; sessions do. */
     if (table_find(t, slice_str("x-message-group"), &v) && v.type == 'S' && v.bytes.size) a->message_group = v.bytes;
     a->max_priority = priorities > 0 ? (uint8_t)priorities : 0;
     a->has_dead_letter_exchange = a->dead_letter_exchange.data != NULL;

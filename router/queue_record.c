@@ -1,5 +1,6 @@
 /* The list of queues: declare, delete, and what goes with an owner. */
 #include "base/split.h"
+#include "router/legacy.h"
 #include "router/members_internal.h"
 #include "router/queue_arguments.h"
 
@@ -93,7 +94,7 @@ static bool same_queue(const struct topology *t, const struct queue_entry *q, co
                                         "x-max-age", "x-stream-max-segment-size-bytes", "x-stream-filter-size-bytes",
                                         NULL};
     static const char *const labels[] = {"x-queue-mode", "x-queue-version", "x-queue-type", NULL};
-    bool typed = c->compares_labels || (topology_level(t) >= LEVEL_OF_LOGS &&
+    bool typed = c->compares_labels || (topology_level(t) >= LEVEL_OF_STREAMS &&
                                         q->base.is_log != queue_arguments_of_log(c->arguments));
     if (q->base.exclusive != c->exclusive) {
         locked(r, c->name, c->vhost);
@@ -102,7 +103,7 @@ static bool same_queue(const struct topology *t, const struct queue_entry *q, co
     return equivalent_flag(r, "queue", c->name, c->vhost, "durable", c->durable, q->base.durable) &&
            equivalent_flag(r, "queue", c->name, c->vhost, "auto_delete", c->auto_delete, q->base.auto_delete) &&
            equivalent_arguments(t, r, "queue", c->name, c->vhost, keys, c->arguments, q->base.arguments) &&
-           (topology_level(t) < LEVEL_OF_MESSAGE_GROUPS ||
+           (topology_level(t) < LEVEL_OF_STREAMS ||
             equivalent_arguments(t, r, "queue", c->name, c->vhost, newer, c->arguments, q->base.arguments)) &&
            (!typed ||
             equivalent_arguments(t, r, "queue", c->name, c->vhost, labels, c->arguments, q->base.arguments));

@@ -95,9 +95,6 @@ bool registry_check_value(const struct registry_item *item, struct topology_resu
 /* Regular expressions of a value compile, and streams could have what a policy says of them. Not part of applying a command, since nodes may have different versions of
  * the library: asked by whoever takes a change from a client, before it is proposed. */
 bool registry_check_patterns(const struct registry_item *item, struct topology_result *r);
-/* Checks that every key of a policy takes effect at the cluster's feature level. Call it before proposing the policy:
- * applying the command does not check while the level is still 0. */
-bool registry_check_level(const struct topology *t, const struct registry_item *item, struct topology_result *r);
 
 /* JSON text in the form that values have in the registry: compact, keys sorted. False: no JSON; `why` says where. */
 bool registry_canonical(struct slice json, struct buf *out, struct err *why);

@@ -1,4 +1,5 @@
 /* The commands of the registry: set, clear, seed, and what goes with a vhost or a user. */
+#include "router/legacy.h"
 #include "router/registry.h"
 
 #include "router/cluster_identity.h"
@@ -47,33 +48,6 @@ static bool is_policy(enum registry_kind kind)
     return kind == REGISTRY_POLICY || kind == REGISTRY_OPERATOR_POLICY;
 }
 
-bool registry_check_level(const struct topology *t, const struct registry_item *item, struct topology_result *r)
-{
-    static const struct newer_key {
-        const char *name;
-        int level;
-    } keys[] = {{"message-group", LEVEL_OF_MESSAGE_GROUPS},
-                {"half-check-queue", LEVEL_OF_MESSAGE_GROUPS},
-                {"half-check-after", LEVEL_OF_MESSAGE_GROUPS},
-                {"half-checks", LEVEL_OF_MESSAGE_GROUPS},
-                {"half-dead-letter-exchange", LEVEL_OF_MESSAGE_GROUPS},
-                {"replay-age", LEVEL_OF_MESSAGE_GROUPS},
-                {"replay-bytes", LEVEL_OF_MESSAGE_GROUPS},
-                {"trace-key", LEVEL_OF_TRACES},
-                {"trace-age", LEVEL_OF_TRACES},
-                {"trace-bytes", LEVEL_OF_TRACES}};
-    const struct newer_key *newer = NULL;
-    if (!is_policy(item->kind) || topology_level(t) >= LEVEL_OF_TRACES) return true;
-    json_t *policy = json_of(item->value, NULL);
-    const json_t *definition = json_object_get(policy, "definition");
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
-        if (topology_level(t) < keys[i].level && json_object_get(definition, keys[i].name)) newer = &keys[i];
-    json_decref(policy);
-    if (newer)
-        refuse(r, 400, "%s requires feature level %d; start and upgrade all nodes first", newer->name, newer->level);
-    return !newer;
-}
-
 static bool may_change(const struct topology *t, const struct registry_item *item, struct topology_result *r)
 {
     if (!cluster_identity_protects(t, item)) return true;
@@ -88,8 +62,7 @@ void registry_set(struct topology *t, const struct topology_command *c, bool cha
     if (item.kind != REGISTRY_VHOST && !registry_check_names(t, &item, r)) return;
     if (!registry_check_name_sizes(&item, r) || !registry_check_value(&item, r)) return;
     if (!shovel_progress_may_set(t, &item, r)) return;
-    /* Older versions accept such a policy at level 0, and all replicas must decide alike. */
-    if (topology_level(t) && !registry_check_level(t, &item, r)) return;
+    if (is_policy(item.kind) && !legacy_check_policy(t, &item, r)) return;
     r->created = !registry_find(t, item.kind, item.vhost, item.name, item.detail);
     if (!change) return;
     if (item.kind == REGISTRY_VHOST && r->created) vhost_create_predeclared(t, item.name);

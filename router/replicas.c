@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/field_table.h"
+#include "router/legacy.h"
 #include "router/members_internal.h"
 #include "router/policy.h"
 
@@ -192,7 +193,6 @@ static bool is_unborn(const struct topology *t, uint32_t group)
 uint64_t topology_avoided_spares(const struct topology *t, bool (*fits)(void *arg, uint32_t group), void *arg)
 {
     uint64_t avoided = 0;
-    if (topology_level(t) < LEVEL_OF_REPAIR) return 0;
     CHECK(t->spare_count <= 64);
     for (uint32_t i = 0, g = t->group_count + 1; i < t->spare_count; i++, g++)
         if (!is_unborn(t, g) && !fits(arg, g)) avoided |= UINT64_C(1) << i;

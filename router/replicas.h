@@ -31,8 +31,7 @@ bool topology_group_is_too_small(const struct topology *t, uint32_t group, const
  * class first. Unless one is given, the groups in `avoided_spares` are not chosen. */
 uint32_t topology_group_for(const struct topology *t, const struct replica_wish *wish, uint32_t given,
                             uint64_t avoided_spares, bool *founds);
-/* Returns a bit for each spare group that exists and does not fit; bit 0 is the first spare group. Returns 0 below
- * LEVEL_OF_REPAIR, because older versions ignore these bits when they apply a declare. */
+/* Returns a bit for each spare group that exists and does not fit; bit 0 is the first spare group. */
 uint64_t topology_avoided_spares(const struct topology *t, bool (*fits)(void *arg, uint32_t group), void *arg);
 /* For `given`, when the group that a new queue would get does not fit: another of its class, one that nobody lives in,
  * at last a usual one. While any usual group does not fit, a usual group is always named. Returns 0 if the topology

@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "router/internal_state.h"
+#include "router/legacy.h"
 #include "router/members_internal.h"
 
 enum {

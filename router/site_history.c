@@ -8,9 +8,6 @@
 /* A stamp is a list of numbers. The last known epoch of each node follows these two, from node 1 on. */
 enum { TIMELINE_AT, RESUMED_AT };
 
-/* An older version does not renew the stamp, so none counts while such a version can still run. */
-enum { LEVEL_OF_HISTORY_STAMPS = 9 };
-
 /* Each side has its own item, so a new primary does not overwrite the stamp that it has inherited. */
 static const char *item_name(uint8_t side)
 {
@@ -19,7 +16,6 @@ static const char *item_name(uint8_t side)
 
 static json_t *stored_stamp(const struct topology *t, uint8_t side)
 {
-    if (topology_level(t) < LEVEL_OF_HISTORY_STAMPS) return NULL;
     const struct registry_item *item = internal_state_find(t, item_name(side));
     return item ? json_of(item->value, NULL) : NULL;
 }
@@ -61,7 +57,6 @@ static json_t *current_stamp(const struct topology *t, const json_t *previous)
 
 bool site_history_renew(const struct topology *t, struct buf *command)
 {
-    if (topology_level(t) < LEVEL_OF_HISTORY_STAMPS) return false;
     json_t *stored = site_history_own(t), *current = current_stamp(t, stored);
     bool is_outdated = !json_equal(stored, current);
     if (is_outdated) {

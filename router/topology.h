@@ -67,8 +67,8 @@ enum topology_command_type {
     TOPOLOGY_SEED,
     TOPOLOGY_MEMBERS, /* members.h */
     TOPOLOGY_ALIVE,   /* lives.h */
-    TOPOLOGY_PAUSE,   /* a queue stops or goes on; from LEVEL_OF_PAUSES on */
-    TOPOLOGY_SITE,    /* site.h; from LEVEL_OF_STANDBY on */
+    TOPOLOGY_PAUSE,   /* a queue stops or goes on */
+    TOPOLOGY_SITE,    /* site.h */
     TOPOLOGY_COMMANDS /* one above the last that this program knows */
 };
 struct topology_command {

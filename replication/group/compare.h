@@ -4,7 +4,6 @@
  * digest, and sends it to all others. Each replica then judges only itself: if a majority of the voters agree with each
  * other but not with it, it asks to be rebuilt. A round adds nothing to the log.
  *
- * Call the functions that begin a round only if all members know GROUP_MESSAGE_COMPARE (LEVEL_OF_REPAIR).
  *
  * Thread: the group's shard. */
 #ifndef WARREN_REPLICATION_GROUP_COMPARE_H

@@ -48,7 +48,6 @@ enum group_message_kind {
 struct group_disk {
     bool stalled;    /* The disk does not answer. A leader hands over, and a follower does not stand for election. */
     bool suspect;    /* The disk is stalled, or was a moment ago. */
-    bool may_report; /* All members understand GROUP_MESSAGE_STALLED. */
 };
 
 /* What the owner knows for the sake of a witness (witness.c, degraded.c). The sets have a bit for each node. */
@@ -178,7 +177,7 @@ struct group_params {
     uint32_t trailing_entries; /* 0: GROUP_TRAILING_ENTRIES */
     uint64_t unsynced_bytes;   /* of entries that a member is sent beyond what it has synced; 0: the product's */
     uint64_t transfer_rate;    /* bytes per second to a lagging replica; 0: no limit */
-    uint32_t piece_bytes; /* of a large chunk in one entry; 0: the product's, once group_know_pieces() was called */
+    uint32_t piece_bytes; /* of a large chunk in one entry; 0: the product's */
     struct foreground *foreground;   /* hears of small messages, and large chunks make way for them; may be NULL */
     struct bulk_memory *bulk_memory; /* in which pieces are joined; may be NULL */
     uint64_t compare_interval_ms;    /* compare.h; 0: only on request */
@@ -205,9 +204,8 @@ bool group_idle(const struct group *g); /* no checkpoint or transfer runs */
  *   ERR_NOT_LEADER   this replica is not a usable leader; nothing was kept
  *   ERR_BUSY         the batch is full or too much is in flight; come back next turn */
 int group_propose(struct group *g, struct part chunk);
-/* All members know entries that have a piece of a large chunk: from now on such a one goes in pieces. Others pass it
+/* A large chunk goes in pieces. Others pass it
  * meanwhile; but not those of its own port, which the caller holds back as long as group_sends_pieces(). */
-void group_know_pieces(struct group *g);
 bool group_sends_pieces(const struct group *g);
 
 /* A message of this group from another node (bytes borrowed from `blob`, which may be kept by reference). Malformed

@@ -190,7 +190,6 @@ struct group {
     uint32_t submitted_count;
     uint64_t in_flight_bytes; /* of entries not committed */
     uint64_t seen_index;      /* the last of ours that the machine sees whole */
-    bool pieces_known;        /* by all members */
     struct large large;
     struct joined joined;
 

@@ -22,14 +22,9 @@ static uint32_t piece_bytes(const struct group *g)
 
 /* --- the leader's side --- */
 
-void group_know_pieces(struct group *g)
-{
-    g->pieces_known = true;
-}
-
 bool pieces_wanted(const struct group *g, struct part chunk)
 {
-    return (g->pieces_known || g->params.piece_bytes) && chunk.size > 2 * piece_bytes(g);
+    return chunk.size > 2 * piece_bytes(g);
 }
 
 bool group_sends_pieces(const struct group *g)

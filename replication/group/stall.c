@@ -22,7 +22,7 @@ bool stall_is_stalled(const struct group *g)
 void stall_report(struct group *g, uint8_t leader)
 {
     const struct group_disk *disk = g->params.disk;
-    if (!disk || !disk->may_report) return;
+    if (!disk) return;
     uint8_t flags = (disk->suspect ? REPORT_STALLED : 0) | (damage_is_here(g) ? REPORT_DAMAGED : 0);
     if (disk->suspect && !disk->stalled) flags |= REPORT_RECOVERED;
     if (g->params.rebuilds) flags = REPORT_DAMAGED | REPORT_CLOSED;

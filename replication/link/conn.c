@@ -98,7 +98,6 @@ void link_conn_put(struct link_conn *c, uint64_t way, uint8_t type, struct slice
     if (c->overrun) return;
     bool small = link_frame_size(head, parts, count) <= LINK_WHOLE_MAX;
     if (c->state != LINK_UP) link_out_put(&c->urgent, type, head, parts, count); /* in front of what `up` sends */
-    else if (!c->pieces) link_out_put(&c->out, type, head, parts, count);
     else if (way == LINK_URGENT && small) link_out_put(&c->urgent, type, head, parts, count);
     else if (small && !link_large_has(&c->large, way)) link_out_put(&c->out, type, head, parts, count);
     else link_large_put(&c->large, way, c->out.put, type, head, parts, count);

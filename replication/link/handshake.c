@@ -50,13 +50,6 @@ static void put_proof(struct link_conn *c)
     link_conn_put(c, 0, LINK_PROOF, slice_of(proof, sizeof proof), NULL, 0);
 }
 
-static bool shards_fit(const struct links *l, const struct link_hello *h)
-{
-    bool may_differ = h->level >= LINK_LEVEL_SHARDS && l->params.level >= LINK_LEVEL_SHARDS;
-    return h->shard_count == l->params.shard_count ||
-           (may_differ && h->shard_count && h->shard_count <= LINK_SHARDS_MAX);
-}
-
 static bool has_other_data(const struct links *l, const struct link_peer *p, const struct link_hello *h)
 {
     static const uint8_t unknown[LINK_DATA_ID_SIZE];
@@ -94,11 +87,13 @@ static bool find_fault(struct links *l, const struct link_peer *p, const struct 
         snprintf(words, ERR_TEXT_SIZE,
                  "cluster.groups differs: node %u has %u Raft groups including the meta group, but node %u has %u",
                  l->params.node, l->params.group_count, h->node, h->group_count);
-    else if (!shards_fit(l, h))
+    else if (!h->shard_count || h->shard_count > LINK_SHARDS_MAX)
+        snprintf(words, ERR_TEXT_SIZE, "node %u has an invalid number of shards: %u", h->node, h->shard_count);
+    else if (h->level < l->params.oldest_level)
         snprintf(words, ERR_TEXT_SIZE,
-                 "shards differs: node %u has %u and node %u has %u; versions below feature level %d require the same "
-                 "number on all nodes",
-                 l->params.node, l->params.shard_count, h->node, h->shard_count, LINK_LEVEL_SHARDS);
+                 "node %u runs an older release (feature level %u) that cannot work with node %u (level %u); upgrade "
+                 "through release 89d7b1b4, or with all nodes stopped; see docs/operate/upgrade.md",
+                 h->node, h->level, l->params.node, l->params.level);
     else if (h->level < l->level)
         snprintf(words, ERR_TEXT_SIZE,
                  "the cluster is at feature level %u, but node %u supports only level %u; upgrade that node", l->level,
@@ -111,7 +106,7 @@ static bool find_fault(struct links *l, const struct link_peer *p, const struct 
                  "node ID %u is already in use by a member with a different data directory. Reset the node so that "
                  "it joins as a new member; see docs/operate/recovery.md",
                  h->node);
-    else if (!is_successor && link_past_is_older_copy(&p->past, h->epoch, link_hello_life(h)))
+    else if (!is_successor && link_past_is_older_copy(&p->past, h->epoch, h->nonce))
         snprintf(words, ERR_TEXT_SIZE,
                  "node %u uses epoch %u, which an earlier process already used: its data is an older copy and may lack "
                  "confirmed writes. Reset the node so that it joins as a new member; see docs/operate/recovery.md",

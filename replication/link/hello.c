@@ -70,11 +70,6 @@ int link_hello_decode(struct slice payload, struct link_hello *h)
     return 0;
 }
 
-const uint8_t *link_hello_life(const struct link_hello *h)
-{
-    return h->level >= LINK_LEVEL_LIFE ? h->nonce : NULL;
-}
-
 void link_refusal_encode(struct buf *out, uint8_t kind, const char *words)
 {
     size_t size = strlen(words);

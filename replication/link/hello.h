@@ -19,7 +19,6 @@
 
 enum {
     LINK_VERSION = 1,
-    LINK_LEVEL_LIFE = 2, /* of the sender: its nonces begin with LINK_LIFE_SIZE bytes that are its process's own */
     LINK_NONCE_SIZE = 16,
     LINK_DATA_ID_SIZE = 16,
     LINK_PROOF_SIZE = 32,      /* SHA-256 */
@@ -32,23 +31,22 @@ struct link_hello {
     uint8_t node;
     uint16_t shard, shard_count;
     uint32_t epoch, group_count;
-    uint8_t nonce[LINK_NONCE_SIZE];
+    uint8_t nonce[LINK_NONCE_SIZE]; /* Its first LINK_LIFE_SIZE bytes identify the sender's process. */
     uint16_t level; /* what the sender's program knows (router/members.h) */
     struct slice name, address;
     bool joins;                         /* the sender has no cluster yet and asks to become a member */
     uint8_t data_id[LINK_DATA_ID_SIZE]; /* of its disk */
     bool tls; /* the sender's links are TLS: its bytes behind this hello are, and so must the answer be */
-    /* From feature level 7 on; 0 if the sender has none. */
+    /* 0 if the sender has none. */
     uint32_t generation; /* of its node ID */
     uint64_t cluster;
-    bool witness;     /* Versions below feature level 9 refuse such a hello, so they never count a witness as a copy. */
+    bool witness;
     uint16_t version; /* of the sender; filled also when it is not ours */
 };
 
 void link_hello_encode(struct buf *out, const struct link_hello *hello); /* the payload of a HELLO frame */
 /* Slices borrow. ERR_FORMAT: not a hello; ERR_VERSION: one, but only `version` is filled. */
 int link_hello_decode(struct slice payload, struct link_hello *hello);
-const uint8_t *link_hello_life(const struct link_hello *hello); /* of the sender's process; NULL: it does not tell */
 
 enum link_refusal_kind {
     LINK_REFUSED_CROSSING = 1, /* nothing is wrong: another connection is being made, or is up */

@@ -123,7 +123,7 @@ static void take_refusal(struct inquiry *q, struct slice payload)
     uint8_t kind = 0;
     char why[LINK_REFUSAL_MAX + 1] = "";
     if (link_refusal_decode(payload, &kind, why) && kind == LINK_REFUSED_WRONG)
-        err_set(&q->failure, ERR_VERSION, "its version is below feature level 7");
+        err_set(&q->failure, ERR_VERSION, "it runs an older release; upgrade it first");
     else err_set(&q->failure, ERR_REFUSED, "%s", why);
 }
 

@@ -188,7 +188,7 @@ void link_send_on(struct links *l, uint8_t node, uint64_t way, uint8_t type, str
     CHECK(type < LINK_OWN_TYPES);
     struct link_peer *p = link_peer_get(l, node);
     if (!p || !p->up || l->closing) return;
-    uint64_t size = link_frame_size(head, parts, part_count), size_max = p->up->pieces ? LINK_HUGE_MAX : LINK_FRAME_MAX;
+    uint64_t size = link_frame_size(head, parts, part_count), size_max = LINK_HUGE_MAX;
     if (size > size_max)
         link_peer_note(p, LINK_WARN, "link too_large node=%u type=%u size=%llu size_max=%llu", node, type,
                        (unsigned long long)size, (unsigned long long)size_max);

@@ -26,8 +26,6 @@ enum {
     LINK_FRAME_MAX = 256 << 20, /* bytes of a frame in one piece; a peer that announces more is cut off */
     LINK_QUEUE_MAX = 1 << 30,   /* bytes waiting towards one peer; beyond, the link is cut (the peer does not read) */
     LINK_SHARDS_MAX = 63,       /* of a node */
-    LINK_LEVEL_SHARDS = 3,      /* of both programs: nodes may have different numbers of shards */
-    LINK_LEVEL_PIECES = 2,      /* of both programs: large frames travel in pieces, and urgent ones pass others */
     LINK_SILENCE_MS = 5000,     /* a link without a byte for so long is cut (pings flow every second) */
 };
 
@@ -47,6 +45,7 @@ struct link_params {
                                    handshake names the shard */
     const uint8_t *data_id;     /* of this node's disk, 16 bytes; NULL: none is told */
     uint16_t level;             /* what this program knows, told to peers */
+    uint16_t oldest_level;      /* A peer with a lower level is refused. */
     bool witness;               /* node.witness */
     bool joins;                 /* this node asks to become a member */
     const uint8_t *secret;      /* may be empty when there are no peers */

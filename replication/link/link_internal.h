@@ -136,7 +136,6 @@ struct link_conn {
         uint32_t size;
     } piece; /* when `big` is NULL */
     struct link_join join;
-    bool pieces; /* both ends know them; else all goes through `out`, in order */
     struct link_out urgent, out;
     struct link_large large;
 };

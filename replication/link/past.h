@@ -15,10 +15,9 @@ struct link_past {
     uint32_t epoch;               /* of the last process that was linked; 0: none */
     uint32_t epoch_min;           /* a process with this one has lived, as the cluster knows */
     bool has_life;                /* `life` is that of the process that `epoch` belongs to */
-    uint8_t life[LINK_LIFE_SIZE]; /* a program of level 1 does not tell it */
+    uint8_t life[LINK_LIFE_SIZE];
 };
 
-/* life NULL: not told. */
 void link_past_seen(struct link_past *p, uint32_t epoch, const uint8_t *life);
 void link_past_lived(struct link_past *p, uint32_t epoch);
 bool link_past_is_older_copy(const struct link_past *p, uint32_t epoch, const uint8_t *life);

@@ -275,12 +275,11 @@ void link_peer_up(struct link_conn *c)
     else learn_told(p, c, h.address);
     link_conn_move(c, LINK_UP);
     c->ticks = 0;
-    c->pieces = h.level >= LINK_LEVEL_PIECES && params->level >= LINK_LEVEL_PIECES;
     p->up = c;
     p->ever_up = true;
     p->dead_told = false;
     p->backoff_ms = LINK_DIAL_MIN_MS;
-    link_past_seen(&p->past, c->epoch, link_hello_life(&h));
+    link_past_seen(&p->past, c->epoch, h.nonce);
     p->noted[0] = 0;
     mem_free(p->refusal);
     p->refusal = NULL;

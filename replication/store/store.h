@@ -72,7 +72,6 @@ void store_close(struct store *store); /* no checkpoint, read or transfer may ru
 bool store_idle(const struct store *store);
 void store_fail(struct store *store, const struct err *err); /* tells the owner */
 void store_manifest(const struct store *store, struct store_manifest *manifest);
-enum { LEVEL_OF_IDENTITIES = 2 };
 /* From now on manifests name the identities of segments: every node of the cluster reads that (decision 0011). */
 void store_name_identities(struct store *store);
 

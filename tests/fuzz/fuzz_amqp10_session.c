@@ -45,7 +45,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct fixture f;
     if (size < 2) return 0;
     size_t piece = 7 + (size_t)data[1];
-    fixture_init(&f, (data[0] & (WEB | OPENED)) == WEB ? &websocket : NULL, LEVEL_OF_AMQP10);
+    fixture_init(&f, (data[0] & (WEB | OPENED)) == WEB ? &websocket : NULL, LEVEL_NOW);
     if (data[0] & OPENED) fixture_open(&f);
     f.h.slow = data[0] & SLOW;
     f.h.stale = data[0] & STALE;

@@ -103,7 +103,7 @@ static void fixture_init(struct fixture *f, uint8_t mode)
     *f = (struct fixture){.mode = mode};
     harness_init(h, true);
     session_destroy(h->session);
-    harness_set_level(h, LEVEL_OF_MQTT);
+    harness_set_level(h, LEVEL_NOW);
     f->settings = (struct mqtt_settings){.vhost = "/",
                                          .exchange = "amq.topic",
                                          .anonymous_user = "guest",

@@ -162,7 +162,7 @@ void policies_change(struct world *w)
     struct sim_policy *p = &w->policies[w->policy_count++];
     *p = (struct sim_policy){.w = w, .number = w->policy_count, .sent_ms = w->now_ms};
     /* Now and then queues keep what comes, and then do not. */
-    bool keeps = p->number % 3 && topology_level(node_topology(n)) >= LEVEL_OF_LOGS;
+    bool keeps = p->number % 3 && topology_level(node_topology(n)) >= LEVEL_OLDEST_PEER;
     snprintf(text, sizeof text,
              "{\"pattern\":\"^q\",\"apply-to\":\"queues\",\"priority\":%u,\"definition\":{\"max-length\":%u%s}}",
              p->number, 1000000 + p->number, keeps ? ",\"replay-age\":\"1s\"" : "");

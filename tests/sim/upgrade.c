@@ -5,7 +5,6 @@
 #include "tests/sim/sim.h"
 
 enum {
-    OLDEST_LEVEL = 1,
     UPGRADE_FROM_MS = 3000,
     INSTALL_MS = 300,
     FEATURES_WITHIN_MS = 5000 /* with --features nothing else breaks before the level is raised */
@@ -28,7 +27,7 @@ void upgrade_setup(struct world *w)
     uint64_t within_ms = o->features || o->logs ? FEATURES_WITHIN_MS : o->run_ms;
     for (uint8_t node = 1; node <= w->node_count; node++) {
         struct sim_node *n = w->nodes[node];
-        n->level = older ? (uint16_t)(OLDEST_LEVEL + o->seed / 10 % (LEVEL_NOW - OLDEST_LEVEL)) : LEVEL_NOW;
+        n->level = older ? LEVEL_OLDEST_PEER : LEVEL_NOW;
         if (older) n->upgrade_ms = UPGRADE_FROM_MS + random_below(&w->random, within_ms);
     }
 }

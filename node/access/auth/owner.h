@@ -10,9 +10,6 @@
 #include "base/buf.h"
 #include "config/backends.h"
 
-/* Below this feature level, some nodes know no realm in an owner but LDAP. */
-enum { LEVEL_OF_REALMS = 12 };
-
 /* Returns the realm of the users whom `authn` authenticates and `authz` authorizes. A user of the HTTP auth backend only
  * borrows the registry's permissions, and need not exist there. */
 static inline enum auth_backend_kind auth_realm_of(enum auth_backend_kind authn, enum auth_backend_kind authz)

@@ -259,19 +259,6 @@ static enum rule_result check_stream_support(const struct principal *p, struct s
     return RULE_DONE;
 }
 
-enum rule_result arguments_check_level(struct principal *p, struct slice queue, struct slice arguments,
-                                       struct refusal *refusal)
-{
-    struct amqp_value v;
-    if (topology_level(access_topology(p)) >= LEVEL_OF_MESSAGE_GROUPS) return RULE_DONE;
-    if (!amqp_table_find(arguments, "x-message-group", &v)) return RULE_DONE;
-    rule_refuse(refusal, REFUSED_PRECONDITION,
-                "invalid arg 'x-message-group' for queue '%.*s' in vhost '%.*s': message groups require feature "
-                "level %d; start and upgrade all nodes first",
-                SLICE_ARG(queue), SLICE_ARG(p->vhost), LEVEL_OF_MESSAGE_GROUPS);
-    return access_when_current(p, RULE_REFUSED);
-}
-
 /* Exchanges also take a size as a text. */
 static enum rule_result check_size(struct slice arguments, const char *key, int64_t most, struct refusal *refusal)
 {
@@ -315,11 +302,9 @@ enum rule_result arguments_check_queue(struct principal *p, struct slice queue, 
         return rule_refuse(refusal, REFUSED_PRECONDITION,
                            "invalid type '%s' for arg 'x-dead-letter-exchange' in queue '%.*s' in vhost '%.*s'",
                            table_type_name(v.type), SLICE_ARG(queue), SLICE_ARG(p->vhost));
-    bool wants_stream = queue_arguments_of_log(arguments);
-    bool is_stream = wants_stream && topology_level(access_topology(p)) >= LEVEL_OF_LOGS;
+    bool is_stream = queue_arguments_of_log(arguments);
     enum rule_result result =
         check_values(p, queue, arguments, queue_rules, sizeof queue_rules / sizeof *queue_rules, is_stream, refusal);
-    if (wants_stream && !is_stream) return access_when_current(p, result); /* The level may have been raised. */
     return result == RULE_DONE && is_stream ? check_stream_support(p, queue, arguments, refusal) : result;
 }
 

@@ -6,9 +6,6 @@
 
 #include "node/access/rules/access.h"
 
-/* Refuses queue arguments that would have no effect at the cluster's feature level. */
-enum rule_result arguments_check_level(struct principal *p, struct slice queue, struct slice arguments,
-                                       struct refusal *refusal);
 
 /* Checks the types and ranges of a new queue's arguments, and that the queue's type supports them. */
 enum rule_result arguments_check_queue(struct principal *p, struct slice queue, struct slice arguments,

@@ -116,7 +116,7 @@ static enum rule_result choose_name(struct principal *p, const struct queue_requ
         return rule_refuse(refusal, REFUSED_ACCESS, "queue name '%.*s' contains reserved prefix 'amq.*'",
                            SLICE_ARG(*name));
     }
-    if (queue_arguments_of_log(request->arguments) && topology_level(access_topology(p)) >= LEVEL_OF_LOGS)
+    if (queue_arguments_of_log(request->arguments))
         return rule_refuse(refusal, REFUSED_PRECONDITION,
                            "Cannot declare a server-named queue for type rabbit_stream_queue");
     const char *prefix = request->generated_prefix ? request->generated_prefix : generated_prefix;
@@ -213,7 +213,6 @@ static enum rule_result plan_named(struct principal *p, const struct queue_reque
 {
     struct topology_command *c = &plan->command;
     enum rule_result result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, c->name, refusal);
-    if (result == RULE_DONE) result = arguments_check_level(p, c->name, request->arguments, refusal);
     if (result != RULE_DONE) return result;
     c->durable = request->durable && !request->exclusive; /* An exclusive queue ends with its connection. */
     c->exclusive = request->exclusive;

@@ -61,11 +61,6 @@ enum rule_result publish_half_check(struct principal *p, const struct publish_re
     if (half->verb && request->transactional)
         return rule_refuse(refusal, REFUSED_PRECONDITION,
                            "half messages cannot be published on a transactional channel; use publisher confirms");
-    if (half->verb && topology_level(access_topology(p)) < HALF_LEVEL) {
-        rule_refuse(refusal, REFUSED_PRECONDITION, "half messages require feature level %d; upgrade all nodes first",
-                    HALF_LEVEL);
-        return access_when_current(p, RULE_REFUSED);
-    }
     /* Checking this first keeps the exchange's arguments, and its existence, from a user who may not publish to it. */
     enum rule_result result = RULE_DONE;
     if (half->verb <= AMQP_HALF_KEEP)

@@ -24,9 +24,6 @@ static enum rule_result check_content(struct import *i, struct refusal *refusal)
         return rule_refuse(refusal, REFUSED_PRECONDITION, "only a stream can take a compressed batch of messages");
     if (amqp_properties_brief(content->properties, &i->brief))
         return rule_refuse(refusal, REFUSED_PRECONDITION, "cannot decode the properties of the message");
-    if (content->envelope.size && topology_level(access_topology(p)) < LEVEL_OF_AMQP10)
-        return rule_refuse(refusal, REFUSED_PRECONDITION,
-                           "an AMQP 1.0 message needs feature level %d: upgrade all nodes", LEVEL_OF_AMQP10);
     if (content->envelope.size && !content_envelope_is_valid(content))
         return rule_refuse(refusal, REFUSED_PRECONDITION,
                            "the AMQP 1.0 envelope of the message does not match its body or its user_id");
@@ -110,7 +107,6 @@ static void take_envelope_from_entry(struct import *i, struct buf *envelope)
     struct reader r = reader_of(batch->entries);
     struct run_entry entry;
     if (content->envelope.size || batch->originals.size || !run_entry_next(&r, &entry) || entry.packed) return;
-    if (topology_level(access_topology(i->publisher->principal)) < LEVEL_OF_AMQP10) return;
     struct log_message message = {.bytes = entry.bytes};
     struct content unedited;
     log_message_read(&message, content->routing_key, envelope, &unedited);

@@ -12,12 +12,12 @@ static void tell_leader(struct broker *b, bool again)
     b->topology_told = index;
     b->topology_told_to = leader;
     if (leader == b->params.node) {
-        if (b->hosts[0]) meta_wait_applied(b->hosts[0], leader, index, true);
+        if (b->hosts[0]) meta_wait_applied(b->hosts[0], leader, index);
         return;
     }
     struct mail *m = mail_create(MAIL_TOPOLOGY_APPLIED);
     m->a = index;
-    m->b = 1; /* this node makes the queues of the groups that it leads: programs before level 4 say 0 */
+    m->b = 1; /* tells release 89d7b1b4 that this node creates the queues of the groups that it leads */
     m->term = b->leaders[0].term;
     broker_send_mail(b, leader, m);
 }
@@ -106,7 +106,7 @@ void topology_spread_mail(struct broker *b, struct mail *m)
     if (m->type == MAIL_TOPOLOGY_APPLIED) {
         if (m->node == b->params.node) done(b, m->shard, m->a);
         else if (b->hosts[0] && host_leads(b->hosts[0]) && m->node < BROKER_NODES_MAX)
-            meta_wait_applied(b->hosts[0], m->node, m->a, m->b);
+            meta_wait_applied(b->hosts[0], m->node, m->a);
         return;
     }
     struct topology *t = b->params.topology;

@@ -175,8 +175,6 @@ static bool choose_id(struct answer *a, uint8_t former, uint8_t *chosen)
 static bool role_fits(struct answer *a, uint8_t former)
 {
     if (!a->request.is_witness) return true;
-    if (topology_level(a->t) < LEVEL_OF_WITNESS)
-        return say(a, ADMISSION_WAIT, "a witness requires feature level %d; upgrade all nodes first", LEVEL_OF_WITNESS);
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
         if (node != former && broker_is_witness(a->b, node) && member_is_current(topology_member(a->t, node)))
             return say(a, ADMISSION_REFUSED,
@@ -260,24 +258,10 @@ static void answer_late_founder(struct answer *a, uint8_t node)
     if (a->request.commits) control_propose(a->b, &c);
 }
 
-static void answer_below_level(struct answer *a)
-{
-    uint16_t level = topology_level(a->t);
-    bool is_unused = a->request.node && topology_member(a->t, a->request.node)->state == MEMBER_UNKNOWN;
-    if (!level || topology_level_of_members(a->t) >= LEVEL_OF_REPAIR)
-        say(a, ADMISSION_WAIT, "feature level negotiation is in progress");
-    else
-        say(a, is_unused || a->request.has_run ? ADMISSION_OLD_LEVEL : ADMISSION_WAIT,
-            "the cluster is at feature level %u and assigns node IDs only from level %d on; upgrade the other nodes, "
-            "and remove this node's former self with warrenctl forget_cluster_node",
-            level, LEVEL_OF_REPAIR);
-}
-
 /* If the witness failed before its first handshake, it would be taken for a failed server and removed. The data ID protects
  * another applicant that is given the same node ID first. */
 static void record_witness(struct answer *a, const struct topology_command *admission)
 {
-    if (topology_level(a->t) < LEVEL_OF_WITNESS_ADMISSION) return;
     struct topology_command c = member_witness_command(a->t, admission->node);
     c.connection = admission->connection; /* the new generation */
     c.arguments = admission->arguments;
@@ -346,7 +330,8 @@ static void decide(struct answer *a)
             a->reply.roster.of[former].address);
     else if (!control_is_here(a->b) || !role_fits(a, former)) return;
     else if (is_late_founder(a, former)) answer_late_founder(a, former);
-    else if (topology_level(a->t) < LEVEL_OF_REPAIR) answer_below_level(a);
+    else if (topology_level(a->t) < LEVEL_OLDEST_PEER)
+        say(a, ADMISSION_WAIT, "feature level negotiation is in progress; start or remove the members that are down");
     else admit(a, former);
 }
 

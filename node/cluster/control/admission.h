@@ -37,7 +37,7 @@ enum admission_verdict {
     ADMISSION_NO_MEMBER, /* It waits to join a cluster. */
     /* From a member */
     ADMISSION_NOT_LEADER,
-    ADMISSION_OLD_LEVEL, /* The cluster does not assign IDs, but the requested one is unused. */
+    ADMISSION_OLD_LEVEL, /* Sent by release 89d7b1b4 while an older member remains. */
     ADMISSION_WAIT,
     ADMISSION_REFUSED, /* The configuration or the version does not fit. */
     ADMISSION_ELIGIBLE,

@@ -18,7 +18,7 @@ struct contact {
     /* of this round */
     int failure;
     uint8_t verdict;  /* 0 without a reply */
-    uint64_t cluster; /* 0 unless a member at LEVEL_OF_REPAIR has replied */
+    uint64_t cluster; /* 0 unless a member has replied */
     enum claim claim;
     uint8_t data_id[MEMBER_DATA_ID_SIZE];
     char reason[ERR_TEXT_SIZE];
@@ -36,7 +36,6 @@ struct applicant {
     uint8_t own_number;
     struct contact contacts[APPLICANT_CONTACTS_MAX];
     unsigned contact_count, asked_count;
-    bool assigns_ids;             /* A reply of this round came from a cluster at LEVEL_OF_REPAIR. */
     struct roster empty_founders; /* as the previous round saw them, if they were enough */
     struct admission_reply reply; /* scratch */
     struct admission_reply grant; /* verdict 0: none */
@@ -132,7 +131,6 @@ unsigned applicant_begin_round(struct applicant *a, uint64_t now_ms, struct buf 
         a->contacts[at] = c;
     }
     a->contact_count = kept;
-    a->assigns_ids = false;
     return a->asked_count;
 }
 
@@ -152,7 +150,6 @@ static void take_member_reply(struct applicant *a, struct contact *c)
     c->claim = claim_of(a, c, &reply->roster);
     struct roster_entry *sender = &reply->roster.of[reply->sender];
     if (!*sender->address) roster_set_address(sender, c->address);
-    a->assigns_ids |= reply->roster.cluster != 0;
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
         if (node != reply->sender) add_contact(a, reply->roster.of[node].address, true);
     bool is_own_place = reply->verdict == ADMISSION_FOUNDER && reply->node == a->own_number;
@@ -323,20 +320,14 @@ static enum applicant_decision wait_for_namesake(struct applicant *a, const stru
 
 static enum applicant_decision decide_as_joiner(struct applicant *a, bool committed)
 {
-    const struct admission_request *request = &a->params.request;
     const struct contact *c = find_verdict(a, ADMISSION_ELIGIBLE);
     a->commits = c != NULL;
     if (c && !committed) return APPLICANT_ASK_AGAIN;
     if (!c) c = find_verdict(a, ADMISSION_REFUSED);
     if (!c) c = find_verdict(a, ADMISSION_WAIT);
+    if (!c) c = find_verdict(a, ADMISSION_OLD_LEVEL);
+    if (!c) c = find_failure(a, ERR_VERSION);
     if (c) return wait_for(a, "", c);
-    c = find_verdict(a, ADMISSION_OLD_LEVEL);
-    if (!c && !a->assigns_ids) c = find_failure(a, ERR_VERSION);
-    if (c && (request->has_run || (request->node && !a->founders))) return APPLICANT_AS_CONFIGURED;
-    if (c)
-        return wait_for(
-            a, "the cluster does not assign node IDs; finish its upgrade, or set cluster.join and an unused node.id",
-            c);
     c = find_verdict(a, ADMISSION_NOT_LEADER);
     if (!c) c = find_failure(a, ERR_REFUSED);
     if (!c) c = find_cluster(a);

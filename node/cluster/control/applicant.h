@@ -36,7 +36,6 @@ enum applicant_decision {
     APPLICANT_ASK_AGAIN,     /* Start the next round at once. */
     APPLICANT_FOUND,         /* Start as founder `node`, with `roster`. */
     APPLICANT_JOIN,          /* Start with all that the grant says. */
-    APPLICANT_AS_CONFIGURED, /* The cluster is below LEVEL_OF_REPAIR, and assigns no IDs. */
     APPLICANT_NEW_DATA_ID,   /* Start over with another data ID. */
 };
 

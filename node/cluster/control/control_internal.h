@@ -16,7 +16,7 @@ enum { LOST_GROUP_AFTER_MS = 30000 /* far longer than an election */ };
 struct report {
     uint64_t heard_ms; /* 0: never */
     uint64_t term, configuration;
-    uint64_t connected; /* bits of the nodes that the leader reaches, with itself; 0 below feature level 7 */
+    uint64_t connected; /* bits of the nodes that the leader reaches, with itself */
     uint8_t leader;
     bool changing;
     uint32_t count;

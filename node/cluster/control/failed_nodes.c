@@ -159,8 +159,7 @@ void failed_nodes_check(struct broker *b, struct failed_nodes *f, const struct r
     uint64_t after_ms = cluster_setting_number(t, SETTING_REPLACE_FAILED_AFTER, own_ms);
     CHECK(control_is_here(b));
     if (!after_ms) failed_nodes_forget(b, f);
-    /* Older versions do not report which nodes they reach. */
-    if (!after_ms || topology_level(t) < LEVEL_OF_REPAIR) return;
+    if (!after_ms || topology_awaits_upgrade(t)) return;
     uint64_t step_ms = f->checked_ms ? b->now_ms - f->checked_ms : 0, reached = reached_by_anyone(b, reports);
     f->checked_ms = b->now_ms;
     f->vacated = 0;

@@ -17,7 +17,7 @@ struct roster_entry {
 };
 
 struct roster {
-    uint64_t cluster; /* derived from the cluster ID; 0 below LEVEL_OF_REPAIR */
+    uint64_t cluster; /* derived from the cluster ID; 0 below LEVEL_OLDEST_PEER */
     struct roster_entry of[MEMBERS_MAX];
 };
 

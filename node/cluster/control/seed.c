@@ -12,6 +12,8 @@ static void seeded(void *arg, const struct broker_changed *changed)
 void seed_tick(struct broker *b)
 {
     if (!control_is_here(b) || b->seeding || !b->io->seed || registry_is_seeded(b->params.topology)) return;
+    /* Nobody can log in before the seed, so no client meets a cluster without a feature level. */
+    if (b->membership && !topology_level(b->params.topology)) return;
     struct buf items = {0};
     b->io->seed(b->io->self, &items);
     struct topology_command command = registry_seed_command(buf_slice(&items));

@@ -37,24 +37,24 @@ enum mail_type {
     /* exclusive queues: from a shard where one is declared to the shard that has its owner, and back */
     MAIL_OWNER,    /* a: the owner's token, port: who asks, in a port's form */
     MAIL_OWNER_IS, /* a: 1 if it is there, port: the same */
-    /* readers of logs and replicas; from level 3 on */
+    /* readers of logs and replicas */
     MAIL_READ =
         32, /* port: the reader's key, as a port's id; a: offset, b: serial of the wish; part: le64 queue, le64 ms (it
                        wants nothing older), le32 about so many bytes */
     MAIL_PIECE, /* port, b: the same; a: the offset behind the piece, or READER_GONE; term: the log's next offset;
                        part: the piece (replication/store/run.h) */
-    /* a new reader and the log's leader; from level 4 on */
+    /* a new reader and the log's leader */
     MAIL_SEEK,  /* port: the reader's key, b: serial; part: le64 queue, u8 enum log_from, le64 its value */
     MAIL_PLACE, /* port, b: the same; a: the offset where it begins, or READER_GONE; term: the ms before which it wants
                    nothing */
     /* from shard 0 to its siblings */
     MAIL_META_SILENT, /* the meta group's leader has missed its heartbeat */
-    /* between nodes (node/cluster/broker/leader_search.c); older versions ignore both */
+    /* between nodes (node/cluster/broker/leader_search.c) */
     MAIL_LEADER_QUERY, /* The sender knows no leader of the group. term: of the last leader that it knew. */
     MAIL_LEADER_REPLY, /* The sender reaches a leader of the group. a: that leader. */
-    /* to the leader of a queue group (node/queue/leader/lease_guard.c); from level 7 on */
+    /* to the leader of a queue group (node/queue/leader/lease_guard.c) */
     MAIL_DISK_STALLED, /* The sender's disk is stalled. */
-    /* to any shard of any node (node/sites/standby/message.c); from level 8 on */
+    /* to any shard of any node (node/sites/standby/message.c) */
     MAIL_STANDBY, /* a: the destination, b: the sender, port: its way on a peer connection; part: the message */
     /* between any node and a group's leader (node/cluster/control/removal_check.c); older versions ignore both */
     MAIL_QUORUM_REQUEST = 48, /* port: the check; term, a: the entry that must be committed, or 0 at first */

@@ -159,7 +159,7 @@ static bool is_empty(struct http *h, struct answer *a)
              "them with warrenctl reset",
              (unsigned long long)holdings.messages);
     if (holdings.messages) conflict(a, reason);
-    else if (holdings.unknown || cluster_level(h) < LEVEL_OF_REPAIR) not_now(a, "this node is still starting");
+    else if (holdings.unknown || cluster_level(h) < LEVEL_OLDEST_PEER) not_now(a, "this node is still starting");
     else return true;
     return false;
 }

@@ -95,10 +95,7 @@ void api_event_exchange_get(struct request *r, struct answer *a)
 static void switch_exchange(struct request *r, bool on, struct answer *a)
 {
     struct topology_command command = events_exchange_command(node_settings(r->http->params.node)->event_vhost, on);
-    if (cluster_level(r->http) < LEVEL_OF_ACCOUNTING)
-        answer_error(a, 503, "service_unavailable",
-                     "the event exchange requires feature level 5; upgrade all nodes first");
-    else if (item_change(r, &command, a)) answer_done(a, false);
+    if (item_change(r, &command, a)) answer_done(a, false);
 }
 
 void api_event_exchange_put(struct request *r, struct answer *a)

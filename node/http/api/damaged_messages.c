@@ -342,11 +342,6 @@ static void answer_outcome(struct request *r, const struct outcome *o, struct an
 
 void api_damaged_messages_discard(struct request *r, struct answer *a)
 {
-    if (cluster_level(r->http) < LEVEL_OF_REPAIR) {
-        answer_error(a, 409, "conflict",
-                     "discarding damaged messages requires feature level 7; upgrade all nodes first");
-        return;
-    }
     json_t *item = find_item(r->http, r->captures[0]);
     if (!item) {
         answer_error(a, 404, "not_found", "no damaged messages have this ID; list the damaged messages again");

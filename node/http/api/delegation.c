@@ -114,11 +114,10 @@ bool delegation_check_link(struct request *r, struct item_name name, const json_
     return check_upstream(r, name.vhost, value, why);
 }
 
-json_t *delegation_own_link(struct http *h, struct item_name name, json_t *value, struct slice owner)
+json_t *delegation_own_link(struct item_name name, json_t *value, struct slice owner)
 {
     if (!link_is_component(name.name)) return value;
-    uint16_t level = cluster_level(h); /* 0: a new cluster, which has no older node */
-    json_t *owned = link_with_owner(value, level && level < LEVEL_OF_ACCOUNTING ? (struct slice){0} : owner);
+    json_t *owned = link_with_owner(value, owner);
     json_decref(value);
     return owned;
 }

@@ -14,9 +14,9 @@ struct refusal;
  * While the link runs, the session of each local end checks every operation again. */
 bool delegation_check_link(struct request *r, struct item_name name, const json_t *value, struct refusal *why);
 
-/* Returns what to store for a parameter: `value` with its owner (router/link_owner.h) if it defines a link and the
- * cluster's feature level allows owners. Takes over `value`. */
-json_t *delegation_own_link(struct http *h, struct item_name name, json_t *value, struct slice owner);
+/* Returns what to store for a parameter: `value` with its owner (router/link_owner.h) if it defines a link.
+ * Takes over `value`. */
+json_t *delegation_own_link(struct item_name name, json_t *value, struct slice owner);
 
 /* Checks a policy that sends messages elsewhere (dead letters, an alternate exchange, status checks of half messages) or
  * brings them in (federation). The caller needs write permission where the messages go, and read permission where they

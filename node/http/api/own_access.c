@@ -33,7 +33,7 @@ void api_own_access_get(struct request *r, struct answer *a)
     bool accounts = definitions || view.site.role == SITE_STANDBY || view.site.role == SITE_FENCED;
     answer_json(a, json_pack("{s:o, s:s?, s:b, s:b, s:b}", "permissions", own_permissions(r), "queue_refusal", refusal,
                              "definitions_writable", definitions, "accounts_writable", accounts, "message_actions",
-                             cluster_level(r->http) >= LEVEL_OF_TRACES));
+                             true));
 }
 
 /* Appends the result to `results`. Returns false if it has replied with 400 instead. */

@@ -185,7 +185,7 @@ void api_parameter_put(struct request *r, struct answer *a)
         return;
     }
     struct slice owner = caller_link_owner(r);
-    item_put(r, name, delegation_own_link(r->http, name, parameter_value(name.name, given), owner), a);
+    item_put(r, name, delegation_own_link(name, parameter_value(name.name, given), owner), a);
 }
 
 void api_parameter_delete(struct request *r, struct answer *a)

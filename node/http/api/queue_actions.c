@@ -20,15 +20,6 @@ static uint8_t parts_of(struct request *r, uint8_t otherwise, struct answer *a)
     return 0;
 }
 
-/* An older node would not understand the change. */
-static bool level_answer(struct request *r, struct answer *a)
-{
-    if (cluster_level(r->http) >= LEVEL_OF_PAUSES) return true;
-    answer_error(a, 503, "service_unavailable",
-                 "this action requires feature level 3; start and upgrade all nodes first");
-    return false;
-}
-
 /* Returns a new event about the queue, or NULL if the action was refused. After a 503 it may have taken effect. */
 static struct audit_event *audit_action(struct request *r, const char *name, const struct answer *a)
 {
@@ -57,7 +48,7 @@ static void change(struct request *r, uint8_t stops, uint8_t goes_on, struct ans
 {
     struct topology_command c = {
         .type = TOPOLOGY_PAUSE, .vhost = r->captures[0], .name = r->captures[1], .node = stops, .epoch = goes_on};
-    if (!(stops | goes_on) || !level_answer(r, a)) return;
+    if (!(stops | goes_on)) return;
     if (item_change(r, &c, a)) answer_done(a, false);
     struct audit_event *e = audit_action(r, stops ? "queue.paused" : "queue.resumed", a);
     if (!e) return;
@@ -109,7 +100,7 @@ static void pause_parts(struct request *r, struct answer *a)
 
 static void move_messages(struct request *r, struct answer *a)
 {
-    if (!level_answer(r, a) || !shared_answer(r, a)) return;
+    if (!shared_answer(r, a)) return;
     if (is_stream(r))
         answer_bad(a, "messages cannot be moved out of a stream; use replay to copy them to another queue");
     else queue_move(r, a);
@@ -118,7 +109,7 @@ static void move_messages(struct request *r, struct answer *a)
 
 static void replay_messages(struct request *r, struct answer *a)
 {
-    if (!level_answer(r, a) || !shared_answer(r, a)) return;
+    if (!shared_answer(r, a)) return;
     queue_replay(r, a);
     if (!json_is_true(json_object_get(r->body, "dry_run"))) audit_transfer(r, "queue.replayed", "copied", a);
 }

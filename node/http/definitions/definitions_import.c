@@ -184,7 +184,7 @@ static void set_parameter(struct import *i, struct item_name name, json_t *value
     struct slice owner = caller_link_owner(r);
     if (r->trusted && named_owner.size) owner = named_owner;
     else if (json_equal(stored, unchanged)) owner = link_owner(stored);
-    set(i, "parameter", name, delegation_own_link(r->http, name, value, owner));
+    set(i, "parameter", name, delegation_own_link(name, value, owner));
     json_decref(unchanged);
     json_decref(stored);
 }
@@ -333,7 +333,6 @@ static void enable_event_exchange(struct import *i, struct slice vhost)
     struct request *r = i->request;
     const char *event_vhost = node_settings(r->http->params.node)->event_vhost;
     if (!r->trusted || !slice_is(vhost, event_vhost) || is_there(i, vhost, slice_str(AUDIT_EXCHANGE), false)) return;
-    if (cluster_level(r->http) < LEVEL_OF_ACCOUNTING) return;
     struct topology_command command = events_exchange_command(event_vhost, true);
     struct node_change_result result;
     if (i->rehearsal) rehearsal_apply(i->rehearsal, &command);

@@ -188,8 +188,6 @@ static bool check_request(struct request *r, struct slice name, const json_t *id
     else if (!has_ids)
         answer_bad(a, "'ids' must list 1 to %d ids of messages that browsing or a search has returned",
                    TAKE_MESSAGES_MAX);
-    else if (cluster_level(r->http) < LEVEL_OF_TRACES)
-        answer_bad(a, "this action requires feature level %d; start and upgrade all nodes first", LEVEL_OF_TRACES);
     else return true;
     return false;
 }
@@ -205,7 +203,7 @@ void api_messages_act(struct request *r, struct answer *a)
     for (size_t i = 0; has_leader && i < json_array_size(ids); i++)
         has_leader = prepare(&action, json_array_get(ids, i));
     if (has_leader && take(&action)) answer_json(a, json_pack("{s:O}", "results", action.results));
-    else answer_no_leader(r, a);
+    else answer_no_leader(a);
     json_decref(action.messages);
     json_decref(action.results);
     source_list_close(&action.sources);

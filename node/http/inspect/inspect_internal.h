@@ -94,7 +94,7 @@ json_t *walk_sources(struct request *r, const struct source_list *sources, json_
 
 /* Returns NULL if the source has no leader. */
 json_t *leader_run(struct http *h, const json_t *task);
-void answer_no_leader(struct request *r, struct answer *a);
+void answer_no_leader(struct answer *a);
 struct shard *shard_of_source(struct http *h, const json_t *source);
 
 /* Reads the batches of a task in order. The next one is on its way while the caller examines the current one. */

@@ -33,13 +33,10 @@ json_t *leader_run(struct http *h, const json_t *task)
     return reply ? reply : ask_other_nodes(h, "inspect", task);
 }
 
-void answer_no_leader(struct request *r, struct answer *a)
+void answer_no_leader(struct answer *a)
 {
-    answer_error(
-        a, 503, "service_unavailable",
-        cluster_level(r->http) < LEVEL_OF_TRACES
-            ? "a Raft group has no leader, or its leader runs an older version; upgrade all nodes, or try again"
-            : "a Raft group has no leader, or its leader has not replied in time; try again");
+    answer_error(a, 503, "service_unavailable",
+                 "a Raft group has no leader, or its leader has not replied in time; try again");
 }
 
 struct shard *shard_of_source(struct http *h, const json_t *source)

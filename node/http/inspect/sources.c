@@ -219,7 +219,7 @@ bool source_list_open(struct source_list *s, struct request *r, bool of_traces, 
     } else {
         ask_leaders(s, r, of_traces);
         if (!remove_group(s->leaderless, scope.group)) return true;
-        answer_no_leader(r, a);
+        answer_no_leader(a);
     }
     source_list_close(s);
     return false;

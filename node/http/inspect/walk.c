@@ -122,7 +122,7 @@ static bool scan_source(struct walk *w, json_t *source, struct place range, uint
     bool is_done = reply && !refusal;
     if (is_done) take_reply(w, source, reply, range.number);
     else if (refusal) answer_bad(w->answer, "%s", refusal);
-    else answer_no_leader(w->request, w->answer);
+    else answer_no_leader(w->answer);
     json_decref(reply);
     return is_done;
 }
@@ -171,7 +171,7 @@ static bool note_leaderless(struct walk *w, const json_t *groups)
     for (size_t i = 0; i < json_array_size(groups); i++) {
         json_t *group = json_array_get(groups, i);
         if (json_integer_value(group) == current) {
-            answer_no_leader(w->request, w->answer);
+            answer_no_leader(w->answer);
             return false;
         }
         if (!w->is_by_id)

@@ -203,10 +203,7 @@ static bool bare_names_are_ambiguous(const struct request *r)
 
 static bool owner_names_realm(const struct request *r, enum auth_backend_kind realm)
 {
-    if (realm == AUTH_BACKEND_LDAP) return true;
-    if (realm == AUTH_BACKEND_INTERNAL && !bare_names_are_ambiguous(r)) return false;
-    uint16_t level = cluster_level(r->http); /* 0: a new cluster, which has no older node */
-    return !level || level >= LEVEL_OF_REALMS;
+    return realm != AUTH_BACKEND_INTERNAL || bare_names_are_ambiguous(r);
 }
 
 bool caller_owns(const struct request *r, const json_t *item)

@@ -95,18 +95,6 @@ static bool change(struct http *h, const struct topology_command *c, struct refu
 }
 
 /* Shovels and upstreams are the layer above's: it knows what a sound one is. */
-/* Any node may get to run a shovel, so all of them have to know its protocols. Level 0 is a new cluster. */
-static int check_level(struct http *h, struct item_name n, struct slice value, struct err *err)
-{
-    json_t *shovel = slice_is(n.name, "shovel") ? json_of(value, NULL) : NULL;
-    bool amqp10 = json_text(shovel, "src-address").size || json_text(shovel, "dest-address").size;
-    json_decref(shovel);
-    uint16_t level = amqp10 ? cluster_level(h) : 0;
-    if (!level || level >= LEVEL_OF_AMQP10) return 0;
-    return (int)err_set(err, ERR_INVALID, "AMQP 1.0 shovels require feature level %d; upgrade all nodes first",
-                        LEVEL_OF_AMQP10);
-}
-
 static bool check_parameter(struct http *h, struct item_name n, struct slice value, struct refusal *why)
 {
     const struct http_links *links = atomic_load(&h->links);
@@ -114,7 +102,7 @@ static bool check_parameter(struct http *h, struct item_name n, struct slice val
     if (n.kind != REGISTRY_PARAMETER || !links) return true;
     char *component = mem_strndup((const char *)n.name.data, n.name.size);
     char *name = mem_strndup((const char *)n.detail.data, n.detail.size);
-    bool sound = !links->check(links->self, component, name, value, &err) && !check_level(h, n, value, &err);
+    bool sound = !links->check(links->self, component, name, value, &err);
     if (!sound) {
         *why = (struct refusal){.code = 400};
         snprintf(why->text, sizeof why->text, "Validation failed\n\n%s\n", err.text);

@@ -71,10 +71,7 @@ static enum rule_result check_start(struct api_client *c, struct refusal *refusa
 {
     const char *alarm = alarm_reason(c->shard);
     if (alarm) return rule_refuse(refusal, REFUSED_PRECONDITION, "publishers are blocked (%s)", alarm);
-    if (topology_level(access_topology(&c->principal)) >= LEVEL_OF_LINKS) return RULE_DONE;
-    rule_refuse(refusal, REFUSED_PRECONDITION, "importing messages requires feature level %d; upgrade all nodes first",
-                LEVEL_OF_LINKS);
-    return access_when_current(&c->principal, RULE_REFUSED);
+    return RULE_DONE;
 }
 
 /* After RULE_WAIT, this continues with the message that had to wait. */

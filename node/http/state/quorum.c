@@ -112,44 +112,12 @@ static uint64_t number_in(const json_t *row, const char *key)
     return (uint64_t)json_integer_value(json_object_get(row, key));
 }
 
-static unsigned node_named(const struct survey *v, const char *name)
-{
-    for (unsigned node = 1; name && node < NODE_IDS; node++)
-        if (v->members.names[node] && !strcmp(v->members.names[node], name)) return node;
-    return 0;
-}
-
-/* Versions up to feature level 4 tell of one group at a time, and give their name instead of their ID. */
-static void ask_group_by_group(const struct survey *v, json_t *rows)
-{
-    for (uint32_t id = 0; id < v->group_count; id++) {
-        char question[32];
-        if (!is_behind(v, &v->groups[id])) continue;
-        snprintf(question, sizeof question, "replica\n%u", id);
-        json_t *found = peers_list(v->http->peers, json_array(), question);
-        for (size_t i = 0; i < json_array_size(found); i++) {
-            json_t *row = json_array_get(found, i);
-            const char *name = json_string_value(json_object_get(row, "Node Name"));
-            json_object_set_new(row, "node", json_integer(node_named(v, name)));
-            json_object_set_new(row, "group", json_integer(id));
-        }
-        json_array_extend(rows, found);
-        json_decref(found);
-    }
-}
-
 static json_t *ask(const struct survey *v)
 {
     json_t *replies = peers_ask(v->http->peers, "replicas");
     json_t *rows = json_array();
-    bool older = false;
-    for (size_t i = 0; i < json_array_size(replies); i++) {
-        json_t *reply = json_array_get(replies, i);
-        if (json_is_array(reply)) json_array_extend(rows, reply);
-        else older = true;
-    }
+    for (size_t i = 0; i < json_array_size(replies); i++) json_array_extend(rows, json_array_get(replies, i));
     json_decref(replies);
-    if (older) ask_group_by_group(v, rows);
     return rows;
 }
 

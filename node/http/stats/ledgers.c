@@ -25,7 +25,6 @@ static void copy_ledgers(struct shard *s, void *arg)
 void group_ledgers_open(struct group_ledgers *ledgers, struct http *h)
 {
     *ledgers = (struct group_ledgers){0};
-    if (cluster_level(h) < LEVEL_OF_ACCOUNTING) return;
     ledgers->items = mem_alloc(node_settings(h->params.node)->placement.group_count * sizeof *ledgers->items);
     each_shard(h, copy_ledgers, ledgers);
 }

@@ -19,8 +19,7 @@ struct group_ledgers {
     size_t count;
 };
 
-/* Copies the ledger of each queue group that has a replica on this node. The list is empty below feature level 5,
- * where replicas do not agree on their counts. */
+/* Copies the ledger of each queue group that has a replica on this node. */
 void group_ledgers_open(struct group_ledgers *ledgers, struct http *h);
 void group_ledgers_close(struct group_ledgers *ledgers);
 

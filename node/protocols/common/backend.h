@@ -122,19 +122,18 @@ struct backend {
      * deliveries: `spare` --- */
     void (*settle)(void *self, struct backend_channel *c, uint32_t group, uint64_t first, uint64_t last,
                    uint8_t outcome, uint32_t spare);
-    /* Like settle(), with annotations or a time for the next delivery. From feature level 11 on. */
+    /* Like settle(), with annotations or a time for the next delivery. */
     void (*modify)(void *self, struct backend_channel *c, uint32_t group, const struct command_modify *modify);
-    /* Sets the credit of a consumer with ATTACH_CREDIT, at any time after the call to attach(). session_credit() answers.
-     * From feature level 11 on. */
+    /* Sets the credit of a consumer with ATTACH_CREDIT, at any time after the call to attach(). session_credit() answers. */
     void (*credit)(void *self, struct backend_channel *c, uint32_t group, const struct command_credit *credit);
     /* basic.qos global: over all consumers of the channel; told to every group the channel talks to, now and later. */
     void (*limit)(void *self, struct backend_channel *c, uint32_t prefetch);
     /* The channel belongs to the shovel or federation link `id` (node/queue/machine/link_port.h). A call with `ordered` also
-     * resumes its publishes after a refusal. From feature level 6 on. */
+     * resumes its publishes after a refusal. */
     void (*link)(void *self, struct backend_channel *c, uint64_t id, bool ordered);
 
     /* An operation of an MQTT session. It is answered if mqtt_op_is_replied(). Otherwise one session_confirm() comes for
-     * `tag`, unless that is 0. From feature level 12 on. */
+     * `tag`, unless that is 0. */
     void (*mqtt)(void *self, struct backend_channel *c, uint32_t group, const struct command_mqtt *command,
                  uint64_t tag);
 

@@ -121,7 +121,7 @@ static void carry_one(struct host *h, struct effect *e)
     case EFFECT_QUEUE_UNUSED:
         /* A later command may have taken the report back, even in the same entry (machine_begin_accounting()). */
         if (queue_machine_keeps_queue(h->queues, e->queue)) return;
-        if (!lease_renew_if_unwatched(h, e->queue)) doomed_delete(h, e->queue);
+        if (!lease_ignore_unused(h)) doomed_delete(h, e->queue);
         return;
     case EFFECT_TOPOLOGY:
         return; /* the meta machine called already */

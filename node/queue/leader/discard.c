@@ -107,7 +107,7 @@ enum discard_state broker_discard(struct broker *b, struct discard_request *requ
     struct host *h = host_of(b, request->group);
     CHECK(request->id);
     CHECK(request->range.count);
-    if (!h || topology_level(b->params.topology) < LEVEL_OF_REPAIR) return DISCARD_WAITS;
+    if (!h) return DISCARD_WAITS;
     request->discarded = queue_machine_discarded(h->queues, request->id);
     if (request->discarded) { /* Another pass ends the damage marks. */
         group_verify_damage(h->group);

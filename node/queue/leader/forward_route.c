@@ -54,8 +54,7 @@ static int by_queue(const void *a, const void *b)
 static void put_destinations(struct buf *destinations, const struct host *h, const struct forward_message *m,
                              struct route *route)
 {
-    bool waits = m->record->code < DEAD_DUE && m->death.at_least_once &&
-                 topology_level(h->broker->params.topology) >= LEVEL_OF_REPAIR;
+    bool waits = m->record->code < DEAD_DUE && m->death.at_least_once;
     if (route->count > 1) qsort(route->targets, route->count, sizeof *route->targets, by_queue);
     for (size_t i = 0; i < route->count; i++) put_queue(destinations, route, &route->targets[i], waits);
     for (uint32_t group = 1; route->store_count && group < h->broker->params.group_count; group++)

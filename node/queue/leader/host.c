@@ -6,7 +6,6 @@
 #include "router/policy.h"
 #include "router/site.h"
 
-enum { HOST_LEVEL_PIECES = 3 /* of the cluster: a large chunk may go in several entries */ };
 
 struct host *host_open(struct broker *b, struct group *group, struct store *store, struct queue_machine *queues,
                        struct meta_machine *meta, struct effects *effects)
@@ -124,7 +123,7 @@ void host_leading(struct host *h, uint64_t term, bool is_elected)
     forward_start(h);
     reap_unused(h);
     births_again(h);
-    if (h->has_led) return;
+    if (h->has_led || topology_awaits_upgrade(h->broker->params.topology)) return;
     h->has_led = true;
     reap_configure_missing(h); /* what this process has not seen being declared */
     host_system_flush(h);
@@ -188,7 +187,6 @@ bool host_settings_are_queued(const struct host *h)
  * until all of that is on its way. What makes queues goes before all that comes after it. */
 static bool offer(struct host *h, struct mail *m)
 {
-    if (topology_level(h->broker->params.topology) >= HOST_LEVEL_PIECES) group_know_pieces(h->group);
     if (backpressure_holds(h, m)) {
         h->backpressure.holding = true;
         return false;

@@ -77,7 +77,7 @@ void leaders_look_for_deleted(struct broker *b);
 void broker_port_mail(struct broker *b, struct mail *m);
 
 /* meta_wait.c: the meta leader's replies wait until nodes have told that they applied a change */
-void meta_wait_applied(struct host *h, uint8_t node, uint64_t index, bool makes_queues);
+void meta_wait_applied(struct host *h, uint8_t node, uint64_t index);
 void meta_wait_node_down(struct host *h, uint8_t node);
 void meta_wait_tick(struct host *h);
 

@@ -64,8 +64,7 @@ struct host {
     struct list gated_hellos; /* struct mail; they wait until the gate opens, because a port says hello once per term */
     bool leads; /* It is elected and not passive. */
     uint64_t term;
-    uint64_t leading_since_ms;
-    bool lease_restart_due;      /* lease.c: the term began below feature level 5, so it restarted no lease */
+    bool lease_restart_due, unused_ignored; /* legacy_lease.c */
     struct list waiting;         /* struct mail: chunks the group had no room for */
     struct backpressure backpressure;
     uint64_t large_port;         /* whose chunk goes in pieces ... */
@@ -80,7 +79,6 @@ struct host {
     struct bulk *bulks;          /* per node; NULL until the first large delivery */
     struct list held;            /* meta group: struct held, replies that wait for the nodes to apply (meta_wait.c) */
     uint64_t applied_by[BROKER_NODES_MAX]; /* meta group: topology index each node has applied */
-    uint64_t makers; /* meta group: bit per node that makes the queues of groups that it leads (births.c) */
     struct births births;
     bool has_led;
     bool reconcile_wanted;
@@ -105,7 +103,7 @@ struct host {
     struct list committed;       /* committed.c: in the order of their letters ... */
     struct map_u64 committed_by; /* ... and the last of each port */
     struct forwarding forwarding;
-    /* forward_legacy.c */
+    /* legacy_forward.c */
     uint64_t dead_letter_cursor; /* highest number taken up */
     uint64_t dead_letter_done;   /* up to here nothing waits for its targets */
     bool dead_letter_wake;
@@ -214,16 +212,16 @@ void settings_release(struct host *h); /* proposes the held chunks that may go n
 bool settings_has_work(const struct host *h);
 bool settings_rest(const struct host *h); /* nor is there any to come, unless a policy changes */
 
-/* lease.c: returns true if the queue, which the machine has reported unused, gets a new lease and is not to be deleted */
-bool lease_renew_if_unwatched(struct host *h, uint64_t queue);
+/* legacy_lease.c: returns true if a queue that the machine has reported unused is not to be deleted yet */
+bool lease_ignore_unused(struct host *h);
 void lease_begin_term(struct host *h);
-/* Call in each turn. Restarts all leases once, if feature level 5 has begun in this term. */
+/* Call in each turn. Restarts all leases once, if the term began with the data of an old release. */
 void lease_restart_after_upgrade(struct host *h);
 
-/* forget.c: proposes COMMAND_FORGET for messages whose exchange or vhost is deleted; from feature level 5 on */
+/* forget.c: proposes COMMAND_FORGET for messages whose exchange or vhost is deleted */
 void forget_deleted_owners(struct host *h);
 
-/* forward_legacy.c */
+/* legacy_forward.c */
 void dead_letter_start(struct host *h);
 void dead_letter_stop(struct host *h);
 void dead_letter_turn(struct host *h);

@@ -19,7 +19,7 @@ void leaders_note_clients(struct broker *b, bool may_connect, bool may_publish, 
 
 void leaders_report_stall(struct broker *b)
 {
-    if (!b->disk_stalled || topology_level(b->params.topology) < LEVEL_OF_REPAIR) return;
+    if (!b->disk_stalled) return;
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         uint8_t leader = b->leaders[group].node;
         if (shard_of_group(b, group) != b->params.shard || !leader || leader == b->params.node) continue;

@@ -26,7 +26,7 @@ static bool everywhere(struct host *h, uint64_t index, uint8_t asker)
 
 static bool makes_queues(const struct host *h, uint8_t node, uint64_t index)
 {
-    return (h->makers >> node & 1) && h->applied_by[node] >= index;
+    return h->applied_by[node] >= index;
 }
 
 /* A queue is as good as made once the leader of its group has heard of it, and all who may lead it next (births.c). Who
@@ -93,9 +93,8 @@ static void release_due(struct host *h)
     }
 }
 
-void meta_wait_applied(struct host *h, uint8_t node, uint64_t index, bool makes_queues)
+void meta_wait_applied(struct host *h, uint8_t node, uint64_t index)
 {
-    if (makes_queues) h->makers |= UINT64_C(1) << node;
     if (index > h->applied_by[node]) h->applied_by[node] = index;
     release_due(h);
 }
@@ -103,7 +102,6 @@ void meta_wait_applied(struct host *h, uint8_t node, uint64_t index, bool makes_
 void meta_wait_node_down(struct host *h, uint8_t node)
 {
     h->applied_by[node] = 0;
-    h->makers &= ~(UINT64_C(1) << node);
     release_due(h);
 }
 

@@ -72,9 +72,7 @@ enum mover_state broker_move(struct broker *b, struct mover *mover)
     mover->safe_place = mover->place;
     if (mover->place == MOVE_PLACE_END) return awaits_arrival(h, mover, &stat) ? MOVER_WAITS : MOVER_DONE;
     if (mover->stops) return MOVER_DONE;
-    uint64_t pending = machine_is_accounting(h->queues)
-                           ? queue_machine_backlog_to(h->queues, mover->target, false, MOVE_PENDING_MAX)
-                           : stat.dead_letters_pending;
+    uint64_t pending = queue_machine_backlog_to(h->queues, mover->target, false, MOVE_PENDING_MAX);
     if (pending >= MOVE_PENDING_MAX) return MOVER_WAITS;
     uint64_t next = mover->place;
     size_t count = queue_machine_waiting(h->queues, mover->queue, &next, messages, MOVE_PLACES_MAX), looked = 0;

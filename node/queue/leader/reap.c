@@ -87,23 +87,6 @@ static void delete_gone(struct host *h)
     queue_machine_tombstones(h->queues, delete_if_gone, &reaping);
 }
 
-/* Histories of exchanges that are gone. A topology that is behind may not have heard of them yet: later, then. */
-static void forget_histories(struct host *h)
-{
-    struct command_history c = {0};
-    size_t cursor = 0;
-    if (!queue_machine_next_history(h->queues, &cursor, &c.vhost, &c.exchange)) return;
-    if (!broker_topology_is_fresh(h->broker)) {
-        broker_topology_refresh(h->broker);
-        h->reconcile_wanted = true;
-        return;
-    }
-    cursor = 0;
-    while (queue_machine_next_history(h->queues, &cursor, &c.vhost, &c.exchange))
-        if (!topology_keeps_history(h->broker->params.topology, c.vhost, c.exchange))
-            command_history_encode(host_system_writer(h), COMMAND_HISTORY_FORGET, &c);
-}
-
 void reap_configure_missing(struct host *h)
 {
     struct topology *t = h->broker->params.topology;
@@ -159,8 +142,7 @@ void host_tick(struct host *h)
     h->reconcile_wanted = false;
     delete_gone(h);
     h->reconciled_queue = topology_last_queue_id(h->broker->params.topology);
-    if (topology_level(h->broker->params.topology) >= LEVEL_OF_ACCOUNTING) forget_deleted_owners(h);
-    else forget_histories(h);
+    forget_deleted_owners(h);
     if (!h->configure_wanted) return;
     h->configure_wanted = false;
     reap_configure_missing(h);

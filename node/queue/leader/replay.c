@@ -78,7 +78,7 @@ static struct slice content_of(const struct host *h, const struct replayer *r, c
     struct content c;
     if (m->is_content) return m->bytes;
     log_message_read(m, q ? q->name : (struct slice){0}, &scratch[0], &c);
-    if (topology_level(h->broker->params.topology) >= LEVEL_OF_AMQP10) content_keep_bare_message(&c, m, &scratch[2]);
+    content_keep_bare_message(&c, m, &scratch[2]);
     buf_clear(&scratch[1]);
     content_encode(&scratch[1], &c);
     return buf_slice(&scratch[1]);
@@ -171,7 +171,6 @@ static enum replayer_state go_on(struct host *h, struct replayer *r)
 
 static uint64_t copies_pending(const struct host *h, const struct replayer *r)
 {
-    if (!machine_is_accounting(h->queues)) return queue_machine_replays(h->queues);
     return queue_machine_backlog_to(h->queues, r->target, true, REPLAY_PENDING_MAX);
 }
 

@@ -15,17 +15,13 @@ enum {
     SETTINGS_AGAIN_MS = 3000 /* longer than a change waits for nodes (BROKER_TOPOLOGY_WAIT_MS) */
 };
 
-static bool level_has_sync(const struct host *h)
-{
-    return topology_level(h->broker->params.topology) >= LEVEL_OF_ACCOUNTING;
-}
-
-/* After a restart the topology begins at the meta group's last checkpoint. A group below feature level 5 does not know
- * what it has acted on, so it waits until the topology has seen this process start. */
+/* After a restart the topology begins at the meta group's last checkpoint. A group that has not acted on any
+ * topology yet waits until the topology has seen this process start. */
 static bool topology_is_behind(const struct host *h)
 {
     const struct broker *b = h->broker;
     uint64_t acted_on = queue_machine_topology_index(h->queues);
+    if (topology_awaits_upgrade(b->params.topology)) return true;
     if (acted_on) return topology_index(b->params.topology) < acted_on;
     return topology_life(b->params.topology, b->params.node, b->epoch) == LIFE_UNKNOWN;
 }
@@ -83,10 +79,7 @@ void settings_sync(struct host *h, bool resume)
 {
     CHECK(settings_are_current(h));
     h->sync_wanted = false;
-    if (!level_has_sync(h)) return;
-    const struct topology *t = h->broker->params.topology;
-    struct command_sync sync = {topology_index(t), resume, .links = topology_level(t) >= LEVEL_OF_LINKS};
-    sync.repair = topology_level(t) >= LEVEL_OF_REPAIR;
+    struct command_sync sync = {topology_index(h->broker->params.topology), resume, .links = true, .repair = true};
     command_sync_encode(host_system_writer(h), &sync);
     h->settings_unsent = true;
 }
@@ -94,7 +87,7 @@ void settings_sync(struct host *h, bool resume)
 /* Only a commit of the meta group proves the topology current: a node that believes it leads that group may be wrong. */
 static bool may_resume(struct host *h)
 {
-    if (!h->resume_wanted || !level_has_sync(h) || h->resume_ticket == TICKET_WITHHELD) return false;
+    if (!h->resume_wanted || h->resume_ticket == TICKET_WITHHELD) return false;
     if (!h->resume_ticket) h->resume_ticket = broker_topology_ticket(h->broker);
     return broker_topology_confirmed(h->broker, h->resume_ticket);
 }
@@ -137,11 +130,10 @@ static bool second_walk_is_due(const struct host *h)
 {
     if (!h->settings_again_ms || h->broker->now_ms < h->settings_again_ms || walk_is_due(h)) return false;
     uint64_t applied = queue_machine_topology_index(h->queues);
-    return !level_has_sync(h) || applied >= topology_policy_index(h->broker->params.topology);
+    return applied >= topology_policy_index(h->broker->params.topology);
 }
 
-/* Walks a slice at a time, so that a policy over many queues does not hold the shard up. Walks once more later: below
- * feature level 5, a declare that was under way may have brought settings from before the change. */
+/* Walks a slice at a time, so that a policy over many queues does not hold the shard up. */
 void settings_turn(struct host *h)
 {
     struct topology *t = h->broker->params.topology;
@@ -157,8 +149,7 @@ void settings_turn(struct host *h)
     for (int i = 0; i < SETTINGS_SLICE && h->settings_cursor != UINT64_MAX; i++)
         if ((record = topology_next_queue(t, &h->settings_cursor))) look_at(h, record);
     if (walk_is_due(h)) return;
-    /* Below feature level 5 the machine does not say which settings it has applied, so the list has to stay. */
-    if (!h->settings_again_ms && level_has_sync(h)) map_u64_close(&h->settings_proposed);
+    if (!h->settings_again_ms) map_u64_close(&h->settings_proposed);
     bool resume = may_resume(h);
     if (resume || h->sync_wanted) settings_sync(h, resume);
     h->resume_wanted &= !resume;
@@ -262,7 +253,7 @@ bool settings_has_work(const struct host *h)
 
 bool settings_rest(const struct host *h)
 {
-    if (h->inherited_index || h->inherited_queue || (h->resume_wanted && level_has_sync(h))) return false;
+    if (h->inherited_index || h->inherited_queue || h->resume_wanted) return false;
     return !walk_is_due(h) && list_empty(&h->early);
 }
 

@@ -47,7 +47,7 @@ struct port *channel_port(struct backend_channel *c, uint32_t group)
     if (!c->ports) c->ports = mem_zalloc(c->connection->broker->params.group_count * sizeof *c->ports);
     p = c->ports[group] = port_open(c->connection->broker, group, PORT_OF_CHANNEL);
     p->channel = c;
-    if (topology_level(p->broker->params.topology) >= LEVEL_OF_TRACES) name_client(c->connection, p);
+    name_client(c->connection, p);
     if (c->limit) command_limit_encode(port_write(p), c->limit);
     if (c->link_id) command_link_encode(port_write(p), c->link_id, c->link_ordered);
     return p;
@@ -233,7 +233,7 @@ static void publish_share(void *arg, const struct publish *m, const struct publi
     struct publishing *publishing = arg;
     struct backend_channel *c = publishing->channel;
     struct port *p = channel_port(c, share->group);
-    uint8_t flags = publish_flags(p->broker->params.topology, m, share);
+    uint8_t flags = publish_flags(m, share);
     if (c->link_ordered && c->connection->exemptions & EXEMPT_FROM_DROP_HEAD) flags |= ENQUEUE_NO_DROP_HEAD;
     if (publish_in_place(p, flags, m, share, publishing->tag)) return;
     if (share->of_log) port_append(p, share->queues[0], &m->content);
@@ -254,15 +254,11 @@ static bool is_exempt_from_keys(unsigned exemptions, struct slice properties)
 static unsigned publish_exempt(struct publishing *publishing, const struct route *route, const struct publish *original)
 {
     const struct broker_connection *connection = publishing->channel->connection;
-    bool knows_flag = topology_level(connection->broker->params.topology) >= LEVEL_OF_ACCOUNTING;
     struct amqp_marks marks = *original->marks;
     struct publish m = *original;
     m.marks = &marks;
     if (publishing->channel->link_id || connection->exemptions & EXEMPT_FROM_SEQUENCES) marks.producer.size = 0;
-    if (is_exempt_from_keys(connection->exemptions, m.content.properties)) {
-        if (knows_flag) m.flags |= ENQUEUE_JUDGED;
-        else marks.key.size = 0;
-    }
+    if (is_exempt_from_keys(connection->exemptions, m.content.properties)) m.flags |= ENQUEUE_JUDGED;
     return publish_shares(route, &m, true, publish_share, publishing);
 }
 
@@ -310,7 +306,7 @@ static void backend_settle(void *self, struct backend_channel *c, uint32_t group
 
 static void backend_modify(void *self, struct backend_channel *c, uint32_t group, const struct command_modify *modify)
 {
-    CHECK(topology_level(broker_of(self)->params.topology) >= LEVEL_OF_AMQP10);
+    (void)self;
     struct port *p = channel_port(c, group);
     command_modify_encode(port_write(p), modify);
     port_written(p);
@@ -318,7 +314,7 @@ static void backend_modify(void *self, struct backend_channel *c, uint32_t group
 
 static void backend_credit(void *self, struct backend_channel *c, uint32_t group, const struct command_credit *credit)
 {
-    CHECK(topology_level(broker_of(self)->params.topology) >= LEVEL_OF_AMQP10);
+    (void)self;
     struct port *p = channel_port(c, group);
     command_credit_encode(port_write(p), credit);
     port_written(p);
@@ -327,7 +323,7 @@ static void backend_credit(void *self, struct backend_channel *c, uint32_t group
 static void backend_mqtt(void *self, struct backend_channel *c, uint32_t group, const struct command_mqtt *command,
                          uint64_t tag)
 {
-    CHECK(topology_level(broker_of(self)->params.topology) >= LEVEL_OF_MQTT);
+    (void)self;
     bool is_new = !channel_port_or_null(c, group);
     struct port *p = channel_port(c, group);
     p->attended |= command->op == MQTT_OP_CONNECT;

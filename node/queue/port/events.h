@@ -33,7 +33,7 @@ void broker_events_start(struct broker *b, const struct event_settings *settings
 void broker_events_publish(struct broker *b, const struct audit_event *e, const char *node, uint64_t at_ms);
 
 /* Returns the command that declares (or deletes) the event exchange. It borrows `vhost`. The topology refuses it
- * below LEVEL_OF_ACCOUNTING. */
+ * below LEVEL_OLDEST_PEER. */
 struct topology_command events_exchange_command(const char *vhost, bool declares);
 
 /* Names the actor of a connection that this process opened to itself, and that therefore has no peer. Copies it. */

@@ -30,7 +30,7 @@ void events_topology_changed(struct broker *b)
 {
     struct event_settings *settings = &b->ports->events.settings;
     const struct topology *t = b->params.topology;
-    if (!settings->declares_exchange || !registry_is_seeded(t) || topology_level(t) < LEVEL_OF_ACCOUNTING) return;
+    if (!settings->declares_exchange || !registry_is_seeded(t) || topology_level(t) < LEVEL_OLDEST_PEER) return;
     if (!site_runs_queues(topology_site(t))) return;
     struct topology_command command = events_exchange_command(settings->vhost, true);
     if (!topology_has_vhost(t, command.vhost)) return;
@@ -69,7 +69,7 @@ static void publish_share(void *arg, const struct publish *m, const struct publi
                     share->group);
     b->ports->events.dropping = drops;
     if (drops) return;
-    command_enqueue_marked_encode(port_write(p), 0, publish_flags(b->params.topology, m, share), m->priority, m->ttl_ms,
+    command_enqueue_marked_encode(port_write(p), 0, publish_flags(m, share), m->priority, m->ttl_ms,
                                   share->queues, share->queue_count, share->marks, &m->content);
     port_written(p);
 }

@@ -69,7 +69,7 @@ bool owner_wait(struct question *q)
     struct broker *b = q->broker;
     struct topology *t = b->params.topology;
     struct topology_command command;
-    if (q->owner || topology_level(t) == 1 || !topology_command_decode(buf_slice(&q->command), &command)) return false;
+    if (q->owner || !topology_command_decode(buf_slice(&q->command), &command)) return false;
     const struct queue_record *record = topology_queue(t, command.vhost, command.name);
     if (!record) { /* it has gone since it was in the way */
         q->owner = UINT64_MAX;

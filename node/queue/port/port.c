@@ -56,15 +56,6 @@ struct port *port_open_for_group(struct broker *b, uint32_t source, uint32_t gro
     return p;
 }
 
-void port_attach_briefly(struct broker *b, uint32_t group, uint64_t queue)
-{
-    struct port *p = port_open(b, group, PORT_OF_CHANNEL);
-    command_attach_encode(port_write(p), &(struct command_attach){.queue = queue, .consumer = 1, .prefetch = 1});
-    command_detach_encode(port_write(p), 1);
-    command_settle_encode(port_write(p), SETTLE_UNSEEN, 1, 1);
-    port_close(p);
-}
-
 bool port_is_synced(const struct port *p)
 {
     return p->state == PORT_SYNCED;
@@ -154,7 +145,7 @@ static void write_close(struct port *p)
     p->close_written = true;
     list_remove(&p->closing_link);
     if (!p->attended) parting_port_done(p);
-    command_close_encode(port_write(p), p->lost && topology_level(p->broker->params.topology) >= PORT_LEVEL_CLAIMS);
+    command_close_encode(port_write(p), p->lost);
     port_written(p);
 }
 
@@ -210,7 +201,7 @@ void broker_post_chunk(struct broker *b, uint32_t group, uint64_t port, struct b
     struct mail *m = mail_create(MAIL_CHUNK);
     m->group = group;
     m->port = port;
-    m->b = topology_level(t) >= LEVEL_OF_ACCOUNTING ? topology_policy_index(t) : 0;
+    m->b = topology_policy_index(t);
     m->part = (struct part){blob_ref(blob), 0, blob->size};
     broker_post_to_group(b, m);
 }

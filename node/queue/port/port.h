@@ -40,8 +40,6 @@ void broker_post_chunk(struct broker *b, uint32_t group, uint64_t port, struct b
 struct port *port_open_for_group(struct broker *b, uint32_t source, uint32_t group, port_confirmed_cb confirmed,
                                  void *arg);
 void port_free(struct port *p);
-/* Attaches a consumer to the queue and detaches it again, in one chunk. No message counts as delivered. */
-void port_attach_briefly(struct broker *b, uint32_t group, uint64_t queue);
 bool port_is_synced(const struct port *p); /* the group has said what it already has */
 /* Now and then: who has waited for the group for PORT_SILENCE_MS, and as long as a slow line needs for what is under
  * way, and heard nothing, says hello again. */
@@ -74,7 +72,7 @@ bool broker_topology_confirmed(struct broker *b, uint64_t ticket);
 /* Fills the command that gives a queue its current settings, which borrow from `t` and `record`. Returns false if the
  * queue's arguments do not parse. */
 bool queue_record_configure(const struct topology *t, const struct queue_record *record, struct command_configure *c);
-/* Fills `settings` with their origin, at any feature level. Returns false if the queue has no dead-letter exchange. */
+/* Fills `settings` with their origin. Returns false if the queue has no dead-letter exchange. */
 bool queue_record_dead_letter_settings(const struct topology *t, const struct queue_record *record,
                                        struct queue_settings *settings);
 

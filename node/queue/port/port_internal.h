@@ -24,7 +24,6 @@ struct question;
 /* ---------------------------------------------------------------- port.c: this shard's ends of conversations */
 
 enum port_kind { PORT_OF_CHANNEL, PORT_OF_META, PORT_OF_DEAD_LETTERS };
-enum { PORT_LEVEL_CLAIMS = 2 /* of the cluster: COMMAND_CLAIM and CLOSE_LOST are known everywhere */ };
 enum port_state {
     PORT_UNSYNCED,   /* no leader known, or HELLO not sent yet */
     PORT_HELLO_SENT, /* waiting for WELCOME */

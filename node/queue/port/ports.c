@@ -1,6 +1,7 @@
 /* The room's life and turn, and what happens to all ports and connections of a shard at once. */
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/read_counts.h"
+#include "router/members.h"
 #include "router/site.h"
 
 void ports_open(struct broker *b)
@@ -113,6 +114,8 @@ void ports_topology_left(struct broker *b)
 
 const char *broker_refuses_clients(const struct broker *b)
 {
+    if (topology_awaits_upgrade(b->params.topology))
+        return "the cluster is being upgraded from an older release; start all members with the new version";
     return site_refuses_clients(b->params.topology, b->params.node, b->epoch);
 }
 

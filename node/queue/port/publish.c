@@ -4,8 +4,6 @@
 #include "node/queue/port/log_entry.h"
 #include "router/members.h"
 
-enum { PUBLISH_LEVEL_MANY = 2 /* of the cluster: ENQUEUE_MANY is known everywhere */ };
-
 struct sharing {
     const struct route *route;
     const struct publish *message;
@@ -121,9 +119,9 @@ static bool was_shared(const struct sharing *s, size_t store)
     return false;
 }
 
-uint8_t publish_flags(const struct topology *t, const struct publish *m, const struct publish_share *share)
+uint8_t publish_flags(const struct publish *m, const struct publish_share *share)
 {
-    bool many = share->queue_count > ENQUEUE_QUEUES_MAX && topology_level(t) >= PUBLISH_LEVEL_MANY;
+    bool many = share->queue_count > ENQUEUE_QUEUES_MAX;
     return many ? m->flags | ENQUEUE_MANY : m->flags;
 }
 

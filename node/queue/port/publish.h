@@ -22,6 +22,6 @@ unsigned publish_shares(const struct route *route, const struct publish *m, bool
                         void *arg);
 
 /* The message's flags, for this share. */
-uint8_t publish_flags(const struct topology *t, const struct publish *m, const struct publish_share *share);
+uint8_t publish_flags(const struct publish *m, const struct publish_share *share);
 
 #endif

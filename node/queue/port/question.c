@@ -240,7 +240,7 @@ void question_claim(struct port *p, uint64_t queue)
 {
     struct topology *t = p->broker->params.topology;
     const struct queue_record *record = topology_queue_by_id(t, queue);
-    if (!record || !record->auto_delete || topology_level(t) < PORT_LEVEL_CLAIMS) return;
+    if (!record || !record->auto_delete) return;
     command_queue_encode(port_write(p), COMMAND_CLAIM, queue);
 }
 

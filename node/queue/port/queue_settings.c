@@ -34,25 +34,24 @@ static void copy_settings(struct queue_settings *to, const struct queue_argument
     };
 }
 
-static bool settings_of(const struct topology *t, const struct queue_record *record, bool with_origin,
-                        struct queue_settings *settings)
+static bool settings_of(const struct topology *t, const struct queue_record *record, struct queue_settings *settings)
 {
     struct queue_arguments arguments;
     if (!policy_queue_arguments(t, record, &arguments)) return false;
     copy_settings(settings, &arguments, record->auto_delete);
-    if (topology_level(t) >= LEVEL_OF_MESSAGE_GROUPS) settings->message_group = arguments.message_group;
-    settings->keeps = arguments.keeps && topology_level(t) >= LEVEL_OF_LOGS;
+    settings->message_group = arguments.message_group;
+    settings->keeps = arguments.keeps;
     settings->log_bytes = arguments.log_bytes;
     settings->deliveries_paused = record->paused & PAUSE_DELIVERIES;
     settings->publishes_paused = record->paused & PAUSE_PUBLISHES;
-    if (arguments.trace_key.size && topology_level(t) >= LEVEL_OF_TRACES)
+    if (arguments.trace_key.size)
         settings->trace = (struct trace_settings){.key = arguments.trace_key,
                                                   .vhost = record->vhost,
                                                   .queue = record->name,
                                                   .vhost_id = topology_vhost_id(t, record->vhost),
                                                   .age_ms = (uint64_t)arguments.trace_age_ms,
                                                   .bytes = (uint64_t)arguments.trace_bytes};
-    if (with_origin && settings->has_dead_letter_exchange)
+    if (settings->has_dead_letter_exchange)
         settings->origin = (struct queue_origin){record->vhost, record->name, topology_vhost_id(t, record->vhost),
                                                  arguments.dead_letters_at_least_once};
     return true;
@@ -60,13 +59,12 @@ static bool settings_of(const struct topology *t, const struct queue_record *rec
 
 bool queue_record_configure(const struct topology *t, const struct queue_record *record, struct command_configure *c)
 {
-    bool accounting = topology_level(t) >= LEVEL_OF_ACCOUNTING;
-    *c = (struct command_configure){.queue = record->id, .topology_index = accounting ? topology_index(t) : 0};
-    return settings_of(t, record, accounting, &c->settings);
+    *c = (struct command_configure){.queue = record->id, .topology_index = topology_index(t)};
+    return settings_of(t, record, &c->settings);
 }
 
 bool queue_record_dead_letter_settings(const struct topology *t, const struct queue_record *record,
                                        struct queue_settings *settings)
 {
-    return settings_of(t, record, true, settings) && settings->has_dead_letter_exchange;
+    return settings_of(t, record, settings) && settings->has_dead_letter_exchange;
 }

@@ -26,7 +26,7 @@ struct log_reader {
     bool seeks;      /* ... which the leader is asked by mail */
     bool placed;     /* the group has said where it begins */
     bool asked;
-    bool wants_newest, asked_newest; /* replicas tell the newest batch from level 6 on */
+    bool wants_newest;
     bool deleted;           /* the queue is: its client has to hear of it */
     struct list link;       /* ports.readers */
     struct list dirty_link; /* ports.readers_dirty: it has to ask, or to hear */
@@ -46,8 +46,7 @@ static void ask_soon(struct log_reader *r)
 
 static void ask(struct broker *b, struct log_reader *r)
 {
-    r->asked_newest = r->wants_newest && topology_level(b->params.topology) >= LEVEL_OF_LINKS;
-    struct mail *m = mail_create_read(&(struct mail_read){r->queue, r->offset, r->ms, r->bytes, r->asked_newest});
+    struct mail *m = mail_create_read(&(struct mail_read){r->queue, r->offset, r->ms, r->bytes, r->wants_newest});
     m->group = r->group;
     m->port = r->key;
     m->b = ++r->serial;
@@ -76,8 +75,7 @@ static bool is_quiet(const struct backend_channel *c, uint32_t group)
 
 static bool leader_can_say(const struct broker *b, uint32_t group)
 {
-    uint8_t leader = b->leaders[group].node;
-    return leader && (leader == b->params.node || topology_level(b->params.topology) >= LEVEL_OF_PLACES);
+    return b->leaders[group].node != 0;
 }
 
 /* The question that its session waits with; NULL: it was answered, as it took too long. */
@@ -219,8 +217,7 @@ static void take_piece(struct log_reader *r, const struct mail *m)
     r->ms = 0;
     r->wanted--;
     ask_soon(r);
-    uint64_t told = r->wants_newest && !r->asked_newest ? m->term - 1 : m->term; /* the newest message has to do */
-    session_piece(connection->session, r->channel->number, r->id, m->part, told); /* may end the reader */
+    session_piece(connection->session, r->channel->number, r->id, m->part, m->term); /* may end the reader */
     connection_touched(connection);
 }
 

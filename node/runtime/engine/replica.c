@@ -426,11 +426,12 @@ void replicas_turn(struct engine *e)
 
 void replicas_ask(struct engine *e)
 {
-    bool identities = topology_level(e->topology) >= LEVEL_OF_IDENTITIES;
-    for (uint32_t id = 0; identities && id < e->params.placement->group_count; id++)
+    /* A node that was upgraded alone by mistake keeps its files readable for its former release. */
+    bool is_upgraded = topology_level(e->topology) >= LEVEL_OLDEST_PEER;
+    for (uint32_t id = 0; is_upgraded && id < e->params.placement->group_count; id++) {
         if (e->groups[id].store) store_name_identities(e->groups[id].store);
-    for (uint32_t id = 1; topology_level(e->topology) >= LEVEL_OF_SPANS && id < e->params.placement->group_count; id++)
         if (e->groups[id].queues) queue_machine_allow_spans(e->groups[id].queues);
+    }
     for (uint32_t id = 0; id < e->params.placement->group_count; id++)
         if (e->groups[id].group && !e->groups[id].leaving)
             group_ask_place(e->groups[id].group, broker_leader(e->broker, id), e->now_ms);

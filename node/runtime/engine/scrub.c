@@ -282,7 +282,6 @@ static bool may_work(const struct scrub *s)
 
 static void compare_groups(struct engine *e, void (*compare)(struct group *g, uint64_t now_ms))
 {
-    if (topology_level(e->topology) < LEVEL_OF_REPAIR) return;
     for (uint32_t id = 0; id < e->params.placement->group_count; id++)
         if (engine_group(e, id)) compare(engine_group(e, id), e->now_ms);
 }

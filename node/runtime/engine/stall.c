@@ -78,7 +78,6 @@ void stall_turn(struct engine *e)
     if (stalled != s->disk.stalled) set_stalled(e, stalled);
     bool suspect = e->now_ms < s->suspect_until_ms;
     if (suspect != s->disk.suspect) set_suspect(e, suspect);
-    s->disk.may_report = topology_level(e->topology) >= LEVEL_OF_ACCOUNTING;
 }
 
 bool engine_disk_hangs_any(const struct engine *e)

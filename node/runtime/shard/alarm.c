@@ -14,7 +14,6 @@
 
 enum {
     CLEAR_BYTES = 32 << 20, /* so much memory below its limit must be free again: no flicker */
-    LEVEL_OF_BOUNDS = 3     /* from here on the others are told what may be under way for this disk's sake */
 };
 
 static uint64_t unsaved_bytes(const struct shard *s)
@@ -114,16 +113,11 @@ void alarm_set(struct shard *s, uint8_t node, uint8_t bits)
     }
 }
 
-static bool others_know_bounds(const struct shard *s)
-{
-    return topology_level(engine_topology(s->engine)) >= LEVEL_OF_BOUNDS;
-}
-
 static void tell(struct shard *s, uint8_t node)
 {
     uint8_t own = s->settings->node & 63, bytes[] = {s->alarms[own], s->disk_bounds[own]};
     if (s->links && link_up(s->links, node))
-        link_send(s->links, node, LINK_FRAME_ALARM, slice_of(bytes, others_know_bounds(s) ? 2 : 1), NULL, 0);
+        link_send(s->links, node, LINK_FRAME_ALARM, slice_of(bytes, sizeof bytes), NULL, 0);
 }
 
 static void tell_all(struct shard *s)
@@ -184,7 +178,7 @@ void alarm_look(struct shard *s)
     uint8_t own = s->settings->node & 63, before = s->alarms[own];
     uint8_t now = (uint8_t)((disk_is_low(s, before & ALARM_DISK) ? ALARM_DISK : 0) |
                             (memory_is_low(s, before & ALARM_MEMORY) ? ALARM_MEMORY : 0));
-    uint8_t bound = others_know_bounds(s) ? s->disk_bounds[own] : 0;
+    uint8_t bound = s->disk_bounds[own];
     bool moved = bound != s->disk_bound_told;
     s->disk_bound_told = bound;
     if (now == before) {

@@ -76,6 +76,7 @@ void carrier_link_params(struct shard *s, struct link_params *params)
         .listen_address = settings->cluster_address,
         .data_id = settings->data_id,
         .level = LEVEL_NOW,
+        .oldest_level = LEVEL_OLDEST_PEER,
         .witness = settings->witness,
         .joins = settings->join[0] != NULL,
         .secret = settings->secret,

@@ -59,25 +59,9 @@ static bool is_one_vhost_too_many(struct shard *s, const struct topology_command
            registry_count(t, REGISTRY_VHOST) >= most && !registry_find(t, REGISTRY_VHOST, none, c->name, none);
 }
 
-static bool fits_level(struct shard *s, const struct topology_command *c, struct node_change_result *r)
-{
-    int kind = c->type == TOPOLOGY_SET ? registry_kind_of(c->kind) : -1;
-    if (kind < 0) return true;
-    struct registry_item item = {(enum registry_kind)kind, c->vhost, c->name, c->source, c->arguments};
-    struct topology_result why = {0};
-    if (registry_check_level(broker_topology(shard_broker(s)), &item, &why)) return true;
-    r->reply_code = why.reply_code;
-    memcpy(r->text, why.text, sizeof r->text);
-    return false;
-}
-
 static void ask(struct shard *s, void *arg)
 {
     struct node_pending_change *w = arg;
-    if (!fits_level(s, w->command, &w->result)) {
-        w->done = true;
-        return;
-    }
     if (is_one_vhost_too_many(s, w->command)) {
         w->done = true; /* the thread that asked reads it when this call is over */
         w->result.reply_code = 400;

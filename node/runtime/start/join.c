@@ -76,21 +76,19 @@ static enum join_outcome outcome_of(int code, enum join_outcome success)
 
 /* The identity comes last, because with it the node counts as a member. */
 static int write_identity(const struct node_settings *settings, const struct joining *joining,
-                          const struct applicant *a, enum applicant_decision decision, struct err *err)
+                          const struct applicant *a, struct err *err)
 {
     struct node_settings s = *settings;
-    const struct admission_reply *grant = decision == APPLICANT_AS_CONFIGURED ? NULL : applicant_grant(a);
+    const struct admission_reply *grant = applicant_grant(a);
     memcpy(s.data_id, joining->data_id, sizeof s.data_id);
     int code = data_dir_delete(s.data_dir, "members", err);
     if (!code) code = data_dir_delete(s.data_dir, "floors", err);
-    if (grant) {
-        s.node = grant->node;
-        s.generation = grant->generation;
-        s.listed_as = applicant_own_number(a) ? applicant_own_number(a) : s.configured_node;
-        if (!code) code = member_files_write_roster(&s, &grant->roster, err);
-        if (!code && grant->floor_count) code = member_files_write_floors(&s, grant->floors, err);
-    }
-    if (!code) code = identity_create(&s, grant ? grant->first_epoch : 0, err);
+    s.node = grant->node;
+    s.generation = grant->generation;
+    s.listed_as = applicant_own_number(a) ? applicant_own_number(a) : s.configured_node;
+    if (!code) code = member_files_write_roster(&s, &grant->roster, err);
+    if (!code && grant->floor_count) code = member_files_write_floors(&s, grant->floors, err);
+    if (!code) code = identity_create(&s, grant->first_epoch, err);
     if (!code && s.generation)
         logger_printf(s.logger, LOG_INFO, -1, "node admitted id=%u generation=%u", s.node, s.generation);
     return code;
@@ -110,7 +108,7 @@ static int obtain_identity(const struct join_params *p, struct joining *joining,
             joining_init(&next);
             memcpy(joining->data_id, next.data_id, sizeof next.data_id);
         } else if (!code) {
-            code = write_identity(s, joining, a, decision, err);
+            code = write_identity(s, joining, a, err);
         }
         applicant_destroy(a);
     }
@@ -139,7 +137,7 @@ static enum join_outcome replace_data(const struct join_params *p, const struct 
 {
     const struct node_settings *s = p->settings;
     struct joining joining;
-    enum applicant_decision decision = APPLICANT_AS_CONFIGURED;
+    enum applicant_decision decision = APPLICANT_WAIT;
     int code = 0;
     joining_init(&joining);
     struct applicant *a = create_applicant(p, &joining, true);

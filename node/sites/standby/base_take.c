@@ -103,9 +103,7 @@ static bool may_copy(const struct coordinator *c, bool is_for_standby, char refu
 {
     const struct site *site = site_of(c->standby);
     bool is_source = site->role == SITE_PRIMARY || site->role == SITE_DEMOTED;
-    if (topology_level(c->standby->broker->params.topology) < LEVEL_OF_STANDBY)
-        snprintf(refusal, ERR_TEXT_SIZE, "backups require feature level %d; upgrade all nodes first", LEVEL_OF_STANDBY);
-    else if (!is_source && (is_for_standby || (site->role != SITE_ALONE && site->role != SITE_FENCED)))
+    if (!is_source && (is_for_standby || (site->role != SITE_ALONE && site->role != SITE_FENCED)))
         snprintf(refusal, ERR_TEXT_SIZE,
                  "a cluster with the role '%s' cannot be copied; use the one that serves clients",
                  site_role_name(site->role));
@@ -122,7 +120,7 @@ static void take_request(struct coordinator *c, const struct message *m)
     uint64_t site_id = reader_le64(&r), now_ms = now_of(c->standby);
     bool is_for_standby = m->from.gateway != 0;
     if (r.failed || !m->token || (is_for_standby && (site_id != site->partner || !site->has_standby))) return;
-    if (!topology_level(c->standby->broker->params.topology)) return;
+    if (topology_level(c->standby->broker->params.topology) < LEVEL_OLDEST_PEER) return;
     for (unsigned i = 0; i < BASE_RESULTS_MAX; i++) {
         if (c->results[i].token != m->token) continue;
         coordinator_reply(c, m, "", &c->results[i].base);

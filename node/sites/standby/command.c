@@ -340,10 +340,8 @@ static enum verdict judge(struct judgement *j)
         [STANDBY_FAILOVER] = fail_over, [STANDBY_CONFIRM] = confirm, [STANDBY_DISABLE] = disable,
         [STANDBY_RESTORE] = restore,    [STANDBY_RESUME] = resume};
     const struct topology *t = broker_of(j)->params.topology;
-    bool is_founded = topology_level(t) && (!broker_of(j)->io->seed || registry_is_seeded(t));
+    bool is_founded = topology_level(t) >= LEVEL_OLDEST_PEER && (!broker_of(j)->io->seed || registry_is_seeded(t));
     if (!is_founded) return WAITS;
-    if (topology_level(t) < LEVEL_OF_STANDBY)
-        return refuse(j, "the command requires feature level %d; upgrade all nodes first", LEVEL_OF_STANDBY);
     return actions[j->request->action](j);
 }
 

@@ -63,7 +63,7 @@ static void write_promotion(const struct standby_group *g, struct buf *entry)
 {
     const struct site *site = site_of(g->standby);
     struct promotion promotion = {.is_fork = !site->continues_timeline};
-    if (promotion.is_fork && topology_level_of_members(g->standby->broker->params.topology) >= LEVEL_OF_FORK_IDS)
+    if (promotion.is_fork)
         promotion.fork_id = (hash_u64(site->home_id ^ standby_wall_ms(g->standby)) & FORK_ID_MASK) | 1;
     if (site->skips_downtime) promotion.skipped_ms = (int64_t)(standby_wall_ms(g->standby) - site->released_wall_ms);
     _Static_assert(sizeof promotion.floors == sizeof site->floors, "one floor for each node");

@@ -56,13 +56,6 @@ static bool may_have_ended(const struct run *r, const struct edge *link)
     return false;
 }
 
-/* docs/operate/links.md: a cluster that has no upstream when it is upgraded does not take over the queues that it has left. */
-static bool may_abandon_queue(const struct run *r, const struct edge *link)
-{
-    const struct swarm *cluster = &r->sites[link->site].cluster;
-    return link->kind != EDGE_SHOVEL && cluster->plan.levels_behind && cluster_level(cluster) < LEVEL_OF_LINKS;
-}
-
 static bool applies_to(const struct run *r, enum link_fault fault, const struct edge *edge)
 {
     switch (fault) {
@@ -70,7 +63,7 @@ static bool applies_to(const struct run *r, enum link_fault fault, const struct 
         return edge->kind == EDGE_SHOVEL && !may_have_ended(r, edge);
     case LINK_REMOVAL:
         if (place_is_exchange(&r->scenario.places[edge->from]))
-            return !edge->is_in_set && may_recreate(&r->scenario, edge) && !may_abandon_queue(r, edge);
+            return !edge->is_in_set && may_recreate(&r->scenario, edge);
         return !edge->delete_after;
     case LINK_EDIT:
         return edge->kind != EDGE_BINDING && !edge->delete_after;

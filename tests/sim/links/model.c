@@ -103,7 +103,7 @@ struct way {
     bool forks;           /* an exchange passes the message to several queues */
     bool has_keys;        /* the first link adds deduplication keys, which later links keep */
 
-    bool is_weak;   /* a link has no confirms or an AMQP 1.0 destination, or an end begins below feature level 6 */
+    bool is_weak;   /* a link has no confirms or an AMQP 1.0 destination */
     bool reorders;  /* an AMQP 1.0 destination can accept a message after it has refused an earlier one */
     bool is_shared; /* a queue has both a link and a consumer, or is federated in both directions */
 };
@@ -128,9 +128,7 @@ static struct way find_way(const struct model *m, struct position at, int goal)
         way.exists = true;
         way.leaves_exchange |= rest.leaves_exchange || (place_is_exchange(p) && r->kind != EDGE_BINDING);
         way.has_keys |= r->kind == EDGE_BINDING ? rest.has_keys : r->adds_keys;
-        way.is_weak |= rest.is_weak || r->ack_mode != ACK_ON_CONFIRM || m->scenario->clusters[p->site].levels_behind ||
-                       m->scenario->clusters[m->scenario->places[r->to].site].levels_behind ||
-                       m->scenario->clusters[r->site].levels_behind;
+        way.is_weak |= rest.is_weak || r->ack_mode != ACK_ON_CONFIRM;
         way.reorders |= rest.reorders || (r->to_amqp10 && may_refuse(m, r->to));
         way.is_weak |= r->to_amqp10;
         way.forks |= rest.forks;
@@ -146,20 +144,19 @@ bool model_needs_probe(const struct model *m, unsigned source)
     return find_way(m, start_of(m, source), NONE).leaves_exchange;
 }
 
-/* A lost connection of a consumer counts towards the delivery limit, but that of a link only before feature level 6
+/* A lost connection of a consumer counts towards the delivery limit, but that of a link does not
  * (docs/operate/links.md, "A full destination"). */
 static bool may_exceed_delivery_limit(const struct model *m, const struct tracked *message, const struct place *queue)
 {
-    bool counts = queue->consumption == CONSUME_ALWAYS || m->scenario->clusters[queue->site].levels_behind;
+    bool counts = queue->consumption == CONSUME_ALWAYS;
     return counts && queue->delivery_limit &&
            count_between(&m->disconnects[queue->site], message->sent_ms, UINT64_MAX) > queue->delivery_limit;
 }
 
-/* docs/operate/links.md promises safety only for on-confirm, and for a shovel from an exchange only from feature level 6 on. */
-static bool may_lose(const struct model *m, const struct edge *r)
+/* docs/operate/links.md promises safety only for on-confirm. */
+static bool may_lose(const struct edge *r)
 {
-    bool reads_exchange = r->kind == EDGE_SHOVEL && place_is_exchange(&m->scenario->places[r->from]);
-    return r->ack_mode != ACK_ON_CONFIRM || (reads_exchange && m->scenario->clusters[r->site].levels_behind);
+    return r->ack_mode != ACK_ON_CONFIRM;
 }
 
 /* A queue gives a message to one of its exits. An exchange or a stream gives it to all of them. */
@@ -170,7 +167,7 @@ static bool arrives(const struct model *m, const struct tracked *message, struct
     FOR_EDGES(r, m, at.place)
     {
         if (!takes(at, r)) continue;
-        bool passed = (with_excuses && may_lose(m, r)) || arrives(m, message, after(at, r), with_excuses);
+        bool passed = (with_excuses && may_lose(r)) || arrives(m, message, after(at, r), with_excuses);
         any |= passed;
         all &= passed;
     }

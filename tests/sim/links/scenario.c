@@ -106,8 +106,7 @@ static void add_consumer(struct drawing *d, unsigned place)
 
 static void draw_source_queue(struct drawing *d, unsigned queue)
 {
-    bool is_old = d->s->clusters[d->s->places[queue].site].levels_behind;
-    d->s->places[queue].has_timeout = !is_old && chance(d, d->odds.delivery_limit / 2);
+    d->s->places[queue].has_timeout = chance(d, d->odds.delivery_limit / 2);
     d->s->places[queue].has_single_consumer = chance(d, 10);
     if (chance(d, d->odds.delivery_limit)) d->s->places[queue].delivery_limit = ONE_OF(d, 3, 5, 20);
 }
@@ -264,13 +263,10 @@ static void draw_cluster(struct drawing *d, struct plan *cluster, unsigned fault
     }
 }
 
-/* Some clusters are upgraded during the load. Before that, docs/operate/links.md promises less: clusters need names, and
- * sequences, keys, counts and oversized messages do not always work. */
+/* Some clusters are upgraded during the load. */
 static void begin_at_old_level(struct drawing *d)
 {
-    for (unsigned site = 0; site < d->s->site_count; site++) d->s->clusters[site].levels_behind = ONE_OF(d, 0, 2, 3);
-    d->s->same_names = false;
-    d->odds.sequences = d->odds.keys = d->odds.count = d->odds.padding = d->odds.undeliverable = 0;
+    for (unsigned site = 0; site < d->s->site_count; site++) d->s->clusters[site].levels_behind = ONE_OF(d, 0, 1, 1);
 }
 
 static void draw_crawling_flow(struct drawing *d)
@@ -291,8 +287,6 @@ static void draw_crawling_flow(struct drawing *d)
 static void draw_protocols(struct drawing *d)
 {
     struct scenario *s = d->s;
-    for (unsigned site = 0; site < s->site_count; site++)
-        if (s->clusters[site].levels_behind) return;
     if (s->has_undeliverable || !chance(d, 40)) return;
     for (struct edge *r = s->edges; r < s->edges + s->edge_count; r++) {
         if (r->kind != EDGE_SHOVEL) continue;

@@ -30,7 +30,7 @@ static void dial(struct device *d)
 {
     struct swarm *s = d->s;
     enum device_kind kind = d->plan.kind;
-    d->dial_ms = swarm_soon_ms(s, cluster_level(s) < LEVEL_OF_MQTT ? 10 * RECONNECT_MS : RECONNECT_MS);
+    d->dial_ms = swarm_soon_ms(s, RECONNECT_MS);
     if (!(d->socket = sim_socket_open(s, d->settings))) return;
     if (kind == DEVICE_ONE_OFF) d->client_id += DEVICES_MAX;
     struct transcript_connection *c = d->socket->record = transcript_add_connection(d->transcript, d->client_id);
@@ -52,8 +52,6 @@ static void on_connack(struct device *d, const struct packet_seen *p)
     struct world *w = d->s->w;
     world_say(w, "MQTT connection %u gets CONNACK %#x, present=%d", c->number, p->reason, p->session_present);
     if (p->reason) return;
-    if (topology_level(engine_topology(w->nodes[d->socket->node]->shards[d->socket->shard].engine)) < LEVEL_OF_MQTT)
-        world_fail(w, "MQTT connection %u is accepted below the feature level of MQTT", c->number);
     c->accepted_ms = w->now_ms;
     c->session_present = p->session_present;
     if (c->clean_start) d->cleaned_ms = c->sent_ms;

@@ -77,7 +77,7 @@ static void dial(struct connection *c)
     char name[sizeof "4294967295"];
     snprintf(name, sizeof name, "%u", c->number);
     const struct backend *backend = broker_connection_backend(c->broker);
-    c->speaks_amqp10 = c->may_speak_amqp10 && topology_level(backend->topology(backend->self)) >= LEVEL_OF_AMQP10;
+    c->speaks_amqp10 = c->may_speak_amqp10;
     if (c->speaks_amqp10)
         c->session =
             amqp10_gateway_open(&c->amqp10, &w->session, backend, c->number, plan_vhost_name(c->vhost), w->now_ms);

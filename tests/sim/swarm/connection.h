@@ -40,7 +40,7 @@ struct connection {
     bool speaks_stomp; /* through `gateway`; the owner sets it before the first tick */
     struct stomp_gateway gateway;
     bool may_speak_amqp10; /* set by the owner */
-    bool speaks_amqp10;    /* through `amqp10`; it needs the current feature level */
+    bool speaks_amqp10;    /* through `amqp10` */
     struct amqp10_gateway amqp10;
 
     struct list link;

@@ -20,10 +20,6 @@ bool model_report(struct finding *finding, const struct message *message, const 
 
 uint64_t model_due_ms(const struct history *h, uint64_t start_ms, int64_t duration_ms)
 {
-    /* docs/operate/clocks.md: below feature level 5, the wall clock is trusted at once. */
-    if (history_at_old_level(h, start_ms) && (history_has(h, EVENT_FAULT, FAULT_WRONG_CLOCK, 0, NEVER) ||
-                                              history_has(h, EVENT_FAULT, FAULT_WRONG_CLOCK_AT_START, 0, NEVER)))
-        return start_ms;
     bool disturbed = history_count_faults(h, start_ms, start_ms + (uint64_t)duration_ms) > 0;
     int64_t slack_ms = disturbed ? TIMER_SLACK_AFTER_FAULT_MS : TIMER_SLACK_MS;
     return duration_ms > slack_ms ? start_ms + (uint64_t)(duration_ms - slack_ms) : start_ms;

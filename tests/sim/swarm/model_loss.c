@@ -63,8 +63,6 @@ static bool may_lack_route(const struct search *s, enum exchange_kind exchange, 
 
 static bool may_be_deleted(const struct search *s, unsigned queue, uint64_t from_ms)
 {
-    FOR_EVENTS(e, s->h, EVENT_DELETE_IF_EMPTY, queue, from_ms, NEVER)
-        if (history_at_old_level(s->h, e->from_ms)) return true;
     return history_has(s->h, EVENT_DELETE, queue, from_ms, NEVER);
 }
 
@@ -141,7 +139,6 @@ static bool is_dead_lettered(struct search *s, struct place place, bool rejected
 /* The table of docs/internals/forwarding.md: what happens to a delayed message whose queue is full. */
 static bool delayed_message_overflows(struct search *s, struct place place)
 {
-    if (history_at_old_level(s->h, place.at_ms)) return may_refuse(s->h, place.queue, place.at_ms, NEVER);
     FOR_EVENTS(e, s->h, EVENT_POLICY, place.queue, place.at_ms, NEVER) {
         struct settings settings = history_effective(s->h, e);
         if (model_has_length_limit(&settings) && settings.overflow == REJECT_PUBLISH_DLX &&
@@ -160,9 +157,7 @@ static bool passes_exchange(struct search *s, enum exchange_kind exchange, enum 
     bool needs_route = one_target && (how == AT_LEAST_ONCE || (how == PUBLISHED && s->message->mandatory));
     bool delayed = exchange == X_DELAYED && s->message->delay_ms != NONE;
     if (delayed) until_ms = NEVER;
-    if (delayed || (exchange == X_HISTORY && how != AT_LEAST_ONCE) ||
-        (how != PUBLISHED && history_at_old_level(s->h, place.at_ms)))
-        needs_route = false;
+    if (delayed || (exchange == X_HISTORY && how != AT_LEAST_ONCE)) needs_route = false;
     for (place.queue = 0; place.queue < s->h->plan->queue_count; place.queue++) {
         if (!(targets >> place.queue & 1)) continue;
         if (!needs_route && may_lack_route(s, exchange, place.queue, place.at_ms, until_ms)) continue;
@@ -183,7 +178,6 @@ static bool is_dead_lettered(struct search *s, struct place place, bool rejected
     place.has_ttl = false;
     place.returns = 0;
     if (history_has(s->h, EVENT_DELETE, source, place.at_ms, until_ms)) return true;
-    if (history_at_old_level(s->h, place.at_ms) && may_be_deleted(s, source, place.at_ms)) return true;
     bool orphaned =
         may_be_deleted(s, source, place.at_ms) || history_has(s->h, EVENT_DELETE_IF_EMPTY, source, place.at_ms, NEVER);
     FOR_EVENTS(e, s->h, EVENT_POLICY, source, place.at_ms, NEVER) {

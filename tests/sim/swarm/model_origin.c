@@ -99,7 +99,6 @@ static void find_reach(struct reach *r)
 static bool outlived_its_vhost(const struct history *h, const struct delivery *d)
 {
     const struct message *m = d->message;
-    if (history_at_old_level(h, m->sent_ms)) return false;
     FOR_EVENTS(e, h, EVENT_VHOST_DELETE, h->plan->queues[m->key].vhost, m->confirmed_ms, d->at_ms)
         if (e->completed && m->attempts == 1 && e->from_ms > m->confirmed_ms && e->until_ms < d->at_ms) return true;
     return false;

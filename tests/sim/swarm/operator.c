@@ -480,9 +480,7 @@ static void watch_leases(struct vhost_operator *o)
             if (consumer_holds_lease(s->consumers[q][c]) && calm_ms + LEASE_MARGIN_MS > now_ms &&
                 calm_ms > state->used_ms)
                 state->used_ms = calm_ms;
-        /* docs/operate/upgrade.md: below feature level 5, an outage counts against an auto-delete queue. */
-        if (outage && !(s->plan.queues[q].auto_delete && history_at_old_level(&s->history, now_ms)))
-            state->used_ms = now_ms;
+        if (outage) state->used_ms = now_ms;
         int64_t lease_ms = shortest_lease_ms(o, q);
         if (lease_ms == NONE || model_due_ms(&s->history, state->used_ms, lease_ms) > now_ms + LEASE_MARGIN_MS)
             continue;

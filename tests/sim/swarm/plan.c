@@ -1,4 +1,5 @@
 #include "tests/sim/swarm/plan.h"
+#include "router/members.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -291,10 +292,9 @@ void plan_draw(struct plan *plan, uint64_t seed)
     plan->replicas = plan->nodes == 1 || random_percent(&random, 10) ? 1 : 3;
     plan->groups = (unsigned)DRAW(&random, 1, 2, 3, 3);
     plan->shards = (unsigned)DRAW(&random, 1, 1, 1, 2, 3, 0);
-    plan->levels_behind = random_percent(&random, 10) ? (unsigned)DRAW(&random, 1, 2, 2, 3) : 0;
-    if (!plan->levels_behind)
-        plan->tracing = seed % 7 < 3 ? TRACING_COMPLETE : seed % 7 == 3 ? TRACING_BRIEF : TRACING_OFF;
-    plan->inspects = !plan->levels_behind && seed % 5 < 2;
+    plan->levels_behind = random_percent(&random, 10) ? (unsigned)DRAW(&random, 1, LEVEL_NOW - LEVEL_OLDEST_PEER) : 0;
+    plan->tracing = seed % 7 < 3 ? TRACING_COMPLETE : seed % 7 == 3 ? TRACING_BRIEF : TRACING_OFF;
+    plan->inspects = seed % 5 < 2;
     plan->replace_failed_after_ms = plan->nodes > 3 && seed % 3 == 0 ? 1500 : 0;
 
     plan->publish_gap_ms = (unsigned)DRAW(&random, 40, 80, 200);

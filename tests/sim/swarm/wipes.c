@@ -97,7 +97,7 @@ bool wipes_is_minority(const struct wipes *wipes, const struct sim_node *n)
     if (witness_is_degraded(wipes->s)) return false; /* docs/operate/witness.md: it may have the only copy. */
     for (uint32_t group = 0; group < wipes->w->placement.group_count; group++)
         if (!keeps_majority_without(wipes, node_topology(leader), group, n->member)) return false;
-    return topology_level(node_topology(leader)) >= LEVEL_OF_REPAIR;
+    return topology_level(node_topology(leader)) >= LEVEL_OLDEST_PEER;
 }
 
 bool wipes_are_repaired(const struct wipes *wipes)

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "router/legacy.h"
 #include "router/lives.h"
 #include "router/members.h"
 
@@ -40,7 +41,7 @@ static struct topology_command admission(const struct topology *t, uint8_t node,
     disks[disk][0] = disk;
     return member_admit_command(t, &(struct member_admission){.node = node,
                                                               .former = former,
-                                                              .level = LEVEL_OF_REPAIR,
+                                                              .level = LEVEL_OF_NODE_IDS,
                                                               .name = slice_str("warren@c"),
                                                               .address = slice_str("c:25672"),
                                                               .data_id = disks[disk]});
@@ -49,7 +50,7 @@ static struct topology_command admission(const struct topology *t, uint8_t node,
 static void a_successor_takes_over_in_one_step(void **state)
 {
     (void)state;
-    struct topology *t = founded(PLACED_MAX, LEVEL_OF_REPAIR);
+    struct topology *t = founded(PLACED_MAX, LEVEL_OF_NODE_IDS);
     assert_int_equal(apply(t, members_add_replica_command(1, 3)), 0);
     assert_int_equal(apply(t, member_state_command(3, MEMBER_DRAINING)), 0);
     assert_int_equal(apply(t, admission(t, 10, 0, 1)), 406); /* The cluster is full. */
@@ -70,7 +71,7 @@ static void a_successor_takes_over_in_one_step(void **state)
 static void nothing_is_assigned_or_recorded_below_level_7(void **state)
 {
     (void)state;
-    struct topology *t = founded(3, LEVEL_OF_REPAIR - 1);
+    struct topology *t = founded(3, LEVEL_OF_NODE_IDS - 1);
     assert_int_equal(apply(t, admission(t, 4, 3, 1)), 406);
     assert_int_equal(apply(t, life_seen_command(3, 5 * MEMBER_EPOCH_BLOCK)), 0);
     assert_int_equal(apply(t, member_state_command(3, MEMBER_GONE)), 0);
@@ -82,7 +83,7 @@ static void a_reused_id_begins_after_its_earlier_holder(void **state)
 {
     (void)state;
     enum { LAST_EPOCH = 5 * MEMBER_EPOCH_BLOCK - 1 };
-    struct topology *t = founded(3, LEVEL_OF_REPAIR);
+    struct topology *t = founded(3, LEVEL_OF_NODE_IDS);
     assert_int_equal(apply(t, life_seen_command(1, 1)), 0);
     assert_int_equal(apply(t, life_seen_command(3, LAST_EPOCH)), 0);
     assert_int_equal(apply(t, members_place_command(1, &(struct placed){3, {1, 2, 3}})), 0);

@@ -5,6 +5,7 @@
 #include <cmocka.h>
 
 #include "router/cluster_identity.h"
+#include "router/legacy.h"
 #include "router/lives.h"
 #include "router/members.h"
 

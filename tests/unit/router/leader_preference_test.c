@@ -20,7 +20,7 @@ static void apply(struct topology *t, struct topology_command c)
 }
 
 /* Nodes a and b are in zone east, and c and d in zone west. Only d has a tag. */
-static struct topology *four_nodes(uint16_t level)
+static struct topology *four_nodes(void)
 {
     struct topology *t = topology_create(1);
     for (uint8_t node = 1; node <= 4; node++) {
@@ -32,7 +32,7 @@ static struct topology *four_nodes(uint16_t level)
         apply(t, c);
     }
     apply(t, members_seeded_command(3));
-    apply(t, members_level_command(level));
+    apply(t, members_level_command(LEVEL_NOW));
     apply(t, members_place_command(1, &(struct placed){4, {1, 2, 3, 4}}));
     return t;
 }
@@ -67,7 +67,7 @@ static void check_line(const struct topology *t, const char *tag, const char *ex
 static void the_line_follows_orders_weights_and_placement(void **state)
 {
     (void)state;
-    struct topology *t = four_nodes(LEVEL_NOW);
+    struct topology *t = four_nodes();
     check_line(t, "", "abcd");
     set_parameter(t, "[\"zone:east\"]");
     check_line(t, "az", "dabc");
@@ -83,7 +83,7 @@ static void the_line_follows_orders_weights_and_placement(void **state)
 static void one_list_applies_to_all_nodes(void **state)
 {
     (void)state;
-    struct topology *t = four_nodes(LEVEL_NOW);
+    struct topology *t = four_nodes();
     assert_false(configure(t, 1, ""));
     assert_true(configure(t, 3, "b"));
     assert_true(configure(t, 2, "ZONE:west , b,"));
@@ -99,16 +99,6 @@ static void one_list_applies_to_all_nodes(void **state)
     check_line(t, "", "bacd");
     apply(t, member_state_command(3, MEMBER_GONE));
     check_line(t, "", "abd");
-    topology_destroy(t);
-}
-
-static void nothing_applies_before_all_nodes_are_upgraded(void **state)
-{
-    (void)state;
-    struct topology *t = four_nodes(LEVEL_OF_LEADER_PREFERENCE - 1);
-    assert_false(configure(t, 1, "b"));
-    set_parameter(t, "[\"d\"]");
-    check_line(t, "", "abcd");
     topology_destroy(t);
 }
 
@@ -148,7 +138,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_line_follows_orders_weights_and_placement),
         cmocka_unit_test(one_list_applies_to_all_nodes),
-        cmocka_unit_test(nothing_applies_before_all_nodes_are_upgraded),
         cmocka_unit_test(malformed_lists_are_refused_with_the_cause),
         cmocka_unit_test(a_witness_is_a_vote_and_no_copy),
     };

@@ -169,6 +169,17 @@ static uint32_t group_instead(struct topology *t, struct slice arguments, uint32
     return topology_group_instead(t, &q, is_led, &leaderless);
 }
 
+/* Returns the group that a declaration gets, with all that its sender says about leaders. */
+static uint32_t group_given(struct topology *t, struct slice arguments, uint32_t leaderless)
+{
+    struct queue_record q = {.vhost = S("/"), .name = S("new"), .arguments = arguments};
+    struct replica_wish wish;
+    bool founds;
+    replica_wish_of_queue(t, &q, &wish);
+    return topology_group_for(t, &wish, group_instead(t, arguments, leaderless),
+                              topology_avoided_spares(t, is_led, &leaderless), &founds);
+}
+
 static void a_new_queue_avoids_groups_that_nobody_leads(void **state)
 {
     (void)state;
@@ -184,7 +195,7 @@ static void a_new_queue_avoids_groups_that_nobody_leads(void **state)
     assert_int_equal(group_instead(t, one, 1u << first), 0); /* it has not begun: somebody will lead it */
     accepted(t, members_place_command(first, &place));
     assert_int_equal(group_instead(t, one, 0), 0);
-    uint32_t another = group_instead(t, one, 1u << first);
+    uint32_t another = group_given(t, one, 1u << first);
     assert_int_equal(another, first + 1);
     struct topology_command c = {.type = TOPOLOGY_QUEUE_DECLARE,
                                  .vhost = S("/"),
@@ -196,8 +207,9 @@ static void a_new_queue_avoids_groups_that_nobody_leads(void **state)
     assert_int_equal(topology_queue(t, S("/"), S("second"))->group, another);
     assert_int_equal(topology_class(t, another)->count, 1);
     assert_int_equal(group_instead(t, one, 1u << another), 0);
-    assert_int_equal(group_instead(t, one, 1u << first), another);
-    assert_int_equal(group_instead(t, one, 1u << first | 1u << another), first + 2);
+    assert_int_equal(group_given(t, one, 1u << first), another);
+    accepted(t, members_place_command(another, &place));
+    assert_int_equal(group_given(t, one, 1u << first | 1u << another), first + 2);
     buf_close(&b);
     topology_destroy(t);
 }
@@ -231,14 +243,14 @@ static void a_spare_group_that_is_lost_bars_no_new_queue(void **state)
     }
     uint32_t lost = 1u << groups[0];
     assert_int_equal(group_instead(t, wishes[1], lost), 0);
-    uint32_t usual = group_instead(t, wishes[0], lost); /* every spare group is in use */
+    uint32_t usual = group_given(t, wishes[0], lost); /* every spare group is in use */
     assert_in_range(usual, 1, GROUPS);
     declare_in(t, "grows", usual, wishes[0]);
     struct topology_command gone = {.type = TOPOLOGY_QUEUE_DELETE, .vhost = S("/"), .name = S("two")};
     accepted(t, gone);
     gone.name = S("one");
     accepted(t, gone);
-    assert_int_equal(group_instead(t, wishes[0], lost), groups[1]); /* of another class, and nobody lives there */
+    assert_int_equal(group_given(t, wishes[0], lost), groups[1]); /* of another class, and nobody lives there */
     declare_in(t, "moved in", groups[1], wishes[0]);
     assert_int_equal(topology_class(t, groups[1])->count, 1);
     declare_in(t, "beside", groups[1], wishes[0]);

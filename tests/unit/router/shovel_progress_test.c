@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "router/legacy.h"
 #include "router/members.h"
 #include "router/shovel_progress.h"
 

@@ -1,3 +1,4 @@
+#include "router/legacy.h"
 #include "router/lives.h"
 #include "router/members.h"
 #include "router/policy.h"

@@ -43,7 +43,7 @@ static const char *identity_prefix(const struct amqp_session *s, struct consumer
 {
     const char *configured = s->settings->cluster_name ? s->settings->cluster_name : "";
     const struct topology *t = s->backend->topology(s->backend->self);
-    if (!*c->cluster_id && topology_level(t) >= LEVEL_OF_LINKS) {
+    if (!*c->cluster_id) {
         struct cluster_identity cluster;
         cluster_identity_read(t, configured, &cluster);
         _Static_assert(sizeof c->cluster_id == sizeof cluster.id, "the consumer keeps a copy");

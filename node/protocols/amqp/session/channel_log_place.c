@@ -75,8 +75,7 @@ void log_places_store(struct channel *ch)
         struct log_place *p = LIST_ITEM(link, struct log_place, link);
         uint64_t next = p->waiting.live ? p->waiting.entries[p->waiting.head].tag : p->next;
         if (p->requeued < next) next = p->requeued; /* A stream does not redeliver, so the next reader has to. */
-        bool before_first = p->relative && topology_level(backend->topology(backend->self)) >= LEVEL_OF_LINKS;
-        if (p->settled && (next || before_first)) /* 0 - 1 is LOG_BEFORE_FIRST. */
+        if (p->settled && (next || p->relative)) /* 0 - 1 is LOG_BEFORE_FIRST. */
             backend->store_offset(backend->self, ch->backend, p->group, p->queue, slice_of(p->name, p->size), next - 1);
         p->settled = false;
         if (p->left && !p->waiting.live) place_free(p);

@@ -64,7 +64,6 @@ size_t amqp_session_input(struct amqp_session *s, const uint8_t *data, size_t si
     s->stalled = s->unread = false;
     if (s->out_of_step && hears_close_ok(data, size)) session_end(s);
     if (size > s->kept) s->received_ms = now_ms; /* what was kept and comes again is no news of the client */
-    if (s->link_id) session_handshake_upgrade_link(s);
     if (s->phase == PHASE_HEADER) used = take_header(s, slice_of(data, size));
     while (s->phase != PHASE_HEADER && s->phase != PHASE_CLOSED && !s->deaf) {
         struct amqp_frame f;

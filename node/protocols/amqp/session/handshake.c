@@ -114,20 +114,6 @@ static void tune_ok(struct amqp_session *s, const struct amqp_connection_tune *o
     s->phase = PHASE_OPEN;
 }
 
-static bool has_link_extension(const struct amqp_session *s)
-{
-    return topology_level(s->backend->topology(s->backend->self)) >= LEVEL_OF_LINKS;
-}
-
-void session_handshake_upgrade_link(struct amqp_session *s)
-{
-    if (!s->link_id || s->offers_links || s->phase != PHASE_RUNNING || !has_link_extension(s)) return;
-    s->class_id = s->method_id = 0;
-    session_fail(s, AMQP_CONNECTION_FORCED,
-                 "the cluster has reached feature level %d; shovels and federation links reconnect to use it",
-                 LEVEL_OF_LINKS);
-}
-
 static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_connection_open *open)
 {
     struct refusal refusal;
@@ -135,8 +121,8 @@ static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_con
         session_fail(s, AMQP_CONNECTION_FORCED, "%s", s->site_refusal);
         return RULE_REFUSED;
     }
-    s->offers_links = s->link_id && has_link_extension(s);
-    /* A node that has just started may not know the feature level yet. */
+    s->offers_links = s->link_id && topology_level(access_topology(&s->principal));
+    /* The extension needs the cluster's ID, which comes with the level. A node that has just started may lack both. */
     if (s->link_id && !s->offers_links && access_when_current(&s->principal, RULE_DONE) == RULE_WAIT) return RULE_WAIT;
     enum rule_result result = access_open_connection(&s->principal, open->virtual_host, &refusal);
     if (result == RULE_REFUSED) session_fail(s, refusal.code, "%s", refusal_reason(&refusal));

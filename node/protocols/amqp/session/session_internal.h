@@ -178,8 +178,6 @@ void session_print_bytes(struct buf *b, struct slice bytes);
 /* Handles a method on channel 0. Returns false if the frame must wait. */
 bool session_handshake_method(struct amqp_session *s, const struct amqp_method *m);
 void session_handshake_send_start(struct amqp_session *s);
-/* Closes a link's connection that was opened before the cluster had the link extension, once the cluster has it. */
-void session_handshake_upgrade_link(struct amqp_session *s);
 void session_handshake_send(struct amqp_session *s, const struct amqp_method *m);
 
 /* --- login.c. These have already told the client when they return RULE_REFUSED. --- */

@@ -157,11 +157,6 @@ static enum amqp10_progress enter_vhost(struct amqp10_connection *c, struct slic
     enum rule_result result = access_check_vhost(p, vhost, &refusal);
     if (result == RULE_WAIT) return amqp10_wait(c);
     if (result == RULE_REFUSED) return amqp10_fail(c, FAULT(CONDITION_UNAUTHORIZED, "%s", refusal_reason(&refusal)));
-    if (topology_level(access_topology(p)) < LEVEL_OF_AMQP10) {
-        if (access_when_current(p, RULE_REFUSED) == RULE_WAIT) return amqp10_wait(c);
-        return amqp10_fail(
-            c, FAULT(CONDITION_NOT_ALLOWED, "AMQP 1.0 needs feature level %d: upgrade all nodes", LEVEL_OF_AMQP10));
-    }
     if (!count_connection(c))
         return amqp10_fail(c,
                            FAULT(CONDITION_LIMIT_EXCEEDED, "connection refused: web_amqp.max_connections is reached"));

@@ -53,13 +53,6 @@ enum mqtt_progress mqtt_log_in(struct mqtt_session *s, const struct mqtt_connect
                             delay_ms);
 }
 
-static enum rule_result check_level(struct mqtt_session *s, struct refusal *refusal)
-{
-    if (topology_level(access_topology(&s->principal)) >= LEVEL_OF_MQTT) return RULE_DONE;
-    rule_refuse(refusal, REFUSED_BY_SITE, "MQTT requires feature level %d; upgrade all nodes first", LEVEL_OF_MQTT);
-    return access_when_current(&s->principal, RULE_REFUSED);
-}
-
 /* Returns false if the connection exceeds max_connections. */
 static bool count_connection(struct mqtt_session *s)
 {
@@ -73,8 +66,7 @@ static enum mqtt_progress open_connection(struct mqtt_session *s, struct slice v
     struct principal *p = &s->principal;
     struct refusal refusal;
     if (vhost.size > TOPOLOGY_NAME_MAX) return mqtt_fail(s, MQTT_NOT_AUTHORIZED, "the name of the vhost is too long");
-    enum rule_result result = check_level(s, &refusal);
-    if (result == RULE_DONE) result = access_check_vhost(p, vhost, &refusal);
+    enum rule_result result = access_check_vhost(p, vhost, &refusal);
     if (result == RULE_DONE) result = access_when_current(p, RULE_DONE); /* The vhost's ID must not be outdated. */
     if (result != RULE_DONE) return mqtt_follow(s, result, &refusal);
     if (!count_connection(s))

@@ -39,7 +39,7 @@ static json_t *names_of(const struct topology *t, uint8_t node)
 
 bool static_shovels_read(const struct topology *t, uint8_t node, struct plan *own)
 {
-    if (topology_level(t) < LEVEL_OF_LINKS) return true;
+    if (topology_level(t) < LEVEL_OLDEST_PEER) return true;
     for (size_t i = 0; i < own->count; i++) own->items[i].nodes = 0;
     for (uint8_t member = 1; member < MEMBERS_MAX && own->count; member++) {
         json_t *names = names_of(t, member);

@@ -1,6 +1,6 @@
 /* Which nodes have a static shovel in their configuration.
  *
- * A shovel runs once in a cluster, on a node that has it. From feature level 6 on, each node stores the names of its
+ * A shovel runs once in a cluster, on a node that has it. Each node stores the names of its
  * static shovels as internal state, so that all nodes choose the same one of those.
  *
  * Pure. Thread: the topology's owner. */

@@ -217,11 +217,9 @@ static char *owner_of(const struct plan_item *item, bool federation)
     return copy;
 }
 
-/* A cluster has no ID below feature level 6. The start time stands in for it then, so that a link cannot be mistaken for
- * another cluster's link of the same name. */
 static uint64_t identity_of(const struct plan_item *item, const struct worker_host *host)
 {
-    uint64_t seed = *host->cluster_id ? hash_slice(slice_str(host->cluster_id)) : hash_u64(wall_ms());
+    uint64_t seed = hash_slice(slice_str(host->cluster_id));
     return hash_u64(seed ^ plan_item_hash(item)) | 1;
 }
 

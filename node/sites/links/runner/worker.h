@@ -20,7 +20,7 @@ enum { WORKER_DRAIN_MS = 1000 /* for outstanding confirms; less than RUNNER_SETT
 struct worker_host {
     struct uv_loop_s *loop;
     const char *cluster_name;
-    const char *cluster_id; /* "" below feature level 6 (router/cluster_identity.h) */
+    const char *cluster_id; /* router/cluster_identity.h */
     uint64_t backup_ms;     /* as in struct shovel_identity */
     bool predeclared;       /* the default of a shovel's src-predeclared and dest-predeclared */
     void *self;

@@ -3,7 +3,7 @@
 #include "replication/store/store_internal.h"
 #include "tests/unit/replication/group/group_bench.h"
 
-static const struct group_disk disk = {.may_report = true};
+static const struct group_disk disk = {0};
 static enum file_damage mark;
 
 static int set_up_leader(void **state)

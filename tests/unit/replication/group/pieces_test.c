@@ -192,24 +192,6 @@ static void small_chunks_go_between_the_pieces(void **state)
     assert_int_equal(status(b).applied_index, before + 7);
 }
 
-static void nothing_goes_in_pieces_before_all_know_them(void **state)
-{
-    struct bench *b = *state;
-    b->params.piece_bytes = 0;
-    lead(b);
-    uint64_t before = status(b).last_index;
-    assert_int_equal(group_propose(b->group, chunk_of(LARGE)), 0);
-    for (int i = 0; i < 3; i++) acknowledge(b, PEER);
-    assert_int_equal(status(b).applied_index, before + 1);
-    assert_int_equal(seen.chunks, 1);
-    group_know_pieces(b->group);
-    assert_int_equal(group_propose(b->group, chunk_of(LARGE)), 0);
-    for (int i = 0; i < 12; i++) acknowledge(b, PEER);
-    assert_true(status(b).applied_index > before + 2);
-    assert_int_equal(seen.chunks, 2);
-    assert_true(seen.sound);
-}
-
 /* A checkpoint could not say what was applied of the chunk. */
 static void a_checkpoint_waits_for_the_last_piece(void **state)
 {
@@ -290,7 +272,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_large_chunk_has_some_seconds_before_it_is_written_again, set_up_pieces, tear_down),
         cmocka_unit_test_setup_teardown(a_checkpoint_that_was_put_off_comes_before_the_next_large_chunk, set_up_pieces, tear_down),
         cmocka_unit_test_setup_teardown(small_chunks_go_between_the_pieces, set_up_pieces, tear_down),
-        cmocka_unit_test_setup_teardown(nothing_goes_in_pieces_before_all_know_them, set_up_pieces, tear_down),
         cmocka_unit_test_setup_teardown(a_checkpoint_waits_for_the_last_piece, set_up_pieces, tear_down),
         cmocka_unit_test_setup_teardown(a_follower_joins_what_comes_in_pieces, set_up_pieces, tear_down),
         cmocka_unit_test_setup_teardown(pieces_of_a_leader_that_is_gone_count_for_nothing, set_up_pieces, tear_down),

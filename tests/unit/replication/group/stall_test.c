@@ -48,7 +48,7 @@ static void lead_and_stall(struct bench *b)
 {
     open_and_lead(b);
     acknowledge(b, 3);
-    disk = (struct group_disk){.stalled = true, .suspect = true, .may_report = true};
+    disk = (struct group_disk){.stalled = true, .suspect = true};
     hang_for(b, 1);
 }
 
@@ -144,7 +144,7 @@ static void a_stalled_follower_reports_it_and_does_not_stand_for_election(void *
     struct err err;
     assert_int_equal(group_open(&b->group, &b->params, b->now_ms, &err), 0);
     turn(b);
-    disk = (struct group_disk){.stalled = true, .suspect = true, .may_report = true};
+    disk = (struct group_disk){.stalled = true, .suspect = true};
     say(b, 2, (struct core_message){.type = CORE_APPEND_ENTRIES, .term = 2, .prev_index = 1, .prev_term = 1});
     assert_int_equal(b->stall_reports, 1);
     assert_int_equal(b->successes, 0); /* Its new term is not durable. */

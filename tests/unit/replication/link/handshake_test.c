@@ -27,7 +27,7 @@ static void different_cluster_settings_are_refused_in_words_on_both_sides(void *
     struct {
         struct bench_setting setting;
         const char *words;
-    } cases[] = {{{.group_count = 9}, "cluster.groups differs"}, {{.shard_count = 3}, "shards differs"}};
+    } cases[] = {{{.group_count = 9}, "cluster.groups differs"}, {{.oldest_level = 12}, "runs an older release"}};
     for (size_t i = 0; i < 2; i++) {
         struct bench *b = bench_open();
         struct bench_node *one = node_open(b, 1, (struct bench_setting){0});
@@ -39,20 +39,16 @@ static void different_cluster_settings_are_refused_in_words_on_both_sides(void *
     }
 }
 
-static void nodes_that_both_know_how_may_have_different_numbers_of_shards(void **state)
+static void nodes_may_have_different_numbers_of_shards(void **state)
 {
     (void)state;
     struct bench *b = bench_open();
-    struct bench_node *one = node_open(b, 1, (struct bench_setting){.level = LINK_LEVEL_SHARDS});
-    struct bench_node *two = node_open(b, 2, (struct bench_setting){.level = LINK_LEVEL_SHARDS, .shard_count = 3});
-    struct bench_node *old = node_open(b, 3, (struct bench_setting){.level = LINK_LEVEL_SHARDS - 1});
+    struct bench_node *one = node_open(b, 1, (struct bench_setting){0});
+    struct bench_node *two = node_open(b, 2, (struct bench_setting){.shard_count = 3});
     introduce(one, two);
     WAIT_FOR(b, both_up(one, two));
     assert_int_equal(link_peer_shards(one->links, 2), 3);
     assert_int_equal(link_peer_shards(two->links, 1), 1);
-    introduce(old, one);
-    introduce(old, two);
-    WAIT_FOR(b, both_up(one, old) && strstr(two->notes, "shards differs") && strstr(old->notes, "shards differs"));
     bench_close(b);
 }
 
@@ -385,8 +381,8 @@ static void an_epoch_that_another_process_had_is_refused(void **state)
 {
     (void)state;
     struct bench *b = bench_open();
-    struct bench_node *one = node_open(b, 1, (struct bench_setting){.level = LINK_LEVEL_LIFE, .epoch = 6});
-    struct bench_node *two = node_open(b, 2, (struct bench_setting){.level = LINK_LEVEL_LIFE});
+    struct bench_node *one = node_open(b, 1, (struct bench_setting){.epoch = 6});
+    struct bench_node *two = node_open(b, 2, (struct bench_setting){0});
     introduce(one, two);
     WAIT_FOR(b, both_up(one, two));
     link_remove_peer(one->links, 2, "for a moment");
@@ -395,13 +391,13 @@ static void an_epoch_that_another_process_had_is_refused(void **state)
     for (uint32_t epoch = 5; epoch <= 6; epoch++) { /* its disk is one of some starts ago */
         node_close(one);
         two->notes[0] = 0;
-        one = node_open(b, 1, (struct bench_setting){.level = LINK_LEVEL_LIFE, .epoch = epoch});
+        one = node_open(b, 1, (struct bench_setting){.epoch = epoch});
         introduce(one, two);
         WAIT_FOR(b, strstr(one->notes, "older copy") && strstr(two->notes, "older copy"));
         assert_int_equal(one->ups, 0);
     }
     node_close(one);
-    one = node_open(b, 1, (struct bench_setting){.level = LINK_LEVEL_LIFE, .epoch = 7});
+    one = node_open(b, 1, (struct bench_setting){.epoch = 7});
     introduce(one, two);
     WAIT_FOR(b, both_up(one, two));
     bench_close(b);
@@ -412,8 +408,8 @@ static void an_epoch_below_one_that_has_lived_is_refused(void **state)
 {
     (void)state;
     struct bench *b = bench_open();
-    struct bench_node *one = node_open(b, 1, (struct bench_setting){.level = LINK_LEVEL_LIFE, .epoch = 5});
-    struct bench_node *two = node_open(b, 2, (struct bench_setting){.level = LINK_LEVEL_LIFE});
+    struct bench_node *one = node_open(b, 1, (struct bench_setting){.epoch = 5});
+    struct bench_node *two = node_open(b, 2, (struct bench_setting){0});
     link_add_peer(two->links, 1, one->address);
     link_expect_epoch(two->links, 1, 6);
     link_add_peer(one->links, 2, two->address);
@@ -461,7 +457,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_wrong_secret_is_refused_in_words_on_both_sides),
         cmocka_unit_test(different_cluster_settings_are_refused_in_words_on_both_sides),
-        cmocka_unit_test(nodes_that_both_know_how_may_have_different_numbers_of_shards),
+        cmocka_unit_test(nodes_may_have_different_numbers_of_shards),
         cmocka_unit_test(a_stranger_and_a_mistaken_address_are_refused),
         cmocka_unit_test(who_was_turned_away_can_still_be_added),
         cmocka_unit_test(both_dial_at_once_and_one_link_stays),

@@ -56,7 +56,7 @@ struct bench_node {
 struct bench_setting { /* zero: as usual */
     const char *secret;
     uint32_t epoch, generation, group_count;
-    uint16_t shard_count, level;
+    uint16_t shard_count, level, oldest_level;
     const char *told;   /* as listening address */
     const char *listen; /* really */
     struct tls_context *tls_listener, *tls_dialler;
@@ -230,6 +230,7 @@ static inline struct bench_node *node_open(struct bench *b, uint8_t node, struct
         .node_name = name,
         .listen_address = setting.told ? setting.told : n->address,
         .level = setting.level,
+        .oldest_level = setting.oldest_level,
         .secret = (const uint8_t *)secret,
         .secret_size = strlen(secret),
         .tls_listener = setting.tls_listener,

@@ -69,7 +69,7 @@ static void large_frames_arrive_whole_in_one_blob_of_their_size(void **state)
     assert_int_equal(got.size, SIZE + 4);
     assert_memory_equal(got.data, "head", 4);
     assert_memory_equal(got.data + 4, blob->data, SIZE);
-    assert_int_equal(two->kept->size, SIZE + 4 + LINK_FRAME_HEAD);
+    assert_int_equal(two->kept->size, SIZE + 4);
     assert_int_equal(link_queued_bytes(one->links, 2), 0);
     assert_int_equal(atomic_load(&blob->references), 1);
     blob_unref(blob);

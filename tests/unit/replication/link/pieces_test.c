@@ -5,7 +5,7 @@
 #include "tests/unit/replication/link/link_bench.h"
 
 enum { MIB = 1 << 20 };
-static const struct bench_setting pieces = {.level = LINK_LEVEL_PIECES};
+static const struct bench_setting pieces = {0};
 
 static struct bench *two_up(struct bench_node **one, struct bench_node **two)
 {
@@ -251,7 +251,7 @@ static void a_large_message_takes_its_time_beside_small_ones(void **state)
     foreground_init(&foreground);
     foreground_note(&foreground, UINT64_MAX / 2, 1);
     struct bench *b = bench_open();
-    struct bench_node *one = node_open(b, 1, (struct bench_setting){.level = pieces.level, .foreground = &foreground});
+    struct bench_node *one = node_open(b, 1, (struct bench_setting){.foreground = &foreground});
     struct bench_node *two = node_open(b, 2, pieces);
     introduce(one, two);
     WAIT_FOR(b, both_up(one, two));

@@ -53,13 +53,13 @@ static void keys_close(struct keys k)
     tls_context_close(k.dialler);
 }
 
-static void carry_frames_of_all_sizes(uint16_t level)
+static void links_come_up_and_carry_frames_of_all_sizes(void **state)
 {
+    (void)state;
     static const size_t sizes[] = {0, 1, 1000, 16 << 10, 40 << 10, 70001, 1 << 20, 9 << 20};
     struct keys k = keys_open("ours", "ours");
     struct bench *b = bench_open();
     struct bench_setting setting = with(k);
-    setting.level = level;
     struct bench_node *one = node_open(b, 1, setting), *two = node_open(b, 2, setting),
                       *three = node_open(b, 3, setting);
     struct buf bytes = {0};
@@ -82,13 +82,6 @@ static void carry_frames_of_all_sizes(uint16_t level)
     buf_close(&bytes);
     bench_close(b);
     keys_close(k);
-}
-
-static void links_come_up_and_carry_frames_of_all_sizes(void **state)
-{
-    (void)state;
-    carry_frames_of_all_sizes(1);
-    carry_frames_of_all_sizes(LINK_LEVEL_PIECES);
 }
 
 static void many_frames_both_ways_keep_their_order(void **state)

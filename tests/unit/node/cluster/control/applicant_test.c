@@ -191,7 +191,7 @@ static void a_namesake_gives_up_for_good(void **state)
     assert_true(has_committed);
 }
 
-static void only_a_joiner_with_an_id_of_its_own_joins_an_old_cluster(void **state)
+static void nobody_joins_a_cluster_of_an_older_release(void **state)
 {
     (void)state;
     places[2].is_old = true;
@@ -199,7 +199,7 @@ static void only_a_joiner_with_an_id_of_its_own_joins_an_old_cluster(void **stat
     assert_waits(4);
     applicant_add_contact(start_with(4, (struct applicant_params){.request.node = 4, .joins_only = true}), "2:1",
                           false);
-    assert_int_equal(round_of(4), APPLICANT_AS_CONFIGURED);
+    assert_waits(4);
 }
 
 static void a_cluster_at_a_members_address_is_not_joined(void **state)
@@ -251,7 +251,7 @@ int main(void)
         cmocka_unit_test_teardown(founders_listen_for_later_members_before_they_found, clear),
         cmocka_unit_test_teardown(founders_with_different_lists_wait, clear),
         cmocka_unit_test_teardown(a_namesake_gives_up_for_good, clear),
-        cmocka_unit_test_teardown(only_a_joiner_with_an_id_of_its_own_joins_an_old_cluster, clear),
+        cmocka_unit_test_teardown(nobody_joins_a_cluster_of_an_older_release, clear),
         cmocka_unit_test_teardown(a_cluster_at_a_members_address_is_not_joined, clear),
         cmocka_unit_test_teardown(damaged_data_waits_for_its_own_cluster, clear),
         cmocka_unit_test_teardown(an_order_outranks_a_membership_which_outranks_a_contact, clear),

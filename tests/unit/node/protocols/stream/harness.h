@@ -318,10 +318,10 @@ static inline void harness_init(struct harness *h)
     h->topology = topology_create(4);
     h->auth = auth_create(h->topology, true);
     struct topology_result ignored;
-    struct topology_command level = members_level_command(LEVEL_OF_LOGS),
+    struct topology_command level = members_level_command(LEVEL_NOW),
                             tell = member_tell_command(1, slice_str("warren@test"), slice_str(""), slice_str(""),
                                                        slice_of(NULL, 0));
-    tell.group = LEVEL_OF_LOGS;
+    tell.group = LEVEL_NOW;
     topology_apply(h->topology, ++h->topology_index, &tell, &ignored);
     topology_apply(h->topology, ++h->topology_index, &level, &ignored);
     h->settings = (struct session_settings){

@@ -54,9 +54,9 @@ static int set_up(void **state)
     struct topology *t = topology_create(GROUP + 1);
     struct topology_command tell =
         member_tell_command(NODE, slice_str("a@b"), slice_str(""), slice_str(""), (struct slice){0});
-    struct topology_command raise = members_level_command(LEVEL_OF_MQTT);
+    struct topology_command raise = members_level_command(LEVEL_NOW);
     struct topology_result ignored;
-    tell.group = LEVEL_OF_MQTT;
+    tell.group = LEVEL_NOW;
     topology_apply(t, 1, &tell, &ignored);
     topology_apply(t, 2, &raise, &ignored);
     b->session.protocol = &protocol;

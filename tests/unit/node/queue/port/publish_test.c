@@ -98,28 +98,13 @@ static void very_many_queues_are_no_problem(void **state)
     mem_free(targets);
 }
 
-static void apply(struct topology *t, uint16_t told, struct topology_command c)
-{
-    struct topology_result r = {0};
-    if (told) c.group = told;
-    topology_apply(t, 1, &c, &r);
-    assert_int_equal(r.reply_code, 0);
-}
-
-/* A replica of an older program would refuse it, and the others would not. */
-static void more_queues_than_usual_go_at_once_when_all_nodes_know_how(void **state)
+static void more_queues_than_usual_go_at_once(void **state)
 {
     (void)state;
-    struct topology *t = topology_create(1);
     struct publish m = {.flags = ENQUEUE_PERSISTENT};
     struct publish_share usual = {.queue_count = ENQUEUE_QUEUES_MAX}, many = {.queue_count = ENQUEUE_QUEUES_MAX + 1};
-    for (uint16_t level = 1; level <= 2; level++) {
-        apply(t, level, member_tell_command(1, slice_str("n"), slice_str("a"), slice_str(""), (struct slice){0}));
-        apply(t, 0, members_level_command(level));
-        assert_int_equal(publish_flags(t, &m, &usual), ENQUEUE_PERSISTENT);
-        assert_int_equal(publish_flags(t, &m, &many) & ENQUEUE_MANY, level < 2 ? 0 : ENQUEUE_MANY);
-    }
-    topology_destroy(t);
+    assert_int_equal(publish_flags(&m, &usual), ENQUEUE_PERSISTENT);
+    assert_int_equal(publish_flags(&m, &many), ENQUEUE_PERSISTENT | ENQUEUE_MANY);
 }
 
 int main(void)
@@ -129,7 +114,7 @@ int main(void)
         cmocka_unit_test(queues_behind_a_window_come_first),
         cmocka_unit_test(stores_go_along_or_alone),
         cmocka_unit_test(very_many_queues_are_no_problem),
-        cmocka_unit_test(more_queues_than_usual_go_at_once_when_all_nodes_know_how),
+        cmocka_unit_test(more_queues_than_usual_go_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

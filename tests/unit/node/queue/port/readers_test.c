@@ -55,8 +55,14 @@ static void on_registry(struct session *s, uint64_t now_ms)
     (void)s, (void)now_ms;
 }
 
+static void on_info(const struct session *s, struct session_info *info)
+{
+    (void)s;
+    info->peer = "client";
+}
+
 static const struct session_protocol protocol = {
-    .reply = on_reply, .consumer_cancelled = on_cancelled, .registry_changed = on_registry};
+    .info = on_info, .reply = on_reply, .consumer_cancelled = on_cancelled, .registry_changed = on_registry};
 
 static void take(struct broker *broker, struct mail *m)
 {
@@ -77,19 +83,7 @@ static void send_on_link(void *self, uint8_t node, struct slice head, const stru
     b->sent[b->sent_count++] = head.data[1];
 }
 
-static void raise_level(struct topology *t, uint16_t level)
-{
-    struct topology_result ignored;
-    struct topology_command tell = member_tell_command(SELF, slice_str("a@b"), slice_str(""), slice_str(""),
-                                                       slice_of(NULL, 0)),
-                            raise = members_level_command(level);
-    tell.group = level;
-    topology_apply(t, 1, &tell, &ignored);
-    topology_apply(t, 2, &raise, &ignored);
-    assert_int_equal(topology_level(t), level);
-}
-
-static void begin(struct bench *b, uint8_t leader, uint16_t level)
+static void begin(struct bench *b, uint8_t leader)
 {
     *b = (struct bench){.session = {&protocol}, .io = {.self = b, .send = send_on_link}};
     b->broker.params = (struct broker_params){.node = SELF,
@@ -101,7 +95,6 @@ static void begin(struct bench *b, uint8_t leader, uint16_t level)
     b->broker.take_for_group = take;
     b->broker.leaders = mem_zalloc((GROUP + 1) * sizeof *b->broker.leaders);
     b->broker.leaders[GROUP] = (struct leader){.node = leader, .term = 5};
-    raise_level(b->broker.params.topology, level);
     ports_open(&b->broker);
     b->connection = broker_connection_open(&b->broker);
     broker_connection_attach(b->connection, &b->session, NULL, NULL);
@@ -135,7 +128,7 @@ static void a_leader_says_where_a_reader_begins(void **state)
 {
     (void)state;
     struct bench b;
-    begin(&b, SELF, LEVEL_OF_LOGS);
+    begin(&b, SELF);
     assert_int_equal(b.posted_count, 1);
     assert_int_equal(b.posted[0], MAIL_SEEK);
     place_comes(&b, b.serial + 1, 41); /* no answer of this question */
@@ -152,7 +145,7 @@ static void a_no_is_for_the_group_to_say(void **state)
 {
     (void)state;
     struct bench b;
-    begin(&b, SELF, LEVEL_OF_LOGS);
+    begin(&b, SELF);
     place_comes(&b, b.serial, READER_GONE);
     ports_flush(&b.broker);
     assert_int_equal(b.replies, 0);
@@ -165,7 +158,7 @@ static void another_leader_is_asked_by_the_group(void **state)
 {
     (void)state;
     struct bench b;
-    begin(&b, SELF, LEVEL_OF_LOGS);
+    begin(&b, SELF);
     ports_leader_changed(&b.broker, GROUP, true);
     ports_flush(&b.broker);
     assert_int_equal(b.posted[b.posted_count - 1], MAIL_HELLO);
@@ -176,7 +169,7 @@ static void a_lost_answer_is_not_waited_for(void **state)
 {
     (void)state;
     struct bench b;
-    begin(&b, SELF, LEVEL_OF_LOGS);
+    begin(&b, SELF);
     b.broker.now_ms += 2000;
     readers_tick(&b.broker);
     ports_flush(&b.broker);
@@ -184,16 +177,11 @@ static void a_lost_answer_is_not_waited_for(void **state)
     end(&b);
 }
 
-static void older_nodes_do_not_know_the_question(void **state)
+static void a_leader_on_another_node_is_asked_by_mail(void **state)
 {
     (void)state;
     struct bench b;
-    begin(&b, OTHER, LEVEL_OF_PLACES - 1);
-    ports_flush(&b.broker);
-    assert_int_equal(b.sent_count, 1);
-    assert_int_equal(b.sent[0], MAIL_HELLO);
-    end(&b);
-    begin(&b, OTHER, LEVEL_OF_PLACES);
+    begin(&b, OTHER);
     assert_int_equal(b.sent_count, 1);
     assert_int_equal(b.sent[0], MAIL_SEEK);
     end(&b);
@@ -204,7 +192,7 @@ static void a_reader_hears_at_once_that_its_queue_is_deleted(void **state)
 {
     (void)state;
     struct bench b;
-    begin(&b, SELF, LEVEL_OF_LOGS);
+    begin(&b, SELF);
     place_comes(&b, b.serial, 42);
     reader_found(b.channel, READER, true, 42, 0);
     const struct backend *backend = broker_connection_backend(b.connection);
@@ -224,7 +212,7 @@ static void a_reader_that_was_placed_too_late_hears_of_the_end(void **state)
 {
     (void)state;
     struct bench b;
-    begin(&b, SELF, LEVEL_OF_LOGS);
+    begin(&b, SELF);
     ports_topology_changed(&b.broker, true);
     ports_flush(&b.broker);
     place_comes(&b, b.serial, 42);
@@ -242,7 +230,7 @@ int main(void)
         cmocka_unit_test(a_no_is_for_the_group_to_say),
         cmocka_unit_test(another_leader_is_asked_by_the_group),
         cmocka_unit_test(a_lost_answer_is_not_waited_for),
-        cmocka_unit_test(older_nodes_do_not_know_the_question),
+        cmocka_unit_test(a_leader_on_another_node_is_asked_by_mail),
         cmocka_unit_test(a_reader_hears_at_once_that_its_queue_is_deleted),
         cmocka_unit_test(a_reader_that_was_placed_too_late_hears_of_the_end),
     };

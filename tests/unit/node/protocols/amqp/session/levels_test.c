@@ -1,4 +1,4 @@
-/* Arguments and headers that need a feature level, and the outcomes of half messages. */
+/* The argument of message groups, and the outcomes of half messages. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,18 +8,6 @@
 #include "node/queue/message/properties.h"
 #include "router/members.h"
 #include "tests/unit/node/protocols/amqp/session/harness.h"
-
-static void raise_level(struct harness *h, uint16_t level)
-{
-    struct slice none = {0};
-    struct topology_result result;
-    struct topology_command tell = member_tell_command(1, slice_str("warren@test"), none, none, none);
-    struct topology_command raise = members_level_command(level);
-    tell.group = level;
-    harness_apply(h, &tell, &result);
-    harness_apply(h, &raise, &result);
-    assert_int_equal(topology_level(h->topology), level);
-}
 
 static void publish_half(struct harness *h, const char *exchange, const char *header)
 {
@@ -35,7 +23,7 @@ static void publish_half(struct harness *h, const char *exchange, const char *he
 static void open_confirming(struct harness *h)
 {
     harness_open(h);
-    raise_level(h, LEVEL_NOW);
+    harness_set_level(h, LEVEL_NOW);
     harness_queue(h, "q");
     say_empty(h, 1, AMQP_CONFIRM_SELECT);
     hears(h, "1 confirm.select-ok");
@@ -130,35 +118,13 @@ static void message_groups_are_refused_where_they_have_no_effect(void **state)
 {
     (void)state;
     struct harness h;
-    for (int level = 0; level < LEVEL_OF_MESSAGE_GROUPS; level++) {
-        harness_open(&h);
-        if (level) raise_level(&h, (uint16_t)level);
-        if (level == 1) harness_queue(&h, "q"); /* Declaring an existing queue must not succeed either. */
-        assert_non_null(strstr(declare_grouped(&h, "quorum"), "message groups require feature level 3"));
-        harness_close(&h);
-    }
     harness_open(&h);
-    raise_level(&h, LEVEL_OF_MESSAGE_GROUPS);
+    harness_set_level(&h, LEVEL_NOW);
     assert_non_null(strstr(declare_grouped(&h, "quorum"), "queue.declare-ok"));
     harness_close(&h);
     harness_open(&h);
-    raise_level(&h, LEVEL_OF_MESSAGE_GROUPS);
+    harness_set_level(&h, LEVEL_NOW);
     assert_non_null(strstr(declare_grouped(&h, "stream"), "invalid arg 'x-message-group'"));
-    harness_close(&h);
-}
-
-static void policy_keys_are_refused_while_the_level_is_unknown(void **state)
-{
-    (void)state;
-    struct harness h;
-    struct topology_result result = {0};
-    struct registry_item policy = {.kind = REGISTRY_POLICY,
-                                   .value = slice_str("{\"definition\":{\"replay-age\":\"1h\"}}")};
-    harness_open(&h);
-    assert_false(registry_check_level(h.topology, &policy, &result));
-    assert_non_null(strstr(result.text, "replay-age requires feature level 3"));
-    raise_level(&h, LEVEL_OF_MESSAGE_GROUPS);
-    assert_true(registry_check_level(h.topology, &policy, &result));
     harness_close(&h);
 }
 
@@ -170,7 +136,6 @@ int main(void)
         cmocka_unit_test(a_returned_half_message_is_kept_nowhere),
         cmocka_unit_test(a_message_for_a_store_waits_for_a_current_topology),
         cmocka_unit_test(message_groups_are_refused_where_they_have_no_effect),
-        cmocka_unit_test(policy_keys_are_refused_while_the_level_is_unknown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -316,6 +316,7 @@ static void only_what_is_wanted_comes(void **state)
     hears(&h, "1 basic.consume-ok consumer_tag=\"c\"");
     come(&h, 0, bodies("a1", "b1", "c1", "a2", "d1", "b2"));
     hears_bodies(&h, bodies("a1", "c1", "a2"));
+    asked(&h, "store r 18446744073709551615"); /* before the first message */
     say_ack(&h, 1, 2, true);
     asked(&h, "store r 2");
     say_ack(&h, 1, 3, true);

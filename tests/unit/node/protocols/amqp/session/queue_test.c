@@ -416,25 +416,6 @@ static void arguments_are_checked(void **state)
     }
 }
 
-/* Some member has not said that it knows them. */
-static void a_log_queue_waits_for_the_clusters_level(void **state)
-{
-    (void)state;
-    struct harness h;
-    struct buf arguments = {0};
-    harness_open(&h);
-    amqp_table_put_string(&arguments, "x-queue-type", slice_str("stream"));
-    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
-    m.queue_declare.queue = slice_str("q");
-    m.queue_declare.arguments = buf_slice(&arguments);
-    say(&h, 1, &m);
-    hears(&h, "0 connection.close reply_code=540 reply_text=\"NOT_IMPLEMENTED - argument 'x-queue-type' of queue 'q' "
-              "in vhost "
-              "'/'\" class_id=50 method_id=10");
-    buf_close(&arguments);
-    harness_close(&h);
-}
-
 /* While a node is waited for after a restart of all: what is transient is kept for those who declare it again. */
 static void a_transient_queue_is_declared_again_at_the_meta_group_once(void **state)
 {
@@ -475,7 +456,6 @@ int main(void)
         cmocka_unit_test(a_queue_may_ask_to_be_led_by_the_clients_node),
         cmocka_unit_test(arguments_without_effect_are_taken),
         cmocka_unit_test(arguments_are_checked),
-        cmocka_unit_test(a_log_queue_waits_for_the_clusters_level),
         cmocka_unit_test(a_transient_queue_is_declared_again_at_the_meta_group_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -62,8 +62,8 @@ static void a_queue_without_a_type_gets_the_vhosts_or_else_the_nodes(void **stat
     set_vhost(&h, "{\"default_queue_type\":\"stream\"}");
     m.queue_declare = (struct amqp_queue_declare){.queue = slice_str("e"), .durable = true};
     say(&h, 1, &m);
-    hears(&h, "0 connection.close reply_code=540 reply_text=\"NOT_IMPLEMENTED - argument 'x-queue-type' of queue 'e' "
-              "in vhost '/'\" class_id=50 method_id=10");
+    hears(&h, "1 queue.declare-ok queue=\"e\" message_count=0 consumer_count=0");
+    assert_true(topology_queue(h.topology, slice_str("/"), slice_str("e"))->is_log);
     harness_close(&h);
 }
 

@@ -78,7 +78,7 @@ static void grant(struct fixture *f, uint32_t window, uint32_t credit)
 static int set_up(void **state)
 {
     struct fixture *f = *state = mem_alloc(sizeof *f);
-    fixture_init(f, NULL, LEVEL_OF_AMQP10);
+    fixture_init(f, NULL, LEVEL_NOW);
     fixture_open(f);
     SAY(f, AMQP10_BEGIN, .begin = {.incoming_window = 100, .handle_max = 100});
     expect_frames(f, 0, "open, begin");
@@ -99,15 +99,6 @@ static void the_header_decides_the_protocol(void **state)
     assert_int_equal(amqp10_connection_detect(BYTES("AMQP\0\0")), AMQP10_NOT_DETECTED);
     assert_int_equal(amqp10_connection_detect(BYTES("G")), AMQP10_NOT_DETECTED);
     assert_int_equal(amqp10_connection_detect(BYTES("AMQP\3\1\0\0more")), AMQP10_DETECTED);
-}
-
-static void an_older_cluster_refuses_the_connection(void **state)
-{
-    struct fixture *f = *state;
-    fixture_close(f);
-    fixture_init(f, NULL, LEVEL_OF_AMQP10 - 1);
-    fixture_open(f);
-    expect_frames(f, 0, "open, close amqp:not-allowed");
 }
 
 static void outcomes_wait_for_the_queue_and_detach_for_the_outcomes(void **state)
@@ -410,7 +401,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(the_header_decides_the_protocol),
-        TEST(an_older_cluster_refuses_the_connection),
         TEST(outcomes_wait_for_the_queue_and_detach_for_the_outcomes),
         TEST(a_publish_that_times_out_gets_no_outcome),
         TEST(a_publisher_without_credit_is_detached),

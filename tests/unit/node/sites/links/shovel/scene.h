@@ -59,8 +59,8 @@ static inline void upgrade(struct scene *s, enum bridge_side side)
     struct topology_result result;
     struct slice none = {0};
     struct topology_command tell = member_tell_command(1, slice_str("warren@test"), none, none, none);
-    struct topology_command raise = members_level_command(LEVEL_OF_LINKS);
-    tell.group = LEVEL_OF_LINKS;
+    struct topology_command raise = members_level_command(LEVEL_NOW);
+    tell.group = LEVEL_NOW;
     harness_apply(&s->two.brokers[side], &tell, &result);
     harness_apply(&s->two.brokers[side], &raise, &result);
 }

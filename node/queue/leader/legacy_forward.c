@@ -1,4 +1,4 @@
-/* Forwarding below feature level 5, and for the messages that were pending when the group reached it. The leader routes
+/* Forwards the messages that were pending in the data of the releases caa49d8 and df0d79b. The leader routes
  * each message and publishes it through a port of the group itself, with the message's number as the command's number,
  * so that a new leader repeats nothing. docs/internals/forwarding.md says what this protocol lacks. */
 #include "node/queue/leader/forward_message.h"
@@ -193,7 +193,7 @@ static void send_share(void *arg, const struct publish *m, const struct publish_
         if (port_was_refused(p, d->number)) refused_by(d, share->group);
         return;
     }
-    uint8_t flags = publish_flags(d->host->broker->params.topology, m, share);
+    uint8_t flags = publish_flags(m, share);
     command_enqueue_marked_encode(port_write_numbered(p, d->number), d->number, flags, m->priority, m->ttl_ms,
                                   share->queues, share->queue_count, share->marks, &m->content);
     port_tag(p, d->number);
