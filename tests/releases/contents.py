@@ -6,6 +6,7 @@ import sys
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / "system"), str(HERE.parent / "lib")]
 import http_api  # noqa: E402
+import comparing  # noqa: E402
 import kit  # noqa: E402
 
 NINE_YEARS_MS = 9 * 365 * 24 * 3600 * 1000
@@ -59,7 +60,7 @@ def fill(node: object) -> None:
                         arguments={"x-match": "all", "colour": "red", "size": 7})
         connection.call(1, "queue.bind", queue="once", exchange="dedup", routing_key="k")
         kit.publish(connection, "plain", kit.numbered(600, "plain ") + [LARGE])
-        kit.check_equal(kit.bodies_of(kit.consume(connection, "plain", 200)), kit.numbered(200, "plain "), "what is acked")
+        comparing.equal(kit.bodies_of(kit.consume(connection, "plain", 200)), kit.numbered(200, "plain "), "what is acked")
         for level in (1, 5, 3):
             kit.publish(connection, "levels", [b"level %d" % level], priority=level)
         kit.publish(connection, "patient", [b"patient"])
@@ -82,26 +83,26 @@ def check(node: object) -> None:
         there = found[0] if isinstance(found, list) else found
         for key, value in body.items():
             if key not in ("password", "tags"):
-                kit.check_equal(there.get(key), value, f"{key} of {path}")
-    kit.check_equal(api.get("/vhost-limits/shop")[0]["value"], {"max-queues": QUEUES_OF_SHOP}, "limits of shop")
-    kit.check_equal(http_api.Api(node, "clerk", "till").get("/whoami")["name"], "clerk", "who logs in with the old password")
+                comparing.equal(there.get(key), value, f"{key} of {path}")
+    comparing.equal(api.get("/vhost-limits/shop")[0]["value"], {"max-queues": QUEUES_OF_SHOP}, "limits of shop")
+    comparing.equal(http_api.Api(node, "clerk", "till").get("/whoami")["name"], "clerk", "who logs in with the old password")
     with kit.connected(node) as connection:
         for name, arguments in QUEUES.items():
             kit.declare(connection, name, arguments=arguments)      # other arguments would be refused
         for name, (kind, arguments) in EXCHANGES.items():
             connection.call(1, "exchange.declare", exchange=name, type=kind, durable=True, arguments=arguments)
         kit.publish(connection, "eu.new", [b"new"], exchange="by-key")
-        kit.check_equal(kit.bodies_of(kit.consume(connection, "plain", 402)), kit.numbered(600, "plain ")[200:] + [LARGE, b"new"], "plain")
-        kit.check_equal(kit.bodies_of(kit.consume(connection, "levels", 3)), [b"level 5", b"level 3", b"level 1"], "levels")
-        kit.check_equal(kit.get(connection, "patient").body, b"patient", "patient")
-        kit.check_equal(kit.bodies_of(kit.consume(connection, "short", 5)), kit.numbered(9, "short ")[4:], "short")
+        comparing.equal(kit.bodies_of(kit.consume(connection, "plain", 402)), kit.numbered(600, "plain ")[200:] + [LARGE, b"new"], "plain")
+        comparing.equal(kit.bodies_of(kit.consume(connection, "levels", 3)), [b"level 5", b"level 3", b"level 1"], "levels")
+        comparing.equal(kit.get(connection, "patient").body, b"patient", "patient")
+        comparing.equal(kit.bodies_of(kit.consume(connection, "short", 5)), kit.numbered(9, "short ")[4:], "short")
         dead = kit.get(connection, "dead")
-        kit.check_equal((dead.body, dead.properties["headers"]["x-death"][0]["reason"]), (b"no", "rejected"), "dead")
+        comparing.equal((dead.body, dead.properties["headers"]["x-death"][0]["reason"]), (b"no", "rejected"), "dead")
         kit.publish(connection, "k", [b"a second one"], exchange="dedup", headers={"x-deduplication-header": "order 1"})
         kit.publish(connection, "", [b"red eight"], exchange="by-head", headers={"colour": "red", "size": 7})
-        kit.check_equal(kit.bodies_of(kit.consume(connection, "single", 2)), [b"red seven", b"red eight"], "single")
-        kit.check_equal(kit.bodies_of(kit.consume(connection, "once", 1)), [b"the only one"], "once")
-        kit.check_equal(kit.get(connection, "once"), None, "a message whose key was known")
+        comparing.equal(kit.bodies_of(kit.consume(connection, "single", 2)), [b"red seven", b"red eight"], "single")
+        comparing.equal(kit.bodies_of(kit.consume(connection, "once", 1)), [b"the only one"], "once")
+        comparing.equal(kit.get(connection, "once"), None, "a message whose key was known")
         kit.declare(connection, "late")
         connection.call(1, "queue.bind", queue="late", exchange="memory", routing_key="")
-        kit.check_equal(kit.bodies_of(kit.consume(connection, "late", 3)), [b"memory 2", b"memory 3", b"memory 4"], "memory")
+        comparing.equal(kit.bodies_of(kit.consume(connection, "late", 3)), [b"memory 2", b"memory 3", b"memory 4"], "memory")

@@ -1,7 +1,8 @@
-"""What brokers store since release 2, beside the contents of release 1: streams, what is kept for replays, half messages."""
+"""What brokers store since df0d79b, beside `contents`: streams, what is kept for replays, half messages."""
 
 import contents  # noqa: F401 finds the other modules
 import http_api
+import comparing
 import kit
 from cluster_node import Node
 
@@ -18,7 +19,7 @@ def read(connection: kit.amqp.Connection, queue: str, count: int, **arguments: o
     bodies = []
     for _ in range(count):
         event = connection.poll(kit.PATIENCE)
-        kit.check(event is not None and event.name == "basic.deliver", f"{event} after {len(bodies)} messages")
+        assert event is not None and event.name == "basic.deliver", f"{event} after {len(bodies)} messages"
         bodies.append(event.body)
         connection.ack(1, event.fields["delivery_tag"])
     connection.call(1, "basic.cancel", consumer_tag=queue)
@@ -26,15 +27,14 @@ def read(connection: kit.amqp.Connection, queue: str, count: int, **arguments: o
 
 
 def fill(node: Node) -> None:
-    """Brings it to a broker that has the contents of release 1."""
+    """Brings it to a broker that has `contents`."""
     api = http_api.Api(node)
-    kit.wait_for("the level of a new cluster", lambda: node.get_json("/api/cluster/members")["level"] >= 3)
     api("PUT", "/policies/%2F/replays", {"pattern": "^kept$", "definition": {"replay-bytes": 1 << 20}, "apply-to": "queues"})
     with kit.connected(node) as connection:
         kit.declare(connection, "log", arguments={"x-queue-type": "stream"})
         kit.publish(connection, "log", kit.numbered(300, "log "))
         kit.publish(connection, "log", [b"odd"], headers=ODD)
-        kit.check_equal(read(connection, "log", 100, **READER), kit.numbered(100, "log "), "what was read")
+        comparing.equal(read(connection, "log", 100, **READER), kit.numbered(100, "log "), "what was read")
         kit.declare(connection, "kept")
         kit.wait_for("the queue keeps what comes", lambda: keeps(node, connection))
         kit.publish(connection, "kept", kit.numbered(50, "kept "))
@@ -52,9 +52,9 @@ def keeps(node: Node, connection: kit.amqp.Connection) -> bool:
 def check(node: Node) -> None:
     """Finds it, and nothing else."""
     with kit.connected(node) as connection:
-        kit.check_equal(read(connection, "log", 201, **READER), kit.numbered(300, "log ")[100:] + [b"odd"], "behind a stored offset")
-        kit.check_equal(read(connection, "log", 1, x_stream_offset="first", x_stream_filter="odd"), [b"odd"], "by its filter value")
+        comparing.equal(read(connection, "log", 201, **READER), kit.numbered(300, "log ")[100:] + [b"odd"], "behind a stored offset")
+        comparing.equal(read(connection, "log", 1, x_stream_offset="first", x_stream_filter="odd"), [b"odd"], "by its filter value")
         replayed = read(connection, "kept", node.get_json("/api/queues/%2F/kept")["kept_messages"], x_replay_from="first")
-        kit.check_equal([body for body in replayed if body != b"first"], kit.numbered(50, "kept "), "a replay")
+        comparing.equal([body for body in replayed if body != b"first"], kit.numbered(50, "kept "), "a replay")
         kit.publish(connection, "sold", [b""], headers={"x-half-commit": "order 1"})
-        kit.check_equal(kit.bodies_of(kit.consume(connection, "sold", 1)), [b"half"], "a half message")
+        comparing.equal(kit.bodies_of(kit.consume(connection, "sold", 1)), [b"half"], "a half message")

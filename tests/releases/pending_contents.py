@@ -1,10 +1,11 @@
-"""What release 3 stores beside the earlier contents: messages that the broker is passing on, and deduplication state.
+"""What df0d79b stores beside the earlier contents: messages that the broker is passing on, and deduplication state.
 
 Everything is there twice: the first batch lies in checkpoints, the second only in the write-ahead log.
 """
 
 import contents  # noqa: F401 finds the other modules
 import http_api
+import comparing
 import kit
 from cluster_node import Node
 
@@ -78,7 +79,7 @@ def ready(connection: kit.amqp.Connection, queue: str) -> int:
 
 
 def fill(node: Node) -> None:
-    """Brings it to a broker that has the contents of release 2. Stop the node at once afterwards."""
+    """Stop the node at once afterwards."""
     http_api.Api(node)("PUT", "/policies/%2F/full", {"pattern": "^full", "definition": {"max-length": 1}, "apply-to": "queues"})
     with kit.connected(node) as connection:
         for queue, arguments in QUEUES.items():
@@ -90,7 +91,7 @@ def fill(node: Node) -> None:
         force_checkpoints(node, connection)
         fill_batch(node, connection, BATCHES[1])
         counts = [ready(connection, queue) for queue in ("rejected", "moving", "full.letters", "full.moves", "delayed")]
-        kit.check_equal(counts, [0, 0, 1, 1, 0], "messages in the queues while the others are pending")
+        comparing.equal(counts, [0, 0, 1, 1, 0], "messages in the queues while the others are pending")
 
 
 def check(node: Node) -> None:
@@ -105,5 +106,5 @@ def check(node: Node) -> None:
         for queue in ("full.letters", "full.moves", "delayed", "halves", "produced", "keyed", "grouped"):
             kit.wait_for(f"the messages of {queue}", lambda: ready(connection, queue) >= len(everything))
             got = kit.consume(connection, queue, len(everything), prefetch=2)
-            kit.check_equal(sorted(kit.bodies_of(got)), everything, queue)
-        kit.check_equal({queue: ready(connection, queue) for queue in QUEUES}, dict.fromkeys(QUEUES, 0), "messages that are left")
+            comparing.equal(sorted(kit.bodies_of(got)), everything, queue)
+        comparing.equal({queue: ready(connection, queue) for queue in QUEUES}, dict.fromkeys(QUEUES, 0), "messages that are left")

@@ -16,7 +16,6 @@ import places
 from cluster import Cluster
 from cluster_node import Node
 
-LEVEL_OF_BACKUPS = 8
 RELAY_BLOCK = 1 << 16
 
 Json = dict[str, typing.Any]
@@ -24,13 +23,12 @@ Json = dict[str, typing.Any]
 
 @contextlib.contextmanager
 def cluster(nodes: int, settings: Json, name: str = "node") -> typing.Iterator[Cluster]:
-    """A started cluster at the feature level of backups, whose nodes are called warren@NAME1 and so on."""
+    """A started cluster whose nodes are called warren@NAME1 and so on."""
     with places.prepared_cluster(nodes=nodes, binary=kit.binary(), settings=settings) as made, kit.explained(made):
         for node in made.nodes:
             node.name = f"warren@{name}{node.number}"
             node.start()
         made.wait_ready(kit.READY_TIMEOUT * kit.busyness())
-        kit.wait_for("the feature level", lambda: made.nodes[0].get_json("/api/cluster/members")["level"] >= LEVEL_OF_BACKUPS)
         yield made
 
 

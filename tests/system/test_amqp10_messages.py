@@ -12,7 +12,6 @@ from backup_kit import ctl
 from ports import free_base_port
 from stomp_kit import logged_in, stomp_cluster
 
-LEVEL_OF_AMQP10 = 11
 FOOTER, VALUE = 0x78, 0x77
 STREAM = {"x-queue-type": "stream"}
 SMALL = {"cluster.groups": 2}
@@ -39,10 +38,6 @@ class StreamReceiver(Receiver):
             source = Described(codec.SOURCE, [attach.field(5).field(0), *[None] * 6, {symbol(name): Described(name, "first")}])
             data = codec.frame(codec.ATTACH, ["receiver", 0, True, codec.ubyte(0), None, source, Described(codec.TARGET, [])])
         super().write(data)
-
-
-def wait_for_level(node):
-    kit.wait_for("the feature level", lambda: node.get_json("/api/cluster/members")["level"] >= LEVEL_OF_AMQP10)
 
 
 def poll_until(link, what, condition):
@@ -85,7 +80,6 @@ def test_bare_message():
     """The bare message survives dead-lettering, a delay, a move, a stream, a replay, export and import, a restart and a restore"""
     with backup_kit.cluster(1, SMALL) as source:
         node, export, folder = source.nodes[0], source.dir / "export", source.dir / "backup"
-        wait_for_level(node)
         with kit.connected(node) as amqp:
             amqp.call(1, "exchange.declare", exchange="later", type="x-delayed-message", durable=True,
                       arguments={"x-delayed-type": "fanout"})
@@ -136,7 +130,6 @@ def test_every_pair_of_protocols():
     port = free_base_port()
     with stomp_cluster(settings={"stream.listeners.tcp.1": f"127.0.0.1:{port}"}) as cluster, kit.connected(cluster.nodes[0]) as amqp:
         node = cluster.nodes[0]
-        wait_for_level(node)
         stomp, native = logged_in(node), stream_client.Client("127.0.0.1", port)
         kit.declare(amqp, "stream", arguments=STREAM)
         kit.declare(amqp, "queue")
@@ -195,7 +188,6 @@ def test_empty_filter_value():
     port = free_base_port()
     with kit.cluster(nodes=1, settings={**SMALL, "stream.listeners.tcp.1": f"127.0.0.1:{port}"}) as cluster:
         node = cluster.nodes[0]
-        wait_for_level(node)
         with contextlib.closing(stream_client.Client("127.0.0.1", port)) as native:
             native.create("stream")
             for value in "other", "", "wanted":

@@ -6,17 +6,11 @@ import os
 import threading
 import urllib.parse
 
-import pytest
-
 import amqp
 import certificates
 import kit
-import places
 from http_api import Api
 from test_definitions import tls_context
-from test_releases import LAST_RELEASE, level_of, released_program
-
-LEVEL_OF_REALMS = 12
 
 
 class Judge:
@@ -200,36 +194,3 @@ def test_links_of_namesakes():
         kit.wait_for("a revoked permission stops the running shovel", lambda: refuses_the_internal_user("read access"))
         api.delete("/users/anna")
         kit.wait_for("the shovel is refused when it connects again", lambda: refuses_the_internal_user("Login was refused"))
-
-
-@pytest.mark.limit(600)
-@pytest.mark.heavy
-def test_owners_during_an_upgrade():
-    """An owner names no backend while a node runs an older version, and such a link keeps running after the upgrade"""
-    def set_shovel(title):
-        Api(first, "anna", "secret word").put(f"/parameters/shovel/%2F/{title}", {"value": {
-            "src-uri": "amqp://", "src-queue": f"anna-{title}", "dest-uri": "amqp://", "dest-queue": "anna-out", "reconnect-delay": 1}})
-
-    def running():
-        return {row["name"]: row.get("owner") for row in Api(first).get("/shovels") if row["state"] == "running"}
-
-    def upgrade(node):
-        kit.terminate(node)
-        kit.start(cluster, node)
-
-    judge = Judge()
-    usual(judge)
-    judge.rules["/user"] = lambda form: "allow policymaker"
-    with judge.sitting(), places.prepared_cluster(binary=str(released_program(LAST_RELEASE)),
-                                                  settings={"cluster.groups": 2, **judge.settings()}) as cluster, kit.explained(cluster):
-        kit.start(cluster, *cluster.nodes)
-        kit.wait_for_saved_members(cluster)
-        first, cluster.binary = cluster.nodes[0], str(kit.binary())
-        upgrade(first)
-        set_shovel("before")
-        kit.wait_for("the shovel runs", lambda: running() == {"before": "anna"})
-        for node in cluster.nodes[1:]:
-            upgrade(node)
-        kit.wait_for("the feature level", lambda: level_of(cluster) >= LEVEL_OF_REALMS)
-        set_shovel("after")
-        kit.wait_for("both shovels run", lambda: running() == {"before": "anna", "after": "anna (http)"})

@@ -12,6 +12,8 @@ import time
 
 import backup_kit
 import kit
+import mqtt_kit
+import mqtt_state
 import places
 from backup_kit import Relay, back_up, ctl, indexed, refused, role
 from cluster_node import Node
@@ -107,10 +109,12 @@ def test_kept_backups() -> None:
     archives = sorted(RELEASES.glob("backup-*.tar.xz"))
     assert archives, "there is no kept backup"
     for path in archives:
-        with backup_kit.cluster(1, backup_contents.SETTINGS) as target, tarfile.open(path) as archive:
+        with backup_kit.cluster(1, {**backup_contents.SETTINGS, **mqtt_kit.listeners()}) as target, tarfile.open(path) as archive:
             archive.extractall(target.dir)
             backup_kit.restore_and_resume(target.nodes[0], target.dir / "backup")
             backup_contents.check(target.nodes[0])
+            mqtt_kit.add_addresses(target)
+            mqtt_state.check_state(target.nodes[0], mqtt_state.FIRST_PACKET_ID, is_fork=True)
 
 
 def test_paused_until_resume() -> None:

@@ -11,7 +11,6 @@ from test_ctl import Tools
 from test_damaged_files import FILES, SMALL, damage, fill, messages, pass_through, read_all
 from test_disk import flip_bit
 from test_no_good_copy import LOST, PATH, check_queue_has, discard
-from test_queue_care import wait_for_level
 from test_removals import force
 from test_repair import log_count
 
@@ -23,7 +22,6 @@ INTACT = BODIES[:1] + BODIES[2:]
 def blocked_rebuild(peer_count):
     """The first `peer_count` of three nodes have a damaged message, and the others have a damaged manifest."""
     with kit.cluster(settings=SMALL) as cluster:
-        wait_for_level(cluster, 7)
         fill(cluster, "queue", BODIES)
         with kit.connected(cluster.nodes[0]) as connection:
             pass_through(connection, 600)  # The log no longer begins with the first entry.
@@ -111,7 +109,6 @@ def test_only_replica_is_given_up():
     """A node gets rid of a replica without a source after it has handed over its other single-replica queues"""
     alone = {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}
     with kit.cluster(settings={**SMALL, "publish_timeout_ms": 8000}) as cluster:
-        wait_for_level(cluster, 7)
         with kit.connected(cluster.nodes[0]) as connection:
             for name in ("lost", "traffic"):
                 kit.declare(connection, name, arguments=alone)

@@ -3,7 +3,7 @@
 import kit
 from http_api import Api
 from stream_client import Client
-from test_stream_protocol import create, knows_logs, settings
+from test_stream_protocol import create, settings
 
 
 def test_sort_keys() -> None:
@@ -21,7 +21,6 @@ def test_limits_are_logged() -> None:
     """A replica count, a consumer priority and an HTTP get that are reduced leave a line in the log"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:
         node, = cluster.nodes
-        knows_logs(cluster)
         kit.declare(connection, "wide", arguments={"x-queue-type": "quorum", "x-quorum-initial-group-size": 100})
         connection.call(1, "basic.consume", queue="wide", arguments={"x-priority": 1 << 40})
         kit.declare(connection, "long", arguments={"x-queue-type": "stream"})
@@ -37,7 +36,6 @@ def test_offset_names() -> None:
     """The tracking of a stream says when the next offset name would replace another one"""
     base, set_up = settings()
     with kit.cluster(nodes=1, settings=set_up) as cluster:
-        knows_logs(cluster)
         client, api = Client("127.0.0.1", base + 1), Api(cluster.nodes[0])
         create(client, "log")
         for names, expected in ((range(16383), None), ([16383], 16384)):

@@ -38,7 +38,6 @@ def everyday(command):
 
 def stream(command: list[str]) -> None:
     with kit.cluster(haproxy=True) as cluster:
-        kit.wait_for("nodes that know streams", lambda: cluster.nodes[0].get_json("/api/cluster/members")["level"] >= 3)
         output = run(cluster, command)
         assert output.count("ok: ") == STREAM_STEPS, f"steps that {command[-1]} has done"
 

@@ -10,10 +10,6 @@ SETTINGS = {"cluster.groups": 1}
 STREAM = {"x-queue-type": "stream"}
 
 
-def wait_for_level(cluster):
-    kit.wait_for("feature level 5", lambda: all(node.get_json("/api/cluster/members")["level"] >= 5 for node in cluster.nodes))
-
-
 def count(connection, queue):
     return kit.declare(connection, queue, passive=True).fields["message_count"]
 
@@ -40,7 +36,6 @@ def let_time_pass(connection, ms):
 def test_a_wrong_clock_at_the_start_deletes_nothing():
     """All nodes start two hours ahead and are corrected: messages and streams stay, and the real downtime counts"""
     with faults.cluster(settings=SETTINGS) as cluster:
-        wait_for_level(cluster)
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, "ten-minutes", arguments={"x-message-ttl": 600_000})
             kit.declare(connection, "one-hour", arguments={**STREAM, "x-max-age": "1h"})
@@ -71,7 +66,6 @@ def first_since(node, stream, seconds):
 def test_stream_timestamps_follow_a_corrected_clock():
     """A message's timestamp is the wall time of its publish, after steps in both directions and after a restart"""
     with faults.cluster(nodes=1, settings=SETTINGS) as cluster:
-        wait_for_level(cluster)
         node = cluster.nodes[0]
         with kit.connected(node) as connection:
             kit.declare(connection, "s", arguments={**STREAM, "x-max-age": "10m"})

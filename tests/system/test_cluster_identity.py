@@ -4,14 +4,9 @@ import contextlib
 import shutil
 from collections.abc import Iterator
 
-import pytest
-
 import kit
-import places
-from cluster import Cluster
 from cluster_node import Node
 from http_api import Api
-from test_releases import LEVEL_4_RELEASE, level_of, released_program
 
 DEDUPLICATING = {"x-message-deduplication": True, "x-cache-size": 1000}
 
@@ -130,55 +125,3 @@ def test_restored_from_a_backup() -> None:
             kit.terminate(office)
             shutil.rmtree(office.dir / "data")
             shutil.copytree(office.dir / "backup", office.dir / "data")
-
-
-def keys_in(node: Node, queue: str, count: int) -> list[str]:
-    """Returns the deduplication keys that a shovel would get, and leaves the messages in the queue."""
-    with kit.connected(node) as connection:
-        connection.call(1, "basic.consume", queue=queue, arguments={"x-message-identity": True})
-        events = [connection.poll(kit.PATIENCE) for _ in range(count)]
-        return [event.properties["headers"]["x-deduplication-header"] for event in events]
-
-
-def upgrade(cluster: Cluster) -> None:
-    cluster.binary = kit.binary()
-    for node in cluster.nodes:
-        if node.process.pid():
-            kit.terminate(node)
-        kit.start(cluster, node)
-    kit.wait_for("the next feature level", lambda: level_of(cluster) > 4)
-
-
-@pytest.mark.limit(600)
-def test_upgrade() -> None:
-    """Two clusters named "warren" are upgraded: the backlog and the keys of stored messages stay, and they stop colliding"""
-    old = str(released_program(LEVEL_4_RELEASE))
-    with hub_node() as hub, places.running_cluster(3, False, binary=old, settings={"cluster.groups": 2}) as first, \
-            places.running_cluster(1, False, binary=old, settings={"cluster.groups": 2}) as second, kit.explained(first):
-        east, west = first.nodes[0], second.nodes[0]
-        link_to_hub(east, hub)
-        wait_for_links(hub, [east], ["warren"])
-        with kit.connected(east) as connection:
-            kit.declare(connection, "kept")
-            kit.publish(connection, "kept", kit.numbered(2))
-        old_keys = keys_in(east, "kept", 2)
-        Api(east).put("/parameters/federation-upstream/%2F/hub", {"value": {"uri": uri(hub) + "/absent"}}, expect=204)
-        kit.wait_for("the link to stop", lambda: upstream_queues(hub) == {"warren": "down"})
-        with kit.connected(hub) as connection:
-            kit.publish(connection, "", kit.numbered(50), exchange="amq.fanout")
-        upgrade(first)
-        Api(east).put("/parameters/federation-upstream/%2F/hub", {"value": {"uri": uri(hub), "reconnect-delay": 1}}, expect=204)
-        with kit.connected(east) as connection:
-            assert kit.bodies_of(kit.consume(connection, "prices", 50)) == kit.numbered(50), "the backlog"
-            kit.publish(connection, "kept", [b"later"])
-        keys = keys_in(east, "kept", 3)
-        assert keys[:2] == old_keys, "keys of messages from before the upgrade"
-        assert keys[2].startswith(identity(east)), f"the key of a later message is {keys[2]}"
-        kit.terminate(*first.nodes)
-        kit.start(first, *first.nodes)
-        assert keys_in(east, "kept", 3) == keys, "keys after a restart"
-
-        link_to_hub(west, hub)
-        upgrade(second)
-        wait_for_links(hub, [east, west], ["warren", f"warren-{identity(west)}"])
-        check_both_directions(hub, [east, west])

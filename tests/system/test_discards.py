@@ -9,7 +9,6 @@ import subprocess
 import kit
 from http_api import Api
 from test_ctl import Tools
-from test_queue_care import wait_for_level
 
 PASSED_ON = ("acked", "moved", "dead_lettered", "forwarded")
 # What remove_for_every_reason() does to the queues that still exist afterwards. The stream is added when it is known.
@@ -156,7 +155,6 @@ def check_everywhere(cluster, nodes, queues, total):
 def test_every_reason_is_shown():
     """Every reason is counted once in the API, the metrics and warrenctl, also after a failover, a restart and a queue's deletion"""
     with kit.cluster(settings={"cluster.groups": 4, "shards": 2, "checkpoint.log_bytes": 65536}) as cluster:
-        wait_for_level(cluster, 5)
         queues, total = expected_ledgers(remove_for_every_reason(cluster))
         rows = check_everywhere(cluster, cluster.nodes, queues, total)
         assert rows["drop_unroutable"] == 1, "confirmed publishes that matched no queue"

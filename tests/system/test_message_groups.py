@@ -5,7 +5,6 @@ import random
 
 import amqp
 import kit
-from test_queue_care import wait_for_level
 
 KEYS, MESSAGES, PREFETCH = 20, 6000, 30
 
@@ -39,7 +38,6 @@ def publish(client: amqp.Connection) -> None:
 def test_order_outlives_leaders_and_consumers() -> None:
     """Each of 20 customers' messages come in order and to one consumer at a time, while the leader dies and a consumer leaves"""
     with kit.cluster() as cluster:
-        wait_for_level(cluster)
         with kit.connected(cluster.nodes[0]) as client:
             publish(client)
         leader = cluster.leader("orders")

@@ -3,8 +3,6 @@
 import contextlib
 import time
 
-import pytest
-
 import kit
 import amqp
 import amqp10_codec
@@ -12,21 +10,18 @@ import backup_kit
 import directory_kit
 import mqtt_codec as codec
 import mqtt_kit
-import places
 import stomp_kit
 from amqp10_codec import symbol
 from http_api import Api
-from mqtt_codec import Packet
 from mqtt_kit import logged_in, mqtt_cluster
+from mqtt_state import check_state, leave_state
 from oauth2_kit import BACKENDS, signer
 from ports import free_base_port
 from test_amqp10_messages import receive, sections, send
 from test_ldap import ALL_QUERIES
-from test_releases import LAST_RELEASE, level_of, released_program
 from test_standby import pair, prepared_site, wait_caught_up
 from test_standby_links import fail_over
 
-LEVEL_OF_MQTT = 12
 AMQP_VALUE = 0x77
 BAD_LOGIN, NOT_AUTHORIZED, UNAVAILABLE, UNAVAILABLE_V3, TOKEN_EXPIRED = 0x86, 0x87, 0x88, 3, 0xa0
 QUOTA_EXCEEDED = 0x97
@@ -158,44 +153,6 @@ def test_policies():
         assert kit.consume(channel, "dead", 1)[0].body == b"first", "the dead letter"
 
 
-def leave_state(node):
-    """Leaves a retained message, a session with queued messages, and a QoS 2 exchange that is unfinished in each direction."""
-    subscriber, publisher = logged_in(node, "subscriber", **PERSISTENT), logged_in(node, "publisher", **PERSISTENT)
-    subscriber.subscribe("live/#", 2, subscription_ids=[7])
-    publisher.publish("kept/a", b"retained", retain=True, user_properties=[("unit", "K")])
-    publisher.publish("live/received", b"", qos=2)
-    received = subscriber.wait_for(codec.PUBLISH)
-    subscriber.acknowledge(codec.PUBREC, received.id)
-    subscriber.wait_for(codec.PUBREL)
-    subscriber.close()
-    publisher.publish("live/queued", b"")
-    publisher.write(codec.publish(codec.V5, Packet(codec.PUBLISH, 99, topic="live/unreleased", qos=2)))
-    publisher.wait_for(codec.PUBREC)
-    publisher.close()
-    return received.id
-
-
-def check_state(node, unreleased_id, is_fork=False):
-    subscriber, publisher = logged_in(node, "subscriber", **PERSISTENT), logged_in(node, "publisher", **PERSISTENT)
-    assert [one.connack.session_present for one in (subscriber, publisher)] == [True, True], "Session Present"
-    subscriber.wait_for(codec.PUBREL, unreleased_id)
-    subscriber.acknowledge(codec.PUBCOMP, unreleased_id)
-    if is_fork:    # Since the cut, the subscriber may have got further IDs, and the publisher may have released 99.
-        subscriber.wait_for(codec.PUBREL, unreleased_id + 1)
-    else:
-        publisher.write(codec.publish(codec.V5, Packet(codec.PUBLISH, 99, topic="live/unreleased", qos=2, dup=True)))
-        publisher.wait_for(codec.PUBREC)
-        publisher.acknowledge(codec.PUBREL, 99)
-    publisher.write(codec.publish(codec.V5, Packet(codec.PUBLISH, 99, topic="live/new", qos=2)))
-    publisher.wait_for(codec.PUBREC)
-    assert [(one.topic, one.qos, one.properties["subscription_ids"]) for one in (subscriber.receive() for _ in range(3))] == \
-        [("live/queued", 1, [7]), ("live/unreleased", 2, [7]), ("live/new", 2, [7])], "the session's messages"
-    subscriber.subscribe("kept/#")
-    kept = subscriber.receive()
-    assert (kept.topic, kept.payload, kept.retain, kept.properties["user_properties"]) == ("kept/a", b"retained", True, [("unit", "K")]), \
-        "the retained message"
-
-
 def test_backup():
     """Retained messages, persistent sessions and unfinished QoS 2 exchanges survive a backup and a restore"""
     with mqtt_cluster() as source, backup_kit.cluster(1, {**mqtt_kit.listeners(), "cluster.groups": 2}, "other") as target:
@@ -300,24 +257,3 @@ def test_ldap():
         assert [code_of(lambda: anna.publish("bob-id", b"")), code_of(lambda: log_in("bob").subscribe("bob-id")),
                 code_of(lambda: log_in("carl")), code_of(lambda: log_in("bob", "wrong"))] == \
             [NOT_AUTHORIZED, NOT_AUTHORIZED, NOT_AUTHORIZED, BAD_LOGIN], "a topic, a queue, a vhost and a password"
-
-
-@pytest.mark.limit(600)
-@pytest.mark.heavy
-def test_feature_level():
-    """MQTT clients are refused while a node runs an older version, and accepted once all nodes are upgraded"""
-    with places.prepared_cluster(binary=str(released_program(LAST_RELEASE)), settings={"cluster.groups": 2}) as cluster:
-        with kit.explained(cluster):
-            kit.start(cluster, *cluster.nodes)
-            kit.wait_for_saved_members(cluster)
-            cluster.binary, cluster.settings = str(kit.binary()), {**cluster.settings, **mqtt_kit.listeners()}
-            mqtt_kit.add_addresses(cluster)
-            first = cluster.nodes[0]
-            for node in cluster.nodes:
-                if node is not first:
-                    assert [code_of(lambda: logged_in(first, "a", version=version)) for version in (codec.V5, codec.V311)] == \
-                        [UNAVAILABLE, UNAVAILABLE_V3], f"CONNECT before the upgrade of {node.name}"
-                kit.terminate(node)
-                kit.start(cluster, node)
-            kit.wait_for("the feature level", lambda: level_of(cluster) >= LEVEL_OF_MQTT)
-            check_state(first, leave_state(first))

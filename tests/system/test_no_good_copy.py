@@ -12,7 +12,6 @@ from test_ctl import Tools
 from test_damaged_files import FILES, SMALL, STREAM, check_nobody_stopped, containing, damage, damaged_files, messages, pass_through
 from test_disk import flip_bit
 from test_http_tags import make_user
-from test_queue_care import wait_for_level
 from test_repair import LONG_QUEUE, damage_page_indexes
 from test_stream_protocol import read, settings
 
@@ -25,7 +24,6 @@ HOUR_MS = 3600000
 @contextlib.contextmanager
 def started(nodes, more=None):
     with kit.cluster(nodes=nodes, settings={**SMALL, **(more or {})}) as cluster:
-        wait_for_level(cluster, 7)
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, "traffic")
             yield cluster, connection
@@ -354,7 +352,6 @@ def test_a_transfer_may_have_the_good_copy():
     """The discard is refused if a new replica has received the message before the damage occurred"""
     bodies, alone = messages(200), {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}
     with kit.cluster(nodes=2, settings={**SMALL, "cluster.transfer_rate": "20000"}) as cluster:
-        wait_for_level(cluster, 7)
         with kit.connected(cluster.nodes[0]) as connection:
             for queue in ("orders", "traffic"):
                 kit.declare(connection, queue, arguments=alone)

@@ -22,7 +22,7 @@ from places import ROOT
 from stomp_kit import frames_until_closed, logged_in, stomp_cluster
 from test_amqp10 import require_proton
 from test_auth_http import Judge, usual
-from test_stream_protocol import knows_logs, settings as stream_settings
+from test_stream_protocol import settings as stream_settings
 
 SETTINGS = {**BACKENDS, "cluster.groups": "2", "auth_oauth2.additional_scopes_key": "roles realm_access.roles",
             "auth_oauth2.preferred_username_claims.1": "preferred_username",
@@ -202,7 +202,6 @@ def test_renewal_and_expiry():
     base, stream = stream_settings()
     with signer() as sign, stomp_cluster(settings={**SETTINGS, **sign.settings, **stream}) as cluster:
         node, address = cluster.nodes[0], ("127.0.0.1", base + 1)
-        knows_logs(cluster)
         short = sign(lifetime=round(6 * kit.busyness()) + 2, padding="x" * 20000)
         renewed = subprocess.Popen(["node", "-e", AMQPLIB, str(node.amqp_port), short, sign()], text=True,
                                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={**os.environ, "NODE_PATH": str(MODULES)})

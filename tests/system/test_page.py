@@ -13,7 +13,7 @@ import pytest
 import kit
 from http_api import Api
 from stream_client import Client
-from test_stream_protocol import create, knows_logs, settings
+from test_stream_protocol import create, settings
 
 TOUR = kit.HERE / "clients" / "page_tour.py"
 STEPS = 15
@@ -100,7 +100,6 @@ def test_a_log_queue():
         raise kit.Skip("needs the packages chromium, chromium-driver and python3-selenium")
     base, set_up = settings()
     with kit.cluster(nodes=1, settings=set_up) as cluster:
-        knows_logs(cluster)
         node, client = cluster.nodes[0], Client("127.0.0.1", base + 1)
         create(client, "log")
         with kit.connected(node, heartbeat=60) as connection:

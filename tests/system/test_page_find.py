@@ -11,12 +11,6 @@ SCRIPT = "page_find.py"
 ORDER = b'{"order":%d,"customer":"Ada","total":59.90}'
 
 
-def api_at_level(node, level):
-    api = Api(node)
-    kit.wait_for(f"feature level {level}", lambda: api.get("/cluster/members")["level"] >= level)
-    return api
-
-
 def take(api, queue, mode="ack_requeue_false"):
     return api.post(f"/queues/%2F/{name(queue)}/get", {"count": 100, "ackmode": mode, "encoding": "auto"}).json
 
@@ -25,7 +19,7 @@ def take(api, queue, mode="ack_requeue_false"):
 def test_dead_lettered_order():
     """An operator finds a dead-lettered order by its key, reads its history and sends it back"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
-        api = api_at_level(cluster.nodes[0], 10)
+        api = Api(cluster.nodes[0])
         api.put("/policies/%2F/traced", {"pattern": "^orders", "apply-to": "queues", "definition": {"trace-key": "order-id"}})
         kit.declare(connection, "orders", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "orders.dead"})
         for queue in "orders.dead", "invoices":
@@ -48,7 +42,7 @@ def test_dead_lettered_order():
 def test_browsing():
     """Holders, paging, stopping, moving, deleting and downloading; markup stays text; a reader is offered less"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
-        api = api_at_level(cluster.nodes[0], 10)
+        api = Api(cluster.nodes[0])
         api.put("/policies/%2F/traced", {"pattern": "odd", "apply-to": "queues", "definition": {"trace-age": "1h"}})
         for queue in "jobs", "large", "<u>odd</u>":
             kit.declare(connection, queue)
@@ -76,7 +70,7 @@ def test_cluster_and_vhosts():
     """The picture shows zones, a dead witness and links; the selected vhost filters lists and is remembered"""
     with cluster_of(*in_zones("east", "west", "office"), witness=3) as cluster:
         node = cluster.nodes[0]
-        api, uri = api_at_level(node, 3), f"amqp://guest:guest@{node.host}:{node.amqp_port}"
+        api, uri = Api(node), f"amqp://guest:guest@{node.host}:{node.amqp_port}"
         vhost = name("<u>a/b</u>")
         api.put(f"/vhosts/{vhost}", {})
         for queue in "%2F/outbox", f"{vhost}/inbox":

@@ -9,7 +9,6 @@ import pytest
 import kit
 from http_api import Api, name
 from pair import temporary_pair
-from test_stream_protocol import knows_logs
 
 
 def browse(node, scenario, script="page_views.py"):
@@ -46,7 +45,6 @@ def test_messages():
 def test_actions():
     """Actions follow the queue type, tags and permissions; streams are no backlog, and hide none"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
-        knows_logs(cluster)
         api = Api(cluster.nodes[0])
         kit.declare(connection, "private", exclusive=True)
         kit.declare(connection, "orders")

@@ -5,15 +5,9 @@ import subprocess
 
 import amqp
 import kit
-from cluster import Cluster
 from cluster_node import Node
 from http_api import Api
 from test_ctl import BIN, Tools
-
-
-def wait_for_level(cluster: Cluster, level: int = 3) -> None:
-    for node in cluster.nodes:
-        kit.wait_for("the cluster's level", lambda node=node: node.get_json("/api/cluster/members")["level"] >= level)
 
 
 def is_refused(client: amqp.Connection, queue: str) -> bool:
@@ -32,7 +26,6 @@ def check_paused(node: Node, wanted: str) -> None:
 def test_a_pause_outlives_its_leader_and_a_restart() -> None:
     """A paused queue keeps its messages to itself while its leader dies and after all nodes were down, then gives all in order"""
     with kit.cluster() as cluster:
-        wait_for_level(cluster)
         tools = Tools(cluster)
         with kit.connected(cluster.nodes[0]) as client:
             kit.declare(client, "orders")
@@ -59,7 +52,6 @@ MESSAGES = 20000
 def test_a_move_that_is_killed_moves_the_rest() -> None:
     """Messages that match a header go to another queue, each once, though the command is killed half-way, and then the leader"""
     with kit.cluster() as cluster:
-        wait_for_level(cluster)
         good, bad = kit.numbered(MESSAGES // 2, "good"), kit.numbered(MESSAGES // 2, "bad")
         with kit.connected(cluster.nodes[0]) as client:
             kit.declare(client, "orders")

@@ -21,7 +21,6 @@ from cluster_node import Node, Problem
 from http_api import Api
 from test_ctl import Tools
 from test_membership import QUEUES, Load, check_nothing_lost
-from test_releases import LAST_RELEASE, LAST_RELEASE_LEVEL, level_of, released_program
 
 SETTINGS = {"cluster.groups": 2, "checkpoint.log_bytes": "256KiB", "shards": 2}
 COUNT = 200
@@ -318,33 +317,6 @@ def test_crashes_while_a_node_rejoins() -> None:
         wait_until_whole(cluster)
         assert (data(victim) / "damaged-1" / path).read_bytes() == content, "the damaged log was not kept"
         check_messages(victim)
-
-
-@pytest.mark.limit(600)
-@pytest.mark.heavy
-def test_during_a_rolling_upgrade() -> None:
-    """Beside the last release, a new node joins with its node.id, and a wiped one waits until the level has risen"""
-    old, new = str(released_program(LAST_RELEASE)), str(kit.binary())
-    with places.prepared_cluster(binary=old, settings=SETTINGS) as cluster, kit.explained(cluster):
-        kit.start(cluster, *cluster.nodes)
-        fill(cluster.nodes[0])
-        kit.wait_for("the release's feature level", lambda: level_of(cluster) == LAST_RELEASE_LEVEL)
-        fourth = cluster.add_node()
-        cluster.binary = new
-        kit.start(cluster, fourth)
-        assert (identity(fourth), identity(fourth, "generation")) == (4, 0), "the new node's ID and generation"
-        cluster.wait_settled(PATIENCE)
-        first, second, third, _ = cluster.nodes
-        wipe(third)
-        third.start()
-        wait_for_reason(third, "upgrade")
-        kit.wait_for("it is forgotten", lambda: first.change("DELETE", "/api/cluster/members/3") is None)
-        for node in first, second:
-            kit.terminate(node)
-            kit.start(cluster, node, timeout=PATIENCE)
-        cluster.wait_ready(PATIENCE)
-        assert identity(third) == 5, "the wiped node's ID"
-        check_messages(third)
 
 
 @pytest.mark.long

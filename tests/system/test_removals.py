@@ -12,7 +12,6 @@ import kit
 import places
 from http_api import Api
 from test_forwarding import dead_letters_to, ready, wait_for_messages
-from test_releases import LEVEL_4_RELEASE, level_of, released_program
 
 
 def restart(cluster):
@@ -166,7 +165,6 @@ def test_an_unavailable_check_queue_abandons_no_half_message():
 def test_a_stalled_disk_abandons_no_half_message():
     """While the disk of another node hangs, the last status check is repeated; after the stall, it runs out"""
     with faults.cluster(settings={"cluster.groups": 1}) as cluster:
-        kit.wait_for("feature level 7", lambda: all(node.get_json("/api/cluster/members")["level"] >= 7 for node in cluster.nodes))
         node, stalled = cluster.nodes[:2]
         with kit.connected(node) as connection:
             for queue in ("orders", "checks", "filler"):
@@ -408,24 +406,3 @@ def test_a_limit_stays_lifted_after_a_disk_stall():
     """The only replica of a queue can apply neither change until both are long past, and then drops no message"""
     with faults.cluster(settings={"cluster.replicas": 1}) as cluster:
         check_limit_stays_lifted(cluster, cluster.nodes)
-
-
-@pytest.mark.limit(600)
-@pytest.mark.heavy
-def test_a_limit_stays_lifted_after_a_disk_stall_during_an_upgrade():
-    """The same on an upgraded node while another node holds the cluster at feature level 4"""
-    old = str(released_program(LEVEL_4_RELEASE))
-    with places.prepared_cluster(binary=old, settings={"cluster.replicas": 1}) as cluster, kit.explained(cluster):
-        kit.start(cluster, *cluster.nodes)
-        kit.wait_for("the release's feature level", lambda: level_of(cluster) == 4)
-        upgraded = cluster.nodes[1:]
-        cluster.binary = str(faults.write_launcher(upgraded[0].dir.parent))
-        for node in upgraded:
-            kit.terminate(node)
-            faults.of(node).reset()
-            kit.start(cluster, node)
-        try:
-            check_limit_stays_lifted(cluster, upgraded)
-        finally:
-            for node in upgraded:
-                faults.of(node).clear()

@@ -11,10 +11,9 @@ from cluster import Cluster
 from cluster_node import Node
 from http_api import Api
 from test_ctl import BIN, Tools
-from test_queue_care import wait_for_level
 from stream_client import Client
 from test_stream_protocol import settings
-from test_streams import STREAM, knows_logs
+from test_streams import STREAM
 
 REPLAYED = 5000
 COPIED = 20000     # while a leader dies
@@ -49,7 +48,6 @@ class Reader:
 def test_named_readers() -> None:
     """A reader with a name goes on behind what it has acked, on any node, also when the leader died"""
     with kit.cluster() as cluster:
-        knows_logs(cluster)
         bodies = kit.numbered(1000)
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, "log", arguments=STREAM)
@@ -74,7 +72,6 @@ def test_filters() -> None:
     """x-filter: one tag, several, or headers as a headers exchange compares them; each reader gets exactly that"""
     with kit.cluster(nodes=1) as cluster:
         node, = cluster.nodes
-        knows_logs(cluster)
         bodies = kit.numbered(300)
         with kit.connected(node) as connection:
             kit.declare(connection, "log", arguments=STREAM)
@@ -127,7 +124,6 @@ def is_keeping(cluster: Cluster, queue: str) -> None:
 def test_replay_while_leaders_die() -> None:
     """What consumers have acked is read again, each message once and in order, though two leaders died; consumers notice nothing"""
     with kit.cluster() as cluster:
-        wait_for_level(cluster)
         bodies = kit.numbered(3000)
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, "orders")
@@ -155,7 +151,6 @@ def test_where_a_replay_begins_and_ends() -> None:
     """A replay begins at an offset, a time or a stored offset; dead letters are there, too; without the policy it is refused"""
     with kit.cluster(nodes=1) as cluster:
         node, = cluster.nodes
-        wait_for_level(cluster)
         with kit.connected(node) as connection:
             kit.declare(connection, "dead")
             kit.declare(connection, "orders", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
@@ -188,7 +183,6 @@ def test_a_replay_into_another_queue() -> None:
     """An operator sees how many messages a stretch has, by time, offsets or headers, and copies them into another queue, each once"""
     with kit.cluster(nodes=1) as cluster:
         node, = cluster.nodes
-        wait_for_level(cluster)
         tools = Tools(cluster)
         bodies = kit.numbered(REPLAYED)
         with kit.connected(node) as connection:
@@ -231,7 +225,6 @@ def test_a_replay_of_a_stream() -> None:
     base, set_up = settings()
     with kit.cluster(nodes=1, settings=set_up) as cluster:
         node, = cluster.nodes
-        knows_logs(cluster)
         tools = Tools(cluster)
 
         def replay(*words: str) -> str:
@@ -257,7 +250,6 @@ def test_a_replay_of_a_stream() -> None:
 def test_copies_while_the_leader_dies() -> None:
     """Each message is copied once and in order though the leader dies meanwhile"""
     with kit.cluster() as cluster:
-        wait_for_level(cluster)
         tools = Tools(cluster)
         bodies = kit.numbered(COPIED, "m" * 100)
         with kit.connected(cluster.nodes[0]) as connection:
@@ -290,7 +282,6 @@ def test_copies_while_the_leader_dies() -> None:
 def test_an_alarm_holds_a_replay_back() -> None:
     """A replay copies nothing during a disk alarm, and continues when the alarm ends"""
     with kit.cluster(nodes=1) as cluster:
-        knows_logs(cluster)
         node, tools = cluster.nodes[0], Tools(cluster)
         with kit.connected(node) as connection:
             kit.declare(connection, "log", arguments=STREAM)
@@ -308,7 +299,6 @@ def test_an_alarm_holds_a_replay_back() -> None:
 def test_an_interrupted_replay_says_how_to_resume() -> None:
     """warrenctl prints the ID of a replay when its node dies, and the replay then continues without duplicates"""
     with kit.cluster(nodes=1) as cluster:
-        knows_logs(cluster)
         node, bodies = cluster.nodes[0], kit.numbered(REPLAYED, "m" * 1000)
         with kit.connected(node) as connection:
             kit.declare(connection, "log", arguments=STREAM)

@@ -17,12 +17,6 @@ def pairs(cluster: Cluster) -> typing.Iterator[tuple[Node, Node]]:
     return itertools.islice(itertools.cycle(itertools.product(cluster.nodes, repeat=2)), TURNS)
 
 
-def wait_for_level(cluster: Cluster) -> None:
-    """Nodes ask each other about broken connections, and claim queues, when all have said that they can."""
-    for node in cluster.nodes:
-        kit.wait_for("the cluster's level", lambda node=node: node.get_json("/api/cluster/members")["level"] >= 2)
-
-
 def test_after_a_close() -> None:
     """An auto-delete queue and an exclusive one are new, and what was unacked is there, as soon as the old connection has closed"""
     with kit.cluster() as cluster:
@@ -60,7 +54,6 @@ def test_after_an_error() -> None:
 def test_after_a_break() -> None:
     """An exclusive queue whose connection has just broken is no obstacle; one whose owner is there is, at once"""
     with kit.cluster() as cluster:
-        wait_for_level(cluster)
         for before, after in pairs(cluster):
             client = kit.connect(before)
             kit.declare(client, "own", exclusive=True, durable=False)
@@ -78,7 +71,6 @@ def test_after_a_break() -> None:
 def test_consumer_after_a_break() -> None:
     """Who declares the auto-delete queue of its broken connection can consume it, whenever the old consumer is missed"""
     with kit.cluster() as cluster:
-        wait_for_level(cluster)
         for before, after in pairs(cluster):
             client = kit.connect(before)
             kit.declare(client, "passing", auto_delete=True, durable=False)

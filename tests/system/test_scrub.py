@@ -35,11 +35,6 @@ def ctl(cluster, node, *words, code=0):
     return Tools(cluster).run("warrenctl", "-n", node.name, *words, code=code, timeout=kit.seconds(60))
 
 
-def wait_for_level(cluster):
-    for node in cluster.nodes:
-        kit.wait_for("feature level 7", lambda: node.get_json("/api/cluster/members")["level"] >= 7)
-
-
 def test_follower_is_repaired_without_a_reader():
     """Scheduled passes find damage in a follower's segment, stream and stream index, and the node repairs it"""
     bodies = messages(60)
@@ -177,7 +172,6 @@ def test_divergent_replica_is_rebuilt():
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, "limited", arguments={"x-max-length": MAX_LENGTH})
         fill(cluster, "queue", bodies)
-        wait_for_level(cluster)
         witness, absent, node = cluster.nodes
         kit.lead(cluster, "queue", witness)
         kit.terminate(node)

@@ -11,10 +11,6 @@ SETTINGS = {"shards": 2, "cluster.groups": 3}
 STREAM = {"x-queue-type": "stream"}
 
 
-def wait_for_level(cluster):
-    kit.wait_for("feature level 5", lambda: all(node.get_json("/api/cluster/members")["level"] >= 5 for node in cluster.nodes))
-
-
 def wait_for_replica(node, queue):
     """A shard creates a replica on its own thread, so a disk that begins to hang at that moment stops the shard."""
     kit.wait_for(f"{node.name} has a replica of {queue}", lambda: kit.has_all(node, queue))
@@ -40,7 +36,6 @@ def declare_and_publish(connection, queue):
 def test_clients_continue_on_every_node():
     """The meta group's leader loses its disk: it hands over, reports it, and its own clients declare, publish and read streams"""
     with faults.cluster(settings=SETTINGS) as cluster:
-        wait_for_level(cluster)
         victim = cluster.nodes[leaders(cluster.nodes[0])[0] - 1]
         other = kit.others(cluster, victim)[0]
         with kit.connected(victim) as near, kit.connected(other) as far, kit.connected(victim) as reader:
@@ -72,7 +67,6 @@ def test_clients_continue_on_every_node():
 def test_one_disk_stalls_after_another():
     """A leader hands over although the other nodes have only just recovered from stalls of their own"""
     with faults.cluster(settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as connection:
-        wait_for_level(cluster)
         declare_and_publish(connection, "queue")
         for _ in range(3):
             for node in cluster.nodes:
@@ -87,7 +81,6 @@ def test_one_disk_stalls_after_another():
 def test_declares_continue_after_a_long_history():
     """A new leader of the meta group feeds the stalled node, however many entries came before its term"""
     with faults.cluster(settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as connection:
-        wait_for_level(cluster)
         for number in range(DECLARES):
             kit.declare(connection, f"queue-{number}")
         victim = cluster.nodes[leaders(cluster.nodes[0])[0] - 1]
@@ -100,7 +93,6 @@ def test_declares_continue_after_a_long_history():
 def test_stream_readers_of_every_shard_continue():
     """Readers move to the leader also when their shard notices the stall before the shard that has the stream"""
     with faults.cluster(settings={**SETTINGS, "cluster.groups": 1}) as cluster, kit.connected(cluster.nodes[0]) as writer:
-        wait_for_level(cluster)
         kit.declare(writer, "queue")                        # in group 1, on shard 1
         kit.declare(writer, "stream", arguments=STREAM)     # in group 2, on shard 0
         kit.publish(writer, "stream", [b"before"])
@@ -137,7 +129,6 @@ def test_clients_continue_while_the_members_are_saved():
 def test_deliveries_from_segments_continue():
     """A leader that cannot read its segments hands over, and the consumer gets every message"""
     with faults.cluster(settings={**SETTINGS, "checkpoint.log_bytes": 1 << 20}) as cluster:
-        wait_for_level(cluster)
         bodies = [body.ljust(64 << 10) for body in kit.numbered(40)]
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, "deep")
@@ -153,7 +144,6 @@ def test_deliveries_from_segments_continue():
 def test_equally_slow_disks_keep_their_leaders():
     """When every disk takes longer than the stall timeout, no leadership changes and messages are confirmed"""
     with faults.cluster(settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as connection:
-        wait_for_level(cluster)
         declare_and_publish(connection, "slow")
         kit.wait_for_preferred_leaders(cluster)
         kit.publish(connection, "slow", [b"the leader has taken over"])

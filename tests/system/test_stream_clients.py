@@ -24,7 +24,7 @@ import places
 from cluster import Cluster
 from cluster_node import Node
 from stream_client import Client
-from test_stream_protocol import haproxy, knows_logs
+from test_stream_protocol import haproxy
 
 NODE_MODULES = places.ROOT / "build" / "clients" / "node_modules"
 PACKAGE = "rabbitmq-stream-js-client"
@@ -190,7 +190,6 @@ def test_javascript_whole() -> None:
 def test_javascript_reads_dead_letters() -> None:
     """The JavaScript client reads a dead-lettered message with its history"""
     with made_ready(1, ONE_NODE) as (cluster, _), kit.connected(cluster.nodes[0]) as connection:
-        knows_logs(cluster)
         kit.declare(connection, "dead", arguments={"x-queue-type": "stream"})
         kit.declare(connection, "work", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
         kit.publish(connection, "work", [b"late"], expiration="1")

@@ -10,7 +10,7 @@ import kit
 from cluster import Cluster
 from http_api import Api, name
 from stream_client import CREATE, OK, Client, text
-from test_stream_protocol import knows_logs, read, settings
+from test_stream_protocol import read, settings
 
 
 def pairs(properties: dict[str, str]) -> bytes:
@@ -47,7 +47,6 @@ def stream_port(cluster: Cluster, number: int) -> int:
 def scene() -> typing.Iterator[Scene]:
     base, set_up = settings()
     with kit.cluster(settings=set_up) as cluster:
-        knows_logs(cluster)
         writer, reader = Client("127.0.0.1", base + 1), Client("127.0.0.1", base + 2)
         create(writer, "log", max_age="1D", stream_max_segment_size_bytes="100000")
         writer.declare(7, "log", "me")

@@ -39,11 +39,6 @@ def haproxy(cluster: Cluster, amqp: int, listen: int, base: int) -> Iterator[Non
             process.terminate()
 
 
-def knows_logs(cluster: Cluster) -> None:
-    """The members of a new cluster have told each other what they know."""
-    kit.wait_for("the cluster's level", lambda: cluster.nodes[0].get_json("/api/cluster/members")["level"] >= 3)
-
-
 def create(client: Client, stream: str) -> None:
     assert client.create(stream) == OK, f"the answer to Create {stream}"
 
@@ -60,7 +55,6 @@ def test_both_protocols() -> None:
     base, set_up = settings()
     with kit.cluster(nodes=1, settings=set_up) as cluster:
         node, = cluster.nodes
-        knows_logs(cluster)
         client = Client("127.0.0.1", base + 1)
         create(client, "log")
         client.declare(1, "log", "me")
@@ -95,7 +89,6 @@ def test_leaders_die() -> None:
     base, set_up = settings()
     bodies = kit.numbered(3000)
     with kit.cluster(settings=set_up) as cluster:
-        knows_logs(cluster)
         setup = Client("127.0.0.1", base + 1)
         create(setup, "log")
         leader = kit.wait_for("a leader", lambda: cluster.leader("log"))
@@ -123,7 +116,6 @@ def test_one_address() -> None:
     amqp, listen, bodies = base + 8, base + 9, kit.numbered(400)
     set_up |= {"stream.advertised_host": "127.0.0.1", "stream.advertised_port": str(listen)}
     with kit.cluster(settings=set_up) as cluster, haproxy(cluster, amqp, listen, base):
-        knows_logs(cluster)
 
         def reach() -> Client:
             return kit.wait_for("a way through HAProxy", lambda: Client("127.0.0.1", listen))
@@ -153,7 +145,6 @@ def test_users_of_an_http_server() -> None:
     usual(judge)
     with judge.sitting(), kit.cluster(nodes=1, settings={**set_up, **judge.settings()}) as cluster:
         node, = cluster.nodes
-        knows_logs(cluster)
         anna = Client("127.0.0.1", base + 1, user="anna", password="secret word")
         create(anna, "anna's")
         assert anna.create("bob's") == ACCESS_REFUSED, "a stream of somebody else's"
@@ -180,7 +171,6 @@ def test_one_of_a_team_reads() -> None:
     """Readers on all nodes share a name, and one is active; the next one takes over when it leaves, breaks or its node dies"""
     base, set_up = settings()
     with kit.cluster(settings=set_up) as cluster:
-        knows_logs(cluster)
         writer = Client("127.0.0.1", base + 1)
         create(writer, "log")
         writer.declare(1, "log")
@@ -205,8 +195,7 @@ def test_one_of_a_team_reads() -> None:
 def test_partitions_are_shared_out() -> None:
     """Two consumers of a super stream with two partitions have one each; the partitions go back when one leaves"""
     base, set_up = settings()
-    with kit.cluster(nodes=1, settings=set_up) as cluster:
-        knows_logs(cluster)
+    with kit.cluster(nodes=1, settings=set_up):
         first, second, third, fourth = (Client("127.0.0.1", base + 1) for _ in range(4))
         create(first, "probe")
         first.create_super_stream("super", 2)
@@ -229,8 +218,7 @@ def test_partitions_are_shared_out() -> None:
 def test_long_references() -> None:
     """A query for the offset or the sequence of a reference of more than 255 bytes finds nothing, and the connection goes on"""
     base, set_up = settings()
-    with kit.cluster(nodes=1, settings=set_up) as cluster:
-        knows_logs(cluster)
+    with kit.cluster(nodes=1, settings=set_up):
         client = Client("127.0.0.1", base + 1)
         create(client, "log")
         for query, unknown in (QUERY_OFFSET, NO_OFFSET), (SEQUENCE, OK):
@@ -243,7 +231,6 @@ def test_line_breaks_in_names() -> None:
     """A stream keeps the name that Create gave it, so that the other commands find it"""
     base, set_up = settings()
     with kit.cluster(nodes=1, settings=set_up) as cluster:
-        knows_logs(cluster)
         client = Client("127.0.0.1", base + 1)
         for stream in "ab", "a\r\nb", "\n":
             create(client, stream)
@@ -257,7 +244,6 @@ def test_incomplete_super_stream() -> None:
     """A super stream that reaches the queue limit halfway is removed; a refused second creation removes nothing"""
     base, set_up = settings()
     with kit.cluster(nodes=1, settings=set_up) as cluster:
-        knows_logs(cluster)
         api = Api(cluster.nodes[0])
         api.put("/vhost-limits/%2F/max-queues", {"value": 2}, expect=204)
         client = Client("127.0.0.1", base + 1)
@@ -278,7 +264,6 @@ def test_cluster_command() -> None:
             assert done.returncode == 0, f"ha/cluster {words[0]} ({done.stderr})"
         try:
             run("up", "--nodes", "1", "--base-port", str(base), "--binary", str(kit.binary()))
-            knows_logs(Cluster(directory))
             client = kit.wait_for("a way through HAProxy", lambda: Client("127.0.0.1", base - 120))
             create(client, "log")
             named = client.ask_plainly(METADATA, struct.pack(">i", 1) + text("log"))
@@ -292,8 +277,7 @@ def test_cluster_command() -> None:
 def test_deletion_is_reported_at_once() -> None:
     """A publisher has the MetadataUpdate before the answer to anything that it asks after the deletion"""
     base, set_up = settings()
-    with kit.cluster(nodes=1, settings=set_up) as cluster:
-        knows_logs(cluster)
+    with kit.cluster(nodes=1, settings=set_up):
         publisher, other = Client("127.0.0.1", base + 1), Client("127.0.0.1", base + 1)
         for _ in range(5):
             create(other, "log")
@@ -308,7 +292,6 @@ def test_requeued_messages_reach_the_next_reader() -> None:
     """With x-stream-reference, the next reader gets what was requeued, also the first message of a stream"""
     with kit.cluster(nodes=1) as cluster:
         node, = cluster.nodes
-        kit.wait_for("feature level 5", lambda: node.get_json("/api/cluster/members")["level"] >= 5)
         for acked, expected in (0, [b"0", b"1", b"2"]), (1, [b"0", b"1", b"2"]), (0, [b"1", b"2"]):
             with kit.connected(node) as connection:
                 is_new = not node.get_json("/api/queues")

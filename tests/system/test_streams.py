@@ -25,16 +25,10 @@ def read(node, queue, count, offset="first", prefetch=100, **arguments):
     return events
 
 
-def knows_logs(cluster):
-    """The members of a new cluster have told each other what they know."""
-    kit.wait_for("the cluster's level", lambda: cluster.nodes[0].get_json("/api/cluster/members")["level"] >= 3)
-
-
 def test_read_again():
     """A log keeps what was read: from the first, an offset, or what comes next; a restart changes nothing"""
     with kit.cluster(nodes=1) as cluster:
         node, = cluster.nodes
-        knows_logs(cluster)
         with kit.connected(node) as connection:
             kit.declare(connection, "log", arguments=STREAM)
             kit.publish(connection, "log", kit.numbered(1000), content_type="text/plain", headers={"x": 1, "list": [1, "a"]})
@@ -67,7 +61,6 @@ def test_cancel_without_acks():
             connection.call(1, "basic.cancel", consumer_tag="c")
             return events
 
-        knows_logs(cluster)
         kit.declare(connection, "log", arguments=STREAM)
         kit.declare(connection, "queue")
         kit.publish(connection, "log", kit.numbered(2048))
@@ -111,7 +104,6 @@ class Reader:
 def test_readers_outlive_leaders():
     """Two readers at their own pace on two nodes; the leader dies: no gap and no repeat; a node that was away catches up"""
     with kit.cluster() as cluster:
-        knows_logs(cluster)
         setup = kit.connect(cluster.nodes[0])
         kit.declare(setup, "log", arguments=STREAM)
         leader = kit.wait_for("a leader", lambda: cluster.leader("log"))
@@ -160,7 +152,6 @@ def test_refusals():
     where = "for queue 's' in vhost '/'"
     with kit.cluster(nodes=1) as cluster:
         node, = cluster.nodes
-        knows_logs(cluster)
         declare = {"method": "queue.declare", "queue": "s", "durable": True}
         for arguments, words in (({"x-overflow": "drop-head"}, f"invalid arg 'x-overflow' {where} of queue type rabbit_stream_queue"),
                                  ({"x-max-age": "7 days"}, f"invalid arg 'x-max-age' {where}: invalid_max_age"),
@@ -187,7 +178,6 @@ def test_retention_and_times():
     """Size and age are kept, also without traffic; readers begin at a time; filters; a fanout reaches logs and others alike"""
     with kit.cluster(nodes=1) as cluster:
         node, = cluster.nodes
-        knows_logs(cluster)
         with kit.connected(node) as connection:
             kit.declare(connection, "small", arguments={**STREAM, "x-max-length-bytes": 1000000})
             kit.declare(connection, "young", arguments={**STREAM, "x-max-age": "3s"})
@@ -214,7 +204,6 @@ def test_readers_hear_of_the_end():
     """The queue is deleted: its readers are cancelled, also one that has no room for more"""
     with kit.cluster(nodes=1) as cluster:
         node, = cluster.nodes
-        knows_logs(cluster)
         with kit.connected(node) as connection, kit.connected(node) as reader:
             kit.declare(connection, "log", arguments=STREAM)
             kit.publish(connection, "log", kit.numbered(10))
@@ -231,7 +220,6 @@ def test_readers_hear_of_the_end():
 def test_replica_that_was_away():
     """A node that was away for longer than the log reaches gets what it lacks, and serves readers from it"""
     with kit.cluster(settings={"checkpoint.log_bytes": 1 << 20}) as cluster:
-        knows_logs(cluster)
         away, home = cluster.nodes[2], cluster.nodes[0]
         with kit.connected(home) as connection:
             kit.declare(connection, "log", arguments=STREAM)

@@ -1,63 +1,111 @@
-"""Rolling upgrades to a program of the next level, which is built here (decision 0011)."""
+"""A rolling upgrade from the last release, whose real binary runs beside this version."""
 
-import pathlib
-import re
-import subprocess
-import tempfile
+import contextlib
+import sys
+from collections.abc import Iterator
+
+import pytest
 
 import kit
+import mqtt_kit
+import mqtt_state
+import places
+from cluster import Cluster
+from cluster_node import Node
+from drill_ledger import Ledger
+from drill_traffic import Traffic
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
-LEVEL = int(re.search(r"#define WARREN_LEVEL (\d+)", (ROOT / "router" / "members.h").read_text())[1])   # of this program
-NEXT_LEVEL = LEVEL + 1
+sys.path[:0] = [str(places.ROOT / "tests" / "releases")]
+import contents  # noqa: E402
+import last_release  # noqa: E402
+from forwarding_load import ForwardingLoad  # noqa: E402
 
-
-def build_next(folder):
-    subprocess.run(["cmake", "-S", ROOT, "-B", folder, "-G", "Ninja", f"-DWARREN_LEVEL={NEXT_LEVEL}", "-DWARREN_TESTS=OFF"],
-                   check=True, capture_output=True)
-    subprocess.run(["cmake", "--build", folder, "--target", "warrend"], check=True, capture_output=True)
-    return pathlib.Path(folder) / "warrend"
-
-
-def restart(cluster, number, binary):
-    kit.terminate(cluster.node(number))
-    cluster.binary = binary
-    cluster.node(number).start()
-    cluster.wait_ready(30)
+PROMISES = ("duplicated_unflagged", "redelivered_on_open_channel", "reordered", "resurrected", "returned", "foreign")
 
 
-def wait_levels(cluster, level, of_members):
-    """The cluster's level and its members', by number."""
-    def levels():
-        seen = cluster.helper(0).get_json("/api/cluster/members")
-        told = [member["level"] for member in sorted(seen["members"], key=lambda member: member["id"])]
-        return (seen["level"], told) == (level, of_members)
-    kit.wait_for(f"level {level}, members {of_members}", levels, 20)
+@contextlib.contextmanager
+def checked_traffic(cluster: Cluster) -> Iterator[Traffic]:
+    """Publishers and consumers on four queues; at the end nothing confirmed is lost, and nothing has come back."""
+    ledger = Ledger()
+    addresses = [(node.host, node.amqp_port) for node in cluster.nodes]
+    traffic = Traffic(ledger, addresses, [f"upgraded.{at}" for at in range(4)], rate=400, size=200)
+    traffic.start()
+    try:
+        assert traffic.wait_steady(kit.PATIENCE), f"no traffic: {traffic.problems()}"
+        yield traffic
+        unconfirmed = traffic.finish_publishing(kit.PATIENCE)
+        traffic.finish_consuming(kit.PATIENCE)
+    finally:
+        traffic.finish_publishing(1)
+        traffic.stop_consumers()
+    assert unconfirmed == 0, "messages that nobody confirmed"
+    assert len(ledger.missing()) == 0, "confirmed messages that were lost"
+    figures = ledger.figures()
+    assert {name: figures[name] for name in PROMISES} == dict.fromkeys(PROMISES, 0), "broken promises"
+    assert figures["confirmed"] > 200, f"hardly any load: {figures}"
 
 
-@kit.long
-@kit.limit(600)
-def test_levels():
-    """Nodes get the next program one by one: until the last one each may be put back, then older programs are refused in words"""
-    with tempfile.TemporaryDirectory() as folder, kit.cluster(settings={"cluster.groups": 4}) as cluster:
-        old, new = cluster.binary, build_next(folder)
-        wait_levels(cluster, LEVEL, [LEVEL] * 3)
-        with kit.connected(cluster.node(3)) as connection:
-            kit.declare(connection, "kept")
-            kit.publish(connection, "kept", kit.numbered(20))
-        restart(cluster, 1, new)
-        wait_levels(cluster, LEVEL, [NEXT_LEVEL, LEVEL, LEVEL])
-        restart(cluster, 1, old)
-        wait_levels(cluster, LEVEL, [LEVEL] * 3)
-        for number in (1, 2):
-            restart(cluster, number, new)
-        wait_levels(cluster, LEVEL, [NEXT_LEVEL, NEXT_LEVEL, LEVEL])
-        restart(cluster, 3, new)
-        wait_levels(cluster, NEXT_LEVEL, [NEXT_LEVEL] * 3)
-        with kit.connected(cluster.node(1)) as connection:
-            kit.check(kit.bodies_of(kit.consume(connection, "kept", 20)) == kit.numbered(20), "messages are missing")
-        kit.terminate(cluster.node(2))
-        cluster.binary = old
-        cluster.node(2).start()
-        kit.wait_for("the old program is refused", lambda: f"feature level {NEXT_LEVEL}, but node 2 supports only level {LEVEL}" in
-                     kit.read_log(cluster.node(2)))
+def restart(node: Node, program: str, traffic: Traffic) -> None:
+    kit.wait_for(f"{node.name} can be spared", lambda: node.get("/api/health/checks/node-is-quorum-critical", kit.PATIENCE)[0] == 200)
+    kit.terminate(node)
+    node.cluster.binary = program
+    kit.start(node.cluster, node)
+    assert traffic.wait_steady(kit.PATIENCE), f"no traffic after {node.name}: {traffic.problems()}"
+
+
+def check_nothing_is_damaged(cluster: Cluster) -> None:
+    """Each replica has applied other entries with the old version, and has files that it wrote."""
+    for node in cluster.nodes:
+        path = f"/api/nodes/{node.name}/scrub"
+
+        def has_compared() -> bool:
+            node.change("POST", path)
+            kit.wait_for("the pass", lambda: not node.get_json(path)["scrub"]["request_running"], 60)
+            return bool(node.get_json(path)["comparisons"])
+        kit.wait_for("a comparison", has_compared)
+        status = node.get_json(path)
+        assert (status["mismatches"], status["scrub"]["found_files"]) == (0, 0), f"mismatches and damaged files of {node.name}"
+
+
+def level_of(cluster: Cluster) -> int:
+    return int(cluster.nodes[0].get_json("/api/cluster/members")["level"])
+
+
+@pytest.mark.limit(600)
+@pytest.mark.heavy
+def test_rolling_upgrade() -> None:
+    """Under load, with one node downgraded on the way, nothing is lost and the replicas agree; afterwards the release is refused"""
+    if not last_release.is_available():
+        pytest.skip(f"the history of this checkout does not have {last_release.COMMIT}")
+    old, new = str(last_release.binary()), str(kit.binary())
+    with places.prepared_cluster(binary=old, settings={**contents.SETTINGS, **mqtt_kit.listeners()}) as cluster, kit.explained(cluster):
+        kit.start(cluster, *cluster.nodes)
+        mqtt_kit.add_addresses(cluster)
+        kit.wait_for("the release's feature level", lambda: level_of(cluster) == last_release.LEVEL)
+        first, second, third = cluster.nodes
+        packet_id = mqtt_state.leave_state(first)
+        load = ForwardingLoad(cluster)
+        load.start()
+        try:
+            with checked_traffic(cluster) as traffic:
+                for node, program in ((first, new), (second, new), (first, old), (third, new), (first, new)):
+                    load.wait_for_progress()
+                    assert level_of(cluster) == last_release.LEVEL
+                    restart(node, program, traffic)
+                kit.wait_for("the next feature level", lambda: level_of(cluster) > last_release.LEVEL)
+                load.wait_for_progress()
+                restart(second, new, traffic)   # replays a log with entries of both levels
+                load.wait_for_progress()
+        finally:
+            load.stop()
+        check_nothing_is_damaged(cluster)
+        load.collect_the_rest()
+        assert load.missing() == {}
+        assert all(len(bodies) > 50 for bodies in load.confirmed.values()), "hardly any forwarding load"
+        mqtt_state.check_state(third, packet_id)
+
+        kit.terminate(second)
+        before, cluster.binary = len(kit.read_log(second)), old
+        second.start()
+        kit.wait_for("the release is refused", lambda: any(
+            reason in kit.read_log(second)[before:] for reason in ("feature level", "does not support")))

@@ -1,0 +1,52 @@
+"""Builds the last release from the history of this repository. All clones of a user share the result."""
+
+import fcntl
+import os
+import pathlib
+import subprocess
+import tempfile
+
+COMMIT, LEVEL = "89d7b1b4", 12
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "warren"
+BINARY = CACHE / f"warrend-{COMMIT}"
+# No optimisation, debug information or compiler cache: the result is built once.
+OPTIONS = ["-DCMAKE_BUILD_TYPE=None", "-DCMAKE_C_FLAGS=-O0 -w -pipe", "-DWARREN_TESTS=OFF", "-DWARREN_LTO=OFF", "-DCCACHE=OFF"]
+
+
+def succeeds(*command: str) -> bool:
+    return subprocess.run(command, cwd=ROOT, capture_output=True, check=False).returncode == 0
+
+
+def is_cached() -> bool:
+    """A binary whose shared libraries have been replaced does not count."""
+    return BINARY.exists() and succeeds(str(BINARY), "--version")
+
+
+def is_available() -> bool:
+    """Returns False in a shallow clone or a source archive, unless the binary is cached."""
+    return is_cached() or succeeds("git", "cat-file", "-e", COMMIT)
+
+
+def build(commit: str, target: pathlib.Path) -> None:
+    """Writes the `warrend` of a commit to `target`."""
+    with tempfile.TemporaryDirectory(dir=target.parent) as folder:
+        source = subprocess.run(["git", "archive", commit], cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
+        subprocess.run(["tar", "x"], cwd=folder, input=source, check=True)
+        subprocess.run(["cmake", "-B", "build", "-G", "Ninja", *OPTIONS], cwd=folder, check=True)
+        subprocess.run(["cmake", "--build", "build", "--target", "warrend"], cwd=folder, check=True)
+        pathlib.Path(folder, "build", "warrend").replace(target)
+
+
+def binary() -> pathlib.Path:
+    """Returns the release's `warrend`, and builds it if necessary."""
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with BINARY.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not is_cached():
+            build(COMMIT, BINARY)
+    return BINARY
+
+
+if __name__ == "__main__":
+    print(binary())
