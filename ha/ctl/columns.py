@@ -75,7 +75,7 @@ def exclusive(row, _):
 
 
 def ledger(name):
-    """A column from a queue's ledger. It is empty below feature level 5."""
+    """A column from a queue's ledger."""
     return lambda row, _: row.get("ledger", {}).get(name)
 
 

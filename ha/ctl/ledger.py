@@ -21,8 +21,7 @@ def message_totals(call: Call) -> Rows:
     overview = call.api.get("/api/overview")
     ledger = overview.get("ledger")
     if ledger is None:
-        raise Failure("message totals require feature level 5 and management statistics; upgrade all nodes first, "
-                      "and check that management.disable_stats is off", UNAVAILABLE)
+        raise Failure("message totals require management statistics; check that management.disable_stats is off", UNAVAILABLE)
     rows = [("total", name, ledger[name]) for name in TOTALS]
     rows += [("discarded" if reason in ledger["discarded_by_reason"] else "passed_on", reason, messages)
              for reason, messages in ledger["removed_by_reason"].items()]

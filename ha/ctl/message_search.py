@@ -34,7 +34,7 @@ SKIP_REASONS = {
     "exclusive": "the queue is exclusive",
     "unreadable": "the stored data cannot be read",
     "compressed": "only stream protocol clients can read compressed messages",
-    "no_leader": "it has no leader, or one that runs an older version",
+    "no_leader": "it has no leader",
     "unrouted": "they are between queues, and have no target yet",
     "too_large": "a stream protocol message above 18 MiB can be exported only from a backup",
     "gone": "removed before the whole body was read",

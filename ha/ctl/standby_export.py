@@ -69,7 +69,7 @@ def explain_full_export(fork: Fork) -> str:
     elif fork.get("history_stamp"):
         cause = "A server of this site may have restarted with older data since the state from which the primary continued"
     else:
-        cause = "At the last cut, a site was below feature level 9, or the pair had only just been set up or changed roles"
+        cause = "At the last cut, the pair had only just been set up or changed roles"
     return f"{cause}, so these are ALL messages of the exported queues. The primary may have many of them."
 
 

@@ -16,7 +16,6 @@ from .upgrade import DRAIN_TIMEOUT
 from .zones_text import preference_lines, zone_lines
 
 PARAMETER = "/api/global-parameters/preferred_leaders"
-PREFERENCE_LEVEL = 9
 
 
 def zones_of(call: Call) -> dict[str, Any]:
@@ -155,8 +154,6 @@ def preference_in_effect(call: Call) -> Report:
                    ("set_preferred_leaders warren@a warren@b", "follow HAProxy's master and its first backup")])
 def set_preferred_leaders(call: Call) -> Report:
     items = resolve_items(call)
-    if call.api.get("/api/cluster/members")["level"] < PREFERENCE_LEVEL:
-        raise Failure(f"preferred leaders require feature level {PREFERENCE_LEVEL}; upgrade all nodes first")
     call.api.put(PARAMETER, {"value": items})
     return preference_in_effect(call)
 
