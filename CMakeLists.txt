@@ -142,6 +142,8 @@ warren_room(node/protocols/amqp10/codec LINK node_protocols_amqp_codec)
 warren_room(node/access/audit LINK node_queue_message)
 warren_room(node/protocols/mqtt/codec LINK node_queue_message)
 warren_room(node/queue/machine LINK base router replication_store node_queue_message node_protocols_mqtt_codec)
+file(GLOB machine_parts CONFIGURE_DEPENDS node/queue/machine/*/*.c) # They call each other, so they share one library.
+target_sources(node_queue_machine PRIVATE ${machine_parts})
 warren_room(node/cluster/meta LINK node_queue_machine)
 warren_room(node/access/auth LINK config router PkgConfig::CRYPTO PkgConfig::CJOSE)
 warren_room(node/protocols/common LINK node_protocols_amqp10_codec node_access_auth node_queue_machine router)

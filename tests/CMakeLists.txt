@@ -44,3 +44,6 @@ foreach(rung wire sim fuzz bench)
         add_subdirectory(${rung})
     endif()
 endforeach()
+
+add_test(NAME unit/node/queue/machine/private_headers COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/machine_parts.py)
+set_tests_properties(unit/node/queue/machine/private_headers PROPERTIES LABELS unit)

@@ -102,7 +102,7 @@ static void add_traces(const struct survey *v)
         const struct trace_settings *settings = &t->settings.trace;
         if (!slice_equal(settings->vhost, v->vhost) || settings->vhost_id != v->vhost_id) continue;
         uint64_t end = t->stored.next + (t->newest.records.size > 0);
-        json_t *source = add(v, SOURCE_TRACE, t->queue, settings->queue, end - log_first(&t->stored));
+        json_t *source = add(v, SOURCE_TRACE, t->queue, settings->queue, end - segment_list_first(&t->stored));
         number_put(source, "end", end);
         json_put(source, "coverage",
                  json_pack("{s:o, s:o, s:s, s:o, s:o}", "queue", json_slice(settings->queue), "trace_key",

@@ -177,7 +177,7 @@ struct batch *batch_start_trace(struct broker *b, const struct batch_request *re
     const struct host *h = host_of_led_group(b, request->group);
     if (!h) return NULL;
     const struct trace *t = queue_machine_trace(host_queues(h), request->source.queue);
-    const struct log_run *segment = t ? log_run_at(&t->stored, request->from) : NULL;
+    const struct log_run *segment = t ? segment_list_find(&t->stored, request->from) : NULL;
     struct batch *batch = create(request->from);
     if (segment) read_piece(batch, segment->run, segment->first, BATCH_BYTES);
     else batch->end = UINT64_MAX;

@@ -2,7 +2,6 @@
 
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/ledger.h"
-#include "node/queue/machine/page.h"
 
 enum { SEARCHED_POSITIONS_MAX = 4 }; /* With more, reading the records is faster than searching for each position. */
 
@@ -18,7 +17,7 @@ static bool concerns(const struct trace_record *record, const struct followed_me
 {
     if (record->event < TRACE_PAGE_REMOVED) return record->position == message->position;
     if (message->has_departed) return false;
-    uint64_t page = message->position & ~trace_position(0, PAGE_SLOTS - 1);
+    uint64_t page = message->position & ~trace_position(0, TRACE_PAGE_MESSAGES - 1);
     return record->event != TRACE_PAGE_REMOVED || page == record->position;
 }
 

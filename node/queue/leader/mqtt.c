@@ -1,5 +1,5 @@
 /* Composes the MQTT messages that a group forwards: QoS 2 and retained publishes, wills, and copies of retained
- * messages (node/queue/machine/mqtt.h). */
+ * messages (node/queue/machine/mqtt/private.h). */
 #include "node/protocols/mqtt/codec/details.h"
 #include "node/queue/leader/death.h"
 #include "node/queue/machine/effect.h"

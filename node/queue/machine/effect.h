@@ -103,14 +103,14 @@ static inline uint64_t half_question(uint32_t asked, uint64_t after_ms)
 struct effect {
     uint8_t type; /* enum effect_type */
     uint8_t code; /* enum reply_code or enum dead_letter_reason */
-    bool redelivered; /* dead letter: dead_letter_record.judged */
+    bool redelivered; /* dead letter: pending_message.was_queued */
     uint32_t consumer;
     uint64_t port;
     uint64_t number; /* command number, dead-letter number, topology index; deliver: the message's place in its queue */
     uint64_t dseq;
     uint64_t queue;
     uint64_t a, b; /* reply: counts (ready, consumers) or topology results; deliver: a = ready messages left in the
-                      queue (get-ok), b = delivery count; dead letter: b = dead_letter_record.owner */
+                      queue (get-ok), b = delivery count; dead letter: b = pending_message.owner */
     struct part content;      /* deliver, dead letter: encoded content; .blob NULL: it lies in a segment ... */
     struct location location; /* ... here. topology: content is the command's bytes */
     uint32_t annotations;     /* dead letter: so many bytes at the end of `text` are its annotations (annotations.h) */

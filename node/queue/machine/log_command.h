@@ -4,7 +4,6 @@
 
 #include "node/queue/machine/command.h"
 
-
 enum {
     APPEND_VALUED = LOG_VALUED, /* filter bits follow: those of each entry's value */
     APPEND_UNVALUED = LOG_UNVALUED,

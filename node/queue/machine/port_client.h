@@ -17,9 +17,4 @@ void command_client_encode(struct chunk_writer *w, const struct port_client *cli
 /* The result borrows from `encoded`. Any thread. */
 struct port_client port_client_decode(struct slice encoded);
 
-/* The section of the manifest, which exists only if a port has named its client. */
-bool port_clients_exist(const struct queue_machine *m);
-void port_clients_encode(const struct queue_machine *m, struct buf *b);
-void port_clients_restore(struct queue_machine *m, struct reader *r);
-
 #endif

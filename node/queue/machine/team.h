@@ -17,9 +17,6 @@
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/effect.h"
 
-struct queue_machine;
-struct machine_port;
-
 enum { TEAM_NAME_MAX = 255 };
 
 /* COMMAND_TEAM_JOIN: replied. */
@@ -39,19 +36,5 @@ struct command_leave {
 };
 void command_leave_encode(struct chunk_writer *w, const struct command_leave *c);
 bool command_leave_decode(struct slice payload, struct command_leave *c);
-
-void team_join(struct queue_machine *m, struct machine_port *port, const struct command *command,
-               struct effects *effects);
-void team_leave(struct machine_port *port, const struct command *command, struct effects *effects);
-void teams_part(struct machine_port *port, struct effects *effects); /* the port goes */
-void teams_drop(struct list *teams);                                 /* their log goes; nobody is told here */
-void teams_tell(const struct machine_port *port, struct effects *effects); /* whose turn it is, after a HELLO */
-
-/* --- manifest, digest, check --- */
-bool teams_exist(const struct queue_machine *m);
-void teams_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
-void teams_restore(struct queue_machine *m, struct reader *r);
-void teams_digest(const struct list *teams, struct buf *b);
-bool teams_check(const struct list *teams, struct err *err);
 
 #endif

@@ -21,6 +21,7 @@ struct command_sync {
     bool rewind;  /* it is current, but older than one the group has acted on: the meta group was recovered by force */
     bool links;   /* the cluster has reached feature level 6 */
     bool repair;  /* ... and feature level 7 */
+    bool version_1; /* ... and feature level 13 */
 };
 void command_sync_encode(struct chunk_writer *w, const struct command_sync *c);
 
@@ -36,12 +37,6 @@ void command_forget_encode(struct chunk_writer *w, const struct command_forget *
 /* Apply the two commands. `effects` is NULL on followers. */
 void sync_apply(struct queue_machine *m, const struct command *command, struct effects *effects);
 void forget_apply(struct queue_machine *m, const struct command *command);
-
-/* Switches to the behaviour and the manifest of feature level 5, unless that has happened before. Every command that
- * only level 5 can produce calls this, so all replicas switch at the same entry. */
-void machine_begin_accounting(struct queue_machine *m);
-/* The same for feature level 6. It also notes which messages are older, because they keep their deduplication keys. */
-void machine_begin_links(struct queue_machine *m);
 
 /* Suspends all queues until a SYNC command resumes them. */
 void sync_suspend(struct queue_machine *m);

@@ -7,7 +7,7 @@
 #include "base/buf.h"
 #include "base/reader.h"
 
-enum { TRACE_KEY_MAX = 255, TRACE_PRIORITY_BITS = 8 };
+enum { TRACE_KEY_MAX = 255, TRACE_PRIORITY_BITS = 8, TRACE_PAGE_MESSAGES = 1024 };
 
 /* The values are stored. */
 enum trace_event {

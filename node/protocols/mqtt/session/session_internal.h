@@ -1,5 +1,5 @@
 /* The state of an MQTT connection, shared by the files of this folder. What outlives the connection is in the session's
- * replicated record (node/queue/machine/mqtt.h).
+ * replicated record (node/queue/machine/mqtt/private.h).
  *
  * A connection has one backend channel and processes one packet at a time. A packet that has to wait stays in the input,
  * and its handler is called again with `request` showing how far it got. The backend may reply, and so end the

@@ -2,7 +2,8 @@
 #include "base/hash.h"
 #include "base/random.h"
 #include "node/queue/machine/discard.h"
-#include "node/queue/machine/log.h"
+#include "node/queue/machine/log_command.h"
+#include "node/queue/machine/streams/private.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 
 enum {

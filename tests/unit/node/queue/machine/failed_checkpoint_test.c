@@ -1,11 +1,11 @@
 /* Each step of a checkpoint fails in turn, while the machine holds every kind of state and goes on changing it. After another
  * checkpoint and a restart, the machine must hand out what a twin does that never had a checkpoint. */
 #include "base/hash.h"
-#include "node/queue/machine/half.h"
+#include "node/queue/machine/held/half.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/move.h"
 #include "node/queue/machine/outbox.h"
-#include "node/queue/machine/page.h"
+#include "node/queue/machine/queues/page.h"
 #include "node/queue/machine/replay.h"
 #include "node/queue/machine/topology_sync.h"
 #include "replication/store/run.h"

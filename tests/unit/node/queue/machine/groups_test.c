@@ -1,7 +1,7 @@
 /* Message groups: one value, one consumer at a time, in order. */
 #include <time.h>
 
-#include "node/queue/machine/groups.h"
+#include "node/queue/machine/queues/groups.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
 static struct queue_settings grouped(void)

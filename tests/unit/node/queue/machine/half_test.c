@@ -1,5 +1,5 @@
 /* Half messages: kept until their transaction is over, which it is once. */
-#include "node/queue/machine/half.h"
+#include "node/queue/machine/held/half.h"
 #include "node/queue/machine/topology_sync.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 

@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/effect.h"
-#include "node/queue/machine/groups.h"
+#include "node/queue/machine/queues/groups.h"
 #include "node/queue/machine/queue_machine.h"
 #include "tests/unit/node/queue/machine/half_model.h"
 

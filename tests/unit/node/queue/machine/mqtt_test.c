@@ -1,5 +1,5 @@
 /* MQTT's replicated state: sessions and retained messages. Each restart() also compares the digests. */
-#include "node/queue/machine/mqtt.h"
+#include "node/queue/machine/mqtt/private.h"
 #include "node/queue/machine/promotion.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 #include "tests/unit/node/queue/machine/mqtt_commands.h"

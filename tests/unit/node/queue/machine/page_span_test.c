@@ -1,6 +1,6 @@
 /* Spans: a deep queue has a small manifest, which restores every message whatever has happened to the pages. */
 #include "base/hash.h"
-#include "node/queue/machine/page.h"
+#include "node/queue/machine/queues/page.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
 enum { QUEUE = 1, OTHER_QUEUE = 2, PAGES = 40, BODY_MAX = 64 };

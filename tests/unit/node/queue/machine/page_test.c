@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "node/queue/machine/page.h"
+#include "node/queue/machine/queues/page.h"
 #include "tests/sim/disk.h"
 
 enum { CONTENT_SIZE = 40, BODY_SIZE = 30 };

@@ -1,5 +1,5 @@
 /* A trace is replicated state, so it must be the same on a replica that has paged its messages out. */
-#include "node/queue/machine/page.h"
+#include "node/queue/machine/queues/page.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
 enum { QUEUE = 1, PAGES = 8, MESSAGES = PAGES * PAGE_SLOTS + 10, TRACE_AGE_MS = 1000000, TRACE_BYTES = 64 << 20 };

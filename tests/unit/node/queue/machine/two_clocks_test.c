@@ -1,5 +1,6 @@
 /* Queues and streams under a wall clock that steps, and after an outage. */
 #include "node/queue/machine/clock.h"
+#include "node/queue/machine/core/compat.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/replay.h"
 #include "node/queue/machine/topology_sync.h"
@@ -52,7 +53,7 @@ static int set_up(void **state)
 {
     struct bench *b = *state = bench_create();
     struct queue_settings queue = plain_settings(), stream = plain_settings();
-    machine_begin_accounting(b->queues);
+    machine_upgrade(b->queues, MACHINE_VERSION_ACCOUNTING);
     b->wall.ms = UINT64_C(1700000000000);
     run_for(b, 0);
     run_for(b, CLOCK_CONFIRM_LONG_MS);

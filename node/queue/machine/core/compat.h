@@ -1,0 +1,57 @@
+/* Everything that the state machine does differently for old data.
+ *
+ * A Raft group has a replicated state version, which is also the first byte of its manifests. An entry raises it, so all
+ * replicas change their behaviour at the same entry, and older entries replay as they did when they were written.
+ *
+ * Thread: the machine's. */
+#ifndef WARREN_NODE_QUEUE_CORE_COMPAT_H
+#define WARREN_NODE_QUEUE_CORE_COMPAT_H
+
+#include "node/queue/machine/command.h"
+#include "node/queue/machine/effect.h"
+
+struct queue_machine;
+
+enum machine_version {
+    MACHINE_VERSION_FIRST = 1,
+    MACHINE_VERSION_ACCOUNTING = 2, /* feature level 5 */
+    MACHINE_VERSION_LINKS = 3,      /* feature level 6 */
+    MACHINE_VERSION_REPAIR = 4,     /* feature levels 7 to 12 */
+    MACHINE_VERSION_1_0 = 5,        /* feature level 13 */
+    MACHINE_VERSION_NEWEST = MACHINE_VERSION_1_0,
+};
+
+/* The version that has introduced each change. The parts ask with machine_has(), and never compare versions. */
+enum machine_change {
+    /* Manifests have the accounting section, and the owners of messages. */
+    SINCE_ACCOUNTING = MACHINE_VERSION_ACCOUNTING,
+    /* Entries carry the wall time, which dates stream segments and numbers pending messages. */
+    SINCE_WALL_CLOCK = MACHINE_VERSION_ACCOUNTING,
+    /* The deletion of a queue cannot be called off, and leaves a tombstone. */
+    SINCE_TOMBSTONES = MACHINE_VERSION_ACCOUNTING,
+    /* A new leader suspends the queues, and a pause of the group extends x-expires. */
+    SINCE_SUSPENSION = MACHINE_VERSION_ACCOUNTING,
+    /* A stream with messages is not deleted as empty. */
+    SINCE_STREAMS_NOT_EMPTY = MACHINE_VERSION_ACCOUNTING,
+    /* A forwarded or delayed message is deduplicated only once. */
+    SINCE_FORWARDED_KEYS = MACHINE_VERSION_ACCOUNTING,
+
+    /* Manifests have the links of ports, and mark the messages that are older than this change. */
+    SINCE_LINKS = MACHINE_VERSION_LINKS,
+    /* A queue is not empty while a move from it is pending. */
+    SINCE_MOVES_KEEP_SOURCE = MACHINE_VERSION_LINKS,
+    /* The stored offset LOG_BEFORE_FIRST means the beginning of a stream. */
+    SINCE_OFFSET_BEFORE_FIRST = MACHINE_VERSION_LINKS,
+
+    /* Deduplication windows and x-expires allow for downtime that is not confirmed yet. */
+    SINCE_PENDING_DOWNTIME = MACHINE_VERSION_REPAIR,
+    /* The last status check of a half message is repeated, and pending checks are bounded. */
+    SINCE_REPEATED_CHECKS = MACHINE_VERSION_REPAIR,
+};
+
+/* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */
+void machine_upgrade(struct queue_machine *m, enum machine_version version);
+/* Applies a system command that only old logs contain. Returns false for any other command. */
+bool compat_apply(struct queue_machine *m, const struct command *command, struct effects *effects);
+
+#endif

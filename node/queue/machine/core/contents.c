@@ -1,0 +1,101 @@
+/* Lists the messages that are stored in a segment, and finds messages by the names that all replicas share. */
+#include "node/queue/machine/core/private.h"
+#include "node/queue/machine/queues/queues.h"
+
+const char *content_kind_name(uint8_t kind)
+{
+    static const char *const names[] = {"stream", "queued", "forwarded", "delayed", "half", "history", "retained"};
+    CHECK(kind <= CONTENT_RETAINED);
+    return names[kind];
+}
+
+uint64_t content_position(uint8_t kind, uint64_t number)
+{
+    return kind == CONTENT_QUEUED ? number & ((UINT64_C(1) << CONTENT_PRIORITY_SHIFT) - 1) : number;
+}
+
+/* --- listing --- */
+
+struct listing {
+    uint32_t segment;
+    struct buf *items;
+};
+
+/* Each message of a history has its own label, because a discard has to compare its location. */
+static void list_message(void *arg, const struct visited_message *message)
+{
+    const struct listing *l = arg;
+    struct content_item item = {.name = message->name, .where = message->content.where, .exists = true};
+    CHECK(item.name.kind > CONTENT_QUEUED);
+    if (item.where.segment != l->segment) return;
+    item.queue = message->pending ? message->pending->source : 0;
+    item.label = hash_bytes(message->exchange.data, message->exchange.size, hash_slice(message->vhost));
+    if (item.name.kind == CONTENT_HISTORY) item.label = item.name.number;
+    buf_put(l->items, &item, sizeof item);
+}
+
+/* A content can move from a queue to another part, but never back, so the queues come first. */
+enum machine_listing machine_list_contents(void *self, uint32_t segment, struct content_name *cursor, struct buf *items)
+{
+    CHECK(segment);
+    enum machine_listing result = queues_list_contents(self, segment, cursor, items);
+    if (result == LISTING_ENDS) parts_visit_messages(self, list_message, &(struct listing){segment, items});
+    return result;
+}
+
+/* --- finding --- */
+
+void content_item_fill(struct content_item *item, const struct stored *content)
+{
+    CHECK(!item->bytes.blob);
+    item->exists = true;
+    item->where = content->where;
+    item->is_intact = content->blob != NULL;
+    if (content->blob) item->bytes = (struct part){blob_ref(content->blob), content->offset, content->size};
+}
+
+static uint64_t key_of(struct content_name name)
+{
+    return hash_u64(name.number ^ hash_u64(name.owner ^ name.kind)) | 1;
+}
+
+static bool is_same_name(struct content_name a, struct content_name b)
+{
+    return a.kind == b.kind && a.owner == b.owner && a.number == b.number;
+}
+
+static void find_message(void *arg, const struct visited_message *message)
+{
+    struct content_item *item = map_u64_get(arg, key_of(message->name));
+    if (item && !item->exists && is_same_name(item->name, message->name)) content_item_fill(item, &message->content);
+}
+
+void machine_find_contents(void *self, struct content_item *items, size_t count)
+{
+    struct map_u64 wanted = {0};
+    for (struct content_item *item = items; item < items + count; item++) {
+        if (item->name.kind == CONTENT_STREAM_BATCH) continue;
+        CHECK(!item->bytes.blob);
+        item->exists = item->is_intact = false;
+        if (item->name.kind != CONTENT_QUEUED) map_u64_set(&wanted, key_of(item->name), item);
+    }
+    queues_find_contents(self, items, count);
+    if (wanted.count) parts_visit_messages(self, find_message, &wanted);
+    map_u64_close(&wanted);
+}
+
+static void find_origin(void *arg, const struct visited_message *message)
+{
+    struct content_origin *wanted = map_u64_get(arg, key_of(message->name));
+    if (wanted && is_same_name(wanted->name, message->name))
+        *wanted = (struct content_origin){message->name, message->vhost, message->exchange};
+}
+
+void machine_find_origins(const struct queue_machine *m, struct content_origin *origins, size_t count)
+{
+    struct map_u64 records = {0};
+    for (size_t i = 0; i < count; i++)
+        if (origins[i].name.kind > CONTENT_QUEUED) map_u64_set(&records, key_of(origins[i].name), &origins[i]);
+    if (records.count) parts_visit_messages(m, find_origin, &records);
+    map_u64_close(&records);
+}

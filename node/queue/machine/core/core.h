@@ -1,0 +1,106 @@
+/* What all parts of the queue machine share: the time, the ledger, and the tables of ports and queues. The state of every
+ * other part is behind a pointer whose type only that part defines.
+ *
+ * Thread: the machine's. */
+#ifndef WARREN_NODE_QUEUE_CORE_CORE_H
+#define WARREN_NODE_QUEUE_CORE_CORE_H
+
+#include "base/check.h"
+#include "base/fiber.h"
+#include "base/mem.h"
+#include "base/pile.h"
+#include "node/queue/machine/browse.h"
+#include "node/queue/machine/clock.h"
+#include "node/queue/machine/core/compat.h"
+#include "node/queue/machine/core/part.h"
+#include "node/queue/machine/port_table.h"
+
+/* The last failover or restore (promotion.h). */
+struct fork {
+    struct fork_marks marks;
+    uint64_t id, previous_id;     /* See fork_point.h. */
+    uint64_t forwarding_until_ms; /* Forwarded messages count as redelivered until then. 0: there was no fork. */
+};
+
+struct queue_machine {
+    uint32_t group;
+    struct store *store;
+    struct queue_bounds bounds;
+
+    /* Replicated state */
+    uint8_t version; /* enum machine_version */
+    uint64_t now_ms; /* elapsed time */
+    struct machine_clock clock;
+    uint64_t term;           /* of the last entry */
+    uint64_t topology_index; /* the newest that the group has acted on */
+    uint64_t legacy_number;  /* of the last pending message before MACHINE_VERSION_ACCOUNTING */
+    uint64_t run_number;     /* of the newest stream segment */
+    struct ledger_counts ledger;
+    struct fork fork;
+
+    /* Only the queues part adds and removes ports and queues, and only it can look into them. */
+    struct port_table ports;
+    struct map_u64 queues;
+    struct queue **order; /* by ID */
+    size_t queue_count, order_capacity;
+    struct queue *last; /* the result of the last lookup */
+
+    struct queues_state *queueing;
+    struct streams_state *streams;
+    struct forwarding_state *forwarding;
+    struct held_state *held;
+    struct mqtt_state *mqtt;
+    struct traces *traces;
+
+    /* The rest is local to this replica, and never influences the result of a later entry. */
+    uint64_t entry_index;                   /* of the entry that is being applied */
+    struct pile pinned;                     /* the kept messages that the running checkpoint stores */
+    uint64_t saving_weight, unsaved_weight; /* memory of what that checkpoint stores, and of what came since */
+    uint64_t deliveries, small_bytes, consumed_bytes; /* See struct machine_ops. */
+    uint64_t awaited, delivered_weight;               /* See queue_machine_traffic(). */
+    uint64_t lowest_new_queue;                        /* See queue_machine_take_lowest_new(). */
+    uint64_t discard_request, discarded;              /* See queue_machine_discarded(). */
+    struct queue_machine_figures figures;
+    bool writes_spans;
+};
+
+/* Returns whether the group's state is new enough for a change of behaviour or format. */
+static inline bool machine_has(const struct queue_machine *m, enum machine_change change)
+{
+    return m->version >= change;
+}
+
+/* The time from which a duration that starts now is counted; see machine_clock_start_ms(). */
+static inline uint64_t timer_start_ms(struct queue_machine *m, uint64_t duration_ms)
+{
+    return m->clock.after_outage ? machine_clock_start_ms(&m->clock, m->now_ms, duration_ms) : m->now_ms;
+}
+
+static inline uint64_t timer_end_ms(struct queue_machine *m, uint64_t duration_ms)
+{
+    return timer_start_ms(m, duration_ms) + duration_ms;
+}
+
+/* Hands a command to its part. This is port_table_ops.apply. */
+void machine_command(void *machine, struct port_base *base, const struct command *command, struct part chunk,
+                     struct effects *effects);
+/* Reads the name of a vhost, an exchange or a queue from a manifest. Fails `r` if the name is too long. */
+struct slice manifest_read_name(struct reader *r);
+/* Marks an item as found, and gives it a reference to the content if that is in memory. */
+void content_item_fill(struct content_item *item, const struct stored *content);
+/* Sets `prefix` to the oldest segments of a stream or a trace if `range` covers them, and ends where a segment ends. If the
+ * last segment has grown, the operator has not agreed to lose its new messages, and the result is false. */
+bool discard_finds_prefix(const struct queue_machine *m, const struct content_range *range,
+                          struct content_range *prefix);
+/* Appends a message, which borrows `content`. */
+void browsed_list_add(struct browsed_list *list, struct browsed_message message, const struct stored *content);
+/* Appends the IDs of the last fork, which must exist. */
+void fork_encode_ids(const struct queue_machine *m, struct buf *b);
+
+/* Counts messages that are confirmed to their sender but never stored. `q` may be NULL. */
+void ledger_discard_arrival(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count);
+/* Write and read the removals of a ledger. Damaged bytes fail `r`. */
+void ledger_encode(const struct ledger_counts *ledger, struct buf *b);
+void ledger_decode(struct ledger_counts *ledger, struct reader *r);
+
+#endif

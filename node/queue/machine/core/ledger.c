@@ -1,0 +1,132 @@
+/* The one entrance and the one exit of messages in the queue machine (ledger.h). */
+#include "node/queue/machine/core/private.h"
+#include "node/queue/machine/queues/queues.h"
+
+const char *removal_reason_name(enum removal_reason reason)
+{
+    static const char *const names[REMOVAL_REASONS] = {[REMOVED_ACKED] = "acked",
+                                                       [REMOVED_MOVED] = "moved",
+                                                       [REMOVED_DEAD_LETTERED] = "dead_lettered",
+                                                       [REMOVED_FORWARDED] = "forwarded",
+                                                       [REMOVED_REJECTED] = "rejected",
+                                                       [REMOVED_EXPIRED] = "expired",
+                                                       [REMOVED_LENGTH_LIMIT] = "length_limit",
+                                                       [REMOVED_DELIVERY_LIMIT] = "delivery_limit",
+                                                       [REMOVED_PURGED] = "purged",
+                                                       [REMOVED_QUEUE_DELETED] = "queue_deleted",
+                                                       [REMOVED_DUPLICATE] = "duplicate",
+                                                       [REMOVED_RETENTION] = "retention",
+                                                       [REMOVED_UNROUTABLE] = "unroutable",
+                                                       [REMOVED_CYCLE] = "cycle",
+                                                       [REMOVED_ROLLED_BACK] = "rolled_back",
+                                                       [REMOVED_EXCHANGE_DELETED] = "exchange_deleted",
+                                                       [REMOVED_DAMAGED] = "damaged"};
+    CHECK(reason < REMOVAL_REASONS);
+    return names[reason];
+}
+
+void ledger_accept(struct queue_machine *m, struct queue *q, uint64_t count)
+{
+    m->ledger.accepted += count;
+    if (q) queue_parts_of(q)->ledger.accepted += count;
+}
+
+void ledger_remove(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count)
+{
+    CHECK(reason < REMOVAL_REASONS);
+    m->ledger.removed[reason] += count;
+    if (q) queue_parts_of(q)->ledger.removed[reason] += count;
+}
+
+void ledger_discard_arrival(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count)
+{
+    CHECK(removal_discards(reason));
+    ledger_accept(m, q, count);
+    ledger_remove(m, q, reason, count);
+}
+
+/* --- counting what is stored --- */
+
+static void count_message(void *count, const struct visited_message *message)
+{
+    *(uint64_t *)count += message->is_counted;
+}
+
+static uint64_t stored_in_group(const struct queue_machine *m)
+{
+    uint64_t count = 0;
+    parts_visit_messages(m, count_message, &count);
+    for (size_t i = 0; i < m->queue_count; i++) count += queue_messages(m->order[i]);
+    return count;
+}
+
+static uint64_t removed_of(const struct ledger_counts *ledger)
+{
+    uint64_t count = 0;
+    for (unsigned reason = 0; reason < REMOVAL_REASONS; reason++) count += ledger->removed[reason];
+    return count;
+}
+
+void ledger_derive_accepted(struct queue_machine *m)
+{
+    m->ledger.accepted = stored_in_group(m) + removed_of(&m->ledger);
+    for (size_t i = 0; i < m->queue_count; i++) {
+        struct queue *q = m->order[i];
+        queue_parts_of(q)->ledger.accepted =
+            queue_messages(q) + queue_parts_of(q)->pending + removed_of(&queue_parts_of(q)->ledger);
+    }
+}
+
+void ledger_reset(struct queue_machine *m)
+{
+    m->ledger = (struct ledger_counts){0};
+    for (size_t i = 0; i < m->queue_count; i++) queue_parts_of(m->order[i])->ledger = (struct ledger_counts){0};
+    ledger_derive_accepted(m);
+    CHECK(!removed_of(&m->ledger));
+}
+
+static bool balances(const struct ledger_counts *ledger, uint64_t stored, const char *owner, uint64_t id,
+                     struct err *err)
+{
+    if (ledger->accepted == stored + removed_of(ledger)) return true;
+    err_set(err, ERR_INVALID, "%s %llu has accepted %llu messages, but stores %llu and has removed %llu", owner,
+            (unsigned long long)id, (unsigned long long)ledger->accepted, (unsigned long long)stored,
+            (unsigned long long)removed_of(ledger));
+    return false;
+}
+
+bool ledger_check(struct queue_machine *m, struct err *err)
+{
+    for (size_t i = 0; i < m->queue_count; i++) {
+        const struct queue *q = m->order[i];
+        if (!balances(&queue_parts_of(q)->ledger, queue_messages(q) + queue_parts_of(q)->pending, "queue",
+                      queue_id_of(q), err))
+            return false;
+    }
+    return balances(&m->ledger, stored_in_group(m), "group", m->group, err);
+}
+
+/* --- manifest --- */
+
+void ledger_encode(const struct ledger_counts *ledger, struct buf *b)
+{
+    uint64_t used = 0;
+    for (unsigned reason = 0; reason < REMOVAL_REASONS; reason++)
+        used |= (uint64_t)(ledger->removed[reason] > 0) << reason;
+    buf_put_varint(b, used);
+    for (unsigned reason = 0; reason < REMOVAL_REASONS; reason++)
+        if (ledger->removed[reason]) buf_put_varint(b, ledger->removed[reason]);
+}
+
+void ledger_decode(struct ledger_counts *ledger, struct reader *r)
+{
+    uint64_t used = reader_varint(r);
+    if (used >> REMOVAL_REASONS) reader_fail(r);
+    for (unsigned reason = 0; reason < REMOVAL_REASONS; reason++)
+        ledger->removed[reason] = used >> reason & 1 ? reader_varint(r) : 0;
+}
+
+void queue_machine_ledger(const struct queue_machine *m, struct ledger_counts *ledger)
+{
+    *ledger = m->ledger;
+}

@@ -1,0 +1,25 @@
+/* What the files of the core share. */
+#ifndef WARREN_NODE_QUEUE_CORE_PRIVATE_H
+#define WARREN_NODE_QUEUE_CORE_PRIVATE_H
+
+#include "node/queue/machine/core/core.h"
+
+/* These implement struct machine_ops. */
+void machine_checkpoint(void *self, struct checkpoint *c);
+void machine_checkpoint_done(void *self, bool durable, struct fiber *f);
+int machine_restore(void *self, struct slice manifest, struct err *err);
+uint64_t machine_digest(void *self);
+uint64_t machine_digest_slowly(void *self, struct fiber *f);
+bool machine_check(void *self, struct err *err);
+
+/* Applies COMMAND_DISCARD. */
+void discard_apply(struct queue_machine *m, const struct command *command, struct effects *effects);
+
+/* Computes the accepted messages of all ledgers from the stored and the removed ones. */
+void ledger_derive_accepted(struct queue_machine *m);
+/* Forgets all removals. */
+void ledger_reset(struct queue_machine *m);
+/* Returns false and fills `err` unless accepted = stored + removed, for each queue and for the group. */
+bool ledger_check(struct queue_machine *m, struct err *err);
+
+#endif

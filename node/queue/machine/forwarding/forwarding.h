@@ -1,0 +1,105 @@
+/* What the other parts may use of the forwarding part, which keeps messages until their targets have accepted them
+ * (docs/internals/forwarding.md).
+ *
+ *     scheduled ---> unrouted ---> routed, in the lane of each target ---> removed
+ *         ^-- retry --'  ^----------- all targets were deleted
+ *
+ * Thread: the machine's. In all functions, `effects` is NULL on followers. */
+#ifndef WARREN_NODE_QUEUE_FORWARDING_FORWARDING_H
+#define WARREN_NODE_QUEUE_FORWARDING_FORWARDING_H
+
+#include "node/queue/machine/core/core.h"
+#include "node/queue/machine/pending_kind.h"
+
+/* What only one kind of pending message has. */
+union pending_details {
+    uint64_t history_queue; /* DEAD_HISTORY: the newly bound queue, or 0 if an exchange was bound */
+    uint64_t status_check;  /* DEAD_QUESTION: half_question() */
+    uint64_t outcome;       /* DEAD_OUTCOME: enum half_outcome */
+    uint64_t publisher;     /* DEAD_MQTT_PUBLISHED and DEAD_MQTT_RETAINING: mqtt_client_hash() */
+    uint64_t retained_copy; /* DEAD_MQTT_COPY: mqtt_copy_value() */
+    uint64_t encoded;       /* any of them, in manifests and effects */
+};
+
+struct pending_message {
+    struct kept_message kept;
+
+    /* The sender sets these. */
+    uint8_t kind;    /* enum dead_letter_reason; see pending_kind.h */
+    bool was_queued; /* It came with ENQUEUE_JUDGED. */
+    bool is_traced;
+    uint64_t source;                 /* the queue that it has left, or 0 */
+    uint64_t trace_position;         /* in that queue */
+    uint64_t owner;                  /* the ID of the exchange or vhost with which it is deleted */
+    struct slice vhost, destination; /* See pending_set_destination(). */
+    struct slice targets;            /* See pending_set_targets(). */
+    struct blob *annotations;        /* a reference, or NULL */
+    union pending_details details;
+
+    /* The forwarding part sets these. */
+    uint64_t number;         /* 0 while it is scheduled */
+    uint64_t due_ms, serial; /* while it is scheduled */
+    uint32_t lanes;          /* that still hold it */
+    bool taken;              /* At least one target has accepted it. */
+    struct list link;        /* while it is unrouted or routed */
+};
+
+/* Returns a message without content. The caller owns it until it is submitted. */
+struct pending_message *pending_create(uint8_t kind);
+/* Frees a message without counting it. */
+void pending_destroy(struct queue_machine *m, struct pending_message *d);
+/* Copies the names of the vhost and of the exchange, or of the queue for a status check. A dead letter has none. */
+void pending_set_destination(struct pending_message *d, struct slice vhost, struct slice destination);
+/* Copies the le64 IDs of the only queues that may get the message. Without any, its exchange decides. */
+void pending_set_targets(struct pending_message *d, struct slice targets);
+/* Takes over the message, numbers it, and asks the leader to route it. */
+void pending_submit(struct queue_machine *m, struct pending_message *d, struct effects *effects);
+/* Takes over a message that is in no list, and has it routed again after `after_ms`. */
+void pending_retry_later(struct queue_machine *m, struct pending_message *d, uint64_t after_ms);
+/* These count and free a message that is in no list: for `reason`, or because its targets have it. */
+void pending_remove(struct queue_machine *m, struct pending_message *d, enum removal_reason reason);
+void pending_complete(struct queue_machine *m, struct pending_message *d, struct effects *effects);
+/* Returns whether the message is routed to `target`, which has not accepted it yet. */
+bool pending_is_in_lane(const struct queue_machine *m, const struct pending_message *d, uint64_t target);
+/* Returns the le64 targets that are decided and still lack the message. The result borrows from `targets`. */
+struct slice pending_list_targets(const struct queue_machine *m, const struct pending_message *d, struct buf *targets);
+
+/* Returns the last number that was given to a message. */
+uint64_t forwarding_last_number(const struct queue_machine *m);
+/* Returns the oldest unrouted message whose number is at least `number`, or NULL. */
+struct pending_message *forwarding_find_unrouted(struct queue_machine *m, uint64_t number);
+/* Counts the messages from the queue `source`, or from none if that is 0. `kinds` has a bit for each kind to count. */
+uint64_t forwarding_count(const struct queue_machine *m, uint64_t source, uint32_t kinds);
+
+/* Schedules a message of a delayed exchange, and takes a reference to its content. */
+void forwarding_delay(struct queue_machine *m, struct slice vhost, const struct enqueue_store *store,
+                      const struct stored *content, bool was_queued);
+/* Returns true if the producer has published this sequence to the exchange before. Otherwise remembers it. */
+bool postponed_is_duplicate(struct queue_machine *m, const struct enqueue_marks *marks,
+                            const struct enqueue_store *store, struct slice routing_key);
+
+/* Keeps the queue's dead-letter settings for its pending messages. Call it before the queue loses those settings. */
+void former_route_keep(struct queue_machine *m, const struct queue *q);
+
+/* The last message that a target has accepted from each source group. A zeroed inbox is empty. */
+struct inbox {
+    struct inbox_source *sources;
+    size_t count;
+};
+void inbox_close(struct inbox *inbox);
+/* Write and read an inbox in a manifest. Damaged bytes fail `r`. */
+void inbox_encode(const struct inbox *inbox, struct buf *b);
+void inbox_decode(struct inbox *inbox, struct reader *r);
+
+/* Notes that a queue is deleted. Takes over `inbox`, which is NULL if the group has not created the queue yet. */
+void tombstone_create(struct queue_machine *m, uint64_t queue, struct inbox *inbox);
+/* The topology no longer has the queue. Does nothing if there is no open tombstone for it. */
+void tombstone_confirm(struct queue_machine *m, uint64_t queue);
+/* Remove the queue's tombstone if it has one, or all tombstones. */
+void tombstone_remove(struct queue_machine *m, uint64_t queue);
+void tombstones_forget_all(struct queue_machine *m);
+/* A tombstone is open until it is confirmed. */
+bool tombstone_exists(const struct queue_machine *m, uint64_t queue);
+bool tombstone_is_open(const struct queue_machine *m, uint64_t queue);
+
+#endif

@@ -1,0 +1,356 @@
+#include "base/circular.h"
+#include "base/fiber.h"
+#include "node/queue/machine/forwarding/private.h"
+
+enum { LANE_CAPACITY_MIN = 4, COST_ITEM = 100 /* ns, for the fiber */ };
+
+void outbox_init(struct outbox *o)
+{
+    *o = (struct outbox){0};
+    list_init(&o->routed);
+    list_init(&o->lane_order);
+}
+
+/* --- lanes --- */
+
+static struct lane_item *item_at(const struct lane *lane, uint64_t position)
+{
+    CHECK(position >= lane->head);
+    CHECK(position < lane->end);
+    return &lane->items[position & (lane->capacity - 1)];
+}
+
+static uint64_t last_number(const struct lane *lane)
+{
+    return lane ? item_at(lane, lane->end - 1)->record->number : 0;
+}
+
+static void lane_append(struct outbox *o, const struct forward_destination *to, struct pending_message *d)
+{
+    struct lane *lane = map_u64_get(&o->lanes, to->target);
+    CHECK(last_number(lane) < d->number);
+    if (!lane) {
+        lane = mem_zalloc(sizeof *lane);
+        lane->target = to->target;
+        lane->group = to->group;
+        map_u64_set(&o->lanes, to->target, lane);
+        list_append(&o->lane_order, &lane->link);
+    }
+    if (lane->end - lane->head == lane->capacity)
+        lane->items =
+            circular_grow(lane->items, sizeof *lane->items, &lane->capacity, LANE_CAPACITY_MIN, lane->head, lane->end);
+    struct slice details = to->details;
+    details.data = details.size ? (const uint8_t *)mem_strndup((const char *)details.data, details.size) : NULL;
+    lane->end++;
+    *item_at(lane, lane->end - 1) = (struct lane_item){d, details};
+    lane->copies += pending_is_replayed(d);
+    d->lanes++;
+}
+
+static struct pending_message *lane_pop(struct lane *lane)
+{
+    struct lane_item *item = item_at(lane, lane->head);
+    CHECK(item->record->lanes > 0);
+    mem_free((void *)item->details.data);
+    lane->copies -= pending_is_replayed(item->record);
+    item->record->lanes--;
+    lane->head++;
+    return item->record;
+}
+
+static void lane_destroy(struct outbox *o, struct lane *lane)
+{
+    CHECK(lane->head == lane->end);
+    map_u64_remove(&o->lanes, lane->target);
+    list_remove(&lane->link);
+    mem_free(lane->items);
+    mem_free(lane);
+}
+
+void outbox_clear(struct queue_machine *m)
+{
+    struct outbox *o = &m->forwarding->outbox;
+    LIST_FOR_SAFE(&o->lane_order, link) {
+        struct lane *lane = LIST_ITEM(link, struct lane, link);
+        while (lane->head < lane->end) lane_pop(lane);
+        lane_destroy(o, lane);
+    }
+    LIST_FOR_SAFE(&o->routed, link) {
+        struct pending_message *d = LIST_ITEM(link, struct pending_message, link);
+        pending_destroy(m, d);
+    }
+    map_u64_close(&o->lanes);
+}
+
+/* --- commands --- */
+
+static void announce(const struct lane *lane, struct effects *effects)
+{
+    struct effect *e = effects_add(effects, EFFECT_LANE, 0);
+    e->queue = lane->target;
+    e->a = lane->group;
+}
+
+static void send_to(struct queue_machine *m, struct pending_message *d, struct slice destinations,
+                    struct effects *effects)
+{
+    struct reader r = reader_of(destinations);
+    struct forward_destination to;
+    list_append(&m->forwarding->outbox.routed, &d->link);
+    while (forward_destination_next(&r, &to)) {
+        lane_append(&m->forwarding->outbox, &to, d);
+        if (effects) announce(map_u64_get(&m->forwarding->outbox.lanes, to.target), effects);
+    }
+    CHECK(d->lanes > 0);
+}
+
+/* Only the oldest unrouted message can be routed. That keeps the numbers in every lane rising, and it makes a repeated
+ * command harmless. */
+void outbox_route(struct queue_machine *m, const struct command *command, struct effects *effects)
+{
+    struct command_route c;
+    if (!command_route_decode(command->payload, &c) || list_empty(&m->forwarding->unrouted)) return;
+    struct pending_message *d = LIST_ITEM(m->forwarding->unrouted.next, struct pending_message, link);
+    if (d->number != c.number || (c.verdict == VERDICT_RETRY && !pending_kind_has(d->kind, PENDING_MAY_RETRY))) return;
+    CHECK(!d->lanes);
+    if (c.topology_index > m->topology_index) m->topology_index = c.topology_index;
+    list_remove(&d->link);
+    if (c.verdict == VERDICT_SEND) send_to(m, d, c.destinations, effects);
+    else if (c.verdict == VERDICT_RETRY) pending_retry_later(m, d, c.value);
+    else pending_remove(m, d, (enum removal_reason)c.value);
+    if (effects && !list_empty(&m->forwarding->unrouted)) effects_add(effects, EFFECT_UNROUTED, 0);
+}
+
+/* The message has left its last lane. If all its targets were deleted before they took it, it is routed again. */
+static void finish(struct queue_machine *m, struct pending_message *d, struct effects *effects)
+{
+    CHECK(!d->lanes);
+    list_remove(&d->link);
+    if (d->taken) pending_complete(m, d, effects);
+    else pending_append_unrouted(m, d, effects);
+}
+
+void outbox_forwarded(struct queue_machine *m, const struct command *command, struct effects *effects)
+{
+    struct command_forwarded c;
+    struct lane *lane =
+        command_forwarded_decode(command->payload, &c) ? map_u64_get(&m->forwarding->outbox.lanes, c.target) : NULL;
+    if (!lane) return;
+    while (lane->head < lane->end) {
+        bool taken = item_at(lane, lane->head)->record->number <= c.number;
+        if (!taken && !c.deleted) return;
+        struct pending_message *d = lane_pop(lane);
+        d->taken |= taken;
+        if (!d->lanes) finish(m, d, effects);
+    }
+    lane_destroy(&m->forwarding->outbox, lane);
+}
+
+/* A target that has taken a later message never asks for an earlier one, so a lane may lose any of its items. */
+static void lane_discard(struct outbox *o, struct lane *lane, const struct content_range *range)
+{
+    uint64_t end = lane->head;
+    for (uint64_t position = lane->head; position < lane->end; position++) {
+        struct lane_item item = *item_at(lane, position);
+        if (!content_range_has(range, item.record->number)) {
+            *item_at(lane, end++) = item;
+            continue;
+        }
+        CHECK(item.record->lanes > 0);
+        mem_free((void *)item.details.data);
+        lane->copies -= pending_is_replayed(item.record);
+        item.record->lanes--;
+    }
+    lane->end = end;
+    if (lane->head == lane->end) lane_destroy(o, lane);
+}
+
+static uint64_t discard_records(struct queue_machine *m, struct list *records, const struct content_range *range)
+{
+    uint64_t removed = 0;
+    LIST_FOR_SAFE(records, link) {
+        struct pending_message *d = LIST_ITEM(link, struct pending_message, link);
+        if (!content_range_has(range, d->number)) continue;
+        list_remove(&d->link);
+        pending_remove(m, d, REMOVED_DAMAGED);
+        removed++;
+    }
+    return removed;
+}
+
+uint64_t outbox_discard(struct queue_machine *m, const struct content_range *range, struct effects *effects)
+{
+    struct outbox *o = &m->forwarding->outbox;
+    LIST_FOR_SAFE(&o->lane_order, link) lane_discard(o, LIST_ITEM(link, struct lane, link), range);
+    uint64_t removed = discard_records(m, &o->routed, range);
+    removed += discard_records(m, &m->forwarding->unrouted, range);
+    if (effects && !list_empty(&m->forwarding->unrouted)) effects_add(effects, EFFECT_UNROUTED, 0);
+    return removed;
+}
+
+/* --- what the leader reads --- */
+
+const struct pending_message *lane_record(const struct lane *lane, uint64_t position)
+{
+    return item_at(lane, position)->record;
+}
+
+void queue_machine_lanes(const struct queue_machine *m, struct effects *effects)
+{
+    LIST_FOR(&m->forwarding->outbox.lane_order, link) announce(LIST_ITEM(link, struct lane, link), effects);
+}
+
+static const struct lane_item *item_after(const struct queue_machine *m, uint64_t target, uint64_t after)
+{
+    const struct lane *lane = map_u64_get(&m->forwarding->outbox.lanes, target);
+    if (!lane || last_number(lane) <= after) return NULL;
+    uint64_t low = lane->head, high = lane->end - 1;
+    while (low < high) {
+        uint64_t middle = low + (high - low) / 2;
+        if (item_at(lane, middle)->record->number <= after) low = middle + 1;
+        else high = middle;
+    }
+    return item_at(lane, low);
+}
+
+uint64_t queue_machine_lane_after(const struct queue_machine *m, uint64_t target, uint64_t after)
+{
+    const struct lane_item *item = item_after(m, target, after);
+    return item ? item->record->number : 0;
+}
+
+bool queue_machine_lanes_agree(const struct queue_machine *m, uint64_t target, uint64_t other, uint64_t after,
+                               uint64_t last)
+{
+    while (after < last) {
+        const struct lane_item *a = item_after(m, target, after), *b = item_after(m, other, after);
+        if (!a || !b || a->record != b->record || !slice_equal(a->details, b->details)) return false;
+        after = a->record->number;
+    }
+    return true;
+}
+
+uint64_t queue_machine_backlog_to(const struct queue_machine *m, uint64_t target, bool copies, uint64_t enough)
+{
+    const struct lane *lane = map_u64_get(&m->forwarding->outbox.lanes, target);
+    uint64_t count = !lane ? 0 : copies ? lane->copies : lane->end - lane->head, looked = 0;
+    LIST_FOR(&m->forwarding->unrouted, link) {
+        if (++looked >= enough) return enough; /* Routing has to catch up first. */
+        count += !copies || pending_is_replayed(LIST_ITEM(link, struct pending_message, link));
+    }
+    return count;
+}
+
+bool queue_machine_lane_next(const struct queue_machine *m, uint64_t target, uint64_t after, struct effects *effects,
+                             struct slice *details)
+{
+    const struct lane_item *item = item_after(m, target, after);
+    if (!item) return false;
+    pending_emit(item->record, effects);
+    *details = item->details;
+    return true;
+}
+
+bool pending_is_in_lane(const struct queue_machine *m, const struct pending_message *d, uint64_t target)
+{
+    CHECK(d->number || !d->lanes);
+    return d->lanes && queue_machine_lane_after(m, target, d->number - 1) == d->number;
+}
+
+struct slice pending_list_targets(const struct queue_machine *m, const struct pending_message *d, struct buf *targets)
+{
+    buf_clear(targets);
+    if (d->lanes) {
+        LIST_FOR(&m->forwarding->outbox.lane_order, link) {
+            const struct lane *lane = LIST_ITEM(link, struct lane, link);
+            if (pending_is_in_lane(m, d, lane->target)) buf_put_le64(targets, lane->target);
+        }
+        CHECK(targets->size == d->lanes * sizeof(uint64_t));
+    } else if (d->kind == DEAD_HISTORY && d->details.history_queue) {
+        buf_put_le64(targets, d->details.history_queue);
+    } else {
+        buf_put_slice(targets, d->targets);
+    }
+    return buf_slice(targets);
+}
+
+/* --- manifest, digest, check --- */
+
+static void encode_lanes(const struct outbox *o, struct buf *b, struct fiber *f)
+{
+    buf_put_varint(b, o->lanes.count);
+    LIST_FOR(&o->lane_order, link) {
+        const struct lane *lane = LIST_ITEM(link, struct lane, link);
+        buf_put_le64(b, lane->target);
+        buf_put_le32(b, lane->group);
+        buf_put_varint(b, lane->end - lane->head);
+        for (uint64_t position = lane->head; position < lane->end; position++) {
+            buf_put_le64(b, item_at(lane, position)->record->number);
+            buf_put_counted(b, item_at(lane, position)->details);
+            fiber_worked(f, COST_ITEM);
+        }
+    }
+}
+
+void outbox_encode(struct queue_machine *m, struct checkpoint *c)
+{
+    pending_list_encode(m, c, &m->forwarding->outbox.routed);
+    encode_lanes(&m->forwarding->outbox, checkpoint_manifest(c), checkpoint_fiber(c));
+}
+
+static void restore_lane(struct outbox *o, struct reader *r, const struct map_u64 *records)
+{
+    struct forward_destination to = {.target = reader_le64(r)};
+    to.group = reader_le32(r);
+    if (map_u64_get(&o->lanes, to.target)) reader_fail(r);
+    for (uint64_t count = reader_varint(r); count && !r->failed; count--) {
+        struct pending_message *d = map_u64_get(records, reader_le64(r));
+        to.details = reader_counted(r);
+        if (!d || d->number <= last_number(map_u64_get(&o->lanes, to.target))) reader_fail(r);
+        else lane_append(o, &to, d);
+    }
+}
+
+void outbox_restore(struct queue_machine *m, struct reader *r)
+{
+    struct map_u64 records = {0};
+    pending_list_restore(m, r, &m->forwarding->outbox.routed);
+    LIST_FOR(&m->forwarding->outbox.routed, link) {
+        struct pending_message *d = LIST_ITEM(link, struct pending_message, link);
+        map_u64_set(&records, d->number, d);
+    }
+    for (uint64_t count = reader_varint(r); count && !r->failed; count--)
+        restore_lane(&m->forwarding->outbox, r, &records);
+    map_u64_close(&records);
+}
+
+void outbox_digest(const struct outbox *o, struct buf *b, struct fiber *f)
+{
+    LIST_FOR(&o->routed, link) {
+        const struct pending_message *d = LIST_ITEM(link, struct pending_message, link);
+        buf_put_le64(b, d->source);
+        buf_put_le32(b, d->kept.content.size);
+        buf_put_u8(b, d->kind);
+        buf_put_u8(b, d->taken);
+        fiber_worked(f, COST_ITEM);
+    }
+    encode_lanes(o, b, f);
+}
+
+bool outbox_check(const struct outbox *o, struct err *err)
+{
+    uint64_t items = 0, references = 0;
+    bool in_a_lane = true;
+    LIST_FOR(&o->lane_order, link) {
+        const struct lane *lane = LIST_ITEM(link, struct lane, link);
+        items += lane->end - lane->head;
+    }
+    LIST_FOR(&o->routed, link) {
+        const struct pending_message *d = LIST_ITEM(link, struct pending_message, link);
+        references += d->lanes;
+        in_a_lane &= d->lanes > 0;
+    }
+    if (in_a_lane && items == references) return true;
+    err_set(err, ERR_INVALID, "the routed messages do not match the lanes that hold them");
+    return false;
+}

@@ -1,0 +1,121 @@
+/* The state of the forwarding part. Functions without a comment implement core/part.h. */
+#ifndef WARREN_NODE_QUEUE_FORWARDING_PRIVATE_H
+#define WARREN_NODE_QUEUE_FORWARDING_PRIVATE_H
+
+#include "node/queue/machine/forwarding/forwarding.h"
+#include "node/queue/machine/forwarding/tombstone.h"
+#include "node/queue/machine/outbox.h"
+#include "node/queue/machine/recall.h"
+
+enum { POSTPONED_DUE_MAX = 4096 /* scheduled messages that one run of the timers releases */ };
+
+struct inbox_source {
+    uint32_t group;
+    uint64_t taken;
+};
+
+struct lane_item {
+    struct pending_message *record;
+    struct slice details; /* owned: forward_destination.details */
+};
+
+/* A lane exists only while it has items. Their numbers rise. */
+struct lane {
+    uint64_t target;
+    uint32_t group;
+    struct lane_item *items; /* circular */
+    size_t capacity;
+    uint64_t head, end;
+    uint64_t copies;  /* items that a replay has made */
+    struct list link; /* outbox.lane_order */
+};
+
+struct outbox {
+    struct list routed;     /* struct pending_message, with rising numbers */
+    struct map_u64 lanes;   /* by target */
+    struct list lane_order; /* as they were created, which is the same on every replica */
+};
+
+/* The last dead-letter settings of a queue that has lost them while messages were pending (former_route.c). */
+struct former_route {
+    uint64_t queue;
+    uint64_t pending;
+    struct queue_settings settings; /* owned */
+};
+
+struct forwarding_state {
+    uint64_t last_number, last_serial;
+    struct pending_message **scheduled; /* a heap, by due time */
+    size_t scheduled_count, scheduled_capacity;
+    struct list unrouted; /* with rising numbers */
+    struct outbox outbox;
+    struct map_u64 former_routes;     /* by queue */
+    struct map_str delayed_exchanges; /* how many messages each of them has scheduled */
+    struct recall delay_producers;    /* the highest sequence of each producer of delayed messages */
+    struct inbox exchange_inbox;      /* for the exchanges that store messages in this group */
+    struct tombstones tombstones;
+};
+
+/* Returns whether a replay has made the message. */
+static inline bool pending_is_replayed(const struct pending_message *d)
+{
+    return d->kind == DEAD_MOVED && !d->source;
+}
+
+/* --- pending.c --- */
+
+/* Adds a new or restored message to the counts that its source queue and the other parts keep. */
+void pending_count(struct queue_machine *m, const struct pending_message *d);
+/* Gives the message the next number, and appends it to the unrouted ones. */
+void pending_append_unrouted(struct queue_machine *m, struct pending_message *d, struct effects *effects);
+/* Adds the message's EFFECT_DEAD_LETTER. */
+void pending_emit(const struct pending_message *d, struct effects *effects);
+void forwarding_visit_messages(const struct queue_machine *m, message_visitor *visit, void *arg);
+
+/* --- postponed.c --- */
+
+/* Takes over a message that has its due time and its serial number. */
+void postponed_insert(struct queue_machine *m, struct pending_message *d);
+uint64_t postponed_time(const struct queue_machine *m);
+void postponed_due(struct queue_machine *m, struct effects *effects);
+uint64_t postponed_discard(struct queue_machine *m, const struct content_range *range);
+void postponed_list_owners(const struct queue_machine *m, queue_owner_cb *each, void *arg);
+void postponed_forget(struct queue_machine *m, const struct command_forget *c);
+void postponed_clear(struct queue_machine *m);
+
+/* --- outbox.c and inbox.c --- */
+
+void outbox_init(struct outbox *o);
+void outbox_clear(struct queue_machine *m);
+/* These apply COMMAND_ROUTE, COMMAND_FORWARDED and COMMAND_FORWARD. */
+void outbox_route(struct queue_machine *m, const struct command *command, struct effects *effects);
+void outbox_forwarded(struct queue_machine *m, const struct command *command, struct effects *effects);
+void inbox_receive(struct queue_machine *m, const struct command *command, struct part chunk, struct effects *effects);
+/* Returns the message at a position from the lane's `head` up to its `end`. */
+const struct pending_message *lane_record(const struct lane *lane, uint64_t position);
+uint64_t outbox_discard(struct queue_machine *m, const struct content_range *range, struct effects *effects);
+void outbox_encode(struct queue_machine *m, struct checkpoint *c);
+void outbox_restore(struct queue_machine *m, struct reader *r);
+void outbox_digest(const struct outbox *o, struct buf *b, struct fiber *f);
+bool outbox_check(const struct outbox *o, struct err *err);
+
+/* --- former_route.c --- */
+
+/* These count one pending message of a queue, which may have been deleted. */
+void forwarding_begins(struct queue_machine *m, uint64_t queue);
+void forwarding_ends(struct queue_machine *m, uint64_t queue);
+void former_routes_encode(const struct queue_machine *m, struct buf *b);
+void former_routes_restore(struct queue_machine *m, struct reader *r);
+uint64_t former_routes_digest(const struct queue_machine *m);
+void former_routes_clear(struct queue_machine *m);
+
+/* --- manifest.c --- */
+
+/* Write and read a list of messages with rising numbers. */
+void pending_list_encode(struct queue_machine *m, struct checkpoint *c, struct list *records);
+void pending_list_restore(struct queue_machine *m, struct reader *r, struct list *records);
+void forwarding_encode_pending(struct queue_machine *m, struct checkpoint *c);
+void forwarding_restore_pending(struct queue_machine *m, struct reader *r);
+void forwarding_digest_pending(const struct queue_machine *m, struct buf *b, struct fiber *f);
+
+#endif

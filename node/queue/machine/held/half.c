@@ -1,0 +1,412 @@
+#include <stdlib.h>
+
+#include "base/hash.h"
+#include "base/heap.h"
+#include "node/queue/machine/forwarding/forwarding.h"
+#include "node/queue/machine/held/private.h"
+
+/* --- keys --- */
+
+void half_key_put(struct buf *b, struct slice user, struct slice vhost, struct slice id)
+{
+    buf_put_counted(b, user);
+    buf_put_counted(b, vhost);
+    buf_put_slice(b, id);
+}
+
+void half_key_read(struct slice key, struct slice *user, struct slice *vhost, struct slice *id)
+{
+    struct reader r = reader_of(key);
+    *user = reader_counted(&r);
+    *vhost = reader_counted(&r);
+    *id = reader_bytes(&r, reader_left(&r));
+}
+
+/* --- the heap --- */
+
+static bool before(const void *left, const void *right)
+{
+    const struct half *a = *(struct half *const *)left, *b = *(struct half *const *)right;
+    return a->due_ms != b->due_ms ? a->due_ms < b->due_ms : a->serial < b->serial;
+}
+
+static void placed(void *item, size_t index)
+{
+    (*(struct half **)item)->place = index;
+}
+
+static const struct heap_order half_order = {sizeof(struct half *), before, placed};
+
+/* Its time has changed. */
+static void settle_place(struct halves *all, struct half *h)
+{
+    heap_update(&half_order, all->heap, all->count, h->place);
+}
+
+void half_insert(struct halves *all, struct half *h)
+{
+    CHECK(!map_str_get(&all->open, h->names.key));
+    CHECK(h->message);
+    map_str_set(&all->open, h->names.key, h);
+    all->heap = heap_push(&half_order, all->heap, &all->count, &all->capacity, &h);
+}
+
+/* The caller has its letter. */
+static void take_out(struct halves *all, struct half *h)
+{
+    CHECK(all->heap[h->place] == h);
+    heap_remove(&half_order, all->heap, &all->count, h->place);
+    map_str_remove(&all->open, h->names.key);
+    mem_free(h);
+}
+
+/* --- life --- */
+
+void halves_init(struct halves *all)
+{
+    *all = (struct halves){0};
+    map_str_guard(&all->open);
+    recall_init(&all->settled);
+}
+
+void halves_clear(struct queue_machine *m)
+{
+    while (m->held->halves.count) {
+        struct half *h = m->held->halves.heap[m->held->halves.count - 1];
+        pending_destroy(m, h->message);
+        take_out(&m->held->halves, h);
+    }
+    map_str_close(&m->held->halves.open);
+    recall_close(&m->held->halves.settled);
+    mem_free(m->held->halves.heap);
+}
+
+static struct slice keep(uint8_t **at, struct slice bytes)
+{
+    if (!bytes.data) return bytes;
+    struct slice kept = slice_of(*at, bytes.size);
+    if (bytes.size) memcpy(*at, bytes.data, bytes.size);
+    *at += bytes.size;
+    return kept;
+}
+
+struct half *half_make(const struct half_names *names)
+{
+    size_t size = names->key.size + names->exchange.size + names->routing_key.size + names->check_queue.size +
+                  names->dead_letter_exchange.size;
+    struct half *h = mem_zalloc(sizeof *h + size);
+    uint8_t *at = (uint8_t *)(h + 1);
+    h->names = (struct half_names){keep(&at, names->key), keep(&at, names->exchange), keep(&at, names->routing_key),
+                                   keep(&at, names->check_queue), keep(&at, names->dead_letter_exchange)};
+    return h;
+}
+
+/* --- how it ends --- */
+
+static void remember(struct queue_machine *m, const struct half *h, uint8_t outcome)
+{
+    CHECK(outcome > HALF_OPEN);
+    CHECK(outcome < HALF_UNKNOWN);
+    struct recall *settled = &m->held->halves.settled;
+    recall_add(settled, h->names.key, h->message->owner << 8 | outcome);
+    if (recall_count(settled) > bound_or(m->bounds.half_outcomes, HALF_SETTLED_MAX))
+        recall_remove(settled, recall_oldest(settled));
+}
+
+static void send_on(struct queue_machine *m, struct half *h, uint8_t reason, struct slice exchange,
+                    struct effects *effects)
+{
+    struct slice user, vhost, id;
+    half_key_read(h->names.key, &user, &vhost, &id);
+    h->message->kind = reason;
+    pending_set_destination(h->message, vhost, exchange);
+    pending_submit(m, h->message, effects);
+}
+
+/* The only way out: once, and for good. */
+static void end(struct queue_machine *m, struct half *h, uint8_t outcome, struct effects *effects)
+{
+    const struct half_names *names = &h->names;
+    remember(m, h, outcome);
+    if (outcome == HALF_COMMITTED) send_on(m, h, DEAD_COMMITTED, names->exchange, effects);
+    else if (outcome == HALF_GIVEN_UP && names->dead_letter_exchange.data)
+        send_on(m, h, DEAD_GIVEN_UP, names->dead_letter_exchange, effects);
+    else pending_remove(m, h->message, REMOVED_ROLLED_BACK);
+    take_out(&m->held->halves, h);
+}
+
+static int by_serial(const void *left, const void *right)
+{
+    const struct half *a = *(struct half *const *)left, *b = *(struct half *const *)right;
+    return a->serial < b->serial ? -1 : a->serial > b->serial;
+}
+
+/* The transaction counts as rolled back, so that a later commit is refused. Outcomes are remembered in the order of the
+ * serials, because the order of the heap may differ between replicas. */
+uint64_t halves_discard(struct queue_machine *m, const struct content_range *range)
+{
+    struct halves *all = &m->held->halves;
+    struct half **named = (struct half **)mem_alloc((all->count + 1) * sizeof(struct half *));
+    size_t count = 0;
+    for (size_t i = 0; i < all->count; i++)
+        if (content_range_has(range, all->heap[i]->serial)) named[count++] = all->heap[i];
+    qsort((void *)named, count, sizeof(struct half *), by_serial);
+    for (size_t i = 0; i < count; i++) {
+        remember(m, named[i], HALF_ROLLED_BACK);
+        pending_remove(m, named[i]->message, REMOVED_DAMAGED);
+        take_out(all, named[i]);
+    }
+    mem_free((void *)named);
+    return count;
+}
+
+/* --- deleted vhosts --- */
+
+void halves_forget(struct queue_machine *m, struct slice vhost, uint64_t below)
+{
+    struct halves *all = &m->held->halves;
+    size_t kept = 0;
+    for (size_t i = 0; i < all->count; i++) {
+        struct half *h = all->heap[i];
+        struct slice user, its_vhost, id;
+        half_key_read(h->names.key, &user, &its_vhost, &id);
+        if (h->message->owner >= below || !slice_equal(its_vhost, vhost)) {
+            all->heap[kept++] = h;
+            continue;
+        }
+        pending_remove(m, h->message, REMOVED_EXCHANGE_DELETED);
+        map_str_remove(&all->open, h->names.key);
+        mem_free(h);
+    }
+    all->count = kept;
+    heap_build(&half_order, all->heap, kept);
+}
+
+/* Drops what an earlier vhost of the same name has left under `key`. Returns false if the key belongs to a later one. */
+static bool claim_key(struct queue_machine *m, struct slice key, uint64_t vhost_id)
+{
+    struct halves *all = &m->held->halves;
+    struct half *h = map_str_get(&all->open, key);
+    struct recall_entry *settled = h ? NULL : recall_find(&all->settled, key);
+    uint64_t holder = h ? h->message->owner : settled ? settled->value >> 8 : vhost_id;
+    if (holder >= vhost_id) return holder == vhost_id;
+    if (h) {
+        pending_remove(m, h->message, REMOVED_EXCHANGE_DELETED);
+        take_out(all, h);
+    } else {
+        recall_remove(&all->settled, settled);
+    }
+    return true;
+}
+
+/* --- what messages want --- */
+
+static uint64_t likeness_of(const struct content *c)
+{
+    uint64_t hash = hash_bytes(c->routing_key.data, c->routing_key.size, hash_slice(c->exchange));
+    return hash_bytes(c->body.data, c->body.size, hash);
+}
+
+static struct slice present(struct slice name) /* an empty one, too, has an address */
+{
+    return name.data ? name : slice_str("");
+}
+
+static bool open_half(struct queue_machine *m, struct slice key, uint64_t vhost_id, const struct enqueue_half *wish,
+                      const struct stored *content, const struct content *parsed)
+{
+    struct halves *all = &m->held->halves;
+    uint64_t likeness = likeness_of(parsed);
+    const struct half *known = map_str_get(&all->open, key);
+    if (known) return known->likeness == likeness;
+    if (recall_find(&all->settled, key) || all->count >= bound_or(m->bounds.half_open, HALF_OPEN_MAX)) return false;
+    struct half *h = half_make(&(struct half_names){key, present(parsed->exchange), present(parsed->routing_key),
+                                                    wish->check_queue, wish->dead_letter_exchange});
+    h->serial = ++all->serial;
+    h->since_ms = timer_start_ms(m, wish->check_after_ms);
+    h->check_after_ms = wish->check_after_ms;
+    h->due_ms = timer_end_ms(m, h->check_after_ms);
+    h->checks = wish->checks;
+    h->likeness = likeness;
+    h->message = pending_create(DEAD_COMMITTED);
+    h->message->owner = vhost_id;
+    ledger_accept(m, NULL, 1);
+    h->message->kept.content = *content;
+    blob_ref(content->blob);
+    half_insert(all, h);
+    return true;
+}
+
+static uint8_t answer(struct queue_machine *m, struct slice key, uint8_t verb, struct effects *effects)
+{
+    struct half *h = map_str_get(&m->held->halves.open, key);
+    if (!h) {
+        const struct recall_entry *settled = recall_find(&m->held->halves.settled, key);
+        return settled ? (uint8_t)settled->value : HALF_UNKNOWN;
+    }
+    if (verb == HALF_WAIT) {
+        /* The last check is answered, but not with an outcome, so another one has to follow. */
+        if (machine_has(m, SINCE_REPEATED_CHECKS) && h->asked && h->asked >= h->checks) h->asked--;
+        h->due_ms = timer_end_ms(m, h->check_after_ms);
+        settle_place(&m->held->halves, h);
+        return HALF_OPEN;
+    }
+    uint8_t outcome = verb == HALF_COMMIT ? HALF_COMMITTED : HALF_ROLLED_BACK;
+    end(m, h, outcome, effects);
+    return outcome;
+}
+
+static bool is_wanted(uint8_t verb, uint8_t outcome)
+{
+    if (verb == HALF_COMMIT) return outcome == HALF_COMMITTED;
+    if (verb == HALF_ROLLBACK) return outcome == HALF_ROLLED_BACK || outcome == HALF_GIVEN_UP;
+    return outcome == HALF_OPEN;
+}
+
+/* The sender wants to read it: its own message goes back, with the outcome. */
+static void tell(struct queue_machine *m, struct slice vhost, uint64_t vhost_id, const struct stored *content,
+                 uint8_t outcome, struct effects *effects)
+{
+    struct pending_message *d = pending_create(DEAD_OUTCOME);
+    d->owner = vhost_id;
+    d->details.outcome = outcome;
+    d->kept.content = *content;
+    blob_ref(content->blob);
+    pending_set_destination(d, vhost, slice_str(""));
+    pending_submit(m, d, effects);
+}
+
+bool half_take(struct queue_machine *m, const struct command_enqueue *c, const struct stored *content,
+               const struct content *parsed, struct effects *effects)
+{
+    const struct enqueue_half *wish = &c->marks.half;
+    struct buf key = {0};
+    struct reader stores = reader_of(c->marks.stores);
+    struct enqueue_store store;
+    bool done;
+    CHECK(enqueue_store_next(&stores, &store));
+    if (store.owner) machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
+    half_key_put(&key, wish->user, c->marks.vhost, wish->id);
+    if (!claim_key(m, buf_slice(&key), store.owner)) {
+        done = false;
+    } else if (wish->verb == HALF_KEEP) {
+        done = open_half(m, buf_slice(&key), store.owner, wish, content, parsed);
+    } else {
+        uint8_t outcome = answer(m, buf_slice(&key), wish->verb, effects);
+        if (wish->tell) tell(m, c->marks.vhost, store.owner, content, outcome, effects);
+        done = is_wanted(wish->verb, outcome);
+    }
+    buf_close(&key);
+    return done;
+}
+
+/* --- time --- */
+
+uint64_t halves_time(const struct halves *all)
+{
+    return all->count ? all->heap[0]->due_ms : UINT64_MAX;
+}
+
+static void ask(struct queue_machine *m, struct half *h, struct effects *effects)
+{
+    CHECK(h->asked < h->checks);
+    struct slice user, vhost, id;
+    h->due_ms = timer_end_ms(m, h->check_after_ms);
+    settle_place(&m->held->halves, h);
+    /* Checks are repeated while they cannot be delivered. One that exceeds the bound is put off, and does not count. */
+    bool is_put_off = machine_has(m, SINCE_REPEATED_CHECKS) &&
+                      m->held->halves.checks_pending >= bound_or(m->bounds.half_open, HALF_OPEN_MAX);
+    if (is_put_off && h->names.check_queue.data) return;
+    h->asked++;
+    h->asked_ms = m->now_ms;
+    if (!h->names.check_queue.data) return; /* the time passes all the same */
+    struct pending_message *d = pending_create(DEAD_QUESTION);
+    half_key_read(h->names.key, &user, &vhost, &id);
+    d->owner = h->message->owner;
+    d->details.status_check = half_question(h->asked, h->check_after_ms);
+    d->kept.content = stored_copy(m, &h->message->kept.content);
+    pending_set_destination(d, vhost, h->names.check_queue);
+    pending_submit(m, d, effects);
+}
+
+/* What is left over has its time in the past, and goes in the next turn. */
+void halves_due(struct queue_machine *m, struct effects *effects)
+{
+    size_t budget = bound_or(m->bounds.due_per_entry, HALF_DUE_MAX);
+    for (; budget && m->held->halves.count && halves_time(&m->held->halves) <= m->now_ms; budget--) {
+        struct half *h = m->held->halves.heap[0];
+        if (h->asked < h->checks) ask(m, h, effects);
+        else end(m, h, HALF_GIVEN_UP, effects);
+    }
+}
+
+/* Visits only the half messages that are due, from `at` downwards in the heap. */
+static bool abandons(const struct halves *all, size_t at, uint64_t now_ms, half_answerable_cb *since, const void *arg)
+{
+    if (at >= all->count || all->heap[at]->due_ms > now_ms) return false;
+    const struct half *h = all->heap[at];
+    struct slice user, vhost, id;
+    half_key_read(h->names.key, &user, &vhost, &id);
+    uint64_t began_ms = since(arg, vhost, h->names.check_queue);
+    /* halves_restart_last_checks() may have extended the wait without sending the check again. */
+    bool asked_before = h->asked && h->asked_ms && h->asked_ms < began_ms;
+    if (h->asked >= h->checks && (asked_before || h->due_ms < began_ms + h->check_after_ms)) return true;
+    return abandons(all, 2 * at + 1, now_ms, since, arg) || abandons(all, 2 * at + 2, now_ms, since, arg);
+}
+
+static bool is_overdue(const struct halves *all, size_t at, uint64_t now_ms)
+{
+    if (at >= all->count || all->heap[at]->due_ms > now_ms) return false;
+    if (all->heap[at]->due_ms + all->heap[at]->check_after_ms <= now_ms) return true;
+    return is_overdue(all, 2 * at + 1, now_ms) || is_overdue(all, 2 * at + 2, now_ms);
+}
+
+bool queue_machine_half_is_overdue(const struct queue_machine *m, uint64_t now_ms)
+{
+    return is_overdue(&m->held->halves, 0, now_ms);
+}
+
+bool queue_machine_abandons_half(const struct queue_machine *m, uint64_t now_ms, half_answerable_cb *since,
+                                 const void *arg)
+{
+    return abandons(&m->held->halves, 0, now_ms, since, arg);
+}
+
+/* The last status check expires in its queue when the half message is due, so a longer wait alone would leave nothing
+ * to answer. Below feature level 7, the check is sent again only if that time is already over. */
+void halves_restart_last_checks(struct queue_machine *m)
+{
+    struct halves *all = &m->held->halves;
+    for (size_t i = 0; i < all->count; i++) {
+        struct half *h = all->heap[i];
+        if (h->asked < h->checks) continue;
+        if (h->asked && (machine_has(m, SINCE_REPEATED_CHECKS) || h->due_ms <= m->now_ms)) h->asked--;
+        else h->due_ms = timer_end_ms(m, h->check_after_ms);
+    }
+    heap_build(&half_order, all->heap, all->count);
+}
+
+/* --- for listings --- */
+
+size_t queue_machine_halves(const struct queue_machine *m)
+{
+    return m->held->halves.count;
+}
+
+bool queue_machine_next_half(const struct queue_machine *m, size_t *cursor, struct half_stat *stat)
+{
+    if (*cursor >= m->held->halves.count) return false;
+    const struct half *h = m->held->halves.heap[(*cursor)++];
+    *stat = (struct half_stat){.since_ms = h->since_ms,
+                               .due_ms = h->due_ms,
+                               .now_ms = m->now_ms,
+                               .vhost_id = h->message->owner,
+                               .asked = h->asked,
+                               .checks = h->checks,
+                               .bytes = h->message->kept.content.body,
+                               .exchange = h->names.exchange,
+                               .routing_key = h->names.routing_key,
+                               .check_queue = h->names.check_queue};
+    half_key_read(h->names.key, &stat->user, &stat->vhost, &stat->id);
+    return true;
+}

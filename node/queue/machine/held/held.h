@@ -1,0 +1,22 @@
+/* What the other parts may use of the held part. It stores the messages that wait for a client's decision: half messages,
+ * and the histories of x-recent-history exchanges.
+ *
+ * Thread: the machine's. */
+#ifndef WARREN_NODE_QUEUE_HELD_HELD_H
+#define WARREN_NODE_QUEUE_HELD_HELD_H
+
+#include "node/queue/machine/core/core.h"
+
+/* Stores a half message, or applies the outcome of its transaction. Returns false if the publish has to be nacked. */
+bool half_take(struct queue_machine *m, const struct command_enqueue *c, const struct stored *content,
+               const struct content *parsed, struct effects *effects);
+/* Counts a status check that becomes pending, or ceases to be. Ignores other kinds. */
+void held_count_pending(struct queue_machine *m, const struct pending_message *d, bool is_pending);
+
+/* Appends a message to an exchange's history, and takes a reference to its content. */
+void history_keep(struct queue_machine *m, struct slice vhost, const struct enqueue_store *store,
+                  const struct stored *content);
+/* Removes an exchange's history, if it has one. */
+void history_forget(struct queue_machine *m, const struct command_history *c);
+
+#endif

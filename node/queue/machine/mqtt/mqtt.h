@@ -1,0 +1,24 @@
+/* What the other parts may use of the MQTT part, which stores sessions, wills and retained messages.
+ *
+ * Thread: the machine's. In all functions, `effects` is NULL on followers. */
+#ifndef WARREN_NODE_QUEUE_MQTT_MQTT_H
+#define WARREN_NODE_QUEUE_MQTT_MQTT_H
+
+#include "node/queue/machine/core/core.h"
+
+/* Takes a published message for a store of kind ENQUEUE_STORE_RETAINED or ENQUEUE_STORE_ONCE. `port` is NULL if another
+ * group has forwarded it. Returns false if it is refused. */
+bool mqtt_take(struct queue_machine *m, struct machine_port *port, const struct command_enqueue *c,
+               const struct enqueue_store *store, const struct stored *content, struct effects *effects);
+/* The port's client is gone, and so are its consumers. */
+void mqtt_port_leave(struct queue_machine *m, struct machine_port *port, struct effects *effects);
+/* Makes `q` the queue of the port's session. Returns false if the port has none, or the queue is another session's. */
+bool mqtt_queue_adopt(struct queue_machine *m, struct machine_port *port, struct queue *q, struct effects *effects);
+/* The queue is being deleted. */
+void mqtt_queue_dropped(struct queue *q);
+/* Returns how long the queue of a shared subscription is kept without consumers, or MQTT_NEVER_EXPIRES. */
+uint32_t mqtt_share_expiry_s(const struct queue *q);
+/* Counts an MQTT publish that becomes pending, or ceases to be. Ignores other kinds. */
+void mqtt_count_pending(struct queue_machine *m, const struct pending_message *d, bool is_pending);
+
+#endif

@@ -1,0 +1,136 @@
+/* What a connected client changes in its session: subscriptions, packet IDs and expiry; and its shared subscriptions. */
+#include "base/mem.h"
+#include "node/protocols/mqtt/codec/lists.h"
+#include "node/protocols/mqtt/codec/topic.h"
+#include "node/queue/machine/mqtt/private.h"
+#include "node/queue/machine/queues/queues.h"
+
+/* --- Subscriptions --- */
+
+static void unsubscribe(struct mqtt_record *s, struct slice filter)
+{
+    size_t before = s->subscriptions.size;
+    mqtt_subscription_remove(&s->subscriptions, filter);
+    s->timer.vhost->session_bytes -= before - s->subscriptions.size;
+}
+
+static uint8_t subscribe(struct mqtt_record *s, struct slice encoded)
+{
+    struct reader r = reader_of(encoded);
+    struct mqtt_subscription wanted, former;
+    if (!mqtt_subscription_next(&r, &wanted) || reader_left(&r) || !mqtt_filter_is_valid(wanted.filter))
+        return REPLY_INVALID;
+    bool is_full = s->subscriptions.size + encoded.size > MQTT_SUBSCRIPTIONS_BYTES_MAX ||
+                   s->timer.vhost->session_bytes + encoded.size > MQTT_SESSION_BYTES_MAX;
+    if (is_full && !mqtt_subscription_find(buf_slice(&s->subscriptions), wanted.filter, &former)) return REPLY_IN_USE;
+    unsubscribe(s, wanted.filter);
+    buf_put_slice(&s->subscriptions, encoded);
+    s->timer.vhost->session_bytes += encoded.size;
+    return REPLY_OK;
+}
+
+/* --- Messages that are sent at QoS 2 --- */
+
+static struct mqtt_outbound *find_outbound(const struct mqtt_record *s, uint16_t id)
+{
+    for (size_t i = 0; i < s->outbound_count; i++)
+        if (s->outbound[i].id == id) return &s->outbound[i];
+    return NULL;
+}
+
+/* A delivery whose queue has been deleted meanwhile has no place, so its ID is released at the next CONNECT. */
+static uint8_t note_sending(struct mqtt_record *s, uint16_t id, uint64_t dseq)
+{
+    struct delivered_message sent = machine_port_delivery(s->port, dseq);
+    if (!id || !sent.is_unacked || find_outbound(s, id)) return REPLY_INVALID;
+    uint64_t place = s->queue && sent.queue == s->queue ? sent.place + 1 : 0;
+    s->outbound = mem_grow(s->outbound, &s->outbound_capacity, s->outbound_count + 1, sizeof *s->outbound);
+    s->outbound[s->outbound_count++] = (struct mqtt_outbound){id, place};
+    return REPLY_OK;
+}
+
+static uint8_t note_pubrec(struct queue_machine *m, struct mqtt_record *s, const struct command_mqtt *c,
+                           struct effects *effects)
+{
+    struct mqtt_outbound *o = find_outbound(s, c->packet_id);
+    if (!o || !machine_port_delivery(s->port, c->number).is_unacked)
+        return REPLY_INVALID; /* A consumer timeout has requeued it. */
+    o->place = 0;
+    settle_and_deliver(m, s->port, (struct command_settle){SETTLE_ACK, c->number, c->number}, effects);
+    return REPLY_OK;
+}
+
+static void forget_outbound(struct mqtt_record *s, uint16_t id)
+{
+    struct mqtt_outbound *o = find_outbound(s, id);
+    if (!o) return;
+    s->outbound_count--;
+    memmove(o, o + 1, (size_t)(s->outbound + s->outbound_count - o) * sizeof *o);
+    if (s->outbound_count) return;
+    mem_free(s->outbound);
+    s->outbound = NULL;
+    s->outbound_capacity = 0;
+}
+
+static void update(struct queue_machine *m, struct mqtt_record *s, const struct command_mqtt *c,
+                   struct effects *effects)
+{
+    s->expiry_s = c->expiry_s;
+    if (c->flags & MQTT_DROPS_WILL) {
+        s->timer.vhost->session_bytes -= s->will.size;
+        buf_close(&s->will);
+    }
+    if (c->flags & MQTT_LEAVES) mqtt_record_leave(m, s, c->number, effects);
+}
+
+uint8_t mqtt_record_change(struct queue_machine *m, struct machine_port *port, const struct command_mqtt *c,
+                           struct effects *effects)
+{
+    struct mqtt_record *s = port_parts_of(port)->mqtt;
+    if (!s) return REPLY_NOT_FOUND;
+    CHECK(s->port == port);
+    if (c->op == MQTT_OP_SUBSCRIBE) return subscribe(s, c->data);
+    if (c->op == MQTT_OP_SENDING) return note_sending(s, c->packet_id, c->number);
+    if (c->op == MQTT_OP_PUBREC) return note_pubrec(m, s, c, effects);
+    if (c->op == MQTT_OP_UNSUBSCRIBE) unsubscribe(s, c->name);
+    else if (c->op == MQTT_OP_PUBREL) mqtt_ids_remove(&s->received, c->packet_id);
+    else if (c->op == MQTT_OP_PUBCOMP) forget_outbound(s, c->packet_id);
+    else update(m, s, c, effects);
+    return REPLY_OK;
+}
+
+/* --- Shared subscriptions --- */
+
+static size_t find_member(const struct mqtt_share *share, uint64_t client)
+{
+    size_t at = 0;
+    while (share && at < share->count && share->members[at].client != client) at++;
+    return at;
+}
+
+void mqtt_share_set(struct queue *q, struct mqtt_member member)
+{
+    struct mqtt_share *share = queue_parts_of(q)->mqtt_share;
+    size_t count = share ? share->count : 0, at = find_member(share, member.client);
+    if (at == count ? !member.expiry_s : member.generation < share->members[at].generation) return;
+    if (at == MQTT_SHARE_MEMBERS_MAX) { /* No client has the hash 0, so none can withdraw this member. */
+        at--;
+        member.client = 0;
+        if (share->members[at].expiry_s > member.expiry_s) member.expiry_s = share->members[at].expiry_s;
+    }
+    if (at == count) share = mem_realloc(share, sizeof *share + ++count * sizeof *share->members);
+    if (member.expiry_s) share->members[at] = member;
+    else memmove(&share->members[at], &share->members[at + 1], (--count - at) * sizeof *share->members);
+    share->count = count;
+    share->longest_s = 0;
+    for (size_t i = 0; i < count; i++)
+        if (share->members[i].expiry_s > share->longest_s) share->longest_s = share->members[i].expiry_s;
+    if (!count) mem_free(share);
+    queue_parts_of(q)->mqtt_share = count ? share : NULL;
+}
+
+uint32_t mqtt_share_expiry_s(const struct queue *q)
+{
+    CHECK(queue_parts_of(q)->mqtt_share->count);
+    return queue_parts_of(q)->mqtt_share->longest_s;
+}

@@ -1,0 +1,255 @@
+/* What sessions and retained messages have in common: their commands, vhosts, timers and forwarded messages. */
+#include "base/heap.h"
+#include "base/mem.h"
+#include "node/protocols/mqtt/codec/lists.h"
+#include "node/queue/machine/mqtt/private.h"
+#include "node/queue/machine/queues/queues.h"
+
+enum { VHOST_KEY_MAX = sizeof(uint64_t) + UINT8_MAX };
+
+/* --- Vhosts --- */
+
+struct mqtt_vhost *mqtt_vhost_find(struct queue_machine *m, struct slice name, uint64_t id, bool creates)
+{
+    uint8_t space[VHOST_KEY_MAX];
+    CHECK(name.size <= UINT8_MAX);
+    memcpy(space, &id, sizeof id);
+    if (name.size) memcpy(space + sizeof id, name.data, name.size);
+    struct slice key = slice_of(space, sizeof id + name.size);
+    struct mqtt_vhost *v = map_str_get(&m->mqtt->vhosts, key);
+    if (v || !creates) return v;
+    v = mem_zalloc(sizeof *v);
+    buf_set(&v->key, key);
+    v->id = id;
+    v->name = slice_of(v->key.data + sizeof id, name.size);
+    map_str_guard(&v->sessions);
+    list_init(&v->session_order);
+    list_append(&m->mqtt->vhost_order, &v->link);
+    map_str_set(&m->mqtt->vhosts, buf_slice(&v->key), v);
+    return v;
+}
+
+void mqtt_vhost_release(struct queue_machine *m, struct mqtt_vhost *v)
+{
+    if (v->sessions.count || v->retained_count) return;
+    CHECK(!v->session_bytes);
+    CHECK(!v->retained_bytes);
+    map_str_remove(&m->mqtt->vhosts, buf_slice(&v->key));
+    list_remove(&v->link);
+    map_str_close(&v->sessions);
+    mem_free((void *)v->retained);
+    buf_close(&v->key);
+    mem_free(v);
+}
+
+static void vhost_destroy(struct queue_machine *m, struct mqtt_vhost *v)
+{
+    LIST_FOR_SAFE(&v->session_order, link) mqtt_record_destroy(m, LIST_ITEM(link, struct mqtt_record, link));
+    while (v->retained_count) mqtt_retained_remove(m, v, v->retained[v->retained_count - 1]->topic);
+    mqtt_vhost_release(m, v);
+}
+
+void mqtt_forget(struct queue_machine *m, struct slice vhost, uint64_t below)
+{
+    LIST_FOR_SAFE(&m->mqtt->vhost_order, link) {
+        struct mqtt_vhost *v = LIST_ITEM(link, struct mqtt_vhost, link);
+        if (v->id < below && slice_equal(v->name, vhost)) vhost_destroy(m, v);
+    }
+}
+
+void mqtt_state_close(struct queue_machine *m)
+{
+    struct mqtt_state *state = m->mqtt;
+    void *count;
+    LIST_FOR_SAFE(&state->vhost_order, link) {
+        struct mqtt_vhost *v = LIST_ITEM(link, struct mqtt_vhost, link);
+        vhost_destroy(m, v);
+    }
+    CHECK(!state->timer_count);
+    for (size_t at = 0; (count = map_u64_next(&state->pending, &at, &(uint64_t){0}));) mem_free(count);
+    map_u64_close(&state->pending);
+    map_str_close(&state->vhosts);
+    mem_free((void *)state->timers);
+    mem_free(state);
+    m->mqtt = NULL;
+}
+
+/* --- Timers --- */
+
+static bool is_before(const void *left, const void *right)
+{
+    const struct mqtt_timer *a = *(struct mqtt_timer *const *)left, *b = *(struct mqtt_timer *const *)right;
+    return a->due_ms != b->due_ms ? a->due_ms < b->due_ms : a->serial < b->serial;
+}
+
+static void placed(void *item, size_t index)
+{
+    (*(struct mqtt_timer **)item)->place = index;
+}
+
+static const struct heap_order timer_order = {sizeof(struct mqtt_timer *), is_before, placed};
+
+void mqtt_timer_set(struct queue_machine *m, struct mqtt_timer *timer, uint64_t due_ms)
+{
+    struct mqtt_state *state = m->mqtt;
+    if (timer->due_ms) heap_remove(&timer_order, (void *)state->timers, &state->timer_count, timer->place);
+    timer->due_ms = due_ms;
+    if (!due_ms) return;
+    state->timers = (struct mqtt_timer **)heap_push(&timer_order, (void *)state->timers, &state->timer_count,
+                                                    &state->timer_capacity, (const void *)&timer);
+}
+
+uint64_t mqtt_timers_time(const struct mqtt_state *state)
+{
+    return state->timer_count ? state->timers[0]->due_ms : UINT64_MAX;
+}
+
+void mqtt_timers_run(struct queue_machine *m, struct effects *effects)
+{
+    size_t budget = bound_or(m->bounds.due_per_entry, MQTT_DUE_MAX);
+    for (; budget && m->mqtt->timer_count && mqtt_timers_time(m->mqtt) <= m->now_ms; budget--) {
+        struct mqtt_timer *timer = m->mqtt->timers[0];
+        struct mqtt_vhost *v = timer->vhost;
+        if (timer->is_session) mqtt_record_due(m, (struct mqtt_record *)timer, effects);
+        else mqtt_retained_remove(m, v, ((struct mqtt_retained *)timer)->topic);
+        mqtt_vhost_release(m, v);
+    }
+}
+
+/* --- Published messages --- */
+
+/* Publishers are counted under their hashes, which do not come near these values. */
+static uint64_t pending_key_of_vhost(uint64_t id)
+{
+    return ~id;
+}
+
+static void count_pending(struct map_u64 *pending, uint64_t key, bool is_pending)
+{
+    uint64_t *count = map_u64_get(pending, key);
+    if (is_pending && !count) {
+        count = mem_zalloc(sizeof *count);
+        map_u64_set(pending, key, count);
+    }
+    CHECK(count);
+    if (is_pending) ++*count;
+    else if (!--*count) mem_free(map_u64_remove(pending, key));
+}
+
+void mqtt_count_pending(struct queue_machine *m, const struct pending_message *d, bool is_pending)
+{
+    if (d->kind != DEAD_MQTT_PUBLISHED && d->kind != DEAD_MQTT_RETAINING) return;
+    count_pending(&m->mqtt->pending, d->details.publisher, is_pending);
+    count_pending(&m->mqtt->pending, pending_key_of_vhost(d->owner), is_pending);
+}
+
+uint64_t mqtt_pending(const struct queue_machine *m, uint64_t publisher)
+{
+    const uint64_t *count = map_u64_get(&m->mqtt->pending, publisher);
+    return count ? *count : 0;
+}
+
+/* Messages that wait for a full queue stay in memory, and no length limit counts them. */
+static bool is_congested(const struct queue_machine *m, uint64_t vhost_id)
+{
+    return mqtt_pending(m, pending_key_of_vhost(vhost_id)) >= MQTT_PENDING_MAX;
+}
+
+void mqtt_forward(struct queue_machine *m, uint8_t reason, struct slice vhost, uint64_t vhost_id,
+                  const struct stored *content, struct effects *effects)
+{
+    struct content parts;
+    struct mqtt_details details;
+    CHECK(content_decode(part_slice(stored_part(content)), &parts));
+    CHECK(mqtt_details_read(parts.mqtt, &details));
+    struct pending_message *d = pending_create(reason);
+    d->owner = vhost_id;
+    d->details.publisher = details.publisher;
+    d->kept.content = stored_copy(m, content);
+    pending_set_destination(d, vhost, parts.exchange);
+    ledger_accept(m, NULL, 1);
+    pending_submit(m, d, effects);
+}
+
+/* A message without a payload removes the retained one, and so does one that expires at once. */
+static bool retain(struct queue_machine *m, struct mqtt_vhost *v, const struct mqtt_details *details,
+                   const struct stored *content, uint64_t ttl_ms)
+{
+    bool stays = content->body && ttl_ms;
+    if (stays && !mqtt_retained_fits(v, details->topic, content->size, details->limits)) return false;
+    mqtt_retained_remove(m, v, details->topic);
+    if (!stays) return true;
+    struct mqtt_retained *kept = mqtt_retained_create(v, details->topic, ++m->mqtt->serial);
+    kept->message->content = stored_copy(m, content);
+    v->retained_bytes += content->size;
+    if (ttl_ms <= COMMAND_TIME_MS_MAX) mqtt_timer_set(m, &kept->timer, timer_end_ms(m, ttl_ms));
+    return true;
+}
+
+bool mqtt_take(struct queue_machine *m, struct machine_port *port, const struct command_enqueue *c,
+               const struct enqueue_store *store, const struct stored *content, struct effects *effects)
+{
+    struct content parts;
+    struct mqtt_details details;
+    uint8_t reason = DEAD_MQTT_PUBLISHED;
+    if (!content_decode(c->content, &parts) || !mqtt_details_read(parts.mqtt, &details)) return false;
+    machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
+    if (!m->mqtt->serial) m->mqtt->serial++;
+    if (store->kind == ENQUEUE_STORE_ONCE) {
+        if (!port || !port_parts_of(port)->mqtt || !store->value || store->value > UINT16_MAX) return false;
+        if (mqtt_ids_have(&port_parts_of(port)->mqtt->received, (uint16_t)store->value)) return true;
+        if (is_congested(m, store->owner)) return false;
+        mqtt_ids_add(&port_parts_of(port)->mqtt->received, (uint16_t)store->value);
+        if (details.retain) reason = DEAD_MQTT_RETAINING;
+    } else if (details.retain) {
+        if (port && is_congested(m, store->owner)) return false;
+        struct mqtt_vhost *v = mqtt_vhost_find(m, c->marks.vhost, store->owner, true);
+        bool fits = retain(m, v, &details, content, c->ttl_ms);
+        mqtt_vhost_release(m, v);
+        if (!fits && port) return false; /* A will cannot be refused, so it still reaches the subscribers. */
+    }
+    mqtt_forward(m, reason, c->marks.vhost, store->owner, content, effects);
+    return true;
+}
+
+/* --- Commands --- */
+
+static uint8_t apply_plain(struct queue_machine *m, struct machine_port *port, const struct command_mqtt *c,
+                           struct effects *effects)
+{
+    if (c->op == MQTT_OP_PENDING) return REPLY_OK;
+    if (c->op == MQTT_OP_FITS) {
+        const struct mqtt_vhost *v = mqtt_vhost_find(m, c->vhost, c->vhost_id, false);
+        bool fits = mqtt_retained_fits(v, c->name, c->number, c->limits) && !is_congested(m, c->vhost_id);
+        return fits ? REPLY_OK : REPLY_IN_USE;
+    }
+    if (c->op != MQTT_OP_SHARE) return mqtt_record_change(m, port, c, effects);
+    struct queue *q = queue_find(m, c->queue);
+    if (!q || !queue_current_settings(q)->auto_delete) return REPLY_OK; /* An operator has declared it to stay. */
+    mqtt_share_set(q, (struct mqtt_member){c->number, c->generation, c->expiry_s});
+    queue_update_timer(m, q);
+    return REPLY_OK;
+}
+
+void mqtt_apply(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                struct effects *effects)
+{
+    struct command_mqtt c;
+    if (!command_mqtt_decode(command->payload, &c)) {
+        port_table_reply(port_base_of(port), command->number, REPLY_INVALID, 0, 0, (struct slice){0}, effects);
+        return;
+    }
+    machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
+    if (!m->mqtt->serial) m->mqtt->serial++;
+    if (c.op == MQTT_OP_CONNECT) {
+        mqtt_record_connect(m, port, command->number, &c, effects);
+    } else if (c.op == MQTT_OP_FETCH) {
+        mqtt_retained_fetch(m, port, command->number, &c, effects);
+    } else {
+        uint8_t code = apply_plain(m, port, &c, effects);
+        uint64_t pending = c.op == MQTT_OP_PENDING ? mqtt_pending(m, c.number) : 0;
+        if (mqtt_op_is_replied(c.op))
+            port_table_reply(port_base_of(port), command->number, code, pending, 0, (struct slice){0}, effects);
+        else if (code) port_table_refuse(port_base_of(port), command->number, effects);
+    }
+}

@@ -1,0 +1,66 @@
+/* The kinds of pending messages. A message is pending from the time at which a Raft group decides to send it until its
+ * targets have accepted it (docs/internals/forwarding.md). The state machine and the leader follow the same table.
+ *
+ * Pure; any thread. */
+#ifndef WARREN_NODE_QUEUE_PENDING_KIND_H
+#define WARREN_NODE_QUEUE_PENDING_KIND_H
+
+#include "node/queue/machine/effect.h"
+
+enum { PENDING_KINDS = DEAD_MQTT_COPY + 1 };
+
+/* Where the message comes from. This decides how the leader composes it. */
+enum pending_origin {
+    PENDING_FROM_DEAD_LETTER,
+    PENDING_FROM_EXCHANGE,
+    PENDING_FROM_TRANSACTION,
+    PENDING_FROM_MOVE,
+    PENDING_FROM_MQTT
+};
+
+/* What happens if a target queue is full and rejects publishes. */
+enum pending_if_full {
+    IF_FULL_DISCARD,
+    IF_FULL_WAIT,
+    IF_FULL_BY_STRATEGY,         /* It waits if its source queue dead-letters at least once. */
+    IF_FULL_WAIT_OR_DEAD_LETTER, /* It waits unless the target dead-letters what it rejects. */
+    IF_FULL_WAIT_IF_PERSISTENT,  /* The same, but a transient message is discarded. */
+};
+
+/* What happens if the message has no target, or if its targets have been deleted. */
+enum pending_if_missing {
+    IF_MISSING_DISCARD,
+    IF_MISSING_RETURN,         /* It returns to its source queue, if it has one. */
+    IF_MISSING_AWAIT_EXCHANGE, /* It waits while its exchange does not exist. */
+    IF_MISSING_BY_STRATEGY,    /* It waits for a binding if its source queue dead-letters at least once. */
+};
+
+enum pending_trait {
+    PENDING_MAY_RETRY = 1,      /* It can be scheduled for another attempt, and can have fixed targets. */
+    PENDING_WAS_QUEUED = 2,     /* Deduplication has already let it into a queue. */
+    PENDING_IS_INTERNAL = 4,    /* The broker has made it, so it is neither counted nor exported. */
+    PENDING_DELAYS_CONFIRM = 8, /* Its publisher is confirmed once the message is in its queues. */
+};
+
+struct pending_kind {
+    enum pending_origin origin;
+    enum pending_if_full if_full;
+    enum pending_if_missing if_missing;
+    unsigned traits;
+};
+
+/* Returns the row of an enum dead_letter_reason, which must be below PENDING_KINDS. */
+const struct pending_kind *pending_kind_of(uint8_t kind);
+
+static inline bool pending_kind_has(uint8_t kind, enum pending_trait trait)
+{
+    return pending_kind_of(kind)->traits & trait;
+}
+
+/* A dead letter takes its vhost and exchange from the settings of its source queue. All other kinds carry their own. */
+static inline bool pending_kind_is_dead_letter(uint8_t kind)
+{
+    return pending_kind_of(kind)->origin == PENDING_FROM_DEAD_LETTER;
+}
+
+#endif

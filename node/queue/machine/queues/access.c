@@ -1,0 +1,76 @@
+/* What the other parts and the leader may read of a queue, or ask of it. */
+#include "node/queue/machine/queues/private.h"
+
+_Static_assert(offsetof(struct queue, parts) == 0, "queue_parts_of() relies on it");
+
+uint64_t queue_id_of(const struct queue *q)
+{
+    return q->id;
+}
+
+const struct queue_settings *queue_current_settings(const struct queue *q)
+{
+    return &q->settings;
+}
+
+bool queue_is_suspended(const struct queue *q)
+{
+    return q->suspended;
+}
+
+bool queue_accepts_forwarded(const struct queue *q)
+{
+    bool limited = q->settings.max_length >= 0 || q->settings.max_length_bytes >= 0;
+    return !q->unused_told && !(q->suspended && limited);
+}
+
+struct slot *queue_slot(struct queue_machine *m, struct queue *q, unsigned level, uint64_t number)
+{
+    return level < q->level_count && q->levels[level] ? level_slot(q->levels[level], number, m->store) : NULL;
+}
+
+bool queue_has_message(struct queue_machine *m, struct queue *q, uint64_t place)
+{
+    return q && queue_slot(m, q, place >> CONTENT_PRIORITY_SHIFT, content_position(CONTENT_QUEUED, place));
+}
+
+struct dedup *queue_dedup_of(const struct queue *q)
+{
+    return q->dedup;
+}
+
+void queue_open_dedup(struct queue *q)
+{
+    if (!q->dedup) q->dedup = dedup_create();
+}
+
+void queue_count_enqueued(struct queue *q, uint64_t count)
+{
+    CHECK(q->settings.is_log);
+    q->counts.enqueued += count;
+}
+
+void queue_request_deletion(struct queue *q, struct effects *effects)
+{
+    CHECK(!q->parts.mqtt_record);
+    q->unused_told = true;
+    if (effects) effects_add(effects, EFFECT_QUEUE_UNUSED, 0)->queue = q->id;
+}
+
+static void tell_unused(void *effects, uint64_t queue)
+{
+    effects_add(effects, EFFECT_QUEUE_UNUSED, 0)->queue = queue;
+}
+
+void queue_machine_unused(struct queue_machine *m, struct effects *effects)
+{
+    queue_machine_tombstones(m, tell_unused, effects);
+    for (size_t i = 0; i < m->queue_count; i++)
+        if (m->order[i]->unused_told) tell_unused(effects, m->order[i]->id);
+}
+
+bool queue_machine_keeps_queue(const struct queue_machine *m, uint64_t queue)
+{
+    const struct queue *q = map_u64_get(&m->queues, queue);
+    return q && !q->unused_told;
+}

@@ -1,0 +1,183 @@
+#include <stdlib.h>
+
+#include "base/fiber.h"
+#include "node/queue/machine/annotations.h"
+#include "node/queue/machine/queues/private.h"
+
+enum { COST_MESSAGE = 200 }; /* ns, for the fiber */
+
+struct annotated {
+    struct map_u64 by_place; /* dedup_place() -> struct blob; never empty */
+    uint64_t bytes;
+};
+
+/* --- The command --- */
+
+bool annotations_are_valid(struct slice annotations)
+{
+    struct reader r = reader_of(annotations);
+    unsigned count = 0;
+    if (annotations.size > ANNOTATIONS_BYTES_MAX) return false;
+    for (; reader_left(&r) && !r.failed; count++) {
+        reader_counted(&r);
+        reader_counted(&r);
+    }
+    return !r.failed && count <= ANNOTATIONS_MAX;
+}
+
+void command_modify_encode(struct chunk_writer *w, const struct command_modify *c)
+{
+    CHECK(annotations_are_valid(c->annotations));
+    chunk_writer_begin_command(w, 0, COMMAND_MODIFY, 1 + 3 * sizeof(uint64_t) + c->annotations.size);
+    buf_put_u8(&w->bytes, c->outcome);
+    buf_put_le64(&w->bytes, c->first);
+    buf_put_le64(&w->bytes, c->last);
+    buf_put_le64(&w->bytes, c->deliver_at_ms);
+    buf_put_slice(&w->bytes, c->annotations);
+}
+
+bool command_modify_decode(struct slice payload, struct command_modify *c)
+{
+    struct reader r = reader_of(payload);
+    c->outcome = reader_u8(&r);
+    c->first = reader_le64(&r);
+    c->last = reader_le64(&r);
+    c->deliver_at_ms = reader_le64(&r);
+    c->annotations = reader_bytes(&r, reader_left(&r));
+    bool is_known = c->outcome == SETTLE_RELEASE || c->outcome == SETTLE_FAIL || c->outcome == SETTLE_REJECT;
+    return !r.failed && is_known && c->first > 0 && c->last >= c->first && annotations_are_valid(c->annotations);
+}
+
+/* --- In a queue --- */
+
+static bool has_key(struct slice annotations, struct slice key)
+{
+    for (struct reader r = reader_of(annotations); reader_left(&r); reader_counted(&r))
+        if (slice_equal(reader_counted(&r), key)) return true;
+    return false;
+}
+
+static void merge(struct buf *out, struct slice earlier, struct slice added)
+{
+    for (struct reader r = reader_of(earlier); reader_left(&r);) {
+        struct slice key = reader_counted(&r), value = reader_counted(&r);
+        if (has_key(added, key)) continue;
+        buf_put_counted(out, key);
+        buf_put_counted(out, value);
+    }
+    buf_put_slice(out, added);
+}
+
+/* Takes over the reference. */
+static void keep(struct queue *q, uint64_t place, struct blob *annotations)
+{
+    blob_unref(annotations_take(q, place));
+    if (!q->annotated) q->annotated = mem_zalloc(sizeof *q->annotated);
+    map_u64_set(&q->annotated->by_place, place, annotations);
+    q->annotated->bytes += annotations->size;
+}
+
+void annotations_add(struct queue *q, uint64_t place, struct slice annotations)
+{
+    struct slice earlier = annotations_at(q, place);
+    struct buf merged = {0};
+    CHECK(annotations.size);
+    merge(&merged, earlier, annotations);
+    struct slice result = annotations_are_valid(buf_slice(&merged)) ? buf_slice(&merged) : annotations;
+    uint64_t others = q->annotated ? q->annotated->bytes - earlier.size : 0;
+    if (others + result.size <= ANNOTATIONS_QUEUE_BYTES_MAX) keep(q, place, blob_copy(result.data, result.size));
+    buf_close(&merged);
+}
+
+struct slice annotations_at(const struct queue *q, uint64_t place)
+{
+    const struct blob *found = q->annotated ? map_u64_get(&q->annotated->by_place, place) : NULL;
+    return found ? slice_of(found->data, found->size) : (struct slice){0};
+}
+
+struct blob *annotations_take(struct queue *q, uint64_t place)
+{
+    struct blob *found = q->annotated ? map_u64_remove(&q->annotated->by_place, place) : NULL;
+    if (!found) return NULL;
+    CHECK(q->annotated->bytes >= found->size);
+    q->annotated->bytes -= found->size;
+    if (!q->annotated->by_place.count) annotations_close(q);
+    return found;
+}
+
+void annotations_close(struct queue *q)
+{
+    struct blob *each;
+    if (!q->annotated) return;
+    for (size_t at = 0; (each = map_u64_next(&q->annotated->by_place, &at, NULL));) blob_unref(each);
+    map_u64_close(&q->annotated->by_place);
+    mem_free(q->annotated);
+    q->annotated = NULL;
+}
+
+/* --- In a manifest --- */
+
+bool annotations_exist(const struct queue_machine *m)
+{
+    for (size_t i = 0; i < m->queue_count; i++)
+        if (m->order[i]->annotated) return true;
+    return false;
+}
+
+static int compare_places(const void *left, const void *right)
+{
+    uint64_t a = *(const uint64_t *)left, b = *(const uint64_t *)right;
+    return (a > b) - (a < b);
+}
+
+/* In the order of their places, because replicas compare these bytes. */
+static void encode_queue(const struct queue *q, struct buf *b, struct fiber *f)
+{
+    size_t count = q->annotated ? q->annotated->by_place.count : 0, at = 0;
+    buf_put_varint(b, count);
+    if (!count) return;
+    uint64_t *places = mem_alloc(count * sizeof *places);
+    for (size_t i = 0; i < count; i++) CHECK(map_u64_next(&q->annotated->by_place, &at, &places[i]));
+    qsort(places, count, sizeof *places, compare_places);
+    for (size_t i = 0; i < count; i++) {
+        buf_put_le64(b, places[i]);
+        buf_put_counted(b, annotations_at(q, places[i]));
+        fiber_worked(f, COST_MESSAGE);
+    }
+    mem_free(places);
+}
+
+void annotations_encode(const struct queue_machine *m, struct buf *b, struct fiber *f)
+{
+    for (size_t i = 0; i < m->queue_count; i++) encode_queue(m->order[i], b, f);
+}
+
+struct blob *annotations_read(struct reader *r)
+{
+    struct slice annotations = reader_counted(r);
+    if (!annotations.size || !annotations_are_valid(annotations)) reader_fail(r);
+    return r->failed ? NULL : blob_copy(annotations.data, annotations.size);
+}
+
+/* An annotated message has been delivered, so its page is in memory. */
+static bool was_delivered(struct queue_machine *m, const struct queue *q, uint64_t place)
+{
+    uint8_t level = (uint8_t)(place >> 56);
+    uint64_t number = place ^ dedup_place(level, 0);
+    struct level *l = level < q->level_count ? q->levels[level] : NULL;
+    const struct page *page = l ? level_page(l, number) : NULL;
+    const struct slot *slot = page && !page->paged_out ? level_slot(l, number, m->store) : NULL;
+    return slot && slot->redelivered;
+}
+
+void annotations_restore(struct queue_machine *m, struct reader *r)
+{
+    for (size_t i = 0; i < m->queue_count; i++) {
+        for (uint64_t left = reader_varint(r); left && !r->failed; left--) {
+            uint64_t place = reader_le64(r);
+            if (!was_delivered(m, m->order[i], place)) reader_fail(r);
+            struct blob *annotations = annotations_read(r);
+            if (annotations) keep(m->order[i], place, annotations);
+        }
+    }
+}

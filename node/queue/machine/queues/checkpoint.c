@@ -1,0 +1,274 @@
+/* Writes ports and queues into a manifest (docs/internals/formats/manifest.md). Each content that is in no segment gets
+ * its location on the way (core/stored.h). */
+#include "base/fiber.h"
+#include "node/queue/machine/queues/checkpoint_codec.h"
+#include "node/queue/machine/queues/private.h"
+
+/* Nanoseconds, by estimate, that one of them takes: what the fiber is told (base/fiber.h). */
+enum { COST_SLOT = 30, COST_CONTENT = 250, COST_PAGE = 100, COST_QUEUE = 1500, COST_PORT = 1000, COST_ITEM = 100 };
+enum { COST_SPAN = 500 };
+
+enum {
+    PAGE_HEAD_WINDOW = 4,      /* pages at the head of a level that stay in memory */
+    DEEP_QUEUE_BYTES = 4 << 20 /* a queue with so much to store gets segments of its own: its end frees whole files */
+};
+
+/* --- contents --- */
+
+/* Returns the location that the manifest has to name. If that is a new one, the slot's page is pinned. */
+static struct location place_content(struct queue_machine *m, struct checkpoint *c, const struct stored *s,
+                                     struct pinned_slot owner)
+{
+    if (!stored_place(m, c, s, &owner.after)) return owner.after;
+    *(struct pinned_slot *)pile_add(&m->queueing->pinned, sizeof owner) = owner;
+    owner.page->pending++;
+    return owner.after;
+}
+
+static bool page_evacuating(const struct queue_machine *m, const struct page *p)
+{
+    bool evacuating = p->index.segment && store_evacuating(m->store, p->index.segment);
+    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX && p->segments[i].segment; i++)
+        evacuating |= store_evacuating(m->store, p->segments[i].segment);
+    return evacuating;
+}
+
+/* Fills `places`, by slot, unless the page is paged out and stays so. */
+static void place_page(struct queue_machine *m, struct checkpoint *c, struct queue *q, struct page *p, bool may_go_out,
+                       struct location places[static PAGE_SLOTS])
+{
+    struct err damage;
+    if (p->paged_out && (!page_evacuating(m, p) || !page_try_in(p, m->store, &damage))) return;
+    CHECK(!p->pending);
+    for (uint16_t i = 0; p->slots && i < p->count; i++) {
+        struct pinned_slot owner = {.page = p, .offset = (uint16_t)(p->base + i)};
+        if (p->slots[i].state != SLOT_GONE) places[i] = place_content(m, c, &p->slots[i].content, owner);
+    }
+    q->counts.written += p->pending;
+    fiber_worked(checkpoint_fiber(c), COST_PAGE + p->count * COST_SLOT + p->pending * COST_CONTENT);
+    if (!may_go_out || !page_may_go_out(p)) return;
+    page_write_index(p, places, c, m->store);
+    if (!p->index.segment) return;
+    p->pending++;
+    m->queueing->indexed = mem_grow(m->queueing->indexed, &m->queueing->indexed_capacity,
+                                    m->queueing->indexed_count + 1, sizeof(struct page *));
+    m->queueing->indexed[m->queueing->indexed_count++] = p;
+}
+
+/* --- state --- */
+
+static void encode_page(struct buf *b, const struct page *p, uint64_t number, const struct location *places)
+{
+    CHECK(p->live);
+    CHECK(p->number == number);
+    buf_put_varint(b, number);
+    bool indexed = p->index.segment != 0;
+    buf_put_u8(b, !indexed ? PAGE_SLOTTED : p->keyed ? PAGE_INDEXED_KEYED : PAGE_INDEXED);
+    buf_put_le64(b, p->earliest_ms);
+    if (indexed) {
+        location_encode(b, p->index);
+        buf_put_varint(b, p->expiring);
+        buf_put_varint(b, p->bytes);
+        for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++) {
+            buf_put_le32(b, p->segments[i].segment);
+            buf_put_le32(b, p->segments[i].bytes);
+        }
+        return;
+    }
+    buf_put_varint(b, p->live);
+    for (uint16_t i = 0; i < p->count; i++) {
+        const struct slot *s = &p->slots[i];
+        if (s->state == SLOT_GONE) continue;
+        uint64_t key = p->keys ? p->keys[p->base + i] : 0;
+        buf_put_varint(b, (uint64_t)p->base + i);
+        buf_put_u8(b, (uint8_t)((s->state == SLOT_UNACKED ? SLOT_FLAG_UNACKED : 0) |
+                                (s->state == SLOT_DELAYED ? SLOT_FLAG_DELAYED : 0) |
+                                (s->redelivered ? SLOT_FLAG_REDELIVERED : 0) | (s->expires_ms ? SLOT_FLAG_EXPIRES : 0) |
+                                (key ? SLOT_FLAG_KEYED : 0)));
+        buf_put_varint(b, s->delivery_count);
+        if (s->expires_ms) buf_put_varint(b, s->expires_ms);
+        if (key) buf_put_le64(b, key);
+        buf_put_varint(b, s->content.body);
+        location_encode(b, places[i]);
+    }
+}
+
+static bool has_live(const struct page *p)
+{
+    return p && p->live;
+}
+
+static uint64_t count_live_pages(const struct level *l)
+{
+    uint64_t count = 0, step;
+    for (uint64_t i = l->first_page; i < l->first_page + l->page_count; i += step) {
+        const struct page *p = level_page(l, i * PAGE_SLOTS);
+        step = p && p->span ? p->span->page_count : 1;
+        if (has_live(p)) count += step;
+    }
+    return count;
+}
+
+/* Encodes a span if one can begin at `p`. Returns how many pages it has, or 0. */
+static uint32_t encode_span(struct queue_machine *m, struct checkpoint *c, struct page *p)
+{
+    struct buf *b = checkpoint_manifest(c);
+    uint32_t count = bound_or(m->bounds.span_pages, SPAN_PAGES);
+    if (!m->writes_spans || p->number % count) return 0;
+    bool is_new = !p->span;
+    if (is_new) page_span_try_create(p, count);
+    if (p->span && page_span_is_evacuating(p->span, m->store)) page_span_dissolve(p);
+    if (!p->span) return 0;
+    CHECK(p->span->first_page == p->number);
+    CHECK(p->span->page_count == count);
+    buf_put_varint(b, p->number);
+    buf_put_u8(b, PAGE_SPAN);
+    buf_put_varint(b, count);
+    buf_put_slice(b, buf_slice(&p->span->encoded));
+    fiber_worked(checkpoint_fiber(c), is_new ? count * COST_PAGE : COST_SPAN);
+    return count;
+}
+
+static void encode_level(struct queue_machine *m, struct checkpoint *c, struct queue *q, const struct level *l)
+{
+    CHECK(l->scanned <= l->next);
+    struct buf *b = checkpoint_manifest(c);
+    struct location places[PAGE_SLOTS];
+    uint64_t window = l->front / PAGE_SLOTS + PAGE_HEAD_WINDOW;
+    buf_put_varint(b, l->next);
+    buf_put_varint(b, count_live_pages(l));
+    for (uint64_t i = l->first_page; i < l->first_page + l->page_count; i++) {
+        struct page *p = level_page(l, i * PAGE_SLOTS);
+        if (!has_live(p)) continue;
+        uint32_t in_span = encode_span(m, c, p);
+        if (in_span) {
+            i += in_span - 1;
+            continue;
+        }
+        place_page(m, c, q, p, i > window, places);
+        encode_page(b, p, i, places);
+        fiber_worked(checkpoint_fiber(c), COST_PAGE + p->count * COST_SLOT);
+    }
+}
+
+static void encode_levels(struct queue_machine *m, struct checkpoint *c, struct queue *q)
+{
+    struct buf *b = checkpoint_manifest(c);
+    bool deep = q->ready_bytes > DEEP_QUEUE_BYTES;
+    if (deep) checkpoint_new_segment(c);
+    buf_put_varint(b, q->level_count);
+    for (unsigned i = 0; i < q->level_count; i++) {
+        buf_put_u8(b, q->levels[i] != NULL);
+        if (q->levels[i]) encode_level(m, c, q, q->levels[i]);
+    }
+    if (deep) checkpoint_new_segment(c);
+}
+
+static void encode_queue(struct queue_machine *m, struct checkpoint *checkpoint, struct queue *q)
+{
+    CHECK(!q->consumer_count == list_empty(&q->consumers));
+    struct buf *b = checkpoint_manifest(checkpoint);
+    struct fiber *f = checkpoint_fiber(checkpoint);
+    fiber_worked(f, COST_QUEUE + q->consumer_count * COST_ITEM);
+    buf_put_le64(b, q->id);
+    queue_settings_encode(b, &q->settings);
+    buf_put_le64(b, q->used_ms);
+    buf_put_le64(b, q->timer_ms);
+    buf_put_le64(b, q->timeout_at_ms);
+    buf_put_u8(b, (uint8_t)((q->had_consumers ? QUEUE_FLAG_HAD_CONSUMERS : 0) |
+                            (q->unused_told ? QUEUE_FLAG_UNUSED_TOLD : 0) | (q->claimed ? QUEUE_FLAG_CLAIMED : 0)));
+    encode_levels(m, checkpoint, q);
+    buf_put_u8(b, q->dedup != NULL);
+    if (q->dedup) dedup_encode(q->dedup, b, f);
+    buf_put_varint(b, q->delayed_count);
+    for (size_t i = 0; i < q->delayed_count; i++) {
+        buf_put_le64(b, q->delayed[i].at_ms);
+        buf_put_u8(b, q->delayed[i].level);
+        buf_put_varint(b, q->delayed[i].number);
+        fiber_worked(f, COST_SLOT);
+    }
+    buf_put_varint(b, q->consumer_count);
+    LIST_FOR(&q->consumers, link) {
+        const struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
+        buf_put_le64(b, c->port->base.id);
+        buf_put_varint(b, c->id);
+        buf_put_u8(b, (uint8_t)((q->active == c ? CONSUMER_ACTIVE : 0) | (q->exclusive == c ? CONSUMER_EXCLUSIVE : 0)));
+    }
+    for (unsigned i = 0; q->groups && i < q->level_count; i++)
+        if (q->levels[i]) buf_put_varint(b, q->levels[i]->scanned);
+}
+
+static void encode_unacked(struct buf *b, const struct machine_port *p, struct fiber *f)
+{
+    CHECK(p->held <= p->unacked);
+    buf_put_varint(b, p->unacked);
+    uint64_t last = 0, left = p->unacked;
+    for (uint64_t chunk_id = p->oldest_chunk; left; chunk_id++) {
+        const struct unacked_chunk *chunk = map_u64_get(&p->chunks, chunk_id);
+        fiber_worked(f, chunk ? UNACKED_CHUNK * COST_SLOT : COST_SLOT);
+        for (unsigned i = 0; chunk && i < UNACKED_CHUNK; i++) {
+            const struct unacked_item *item = &chunk->items[i];
+            if (!item->live) continue;
+            uint64_t dseq = chunk_id * UNACKED_CHUNK + i;
+            buf_put_varint(b, dseq - last);
+            buf_put_le64(b, item->queue);
+            buf_put_varint(b, item->number);
+            buf_put_varint(b, item->consumer);
+            buf_put_u8(b, item->level);
+            buf_put_varint(b, item->delivered_ms);
+            last = dseq;
+            left--;
+        }
+    }
+}
+
+static void encode_port(struct buf *b, const struct machine_port *p, struct fiber *f)
+{
+    CHECK(p->cancelled_count <= PORT_CANCELLED_KEPT);
+    fiber_worked(f, COST_PORT);
+    port_base_encode(&p->base, b);
+    buf_put_le64(b, p->next_dseq);
+    buf_put_varint(b, p->limit);
+    buf_put_le64(b, p->window_from);
+    for (uint64_t d = p->window_from + 1; d < p->next_dseq; d++)
+        buf_put_varint(b, p->window_sizes[d & (p->window_capacity - 1)]);
+    uint32_t consumers = 0;
+    LIST_FOR(&p->consumers, link) consumers++;
+    buf_put_varint(b, consumers);
+    LIST_FOR(&p->consumers, link) {
+        const struct consumer *c = LIST_ITEM(link, struct consumer, port_link);
+        buf_put_le64(b, c->queue->id);
+        buf_put_varint(b, c->id);
+        buf_put_u8(b, c->flags);
+        buf_put_varint(b, c->prefetch);
+        buf_put_le32(b, (uint32_t)c->priority);
+        buf_put_varint(b, c->timeout_ms);
+        buf_put_le64(b, c->oldest_ms);
+        buf_put_counted(b, c->tag);
+        if (c->flags & ATTACH_CREDIT) credit_encode(&c->credit, b);
+        fiber_worked(f, COST_ITEM);
+    }
+    encode_unacked(b, p, f);
+    buf_put_varint(b, p->cancelled_count);
+    for (uint32_t i = 0; i < p->cancelled_count; i++) {
+        buf_put_varint(b, p->cancelled[i].consumer);
+        buf_put_varint(b, p->cancelled[i].timeout_ms);
+    }
+}
+
+void queues_encode(struct queue_machine *m, struct checkpoint *c)
+{
+    struct buf *b = checkpoint_manifest(c);
+    struct fiber *f = checkpoint_fiber(c);
+    CHECK(!m->queueing->pinned.count);
+    CHECK(!m->queueing->indexed_count);
+    port_table_encode(&m->ports, b);
+    buf_put_varint(b, m->ports.ports.count);
+    LIST_FOR(&m->ports.order, link) {
+        const struct machine_port *p = LIST_ITEM(link, struct machine_port, base.link);
+        encode_port(b, p, f);
+        if (machine_has(m, SINCE_LINKS)) link_port_encode(&p->link, b);
+    }
+    buf_put_varint(b, m->queue_count);
+    for (size_t i = 0; i < m->queue_count; i++) encode_queue(m, c, m->order[i]);
+}

@@ -1,0 +1,312 @@
+/* Hands each command of the queues part to its file, and applies the small ones. */
+#include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/streams/streams.h"
+#include "node/queue/machine/traces/traces.h"
+
+static void reply(struct machine_port *port, const struct command *command, uint8_t code, uint64_t a, uint64_t b,
+                  struct effects *effects)
+{
+    if (port) port_table_reply(&port->base, command->number, code, a, b, (struct slice){0}, effects);
+}
+
+/* The next message that a get may have; what has expired on the way to it is buried. */
+static bool next_for_get(struct queue_machine *m, struct queue *q, struct machine_port *port, struct group_choice *next,
+                         struct effects *effects)
+{
+    while (q->groups ? groups_next(m, q, port, next) : queue_front(m, q, &next->level, &next->number, &next->slot)) {
+        if (!next->slot->expires_ms || next->slot->expires_ms > m->now_ms) return true;
+        dead_letter(m, q, next->level, next->number, next->slot, DEAD_EXPIRED, effects);
+    }
+    return false;
+}
+
+static void get(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                struct effects *effects)
+{
+    uint64_t id;
+    uint8_t flags;
+    struct group_choice next;
+    struct queue *q = command_get_decode(command->payload, &id, &flags) ? queue_find(m, id) : NULL;
+    if (!q) {
+        reply(port, command, REPLY_NOT_FOUND, 0, 0, effects);
+        return;
+    }
+    queue_used(m, q);
+    bool paused = q->settings.deliveries_paused && !(flags & GET_PAUSED);
+    if (paused || !next_for_get(m, q, port, &next, effects)) {
+        q->counts.get_empty++;
+        reply(port, command, REPLY_EMPTY, 0, 0, effects);
+        return;
+    }
+    CHECK(next.slot->state == SLOT_READY);
+    uint64_t dseq = hand_out(m, q, port, NULL, next.level, next.number, next.slot);
+    q->counts.got_no_ack += flags & GET_NO_ACK;
+    if (effects) emit_delivery(m, port, dseq, unacked_at(port, dseq), effects);
+    reply(port, command, REPLY_OK, q->ready, 0, effects);
+}
+
+static void purge_page(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first)
+{
+    CHECK(first % PAGE_SLOTS == 0);
+    struct level *l = q->levels[level];
+    for (uint64_t number = first; number < first + PAGE_SLOTS && l->ready; number++) {
+        struct slot *slot = level_slot(l, number, m->store);
+        if (!slot || slot->state != SLOT_READY) continue;
+        queue_discard(m, q, level, number, slot, REMOVED_PURGED);
+    }
+}
+
+static uint64_t purge_level(struct queue_machine *m, struct queue *q, uint8_t level)
+{
+    struct level *l = q->levels[level];
+    uint64_t before = l->ready;
+    for (uint64_t first = l->front / PAGE_SLOTS * PAGE_SLOTS; l->ready && first < l->next; first += PAGE_SLOTS) {
+        struct page *p = level_page(l, first);
+        if (queue_may_drop_page(q, p)) queue_drop_page(m, q, level, p, REMOVED_PURGED);
+        else if (p && p->ready) purge_page(m, q, level, first);
+    }
+    CHECK(!l->ready);
+    return before - l->ready;
+}
+
+static void purge(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                  struct effects *effects)
+{
+    uint64_t id, count = 0;
+    struct queue *q = command_queue_decode(command->payload, &id) ? queue_find(m, id) : NULL;
+    if (q) retry_all(m, q); /* what waits for another try goes, too */
+    for (unsigned i = 0; q && i < q->level_count; i++)
+        if (q->levels[i]) count += purge_level(m, q, (uint8_t)i);
+    CHECK(!q || !q->ready);
+    reply(port, command, q ? REPLY_OK : REPLY_NOT_FOUND, count, 0, effects);
+}
+
+/* Under a condition the topology comes second. The leader sees to that, in case the client's node fails. */
+static void delete_in_topology(const struct command_delete *d, struct effects *effects)
+{
+    if (effects && d->flags) effects_add(effects, EFFECT_QUEUE_UNUSED, 0)->queue = d->queue;
+}
+
+/* A moved message returns to its source if the target is deleted. The target may look empty too, so the source has to
+ * stay until the message has arrived. */
+static bool is_empty(const struct queue_machine *m, const struct queue *q)
+{
+    if (q->ready || q->delayed_count) return false;
+    if (machine_has(m, SINCE_STREAMS_NOT_EMPTY) && queue_stream_messages(q)) return false;
+    return !machine_has(m, SINCE_MOVES_KEEP_SOURCE) || !q->parts.pending ||
+           !forwarding_count(m, q->id, 1U << DEAD_MOVED);
+}
+
+static void delete_queue(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                         struct effects *effects)
+{
+    struct command_delete d;
+    bool valid = command_delete_decode(command->payload, &d);
+    struct queue *q = valid ? queue_find(m, d.queue) : NULL;
+    if (!q) {
+        reply(port, command, REPLY_NOT_FOUND, 0, 0, effects);
+        if (valid && d.flags && machine_has(m, SINCE_TOMBSTONES) &&
+            !tombstone_exists(m, d.queue)) { /* It may be about to be created. */
+            tombstone_create(m, d.queue, NULL);
+            delete_in_topology(&d, effects);
+        }
+    } else if ((d.flags & DELETE_IF_UNUSED) && q->consumer_count) {
+        reply(port, command, REPLY_IN_USE, 0, 0, effects);
+    } else if ((d.flags & DELETE_IF_EMPTY) && !is_empty(m, q)) {
+        reply(port, command, REPLY_NOT_EMPTY, 0, 0, effects);
+    } else {
+        uint64_t ready = q->ready + q->delayed_count;
+        if (machine_has(m, SINCE_TOMBSTONES)) tombstone_create(m, q->id, &q->parts.inbox);
+        former_route_keep(m, q);
+        queue_drop(m, q, effects);
+        reply(port, command, REPLY_OK, ready, 0, effects);
+        if (machine_has(m, SINCE_TOMBSTONES)) delete_in_topology(&d, effects);
+    }
+    if (valid && !port) tombstone_confirm(m, d.queue);
+}
+
+/* Whoever declares a queue that is about to go must not count on it: the reply names it. */
+static void tell_doomed(const struct queue *q, struct effects *effects)
+{
+    if (effects && q && q->unused_told) effects->items[effects->count - 1].queue = q->id;
+}
+
+static uint64_t messages_of(const struct queue *q)
+{
+    return q->settings.is_log ? queue_stream_messages(q) : q->ready;
+}
+
+/* A declare that meets a deleted queue is answered once the topology has dropped it too (node/queue/leader/doomed.c). */
+static void reply_missing(const struct queue_machine *m, struct machine_port *port, const struct command *command,
+                          uint64_t queue, struct effects *effects)
+{
+    reply(port, command, REPLY_NOT_FOUND, 0, 0, effects);
+    if (port && effects && tombstone_is_open(m, queue)) effects->items[effects->count - 1].queue = queue;
+}
+
+static void change_settings(struct queue_machine *m, struct queue *q, const struct command_configure *c)
+{
+    CHECK(c->topology_index >= q->topology_index);
+    bool regroup = !slice_equal(q->settings.message_group, c->settings.message_group);
+    uint64_t in_stream = queue_stream_messages(q);
+    q->active_changed |= q->settings.single_active_consumer != c->settings.single_active_consumer;
+    queue_set(m, q, &c->settings);
+    q->topology_index = c->topology_index;
+    trace_configure(m, q);
+    if (queue_stream_messages(q) > in_stream) ledger_accept(m, q, queue_stream_messages(q) - in_stream);
+    else ledger_remove(m, q, REMOVED_RETENTION, in_stream - queue_stream_messages(q));
+    if (regroup) groups_look_anew(m, q);
+}
+
+/* Settings from a topology older than one that the group has acted on change nothing, and create nothing: the queue
+ * may have been deleted since. Before level 5 all topology indexes are 0. */
+static void configure(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                      struct effects *effects)
+{
+    struct command_configure c;
+    if (!command_configure_decode(command->payload, &c)) {
+        reply(port, command, REPLY_INVALID, 0, 0, effects);
+        return;
+    }
+    if (c.topology_index) machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
+    struct queue *q = queue_find(m, c.queue);
+    bool outdated = c.topology_index < m->topology_index || (q && c.topology_index < q->topology_index);
+    if (!q && (outdated || tombstone_is_open(m, c.queue))) {
+        reply_missing(m, port, command, c.queue, effects);
+        return;
+    }
+    if (!q) {
+        tombstone_remove(m, c.queue); /* An ID comes again only after a forced recovery of the meta group. */
+        q = queue_make(m, c.queue);
+        q->parts.pending = forwarding_count(m, c.queue, UINT32_MAX);
+        q->parts.ledger.accepted = q->parts.pending;
+    }
+    if (!outdated) change_settings(m, q, &c);
+    CHECK(!tombstone_exists(m, q->id));
+    queue_used(m, q);
+    queue_stream_apply_retention(m, q);
+    consumers_watch(m, q);
+    capacity_block(m, q, false); /* single active consumer may have gone */
+    pump(m, q, effects);
+    if (!outdated) drop_heads(m, q, effects);
+    reply(port, command, REPLY_OK, messages_of(q), q->consumer_count, effects);
+    if (port) tell_doomed(q, effects);
+}
+
+static void stat(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                 struct effects *effects)
+{
+    uint64_t id;
+    struct queue *q = command_queue_decode(command->payload, &id) ? queue_find(m, id) : NULL;
+    if (!q) {
+        reply_missing(m, port, command, id, effects);
+        return;
+    }
+    queue_used(m, q);
+    reply(port, command, REPLY_OK, messages_of(q), q->consumer_count, effects);
+    if (port) tell_doomed(q, effects);
+}
+
+/* Its consumers may all be of connections that broke without a word. If it has none it is as good as made anew. */
+static void claim(struct queue_machine *m, const struct command *command)
+{
+    uint64_t id;
+    struct queue *q = command_queue_decode(command->payload, &id) ? queue_find(m, id) : NULL;
+    if (!q || !q->settings.auto_delete || q->unused_told) return;
+    q->claimed = q->consumer_count > 0;
+    q->had_consumers &= q->claimed;
+    queue_used(m, q);
+}
+
+static void limit(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                  struct effects *effects)
+{
+    struct command_limit l;
+    if (!command_limit_decode(command->payload, &l)) return;
+    port->limit = l.prefetch;
+    port_may_take_more(m, port, effects);
+}
+
+static bool apply_of_system(struct queue_machine *m, const struct command *command, struct effects *effects)
+{
+    struct command_node_down down;
+    struct command_node_silent silent;
+    switch (command->type) {
+    case COMMAND_NODE_DOWN:
+        if (command_node_down_decode(command->payload, &down))
+            port_table_node_down(&m->ports, down.node, down.epoch, effects);
+        return true;
+    case COMMAND_NODE_SILENT:
+        if (command_node_silent_decode(command->payload, &silent)) node_silent(m, &silent, effects);
+        return true;
+    case COMMAND_TAKE:
+        take_apply(m, command, effects);
+        return true;
+    case COMMAND_MOVE:
+        move_messages(m, command, effects);
+        return true;
+    case COMMAND_DELETE:
+        delete_queue(m, NULL, command, effects);
+        return true;
+    case COMMAND_CONFIGURE:
+        configure(m, NULL, command, effects);
+        return true;
+    default:
+        return false;
+    }
+}
+
+bool queues_apply(struct queue_machine *m, struct machine_port *port, const struct command *command, struct part chunk,
+                  struct effects *effects)
+{
+    (void)chunk;
+    if (!port) return apply_of_system(m, command, effects);
+    CHECK(port->base.applied == command->number);
+    switch (command->type) {
+    case COMMAND_MODIFY:
+        settle_modified(m, port, command, effects);
+        return true;
+    case COMMAND_CREDIT:
+        credit_apply(m, port, command, effects);
+        return true;
+    case COMMAND_ATTACH:
+        attach(m, port, command, effects);
+        return true;
+    case COMMAND_DETACH:
+        detach(m, port, command, effects);
+        return true;
+    case COMMAND_LIMIT:
+        limit(m, port, command, effects);
+        return true;
+    case COMMAND_GET:
+        get(m, port, command, effects);
+        return true;
+    case COMMAND_PURGE:
+        purge(m, port, command, effects);
+        return true;
+    case COMMAND_DELETE:
+        delete_queue(m, port, command, effects);
+        return true;
+    case COMMAND_CONFIGURE:
+        configure(m, port, command, effects);
+        return true;
+    case COMMAND_STAT:
+        stat(m, port, command, effects);
+        return true;
+    case COMMAND_CLAIM:
+        claim(m, command);
+        return true;
+    case COMMAND_LINK:
+        link_port_apply(m, port, command);
+        return true;
+    case COMMAND_CLIENT:
+        buf_set(&port->client, command->payload);
+        return true;
+    case COMMAND_CLOSE:
+        port->lost = command_close_lost(command->payload);
+        port_table_remove(&m->ports, &port->base, effects);
+        return true;
+    default:
+        return command->type == COMMAND_RECEIPT;
+    }
+}

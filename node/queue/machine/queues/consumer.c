@@ -1,0 +1,161 @@
+/* Consumers come and go. */
+#include "node/queue/machine/mqtt/mqtt.h"
+#include "node/queue/machine/queues/private.h"
+
+struct consumer *consumer_find(struct machine_port *port, uint32_t id)
+{
+    LIST_FOR(&port->consumers, link) {
+        struct consumer *c = LIST_ITEM(link, struct consumer, port_link);
+        if (c->id == id) return c;
+    }
+    return NULL;
+}
+
+void consumer_insert(struct queue *q, struct consumer *c)
+{
+    struct list *at = q->consumers.previous;
+    while (at != &q->consumers && LIST_ITEM(at, struct consumer, queue_link)->priority < c->priority) at = at->previous;
+    list_insert_before(at->next, &c->queue_link);
+}
+
+void choose_active(struct queue *q)
+{
+    q->active_changed = q->settings.single_active_consumer;
+    q->active = list_empty(&q->consumers) ? NULL : LIST_ITEM(q->consumers.next, struct consumer, queue_link);
+}
+
+static uint8_t refusal(const struct queue *q, const struct command_attach *a)
+{
+    bool alone = a->flags & ATTACH_EXCLUSIVE;
+    if (q->exclusive || (alone && (q->consumer_count || q->settings.single_active_consumer))) return REPLY_EXCLUSIVE;
+    return REPLY_OK;
+}
+
+/* A port should never use a consumer's number twice. If it does, the new one answers for what the old one held: so it
+ * is after a restore, too. */
+static uint32_t held_by(struct machine_port *port, const struct consumer *c)
+{
+    uint32_t count = 0;
+    uint64_t dseq = 0;
+    for (uint64_t left = port->held; left; left--) {
+        const struct unacked_item *item = unacked_next(port, &dseq);
+        while (item && !item->consumer) item = unacked_next(port, &dseq);
+        CHECK(item);
+        count += item->consumer == c->id && item->queue == c->queue->id;
+    }
+    return count;
+}
+
+void attach(struct queue_machine *m, struct machine_port *port, const struct command *command, struct effects *effects)
+{
+    struct command_attach a;
+    bool sound = command_attach_decode(command->payload, &a) && !consumer_find(port, a.consumer);
+    struct queue *q = sound ? queue_find(m, a.queue) : NULL;
+    if (q && q->unused_told && machine_has(m, SINCE_TOMBSTONES))
+        q = NULL; /* Its deletion is under way and cannot be called off. */
+    uint8_t code = !sound ? REPLY_INVALID : !q ? REPLY_NOT_FOUND : refusal(q, &a);
+    if (!code && (a.flags & ATTACH_MQTT_SESSION) && !mqtt_queue_adopt(m, port, q, effects)) code = REPLY_EXCLUSIVE;
+    port_table_reply(&port->base, command->number, code, 0, 0, (struct slice){0}, effects);
+    if (code) return;
+    struct consumer *c = mem_zalloc(sizeof *c);
+    group_owner_init(&c->groups, c);
+    c->port = port;
+    c->queue = q;
+    c->id = a.consumer;
+    c->flags = a.flags;
+    c->prefetch = a.prefetch;
+    c->priority = a.priority;
+    c->timeout_ms = a.timeout_ms;
+    c->oldest_ms = m->now_ms;
+    c->tag = slice_of(mem_strndup((const char *)a.tag.data, a.tag.size), a.tag.size);
+    list_append(&port->consumers, &c->port_link);
+    consumer_insert(q, c);
+    capacity_block(m, q, false);
+    q->consumer_count++;
+    q->had_consumers = true;
+    q->unused_told = q->claimed = false;
+    if (a.flags & ATTACH_EXCLUSIVE) q->exclusive = c;
+    if (!q->active) q->active = c;
+    c->unacked = held_by(port, c);
+    if (c->unacked && q->groups) groups_look_anew(m, q);
+    if (c->unacked) consumers_watch(m, q);
+    queue_used(m, q);
+    if (port->link.id) link_port_take_over(m, port, q, effects);
+    c->credit.told_active = true;
+    if (q->settings.single_active_consumer) credit_tell(c, effects);
+    pump(m, q, effects);
+}
+
+/* A client whose connection broke without a word may be back, and have declared the queue, before the old consumer is
+ * missed. What it declared is there when it consumes: for a while the queue waits for that (expire.c). */
+static bool is_awaited(const struct queue_machine *m, const struct queue *q, bool lost)
+{
+    return lost && q->claimed && q->used_ms + QUEUE_CLAIM_MS > m->now_ms;
+}
+
+static void now_unused(struct queue_machine *m, struct queue *q, uint64_t port, struct effects *effects)
+{
+    q->claimed = false;
+    queue_used(m, q);
+    if (q->parts.mqtt_share) queue_update_timer(m, q);
+    if (!q->settings.auto_delete || !q->had_consumers || q->parts.mqtt_share || q->parts.mqtt_record) return;
+    q->unused_told = true;
+    if (!effects) return;
+    struct effect *e = effects_add(effects, EFFECT_QUEUE_UNUSED, 0);
+    e->queue = q->id;
+    e->a = port;
+}
+
+void consumer_keep_cancelled(struct machine_port *port, struct cancelled what)
+{
+    if (!port->cancelled) port->cancelled = mem_alloc(PORT_CANCELLED_KEPT * sizeof *port->cancelled);
+    if (port->cancelled_count == PORT_CANCELLED_KEPT)
+        memmove(port->cancelled, port->cancelled + 1, --port->cancelled_count * sizeof *port->cancelled);
+    port->cancelled[port->cancelled_count++] = what;
+}
+
+void consumer_tell_cancelled(struct consumer *c, uint64_t timeout_ms, struct effects *effects)
+{
+    consumer_keep_cancelled(c->port, (struct cancelled){c->id, timeout_ms});
+    if (!effects) return;
+    struct effect *e = effects_add(effects, EFFECT_CANCELLED, c->port->base.id);
+    e->consumer = c->id;
+    e->a = timeout_ms;
+}
+
+void consumer_free(struct consumer *c)
+{
+    list_remove(&c->queue_link);
+    list_remove(&c->port_link);
+    group_owner_leave(&c->groups);
+    mem_free((void *)c->tag.data);
+    mem_free(c);
+}
+
+void consumer_remove(struct queue_machine *m, struct consumer *c, struct effects *effects)
+{
+    struct queue *q = c->queue;
+    uint64_t port = c->port->base.id;
+    bool lost = c->port->lost;
+    capacity_block(m, q, false);
+    list_remove(&c->queue_link);
+    q->consumer_count--;
+    if (q->exclusive == c) q->exclusive = NULL;
+    if (q->active == c) choose_active(q);
+    consumer_free(c);
+    if (q->consumer_count) return;
+    if (is_awaited(m, q, lost)) queue_update_timer(m, q);
+    else now_unused(m, q, port, effects);
+}
+
+void detach(struct queue_machine *m, struct machine_port *port, const struct command *command, struct effects *effects)
+{
+    struct command_detach d;
+    struct consumer *c = command_detach_decode(command->payload, &d) ? consumer_find(port, d.consumer) : NULL;
+    if (c) {
+        stir(m, c->queue); /* another may be the active one now */
+        consumer_remove(m, c, effects);
+    }
+    port_table_reply(&port->base, command->number, c ? REPLY_OK : REPLY_NOT_FOUND, 0, 0, (struct slice){0}, effects);
+    queues_deliver_changed(m, effects);
+}

@@ -1,0 +1,205 @@
+/* Who gets the next message: prefetch, priorities, single active consumer, the port's window. */
+#include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/traces/traces.h"
+
+bool port_has_room(const struct machine_port *p)
+{
+    uint64_t outstanding = p->next_dseq - 1 > p->base.received ? p->next_dseq - 1 - p->base.received : 0;
+    if (outstanding >= PORT_WINDOW_MESSAGES) return false;
+    return outstanding == 0 || p->window_bytes < PORT_WINDOW_BYTES;
+}
+
+/* The active consumer takes no more once one with a higher priority is there ... */
+static bool must_yield(const struct queue *q)
+{
+    return LIST_ITEM(q->consumers.next, struct consumer, queue_link)->priority > q->active->priority;
+}
+
+/* ... and hands over when it holds nothing any more: no message overtakes another on the way. */
+static void yield(struct queue *q)
+{
+    if (q->settings.single_active_consumer && q->active && !q->active->unacked && must_yield(q)) choose_active(q);
+}
+
+bool consumer_can_take(const struct consumer *c)
+{
+    const struct machine_port *p = c->port;
+    if (c->queue->settings.single_active_consumer && (c->queue->active != c || must_yield(c->queue))) return false;
+    if (c->prefetch && c->unacked >= c->prefetch) return false;
+    if ((c->flags & ATTACH_CREDIT) && c->credit.delivered == c->credit.limit) return false;
+    if (p->limit && p->held >= p->limit) return false;
+    return port_has_room(p);
+}
+
+struct consumer *next_consumer(const struct queue *q)
+{
+    if (q->settings.deliveries_paused) return NULL;
+    LIST_FOR(&q->consumers, link) {
+        struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
+        if (consumer_can_take(c)) return c;
+    }
+    return NULL;
+}
+
+/* Behind the last of its own priority: round robin among equals. */
+static void rotate(struct queue *q, struct consumer *c)
+{
+    if (q->consumer_count < 2) return;
+    list_remove(&c->queue_link);
+    consumer_insert(q, c);
+}
+
+static void tell_time_left(const struct queue_machine *m, struct machine_port *port, uint64_t expires_ms,
+                           struct effect *e)
+{
+    const struct consumer *c = consumer_find(port, e->consumer);
+    if (!c || !(c->flags & (ATTACH_CREDIT | ATTACH_TIME_LEFT))) return;
+    e->code |= DELIVER_EXPIRES;
+    e->a = expires_ms > m->now_ms ? expires_ms - m->now_ms : 0;
+}
+
+void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t dseq, const struct unacked_item *item,
+                   struct effects *effects)
+{
+    struct queue *q = queue_find(m, item->queue);
+    struct slot *slot = q && item->level < q->level_count && q->levels[item->level]
+                            ? level_slot(q->levels[item->level], item->number, m->store)
+                            : NULL;
+    if (!slot) return;
+    struct effect *e = effects_add(effects, EFFECT_DELIVER, port->base.id);
+    e->dseq = dseq;
+    e->number = dedup_place(item->level, item->number) + 1; /* it keeps that place when it comes again */
+    if (q->upgraded && item->number >= q->levels[item->level]->upgrade_next) e->number |= DELIVER_PLACE_AFTER_UPGRADE;
+    if (m->fork.id) {
+        struct fork_point fork = {m->fork.id, m->fork.previous_id, q->levels[item->level]->fork_next};
+        e->number ^= fork_point_id_at(fork, item->number);
+    }
+    if (port->parts.mqtt)
+        e->number = dedup_place(item->level, item->number) + 1; /* Its session's record has this form. */
+    e->consumer = item->consumer;
+    e->queue = item->queue;
+    e->redelivered = slot->redelivered || item->number < q->levels[item->level]->redelivered_below;
+    e->code = q->dedup && recall_count(&q->dedup->held) ? DELIVER_ACK_AT_ONCE : 0;
+    e->a = q->ready;
+    e->b = slot->delivery_count;
+    e->content = stored_part(&slot->content);
+    e->location = slot->content.where;
+    if (slot->expires_ms) tell_time_left(m, port, slot->expires_ms, e);
+    if (q->annotated) {
+        struct slice annotations = annotations_at(q, dedup_place(item->level, item->number));
+        if (annotations.size) e->text = effects_text(effects, annotations);
+    }
+    if (e->content.blob) effects_hold(effects, e->content.blob);
+}
+
+uint64_t hand_out(struct queue_machine *m, struct queue *q, struct machine_port *port, struct consumer *consumer,
+                  uint8_t level, uint64_t number, struct slot *slot)
+{
+    uint64_t dseq = port->next_dseq++;
+    struct unacked_item *item = unacked_add(port, dseq);
+    *item = (struct unacked_item){.queue = q->id,
+                                  .number = number,
+                                  .delivered_ms = consumer ? consumer_timeout_start_ms(m, consumer) : m->now_ms,
+                                  .consumer = consumer ? consumer->id : 0,
+                                  .level = level,
+                                  .live = true};
+    level_set_unacked(q->levels[level], number, slot);
+    window_add(port, dseq, slot->content.size);
+    port->unacked++;
+    if (q->has_groups_or_trace) {
+        struct trace_record record = {TRACE_DELIVERED, .position = trace_position(level, number)};
+        if (consumer) record.text = consumer->tag;
+        if (q->groups) groups_delivered(q, port, consumer, level_key(q->levels[level], number));
+        if (q->parts.trace) trace_by_client(m, q, port, record);
+    }
+    if (consumer) {
+        port->held++;
+        consumer->unacked++;
+        if (consumer->flags & ATTACH_CREDIT) consumer->credit.delivered++;
+        consumer_took(m, consumer);
+    }
+    q->ready--;
+    q->ready_bytes -= slot->content.body;
+    q->unacked++;
+    q->unacked_bytes += slot->content.body;
+    m->deliveries++;
+    m->delivered_weight += traffic_weight(&slot->content);
+    q->counts.delivered++;
+    q->counts.got += !consumer;
+    q->counts.delivered_no_ack += consumer && (consumer->flags & ATTACH_NO_ACK);
+    q->counts.redelivered += slot->redelivered;
+    q->counts.read += !slot->content.blob;
+    return dseq;
+}
+
+/* What comes next, and for whom. First of all: where nobody can take more nothing may happen, because `blocked` spares
+ * the call and is not part of the state. */
+static bool next_delivery(struct queue_machine *m, struct queue *q, struct group_choice *next)
+{
+    if (!q->ready) return false;
+    next->consumer = next_consumer(q);
+    if (!next->consumer) {
+        capacity_block(m, q, true);
+        return false;
+    }
+    if (q->groups) return groups_next(m, q, NULL, next);
+    return queue_front(m, q, &next->level, &next->number, &next->slot);
+}
+
+void pump(struct queue_machine *m, struct queue *q, struct effects *effects)
+{
+    struct group_choice next;
+    yield(q);
+    if (q->active_changed) credit_tell_active(q, effects);
+    while (next_delivery(m, q, &next)) {
+        if (next.slot->expires_ms && next.slot->expires_ms < m->now_ms) {
+            dead_letter(m, q, next.level, next.number, next.slot, DEAD_EXPIRED, effects);
+            continue;
+        }
+        struct consumer *c = next.consumer;
+        uint64_t dseq = hand_out(m, q, c->port, c, next.level, next.number, next.slot);
+        if (effects) emit_delivery(m, c->port, dseq, unacked_at(c->port, dseq), effects);
+        rotate(q, c);
+    }
+}
+
+void stir(struct queue_machine *m, struct queue *q)
+{
+    if (q->stirred) return;
+    q->stirred = true;
+    m->queueing->stirred = mem_grow(m->queueing->stirred, &m->queueing->stirred_capacity,
+                                    m->queueing->stirred_count + 1, sizeof *m->queueing->stirred);
+    m->queueing->stirred[m->queueing->stirred_count++] = q->id;
+}
+
+void trim_stirred(struct queue_machine *m, struct effects *effects)
+{
+    for (size_t i = 0; i < m->queueing->stirred_count; i++) {
+        struct queue *q = queue_find(m, m->queueing->stirred[i]);
+        if (q) drop_heads(m, q, effects);
+    }
+}
+
+void queues_deliver_changed(struct queue_machine *m, struct effects *effects)
+{
+    trim_stirred(m, effects);
+    for (size_t i = 0; i < m->queueing->stirred_count; i++) {
+        struct queue *q = queue_find(m, m->queueing->stirred[i]);
+        if (!q) continue;
+        q->stirred = false;
+        capacity_block(m, q, false);
+        pump(m, q, effects);
+    }
+    m->queueing->stirred_count = 0;
+}
+
+void port_may_take_more(struct queue_machine *m, struct machine_port *port, struct effects *effects)
+{
+    LIST_FOR(&port->consumers, link) {
+        struct consumer *c = LIST_ITEM(link, struct consumer, port_link);
+        struct queue *q = c->queue;
+        capacity_block(m, q, false);
+        if (q->ready) pump(m, q, effects);
+        if (c->credit.draining) credit_continue_drain(c, effects);
+    }
+}

@@ -1,0 +1,41 @@
+/* Removes queued messages that are damaged (discard.h). */
+#include "node/queue/machine/queues/private.h"
+
+/* The deliveries end as if they had never been sent. The leader then tells the port to skip them (node/queue/leader/load.c). */
+static void take_back(struct queue_machine *m, struct machine_port *port, const struct content_range *range,
+                      struct effects *effects)
+{
+    const struct unacked_item *item;
+    uint64_t unacked = port->unacked;
+    for (uint64_t dseq = 0; (item = unacked_next(port, &dseq));) {
+        uint64_t number = (uint64_t)item->level << CONTENT_PRIORITY_SHIFT | item->number;
+        if (item->queue == range->owner && content_range_has(range, number))
+            settle_range(m, port, dseq, dseq, SETTLE_UNSEEN, effects);
+    }
+    CHECK(port->unacked <= unacked);
+    if (port->unacked == unacked) return;
+    LIST_FOR(&port->consumers, link) stir(m, LIST_ITEM(link, struct consumer, port_link)->queue);
+}
+
+uint64_t queues_discard(struct queue_machine *m, const struct command_discard *c, struct effects *effects)
+{
+    const struct content_range *range = &c->range;
+    struct queue *q = range->kind == CONTENT_QUEUED ? queue_find(m, range->owner) : NULL;
+    uint8_t level = (uint8_t)(range->first >> CONTENT_PRIORITY_SHIFT);
+    struct level *l = q && level < q->level_count ? q->levels[level] : NULL;
+    uint64_t number = content_position(CONTENT_QUEUED, range->first), end = number + range->count, removed = 0;
+    if (!l || end > l->next) return 0;
+    LIST_FOR(&m->ports.order, link) take_back(m, LIST_ITEM(link, struct machine_port, base.link), range, effects);
+    retry_between(m, q, level, number, end);
+    if (number < l->first_page * PAGE_SLOTS) number = l->first_page * PAGE_SLOTS;
+    for (; number < end; number++) {
+        struct slot *slot = level_slot(l, number, m->store);
+        if (!slot) continue;
+        CHECK(slot->state == SLOT_READY);
+        queue_discard(m, q, level, number, slot, REMOVED_DAMAGED);
+        removed++;
+    }
+    stir(m, q);
+    queues_deliver_changed(m, effects);
+    return removed;
+}

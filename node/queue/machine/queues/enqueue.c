@@ -1,0 +1,344 @@
+/* A message comes in: into each of its queues of this group, its content held once. */
+#include "node/queue/machine/held/held.h"
+#include "node/queue/machine/mqtt/mqtt.h"
+#include "node/queue/machine/port_id.h"
+#include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/streams/streams.h"
+#include "node/queue/machine/traces/traces.h"
+
+enum { SMALL_MESSAGE_MAX = 64 << 10 /* bytes; who sends more does not count milliseconds */ };
+
+/* A TTL starts late while downtime is pending. The queue's x-expires period must not start before it, or a queue that
+ * delays messages would be deleted before it has dead-lettered them. */
+static uint64_t expiry(struct queue_machine *m, struct queue *q, uint64_t ttl_ms)
+{
+    uint64_t ttl = q->settings.message_ttl_ms >= 0 ? (uint64_t)q->settings.message_ttl_ms : UINT64_MAX;
+    if (ttl_ms < ttl) ttl = ttl_ms;
+    if (ttl == UINT64_MAX) return 0;
+    uint64_t start_ms = timer_start_ms(m, ttl);
+    if (machine_has(m, SINCE_PENDING_DOWNTIME) && start_ms > m->now_ms && q->settings.expires_ms >= 0)
+        lease_start(q, start_ms);
+    return ttl >= UINT64_MAX - start_ms ? 0 : start_ms + ttl;
+}
+
+static bool is_full(const struct queue *q, uint32_t body)
+{
+    const struct queue_settings *s = &q->settings;
+    return (s->max_length >= 0 && q->ready + 1 > (uint64_t)s->max_length) ||
+           (s->max_length_bytes >= 0 && q->ready_bytes + body > (uint64_t)s->max_length_bytes);
+}
+
+static bool over_length(const struct queue_settings *s, uint64_t ready, uint64_t bytes)
+{
+    return (s->max_length >= 0 && ready > (uint64_t)s->max_length) ||
+           (s->max_length_bytes >= 0 && bytes > (uint64_t)s->max_length_bytes);
+}
+
+/* A deep queue that gets a limit loses whole pages from `first` on, unless somebody wants their messages. */
+static void drop_head_pages(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first,
+                            struct effects *effects)
+{
+    for (; !q->settings.has_dead_letter_exchange; first += PAGE_SLOTS) {
+        struct page *p = level_page(q->levels[level], first);
+        if (!queue_may_drop_page(q, p)) return;
+        if (!over_length(&q->settings, q->ready - PAGE_SLOTS, q->ready_bytes - page_body_bytes(p))) return;
+        queue_drop_page(m, q, level, p, REMOVED_LENGTH_LIMIT);
+        if (effects) m->figures.dead[false][DEAD_MAXLEN] += PAGE_SLOTS;
+    }
+}
+
+void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effects)
+{
+    if (q->settings.overflow != OVERFLOW_DROP_HEAD) return; /* what is there stays */
+    if (q->suspended) return;                               /* The limit may have been lifted. */
+    uint8_t level;
+    uint64_t number;
+    struct slot *slot;
+    while (over_length(&q->settings, q->ready, q->ready_bytes) && queue_front(m, q, &level, &number, &slot)) {
+        dead_letter(m, q, level, number, slot, DEAD_MAXLEN, effects);
+        if ((number + 1) % PAGE_SLOTS == 0) drop_head_pages(m, q, level, number + 1, effects);
+    }
+}
+
+static uint8_t level_of(const struct queue *q, const struct command_enqueue *c)
+{
+    return c->priority > q->settings.max_priority ? q->settings.max_priority : c->priority;
+}
+
+/* Before anything else happens to it: it may leave again at once. */
+static void note_marks(struct queue_machine *m, struct queue *q, const struct command_enqueue *c, bool windowed,
+                       uint8_t level, uint64_t number)
+{
+    const struct enqueue_marks *marks = &c->marks;
+    bool keyed = marks->key.data && (windowed || q->settings.deduplicates);
+    if (!keyed && !marks->producer.data) return;
+    if (!q->dedup) q->dedup = dedup_create();
+    uint64_t place = dedup_place(level, number);
+    struct dedup_time time = {m->now_ms, &m->clock, machine_has(m, SINCE_PENDING_DOWNTIME)};
+    if (!(c->flags & ENQUEUE_JUDGED)) dedup_note(q->dedup, &q->settings, marks, windowed, place, time);
+    else if (keyed && q->settings.deduplicates) dedup_hold(q->dedup, marks->key, place);
+}
+
+static bool is_duplicate(const struct queue_machine *m, const struct queue *q, const struct command_enqueue *c,
+                         bool windowed)
+{
+    if (!q->dedup || (c->flags & (ENQUEUE_MARKED | ENQUEUE_JUDGED)) != ENQUEUE_MARKED) return false;
+    return dedup_knows(q->dedup, &q->settings, &c->marks, windowed, m->now_ms,
+                       machine_has(m, SINCE_PENDING_DOWNTIME) ? m->clock.pending_ms : 0);
+}
+
+static void note_group(const struct queue *q, struct level *l, uint64_t number, const struct stored *content)
+{
+    struct content parsed;
+    CHECK(content_decode(part_slice(stored_part(content)), &parsed));
+    uint64_t key = group_key(q->settings.message_group, parsed.properties);
+    if (key) level_set_key(l, number, key);
+}
+
+static void put(struct queue_machine *m, struct queue *q, const struct command_enqueue *c, const struct stored *content,
+                bool windowed, struct effects *effects)
+{
+    uint64_t number;
+    struct level *l = queue_level(q, level_of(q, c));
+    struct slot *slot = level_append(l, &number);
+    slot->content = *content;
+    blob_ref(content->blob);
+    level_memory_add(l, slot);
+    level_set_expiry(l, number, slot, expiry(m, q, c->ttl_ms));
+    if (q->has_groups_or_trace) {
+        struct trace_record record = {TRACE_ENQUEUED, .position = trace_position(level_of(q, c), number)};
+        if (q->groups) note_group(q, l, number, content);
+        if (q->parts.trace) trace_arrival(m, q, content, record);
+    }
+    q->ready++;
+    q->ready_bytes += content->body;
+    q->counts.enqueued++;
+    ledger_accept(m, q, 1);
+    m->unsaved_weight += content->size + MESSAGE_OVERHEAD;
+    if (q->consumer_count) m->awaited += traffic_weight(content);
+    if (c->flags & ENQUEUE_MARKED) note_marks(m, q, c, windowed, level_of(q, c), number);
+    if (slot->expires_ms) {
+        q->expiring++;
+        queue_update_timer(m, q);
+    }
+    if (!q->blocked) pump(m, q, effects);
+    drop_heads(m, q, effects);
+}
+
+static void trace_not_enqueued(struct queue_machine *m, struct queue *q, const struct stored *content,
+                               enum removal_reason reason)
+{
+    if (q->parts.trace) trace_arrival(m, q, content, (struct trace_record){TRACE_NOT_ENQUEUED, reason});
+}
+
+/* False: there is no room. */
+static bool put_if_room(struct queue_machine *m, struct queue *q, const struct command_enqueue *c,
+                        const struct stored *content, bool windowed, struct effects *effects)
+{
+    if (level_full(queue_level(q, level_of(q, c)))) return false;
+    if (q->settings.overflow == OVERFLOW_DROP_HEAD || !is_full(q, content->body)) {
+        put(m, q, c, content, windowed, effects);
+        return true;
+    }
+    if (q->settings.overflow != OVERFLOW_REJECT_PUBLISH_DLX) return false;
+    if (!q->settings.has_dead_letter_exchange) {
+        m->figures.dead[false][DEAD_MAXLEN] += effects != NULL; /* It is only refused, so it is not in the ledger. */
+    } else {
+        blob_ref(content->blob);
+        ledger_accept(m, q, 1);
+        trace_not_enqueued(m, q, content, REMOVED_DEAD_LETTERED);
+        dead_letter_content(m, q, *content, DEAD_MAXLEN, effects);
+    }
+    return false;
+}
+
+/* False: the queue refuses it. A repeat is taken, and dropped. */
+static bool put_or_refuse(struct queue_machine *m, struct queue *q, const struct command_enqueue *c,
+                          const struct stored *content, bool windowed, struct effects *effects)
+{
+    bool marked = c->flags & ENQUEUE_MARKED;
+    if (is_duplicate(m, q, c, windowed)) {
+        ledger_discard_arrival(m, q, REMOVED_DUPLICATE, 1);
+        trace_not_enqueued(m, q, content, REMOVED_DUPLICATE);
+        m->figures.repeats += effects != NULL;
+        return true;
+    }
+    if (!q->parts.stream) return put_if_room(m, q, c, content, windowed, effects);
+    if (!q->settings.is_log) {
+        bool taken = put_if_room(m, q, c, content, windowed, effects);
+        if (taken) queue_stream_keep_for_replay(m, q, content);
+        return taken;
+    }
+    uint64_t offset = queue_stream_segments(q)->next;
+    if (!marked || !queue_stream_append(m, q, &c->marks, content->blob)) return false;
+    note_marks(m, q, c, windowed, 0, offset);
+    return true;
+}
+
+static bool would_take(struct queue_machine *m, struct queue *q, const struct command_enqueue *c, uint32_t body,
+                       bool windowed)
+{
+    if (q->settings.is_log) return (c->flags & ENQUEUE_MARKED) && c->marks.entry.data;
+    if (is_duplicate(m, q, c, windowed)) return true;
+    return !level_full(queue_level(q, level_of(q, c))) &&
+           (q->settings.overflow == OVERFLOW_DROP_HEAD || !is_full(q, body));
+}
+
+static bool is_windowed(const struct command_enqueue *c, uint32_t at)
+{
+    return (c->flags & ENQUEUE_MARKED) && c->marks.window.data && at < c->marks.windowed;
+}
+
+static bool all_would_take(struct queue_machine *m, const struct command_enqueue *c, uint32_t body)
+{
+    struct reader ids = reader_of(c->queue_ids);
+    for (uint32_t i = 0; i < c->queue_count; i++) {
+        struct queue *q = queue_find(m, reader_le64(&ids));
+        if (!q || !would_take(m, q, c, body, is_windowed(c, i))) return false;
+    }
+    return true;
+}
+
+/* Returns false if a store refuses the message. */
+static bool keep(struct queue_machine *m, struct machine_port *port, const struct command_enqueue *c,
+                 const struct stored *content, const struct content *parsed, struct effects *effects)
+{
+    struct reader r = reader_of(c->marks.stores);
+    struct enqueue_store store;
+    while (enqueue_store_next(&r, &store)) {
+        if (store.kind >= ENQUEUE_STORE_RETAINED) return mqtt_take(m, port, c, &store, content, effects);
+        if (store.owner || store.exchange_id) machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
+        if (store.kind != ENQUEUE_STORE_DELAY) history_keep(m, c->marks.vhost, &store, content);
+        else if (!postponed_is_duplicate(m, &c->marks, &store, parsed->routing_key))
+            forwarding_delay(m, c->marks.vhost, &store, content, c->flags & ENQUEUE_JUDGED);
+        else ledger_discard_arrival(m, NULL, REMOVED_DUPLICATE, 1);
+    }
+    return true;
+}
+
+static struct stored content_in(struct part chunk, const struct command_enqueue *c, const struct content *parsed)
+{
+    return (struct stored){.blob = chunk.blob,
+                           .offset = (uint32_t)(c->content.data - chunk.blob->data),
+                           .size = (uint32_t)c->content.size,
+                           .body = (uint32_t)parsed->body.size};
+}
+
+/* Dead letters and delayed messages, which groups send to each other, were taken before. */
+static bool is_closed(const struct queue *q, const struct machine_port *port)
+{
+    return q->settings.publishes_paused && port && port_id_node(port->base.id) != PORT_NODE_GROUP;
+}
+
+/* A transaction publishes before it acks, so the message that it replaces still holds the key. */
+static void release_own_key(struct queue *q, struct machine_port *port, const struct command_enqueue *c)
+{
+    bool keyed = q->dedup && (c->flags & ENQUEUE_MARKED) && c->marks.key.data;
+    const struct recall_entry *holder = keyed ? recall_find(&q->dedup->held, c->marks.key) : NULL;
+    const struct unacked_item *item;
+    for (uint64_t dseq = 0; holder && (item = unacked_next(port, &dseq));) {
+        if (item->queue != q->id || dedup_place(item->level, item->number) != holder->value) continue;
+        dedup_gone(q->dedup, holder->value);
+        return;
+    }
+}
+
+/* A message that goes straight to a consumer needs no room, so one that exceeds the limit does not wait for ever. */
+static bool would_drop_head(struct queue_machine *m, struct queue *q, const struct content *message)
+{
+    if (q->settings.overflow != OVERFLOW_DROP_HEAD || !is_full(q, (uint32_t)message->body.size)) return false;
+    if (q->ready) return true;
+    pump(m, q, NULL); /* It delivers nothing, but completes a pending change of the single active consumer. */
+    if (!next_consumer(q)) return true;
+    return q->groups && !groups_may_deliver(q, group_key(q->settings.message_group, message->properties));
+}
+
+/* A link sends a refused message again, so a queue that took it now, or dead-lettered it, would get it twice. */
+static bool link_may_enqueue(struct queue_machine *m, const struct machine_port *port, const struct command_enqueue *c,
+                             const struct content *message)
+{
+    struct reader ids = reader_of(c->queue_ids);
+    uint32_t body = (uint32_t)message->body.size;
+    if (port->link.refusing) return false;
+    for (uint32_t i = 0; i < c->queue_count; i++) {
+        struct queue *q = queue_find(m, reader_le64(&ids));
+        if (!q || is_closed(q, port) || !would_take(m, q, c, body, is_windowed(c, i))) return false;
+        if ((c->flags & ENQUEUE_NO_DROP_HEAD) && would_drop_head(m, q, message)) return false;
+    }
+    return true;
+}
+
+void queues_apply_enqueue(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                          struct part chunk, struct effects *effects)
+{
+    struct command_enqueue c;
+    struct content parsed;
+    if (!command_enqueue_decode(command->payload, &c) || !content_decode(c.content, &parsed)) {
+        machine_port_refuse(port, command, effects); /* a confirm would be a lie */
+        return;
+    }
+    struct stored content = content_in(chunk, &c, &parsed);
+    if (!machine_has(m, SINCE_FORWARDED_KEYS))
+        c.flags &= (uint8_t) ~(ENQUEUE_JUDGED | ENQUEUE_WITH_ACKS); /* as older replicas do */
+    bool refused = false;
+    if (command->payload.size <= SMALL_MESSAGE_MAX) m->small_bytes += command->payload.size;
+    if (((c.flags & ENQUEUE_WHOLE) && !all_would_take(m, &c, content.body)) ||
+        (port && port->link.ordered && !link_may_enqueue(m, port, &c, &parsed))) {
+        machine_port_refuse(port, command, effects);
+        return;
+    }
+    if (c.marks.half.verb) refused = !half_take(m, &c, &content, &parsed, effects);
+    else if (c.marks.store_count) refused = !keep(m, port, &c, &content, &parsed, effects);
+    struct reader ids = reader_of(c.queue_ids);
+    for (uint32_t i = 0; i < c.queue_count; i++) {
+        struct queue *q = queue_find(m, reader_le64(&ids));
+        if (q && port && (c.flags & ENQUEUE_WITH_ACKS)) release_own_key(q, port, &c);
+        refused |= !q || is_closed(q, port) || !put_or_refuse(m, q, &c, &content, is_windowed(&c, i), effects);
+    }
+    if (refused) machine_port_refuse(port, command, effects);
+}
+
+/* --- forwarded messages --- */
+
+static bool waits_while_full(const struct queue *q, const struct command_enqueue *c)
+{
+    bool dead_letters = q->settings.overflow == OVERFLOW_REJECT_PUBLISH_DLX && q->settings.has_dead_letter_exchange;
+    return (c->flags & ENQUEUE_WHOLE) || ((c->flags & ENQUEUE_WAITS) && !dead_letters);
+}
+
+/* A message that is larger than max-length-bytes would block its lane for ever, so an empty queue takes it. */
+static bool put_if_empty(struct queue_machine *m, struct queue *q, const struct command_enqueue *c,
+                         const struct stored *content, struct effects *effects)
+{
+    const struct queue_settings *s = &q->settings;
+    if (s->is_log || q->ready || !s->max_length || !s->max_length_bytes) return false;
+    if (level_full(queue_level(q, level_of(q, c)))) return false;
+    put(m, q, c, content, is_windowed(c, 0), effects);
+    if (q->parts.stream) queue_stream_keep_for_replay(m, q, content);
+    return true;
+}
+
+bool enqueue_forwarded(struct queue_machine *m, struct queue *q, const struct command *command, struct part chunk,
+                       struct effects *effects)
+{
+    struct command_enqueue c;
+    struct content parsed;
+    if (!command_enqueue_decode(command->payload, &c) || !content_decode(c.content, &parsed)) return false;
+    struct stored content = content_in(chunk, &c, &parsed);
+    if (!q) {
+        if (!c.marks.store_count || c.marks.half.verb) return false;
+        keep(m, NULL, &c, &content, &parsed, effects);
+        return true;
+    }
+    bool windowed = is_windowed(&c, 0);
+    fork_note_forwarded(m, q, level_of(q, &c));
+    if (waits_while_full(q, &c) && !would_take(m, q, &c, content.body, windowed))
+        return put_if_empty(m, q, &c, &content, effects);
+    uint64_t accepted = q->parts.ledger.accepted;
+    if (put_or_refuse(m, q, &c, &content, windowed, effects)) return true;
+    if (waits_while_full(q, &c)) return false;
+    if (q->parts.ledger.accepted != accepted) return true;
+    ledger_discard_arrival(m, q, REMOVED_LENGTH_LIMIT, 1);
+    trace_not_enqueued(m, q, &content, REMOVED_LENGTH_LIMIT);
+    return true;
+}

@@ -1,0 +1,517 @@
+#include "base/field_table.h"
+#include "base/hash.h"
+#include "node/queue/machine/queues/private.h"
+
+struct message_group {
+    uint64_t key;
+    uint32_t unacked;          /* deliveries that are not settled ... */
+    uint32_t delayed;          /* ... and messages that wait for their next try: while there are any it is held */
+    bool mixed;                /* several hold it, from before the queue had the setting: nobody gets more */
+    struct group_owner *owner; /* NULL: nobody, or one that has gone */
+    struct list link;          /* group_owner.held, groups.spare */
+    uint64_t *places;          /* heap: ready messages that were passed over, the first on top; some may have gone */
+    size_t count, capacity;
+    struct group_heap *heap; /* where it stands by its first place; NULL: nowhere */
+    size_t at;
+};
+
+struct getter {
+    struct group_owner owner;
+    uint64_t port;
+    struct list link;
+};
+
+enum { PLACES_KEPT_MAX = 64 /* of a spare group's array */ };
+
+/* --- keys --- */
+
+static uint64_t hash_of(const struct table_value *v)
+{
+    if (table_value_is_integer(v) || v->type == 'T' || v->type == 't') return hash_bytes(&v->integer, 8, 1);
+    if (table_value_is_number(v)) return hash_bytes(&v->real, sizeof v->real, 2);
+    return hash_slice(v->bytes);
+}
+
+uint64_t group_key(struct slice header, struct slice properties)
+{
+    enum { HAS_CONTENT_TYPE = 1 << 15, HAS_CONTENT_ENCODING = 1 << 14, HAS_HEADERS = 1 << 13 };
+    struct reader r = reader_of(properties);
+    struct table_value v;
+    uint16_t flags = reader_be16(&r);
+    if (!(flags & HAS_HEADERS)) return 0;
+    if (flags & HAS_CONTENT_TYPE) reader_bytes(&r, reader_u8(&r));
+    if (flags & HAS_CONTENT_ENCODING) reader_bytes(&r, reader_u8(&r));
+    struct slice headers = reader_bytes(&r, reader_be32(&r));
+    if (r.failed || !table_find(headers, header, &v) || v.type == 'V') return 0;
+    uint64_t key = hash_of(&v);
+    return key ? key : 1;
+}
+
+/* --- places: the highest priority first, then as they came --- */
+
+static uint64_t place_of(uint8_t level, uint64_t number)
+{
+    return (uint64_t)(UINT8_MAX - level) << 56 | number;
+}
+
+static uint8_t place_level(uint64_t place)
+{
+    return (uint8_t)(UINT8_MAX - (place >> 56));
+}
+
+static uint64_t place_number(uint64_t place)
+{
+    return place & ((UINT64_C(1) << 56) - 1);
+}
+
+static bool place_before(const void *a, const void *b)
+{
+    return *(const uint64_t *)a < *(const uint64_t *)b;
+}
+
+static const struct heap_order place_order = {sizeof(uint64_t), place_before, NULL};
+
+static void push_place(struct message_group *g, uint64_t place)
+{
+    g->places = heap_push(&place_order, g->places, &g->count, &g->capacity, &place);
+}
+
+static void pop_place(struct message_group *g)
+{
+    heap_remove(&place_order, g->places, &g->count, 0);
+}
+
+/* --- heaps of groups --- */
+
+static bool group_before(const void *a, const void *b)
+{
+    return (*(struct message_group *const *)a)->places[0] < (*(struct message_group *const *)b)->places[0];
+}
+
+static void group_placed(void *item, size_t index)
+{
+    (*(struct message_group **)item)->at = index;
+}
+
+static const struct heap_order group_order = {sizeof(struct message_group *), group_before, group_placed};
+
+static void leave_heap(struct message_group *g)
+{
+    if (g->heap) heap_remove(&group_order, g->heap->items, &g->heap->count, g->at);
+    g->heap = NULL;
+}
+
+static void join_heap(struct group_heap *h, struct message_group *g)
+{
+    h->items = heap_push(&group_order, h->items, &h->count, &h->capacity, &g);
+    g->heap = h;
+}
+
+/* --- groups --- */
+
+static struct message_group *make(struct groups *gs, uint64_t key)
+{
+    struct message_group *g;
+    if (list_empty(&gs->spare)) {
+        g = mem_zalloc(sizeof *g);
+    } else {
+        g = LIST_ITEM(gs->spare.next, struct message_group, link);
+        list_remove(&g->link);
+        gs->spare_count--;
+        *g = (struct message_group){.places = g->places, .capacity = g->capacity};
+    }
+    g->key = key;
+    list_init(&g->link);
+    return g;
+}
+
+static struct message_group *find_or_make(struct groups *gs, uint64_t key)
+{
+    if (!key) return gs->loose;
+    struct message_group *g = map_u64_get(&gs->by_key, key);
+    if (g) return g;
+    g = make(gs, key);
+    map_u64_set(&gs->by_key, key, g);
+    return g;
+}
+
+static void destroy(struct message_group *g)
+{
+    mem_free(g->places);
+    mem_free(g);
+}
+
+static bool is_free(const struct message_group *g)
+{
+    return !g->unacked && !g->delayed;
+}
+
+/* Puts it where it belongs by now; one of which there is nothing to know goes. */
+static void file(struct groups *gs, struct message_group *g)
+{
+    struct group_heap *right = is_free(g) ? &gs->free : g->owner && !g->delayed ? &g->owner->waiting : NULL;
+    if (!g->count) right = NULL;
+    if (g->heap != right) leave_heap(g);
+    if (right && g->heap) heap_update(&group_order, right->items, right->count, g->at);
+    else if (right) join_heap(right, g);
+    if (!g->key || g->count || !is_free(g)) return;
+    map_u64_remove(&gs->by_key, g->key);
+    list_remove(&g->link);
+    if (gs->spare_count == GROUPS_SPARE_MAX || g->capacity > PLACES_KEPT_MAX) {
+        destroy(g);
+        return;
+    }
+    list_append(&gs->spare, &g->link);
+    gs->spare_count++;
+}
+
+void groups_open(struct queue *q)
+{
+    struct groups *gs = mem_zalloc(sizeof *gs);
+    list_init(&gs->getters);
+    list_init(&gs->spare);
+    gs->loose = make(gs, 0);
+    q->groups = gs;
+}
+
+void groups_close(struct queue *q)
+{
+    struct groups *gs = q->groups;
+    if (!gs) return;
+    struct message_group *g;
+    for (size_t at = 0; (g = map_u64_next(&gs->by_key, &at, &(uint64_t){0}));) {
+        leave_heap(g);
+        list_remove(&g->link);
+        destroy(g);
+    }
+    LIST_FOR_SAFE(&gs->spare, link) destroy(LIST_ITEM(link, struct message_group, link));
+    LIST_FOR_SAFE(&gs->getters, link) {
+        struct getter *getter = LIST_ITEM(link, struct getter, link);
+        mem_free(getter->owner.waiting.items);
+        mem_free(getter);
+    }
+    destroy(gs->loose);
+    mem_free(gs->free.items);
+    map_u64_close(&gs->by_key);
+    mem_free(gs);
+    q->groups = NULL;
+}
+
+/* --- who holds them --- */
+
+void group_owner_init(struct group_owner *o, struct consumer *consumer)
+{
+    *o = (struct group_owner){.consumer = consumer};
+    list_init(&o->held);
+}
+
+void group_owner_leave(struct group_owner *o)
+{
+    LIST_FOR_SAFE(&o->held, link) {
+        struct message_group *g = LIST_ITEM(link, struct message_group, link);
+        leave_heap(g);
+        list_remove(&g->link);
+        g->owner = NULL;
+    }
+    mem_free(o->waiting.items);
+    o->waiting = (struct group_heap){0};
+}
+
+static struct getter *find_getter(const struct groups *gs, uint64_t port)
+{
+    LIST_FOR(&gs->getters, link) {
+        struct getter *g = LIST_ITEM(link, struct getter, link);
+        if (g->port == port) return g;
+    }
+    return NULL;
+}
+
+static struct group_owner *getter_of(struct groups *gs, uint64_t port)
+{
+    struct getter *g = find_getter(gs, port);
+    if (g) return &g->owner;
+    g = mem_zalloc(sizeof *g);
+    g->port = port;
+    group_owner_init(&g->owner, NULL);
+    list_append(&gs->getters, &g->link);
+    return &g->owner;
+}
+
+static void set_owner(struct message_group *g, struct group_owner *owner)
+{
+    struct group_owner *before = g->owner;
+    leave_heap(g);
+    list_remove(&g->link);
+    g->owner = owner;
+    if (owner) list_append(&owner->held, &g->link);
+    if (!before || before->consumer || !list_empty(&before->held) || before == owner) return;
+    struct getter *getter = LIST_ITEM(before, struct getter, owner);
+    list_remove(&getter->link);
+    mem_free(before->waiting.items);
+    mem_free(getter);
+}
+
+void groups_delivered(struct queue *q, struct machine_port *port, struct consumer *consumer, uint64_t key)
+{
+    if (!key) return;
+    struct message_group *g = find_or_make(q->groups, key);
+    if (!g->unacked++) set_owner(g, consumer ? &consumer->groups : getter_of(q->groups, port->base.id));
+    file(q->groups, g);
+}
+
+static struct group_owner *owner_of(struct queue *q, struct machine_port *port, const struct unacked_item *item)
+{
+    struct consumer *c = item->consumer ? consumer_find(port, item->consumer) : NULL;
+    if (!item->consumer) return getter_of(q->groups, port->base.id);
+    return c && c->queue == q ? &c->groups : NULL;
+}
+
+static uint64_t key_of(const struct queue *q, const struct unacked_item *item)
+{
+    return q && q->groups ? level_key(q->levels[item->level], item->number) : 0;
+}
+
+static void find_deliveries(struct queue_machine *m, const struct queue *only)
+{
+    LIST_FOR(&m->ports.order, link) {
+        struct machine_port *port = (struct machine_port *)LIST_ITEM(link, struct port_base, link);
+        const struct unacked_item *item;
+        for (uint64_t dseq = 0; (item = unacked_next(port, &dseq));) {
+            struct queue *q = only && item->queue != only->id ? NULL : queue_find(m, item->queue);
+            uint64_t key = key_of(q, item);
+            if (!key) continue;
+            struct message_group *g = find_or_make(q->groups, key);
+            struct group_owner *owner = owner_of(q, port, item);
+            if (!g->unacked++) set_owner(g, owner);
+            else g->mixed |= g->owner != owner;
+            if (g->mixed) set_owner(g, NULL);
+        }
+    }
+}
+
+/* Of a mixed group: one of those who held it may be left. A port that goes is in the list no more, and settles all. */
+static void find_owner(struct queue_machine *m, struct queue *q, struct message_group *g)
+{
+    struct group_owner *owner = NULL;
+    bool found = false;
+    g->mixed = false;
+    LIST_FOR(&m->ports.order, link) {
+        struct machine_port *port = (struct machine_port *)LIST_ITEM(link, struct port_base, link);
+        const struct unacked_item *item;
+        for (uint64_t dseq = 0; (item = unacked_next(port, &dseq));) {
+            if (item->queue != q->id || key_of(q, item) != g->key) continue;
+            struct group_owner *one = owner_of(q, port, item);
+            g->mixed |= found && one != owner;
+            owner = one;
+            found = true;
+        }
+    }
+    set_owner(g, g->mixed ? NULL : owner);
+}
+
+void groups_find_held(struct queue_machine *m, struct queue *only)
+{
+    find_deliveries(m, only);
+    for (size_t i = 0; i < m->queue_count; i++) {
+        struct queue *q = m->order[i];
+        if (!q->groups || (only && q != only)) continue;
+        for (size_t d = 0; d < q->delayed_count; d++)
+            groups_delayed(q, level_key(q->levels[q->delayed[d].level], q->delayed[d].number));
+    }
+}
+
+void groups_look_anew(struct queue_machine *m, struct queue *q)
+{
+    groups_close(q);
+    for (unsigned i = 0; i < q->level_count; i++)
+        if (q->levels[i]) q->levels[i]->scanned = q->levels[i]->passed = 0;
+    if (!q->settings.message_group.data) return;
+    groups_open(q);
+    q->groups->indexed = true;
+    groups_find_held(m, q);
+}
+
+void groups_settled(struct queue_machine *m, struct queue *q, uint64_t key)
+{
+    if (!key) return;
+    struct message_group *g = map_u64_get(&q->groups->by_key, key);
+    CHECK(g && g->unacked);
+    if (!--g->unacked) {
+        set_owner(g, NULL);
+        g->mixed = false;
+    } else if (g->mixed) {
+        find_owner(m, q, g);
+    }
+    file(q->groups, g);
+    stir(m, q); /* others may have it now */
+}
+
+void groups_delayed(struct queue *q, uint64_t key)
+{
+    if (!key) return;
+    struct message_group *g = find_or_make(q->groups, key);
+    g->delayed++;
+    file(q->groups, g);
+}
+
+void groups_back(struct queue *q, uint8_t level, uint64_t number, bool was_delayed)
+{
+    struct groups *gs = q->groups;
+    uint64_t key = level_key(q->levels[level], number);
+    bool passed = gs->indexed && number < q->levels[level]->scanned;
+    if (!passed && !(key && was_delayed)) return;
+    struct message_group *g = find_or_make(gs, key);
+    if (key) g->delayed -= was_delayed;
+    if (passed) push_place(g, place_of(level, number));
+    file(gs, g);
+}
+
+/* --- the next message --- */
+
+/* After a restore: what was passed over. */
+static void index_passed(struct queue_machine *m, struct queue *q)
+{
+    struct groups *gs = q->groups;
+    for (unsigned i = 0; i < q->level_count && !gs->indexed; i++) {
+        struct level *l = q->levels[i];
+        struct slot *slot;
+        if (l) l->passed = 0;
+        for (uint64_t at = 0; l && at < l->scanned && level_seek(l, m->store, &at, &slot) && at < l->scanned; at++) {
+            struct message_group *g = find_or_make(gs, level_key(l, at));
+            push_place(g, place_of((uint8_t)i, at));
+            file(gs, g);
+            l->passed++;
+        }
+    }
+    gs->indexed = true;
+}
+
+/* The group on top of a heap; what has left meanwhile (it expired, say) is forgotten. */
+static struct message_group *first_of(struct queue_machine *m, struct queue *q, const struct group_heap *h,
+                                      struct slot **slot)
+{
+    while (h->count) {
+        struct message_group *g = h->items[0];
+        uint64_t place = g->places[0];
+        *slot = level_slot(q->levels[place_level(place)], place_number(place), m->store);
+        if (*slot && (*slot)->state == SLOT_READY) return g;
+        pop_place(g);
+        file(q->groups, g);
+    }
+    return NULL;
+}
+
+/* Whose group this should be: as long as consumers stay and have room a value goes to the same one. */
+static struct consumer *preferred(const struct queue *q, uint64_t key)
+{
+    struct consumer *best = next_consumer(q);
+    uint64_t most = 0;
+    LIST_FOR(&q->consumers, link) {
+        struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
+        if (!key || !best || c->priority < best->priority) break;
+        uint64_t score = hash_u64(key ^ hash_u64(c->port->base.id + c->id));
+        if (score < most || !consumer_can_take(c)) continue;
+        best = c;
+        most = score;
+    }
+    return best;
+}
+
+struct search {
+    struct groups *groups;
+    struct group_owner *getter; /* NULL: it holds nothing */
+    bool gets;
+    struct message_group *group; /* the best so far; NULL: none */
+    struct group_choice *choice;
+};
+
+static void consider(struct queue_machine *m, struct queue *q, struct search *s, const struct group_heap *h,
+                     struct consumer *consumer)
+{
+    struct slot *slot;
+    struct message_group *g = first_of(m, q, h, &slot);
+    if (!g || (s->group && s->group->places[0] < g->places[0])) return;
+    s->group = g;
+    *s->choice = (struct group_choice){consumer, slot, place_number(g->places[0]), place_level(g->places[0])};
+}
+
+static void consider_passed(struct queue_machine *m, struct queue *q, struct search *s)
+{
+    consider(m, q, s, &s->groups->free, NULL);
+    if (s->getter) consider(m, q, s, &s->getter->waiting, NULL);
+    LIST_FOR(&q->consumers, link) {
+        struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
+        if (!s->gets && c->groups.waiting.count && consumer_can_take(c)) consider(m, q, s, &c->groups.waiting, c);
+    }
+}
+
+/* False: another has it. */
+static bool may_have(const struct search *s, uint64_t key, struct consumer **consumer)
+{
+    const struct message_group *g = key ? map_u64_get(&s->groups->by_key, key) : NULL;
+    *consumer = NULL;
+    if (!g || is_free(g)) return true;
+    if (g->delayed || !g->owner) return false;
+    if (s->gets) return g->owner == s->getter;
+    *consumer = g->owner->consumer;
+    return *consumer && consumer_can_take(*consumer);
+}
+
+bool groups_may_deliver(const struct queue *q, uint64_t key)
+{
+    struct consumer *consumer;
+    return may_have(&(struct search){.groups = q->groups}, key, &consumer);
+}
+
+/* Looks on from where it has looked to, but no further than `before`. */
+static bool look_on(struct queue_machine *m, struct queue *q, struct search *s, uint64_t before)
+{
+    struct slot *slot;
+    struct consumer *consumer;
+    for (unsigned i = q->level_count; i-- > 0;) {
+        struct level *l = q->levels[i];
+        if (!l || !l->ready) continue;
+        for (uint64_t at = l->scanned; l->passed < GROUPS_PASSED_MAX && place_of((uint8_t)i, at) < before; at++) {
+            if (!level_seek(l, m->store, &at, &slot) || place_of((uint8_t)i, at) >= before) break;
+            uint64_t key = level_key(l, at);
+            l->scanned = at + 1;
+            l->passed++;
+            if (may_have(s, key, &consumer)) {
+                *s->choice = (struct group_choice){consumer, slot, at, (uint8_t)i};
+                return true;
+            }
+            struct message_group *g = find_or_make(s->groups, key);
+            push_place(g, place_of((uint8_t)i, at));
+            file(s->groups, g);
+        }
+    }
+    return false;
+}
+
+bool groups_next(struct queue_machine *m, struct queue *q, struct machine_port *port, struct group_choice *choice)
+{
+    if (!q->ready) return false;
+    index_passed(m, q);
+    struct getter *getter = port ? find_getter(q->groups, port->base.id) : NULL;
+    struct search s = {
+        .groups = q->groups, .getter = getter ? &getter->owner : NULL, .gets = port != NULL, .choice = choice};
+    consider_passed(m, q, &s);
+    struct message_group *passed = s.group;
+    uint64_t place = passed ? passed->places[0] : UINT64_MAX;
+    if (!look_on(m, q, &s, place)) {
+        if (!passed) return false;
+        pop_place(passed);
+        file(q->groups, passed);
+    }
+    if (!port && !choice->consumer)
+        choice->consumer = preferred(q, level_key(q->levels[choice->level], choice->number));
+    return true;
+}
+
+bool groups_forgot(struct queue_machine *m, struct queue *q)
+{
+    struct group_choice choice;
+    struct search s = {.groups = q->groups, .choice = &choice};
+    if (q->groups->indexed) consider_passed(m, q, &s);
+    return s.group != NULL;
+}

@@ -1,0 +1,168 @@
+/* Pages that leave memory and come back: which may, the index of places that is left of one, reading it back. */
+#include "base/check.h"
+#include "base/mem.h"
+#include "node/queue/machine/queues/page_span.h"
+#include "replication/store/damage.h"
+
+enum { PAGES_AHEAD = 8 /* a few entries of a fast consumer */ };
+
+bool page_may_go_out(const struct page *p)
+{
+    return !p->touched && !p->paged_out && p->slots && p->base == 0 && p->count == PAGE_SLOTS &&
+           p->ready == PAGE_SLOTS && p->live == PAGE_SLOTS;
+}
+
+static bool note_segments(struct page *p, const struct location *places)
+{
+    memset(p->segments, 0, sizeof p->segments);
+    p->bytes = 0;
+    for (uint16_t i = 0; i < p->count; i++) {
+        struct location w = places[i];
+        unsigned at_segment = 0;
+        while (at_segment < PAGE_SEGMENTS_MAX && p->segments[at_segment].segment &&
+               p->segments[at_segment].segment != w.segment)
+            at_segment++;
+        if (!w.segment || at_segment == PAGE_SEGMENTS_MAX) return false;
+        p->segments[at_segment].segment = w.segment;
+        p->segments[at_segment].bytes += w.size;
+        p->bytes += p->slots[i].content.body;
+    }
+    return true;
+}
+
+void page_write_index(struct page *p, const struct location *places, struct checkpoint *c, struct store *store)
+{
+    if (p->index.segment || !page_may_go_out(p) || !note_segments(p, places)) return;
+    struct buf b = {0};
+    for (uint16_t i = 0; i < p->count; i++) {
+        struct location w = places[i];
+        buf_put_le32(&b, w.segment);
+        buf_put_le32(&b, w.offset);
+        buf_put_le32(&b, w.size);
+        buf_put_le32(&b, p->slots[i].content.body);
+        if (p->expiring) buf_put_le64(&b, p->slots[i].expires_ms);
+        if (p->keyed) buf_put_le64(&b, p->keys ? p->keys[i] : 0);
+    }
+    p->index = checkpoint_add_raw(c, buf_slice(&b));
+    store_retain_bytes(store, p->index.segment, p->index.size);
+    buf_close(&b);
+}
+
+void page_drop_index(struct page *p, struct store *store)
+{
+    if (!p->index.segment) return;
+    page_span_dissolve(p);
+    store_release_bytes(store, p->index.segment, p->index.size);
+    p->index = (struct location){0};
+}
+
+void page_out(struct page *p)
+{
+    for (uint16_t i = 0; i < p->count; i++) {
+        level_memory_drop(p->level, &p->slots[i]);
+        blob_unref(p->slots[i].content.blob);
+    }
+    page_free_slots(p);
+    p->paged_out = true;
+    p->level->pages_out++;
+}
+
+static void allocate_slots(struct page *p)
+{
+    p->slots = mem_zalloc(PAGE_SLOTS * sizeof *p->slots);
+    if (p->keyed) p->keys = mem_zalloc(PAGE_SLOTS * sizeof *p->keys);
+    p->base = 0;
+    p->count = p->capacity = PAGE_SLOTS;
+}
+
+static void note_paged_in(struct page *p, struct store *store)
+{
+    p->paged_out = p->read_ahead = false;
+    p->level->pages_out--;
+    page_drop_index(p, store);
+}
+
+bool page_read_locations(const struct page *p, struct store *store, struct location locations[static PAGE_SLOTS])
+{
+    uint8_t bytes[PAGE_SLOTS * (PAGE_INDEX_ITEM_TIMED + PAGE_INDEX_KEY)];
+    struct err err;
+    uint32_t item = p->index.size / PAGE_SLOTS;
+    CHECK(p->paged_out);
+    if (store_read_now(store, p->index.segment, p->index.offset, bytes, p->index.size, &err)) return false;
+    for (unsigned i = 0; i < PAGE_SLOTS; i++) {
+        struct reader r = reader_of(slice_of(bytes + (size_t)i * item, item));
+        locations[i].segment = reader_le32(&r);
+        locations[i].offset = reader_le32(&r);
+        locations[i].size = reader_le32(&r);
+    }
+    return true;
+}
+
+bool page_try_in(struct page *p, struct store *store, struct err *err)
+{
+    uint8_t bytes[PAGE_SLOTS * (PAGE_INDEX_ITEM_TIMED + PAGE_INDEX_KEY)];
+    CHECK(p->paged_out && p->index.size == page_index_size(p));
+    if (store_read_now(store, p->index.segment, p->index.offset, bytes, p->index.size, err)) return false;
+    allocate_slots(p);
+    struct reader r = reader_of(slice_of(bytes, p->index.size));
+    uint64_t bytes_left = p->bytes;
+    uint16_t expiring_left = p->expiring;
+    bool stored = true;
+    for (uint16_t i = 0; i < PAGE_SLOTS; i++) {
+        struct slot *s = &p->slots[i];
+        s->state = SLOT_READY;
+        s->content.where.segment = reader_le32(&r);
+        s->content.where.offset = reader_le32(&r);
+        s->content.where.size = s->content.size = reader_le32(&r);
+        s->content.body = reader_le32(&r);
+        stored &= store_has(store, s->content.where);
+        bytes_left -= s->content.body;
+        if (p->expiring) s->expires_ms = reader_le64(&r);
+        if (p->keyed) p->keys[i] = reader_le64(&r);
+        expiring_left -= s->expires_ms != 0;
+    }
+    if (bytes_left || expiring_left || !stored) {
+        err_set(err, ERR_CORRUPT, "segment %u: the index at offset %u belongs to another page", p->index.segment,
+                p->index.offset);
+        page_free_slots(p);
+        return false;
+    }
+    note_paged_in(p, store);
+    return true;
+}
+
+/* The placeholders agree with the page's totals, so the machine's counts stay right. They have no content. */
+void page_in(struct page *p, struct store *store)
+{
+    struct err err;
+    if (page_try_in(p, store, &err)) return;
+    store_lose_state(store, &err);
+    allocate_slots(p);
+    for (uint16_t i = 0; i < PAGE_SLOTS; i++) {
+        p->slots[i].state = SLOT_READY;
+        p->slots[i].content.body = (uint32_t)(p->bytes / PAGE_SLOTS + (i < p->bytes % PAGE_SLOTS));
+        p->slots[i].expires_ms = i < p->expiring ? p->earliest_ms : 0;
+    }
+    note_paged_in(p, store);
+}
+
+void page_read_ahead(const struct page *p, struct store *store)
+{
+    for (uint64_t number = p->number + 1; number <= p->number + PAGES_AHEAD; number++) {
+        struct page *next = level_page(p->level, number * PAGE_SLOTS);
+        if (!next || !next->paged_out || next->read_ahead) continue;
+        next->read_ahead = true;
+        store_read_hint(store, next->index.segment, next->index.offset, next->index.size);
+    }
+}
+
+uint32_t page_index_size(const struct page *p)
+{
+    return PAGE_SLOTS * ((p->expiring ? PAGE_INDEX_ITEM_TIMED : PAGE_INDEX_ITEM) + (p->keyed ? PAGE_INDEX_KEY : 0));
+}
+
+void page_release_out(struct page *p, struct store *store)
+{
+    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++)
+        if (p->segments[i].segment) store_release_bytes(store, p->segments[i].segment, p->segments[i].bytes);
+}

@@ -1,0 +1,116 @@
+/* The queues part, as the core sees it. */
+#include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/trace_block.h"
+
+enum { COST_QUEUE = 200 }; /* ns, for the fiber */
+
+_Static_assert((int)TRACE_PAGE_MESSAGES == (int)PAGE_SLOTS, "a trace has one record for a removed page");
+
+static void open_state(struct queue_machine *m)
+{
+    CHECK(!m->queueing);
+    m->queueing = mem_zalloc(sizeof *m->queueing);
+    port_table_init(&m->ports, &machine_port_ops, m);
+    m->ports.group_refusals = m->bounds.group_refusals;
+}
+
+/* The consumers go first, and without a look at their queues, which a failed restore may have left incomplete. */
+static void close_state(struct queue_machine *m)
+{
+    LIST_FOR(&m->ports.order, at) {
+        struct machine_port *port = LIST_ITEM(at, struct machine_port, base.link);
+        CHECK(!port->parts.mqtt);
+        LIST_FOR_SAFE(&port->consumers, link) consumer_free(LIST_ITEM(link, struct consumer, port_link));
+    }
+    while (m->queue_count) queue_drop(m, m->order[m->queue_count - 1], NULL);
+    port_table_close(&m->ports);
+    map_u64_close(&m->queues);
+    mem_free((void *)m->order);
+    m->order = NULL;
+    m->order_capacity = 0;
+    mem_free(m->queueing->timers);
+    mem_free(m->queueing->due);
+    mem_free(m->queueing->stirred);
+    pile_close(&m->queueing->pinned);
+    mem_free((void *)m->queueing->indexed);
+    mem_free(m->queueing);
+    m->queueing = NULL;
+}
+
+static bool is_pristine(const struct queue_machine *m)
+{
+    CHECK(m->queue_count == m->queues.count);
+    return !m->queue_count;
+}
+
+static uint64_t next_deadline_ms(const struct queue_machine *m)
+{
+    return m->queueing->timer_count ? m->queueing->timers[0].at_ms : UINT64_MAX;
+}
+
+static void restored(struct queue_machine *m)
+{
+    CHECK(!m->queueing->stirred_count);
+    groups_find_held(m, NULL);
+}
+
+static void add_metrics(const struct queue_machine *m, struct queue_machine_figures *figures)
+{
+    figures->timers = m->queueing->timer_count;
+}
+
+static bool has_fork(const struct queue_machine *m)
+{
+    return m->fork.forwarding_until_ms;
+}
+
+static void digest_accounts(const struct queue_machine *m, struct buf *b, struct fiber *f)
+{
+    CHECK(machine_has(m, SINCE_ACCOUNTING));
+    for (size_t i = 0; i < m->queue_count; i++) {
+        const struct queue *q = m->order[i];
+        buf_put_varint(b, q->topology_index);
+        buf_put_u8(b, q->suspended);
+        ledger_encode(&q->parts.ledger, b);
+        inbox_encode(&q->parts.inbox, b);
+        if (machine_has(m, SINCE_LINKS)) queue_encode_upgrade(q, b);
+        fiber_worked(f, COST_QUEUE);
+    }
+}
+
+static void restore_accounts(struct queue_machine *m, struct reader *r)
+{
+    CHECK(machine_has(m, SINCE_ACCOUNTING));
+    for (size_t i = 0; i < m->queue_count && !r->failed; i++) {
+        struct queue *q = m->order[i];
+        q->topology_index = reader_varint(r);
+        q->suspended = reader_u8(r);
+        ledger_decode(&q->parts.ledger, r);
+        inbox_decode(&q->parts.inbox, r);
+        if (machine_has(m, SINCE_LINKS)) queue_restore_upgrade(q, r);
+        if (tombstone_exists(m, q->id)) reader_fail(r);
+    }
+}
+
+const struct machine_part queues_part = {
+    .open = open_state,
+    .close = close_state,
+    .is_pristine = is_pristine,
+    .apply = queues_apply,
+    .next_deadline_ms = next_deadline_ms,
+    .run_timers = timers_run,
+    .check = queues_check,
+    .visit_messages = part_has_no_messages,
+    .discard = queues_discard,
+    .promote = queues_promote,
+    .restored = restored,
+    .checkpoint_done = queues_checkpoint_done,
+    .restart_leases = queues_restart_leases,
+    .add_metrics = add_metrics,
+    .blocks[BLOCK_QUEUES] = {.encode = queues_encode, .restore = queues_restore, .digest = queues_digest},
+    .blocks[BLOCK_QUEUE_ACCOUNTS] = {.restore = restore_accounts, .digest = digest_accounts},
+    .blocks[BLOCK_FORK] = {SECTION_FORK, has_fork, NULL, fork_restore, fork_encode},
+    .blocks[BLOCK_CLIENTS] = {SECTION_CLIENTS, port_clients_exist, NULL, port_clients_restore, port_clients_encode},
+    .blocks[BLOCK_ANNOTATIONS] = {SECTION_ANNOTATIONS, annotations_exist, NULL, annotations_restore,
+                                  annotations_encode},
+};

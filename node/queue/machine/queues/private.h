@@ -1,0 +1,332 @@
+/* The state of the queues part. */
+#ifndef WARREN_NODE_QUEUE_QUEUES_PRIVATE_H
+#define WARREN_NODE_QUEUE_QUEUES_PRIVATE_H
+
+#include "base/heap.h"
+#include "node/queue/machine/dedup.h"
+#include "node/queue/machine/link_port.h"
+#include "node/queue/machine/queues/groups.h"
+#include "node/queue/machine/queues/page_span.h"
+#include "node/queue/machine/queues/queues.h"
+#include "node/queue/machine/take.h"
+
+/* credit.c. All zero unless the consumer has ATTACH_CREDIT. */
+struct credit {
+    uint64_t delivered, limit; /* `delivered` never exceeds `limit`. */
+    uint32_t answered;         /* The last request that is complete. */
+    uint32_t draining;         /* The request whose drain waits for room in the port's window; 0: none. */
+    bool told_active;          /* What the port was told last; not part of the state. */
+};
+
+struct consumer {
+    struct machine_port *port;
+    struct queue *queue;
+    uint32_t id;
+    uint8_t flags;
+    uint32_t prefetch;
+    int32_t priority;
+    uint32_t unacked;
+    uint64_t timeout_ms; /* of an ack, if no queue's setting goes before it; 0: none */
+    uint64_t oldest_ms;  /* nothing it holds went out before */
+    struct slice tag;    /* owned */
+    struct credit credit;
+    struct group_owner groups;
+    struct list queue_link; /* queue.consumers: by priority, then round robin */
+    struct list port_link;  /* machine_port.consumers */
+};
+
+/* A message that waits in its slot for its next try. */
+struct delayed {
+    uint64_t at_ms;
+    uint64_t number;
+    uint8_t level;
+};
+
+struct queue {
+    struct queue_parts parts;
+    uint64_t id;
+    struct queue_settings settings; /* slices owned */
+    struct level **levels;          /* level_count of them, by priority, NULL until used */
+    unsigned level_count;
+    uint64_t ready, unacked, ready_bytes, unacked_bytes;
+    struct queue_counts counts;
+    uint64_t free_ms, blocked_ms, counted_ms; /* capacity.c */
+    struct list consumers;
+    uint32_t consumer_count;
+    struct consumer *active; /* single active consumer */
+    struct consumer *exclusive;
+    bool blocked;        /* no consumer can take more: set by a vain search, cleared when one can again */
+    bool stirred;        /* in queue_machine.stirred */
+    bool active_changed; /* Consumers with credit may have to be told; not part of the state. */
+    bool had_consumers, unused_told;
+    bool has_groups_or_trace; /* One test for both keeps the trace from costing other queues anything. */
+    bool claimed; /* declared since its last consumer came; without consumers: it waits for that client to consume */
+    uint64_t expiring;       /* messages with a TTL */
+    struct delayed *delayed; /* heap, the next one that is due on top */
+    size_t delayed_count, delayed_capacity;
+    uint64_t delayed_bytes;
+    struct dedup *dedup;         /* NULL: nothing to remember */
+    struct groups *groups;       /* NULL: it has no message groups */
+    struct annotated *annotated; /* NULL unless consumers have annotated some of its messages */
+    uint64_t used_ms;            /* x-expires counts from here */
+    uint64_t timeout_at_ms;      /* no consumer has held a message for too long before; UINT64_MAX: none will */
+    uint64_t timer_ms;           /* earliest time in the heap for this queue; 0: none */
+    uint64_t topology_index;     /* that the settings come from */
+    uint64_t fork_offset;        /* the next offset of its stream at the last fork (promotion.h) */
+    bool upgraded;               /* It existed when the group reached feature level 6. */
+    bool suspended;              /* the settings may be outdated (topology_sync.h) */
+};
+
+/* Unacked deliveries of a port by dseq, in chunks, so that one old delivery keeps its chunk and no more. Every port
+ * with a delivery under way has a chunk, so they are small. */
+enum { UNACKED_CHUNK = 64 };
+struct unacked_item {
+    uint64_t queue;
+    uint64_t number;
+    uint64_t delivered_ms;
+    uint32_t consumer; /* 0: a get */
+    uint8_t level;
+    bool live;
+};
+struct unacked_chunk {
+    uint32_t live;
+    struct unacked_item items[UNACKED_CHUNK];
+};
+
+/* A consumer that the group cancelled. Kept, because the effect that says so may be lost with a leader. */
+enum { PORT_CANCELLED_KEPT = 64 /* the newest of a port */ };
+struct cancelled {
+    uint32_t consumer;
+    uint64_t timeout_ms; /* 0: its queue went */
+};
+
+struct machine_port {
+    struct port_base base;
+    uint64_t next_dseq; /* of the next delivery; the first is 1 */
+    uint32_t limit;
+    uint64_t unacked;
+    uint64_t held;         /* of them by consumers: what the limit counts; a get's message is not */
+    struct map_u64 chunks; /* dseq / UNACKED_CHUNK -> struct unacked_chunk */
+    uint64_t oldest_chunk; /* no lower one exists */
+    struct list consumers;
+    struct port_parts parts;
+    uint32_t *window_sizes; /* ring by dseq: content sizes of what is not received */
+    size_t window_capacity;
+    uint64_t window_from; /* dseq up to which sizes were taken off */
+    uint64_t window_bytes;
+    struct cancelled *cancelled; /* oldest first */
+    uint32_t cancelled_count;
+    struct link_port link;
+    struct buf client; /* port_client.h; empty if unknown */
+    bool lost;         /* its consumers go because their client or node was lost; set within one command only */
+};
+
+struct timer {
+    uint64_t at_ms;
+    uint64_t queue;
+};
+
+/* A slot whose content the running checkpoint stores. It gets the location `after` once the checkpoint is durable. */
+struct pinned_slot {
+    struct page *page;
+    uint16_t offset; /* within the page's numbers */
+    struct location after;
+};
+
+/* None of this is in the manifest. */
+struct queues_state {
+    uint64_t *stirred; /* the IDs of the queues that need a delivery attempt before the command ends */
+    size_t stirred_count, stirred_capacity;
+    struct timer *timers; /* a heap */
+    size_t timer_count, timer_capacity;
+    uint64_t *due; /* the IDs of the queues whose timers are being run */
+    size_t due_count, due_capacity;
+    uint64_t deliver_at_ms; /* of the COMMAND_MODIFY that is being applied; otherwise 0 */
+    struct pile pinned;     /* struct pinned_slot */
+    struct page **indexed;  /* pages whose index the running checkpoint writes */
+    size_t indexed_count, indexed_capacity;
+    struct take_outcome take_outcomes[TAKE_OUTCOMES_KEPT];
+    size_t take_count;
+};
+
+/* A port's window has about the same weight whether small or large messages fill it. */
+static inline uint32_t traffic_weight(const struct stored *content)
+{
+    return 1 + content->size / (PORT_WINDOW_BYTES / PORT_WINDOW_MESSAGES);
+}
+
+/* --- queue.c --- */
+struct queue *queue_make(struct queue_machine *m, uint64_t id);
+void queue_set(struct queue_machine *m, struct queue *q, const struct queue_settings *s);
+void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effects); /* cancels, releases, frees */
+struct level *queue_level(struct queue *q, uint8_t level); /* made when it is used for the first time */
+/* Returns NULL if the queue has no such message. Pages it in. */
+struct slot *queue_slot(struct queue_machine *m, struct queue *q, unsigned level, uint64_t number);
+/* The next ready message: highest level first. */
+bool queue_front(struct queue_machine *m, struct queue *q, uint8_t *level, uint64_t *number, struct slot **slot);
+/* Returns true if all messages of the page can be removed in one step. `p` may be NULL. */
+bool queue_may_drop_page(const struct queue *q, const struct page *p);
+/* Removes them, with the same result as on a replica that has the page in memory. */
+void queue_drop_page(struct queue_machine *m, struct queue *q, uint8_t level, struct page *p,
+                     enum removal_reason reason);
+void queue_used(struct queue_machine *m, struct queue *q);
+
+/* Lets the queue's x-expires period start at `at_ms`, unless it starts later already. */
+static inline void lease_start(struct queue *q, uint64_t at_ms)
+{
+    if (at_ms > q->used_ms) q->used_ms = at_ms;
+}
+
+/* --- annotations.c --- */
+void annotations_add(struct queue *q, uint64_t place, struct slice annotations);
+struct slice annotations_at(const struct queue *q, uint64_t place); /* Empty if the message has none. */
+struct blob *annotations_take(struct queue *q, uint64_t place);     /* The caller gets the reference; may be NULL. */
+void annotations_close(struct queue *q);
+bool annotations_exist(const struct queue_machine *m);
+void annotations_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
+void annotations_restore(struct queue_machine *m, struct reader *r);
+
+/* --- credit.c --- */
+void credit_apply(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                  struct effects *effects);
+/* Ends the consumer's drain, unless ready messages still wait for room in its port's window. Call it after pump(). */
+void credit_continue_drain(struct consumer *c, struct effects *effects);
+void credit_tell(struct consumer *c, struct effects *effects);
+void credit_tell_active(struct queue *q, struct effects *effects); /* To those for whom it has changed. */
+void credit_encode(const struct credit *credit, struct buf *b);
+void credit_decode(struct credit *credit, struct reader *r);
+
+/* A message leaves its slot. */
+static inline void queue_forget(struct queue *q, uint8_t level, uint64_t number)
+{
+    if (q->dedup) dedup_gone(q->dedup, dedup_place(level, number));
+    if (q->annotated) blob_unref(annotations_take(q, dedup_place(level, number)));
+}
+
+/* --- capacity.c: how much of the time consumers could take messages. Not part of the state. --- */
+void capacity_block(struct queue_machine *m, struct queue *q, bool blocked); /* sets q->blocked */
+double capacity_of(const struct queue_machine *m, const struct queue *q);
+
+/* --- enqueue.c --- */
+
+/* Brings a queue that drops its head down to its maximum length: what would be delivered next goes first. */
+void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effects);
+
+/* --- deliver.c --- */
+bool port_has_room(const struct machine_port *p); /* in its window */
+bool consumer_can_take(const struct consumer *c);
+struct consumer *next_consumer(const struct queue *q); /* whose turn it is; NULL: nobody can take more */
+void pump(struct queue_machine *m, struct queue *q, struct effects *effects);
+void port_may_take_more(struct queue_machine *m, struct machine_port *port, struct effects *effects);
+/* A queue of other ports' consumers, too, may have to be looked at: noted now, pumped at the end of the command. */
+void stir(struct queue_machine *m, struct queue *q);
+void trim_stirred(struct queue_machine *m, struct effects *effects); /* what came back may be too much */
+void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t dseq, const struct unacked_item *item,
+                   struct effects *effects);
+uint64_t hand_out(struct queue_machine *m, struct queue *q, struct machine_port *port, struct consumer *consumer,
+                  uint8_t level, uint64_t number, struct slot *slot);
+
+/* --- consumer.c --- */
+void attach(struct queue_machine *m, struct machine_port *port, const struct command *command, struct effects *effects);
+void detach(struct queue_machine *m, struct machine_port *port, const struct command *command, struct effects *effects);
+void consumer_remove(struct queue_machine *m, struct consumer *c, struct effects *effects);
+void consumer_free(struct consumer *c); /* out of its lists, nothing else */
+void consumer_tell_cancelled(struct consumer *c, uint64_t timeout_ms, struct effects *effects);
+void consumer_keep_cancelled(struct machine_port *port, struct cancelled what);
+struct consumer *consumer_find(struct machine_port *port, uint32_t id);
+void consumer_insert(struct queue *q, struct consumer *c);
+void choose_active(struct queue *q); /* the first of the highest priority */
+
+/* --- settle.c --- */
+void settle_modified(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                     struct effects *effects);
+void settle_range(struct queue_machine *m, struct machine_port *port, uint64_t first, uint64_t last, uint8_t outcome,
+                  struct effects *effects);
+struct unacked_item *unacked_add(struct machine_port *port, uint64_t dseq);
+struct unacked_item *unacked_next(struct machine_port *port, uint64_t *dseq); /* the next above *dseq, or NULL */
+struct unacked_item *unacked_at(struct machine_port *port, uint64_t dseq);
+void window_add(struct machine_port *port, uint64_t dseq, uint32_t size);
+void window_received(struct machine_port *port);
+
+/* --- retry.c --- */
+void retry_push(struct queue *q, struct delayed item);
+uint64_t retry_time(const struct queue *q); /* UINT64_MAX: nothing waits */
+/* How long a message that just came back waits; 0: it is ready at once. `failed`: the client could not cope with it or
+ * went away; else it gave it back. */
+uint64_t retry_delay(const struct queue *q, const struct slot *slot, bool failed);
+void retry_later(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t number, struct slot *slot,
+                 uint64_t delay_ms);
+void retry_due(struct queue_machine *m, struct queue *q); /* stirs the queue if anything got ready */
+void retry_all(struct queue_machine *m, struct queue *q); /* due or not */
+/* The same for the messages of one priority from `first` up to, but not including, `end`. */
+void retry_between(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first, uint64_t end);
+
+/* --- timeout.c --- */
+uint64_t consumer_timeout_start_ms(struct queue_machine *m,
+                                   const struct consumer *c);    /* of a delivery that goes out now */
+void consumer_took(struct queue_machine *m, struct consumer *c); /* a delivery, counted already */
+void consumers_watch(struct queue_machine *m, struct queue *q);  /* the timeouts may have changed */
+void consumers_time_out(struct queue_machine *m, struct queue *q, struct effects *effects);
+
+/* The consumer is cancelled; what it held goes back with this outcome, as if the client had settled it. */
+void consumer_give_up(struct queue_machine *m, struct consumer *c, uint64_t timeout_ms, uint8_t outcome,
+                      struct effects *effects);
+
+/* --- disconnected.c --- */
+void node_silent(struct queue_machine *m, const struct command_node_silent *s, struct effects *effects);
+
+/* --- expire.c --- */
+void timer_restore(struct queue_machine *m, struct queue *q, uint64_t at_ms);
+void timers_run(struct queue_machine *m, struct effects *effects);
+uint64_t timer_next(const struct queue *q); /* when something of the queue is due; UINT64_MAX: never */
+
+/* --- remove.c --- */
+/* Takes a message out of its queue: to the dead letters if the queue has an exchange for them, else away. It is ready,
+ * or was unacked and is in no count any more. */
+void dead_letter(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t number, struct slot *slot,
+                 uint8_t reason, struct effects *effects);
+void dead_letter_content(struct queue_machine *m, struct queue *q, struct stored content, uint8_t reason,
+                         struct effects *effects);
+/* Takes a message out of its slot and its queue's counts. The caller gets the reference. */
+struct stored queue_take(struct queue *q, uint8_t level, uint64_t number, struct slot *slot);
+/* Releases the content of a message that has left its slot, and counts the removal. */
+void message_remove(struct queue_machine *m, struct queue *q, struct stored content, enum removal_reason reason);
+/* Takes a message out of its slot, removes it, and records that in the queue's trace. */
+void queue_discard(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t number, struct slot *slot,
+                   enum removal_reason reason);
+
+/* --- move.c --- */
+void move_message(struct queue_machine *m, struct queue *q, uint64_t place, struct slot *slot, uint64_t target,
+                  struct effects *effects);
+void move_messages(struct queue_machine *m, const struct command *command, struct effects *effects);
+
+/* --- fork.c --- */
+/* Call it before a forwarded message joins a priority of `q`. The old primary may have forwarded and delivered it too. */
+void fork_note_forwarded(struct queue_machine *m, struct queue *q, uint8_t level);
+
+/* --- upgrade.c --- */
+void queue_encode_upgrade(const struct queue *q, struct buf *b);
+void queue_restore_upgrade(struct queue *q, struct reader *r);
+
+/* --- port.c --- */
+extern const struct port_table_ops machine_port_ops;
+struct port_base *machine_port_create(void *machine);
+
+/* --- These implement core/part.h. --- */
+bool queues_apply(struct queue_machine *m, struct machine_port *port, const struct command *command, struct part chunk,
+                  struct effects *effects);
+void queues_encode(struct queue_machine *m, struct checkpoint *c);
+void queues_checkpoint_done(struct queue_machine *m, bool durable, struct fiber *f);
+void queues_restore(struct queue_machine *m, struct reader *r);
+void queues_digest(const struct queue_machine *m, struct buf *b, struct fiber *f);
+bool queues_check(struct queue_machine *m, struct err *err);
+uint64_t queues_discard(struct queue_machine *m, const struct command_discard *c, struct effects *effects);
+void queues_promote(struct queue_machine *m, const struct promotion *p);
+void queues_restart_leases(struct queue_machine *m);
+void fork_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
+void fork_restore(struct queue_machine *m, struct reader *r);
+bool port_clients_exist(const struct queue_machine *m);
+void port_clients_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
+void port_clients_restore(struct queue_machine *m, struct reader *r);
+
+#endif

@@ -1,0 +1,175 @@
+/* A queue: found, made, dropped. */
+#include "node/queue/machine/mqtt/mqtt.h"
+#include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/streams/streams.h"
+#include "node/queue/machine/traces/traces.h"
+
+struct queue *queue_find(struct queue_machine *m, uint64_t id)
+{
+    if (m->last && m->last->id == id) return m->last;
+    struct queue *q = map_u64_get(&m->queues, id);
+    if (q) m->last = q;
+    return q;
+}
+
+static size_t place_of(const struct queue_machine *m, uint64_t id)
+{
+    size_t low = 0, high = m->queue_count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (m->order[middle]->id < id) low = middle + 1;
+        else high = middle;
+    }
+    return low;
+}
+
+struct queue *queue_make(struct queue_machine *m, uint64_t id)
+{
+    struct queue *q = mem_zalloc(sizeof *q);
+    q->id = id;
+    q->used_ms = m->now_ms;
+    q->timeout_at_ms = UINT64_MAX;
+    list_init(&q->consumers);
+    size_t at = place_of(m, id);
+    m->order = mem_grow(m->order, &m->order_capacity, m->queue_count + 1, sizeof(struct queue *));
+    memmove(&m->order[at + 1], &m->order[at], (m->queue_count - at) * sizeof(struct queue *));
+    m->order[at] = q;
+    m->queue_count++;
+    map_u64_set(&m->queues, id, q);
+    if (!m->lowest_new_queue || id < m->lowest_new_queue) m->lowest_new_queue = id;
+    return q;
+}
+
+uint64_t queue_machine_take_lowest_new(struct queue_machine *m)
+{
+    uint64_t id = m->lowest_new_queue;
+    m->lowest_new_queue = 0;
+    return id;
+}
+
+void queue_set(struct queue_machine *m, struct queue *q, const struct queue_settings *s)
+{
+    struct queue_settings copy = queue_settings_copy(s);
+    if (!copy.has_dead_letter_exchange) former_route_keep(m, q);
+    queue_settings_free(&q->settings);
+    q->settings = copy;
+    q->has_groups_or_trace = copy.message_group.data || copy.trace.key.size;
+    if ((copy.is_log || copy.keeps) && !q->parts.stream) q->parts.stream = queue_stream_create(m);
+}
+
+/* Ports know the queue of a delivery by its id. One of the same id may be made again, when a declaration crosses the
+ * deletion; what was delivered before is not its own. */
+static void disown_unacked(struct queue_machine *m, const struct queue *q)
+{
+    uint64_t left = q->unacked;
+    LIST_FOR(&m->ports.order, link) {
+        struct machine_port *port = (struct machine_port *)LIST_ITEM(link, struct port_base, link);
+        struct unacked_item *item;
+        for (uint64_t dseq = 0; left && (item = unacked_next(port, &dseq));) {
+            if (item->queue != q->id) continue;
+            item->queue = 0;
+            left--;
+        }
+    }
+}
+
+void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effects)
+{
+    ledger_remove(m, q, REMOVED_QUEUE_DELETED, queue_messages(q));
+    if (q->parts.trace) trace_end(m, q, TRACE_IS_DELETED);
+    disown_unacked(m, q);
+    mqtt_queue_dropped(q);
+    while (!list_empty(&q->consumers)) {
+        struct consumer *c = LIST_ITEM(q->consumers.next, struct consumer, queue_link);
+        consumer_tell_cancelled(c, 0, effects);
+        q->had_consumers = false; /* it is going already */
+        consumer_remove(m, c, effects);
+    }
+    for (unsigned i = 0; i < q->level_count; i++) {
+        if (!q->levels[i]) continue;
+        level_close(q->levels[i], m->store);
+        mem_free(q->levels[i]);
+    }
+    mem_free(q->levels);
+    groups_close(q);
+    mem_free(q->delayed);
+    dedup_destroy(q->dedup);
+    annotations_close(q);
+    queue_stream_destroy(m, q->parts.stream);
+    size_t at = place_of(m, q->id);
+    memmove(&m->order[at], &m->order[at + 1], (m->queue_count - at - 1) * sizeof(struct queue *));
+    m->queue_count--;
+    map_u64_remove(&m->queues, q->id);
+    if (m->last == q) m->last = NULL;
+    inbox_close(&q->parts.inbox);
+    queue_settings_free(&q->settings);
+    mem_free(q);
+}
+
+struct level *queue_level(struct queue *q, uint8_t level)
+{
+    if (level >= q->level_count) {
+        q->levels = mem_realloc(q->levels, (level + 1u) * sizeof(struct level *));
+        while (q->level_count <= level) q->levels[q->level_count++] = NULL;
+    }
+    if (!q->levels[level]) {
+        q->levels[level] = mem_alloc(sizeof *q->levels[level]);
+        level_init(q->levels[level]);
+    }
+    return q->levels[level];
+}
+
+bool queue_front(struct queue_machine *m, struct queue *q, uint8_t *level, uint64_t *number, struct slot **slot)
+{
+    if (!q->ready) return false;
+    for (int i = (int)q->level_count - 1; i >= 0; i--) {
+        if (!q->levels[i] || !level_front(q->levels[i], m->store, number, slot)) continue;
+        *level = (uint8_t)i;
+        return true;
+    }
+    return false;
+}
+
+/* A trace has one record for such a page. It is replicated state, so it must not depend on which pages are in memory. */
+bool queue_may_drop_page(const struct queue *q, const struct page *p)
+{
+    if (!p) return false;
+    if (!q->parts.trace) return page_may_go_unread(p);
+    return p->ready == PAGE_SLOTS && p->number * PAGE_SLOTS >= p->level->scanned;
+}
+
+static void drop_slots(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first,
+                       enum removal_reason reason)
+{
+    for (uint64_t number = first; number < first + PAGE_SLOTS; number++) {
+        struct slot *slot = level_slot(q->levels[level], number, m->store);
+        CHECK(slot);
+        message_remove(m, q, queue_take(q, level, number, slot), reason);
+    }
+}
+
+void queue_drop_page(struct queue_machine *m, struct queue *q, uint8_t level, struct page *p,
+                     enum removal_reason reason)
+{
+    CHECK(queue_may_drop_page(q, p));
+    uint64_t position = trace_position(level, p->number * PAGE_SLOTS);
+    if (q->parts.trace)
+        trace_add(m, q->parts.trace, (struct trace_record){TRACE_PAGE_REMOVED, reason, .position = position});
+    if (!page_may_go_unread(p)) {
+        drop_slots(m, q, level, p->number * PAGE_SLOTS, reason);
+        return;
+    }
+    ledger_remove(m, q, reason, PAGE_SLOTS);
+    q->ready -= PAGE_SLOTS;
+    q->ready_bytes -= p->bytes;
+    q->expiring -= p->expiring;
+    for (unsigned i = 0; q->dedup && i < PAGE_SLOTS; i++) queue_forget(q, level, p->number * PAGE_SLOTS + i);
+    level_drop_page(q->levels[level], p, m->store);
+}
+
+void queue_used(struct queue_machine *m, struct queue *q)
+{
+    if (q->claimed && !q->consumer_count) return; /* who looks at it does not keep it */
+    lease_start(q, m->now_ms);
+    if (q->settings.expires_ms >= 0) queue_update_timer(m, q);
+}

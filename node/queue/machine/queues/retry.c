@@ -1,0 +1,87 @@
+/* Delayed retry: what comes back from a client may have to wait before it is ready again, the longer the oftener it
+ * came back (x-delayed-retry-type, -min, -max). It waits in its slot, in no count but `delayed`; a heap per queue knows
+ * when each is due. */
+#include "node/queue/machine/queues/private.h"
+
+static bool before(const void *left, const void *right)
+{
+    const struct delayed *a = left, *b = right;
+    if (a->at_ms != b->at_ms) return a->at_ms < b->at_ms;
+    return a->level != b->level ? a->level < b->level : a->number < b->number;
+}
+
+static const struct heap_order retry_order = {sizeof(struct delayed), before, NULL};
+
+void retry_push(struct queue *q, struct delayed item)
+{
+    q->delayed = heap_push(&retry_order, q->delayed, &q->delayed_count, &q->delayed_capacity, &item);
+}
+
+uint64_t retry_time(const struct queue *q)
+{
+    return q->delayed_count ? q->delayed[0].at_ms : UINT64_MAX;
+}
+
+uint64_t retry_delay(const struct queue *q, const struct slot *slot, bool failed)
+{
+    const struct queue_settings *s = &q->settings;
+    bool concerned = s->delayed_retry == DELAYED_RETRY_ALL ||
+                     s->delayed_retry == (failed ? DELAYED_RETRY_FAILED : DELAYED_RETRY_RETURNED);
+    if (!concerned || s->delayed_retry_min_ms <= 0) return 0;
+    uint64_t least = (uint64_t)s->delayed_retry_min_ms;
+    uint64_t most = s->delayed_retry_max_ms >= 0 ? (uint64_t)s->delayed_retry_max_ms : COMMAND_TIME_MS_MAX;
+    uint64_t attempts = slot->delivery_count ? slot->delivery_count : 1; /* A release does not count as one. */
+    return attempts <= most / least ? least * attempts : most;
+}
+
+/* It wakes no later than it expires. */
+void retry_later(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t number, struct slot *slot,
+                 uint64_t delay_ms)
+{
+    uint64_t at = timer_end_ms(m, delay_ms);
+    if (slot->expires_ms && slot->expires_ms < at) at = slot->expires_ms;
+    level_set_delayed(q->levels[level], number, slot);
+    q->delayed_bytes += slot->content.body;
+    retry_push(q, (struct delayed){.at_ms = at, .number = number, .level = level});
+    queue_update_timer(m, q);
+}
+
+static void make_ready(struct queue_machine *m, struct queue *q, const struct delayed *d)
+{
+    struct slot *slot = level_slot(q->levels[d->level], d->number, m->store);
+    CHECK(slot && slot->state == SLOT_DELAYED);
+    level_set_ready(q->levels[d->level], d->number, slot);
+    if (q->groups) groups_back(q, d->level, d->number, true);
+    q->delayed_bytes -= slot->content.body;
+    q->ready++;
+    q->ready_bytes += slot->content.body;
+}
+
+void retry_due(struct queue_machine *m, struct queue *q)
+{
+    if (retry_time(q) > m->now_ms) return;
+    while (retry_time(q) <= m->now_ms) {
+        struct delayed d = q->delayed[0];
+        heap_remove(&retry_order, q->delayed, &q->delayed_count, 0);
+        make_ready(m, q, &d);
+    }
+    stir(m, q);
+}
+
+void retry_all(struct queue_machine *m, struct queue *q)
+{
+    for (size_t i = 0; i < q->delayed_count; i++) make_ready(m, q, &q->delayed[i]);
+    q->delayed_count = 0;
+}
+
+void retry_between(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first, uint64_t end)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < q->delayed_count; i++) {
+        struct delayed d = q->delayed[i];
+        if (d.level == level && d.number >= first && d.number < end) make_ready(m, q, &d);
+        else q->delayed[kept++] = d;
+    }
+    q->delayed_count = kept;
+    heap_build(&retry_order, q->delayed, kept);
+}

@@ -1,0 +1,218 @@
+/* Acks, rejects, requeues: by ranges of a port's delivery numbers. */
+#include "base/circular.h"
+#include "node/queue/machine/annotations.h"
+#include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/traces/traces.h"
+
+enum { WINDOW_CAPACITY_MIN = 16 };
+
+static struct unacked_chunk *chunk_of(struct machine_port *port, uint64_t dseq)
+{
+    return map_u64_get(&port->chunks, dseq / UNACKED_CHUNK);
+}
+
+struct unacked_item *unacked_add(struct machine_port *port, uint64_t dseq)
+{
+    struct unacked_chunk *chunk = chunk_of(port, dseq);
+    if (!chunk) {
+        chunk = mem_zalloc(sizeof *chunk);
+        if (!port->chunks.count) port->oldest_chunk = dseq / UNACKED_CHUNK;
+        map_u64_set(&port->chunks, dseq / UNACKED_CHUNK, chunk);
+    }
+    chunk->live++;
+    return &chunk->items[dseq % UNACKED_CHUNK];
+}
+
+struct unacked_item *unacked_at(struct machine_port *port, uint64_t dseq)
+{
+    struct unacked_chunk *chunk = chunk_of(port, dseq);
+    struct unacked_item *item = chunk ? &chunk->items[dseq % UNACKED_CHUNK] : NULL;
+    return item && item->live ? item : NULL;
+}
+
+struct unacked_item *unacked_next(struct machine_port *port, uint64_t *dseq)
+{
+    uint64_t at = *dseq + 1, from = port->oldest_chunk * UNACKED_CHUNK;
+    if (at < from) at = from;
+    while (port->chunks.count && at < port->next_dseq) {
+        struct unacked_chunk *chunk = chunk_of(port, at);
+        if (!chunk) {
+            at = (at / UNACKED_CHUNK + 1) * UNACKED_CHUNK;
+            continue;
+        }
+        struct unacked_item *item = &chunk->items[at % UNACKED_CHUNK];
+        *dseq = at++;
+        if (item->live) return item;
+    }
+    return NULL;
+}
+
+/* --- the receive window --- */
+
+void window_add(struct machine_port *port, uint64_t dseq, uint32_t size)
+{
+    if (dseq - port->window_from >= port->window_capacity)
+        port->window_sizes = circular_grow(port->window_sizes, sizeof *port->window_sizes, &port->window_capacity,
+                                           WINDOW_CAPACITY_MIN, port->window_from + 1, dseq);
+    port->window_sizes[dseq & (port->window_capacity - 1)] = size;
+    port->window_bytes += size;
+}
+
+void window_received(struct machine_port *port)
+{
+    if (port->base.received >= port->next_dseq)
+        port->base.received = port->next_dseq - 1; /* a peer's fault: it cannot have what was not sent */
+    while (port->window_from < port->base.received) {
+        port->window_from++;
+        port->window_bytes -= port->window_sizes[port->window_from & (port->window_capacity - 1)];
+    }
+}
+
+/* --- settling --- */
+
+static void put_back(struct queue_machine *m, struct queue *q, const struct unacked_item *item, struct slot *slot)
+{
+    level_set_ready(q->levels[item->level], item->number, slot);
+    if (q->groups) groups_back(q, item->level, item->number, false);
+    q->ready++;
+    q->ready_bytes += slot->content.body;
+    if (slot->expires_ms) queue_update_timer(m, q);
+    stir(m, q);
+}
+
+/* The time that a consumer has asked for takes the place of the queue's delayed retry. */
+static uint64_t delay_of(const struct queue_machine *m, const struct queue *q, const struct slot *slot, bool failed)
+{
+    if (!m->queueing->deliver_at_ms) return retry_delay(q, slot, failed);
+    uint64_t wall_ms = machine_clock_wall_ms(&m->clock, m->now_ms);
+    uint64_t delay_ms = m->queueing->deliver_at_ms > wall_ms ? m->queueing->deliver_at_ms - wall_ms : 0;
+    return delay_ms < COMMAND_TIME_MS_MAX ? delay_ms : COMMAND_TIME_MS_MAX;
+}
+
+static void requeue(struct queue_machine *m, struct queue *q, const struct unacked_item *item, struct slot *slot,
+                    uint8_t outcome, struct effects *effects)
+{
+    slot->redelivered = true;
+    slot->delivery_count += outcome != SETTLE_RELEASE;
+    bool limited = q->settings.delivery_limit >= 0 && !q->suspended;
+    bool too_often = limited && slot->delivery_count > (uint64_t)q->settings.delivery_limit;
+    uint64_t delay_ms = too_often ? 0 : delay_of(m, q, slot, outcome == SETTLE_FAIL);
+    if (too_often) {
+        dead_letter(m, q, item->level, item->number, slot, DEAD_DELIVERY_LIMIT, effects);
+        stir(m, q);
+    } else if (delay_ms) {
+        retry_later(m, q, item->level, item->number, slot, delay_ms);
+        if (q->groups) groups_delayed(q, level_key(q->levels[item->level], item->number));
+    } else {
+        put_back(m, q, item, slot);
+    }
+}
+
+static void settle_message(struct queue_machine *m, struct queue *q, const struct unacked_item *item, struct slot *slot,
+                           uint8_t outcome, struct effects *effects)
+{
+    if (outcome == SETTLE_UNSEEN) {
+        put_back(m, q, item, slot);
+    } else if (outcome == SETTLE_REQUEUE || outcome == SETTLE_FAIL || outcome == SETTLE_RELEASE) {
+        requeue(m, q, item, slot, outcome, effects);
+    } else if (outcome == SETTLE_REJECT) {
+        dead_letter(m, q, item->level, item->number, slot, DEAD_REJECTED, effects);
+    } else {
+        q->counts.acked++;
+        message_remove(m, q, queue_take(q, item->level, item->number, slot), REMOVED_ACKED);
+    }
+}
+
+static void settle_item(struct queue_machine *m, struct machine_port *port, const struct unacked_item *item,
+                        uint8_t outcome, struct effects *effects)
+{
+    struct queue *q = queue_find(m, item->queue);
+    port->unacked--;
+    port->held -= item->consumer != 0;
+    struct consumer *c = item->consumer ? consumer_find(port, item->consumer) : NULL;
+    if (c && c->queue->id == item->queue) c->unacked--;
+    struct slot *slot = q && item->level < q->level_count && q->levels[item->level]
+                            ? level_slot(q->levels[item->level], item->number, m->store)
+                            : NULL;
+    if (!slot) return; /* the queue went meanwhile */
+    q->unacked--;
+    q->unacked_bytes -= slot->content.body;
+    uint64_t group = 0;
+    if (q->has_groups_or_trace) {
+        struct trace_record record = {TRACE_SETTLED, outcome, .position = trace_position(item->level, item->number)};
+        if (q->groups) group = level_key(q->levels[item->level], item->number);
+        if (outcome == SETTLE_RELEASE) record.detail = SETTLE_REQUEUE;
+        if (q->parts.trace) trace_by_client(m, q, port, record);
+    }
+    if (port->link.id && (outcome == SETTLE_REQUEUE || outcome == SETTLE_FAIL)) { /* This was no failed attempt. */
+        slot->redelivered = true;
+        outcome = SETTLE_UNSEEN;
+    }
+    settle_message(m, q, item, slot, outcome, effects);
+    if (group) groups_settled(m, q, group); /* after it is back in its place: nothing goes before it */
+}
+
+static void drop_chunk(struct machine_port *port, uint64_t id)
+{
+    mem_free(map_u64_remove(&port->chunks, id));
+    while (port->chunks.count && !map_u64_get(&port->chunks, port->oldest_chunk)) port->oldest_chunk++;
+}
+
+void settle_range(struct queue_machine *m, struct machine_port *port, uint64_t first, uint64_t last, uint8_t outcome,
+                  struct effects *effects)
+{
+    if (last >= port->next_dseq) last = port->next_dseq - 1;
+    if (first < port->oldest_chunk * UNACKED_CHUNK) first = port->oldest_chunk * UNACKED_CHUNK;
+    if (!first) first = 1;
+    for (uint64_t dseq = first; dseq <= last && port->chunks.count;) {
+        uint64_t id = dseq / UNACKED_CHUNK, end = (id + 1) * UNACKED_CHUNK;
+        struct unacked_chunk *chunk = chunk_of(port, dseq);
+        if (end > last + 1) end = last + 1;
+        for (; chunk && dseq < end; dseq++) {
+            struct unacked_item *item = &chunk->items[dseq % UNACKED_CHUNK];
+            if (!item->live) continue;
+            item->live = false;
+            chunk->live--;
+            settle_item(m, port, item, outcome, effects);
+        }
+        if (chunk && !chunk->live) drop_chunk(port, id);
+        dseq = end;
+    }
+}
+
+void settle_and_deliver(struct queue_machine *m, struct machine_port *port, struct command_settle s,
+                        struct effects *effects)
+{
+    if (s.last < port->next_dseq && s.last > port->base.received)
+        port->base.received = s.last; /* what is settled was received */
+    window_received(port);
+    settle_range(m, port, s.first, s.last, s.outcome, effects);
+    m->queueing->deliver_at_ms = 0;
+    trim_stirred(m, effects);
+    port_may_take_more(m, port, effects);
+    queues_deliver_changed(m, effects); /* what came back may go to consumers of other ports */
+}
+
+void queues_apply_settle(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                         struct effects *effects)
+{
+    struct command_settle s;
+    if (command_settle_decode(command->payload, &s)) settle_and_deliver(m, port, s, effects);
+}
+
+void settle_modified(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                     struct effects *effects)
+{
+    struct command_modify c;
+    const struct unacked_item *item;
+    if (!command_modify_decode(command->payload, &c)) return;
+    machine_upgrade(
+        m,
+        MACHINE_VERSION_ACCOUNTING); /* Only then does a manifest have a place for the annotations of a dead letter. */
+    for (uint64_t dseq = c.first - 1; c.annotations.size && (item = unacked_next(port, &dseq)) && dseq <= c.last;) {
+        struct queue *q = queue_find(m, item->queue);
+        if (q) annotations_add(q, dedup_place(item->level, item->number), c.annotations);
+    }
+    m->queueing->deliver_at_ms = c.deliver_at_ms;
+    settle_and_deliver(m, port, (struct command_settle){c.outcome, c.first, c.last}, effects);
+}

@@ -1,0 +1,68 @@
+#include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/traces/traces.h"
+
+void command_take_encode(struct chunk_writer *w, const struct command_take *c)
+{
+    CHECK(c->request);
+    CHECK(c->count <= TAKE_MESSAGES_MAX);
+    chunk_writer_begin_command(w, 0, COMMAND_TAKE, 2 * sizeof(uint64_t) * (1 + c->count));
+    buf_put_le64(&w->bytes, c->request);
+    buf_put_le64(&w->bytes, c->queue);
+    for (uint32_t i = 0; i < c->count; i++) {
+        buf_put_le64(&w->bytes, c->messages[i].place);
+        buf_put_le64(&w->bytes, c->messages[i].target);
+    }
+}
+
+static bool decode(struct slice payload, struct command_take *c)
+{
+    struct reader r = reader_of(payload);
+    c->request = reader_le64(&r);
+    c->queue = reader_le64(&r);
+    for (c->count = 0; reader_left(&r) && c->count < TAKE_MESSAGES_MAX; c->count++) {
+        c->messages[c->count].place = reader_le64(&r);
+        c->messages[c->count].target = reader_le64(&r);
+    }
+    return !r.failed && !reader_left(&r);
+}
+
+static enum take_result take(struct queue_machine *m, struct queue *q, struct taken_message wanted,
+                             struct effects *effects)
+{
+    uint8_t level = move_place_priority(wanted.place);
+    uint64_t number = move_place_number(wanted.place);
+    struct level *l = q && level < q->level_count ? q->levels[level] : NULL;
+    struct slot *slot = l ? level_slot(l, number, m->store) : NULL;
+    if (!slot) return TAKE_GONE;
+    if (slot->state == SLOT_UNACKED) return TAKE_UNACKED;
+    if (slot->state == SLOT_DELAYED) retry_between(m, q, level, number, number + 1);
+    CHECK(slot->state == SLOT_READY);
+    if (wanted.target) {
+        move_message(m, q, wanted.place, slot, wanted.target, effects);
+    } else {
+        message_remove(m, q, queue_take(q, level, number, slot), REMOVED_PURGED);
+        if (q->parts.trace)
+            trace_add(m, q->parts.trace,
+                      (struct trace_record){TRACE_DELETED, .position = trace_position(level, number)});
+    }
+    stir(m, q); /* Its message group may have waited for it. */
+    return TAKE_DONE;
+}
+
+void take_apply(struct queue_machine *m, const struct command *command, struct effects *effects)
+{
+    struct command_take c;
+    if (!decode(command->payload, &c)) return;
+    struct take_outcome *outcome = &m->queueing->take_outcomes[m->queueing->take_count++ % TAKE_OUTCOMES_KEPT];
+    outcome->request = c.request;
+    for (uint32_t i = 0; i < c.count; i++)
+        outcome->results[i] = (uint8_t)take(m, queue_find(m, c.queue), c.messages[i], effects);
+    queues_deliver_changed(m, effects);
+}
+
+const struct take_outcome *queue_machine_take_outcome(const struct queue_machine *m, uint64_t request)
+{
+    for (size_t i = 0; i < TAKE_OUTCOMES_KEPT; i++)
+        if (m->queueing->take_outcomes[i].request == request) return &m->queueing->take_outcomes[i];
+    return NULL;
+}

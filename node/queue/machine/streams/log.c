@@ -1,0 +1,353 @@
+/* What comes to a log, and what leaves it. All of it follows from the state and the entry's clock. */
+#include "node/queue/machine/dedup.h"
+#include "node/queue/machine/log_command.h"
+#include "node/queue/machine/port_id.h"
+#include "node/queue/machine/replay.h"
+#include "node/queue/machine/streams/private.h"
+#include "node/queue/machine/trace.h"
+
+struct queue_stream *queue_stream_create(struct queue_machine *m)
+{
+    m->streams->count++;
+    struct queue_stream *l = mem_zalloc(sizeof *l);
+    recall_init(&l->offsets);
+    list_init(&l->teams);
+    return l;
+}
+
+void queue_stream_destroy(struct queue_machine *m, struct queue_stream *l)
+{
+    if (!l) return;
+    CHECK(m->streams->count);
+    m->streams->count--;
+    for (size_t i = 0; i < l->segments.count; i++) run_drop(l->segments.runs[i].run);
+    recall_close(&l->offsets);
+    teams_drop(&l->teams);
+    mem_free(l->segments.runs);
+    mem_free(l);
+}
+
+/* --- runs --- */
+
+/* How much is kept; below 0: no matter. */
+static int64_t bytes_kept(const struct queue_settings *s)
+{
+    return s->is_log ? s->max_length_bytes : s->log_bytes;
+}
+
+static uint64_t run_bytes_max(const struct queue_settings *s)
+{
+    uint64_t max = s->is_log && s->log_run_bytes >= 0 ? (uint64_t)s->log_run_bytes : LOG_RUN_BYTES;
+    if (bytes_kept(s) >= 0 && (uint64_t)bytes_kept(s) / LOG_RUN_SHARE < max)
+        max = (uint64_t)bytes_kept(s) / LOG_RUN_SHARE;
+    if (max > RUN_SIZE_MAX) max = RUN_SIZE_MAX;
+    return max > LOG_RUN_BYTES_MIN ? max : LOG_RUN_BYTES_MIN;
+}
+
+static uint64_t later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t wall_ms(const struct queue_machine *m)
+{
+    return machine_clock_wall_ms(&m->clock, m->now_ms);
+}
+
+/* Readers search a run by timestamp, so a wall clock that has stepped back ends the run. */
+static bool is_full(const struct queue_machine *m, const struct queue *q, const struct log_run *r, uint64_t more,
+                    uint64_t at_ms)
+{
+    int64_t age = queue_current_settings(q)->log_age_ms;
+    return run_size(r->run) + more > run_bytes_max(queue_current_settings(q)) || run_lines(r->run) >= RUN_LINES_MAX ||
+           (age >= 0 && at_ms - r->first_ms > (uint64_t)age / LOG_RUN_SHARE) ||
+           wall_ms(m) + ENTRY_CLOCK_STEP_MS < r->last_stamp_ms;
+}
+
+/* Returns the run that takes the next batch, with the batch's times as its last ones. */
+static struct log_run *run_for(struct queue_machine *m, struct queue *q, uint64_t size)
+{
+    struct queue_stream *l = stream_of(q);
+    struct log_run *r = l->segments.count ? &l->segments.runs[l->segments.count - 1] : NULL;
+    uint64_t at_ms = later(timer_start_ms(m, UINT64_MAX), r ? r->last_ms : 0);
+    if (!r || is_full(m, q, r, size, at_ms)) {
+        l->segments.runs =
+            mem_grow(l->segments.runs, &l->segments.capacity, l->segments.count + 1, sizeof *l->segments.runs);
+        r = &l->segments.runs[l->segments.count++];
+        *r = (struct log_run){
+            .number = ++m->run_number, .first = l->segments.next, .first_ms = at_ms, .first_stamp_ms = wall_ms(m)};
+        r->run = run_begin(m->store, r->number, queue_id_of(q), l->segments.next);
+    }
+    r->last_ms = at_ms;
+    r->last_stamp_ms = later(wall_ms(m), r->last_stamp_ms);
+    CHECK(r->first_ms <= r->last_ms);
+    CHECK(r->first_stamp_ms <= r->last_stamp_ms);
+    return r;
+}
+
+static bool is_too_old(const struct queue_machine *m, const struct queue *q)
+{
+    int64_t age = queue_current_settings(q)->log_age_ms;
+    return stream_of(q)->segments.count && age >= 0 &&
+           m->now_ms >= stream_of(q)->segments.runs[0].last_ms + (uint64_t)age;
+}
+
+/* By size the newest run stays, as with others' brokers; by age everything goes. */
+void queue_stream_apply_retention(struct queue_machine *m, struct queue *q)
+{
+    struct queue_stream *l = stream_of(q);
+    int64_t bytes = bytes_kept(queue_current_settings(q));
+    if (!l || queue_is_suspended(q)) return;
+    uint64_t stored = queue_stream_messages(q);
+    while (l->segments.count && !log_is_kept(q)) segment_list_drop_oldest(&l->segments);
+    while (l->segments.count > 1 && bytes >= 0 && l->segments.bytes > (uint64_t)bytes)
+        segment_list_drop_oldest(&l->segments);
+    while (is_too_old(m, q)) segment_list_drop_oldest(&l->segments);
+    ledger_remove(m, q, REMOVED_RETENTION, stored - queue_stream_messages(q));
+    if (queue_current_settings(q)->log_age_ms >= 0) queue_update_timer(m, q);
+}
+
+uint64_t log_discard(struct queue_machine *m, const struct command_discard *c, struct effects *effects)
+{
+    struct queue *q = queue_find(m, c->range.owner);
+    struct content_range prefix;
+    uint64_t end = c->range.first + c->range.count;
+    (void)effects;
+    if (c->range.owner & TRACE_OWNER || !discard_finds_prefix(m, &c->range, &prefix)) return 0;
+    uint64_t stored = queue_stream_messages(q);
+    while (segment_list_first(&stream_of(q)->segments) < end) segment_list_drop_oldest(&stream_of(q)->segments);
+    CHECK(segment_list_first(&stream_of(q)->segments) == end);
+    ledger_remove(m, q, REMOVED_DAMAGED, stored - queue_stream_messages(q));
+    return prefix.count;
+}
+
+void streams_correct_ages(struct queue_machine *m)
+{
+    for (size_t i = 0; m->streams->count && i < m->queue_count; i++) {
+        struct queue_stream *l = stream_of(m->order[i]);
+        for (size_t n = l ? l->segments.count : 0; n && l->segments.runs[n - 1].last_ms > m->now_ms; n--) {
+            struct log_run *r = &l->segments.runs[n - 1];
+            r->last_ms = m->now_ms;
+            if (r->first_ms > m->now_ms) r->first_ms = m->now_ms;
+        }
+        if (l) queue_update_timer(m, m->order[i]);
+    }
+}
+
+uint64_t queue_stream_deadline_ms(const struct queue *q)
+{
+    if (!stream_of(q) || !stream_of(q)->segments.count || queue_current_settings(q)->log_age_ms < 0) return UINT64_MAX;
+    return stream_of(q)->segments.runs[0].last_ms + (uint64_t)queue_current_settings(q)->log_age_ms;
+}
+
+/* --- appending --- */
+
+/* Neighbouring entries of a command that go in together. */
+struct stretch {
+    struct slice bytes;
+    uint32_t messages;
+    uint32_t entries;
+    bool packed;
+};
+
+static void count(struct queue_stream *l, uint32_t messages, uint64_t size)
+{
+    l->segments.newest = l->segments.next;
+    l->segments.next += messages;
+    l->segments.bytes += size;
+}
+
+static void put(struct queue_machine *m, struct queue *q, const struct command_append *c, struct part chunk,
+                struct stretch *s, size_t originals)
+{
+    if (!s->entries) return;
+    struct queue_stream *l = stream_of(q);
+    uint64_t size = s->bytes.size + originals;
+    struct log_run *r = run_for(m, q, size);
+    uint16_t flags = (uint16_t)((c->flags & (APPEND_VALUED | APPEND_UNVALUED) ? RUN_FILTERED : 0) |
+                                (c->flags & APPEND_UNVALUED ? RUN_UNVALUED : 0) | (s->packed ? RUN_PACKED : 0));
+    struct run_line line = {.first = l->segments.next,
+                            .ms = r->last_stamp_ms,
+                            .size = (uint32_t)s->bytes.size,
+                            .extra = (uint32_t)originals,
+                            .messages = s->messages,
+                            .entries = (uint16_t)s->entries,
+                            .flags = flags,
+                            .filter = {c->filter[0], c->filter[1]}};
+    uint32_t offset = (uint32_t)(s->bytes.data - chunk.blob->data);
+    run_append(r->run, &line, (struct part){chunk.blob, offset, (uint32_t)size});
+    count(l, s->messages, size);
+    queue_count_enqueued(q, s->messages);
+    ledger_accept(m, q, s->messages);
+    *s = (struct stretch){0};
+}
+
+static void extend(struct stretch *s, const uint8_t *from, const uint8_t *to, const struct run_entry *e)
+{
+    if (!s->entries) s->bytes.data = from;
+    s->bytes.size = (size_t)(to - s->bytes.data);
+    s->entries++;
+    s->messages += e->messages;
+    s->packed = e->packed;
+}
+
+/* Remembers it, too. Most batches have no producer: nothing is made for them. */
+static bool is_repeated(struct queue_machine *m, struct queue *q, struct slice producer, uint64_t sequence)
+{
+    struct enqueue_marks marks = {.producer = producer, .sequence = sequence};
+    if (dedup_knows(queue_dedup_of(q), queue_current_settings(q), &marks, false, m->now_ms, 0)) return true;
+    dedup_note(queue_dedup_of(q), queue_current_settings(q), &marks, false, 0,
+               (struct dedup_time){m->now_ms, &m->clock, false});
+    return false;
+}
+
+/* Where a packed entry comes, and where one was dropped, a new stretch begins. */
+static void put_entries(struct queue_machine *m, struct queue *q, const struct command_append *c, struct part chunk)
+{
+    struct reader r = reader_of(c->entries), ids = reader_of(c->ids);
+    struct stretch s = {0};
+    struct run_entry e;
+    bool known = c->flags & APPEND_PRODUCER;
+    if (known) queue_open_dedup(q);
+    for (const uint8_t *from = r.at; run_entry_next(&r, &e); from = r.at) {
+        bool repeated = known && is_repeated(m, q, c->producer, reader_le64(&ids));
+        if (repeated || e.packed || s.packed || s.entries == RUN_ENTRIES_MAX) put(m, q, c, chunk, &s, 0);
+        if (repeated) ledger_discard_arrival(m, q, REMOVED_DUPLICATE, e.messages);
+        else extend(&s, from, r.at, &e);
+    }
+    put(m, q, c, chunk, &s, c->originals.size);
+}
+
+/* All entries are whole, and there is an id for each; what has originals goes into one line. */
+static bool is_sound(const struct command_append *c)
+{
+    struct reader r = reader_of(c->entries);
+    struct run_entry e;
+    uint64_t entries = 0;
+    bool packed = false;
+    while (run_entry_next(&r, &e)) {
+        entries++;
+        packed |= e.packed;
+    }
+    if (r.failed || (c->flags & APPEND_PRODUCER && c->ids.size / 8 != entries)) return false;
+    return !c->originals.size || (!packed && entries <= RUN_ENTRIES_MAX);
+}
+
+void log_append(struct queue_machine *m, struct machine_port *port, const struct command *command, struct part chunk,
+                struct effects *effects)
+{
+    struct command_append c;
+    bool sound = command_append_decode(command->payload, &c) && is_sound(&c);
+    struct queue *q = sound ? queue_find(m, c.queue) : NULL;
+    bool from_client = port_id_node(port_base_of(port)->id) != PORT_NODE_GROUP;
+    if (!q || !queue_current_settings(q)->is_log || (queue_current_settings(q)->publishes_paused && from_client) ||
+        machine_port_is_refusing(port)) {
+        machine_port_refuse(port, command, effects);
+        return;
+    }
+    put_entries(m, q, &c, chunk);
+    queue_stream_apply_retention(m, q);
+}
+
+bool queue_stream_append(struct queue_machine *m, struct queue *q, const struct enqueue_marks *marks,
+                         struct blob *chunk)
+{
+    CHECK(queue_current_settings(q)->is_log);
+    size_t size = marks->entry.size - marks->originals;
+    struct command_append c = {.flags = marks->values.flags,
+                               .filter = {marks->values.filter[0], marks->values.filter[1]},
+                               .entries = slice_of(marks->entry.data, size)};
+    if (!marks->entry.data) return false;
+    c.originals = slice_of(marks->entry.data + size, marks->originals);
+    if (!is_sound(&c)) return false;
+    put_entries(m, q, &c, (struct part){chunk, 0, chunk->size});
+    queue_stream_apply_retention(m, q);
+    return true;
+}
+
+void queue_stream_keep_for_replay(struct queue_machine *m, struct queue *q, const struct stored *content)
+{
+    CHECK(!queue_current_settings(q)->is_log);
+    struct queue_stream *l = stream_of(q);
+    if (!log_is_kept(q)) return;
+    uint32_t size = content->size + RUN_ENTRY_HEAD;
+    struct log_run *r = run_for(m, q, size);
+    struct run_line line = {.first = l->segments.next,
+                            .ms = r->last_stamp_ms,
+                            .size = size,
+                            .messages = 1,
+                            .entries = 1,
+                            .flags = RUN_CONTENTS};
+    run_append_message(r->run, &line, stored_part(content));
+    count(l, 1, size);
+    queue_stream_apply_retention(m, q);
+}
+
+/* --- readers --- */
+
+static uint64_t place_at(const struct queue_stream *l, uint64_t *ms)
+{
+    size_t i = 0;
+    while (i < l->segments.count && l->segments.runs[i].last_stamp_ms < *ms) i++;
+    if (i < l->segments.count) return l->segments.runs[i].first;
+    *ms = 0; /* all that comes is wanted */
+    return l->segments.next;
+}
+
+static uint64_t within(const struct queue_stream *l, uint64_t offset)
+{
+    uint64_t first = segment_list_first(&l->segments);
+    return offset < first ? first : offset < l->segments.next ? offset : l->segments.next;
+}
+
+static uint64_t place_of(const struct queue_machine *m, const struct queue_stream *l, const struct command_seek *c,
+                         uint64_t *ms)
+{
+    uint64_t first = segment_list_first(&l->segments);
+    const struct recall_entry *stored = c->name.size ? recall_find(&l->offsets, c->name) : NULL;
+    if (stored && stored->value == LOG_BEFORE_FIRST && machine_has(m, SINCE_OFFSET_BEFORE_FIRST)) return first;
+    if (stored) return within(l, stored->value + (stored->value < UINT64_MAX));
+    switch (c->from) {
+    case LOG_FIRST:
+        return first;
+    case LOG_LAST:
+        return l->segments.newest > first ? l->segments.newest : first;
+    case LOG_OFFSET:
+        return within(l, c->value);
+    case LOG_TIME:
+        *ms = c->value;
+        return place_at(l, ms);
+    case LOG_AGE:
+        *ms = c->value < wall_ms(m) ? wall_ms(m) - c->value : 0;
+        return place_at(l, ms);
+    default:
+        return l->segments.next;
+    }
+}
+
+bool queue_machine_seek(const struct queue_machine *m, uint64_t queue, uint8_t from, uint64_t value, uint64_t *offset,
+                        uint64_t *ms)
+{
+    const struct queue *q = map_u64_get(&m->queues, queue);
+    *ms = 0;
+    if (!q || !log_is_kept(q)) return false;
+    *offset = place_of(m, stream_of(q), &(struct command_seek){.from = from, .value = value}, ms);
+    return true;
+}
+
+void log_seek(struct queue_machine *m, struct machine_port *port, const struct command *command,
+              struct effects *effects)
+{
+    struct command_seek c;
+    struct queue *q = command_seek_decode(command->payload, &c) ? queue_find(m, c.queue) : NULL;
+    bool found = q && log_is_kept(q);
+    uint64_t ms = 0, offset = found ? place_of(m, stream_of(q), &c, &ms) : 0;
+    struct buf fork = {0};
+    if (found && m->fork.id) {
+        fork_encode_ids(m, &fork);
+        buf_put_le64(&fork, queue_machine_fork_offset(m, c.queue));
+    }
+    port_table_reply(port_base_of(port), command->number, found ? REPLY_OK : REPLY_NOT_FOUND, offset, ms,
+                     buf_slice(&fork), effects);
+    buf_close(&fork);
+}

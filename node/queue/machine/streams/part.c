@@ -1,0 +1,97 @@
+/* The streams part, as the core sees it. */
+#include "node/queue/machine/replay.h"
+#include "node/queue/machine/streams/private.h"
+
+static void open_state(struct queue_machine *m)
+{
+    CHECK(!m->streams);
+    m->streams = mem_zalloc(sizeof *m->streams);
+}
+
+/* The streams have been deleted with their queues. */
+static void close_state(struct queue_machine *m)
+{
+    CHECK(!m->streams->count);
+    mem_free(m->streams);
+    m->streams = NULL;
+}
+
+static bool is_pristine(const struct queue_machine *m)
+{
+    return !m->streams->count;
+}
+
+static bool apply_of_port(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                          struct part chunk, struct effects *effects)
+{
+    CHECK(port);
+    switch (command->type) {
+    case COMMAND_APPEND:
+        log_append(m, port, command, chunk, effects);
+        return true;
+    case COMMAND_SEEK:
+        log_seek(m, port, command, effects);
+        return true;
+    case COMMAND_RECALL:
+        log_recall(m, port, command, effects);
+        return true;
+    case COMMAND_TEAM_JOIN:
+        team_join(m, port, command, effects);
+        return true;
+    case COMMAND_TEAM_LEAVE:
+        team_leave(port, command, effects);
+        return true;
+    default:
+        return false;
+    }
+}
+
+static bool apply(struct queue_machine *m, struct machine_port *port, const struct command *command, struct part chunk,
+                  struct effects *effects)
+{
+    if (command->type == COMMAND_STORE_OFFSET) log_store_offset(m, command);
+    else if (command->type == COMMAND_REPLAY && !port) replay_messages(m, command, chunk, effects);
+    else return port && apply_of_port(m, port, command, chunk, effects);
+    return true;
+}
+
+static bool check(struct queue_machine *m, struct err *err)
+{
+    CHECK(m->streams->count <= m->queue_count);
+    for (size_t i = 0; i < m->queue_count; i++)
+        if (!log_check(m->order[i], err)) return false;
+    return true;
+}
+
+static void encode_streams(struct queue_machine *m, struct checkpoint *c)
+{
+    CHECK(m->run_number || m->streams->count);
+    logs_encode(m, checkpoint_manifest(c), checkpoint_fiber(c));
+}
+
+static void encode_groups(struct queue_machine *m, struct checkpoint *c)
+{
+    CHECK(m->streams->count);
+    teams_encode(m, checkpoint_manifest(c), checkpoint_fiber(c));
+}
+
+/* Each queue's digest includes queue_stream_digest(). */
+static void digested_with_queues(const struct queue_machine *m, struct buf *b, struct fiber *f)
+{
+    (void)m, (void)b, (void)f;
+}
+
+const struct machine_part streams_part = {
+    .open = open_state,
+    .close = close_state,
+    .is_pristine = is_pristine,
+    .apply = apply,
+    .next_deadline_ms = part_has_no_deadline,
+    .run_timers = part_has_no_timers,
+    .check = check,
+    .visit_messages = part_has_no_messages,
+    .discard = log_discard,
+    .promote = part_ignores_promotion,
+    .blocks[BLOCK_STREAMS] = {SECTION_LOGS, logs_exist, encode_streams, logs_restore, digested_with_queues},
+    .blocks[BLOCK_CONSUMER_GROUPS] = {SECTION_TEAMS, teams_exist, encode_groups, teams_restore, digested_with_queues},
+};

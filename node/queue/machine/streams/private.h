@@ -1,0 +1,68 @@
+/* The state of the streams part. */
+#ifndef WARREN_NODE_QUEUE_STREAMS_PRIVATE_H
+#define WARREN_NODE_QUEUE_STREAMS_PRIVATE_H
+
+#include "node/queue/machine/queues/queues.h"
+#include "node/queue/machine/recall.h"
+#include "node/queue/machine/streams/streams.h"
+
+/* All replicas must end a segment at the same message, so these change only with the state version. */
+enum {
+    LOG_RUN_BYTES = 500000000, /* the default size of a segment */
+    LOG_RUN_BYTES_MIN = 64 << 10,
+};
+
+struct queue_stream {
+    struct segment_list segments;
+    struct recall offsets; /* that consumers have stored, by name; the least recently stored one first */
+    struct list teams;     /* single-active-consumer groups (team.h) */
+};
+
+struct streams_state {
+    size_t count; /* of the queues that have a stream */
+};
+
+/* Returns NULL if the queue has no stream. */
+static inline struct queue_stream *stream_of(const struct queue *q)
+{
+    return queue_parts_of(q)->stream;
+}
+
+/* Returns whether the queue has a stream that receives new messages. */
+static inline bool log_is_kept(const struct queue *q)
+{
+    return stream_of(q) && (queue_current_settings(q)->is_log || queue_current_settings(q)->keeps);
+}
+
+/* Stores a consumer's offset under its name. */
+void log_note_offset(struct queue_stream *l, struct slice name, uint64_t offset);
+/* Frees the single-active-consumer groups of a deleted stream, without telling their members. */
+void teams_drop(struct list *teams);
+
+/* These apply the commands of log_command.h, team.h and replay.h. */
+void log_append(struct queue_machine *m, struct machine_port *port, const struct command *command, struct part chunk,
+                struct effects *effects);
+void log_seek(struct queue_machine *m, struct machine_port *port, const struct command *command,
+              struct effects *effects);
+void log_store_offset(struct queue_machine *m, const struct command *command);
+void log_recall(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                struct effects *effects);
+void team_join(struct queue_machine *m, struct machine_port *port, const struct command *command,
+               struct effects *effects);
+void team_leave(struct machine_port *port, const struct command *command, struct effects *effects);
+void replay_messages(struct queue_machine *m, const struct command *command, struct part chunk,
+                     struct effects *effects);
+
+/* These implement core/part.h. */
+uint64_t log_discard(struct queue_machine *m, const struct command_discard *c, struct effects *effects);
+bool logs_exist(const struct queue_machine *m);
+void logs_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
+void logs_restore(struct queue_machine *m, struct reader *r);
+bool log_check(const struct queue *q, struct err *err);
+bool teams_exist(const struct queue_machine *m);
+void teams_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
+void teams_restore(struct queue_machine *m, struct reader *r);
+void teams_digest(const struct list *teams, struct buf *b);
+bool teams_check(const struct list *teams, struct err *err);
+
+#endif
