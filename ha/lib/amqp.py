@@ -92,8 +92,7 @@ class Connection:
                   response=f"\0{user}\0{password}", locale="en_US")
         tune = self._await(0, ("connection.tune",), limit).fields
         self.frame_max = tune["frame_max"] or 131072
-        asked = [value for value in (heartbeat, tune["heartbeat"]) if value]
-        self._heartbeat = min(asked) if asked else 0
+        self._heartbeat = min(heartbeat, tune["heartbeat"] or heartbeat)    # The client's 0 turns heartbeats off.
         self.send(0, "connection.tune-ok", channel_max=tune["channel_max"], frame_max=self.frame_max,
                   heartbeat=self._heartbeat)
         self.send(0, "connection.open", virtual_host=vhost)
