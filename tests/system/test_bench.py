@@ -48,6 +48,7 @@ def test_addresses_that_cannot_be_used() -> None:
             assert done.stderr.count("\n") == 1 and words in done.stderr and "secret" not in done.stderr, f"{address}: {done.stderr}"
 
 
+@pytest.mark.long
 @pytest.mark.limit(200)
 @pytest.mark.heavy
 def test_another_broker_beside_one_node() -> None:

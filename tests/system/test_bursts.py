@@ -14,7 +14,7 @@ from amqp_codec import encode_message
 from test_many_connections import memory
 from test_pressure import conversation, method
 
-PUBLISHERS, BURST_SECONDS = 120, 6.0
+PUBLISHERS = 120
 CONSUMERS, BACKLOG, BACKLOG_SIZE = 60, 4000, 50_000
 MEMORY_MAX = 450              # MiB that the node has for all of them; what it does not take yet waits with the clients
 BYSTANDER_MAX = 10.0          # seconds that a small message of somebody else may take meanwhile, on a quiet machine
@@ -103,7 +103,9 @@ class Bystander:
 
 @pytest.mark.alone
 @pytest.mark.limit(240)
-def test_publishers() -> None:
+@pytest.mark.parametrize("sizes, seconds", [pytest.param([200_000], 2, id="short"),
+                                            pytest.param([200_000, 10_000], 6, id="full", marks=pytest.mark.long)])
+def test_publishers(sizes: list[int], seconds: float) -> None:
     """Many publishers send as fast as they can through a node that does not lead their queues: it goes on, no link is lost"""
     with kit.cluster(settings={"vm_memory_high_watermark.relative": 0}) as cluster:
         node = cluster.nodes[1]
@@ -113,8 +115,8 @@ def test_publishers() -> None:
             with concurrent.futures.ThreadPoolExecutor(1) as pool:
                 watching = pool.submit(bystander.run)
                 try:
-                    for size in (200_000, 10_000):
-                        assert burst(node, queues, size, BURST_SECONDS) > 1e6, "nothing moves"
+                    for size in sizes:
+                        assert burst(node, queues, size, seconds) > 1e6, "nothing moves"
                 finally:
                     bystander.goes_on = False
                 watching.result()

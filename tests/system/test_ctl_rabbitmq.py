@@ -329,6 +329,7 @@ def is_closed(connection, words):
         return words in closed.text
 
 
+@pytest.mark.long
 @pytest.mark.limit(200)
 @pytest.mark.heavy
 def test_definitions():

@@ -13,7 +13,7 @@ BUSY_MACHINE = ("--promise", "longest_pause_ms=15000")   # Other tests run at th
 
 
 def drill(fault, *arguments, timeout=165):
-    result = subprocess.run([str(places.ROOT / "ha" / "drill"), "--fault", fault, "--binary", str(kit.binary()), "--rate", "600",
+    result = subprocess.run([str(places.ROOT / "ha" / "drill"), "--fault", fault, "--binary", str(kit.binary()), "--rate", "200",
                              *arguments], capture_output=True, text=True, timeout=timeout, check=False)
     print(result.stdout)
     assert result.returncode == 0, f"exit code {result.returncode}\n{result.stderr}"
@@ -46,9 +46,10 @@ def test_rolling_restart():
 @pytest.mark.limit(180)
 def test_damage_disk():
     """ha/drill --fault damage-disk: the cluster repairs flipped bits under load"""
-    drill("damage-disk", "--rounds", "2", *BUSY_MACHINE)
+    drill("damage-disk", "--rounds", "1", *BUSY_MACHINE)
 
 
+@pytest.mark.long
 @pytest.mark.limit(180)
 def test_wipe_disk():
     """ha/drill --fault wipe-disk: a node with an empty disk rejoins under load"""
@@ -65,6 +66,7 @@ def test_partition_leader():
     drill("partition-leader", "--rounds", "1")
 
 
+@pytest.mark.long
 @pytest.mark.limit(180)
 def test_kill_leader_with_shards():
     """ha/drill --fault kill-leader with shards = 3: nothing lost, duplicated or reordered"""

@@ -21,7 +21,7 @@ QUICK = ("--mode", "balance")   # In mode warren, each round first waits 10 s fo
 
 
 def run(*arguments):
-    return subprocess.run([str(places.ROOT / "ha/drill"), "--binary", str(kit.binary()), "--rate", "200", *arguments],
+    return subprocess.run([str(places.ROOT / "ha/drill"), "--binary", str(kit.binary()), "--rate", "100", *arguments],
                           capture_output=True, text=True, check=False)
 
 

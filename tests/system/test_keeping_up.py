@@ -39,6 +39,7 @@ def keep_up(nodes: int) -> None:
                 f"{left} of {confirmed} messages of {size} B wait for a consumer that is not slow"
 
 
+@pytest.mark.long
 @pytest.mark.heavy
 def test_one_node() -> None:
     """One node: a consumer gets what is published beside it"""

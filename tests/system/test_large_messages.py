@@ -119,7 +119,7 @@ def beside(nodes, queues, sizes, rate, calm):
     return usual, late
 
 
-@pytest.mark.alone
+@pytest.mark.heavy
 def test_pass_through_every_node():
     """Messages of 1 to 32 MiB through each node, with small ones beside them: all are confirmed, and come back whole"""
     with kit.cluster() as cluster:
@@ -174,6 +174,7 @@ def peak_memory(node):
     return next(int(line.split()[1]) for line in lines if line.startswith("VmHWM:")) >> 10
 
 
+@pytest.mark.long
 @pytest.mark.alone
 @pytest.mark.limit(600)
 def test_several_at_once():
@@ -237,6 +238,7 @@ def slow_lines(rate, nodes=3):
         subprocess.run(["rm", "-rf", str(directory)], check=False)
 
 
+@pytest.mark.long
 @pytest.mark.alone
 @pytest.mark.limit(240)
 def test_slow_line():

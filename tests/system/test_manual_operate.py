@@ -136,7 +136,7 @@ def test_migrate() -> None:
         prelude, _, _ = commands.script_of(there).partition("warrenctl")
         try:
             commands.run(folder, "systemctl restart haproxy\n", changes={})
-            flows = [(Stream(FrontEnd(), "", queue), Sink(FrontEnd(), queue)) for queue in QUEUES]
+            flows = [(Stream(FrontEnd(), "", queue, pace=0.02), Sink(FrontEnd(), queue)) for queue in QUEUES]
             for script in (commands.script_of(there), prelude + commands.script_of(back)):
                 kit.wait_for("traffic flows", lambda: all(len(sink.counts) > 100 for _, sink in flows))
                 commands.run(folder, script, changes=first)

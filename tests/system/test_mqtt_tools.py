@@ -59,6 +59,7 @@ def test_cluster_ports():
         output_of(ROOT / "ha/cluster", "down", "--dir", directory)
 
 
+@pytest.mark.long
 @pytest.mark.heavy
 def test_benchmark():
     """tests/bench/protocols measures every protocol, the fan-out and idle sessions"""

@@ -83,6 +83,7 @@ endif()
     subprocess.run(["cmake", "--build", folder / "build", "--target", "base"], check=True, capture_output=True)
 
 
+@pytest.mark.long
 @pytest.mark.limit(900)
 @pytest.mark.heavy
 def test_fresh_systems() -> None:

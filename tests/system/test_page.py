@@ -18,6 +18,7 @@ from test_stream_protocol import create, settings
 TOUR = kit.HERE / "clients" / "page_tour.py"
 STEPS = 15
 PICTURES = "WARREN_PICTURES"   # a folder: the screenshots of docs/ are made by this test
+SLOWDOWN = 1 if os.environ.get(PICTURES) else 5     # Only the screenshots need a high message rate.
 
 
 @contextlib.contextmanager
@@ -29,7 +30,7 @@ def traffic(node, with_audit):
         with kit.connected(node, heartbeat=60, name="shop") as connection:
             books = kit.Publisher(connection)
             began = time.monotonic()
-            while not over.wait(0.05):
+            while not over.wait(0.05 * SLOWDOWN):
                 with contextlib.suppress(*kit.LOSSES):
                     for _ in range(round(10 + 4 * math.sin((time.monotonic() - began) / 10))):
                         books.send("orders", b"an order")
@@ -45,7 +46,7 @@ def traffic(node, with_audit):
                 event = connection.poll(0.1)
                 if event is not None and event.name == "basic.deliver":
                     connection.send(1, "basic.ack", delivery_tag=event.fields["delivery_tag"], multiple=False)
-                    over.wait(0.004)
+                    over.wait(0.004 * SLOWDOWN)
 
     threads = [threading.Thread(target=target, daemon=True) for target in (publish, consume)]
     for thread in threads:
@@ -117,6 +118,7 @@ def test_a_log_queue():
         client.close()
 
 
+@pytest.mark.long
 @pytest.mark.limit(180)
 def test_health_needs_the_monitoring_tag():
     """The header says "healthy" only to a user who may see the nodes"""

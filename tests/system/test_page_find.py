@@ -38,6 +38,7 @@ def test_dead_lettered_order():
             assert [message["payload"].encode() for message in take(api, queue)] == [ORDER % order for order in orders], queue
 
 
+@pytest.mark.long
 @pytest.mark.limit(180)
 def test_browsing():
     """Holders, paging, stopping, moving, deleting and downloading; markup stays text; a reader is offered less"""
@@ -65,6 +66,7 @@ def test_browsing():
         assert [message["payload"] for message in take(api, "<u>odd</u>")] == ["<u>body</u>", "job 01"], "the destination"
 
 
+@pytest.mark.long
 @pytest.mark.limit(240)
 def test_cluster_and_vhosts():
     """The picture shows zones, a dead witness and links; the selected vhost filters lists and is remembered"""

@@ -95,6 +95,7 @@ def test_outage():
         assert before in times and times == sorted(set(times), reverse=True), f"samples after the restart: {times}"
 
 
+@pytest.mark.long
 @pytest.mark.limit(240)
 def test_stale_standby():
     """A standby node without a quorum does not present its role and recovery point as current"""

@@ -157,6 +157,17 @@ def machines() -> tuple[pathlib.Path, pathlib.Path, pathlib.Path]:
     return folder, made, roots.make_base(folder, "bookworm", source(), made)
 
 
+@pytest.mark.limit(600)
+def test_first_deployment() -> None:
+    """The role installs the package on three fresh Debian servers with systemd, TLS and HAProxy; the script agrees with the result"""
+    folder, made, base = machines()
+    with roots.rack(folder / "rack", base, len(NAMES)) as rack:
+        operator = Operator(folder, rack, made)
+        operator.secure()
+        deploy(operator)
+
+
+@pytest.mark.long
 @pytest.mark.limit(1200)
 def test_life_of_a_cluster() -> None:
     """The role brings up three servers with systemd and TLS, upgrades, replaces and restores them; the script does it anew"""

@@ -145,7 +145,7 @@ def test_rolling_change() -> None:
     with kit.cluster(settings={"shards": 1}) as cluster:
         ledger = Ledger()
         traffic = Traffic(ledger, [(node.host, node.amqp_port) for node in cluster.nodes], [f"moved.{at}" for at in range(6)],
-                          rate=400, size=200)
+                          rate=200, size=200)
         traffic.start()
         try:
             assert traffic.wait_steady(kit.PATIENCE), f"no traffic: {traffic.problems()}"

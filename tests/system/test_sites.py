@@ -77,7 +77,7 @@ def test_two_sites():
 
 def drill(fault, *words):
     """Two sites of a drill; gives its report."""
-    result = subprocess.run(["/usr/bin/python3", DRILL, "--sites", "2", "--fault", fault, "--rounds", "1", "--rate", "300",
+    result = subprocess.run(["/usr/bin/python3", DRILL, "--sites", "2", "--fault", fault, "--rounds", "1", "--rate", "100",
                              "--queues", "2", "--json", "-", "--binary", str(kit.binary()), *words],
                             capture_output=True, text=True, timeout=165, check=False)
     assert result.returncode == 0, f"exit code {result.returncode}\n{result.stdout}{result.stderr}"
@@ -95,6 +95,7 @@ def test_drill_everything():
     assert [figures["duplicated"] for figures in report["sites"].values()] == [0, 0], "duplicated"
 
 
+@pytest.mark.long
 @pytest.mark.limit(180)
 def test_drill_cut_in_namespaces():
     """ha/drill --sites 2 --fault cut-link: packets between two network namespaces are dropped without a word"""

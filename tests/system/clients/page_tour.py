@@ -23,6 +23,8 @@ from selenium.webdriver.common.keys import Keys
 WAIT = 30.0
 CHART_SECONDS = 100   # of traffic before the first picture, so that the charts have a history
 REPORT = pathlib.Path(__file__).parent / "drill_report.json"   # of `ha/drill --json`
+# Even without a window, Chromium renders its own address bar, which costs a second of CPU time for each start.
+UNUSED_FEATURES = "WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI,PreloadTopChromeWebUI,SpareRendererForSitePerProcess"
 
 
 def hide_network_changes():
@@ -41,7 +43,7 @@ class Tour:
         options = webdriver.ChromeOptions()
         for option in ("--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--window-size=1360,900",
                        "--disable-background-networking", "--disable-component-update", "--disable-sync", "--no-first-run",
-                       "--disable-quic", "--hide-scrollbars"):
+                       "--disable-quic", "--hide-scrollbars", f"--disable-features={UNUSED_FEATURES}"):
             options.add_argument(option)
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
         options.add_argument("--no-proxy-server")
@@ -49,7 +51,15 @@ class Tour:
         self.base, self.pictures = base, pictures
 
     def text(self):
-        return self.browser.find_element(By.TAG_NAME, "body").text
+        """The visible text. Selenium's own `text` computes the same in JavaScript, many times more slowly."""
+        lines = self.browser.execute_script("return document.body.innerText").splitlines()
+        return "\n".join(" ".join(line.split()) for line in lines if line.strip())
+
+    def labelled(self, tag, label):
+        """The first visible element with this tag and text."""
+        candidates = self.browser.execute_script(
+            "return [...document.querySelectorAll(arguments[0])].filter(e => e.innerText.includes(arguments[1]))", tag, label)
+        return next(element for element in candidates if element.text == label)
 
     def until(self, what, question):
         end = time.monotonic() + WAIT
@@ -59,7 +69,7 @@ class Tour:
                     return answer
             except Exception as error:  # pylint: disable=broad-except  (the page is drawn anew while it is looked at)
                 last = error
-            time.sleep(0.1)
+            time.sleep(0.2)
         console = [entry["message"] for entry in self.browser.get_log("browser")]
         raise AssertionError(f"the page never showed: {what}; the browser's console has {console[-5:]}")
 
@@ -94,8 +104,7 @@ class Tour:
 
     def press(self, word):
         """Presses a button and says yes to its question."""
-        self.on(word, lambda: next(b for b in self.browser.find_elements(By.TAG_NAME, "button") if b.text == word),
-                lambda button: button.click())
+        self.on(word, lambda: self.labelled("button", word), lambda button: button.click())
         with contextlib.suppress(NoAlertPresentException):
             self.browser.switch_to.alert.accept()
 
@@ -112,8 +121,7 @@ class Tour:
         self.until("a refresh", lambda: self.foot() != told)
 
     def fold_out(self, title):
-        summary = self.on(title, lambda: next(s for s in self.browser.find_elements(By.TAG_NAME, "summary") if s.text == title),
-                          lambda summary: summary.click())
+        summary = self.on(title, lambda: self.labelled("summary", title), lambda summary: summary.click())
         return summary.find_element(By.XPATH, "..")
 
     def fill(self, title, **values):
@@ -130,7 +138,7 @@ class Tour:
     def hold(self, word):
         """Puts the mouse on a button and holds it there. True when it is held: the page may have been drawn anew while the mouse
         was on its way, and what it had been sent to is elsewhere now."""
-        self.on(word, lambda: next(b for b in self.browser.find_elements(By.TAG_NAME, "button") if b.text == word),
+        self.on(word, lambda: self.labelled("button", word),
                 lambda button: ActionChains(self.browser).click_and_hold(button).perform())
         if any(button.text == word for button in self.browser.find_elements(By.CSS_SELECTOR, "button:active")):
             return True
