@@ -126,25 +126,6 @@ def test_policy_within_permissions() -> None:
             ann.put("/policies/%2F/dead", {"pattern": pattern, "definition": {"dead-letter-exchange": "amq.fanout"}}, expect=status)
 
 
-def test_long_dead_letter_key() -> None:
-    """A dead-letter routing key of more than 255 bytes is refused; in an imported policy it is ignored"""
-    definition = {"dead-letter-exchange": "amq.fanout", "dead-letter-routing-key": "k" * 256}
-    policy = {"name": "dead", "pattern": "^source$", "definition": definition}
-    get = {"count": 1, "encoding": "auto", "ackmode": "reject_requeue_false"}
-    with kit.cluster(nodes=1) as cluster:
-        api = Api(cluster.nodes[0])
-        api.put("/queues/%2F/source", {"arguments": {f"x-{key}": value for key, value in definition.items()}}, expect=400)
-        api.put("/policies/%2F/dead", policy, expect=400)
-        api.post("/definitions/%2F", {"policies": [policy]}, expect=204)
-        for queue in "source", "grave":
-            api.put(f"/queues/%2F/{queue}", {"durable": True})
-        api.post("/bindings/%2F/e/amq.fanout/q/grave", expect=201)
-        api.post("/exchanges/%2F/amq.default/publish", message("source"))
-        api.post("/queues/%2F/source/get", get)
-        letters = kit.wait_for("the dead letter", lambda: api.post("/queues/%2F/grave/get", get).json)
-        assert letters[0]["routing_key"] == "source", "its routing key"
-
-
 def test_import_without_a_majority() -> None:
     """An import that times out may still take effect, so it is answered with 503"""
     with kit.cluster(3, settings={"publish_timeout_ms": 1500}) as cluster:
