@@ -56,6 +56,9 @@ struct layout_change {
  * shard must have its file `reached`. */
 int layout_verify(const struct layout_change *change, const struct layout *layout, bool has_reached, struct err *err);
 
+/* Reads each shard's log, and stores its log_end() in `ends`. Fails if a start would refuse the log. */
+int layout_read_ends(const struct layout_change *change, const struct layout *layout, uint64_t *ends, struct err *err);
+
 /* Brings the data to `shards` shards. When it fails the old logs count as before, and nothing of them is changed:
  *   ERR_NO_SPACE    `err` says how much is wanted
  *   ERR_NOT_FOUND   the node's first start did not come to its end

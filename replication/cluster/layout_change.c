@@ -78,6 +78,22 @@ static int open_old(struct copy *c, uint16_t shard, struct err *err)
     return code;
 }
 
+int layout_read_ends(const struct layout_change *change, const struct layout *layout, uint64_t *ends, struct err *err)
+{
+    struct copy c = {.change = change,
+                     .from = *layout,
+                     .executor = {run_at_once},
+                     .replicas = mem_zalloc(change->group_count * sizeof *c.replicas)};
+    int code = 0;
+    for (uint16_t shard = 0; shard < layout->shards && !code; shard++) {
+        code = open_old(&c, shard, err);
+        if (!code) ends[shard] = log_end(c.old[shard].log);
+        if (c.old[shard].log) log_close(c.old[shard].log);
+    }
+    mem_free(c.replicas);
+    return code;
+}
+
 static int check_room(const struct copy *c, struct err *err)
 {
     CHECK(c->from.shards > 0);

@@ -62,6 +62,7 @@ void link_conn_end(struct link_conn *c, int error, const char *why)
     if (c->state == LINK_GONE) return;
     bool was_up = c->state == LINK_UP;
     link_conn_move(c, LINK_GONE);
+    if (c->process) tokens_disconnect(c->links->params.tokens, c->peer->node, c->process);
     loop_watch_close(c->watch);
     close(c->fd);
     list_remove(&c->link);
@@ -87,6 +88,7 @@ void link_conn_free(struct link_conn *c)
     buf_close(&c->rest);
     buf_close(&c->hello);
     buf_close(&c->peer_hello);
+    buf_close(&c->peer_offer);
     mem_free(c);
 }
 

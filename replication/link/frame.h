@@ -27,6 +27,7 @@ enum link_own_type {
     LINK_FIRST = 0xf5, /* pieces of a large frame: pieces.h */
     LINK_NEXT = 0xf6,
     LINK_INQUIRY = 0xf7, /* never on a peer connection: inquiry.h */
+    LINK_OFFER = 0xf8,   /* in the handshake: tokens.h */
 };
 
 enum link_frame_state {

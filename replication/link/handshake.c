@@ -43,9 +43,23 @@ static void proof_of(struct link_conn *c, bool of_dialler, uint8_t proof[static 
     link_proof(proof, buf_slice(&c->links->secret), of_dialler, c->dialled ? mine : theirs, c->dialled ? theirs : mine);
 }
 
+static bool compares_tokens(const struct links *l, const struct link_hello *h)
+{
+    return l->params.tokens && h->level >= LINK_LEVEL_TOKENS;
+}
+
+static void put_offer(struct link_conn *c)
+{
+    struct buf offer = {0};
+    tokens_offer(c->links->params.tokens, c->peer->node, buf_slice(&c->peer_offer), &offer);
+    link_conn_put(c, 0, LINK_OFFER, buf_slice(&offer), NULL, 0);
+    buf_close(&offer);
+}
+
 static void put_proof(struct link_conn *c)
 {
     uint8_t proof[LINK_PROOF_SIZE];
+    if (c->peer_offer.size) put_offer(c);
     proof_of(c, c->dialled, proof);
     link_conn_put(c, 0, LINK_PROOF, slice_of(proof, sizeof proof), NULL, 0);
 }
@@ -56,6 +70,16 @@ static bool has_other_data(const struct links *l, const struct link_peer *p, con
     bool is_known = h->node < LINK_NODES_MAX && l->known.generation[h->node] == h->generation;
     const uint8_t *expected = p->expects ? p->data_id : is_known ? l->known.of[h->node] : unknown;
     return memcmp(expected, unknown, sizeof unknown) != 0 && memcmp(expected, h->data_id, sizeof unknown) != 0;
+}
+
+static bool reuses_epoch(const struct link_peer *p, const struct link_hello *h, char words[ERR_TEXT_SIZE])
+{
+    if (h->generation > p->generation || !link_past_is_older_copy(&p->past, h->epoch, h->nonce)) return false;
+    snprintf(words, ERR_TEXT_SIZE,
+             "node %u uses epoch %u, which an earlier process already used: its data is an older copy and may lack "
+             "confirmed writes. Reset the node so that it joins as a new member; see docs/operate/recovery.md",
+             h->node, h->epoch);
+    return true;
 }
 
 /* Why a peer that says this cannot be linked with; false: it can. `p` is whom we dialled, or who dialled us (NULL: a
@@ -69,10 +93,10 @@ static bool find_fault(struct links *l, const struct link_peer *p, const struct 
         snprintf(words, ERR_TEXT_SIZE, "node %u and node %u belong to different clusters; check the peer addresses",
                  h->node, l->params.node);
     else if (h->node == l->params.node)
-        snprintf(
-            words, ERR_TEXT_SIZE,
-            "node ID %u is already in use: two nodes have the same node.id, or a peer address points back to this node",
-            h->node);
+        snprintf(words, ERR_TEXT_SIZE,
+                 "node ID %u is already in use: two nodes have the same node.id or copies of one data directory, or a "
+                 "peer address points back to this node",
+                 h->node);
     else if (!p)
         snprintf(words, ERR_TEXT_SIZE, "node %u is not a member of the cluster according to node %u", h->node,
                  l->params.node);
@@ -106,14 +130,9 @@ static bool find_fault(struct links *l, const struct link_peer *p, const struct 
                  "node ID %u is already in use by a member with a different data directory. Reset the node so that "
                  "it joins as a new member; see docs/operate/recovery.md",
                  h->node);
-    else if (!is_successor && link_past_is_older_copy(&p->past, h->epoch, h->nonce))
-        snprintf(words, ERR_TEXT_SIZE,
-                 "node %u uses epoch %u, which an earlier process already used: its data is an older copy and may lack "
-                 "confirmed writes. Reset the node so that it joins as a new member; see docs/operate/recovery.md",
-                 h->node, h->epoch);
     else if (h->shard != l->params.shard)
         snprintf(words, ERR_TEXT_SIZE, "expected shard %u, but shard %u replied", h->shard, l->params.shard);
-    else return false;
+    else return !compares_tokens(l, h) && reuses_epoch(p, h, words); /* Otherwise take_proof() checks that. */
     return true;
 }
 
@@ -167,11 +186,14 @@ void link_accept(struct links *l, int fd, struct slice hello)
     c->epoch = h.epoch;
     c->generation = h.generation;
     buf_put_slice(&c->peer_hello, hello);
-    if (!link_peer_wants(p, c)) {
+    /* A second process must get as far as its verdict. */
+    bool is_rival = compares_tokens(l, &h) && p->up && memcmp(p->past.life, h.nonce, LINK_LIFE_SIZE) != 0;
+    if (!is_rival && !link_peer_wants(p, c)) {
         refuse(c, LINK_REFUSED_CROSSING, "another connection is being established");
         return;
     }
     if (l->params.tls_listener) link_conn_secure(c);
+    if (compares_tokens(l, &h)) put_offer(c);
     send_hello(c);
 }
 
@@ -251,12 +273,58 @@ static void take_hello(struct link_conn *c, struct slice payload)
     }
 }
 
+static void describe_verdict(const struct link_conn *c, enum token_verdict verdict, char words[ERR_TEXT_SIZE])
+{
+    unsigned self = c->links->params.node;
+    unsigned peer = c->peer->node;
+    if (verdict == TOKEN_PEER_OUTDATED || verdict == TOKEN_SELF_OUTDATED)
+        snprintf(words, ERR_TEXT_SIZE,
+                 "node %u lacks writes that it has reported: its data is an older copy or a clone; see "
+                 "docs/operate/copied-disks.md",
+                 verdict == TOKEN_PEER_OUTDATED ? peer : self);
+    else if (verdict == TOKEN_DIVERGED)
+        snprintf(words, ERR_TEXT_SIZE,
+                 "node %u and node %u belong to two copies of a cluster that have run separately; see "
+                 "docs/operate/copied-disks.md",
+                 self, peer);
+    else if (verdict == TOKEN_MALFORMED) snprintf(words, ERR_TEXT_SIZE, "node %u sent no valid tokens", peer);
+    else
+        snprintf(words, ERR_TEXT_SIZE, "another process with the data of node %u is still connected",
+                 verdict == TOKEN_PEER_DUPLICATE ? peer : self);
+}
+
+/* Judges an authenticated peer. Returns false if it has refused the connection. */
+static bool check_tokens(struct link_conn *c)
+{
+    struct links *l = c->links;
+    struct link_hello h;
+    char words[ERR_TEXT_SIZE];
+    CHECK(link_hello_decode(buf_slice(&c->peer_hello), &h) == 0);
+    if (!compares_tokens(l, &h)) return true;
+    /* Anybody with a copy of the cluster's data can dial this node, but this node dials only its own cluster. */
+    bool trusts = c->dialled || (!link_has_peers(l) && !l->seed_count);
+    enum token_verdict verdict =
+        tokens_judge(l->params.tokens, c->peer->node, buf_slice(&c->peer_offer), trusts, &c->process);
+    if (verdict == TOKEN_ACCEPTED && !reuses_epoch(c->peer, &h, words)) return true;
+    if (verdict != TOKEN_ACCEPTED) describe_verdict(c, verdict, words);
+    if (verdict != TOKEN_ACCEPTED && !c->dialled) put_proof(c); /* The dialler believes only a proven listener. */
+    if (verdict == TOKEN_SELF_OUTDATED && !trusts) loop_timer_start(c->peer->timer, 0, 0); /* Dial it at once. */
+    if (verdict == TOKEN_SELF_OUTDATED || verdict == TOKEN_SELF_DUPLICATE || verdict == TOKEN_DIVERGED) {
+        mem_free(c->peer->refusal);
+        c->peer->refusal = mem_strdup(words);
+    }
+    refuse(c, LINK_REFUSED_WRONG, words);
+    return false;
+}
+
 static void take_proof(struct link_conn *c, struct slice payload)
 {
     uint8_t expected[LINK_PROOF_SIZE];
     proof_of(c, !c->dialled, expected);
     if (!link_proof_equal(expected, payload)) {
         refuse(c, LINK_REFUSED_WRONG, "cluster.secret_file differs: the peer does not know this node's secret");
+    } else if (!check_tokens(c)) {
+        return;
     } else if (!link_peer_wants(c->peer, c)) {
         refuse(c, LINK_REFUSED_CROSSING, "another connection is already established");
     } else {
@@ -278,10 +346,17 @@ static void take_refusal(struct link_conn *c, struct slice payload)
     link_conn_cut(c, NULL);
 }
 
+static void take_offer(struct link_conn *c, struct slice payload)
+{
+    c->peer_offer.size = 0;
+    buf_put_slice(&c->peer_offer, payload);
+}
+
 void link_handshake_frame(struct link_conn *c, uint8_t type, struct slice payload)
 {
     if (payload.size > LINK_HANDSHAKE_MAX) link_conn_cut(c, NULL);
     else if (type == LINK_REFUSE) take_refusal(c, payload);
+    else if (type == LINK_OFFER && c->links->params.tokens) take_offer(c, payload);
     else if (type == LINK_HELLO && c->dialled && c->state == LINK_HELLO_SENT) take_hello(c, payload);
     else if (type == LINK_PROOF && c->state == (c->dialled ? LINK_PROOF_SENT : LINK_HELLO_SENT)) take_proof(c, payload);
     else link_conn_cut(c, NULL);

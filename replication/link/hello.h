@@ -23,7 +23,7 @@ enum {
     LINK_DATA_ID_SIZE = 16,
     LINK_PROOF_SIZE = 32,      /* SHA-256 */
     LINK_NAME_MAX = 255,       /* bytes of a node's name and of its address */
-    LINK_HANDSHAKE_MAX = 1024, /* bytes of any frame's payload before the link is up */
+    LINK_HANDSHAKE_MAX = 2048, /* bytes of any frame's payload before the link is up */
     LINK_REFUSAL_MAX = 400,    /* bytes of a refusal's words */
 };
 

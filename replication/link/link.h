@@ -14,6 +14,7 @@
 
 struct links;
 struct tls_context;
+struct tokens;
 struct uv_loop_s;
 
 /* Frames of one way stay in order among themselves, and so do all small ones of any way. Small frames pass large ones of
@@ -26,6 +27,7 @@ enum {
     LINK_FRAME_MAX = 256 << 20, /* bytes of a frame in one piece; a peer that announces more is cut off */
     LINK_QUEUE_MAX = 1 << 30,   /* bytes waiting towards one peer; beyond, the link is cut (the peer does not read) */
     LINK_SHARDS_MAX = 63,       /* of a node */
+    LINK_LEVEL_TOKENS = 13,     /* of both programs: the handshake compares tokens */
     LINK_SILENCE_MS = 5000,     /* a link without a byte for so long is cut (pings flow every second) */
 };
 
@@ -48,6 +50,7 @@ struct link_params {
     uint16_t oldest_level;      /* A peer with a lower level is refused. */
     bool witness;               /* node.witness */
     bool joins;                 /* this node asks to become a member */
+    struct tokens *tokens;      /* of the node, borrowed; may be NULL */
     const uint8_t *secret;      /* may be empty when there are no peers */
     size_t secret_size;
     /* Both or none. They must verify peers. On all nodes or none. */
@@ -72,7 +75,7 @@ struct link_params {
 
 int link_open(struct links **links, const struct link_params *params, struct err *err);
 void link_close(struct links *links);
-/* Dials (and dials again, every 50 ms rising to 1 s) until the link is up. */
+/* Dials (and dials again, every 50 ms rising to 1 s) until the link is up. With an empty address, it only accepts. */
 void link_add_peer(struct links *links, uint8_t node, const char *address);
 /* Dials an address whose node is not known: whoever answers there becomes a peer. It is dialled only while no
  * peer is connected, or while link_set_seeking() is on. Addresses beyond LINK_SEEDS_MAX are ignored. */

@@ -18,6 +18,7 @@
 #include "replication/link/hello.h"
 #include "replication/link/link.h"
 #include "replication/link/pieces.h"
+#include "replication/link/tokens.h"
 #include "replication/sys/loop.h"
 #include "replication/sys/socket.h"
 #include "replication/sys/throttle.h"
@@ -125,6 +126,8 @@ struct link_conn {
     unsigned ticks;               /* since the last byte came (up) or since the start */
     uint32_t epoch, generation;   /* the peer's, of this connection's hello */
     struct buf hello, peer_hello; /* payloads */
+    struct buf peer_offer;        /* the latest; empty if the peer has no tokens */
+    uint64_t process;             /* from tokens_judge(); 0 before */
     struct buf rest;              /* a part of a frame */
     struct blob *big;             /* a frame that gets a blob of its own */
     /* Where the rest of the frame at hand goes without a copy: into `big`, or where the piece belongs. */
@@ -248,6 +251,7 @@ void link_handshake_frame(struct link_conn *c, uint8_t type, struct slice payloa
 
 /* peer.c: which connection is the link; dialling */
 struct link_peer *link_peer_get(struct links *l, uint8_t node); /* NULL: not a member */
+bool link_has_peers(const struct links *l);
 void link_peer_note(struct link_peer *p, int level, const char *format, ...) __attribute__((format(printf, 3, 4)));
 void link_peer_told_address(struct link_peer *p, struct link_conn *c, struct slice address);
 /* Whom a hello comes from; a peer is made of a stranger who may be taken in. NULL: a stranger who may not. */

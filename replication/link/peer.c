@@ -41,7 +41,7 @@ struct link_peer *link_peer_of_hello(struct links *l, const struct link_hello *h
     return p;
 }
 
-static bool has_peers(const struct links *l)
+bool link_has_peers(const struct links *l)
 {
     for (unsigned node = 1; node < LINK_NODES_MAX; node++)
         if (link_has_peer(l, (uint8_t)node)) return true;
@@ -54,7 +54,7 @@ void link_join(struct links *l, const char *address)
     if (l->seed_count == LINK_SEEDS_MAX) return;
     struct link_peer *p = new_peer(l, 0);
     snprintf(p->address[0], sizeof p->address[0], "%s", address);
-    loop_timer_start(p->timer, has_peers(l) ? LINK_DIAL_MAX_MS : 0, 0); /* Known peers get the first chance. */
+    loop_timer_start(p->timer, link_has_peers(l) ? LINK_DIAL_MAX_MS : 0, 0); /* Known peers get the first chance. */
 }
 
 void link_peer_renew(struct link_peer *p, uint32_t generation)
@@ -395,6 +395,7 @@ static void on_dial(void *self)
     struct err err;
     socklen_t size;
     if (p->links->closing || p->up || p->dialling || p->lookup || p->removed) return;
+    if (!*p->address[p->dialled_address]) return;
     if (!p->node && (p->links->seeking ? link_up(p->links, p->found) : anybody_up(p->links))) {
         link_peer_dial_later(p);
         return;

@@ -2,6 +2,7 @@
  * both; broken with all that was on its way. */
 #include "replication/link/link.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/swarm/copies.h"
 
 enum {
     DELAY_MS = 3,
@@ -160,6 +161,7 @@ static void take_down(struct world *w, struct net_pair *p, uint8_t dead)
 {
     if (!p->up) return;
     p->up = p->overrun = false;
+    copies_disconnect(w, p);
     p->retry_ms = w->now_ms + RETRY_MS + random_below(&w->random, RETRY_MS);
     drop_packets(p);
     if (p->a != dead) node_down(w->nodes[p->a], p->line, p->b, p->b == dead);
@@ -176,6 +178,7 @@ void net_node_died(struct world *w, uint8_t node)
         else if (p->up) {
             drop_packets(p);
             p->up = false;
+            copies_disconnect(w, p);
             p->retry_ms = w->now_ms + SIM_LINK_SILENCE_MS;
             node_down(w->nodes[p->a == node ? p->b : p->a], p->line, node, false);
         }
@@ -288,7 +291,7 @@ static void try_up(struct world *w, struct net_pair *p)
     struct sim_node *a = w->nodes[p->a], *b = w->nodes[p->b];
     if (w->now_ms < p->retry_ms || p->cut[0] || p->cut[1] || !node_alive(a) || !node_alive(b)) return;
     if (!shards_have_line(a, b, p->line)) return;
-    if (!data_lets_meet(a, b, p->line) || !data_lets_meet(b, a, p->line)) {
+    if (a->tokens ? !copies_connect(w, p) : !data_lets_meet(a, b, p->line) || !data_lets_meet(b, a, p->line)) {
         p->retry_ms = w->now_ms + RETRY_MS;
         return;
     }

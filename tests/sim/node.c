@@ -3,10 +3,12 @@
 
 #include "node/queue/port/pace.h"
 #include "replication/link/link.h"
+#include "replication/link/tokens.h"
 #include "router/lives.h"
 #include "router/members.h"
 #include "router/site.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
 
 enum {
@@ -394,6 +396,7 @@ static void create_engine(struct sim_shard *s)
         .read_executor = s->executors[2],
         .run_executor = s->executors[3],
         .foreground = w->options.seed % 2 ? &n->foreground : NULL,
+        .tokens = n->tokens,
         .data_dir = "",
         .has_peers = w->node_count > 1,
         .witness = n->witness,
@@ -466,6 +469,7 @@ void sim_node_start(struct sim_node *n)
     planted_in_disk(n);
     filling_release(n);
     if (!n->full_until_ms) disk_set_size(n->disk, n->disk_bytes); /* it may be a copy from a day when it was full */
+    copies_load_tokens(n);
     shards_choose(n);
     upgrade_started(n);
     for (uint16_t i = 0; i < n->shard_count; i++) create_engine(&n->shards[i]);
@@ -474,6 +478,7 @@ void sim_node_start(struct sim_node *n)
     if (refusal[0] && n->whole) tear_down(n);
     data_started(n, refusal[0] ? refusal : NULL);
     if (refusal[0]) return;
+    if (n->tokens) engine_seal_token(n->shards[0].engine);
     n->running = true;
     world_say(n->w, "node %u started, epoch %u", n->id, n->epoch);
 }
@@ -512,6 +517,7 @@ void node_destroy(struct sim_node *n)
     }
     data_close(n);
     buf_close(&n->settings);
+    tokens_destroy(n->tokens);
     disk_destroy(n->disk);
     mem_free(n);
 }

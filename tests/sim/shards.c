@@ -1,7 +1,9 @@
 /* Nodes with different numbers of shards, each of which takes another number at some of its starts (--shards 0); a change may
  * be cut off, too. And what a shard sees of its lines to the shards of another node (node/runtime/engine/lines.h). */
 #include "node/runtime/engine/lines.h"
+#include "node/runtime/engine/token_file.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/swarm/copies.h"
 
 enum {
     CHANGED_PERCENT = 60,
@@ -40,7 +42,8 @@ static void change(struct sim_node *n, uint16_t shards)
     cut_off = cut_off && !n->whole; /* a power cut may bring back what somebody has deleted */
     if (cut_off && power) disk_crash_at(n->disk, after, seed);
     else if (cut_off) disk_kill_at(n->disk, after);
-    int code = layout_change(&change, &n->layout, shards, &err);
+    int code = n->tokens ? token_file_seal(n->tokens, &change, &n->layout, &err) : 0;
+    if (!code) code = layout_change(&change, &n->layout, shards, &err);
     if (cut_off) left = disk_take_crashed(n->disk);
     if (code && code != ERR_NO_SPACE && code != ERR_NOT_FOUND && !n->whole)
         world_fail(n->w, "node %u cannot have %u shards: %s", n->id, shards, err.text);
@@ -48,6 +51,7 @@ static void change(struct sim_node *n, uint16_t shards)
     if (!left) return;
     disk_destroy(n->disk);
     n->disk = left;
+    copies_load_tokens(n);
     read_layout(n);
 }
 

@@ -117,6 +117,8 @@ struct net_pair { /* of node/runtime/engine/lines.h */
     struct list packets[2], urgent[2];
     uint32_t speed; /* bytes in a millisecond */
     uint64_t slow_until_ms;
+    uint8_t members[2]; /* of a and b, at the handshake (swarm/copies.c) */
+    uint64_t processes[2];
 };
 void net_open(struct world *w);
 void net_close(struct world *w);
@@ -170,6 +172,8 @@ struct sim_node {
     const char *zone; /* NULL: odd and even nodes form two zones */
     bool witness;
     bool logs_degraded; /* This process has logged the start of degraded mode, and not its end. */
+    struct tokens *tokens; /* of its latest process; NULL in a run without (swarm/copies.h) */
+    bool has_old_copy;     /* in the swarm */
     struct placement founding;
     bool running;
     bool ghost; /* crashed: what it still does has no effect */

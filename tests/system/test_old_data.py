@@ -64,7 +64,7 @@ def test_a_node_without_its_log_refuses() -> None:
 
 
 def test_old_copies() -> None:
-    """An older copy of one disk is refused by all peers; copies of all disks together are the cluster of that time"""
+    """An older copy of one disk is refused; copies of all disks together are the cluster of that time"""
     with kit.cluster(settings={"cluster.groups": 2}) as cluster:
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, "kept")
@@ -80,8 +80,6 @@ def test_old_copies() -> None:
         shutil.move(data(node), node.dir / "newer")
         shutil.copytree(node.dir / "copy", data(node))
         node.start()
-        for other in kit.others(cluster, node):
-            kit.wait_for(f"{other.name} refuses the old copy", lambda other=other: "its data is an older copy" in kit.read_log(other))
         kit.wait_for("it hears why", lambda: "its data is an older copy" in kit.read_log(node))
         kit.terminate(*cluster.nodes)
         for node in cluster.nodes:

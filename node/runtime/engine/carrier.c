@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "replication/link/link.h"
+#include "replication/link/tokens.h"
 
 /* --- rings --- */
 
@@ -93,6 +94,7 @@ void engine_node_up(struct engine *e, uint8_t node, uint32_t epoch)
     for (uint32_t g = 0; g < e->params.placement->group_count; g++)
         if (e->groups[g].group) group_wake(e->groups[g].group);
     idle_end(e);
+    e->tokens.peers |= UINT64_C(1) << (node & (BROKER_NODES_MAX - 1));
     broker_node_up(e->broker, node, epoch);
 }
 
@@ -122,6 +124,11 @@ void engine_coming(struct engine *e, uint8_t node, uint8_t type, struct slice be
 
 void engine_frame(struct engine *e, uint8_t node, uint8_t type, struct blob *blob, uint32_t offset, uint32_t size)
 {
+    if (e->params.tokens && tokens_are_outdated(e->params.tokens)) return; /* It must neither vote nor acknowledge. */
+    if (type == ENGINE_FRAME_TOKEN && e->params.tokens) {
+        tokens_take_report(e->params.tokens, node, slice_of(blob->data + offset, size));
+        return;
+    }
     if (type == ENGINE_FRAME_MAIL) {
         broker_frame(e->broker, node, blob, offset, size);
         return;

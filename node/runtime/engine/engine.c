@@ -158,6 +158,7 @@ bool engine_idle(const struct engine *e)
     for (uint32_t id = 0; id < e->params.placement->group_count; id++)
         if (e->groups[id].group && (!group_idle(e->groups[id].group) || !store_idle(e->groups[id].store))) return false;
     if (e->standby && !standby_idle(e->standby)) return false;
+    if (e->tokens.is_saving) return false;
     return !e->removals && !e->stall.probing && log_idle(e->log) && reached_idle(&e->reached) && scrub_idle(e);
 }
 
@@ -176,6 +177,7 @@ void engine_close(struct engine *e)
     broker_destroy(e->broker);
     for (uint32_t id = 0; id < e->params.placement->group_count; id++) replica_close(e, id);
     if (e->standby) standby_destroy(e->standby);
+    engine_tokens_close(e);
     reached_close(&e->reached);
     log_close(e->log);
     bulk_memory_close(&e->bulk_memory);

@@ -19,6 +19,7 @@
 
 struct engine;
 struct standby; /* node/sites/standby/standby.h */
+struct tokens;  /* replication/link/tokens.h */
 
 enum {
     ENGINE_RING_CAPACITY = 4096, /* mails on their way between two shards; beyond, the sender stops reading sockets */
@@ -29,6 +30,7 @@ enum {
 enum {
     ENGINE_FRAME_MAIL = MAIL_FRAME,
     ENGINE_FRAME_GROUP = MAIL_FRAME + 1, /* le32 group, u8 kind, bytes */
+    ENGINE_FRAME_TOKEN = MAIL_FRAME + 5, /* from tokens_report() */
 };
 
 struct engine_io {
@@ -79,6 +81,7 @@ struct engine_params {
     struct fs *fs;
     struct executor *log_executor, *store_executor, *read_executor, *run_executor;
     struct foreground *foreground; /* of the node, with the clock of `io`; may be NULL */
+    struct tokens *tokens;         /* of the node; may be NULL */
     const char *data_dir;
     uint8_t node;
     uint32_t epoch;
@@ -105,6 +108,8 @@ struct engine_params {
 
 struct engine *engine_create(const struct engine_params *params);
 int engine_open(struct engine *e, struct err *err); /* blocks: recovers log and groups */
+/* With `tokens`, call it for shard 0 when all shards have opened, before any has a turn. Blocks. */
+void engine_seal_token(struct engine *e);
 void engine_close(struct engine *e);
 void engine_destroy(struct engine *e); /* drops mail that came meanwhile */
 

@@ -85,6 +85,19 @@ struct engine_witness {
     _Atomic uint32_t degraded_groups;
 };
 
+/* tokens.c */
+struct engine_tokens {
+    uint64_t peers, uninformed; /* node bitmaps: those that have connected, and those that lack the last report */
+    uint64_t position, report_at_ms;
+    uint32_t events; /* as of the last turn */
+    struct buf report;
+    /* Only shard 0 saves. */
+    struct job job;
+    struct buf file;
+    int code;
+    bool save_is_due, is_saving;
+};
+
 struct engine {
     struct engine_params params;
     const struct engine_io *io;
@@ -99,6 +112,7 @@ struct engine {
     struct log *log;
     struct engine_stall stall;
     struct engine_witness witness;
+    struct engine_tokens tokens;
     struct compare_counts compare_counts;
     atomic_bool scrubbing; /* A pass is running. The other shards read this. */
     struct scrub *scrub;   /* NULL: the shard does not scrub */
@@ -140,6 +154,10 @@ bool engine_node_drains(const struct engine *e, uint8_t node);
 void leaders_second(struct engine *e); /* Moves leaderships to where they belong. */
 void leaders_resign(struct engine *e,
                     uint32_t group); /* Tries to hand over a group that this node cannot go on leading. */
+
+/* tokens.c */
+void engine_tokens_turn(struct engine *e); /* just before the links are written */
+void engine_tokens_close(struct engine *e);
 
 /* carrier.c */
 void carrier_open(struct engine *e);

@@ -66,6 +66,7 @@ static void each_second(struct engine *e)
     }
     log_age_cache(e->log);
     e->io->second(e->io->self);
+    e->tokens.save_is_due = true;
     reached_turn(&e->reached, e->now_ms);
     relieve_log(e);
     scrub_second(e);
@@ -116,6 +117,7 @@ static void send_all(struct engine *e)
     for (uint32_t g = 0; e->entries_to && g < e->params.placement->group_count; g++)
         if (!rests(e, g)) group_send_along(e->groups[g].group, e->entries_to);
     e->entries_to = 0;
+    engine_tokens_turn(e);
     e->io->write(e->io->self);
     step_ended(e);
     carrier_wake(e);

@@ -3,6 +3,8 @@
 
 #include "router/members.h"
 
+_Static_assert((int)LINK_LEVEL_TOKENS == (int)LEVEL_OF_VERSION_1, "tokens are a format of version 1.0");
+
 static void on_up(void *self, uint8_t node, uint32_t epoch, const char *name)
 {
     struct shard *s = self;
@@ -79,6 +81,7 @@ void carrier_link_params(struct shard *s, struct link_params *params)
         .oldest_level = LEVEL_OLDEST_PEER,
         .witness = settings->witness,
         .joins = settings->join[0] != NULL,
+        .tokens = settings->tokens,
         .secret = settings->secret,
         .secret_size = settings->secret_size,
         .tls_listener = settings->link_listener_tls,

@@ -1,6 +1,7 @@
 /* Lines to nodes that have another number of shards (node/runtime/engine/lines.h). The line of a shard's own number is there with
  * every node: s->links, which also learns how many shards the other one has. Where that differs, the shard has further
  * lines, to other shards of that node; they carry frames of groups, and nothing else. */
+#include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/shard_internal.h"
 
 #include <unistd.h>
@@ -113,6 +114,7 @@ void lines_accept(struct shard *s, int fd, struct slice hello)
         membership_take_inquiry(s, fd, hello);
         return;
     }
+    sound &= s->roster.cluster || !s->started_alone; /* Until then, it could not tell another cluster from its own. */
     if (sound && h.shard == s->id) {
         link_accept(s->links, fd, hello);
         return;

@@ -3,10 +3,12 @@
 
 #include "base/mem.h"
 #include "node/cluster/control/admission.h"
+#include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/member_files.h"
 #include "node/runtime/shard/redundancy.h"
 #include "node/runtime/shard/shard_internal.h"
 #include "replication/link/inquiry.h"
+#include "replication/link/tokens.h"
 #include "router/lives.h"
 #include "router/members.h"
 
@@ -44,7 +46,9 @@ static void follow_member(struct shard *s, uint8_t node)
         return;
     }
     s->cut_removed_at_ms[node] = 0;
-    if (!link_has_peer(s->links, node) && *m->address) link_add_peer(s->links, node, m->address);
+    bool is_left_behind = tokens_left_behind(s->settings->tokens) >> node & 1;
+    if (is_left_behind && !link_has_peer(s->links, node)) link_add_peer(s->links, node, "");
+    if (!is_left_behind && !*link_peer_address(s->links, node) && *m->address) link_add_peer(s->links, node, m->address);
     link_expect(s->links, node, m->data_id);
 }
 
@@ -119,6 +123,8 @@ int membership_find_peers(struct shard *s, struct err *err)
     int code = member_files_read_roster(settings, &s->roster, err);
     if (code) return code;
     tell_links(s);
+    copied_data_find_single_node(s);
+    if (copied_data_is_single_node(s)) return 0; /* Empty nodes ask by themselves, and others have their own cluster. */
     for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
         bool is_listed = settings->peers[node] && node != settings->listed_as;
         if (is_listed && is_still_founder(s, node)) link_add_peer(s->links, node, settings->peers[node]);
@@ -202,6 +208,13 @@ static void expect_epoch(void *arg, uint8_t node, uint32_t epoch)
     lines_expect_epoch(s, node, epoch);
 }
 
+static bool lacks_an_address(const struct shard *s)
+{
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (link_has_peer(s->links, node) && !*link_peer_address(s->links, node)) return true;
+    return false;
+}
+
 void membership_second(struct shard *s)
 {
     struct group *meta = engine_group(s->engine, 0);
@@ -209,13 +222,13 @@ void membership_second(struct shard *s)
     /* While the log is replayed, the ID can show an earlier holder. */
     if (s->id == 0 && own->history.generation == s->settings->generation) {
         bool votes = meta && group_has_voter(meta, s->settings->node);
-        if (votes) node_serve(s);
+        if (votes && !copied_data_is_single_node(s)) node_serve(s);
         if (own->state == MEMBER_GONE) node_removed(s, votes);
         else redundancy_second(s);
     }
     if (!s->links || s->links_closed) return;
     update_roster(s);
-    link_set_seeking(s->links, !broker_leader(shard_broker(s), 0));
+    link_set_seeking(s->links, !broker_leader(shard_broker(s), 0) || lacks_an_address(s));
     link_set_open(s->links, !knows_members(s));
     link_demand_level(s->links, topology_level(engine_topology(s->engine)));
     topology_lives(engine_topology(s->engine), expect_epoch, s);

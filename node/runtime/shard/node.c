@@ -8,10 +8,12 @@
 #include <unistd.h>
 
 #include "node/runtime/shard/agent.h"
+#include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/descriptors.h"
 #include "node/runtime/shard/member_files.h"
 #include "node/runtime/shard/redundancy.h"
 #include "node/runtime/shard/shard_internal.h"
+#include "replication/link/tokens.h"
 #include "router/site.h"
 
 /* The remaining members may need a removed node's vote to drop it from the meta group. They cut its links after 5 s. */
@@ -66,8 +68,10 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
     if (!code && n->settings.witness && n->settings.placement.node_count == 1)
         code = (int)err_set(err, ERR_REFUSED, "a witness cannot be a cluster by itself; set cluster.peers or cluster.join");
     if (!code) code = identity_take_epoch(&n->settings, &epoch, err);
+    if (!code) code = copied_data_open(&n->settings, err);
     if (!code) code = spread_at_start(&n->settings, settings->shard_count, err);
     if (code) {
+        tokens_destroy(n->settings.tokens);
         mem_free(n);
         return code;
     }
@@ -89,6 +93,7 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
         code = shard_open(&n->shards[i], n, &n->settings, i, epoch, err);
     n->settings.floors = NULL;
     mem_free(floors);
+    if (!code) engine_seal_token(n->shards[0]->engine);
     if (!code) member_files_delete_floors(&n->settings);
     if (!code) identity_add_checksums(&n->settings);
     return code;
@@ -253,6 +258,7 @@ void node_close(struct node *n)
 {
     for (uint16_t i = 0; i < n->settings.shard_count; i++) shard_close(n->shards[i]);
     mem_free(n->shards);
+    tokens_destroy(n->settings.tokens);
     pthread_mutex_destroy(&n->epoch_lock);
     mem_free(n);
 }

@@ -4,6 +4,7 @@
 #include "node/runtime/shard/member_files.h"
 #include "node/runtime/shard/shard_internal.h"
 #include "replication/cluster/layout.h"
+#include "replication/link/tokens.h"
 #include "replication/sys/checked_file.h"
 
 static bool always(void *self)
@@ -49,6 +50,13 @@ static int rewrite_members(void *self, struct err *err)
     return member_files_write_roster(s->settings, &s->roster, err);
 }
 
+static int rewrite_tokens(void *self, struct err *err)
+{
+    (void)err;
+    tokens_request_save(((struct shard *)self)->settings->tokens); /* The engine retries until it succeeds. */
+    return 0;
+}
+
 static void formation_path(const struct shard *s, char path[static LAYOUT_PATH_MAX])
 {
     snprintf(path, LAYOUT_PATH_MAX, "%s/formation", s->settings->data_dir);
@@ -74,6 +82,7 @@ static const struct scrub_node_file node_files[] = {
     {"epoch", NULL, identity_epoch_is_intact, rewrite_epoch},
     {"members", always, checked_file_is_intact, rewrite_members},
     {"formation", lacks_formation, checked_file_is_intact, rewrite_formation},
+    {"tokens", always, tokens_are_intact, rewrite_tokens},
 };
 
 struct scrub_params shard_scrub_open(struct shard *s)

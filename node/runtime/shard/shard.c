@@ -61,6 +61,7 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
         .read_executor = s->read_executor,
         .run_executor = s->run_executor,
         .foreground = node_foreground(s->node),
+        .tokens = settings->tokens,
         .data_dir = settings->data_dir,
         .node = settings->node,
         .epoch = epoch,

@@ -24,6 +24,7 @@ struct shard;
 struct node;
 struct net_entrance;
 struct tls_context;
+struct tokens;
 
 enum {
     SHARD_STOP_TRANSFER_MS = 3000, /* how long a planned stop tries to hand leaderships over */
@@ -94,6 +95,7 @@ struct node_settings {
     uint8_t listed_as;                /* this node's number in `peers`, or the ID that it asked for; may be 0 */
     uint32_t generation;              /* of the ID; 0 unless the cluster has assigned it */
     const struct group_floor *floors; /* as in membership_params; only while the shards open */
+    struct tokens *tokens;            /* replication/link/tokens.h; while the node is open */
     enum node_start_mode start_mode;
     const char *name;
     const char *data_dir;

@@ -138,6 +138,8 @@ struct shard {
     uint64_t join_again_ms[64]; /* by node that asks to be a member; shard 0 */
     struct roster roster;
     bool roster_is_unsaved;
+    bool started_alone;           /* copied_data.c: as the only member, although the configuration names others */
+    uint64_t mark_outdated_at_ms; /* copied_data.c: the next attempt */
     struct roster_write *roster_write; /* shard 0; NULL unless an executor is writing the file `members` */
     struct inquiries *inquiries; /* shard 0; NULL until the first one comes */
     uint64_t inquiry_refused_ms; /* when a refusal was last logged */

@@ -1,5 +1,6 @@
 /* How many shards a node has: what its data is for, and at a start what the configuration wants, by copying the logs
  * (replication/cluster/layout.h). Nodes of one cluster may differ as soon as all of them have a program that knows that. */
+#include "node/runtime/engine/token_file.h"
 #include "node/runtime/shard/shard_internal.h"
 #include "replication/cluster/layout.h"
 #include "router/members.h"
@@ -29,7 +30,8 @@ static int change(struct node_settings *s, uint16_t wanted, struct err *err)
     const struct layout_change change = {fs_posix(), s->data_dir, s->placement.group_count,
                                          share(s->log_file_size, wanted, LOG_FILE_SHARE_MIN)};
     uint64_t began_ms = uv_hrtime() / 1000000;
-    int code = layout_change(&change, &layout, wanted, err);
+    int code = token_file_seal(s->tokens, &change, &layout, err);
+    if (!code) code = layout_change(&change, &layout, wanted, err);
     if (!layout.shards) return code;
     if (code == ERR_NO_SPACE)
         say(s, LOG_ERROR, "kept", wanted, err->text,

@@ -1,4 +1,5 @@
 /* What an engine needs of the world: clocks, links, siblings, sockets (struct engine_io). */
+#include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/outside.h"
 #include "node/runtime/shard/shard_internal.h"
 #include "node/runtime/shard/site.h"
@@ -172,6 +173,7 @@ static void io_begin(void *self)
     outside_take(s);
     shard_site_receive(s);
     alarm_look(s);
+    if (s->id == 0) copied_data_turn(s);
     if (shard_now_ms(s) >= s->connections_at_ms) connections_look(s);
 }
 

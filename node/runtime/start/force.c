@@ -8,6 +8,7 @@
 #include <uv.h>
 
 #include "node/queue/machine/queue_machine.h"
+#include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/start/force.h"
 #include "replication/cluster/force.h"
@@ -75,7 +76,9 @@ int force_lost_majority(struct node_settings *settings, const char *groups, stru
     struct force_result f = {0};
     int code = identity_check(settings, err);
     if (code) return code;
+    copied_data_seal(settings);
     code = force_files(settings, groups, &f, err);
+    if (!code && f.count) code = copied_data_force(settings, err);
     if (!code) code = write_audit(settings, &f, err);
     if (!code) {
         logger_printf(settings->logger, LOG_WARN, -1,

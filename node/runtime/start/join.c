@@ -2,7 +2,9 @@
 
 #include <stdio.h>
 
+#include "base/hash.h"
 #include "base/mem.h"
+#include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/shard/member_files.h"
 #include "node/runtime/start/join_files.h"
@@ -72,6 +74,21 @@ static enum join_outcome outcome_of(int code, enum join_outcome success)
     return code == ERR_CLOSED ? JOIN_STOP : code ? JOIN_FAILED : success;
 }
 
+static void choose_data_id(struct joining *joining)
+{
+    struct joining next;
+    joining_init(&next);
+    memcpy(joining->data_id, next.data_id, sizeof next.data_id);
+}
+
+/* Servers that were made from an image of a waiting node must not share its data ID. */
+static void take_ownership(const struct node_settings *s, struct joining *joining)
+{
+    uint64_t owner = hash_slice(slice_str(s->name)) + hash_slice(slice_str(s->cluster_listen)) + s->configured_node;
+    if (joining->owner && joining->owner != owner) choose_data_id(joining);
+    joining->owner = owner;
+}
+
 /* --- an empty data directory --- */
 
 /* The identity comes last, because with it the node counts as a member. */
@@ -99,14 +116,13 @@ static int obtain_identity(const struct join_params *p, struct joining *joining,
     const struct node_settings *s = p->settings;
     enum applicant_decision decision = APPLICANT_NEW_DATA_ID;
     int code = 0;
+    take_ownership(s, joining);
     while (!code && decision == APPLICANT_NEW_DATA_ID) {
         struct applicant *a = create_applicant(p, joining, false);
         code = joining_write(s->data_dir, joining, err); /* Others may record the data ID as soon as they see it. */
         if (!code) code = join_rounds_run(p, a, "this node has no data", &decision, err);
         if (!code && decision == APPLICANT_NEW_DATA_ID) {
-            struct joining next;
-            joining_init(&next);
-            memcpy(joining->data_id, next.data_id, sizeof next.data_id);
+            choose_data_id(joining);
         } else if (!code) {
             code = write_identity(s, joining, a, err);
         }
@@ -141,17 +157,21 @@ static enum join_outcome replace_data(const struct join_params *p, const struct 
     int code = 0;
     joining_init(&joining);
     struct applicant *a = create_applicant(p, &joining, true);
-    if (can_have_peers(s) && add_former_peers(s, a)) {
+    /* A copy may have been meant for other servers, so it asks only configured nodes, and those that dial it. */
+    bool is_copy = copied_data_check(s, NULL) != 0;
+    if (can_have_peers(s) && (is_copy || add_former_peers(s, a))) {
         logger_printf(
             s->logger, LOG_ERROR, -1,
             "node data_unusable error=\"%s\" action=\"this node asks the cluster to replace it, and keeps its "
             "data until then\"",
             problem->text);
-        code = join_rounds_run(p, a, "this node cannot use its data", &decision, err);
+        const char *cause = is_copy ? "this node's data is an older copy or a clone" : "this node cannot use its data";
+        code = join_rounds_run(p, a, cause, &decision, err);
     }
     if (!code && decision == APPLICANT_JOIN) {
         const struct admission_reply *grant = applicant_grant(a);
         memcpy(joining.address, grant->roster.of[grant->sender].address, sizeof joining.address);
+        take_ownership(s, &joining);
         joining.aside = damaged_next_number(s->data_dir);
         code = joining_write(s->data_dir, &joining, err);
     } else if (!code && decision != APPLICANT_NEW_DATA_ID) {
@@ -203,11 +223,12 @@ enum join_outcome join_before_open(const struct join_params *params, struct err 
     if (!code && joining.aside) code = move_old_data(s, &joining, err);
     if (code) return JOIN_FAILED;
 
+    struct err problem;
     if (params->config->cluster_rejoin_after_removal && data_dir_has(s->data_dir, "removed")) {
-        struct err problem;
         err_set(&problem, ERR_REFUSED, "%s belongs to a node that was removed from its cluster", s->data_dir);
         return replace_data(params, &problem, err);
     }
+    if (copied_data_check(s, &problem)) return replace_data(params, &problem, err);
     if (identity_is_absent(s) && must_ask(params, &joining))
         code = can_have_peers(s) ? obtain_identity(params, &joining, err)
                                  : (int)err_set(err, ERR_INVALID,

@@ -13,6 +13,7 @@
 enum { PATH_SIZE = 1024, DAMAGED_NUMBER_MAX = 999999999 };
 
 static const char damaged_prefix[] = "damaged-";
+static const char owner_key[] = "owner = ";
 
 void joining_init(struct joining *joining)
 {
@@ -30,6 +31,8 @@ bool joining_parse(const char *text, struct joining *joining)
     for (size_t i = 0; i < MEMBER_DATA_ID_SIZE; i++)
         joining->data_id[i] = (uint8_t)strtoul((char[]){hex[2 * i], hex[2 * i + 1], '\0'}, NULL, 16);
     joining->aside = (unsigned)strtoul(aside, NULL, 10);
+    const char *owner = strstr(text, owner_key);
+    if (owner) joining->owner = strtoull(owner + strlen(owner_key), NULL, 16);
     return true;
 }
 
@@ -55,6 +58,7 @@ int joining_write(const char *data_dir, const struct joining *joining, struct er
     for (size_t i = 0; i < MEMBER_DATA_ID_SIZE; i++) buf_printf(&text, "%02x", joining->data_id[i]);
     buf_printf(&text, "\naside = %u\n", joining->aside);
     if (*joining->address) buf_printf(&text, "join = %s\n", joining->address);
+    if (joining->owner) buf_printf(&text, "%s%llx\n", owner_key, (unsigned long long)joining->owner);
     int code = fs_make_folders(fs_posix(), data_dir, err);
     if (!code) code = checked_file_write(fs_posix(), path, buf_slice(&text), err);
     buf_close(&text);
@@ -106,7 +110,7 @@ static bool is_node_data(const char *name)
 {
     static const char *const patterns[] = {"identity", "epoch",     "members", "floors", "removed", "shards", "agent",
                                            "scrub-*",  "reached-*", "shard-*", "groups", "stomp",   "ldap",   "oauth2",
-                                           "mqtt"};
+                                           "mqtt",     "tokens",    "outdated"};
     for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
         if (!fnmatch(patterns[i], name, 0)) return true;
     return false;

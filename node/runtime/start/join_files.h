@@ -10,6 +10,7 @@
 /* The file `joining` */
 struct joining {
     uint8_t data_id[MEMBER_DATA_ID_SIZE];
+    uint64_t owner; /* a hash of the settings of the node that chose the data ID; 0: unknown */
     unsigned aside; /* The old data is to be moved to `damaged-N` with this number; 0: there is none. */
     char address[TOPOLOGY_NAME_MAX + 1]; /* of a member; with it, the node never founds a cluster */
 };

@@ -1,5 +1,6 @@
 /* Creates the cluster that a plan describes. The link simulator (../links) has several of them. */
 #include "router/members.h"
+#include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/swarm.h"
 
@@ -90,6 +91,7 @@ void cluster_open(struct swarm *s, const struct sim_options *options)
     s->history.now_ms = w->now_ms;
     if (s->plan.levels_behind) history_begin(&s->history, EVENT_OLD_LEVEL, 0);
     create_cluster(s);
+    s->copies = copies_create(s);
     s->wipes = wipes_create(s);
 }
 
@@ -98,6 +100,7 @@ void cluster_close(struct swarm *s)
     struct world *w = s->w;
     faults_destroy(s->faults);
     wipes_destroy(s->wipes);
+    copies_destroy(s->copies);
     net_close(w);
     agreement_destroy(w->agreement);
     leaders_close(&w->leaders);

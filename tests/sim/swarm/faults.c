@@ -3,6 +3,7 @@
 
 #include "router/members.h"
 #include "tests/sim/swarm/admin.h"
+#include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/swarm.h"
 
@@ -325,8 +326,11 @@ static void continue_wipe(struct faults *f)
     if (!wipes_are_repaired(f->s->wipes) && !random_percent(f->s->random, 2)) return;
     if (!wipes_is_minority(f->s->wipes, n)) return;
     if (f->damaged_node && f->damaged_node != n->id && !bit_flips_are_gone(f->w->nodes[f->damaged_node])) return;
+    bool restores = f->s->plan.copies && f->damaged_node != n->id && !random_percent(f->s->random, 2);
+    if (restores && !copies_prepare_restore(f->s->copies, n)) return;
     record(f, FAULT_WIPE);
-    wipes_inject(f->s->wipes, n);
+    if (restores) copies_restore(f->s->copies, n);
+    else wipes_inject(f->s->wipes, n);
     f->damaged_node = 0;
     f->wipe_ms = swarm_soon_ms(f->s, (uint64_t)DRAW(f->s->random, 100, 2000));
 }
@@ -528,6 +532,7 @@ void faults_tick(struct faults *f)
         if (!f->wipe_ms) f->wipe_ms = swarm_soon_ms(f->s, 1500);
         continue_wipe(f);
     }
+    copies_tick(f->s->copies);
     continue_ambush(f);
     continue_rolling_restart(f);
     bool clocks_wrong = false;

@@ -432,6 +432,7 @@ void plan_print(const struct plan *plan, FILE *out)
     const struct bounds_plan *b = &plan->bounds;
     if (plan->zones) fprintf(out, "  zones: witness=%u forbids-degraded=%d\n", plan->witness, plan->forbids_degraded);
     fprintf(out, "  inspection: tracing=%d browsing=%d\n", plan->tracing, plan->inspects);
+    if (plan->copies) fprintf(out, "  disks are copied\n");
     if (plan->node_id_max) fprintf(out, "  node IDs up to %u\n", plan->node_id_max);
     fprintf(out, "  cluster: nodes=%u replicas=%u groups=%u shards=%u levels-behind=%u replace-failed-after=%u\n",
             plan->nodes, plan->replicas, plan->groups, plan->shards, plan->levels_behind,

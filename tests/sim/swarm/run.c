@@ -141,6 +141,7 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     if (options->mqtt) plan_for_mqtt(plan);
     plan_draw_zones(plan, options->witness ? 100 : options->wipes ? 0 : ZONES_PERCENT);
     if (!options->wipes) plan_draw_administration(plan);
+    plan->copies = plan->nodes > 1 && options->seed % 11 < (plan->faults[FAULT_WIPE] ? 7 : 3);
 }
 
 void swarm_print_plan(const struct sim_options *options)

@@ -34,6 +34,7 @@ struct swarm {
     struct mover_client *movers[PLAN_VHOSTS_MAX];
     struct inspector *inspector;
     struct fleet *fleet; /* the MQTT clients; NULL without --mqtt */
+    struct copies *copies;
     struct faults *faults;
     struct wipes *wipes;
     uint64_t last_index[SIM_GROUPS], term[SIM_GROUPS]; /* of each leader at the last health check */

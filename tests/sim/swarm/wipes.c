@@ -68,7 +68,7 @@ unsigned wipes_count_rejoined(const struct wipes *wipes)
 static bool has_data(const struct wipes *wipes, uint8_t member)
 {
     uint8_t id = world_node_of_member(wipes->w, member);
-    return id && !wipes->nodes[id].applicant && !wipes->w->nodes[id]->removed;
+    return id && !wipes->nodes[id].applicant && !wipes->w->nodes[id]->removed && !wipes->w->nodes[id]->has_old_copy;
 }
 
 static bool keeps_majority_without(const struct wipes *wipes, const struct topology *t, uint32_t group, uint8_t member)
@@ -93,7 +93,7 @@ static bool keeps_majority_without(const struct wipes *wipes, const struct topol
 bool wipes_is_minority(const struct wipes *wipes, const struct sim_node *n)
 {
     const struct sim_node *leader = swarm_meta_leader(wipes->s);
-    if (n->removed || wipes_node_waits(wipes, n) || !leader) return false;
+    if (n->removed || n->has_old_copy || wipes_node_waits(wipes, n) || !leader) return false;
     if (witness_is_degraded(wipes->s)) return false; /* docs/operate/witness.md: it may have the only copy. */
     for (uint32_t group = 0; group < wipes->w->placement.group_count; group++)
         if (!keeps_majority_without(wipes, node_topology(leader), group, n->member)) return false;
@@ -104,6 +104,8 @@ bool wipes_are_repaired(const struct wipes *wipes)
 {
     const struct sim_node *leader = swarm_meta_leader(wipes->s);
     unsigned nodes = 0;
+    for (uint8_t id = 1; id <= wipes->w->node_count; id++)
+        if (wipes->w->nodes[id]->has_old_copy) return false;
     if (!wipes->any) return true;
     if (!leader || !broker_settled(node_broker(leader))) return false;
     for (uint8_t id = 1; id <= wipes->w->node_count; id++) {
@@ -165,6 +167,7 @@ void wipes_inject(struct wipes *wipes, struct sim_node *n)
     node_die(n, DEATH_OF_MACHINE);
     disk_destroy(n->disk);
     n->disk = disk_create();
+    n->has_old_copy = false;
     wipes->any = true;
     start_applicant(wipes, n, true);
 }

@@ -1,0 +1,33 @@
+/* What a node does about data that was copied, moved, or written under another configuration
+ * (docs/operate/copied-disks.md).
+ *
+ * Thread: the main thread before the shards run, unless a function takes a shard. */
+#ifndef WARREN_NODE_SHARD_COPIED_DATA_H
+#define WARREN_NODE_SHARD_COPIED_DATA_H
+
+#include "node/runtime/shard/shard.h"
+
+#define SINGLE_NODE_REFUSAL                                                                                          \
+    "the data directory belongs to a single-node cluster, but the configuration names other nodes. Reset this node " \
+    "so that it joins them, or start them empty so that they join it; see docs/operate/copied-disks.md"
+
+/* Returns ERR_REFUSED if the cluster has recognised the data as an older copy. */
+int copied_data_check(const struct node_settings *s, struct err *err);
+
+/* Creates `s->tokens` from the data, after identity_check(). The caller destroys them, even after a failure. */
+int copied_data_open(struct node_settings *s, struct err *err);
+
+/* Before a forced recovery: keeps its writes from making an older copy look current. Does nothing to a damaged WAL. */
+void copied_data_seal(const struct node_settings *s);
+/* After a forced recovery: makes the node continue with its data, whatever its former peers say. */
+int copied_data_force(const struct node_settings *s, struct err *err);
+
+/* Call it in each turn of shard 0. If the node has turned out to be outdated, it records that and restarts the node. */
+void copied_data_turn(struct shard *s);
+
+/* Finds out whether SINGLE_NODE_REFUSAL applies. Call it when the shard has opened and has read its roster. */
+void copied_data_find_single_node(struct shard *s);
+/* Returns true while it applies, which is until the cluster has a second member. */
+bool copied_data_is_single_node(const struct shard *s);
+
+#endif

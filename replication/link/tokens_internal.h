@@ -1,0 +1,64 @@
+/* The state behind tokens.h. */
+#ifndef WARREN_REPLICATION_LINK_TOKENS_INTERNAL_H
+#define WARREN_REPLICATION_LINK_TOKENS_INTERNAL_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "base/random.h"
+#include "base/reader.h"
+#include "replication/link/link.h"
+#include "replication/link/tokens.h"
+
+enum { TOKENS_KEPT = 256 /* A mark that is older than all of them cannot be checked, and is accepted. */ };
+
+/* A token, and how far the WALs got under it. */
+struct token_mark {
+    uint32_t number; /* counts the tokens of a disk from 1; 0: there is no mark */
+    uint64_t holder; /* the hash of the data ID */
+    uint64_t value;
+    uint8_t shard_count; /* In a node's own list, 0 means that the disk has all that was written under the token. */
+    uint64_t positions[LINK_SHARDS_MAX];
+};
+
+struct token_peer {
+    struct token_mark seen;   /* from the node itself */
+    struct token_mark heard;  /* from others. It is kept apart, so that a deceived peer cannot erase `seen`. */
+    uint64_t holder, process; /* of the connections */
+    unsigned connections;
+    bool has_reported; /* on these connections */
+    bool must_renew;   /* A second process has claimed to be this node. */
+};
+
+enum token_stage {
+    TOKEN_NONE,    /* No peer has accepted this process. */
+    TOKEN_UNSAVED, /* The last token of the list is this process's, but is not durable. */
+    TOKEN_SAVING,
+    TOKEN_SAVED,
+};
+
+struct tokens {
+    pthread_mutex_t lock;
+    atomic_uint events;
+    atomic_bool is_outdated;
+    struct random random;
+    uint64_t holder, process;
+    enum token_stage stage;
+    struct token_mark current; /* what this process reports */
+    bool has_changed;
+    /* These are stored, as are the marks in `peers`. */
+    struct token_mark *list; /* oldest first, with consecutive numbers */
+    size_t count, capacity;
+    bool is_open;              /* The last token is not sealed. */
+    uint8_t shard_count, side; /* of the WALs that its positions refer to */
+    struct token_location location;
+    uint64_t left_behind, overruled; /* node bitmaps */
+    struct token_peer peers[LINK_NODES_MAX];
+};
+
+/* tokens_codec.c */
+void token_mark_put(struct buf *bytes, const struct token_mark *mark);
+void token_mark_read(struct reader *r, struct token_mark *mark);
+void tokens_encode(const struct tokens *t, struct buf *bytes);
+
+#endif
