@@ -34,7 +34,8 @@ endif()
 add_compile_definitions(_GNU_SOURCE)
 add_compile_options(-Wall -Wextra -Wformat-security -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wvla
     -Wno-missing-field-initializers)
-option(WARREN_WERROR "warnings are errors" ${PROJECT_IS_TOP_LEVEL})
+# A warning that only full optimisation produces must not stop a user's build. `tests/run long` fails on it.
+option(WARREN_WERROR "warnings are errors" ${is_test_build})
 if(WARREN_WERROR)
     add_compile_options(-Werror)
 endif()

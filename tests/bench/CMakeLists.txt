@@ -18,3 +18,5 @@ set_target_properties(warren-floor PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_B
 add_executable(warren-mqtt-load mqtt/main.c mqtt/client.c)
 target_link_libraries(warren-mqtt-load base)
 set_target_properties(warren-mqtt-load PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+
+add_custom_target(load-generators DEPENDS warren-bench warren-crowd warren-floor warren-mqtt-load)

@@ -105,7 +105,8 @@ def test_debian_package():
         raise kit.Skip("the binary under test was not built in a folder of cmake")
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
-        made = subprocess.run(["cpack", "--config", str(build / "CPackConfig.cmake"), "-B", str(folder)], capture_output=True, text=True, check=False)
+        made = subprocess.run(["cpack", "-D", "WARREN_AS_BUILT=ON", "--config", str(build / "CPackConfig.cmake"), "-B", str(folder)],
+                              capture_output=True, text=True, check=False)
         packages = list(folder.glob("*.deb"))
         assert made.returncode == 0 and len(packages) == 1, made.stdout + made.stderr
         facts = subprocess.run(["dpkg-deb", "--info", str(packages[0])], capture_output=True, text=True, check=True).stdout

@@ -21,7 +21,8 @@ def package(folder: pathlib.Path) -> pathlib.Path:
     build = pathlib.Path(kit.binary()).resolve().parent
     if not (build / "CPackConfig.cmake").exists():
         raise kit.Skip("the binary under test was not built in a folder of cmake")
-    subprocess.run(["cpack", "--config", build / "CPackConfig.cmake", "-B", folder], check=True, capture_output=True)
+    subprocess.run(["cpack", "-D", "WARREN_AS_BUILT=ON", "--config", build / "CPackConfig.cmake", "-B", folder],
+                   check=True, capture_output=True)
     return next(folder.glob("*.deb"))
 
 
