@@ -1,7 +1,22 @@
-# The staircase: ctest -L unit | wire | sim | fuzz | system. Each folder adds its own rung.
+# The suites that ctest runs: ctest -L unit | wire | sim | fuzz. The long tests need `-C long`.
 pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
 
 add_link_options(-fno-lto) # a hundred tests that were each optimised at link time would take minutes, and show no more
+
+# warren_test(SUITE/NAME PROGRAM ARGUMENT... [ONLY_IN CONFIGURATION]) adds a test that reports its CPU time. Its label is SUITE,
+# or SUITE-CONFIGURATION. PROGRAM is a target or a path.
+function(warren_test name program)
+    cmake_parse_arguments(PARSE_ARGV 2 TEST "" ONLY_IN "")
+    string(REGEX MATCH "^[^/]+" label ${name})
+    if(TARGET ${program})
+        set(program $<TARGET_FILE:${program}>)
+    endif()
+    if(TEST_ONLY_IN)
+        string(APPEND label -${TEST_ONLY_IN})
+    endif()
+    add_test(NAME ${name} COMMAND ${PROJECT_SOURCE_DIR}/tests/runner/timed ${program} ${TEST_UNPARSED_ARGUMENTS} CONFIGURATIONS ${TEST_ONLY_IN})
+    set_tests_properties(${name} PROPERTIES LABELS ${label})
+endfunction()
 
 # tests/unit mirrors the tree: unit/node/queue/machine/requeue_test.c links the room node_queue_machine and is the test node/queue/machine/requeue.
 # `ninja unit` builds them all.
@@ -25,19 +40,16 @@ foreach(source ${unit_tests})
     if(room MATCHES "^node/sites/links/") # clients against the real session, back to back
         target_link_libraries(${target} node_protocols_amqp_session)
     endif()
-    set(words "")
-    if(short STREQUAL machine_property)
-        set(words 1 50)
+    if(short STREQUAL machine_property) # Its arguments are the first seed and the number of seeds.
+        warren_test(unit/${room}/${short} ${target} 1 80)
+        foreach(first 81 141)
+            warren_test(unit/${room}/${short}_${first} ${target} ${first} 60 ONLY_IN long)
+        endforeach()
+    else()
+        warren_test(unit/${room}/${short} ${target})
     endif()
-    add_test(NAME unit/${room}/${short} COMMAND ${target} ${words})
-    set_tests_properties(unit/${room}/${short} PROPERTIES LABELS unit)
 endforeach()
-# The longest by far begins first, and shares its 200 seeds with three more.
-set_tests_properties(unit/node/queue/machine/machine_property PROPERTIES COST 100)
-foreach(first 51 101 151)
-    add_test(NAME unit/node/queue/machine/machine_property_${first} COMMAND unit_node_queue_machine_machine_property ${first} 50)
-    set_tests_properties(unit/node/queue/machine/machine_property_${first} PROPERTIES LABELS unit COST 100)
-endforeach()
+warren_test(unit/base/mem-unsanitized unit_base_mem ONLY_IN unsanitized) # One of its cases needs the C library's malloc.
 
 foreach(rung wire sim fuzz bench)
     if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${rung}/CMakeLists.txt)
@@ -45,5 +57,4 @@ foreach(rung wire sim fuzz bench)
     endif()
 endforeach()
 
-add_test(NAME unit/node/queue/machine/private_headers COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/machine_parts.py)
-set_tests_properties(unit/node/queue/machine/private_headers PROPERTIES LABELS unit)
+warren_test(unit/node/queue/machine/private_headers ${CMAKE_CURRENT_SOURCE_DIR}/lint/machine_parts.py)

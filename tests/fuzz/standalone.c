@@ -1,6 +1,6 @@
 /* Runs a fuzzer without libFuzzer: every file of a corpus, then seeded mutations of them.
  *
- *     fuzz_<name> [--runs N] [--seed S] [--only I] [--dump FILE] [file or folder ...]
+ *     fuzz_<name> [--runs N] [--cpu-seconds N] [--seed S] [--only I] [--dump FILE] [file or folder ...]
  *
  * Mutation I depends on the seed, I and the corpus alone. When the fuzzer dies the line that repeats it is printed;
  * --only runs that mutation alone, --dump also writes its bytes, ready to become a corpus file or a unit test. */
@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/buf.h"
@@ -160,12 +161,13 @@ static void run(struct slice input)
 
 int main(int argc, char **argv)
 {
-    uint64_t runs = 20000, seed = 1, only = UINT64_MAX;
+    uint64_t runs = 20000, seed = 1, only = UINT64_MAX, cpu_seconds = UINT64_MAX;
     const char *dump = NULL;
     struct corpus corpus = {0};
     for (int i = 1; i < argc; i++) {
         const char *value = i + 1 < argc ? argv[i + 1] : "0";
         if (strcmp(argv[i], "--runs") == 0) runs = strtoull(value, NULL, 10), i++;
+        else if (strcmp(argv[i], "--cpu-seconds") == 0) cpu_seconds = strtoull(value, NULL, 10), i++;
         else if (strcmp(argv[i], "--seed") == 0) seed = strtoull(value, NULL, 10), i++;
         else if (strcmp(argv[i], "--only") == 0) only = strtoull(value, NULL, 10), i++;
         else if (strcmp(argv[i], "--dump") == 0) dump = value, i++;
@@ -181,6 +183,7 @@ int main(int argc, char **argv)
         run(buf_slice(&corpus.items[i]));
     }
     struct buf input = {0};
+    clock_t began = clock();
     for (uint64_t i = only == UINT64_MAX ? 0 : only; i < (only == UINT64_MAX ? runs : only + 1); i++) {
         snprintf(repeat_line, sizeof repeat_line, "repeat with: %s --seed %" PRIu64 " --only %" PRIu64 " %s\n", argv[0],
                  seed, i, folder);
@@ -190,6 +193,7 @@ int main(int argc, char **argv)
             if (f) fwrite(input.data, 1, input.size, f), fclose(f);
         }
         run(buf_slice(&input));
+        if ((uint64_t)((clock() - began) / CLOCKS_PER_SEC) >= cpu_seconds) runs = i + 1;
     }
     printf("%zu corpus files and %" PRIu64 " mutations (seed %" PRIu64 ")\n", corpus.count, runs, seed);
     for (size_t i = 0; i < corpus.count; i++) buf_close(&corpus.items[i]);

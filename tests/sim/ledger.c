@@ -229,7 +229,8 @@ void ledger_delivered(struct ledger *l, uint64_t id, unsigned queue, uint64_t ch
 void ledger_released(struct ledger *l, uint64_t id, unsigned queue, enum release how)
 {
     struct message *m = message(l, id);
-    struct place *p = place_of(l, m, queue);
+    struct place *p = m ? place_of(l, m, queue) : NULL;
+    if (!p) return; /* Its delivery has already failed the run. */
     uint64_t held_ms = l->w->now_ms - p->since_ms;
     if (kind_of(l, queue) == KIND_TIMEOUT && l->w->options.calm && held_ms > KIND_TIMEOUT_MS + KIND_SLACK_MS)
         world_fail(l->w, "message %llu could be held for %llu ms", (unsigned long long)id, (unsigned long long)held_ms);

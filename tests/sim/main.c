@@ -2,11 +2,11 @@
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
+#include "tests/sim/bug_search.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/swarm/hooks.h"
+#include "tests/sim/swarm/scenarios.h"
 
 static const char help[] = "usage: warren-sim [OPTIONS]\n\n"
                            "Runs whole clusters in one thread with simulated time, disk and network, breaks things, "
@@ -17,13 +17,14 @@ static const char help[] = "usage: warren-sim [OPTIONS]\n\n"
                            "  --settle MS      time allowed for recovery (default 40000)\n"
                            "  --swarm          each seed draws its own features, faults, cluster and bounds; combines\n"
                            "                   only with --seeds, --forever, --run, --wipes, --witness, --stomp, --amqp10,\n"
-                           "                   --mqtt, --keep-going and -v\n"
+                           "                   --mqtt, --scenario, --keep-going and -v\n"
                            "  --keep-going     with --swarm: reports a finding in one line and continues\n"
                            "  --witness        with --swarm: every seed has zones, and most have a witness\n"
                            "  --stomp          with --swarm: the publishers and some consumers speak STOMP\n"
                            "  --amqp10         with --swarm: the publishers and most consumers speak AMQP 1.0\n"
                            "  --mqtt           with --swarm: there are MQTT clients too, with their own model\n"
                            "  --wipes N        with --swarm: a light load that lasts until N wiped nodes have rejoined\n"
+                           "  --scenario NAME  with --swarm: first runs the script late-queue or new-witness\n"
                            "  --calm           no faults\n"
                            "  --membership     five nodes; replicas come and go, too\n"
                            "  --replicas       five nodes; queues want different numbers of replicas, operators order\n"
@@ -47,6 +48,7 @@ static const char help[] = "usage: warren-sim [OPTIONS]\n\n"
                            "                   with --features: ignore-KIND for dedup, delayed, priority, single,\n"
                            "                   rejected, retry, half, group, timeout (priority and timeout: with --calm);\n"
                            "                   with --logs: forget-references, skip-on-return\n"
+                           "  --expect REGEX   with --bug: only a finding that matches counts; a crash never does\n"
                            "  -v               tells everything that happens; with --swarm, -vv adds queue lengths\n\n"
                            "Exit code: 0 all promises kept (or the planted bug was found), 1 not, 2 usage.\n";
 
@@ -81,30 +83,8 @@ struct course {
     struct sim_options options;
     uint64_t first, last;
     bool forever, keep_going;
-    const char *bug;
+    const char *bug, *expected;
 };
-
-/* A process of its own for each seed: a broken product may also die of a failed check, and that counts as found. */
-static bool run_apart(const struct sim_options *options, char *why, size_t why_size)
-{
-    int ends[2], status;
-    if (pipe(ends)) abort();
-    fflush(stdout);
-    pid_t child = fork();
-    if (child == 0) {
-        if (!freopen("/dev/null", "w", stderr)) _exit(2);
-        bool kept = world_run(options, why, why_size);
-        ssize_t written = write(ends[1], why, strlen(why));
-        _exit(kept && written >= 0 ? 0 : 1);
-    }
-    close(ends[1]);
-    ssize_t size = read(ends[0], why, why_size - 1);
-    close(ends[0]);
-    why[size > 0 ? size : 0] = 0;
-    waitpid(child, &status, 0);
-    if (WIFSIGNALED(status) && size <= 0) snprintf(why, why_size, "the process died of signal %d", WTERMSIG(status));
-    return WIFEXITED(status) && WEXITSTATUS(status) == 0;
-}
 
 static int run(const struct course *c)
 {
@@ -113,12 +93,7 @@ static int run(const struct course *c)
     uint64_t seed = c->first;
     for (; seed <= c->last || c->forever; seed++) {
         options.seed = seed;
-        bool kept = c->bug ? run_apart(&options, why, sizeof why) : world_run(&options, why, sizeof why);
-        if (c->bug && !kept) {
-            printf("seed %llu: %s found: %s\n", (unsigned long long)seed, c->bug, why);
-            return 0;
-        }
-        if (!kept) {
+        if (!world_run(&options, why, sizeof why)) {
             printf("seed %llu: FAILED: %s\nrepeat it with: warren-sim --seeds %llu-%llu --run %llu --shards %u%s%s%s%s%s%s%s%s%s -v\n",
                    (unsigned long long)seed, why, (unsigned long long)seed, (unsigned long long)seed,
                    (unsigned long long)options.run_ms, options.shards,
@@ -134,8 +109,7 @@ static int run(const struct course *c)
         printf("seed %llu: %s\n", (unsigned long long)seed, why);
         fflush(stdout);
     }
-    if (c->bug) printf("%s was not found in %llu seeds\n", c->bug, (unsigned long long)(seed - c->first));
-    return c->bug ? 1 : 0;
+    return 0;
 }
 
 int main(int argc, char **argv)
@@ -152,7 +126,8 @@ int main(int argc, char **argv)
         {"slow-disks", no_argument, NULL, 'D'},  {"bad-syncs", no_argument, NULL, 'B'},
         {"witness", no_argument, NULL, 'Z'},     {"stomp", no_argument, NULL, 'O'},
         {"wipes", required_argument, NULL, 'I'}, {"amqp10", no_argument, NULL, 'A'},
-        {"mqtt", no_argument, NULL, 'Q'},
+        {"mqtt", no_argument, NULL, 'Q'},        {"expect", required_argument, NULL, 'E'},
+        {"scenario", required_argument, NULL, 'N'},
         {"swarm", no_argument, NULL, 'W'},       {"keep-going", no_argument, NULL, 'K'}, {0}};
     struct course c = {.options = {.run_ms = 12000, .settle_ms = 40000, .shards = 1}, .first = 1, .last = 20};
     unsigned long long first, last;
@@ -237,6 +212,13 @@ int main(int argc, char **argv)
             c.bug = optarg;
             if (!plant(&c.options.bugs, optarg)) return usage("there is no such bug");
             break;
+        case 'E':
+            c.expected = optarg;
+            break;
+        case 'N':
+            c.options.scenario = optarg;
+            if (!scenario_find(optarg)) return usage("there is no such scenario");
+            break;
         case 'v':
             c.options.verbose++;
             break;
@@ -247,7 +229,11 @@ int main(int argc, char **argv)
             return usage("an option is not known");
         }
     }
+    if (c.options.scenario && !c.options.swarm) return usage("--scenario needs --swarm");
+    if (c.bug && c.options.swarm) return usage("--bug cannot be combined with --swarm");
+    if (c.expected && !c.bug) return usage("--expect needs --bug");
     group_library_init();
+    if (c.bug) return !bug_search(&c.options, c.first, c.forever ? UINT64_MAX : c.last, c.expected);
     if (c.options.swarm)
         return swarm_command("warren-sim --swarm", &c.options, c.first, c.forever ? UINT64_MAX : c.last, c.keep_going);
     return run(&c);

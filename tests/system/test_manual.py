@@ -32,6 +32,6 @@ def test_contributing() -> None:
     build = pathlib.Path(kit.binary()).resolve().parent
     if not (build / "build.ninja").exists():
         raise kit.Skip("the binary under test was not built in a folder of ninja")
-    run_pages({"docs/internals/contributing.md": {"cmake -S . -B build -G Ninja": f"ln -s {build} build",
+    run_pages({"docs/internals/contributing.md": {"cmake --preset quick -G Ninja": f"ln -s {build} build",
                                                   "build warrend warren-sim": "build warren-sim", "run amqp_tools": "run --list"},
                "ha/README.md": {"--rounds 3": "--rounds 1"}})

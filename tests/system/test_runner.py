@@ -1,78 +1,109 @@
-"""What tests/run leaves behind when somebody ends it."""
+"""tests/run: nothing passes by accident, and nothing is left running after an interruption."""
 
-import contextlib
-import os
 import pathlib
+import shutil
 import signal
 import subprocess
 import sys
 
-from kit import binary, check, wait_for
-from processes import descendants, start_time
+import pytest
 
-LIB = pathlib.Path(__file__).resolve().parent.parent / "lib"
+import kit
+from processes import start_time
 
-# The signal comes as soon as a command runs, before its runner has heard so: the earliest moment there is.
-PROGRAM = """
-import argparse, os, signal, subprocess, sys, threading
-sys.path.insert(0, sys.argv[1])
-import rungs
+RUNNER = pathlib.Path(__file__).resolve().parent.parent / "runner"
+sys.path.append(str(RUNNER.parent))
+from runner import lint, lint_cache, report, results, skips, stages
 
-class Ended(subprocess.Popen):
+# The signal comes at the worst moment: the second command has started, but the runner has not recorded it yet.
+INTERRUPTED = """
+import os, signal, subprocess, time
+import commands
+
+class Interrupting(subprocess.Popen):
+    count = 0
     def __init__(self, *arguments, **options):
         super().__init__(*arguments, **options)
-        os.write(1, b"%d\\n" % self.pid)
-        if threading.current_thread() is threading.main_thread():
+        print(self.pid, flush=True)
+        Interrupting.count += 1
+        if Interrupting.count == 2:
             os.kill(os.getpid(), signal.SIGTERM)
+            time.sleep(0.5)
 
-rungs.subprocess.Popen = Ended
-run = rungs.Run(argparse.Namespace(jobs=1))
-run.results.rmdir()
-run.build = lambda name: True
-run.rung = lambda name: run.call(["sleep", "600"])
-rungs.end_on_signals(run)
+subprocess.Popen = Interrupting
+runner = commands.Commands()
+job = lambda: [runner.run(["sleep", "600"]) for _ in range(2)]
+runner.in_parallel(job, job)
 """
-TERMINATED = 128 + 15
-PATIENCE = 60   # seconds; it takes one, and commands run for ten minutes
 
 
-def check_ends(last_line: str, commands: range) -> None:
-    done = subprocess.run([sys.executable, "-c", PROGRAM + last_line, str(LIB)], stdout=subprocess.PIPE, text=True,
-                          timeout=PATIENCE, check=False)
-    pids = [int(line) for line in done.stdout.split() if line.isdigit()]
-    check(done.returncode == TERMINATED, f"exit code {done.returncode}")
-    check(len(pids) in commands, f"{len(pids)} commands were started")
-    wait_for("the commands to end", lambda: not any(start_time(pid) for pid in pids))
+def test_a_signal_stops_all_commands():
+    """A signal stops the running commands, including one that is just starting, and no further command starts"""
+    done = subprocess.run([sys.executable, "-c", INTERRUPTED], cwd=RUNNER, stdout=subprocess.PIPE, timeout=kit.seconds(40), check=False)
+    assert done.returncode == 128 + signal.SIGTERM
+    assert [bool(start_time(int(pid))) for pid in done.stdout.split()] == [False, False]
 
 
-def test_ends_a_command_that_just_began() -> None:
-    """whoever ends tests/run while it starts a command ends that command"""
-    check_ends("run.call(['sleep', '600'])", range(1, 2))
+def outcomes_of(command, junit):
+    return {test.name: test.outcome for test in stages.Run([], 1).run_stage("stage", [command], False, junit).tests}
 
 
-def test_ends_what_runs_beside() -> None:
-    """whoever ends tests/run ends the system tests, too, which run beside the others"""
-    check_ends("run.rungs(['unit', 'system'])", range(1, 3))
+def test_results_of_ctest(tmp_path):
+    """A crash and a missing program are failures, and cases that a passing program has skipped are reported"""
+    (tmp_path / "CTestTestfile.cmake").write_text(f"""
+        add_test(crash {RUNNER}/timed sh -c "kill -KILL $$")
+        add_test(missing {tmp_path}/missing)
+        add_test(unit {RUNNER}/timed echo "[  SKIPPED ] a_case")
+        add_test(wire {RUNNER}/timed echo "skipped 101-script     3 ms  no API")""")
+    junit = tmp_path / "stage.xml"
+    assert outcomes_of(["ctest", "--test-dir", str(tmp_path), "--output-junit", str(junit)], junit) == {
+        "crash": "failed", "missing": "failed", "unit": "passed", "unit.a_case": "skipped", "wire": "passed", "wire.101-script": "skipped"}
 
 
-def nodes_of(pid: int) -> list[int]:
-    """Those that have started their shards: before that a node ends by itself when its folder goes."""
-    nodes = []
-    for child in descendants(pid):
-        with contextlib.suppress(OSError):  # it has ended meanwhile
-            if any(name.read_text() == "shard-0\n" for name in pathlib.Path(f"/proc/{child}/task").glob("*/comm")):
-                nodes.append(child)
-    return nodes
+def test_incomplete_stages_fail(tmp_path):
+    """A stage fails if it exits with an error, leaves only an earlier run's results, or runs no test"""
+    prepared, junit = tmp_path / "prepared.xml", tmp_path / "stage.xml"
+    results.write_junit(prepared, [results.Test("one", "passed")])
+    assert outcomes_of(["sh", "-c", f"cp {prepared} {junit}; exit 3"], junit) == {"one": "passed", "stage": "failed"}
+    assert outcomes_of(["true"], junit) == {"stage": "failed"}
+    results.write_junit(prepared, [])
+    assert outcomes_of(["cp", str(prepared), str(junit)], junit) == {"stage": "failed"}
 
 
-def test_ends_a_test_that_runs_alone() -> None:
-    """whoever ends the system tests while one runs alone ends that test's nodes"""
-    command = [str(LIB.parent / "system" / "run"), "--binary", str(binary()), "many_queues.two_thousand_queues"]
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as runner:
-        wait_for("its three nodes", lambda: len(nodes_of(runner.pid)) == 3, PATIENCE)
-        started = descendants(runner.pid)
-        runner.terminate()
-    left = [pid for pid in started if start_time(pid)]
-    for pid in left:
-        os.kill(pid, signal.SIGKILL)
-    check(not left, f"{len(left)} of its processes are still there")
+def test_skips(tmp_path):
+    """In continuous integration, a skip fails the run unless it is listed with a reason"""
+    def passes(listed, in_ci):
+        (tmp_path / "list").write_text(listed)
+        tests = [results.Test("one", "passed"), results.Test("two", "skipped", "no tool")]
+        skips.judge(tests, skips.read_allowed(tmp_path / "list"), in_ci)
+        return report.print_summary([results.Stage("stage", 1, 1, tests)], 1)
+
+    assert passes("", in_ci=False)
+    assert not passes("one  A reason.", in_ci=True)
+    assert passes("two  A reason.", in_ci=True)
+    with pytest.raises(ValueError):
+        passes("two", in_ci=True)
+
+
+def test_lint_cache_keys(tmp_path):
+    """Clones share a key, which changes with the settings and with a header that is included indirectly"""
+    def key(clone, flags=""):
+        cache = lint_cache.Cache(tmp_path / clone, tmp_path / "cache")
+        return cache.key(f"-I{tmp_path / clone} {flags}", cache.with_headers("m/a.c"))
+
+    (tmp_path / "one/m").mkdir(parents=True)
+    for name, text in {"a.c": '#include <stdio.h>\n#include "m/a.h"', "a.h": '#include "b.h"', "b.h": '#include "a.h"'}.items():
+        (tmp_path / "one/m" / name).write_text(text)
+    shutil.copytree(tmp_path / "one", tmp_path / "two")
+    assert key("one") == key("two") != key("two", "-DX")
+    (tmp_path / "two/m/b.h").write_text("int b;")
+    assert key("one") != key("two")
+
+
+def test_lint_cache_keeps_only_passes(tmp_path):
+    """A linter runs again after a finding, but not after a pass"""
+    cache = lint_cache.Cache(lint.ROOT, tmp_path / "cache")
+    for code, outcome in 2 * [(0, "passed"), (1, "failed")]:
+        check = lint.Check("linter", ["bash", "-c", f"echo {code} >>{tmp_path}/calls; exit {code}"], ["README.md"])
+        assert lint.run_check(check, cache).outcome == outcome
+    assert (tmp_path / "calls").read_text().split() == ["0", "1", "1"]

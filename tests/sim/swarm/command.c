@@ -58,6 +58,7 @@ int swarm_command(const char *program, const struct sim_options *options, uint64
         if (one.amqp10) printf(" --amqp10");
         if (one.mqtt) printf(" --mqtt");
         if (one.witness) printf(" --witness");
+        if (one.scenario) printf(" --scenario %s", one.scenario);
         if (one.wipes) printf(" --wipes %u", one.wipes);
         printf("\n");
         break;

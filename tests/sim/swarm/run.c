@@ -5,6 +5,7 @@
 #include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/model.h"
+#include "tests/sim/swarm/scenarios.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum {
@@ -140,8 +141,9 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     if (options->wipes) plan_for_many_wipes(plan);
     if (options->mqtt) plan_for_mqtt(plan);
     plan_draw_zones(plan, options->witness ? 100 : options->wipes ? 0 : ZONES_PERCENT);
-    if (!options->wipes) plan_draw_administration(plan);
+    if (!options->wipes && !options->scenario) plan_draw_administration(plan);
     plan->copies = plan->nodes > 1 && options->seed % 11 < (plan->faults[FAULT_WIPE] ? 7 : 3);
+    if (options->scenario) scenario_adjust_plan(plan);
 }
 
 void swarm_print_plan(const struct sim_options *options)
@@ -168,6 +170,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     struct finding finding = {0};
     struct tally tally = {0};
     finish_phase(s, PHASE_SETUP);
+    if (options->scenario) scenario_run(scenario_find(options->scenario), s, tick);
     apply_load(s);
     idle(s);
     finish_phase(s, PHASE_DRAIN);

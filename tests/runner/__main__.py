@@ -1,0 +1,71 @@
+"""Builds Warren, runs its test suites and prints one summary.
+
+  tests/run                 all suites: about 20 minutes on two idle cores in a new clone
+  tests/run quick           most unit tests, all wire tests, and a few simulations and system tests:
+                            under three minutes on a built tree
+  tests/run long            what the default run leaves out; run both before a release
+  tests/run unit wire       only the named suites; they can also follow "quick" or "long"
+  .ci/run                   what continuous integration runs: all suites, and a skipped test fails
+                            unless tests/allowed_skips.txt lists it
+
+Suites:
+
+  lint          clang-tidy, flake8, mypy, shellcheck, ansible-lint and eslint; long: deeper analysis
+  unit          each module alone, under the address and undefined behaviour sanitizers; long: more seeds
+  wire          AMQP conversations, frame by frame, against one node under the sanitizers
+  sim           whole clusters in one thread, with simulated time, disks and network; long: more seeds
+  fuzz          every decoder with seeded mutations, under the sanitizers; long: with libFuzzer
+  system        real processes and client libraries; long: the long tests, with the release build
+  reverts       long only: the simulators must find every fault in tests/sim/faults
+  instructions  long only: the instructions that the release build spends on a message
+
+A test that fails is not retried. build/test-results holds JUnit files, and timings.json with the
+elapsed time and the CPU time of every stage and test.
+
+To run a single test after it has been built:
+
+  ctest --test-dir build/asan -R unit/node/queue/machine/page --output-on-failure
+  tests/wire/run -v 313                       one AMQP conversation, with every frame shown
+  tests/system/run failover.consumer          the system tests whose names start with this prefix
+
+These have their own commands: tests/differential/run (compares Warren with RabbitMQ), tests/clients/run
+(clients in other languages), tests/links/run (shovels and federation under faults), tests/sim/soak
+(new seeds without end), tests/fuzz/run (fuzzing for hours) and tests/bench/run (benchmarks).
+"""
+
+import argparse
+import os
+import sys
+
+from . import plan, report, skips
+from .stages import Run
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="tests/run", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("suites", nargs="*", metavar="SUITE", help="the suites to run (default: all)")
+    parser.add_argument("--no-setup", action="store_true", help="do not install missing packages")
+    parser.add_argument("--jobs", type=int, default=len(os.sched_getaffinity(0)) + 1, help="number of parallel jobs (default %(default)s)")
+    options = parser.parse_intermixed_args()
+    if options.jobs < 1:
+        parser.error("--jobs must be at least 1")
+    mode = options.suites.pop(0) if options.suites[:1] in (["quick"], ["long"]) else "default"
+    steps = plan.steps_of(mode, options.jobs)
+    known = sorted({step.suite for step in steps})
+    for suite in options.suites:
+        if suite not in known:
+            parser.error(f"the {mode} run has no test suite '{suite}'; choose from {', '.join(known)}")
+    allowed = skips.read_allowed()
+    plan.RESULTS.mkdir(parents=True, exist_ok=True)
+    run = Run([step for step in steps if step.suite in (options.suites or known)], options.jobs)
+    try:
+        run.run_all(overlap=mode != "long")     # The long searches are limited by elapsed time, so they need the CPU.
+    finally:
+        for stage in run.stages:
+            skips.judge(stage.tests, allowed, in_ci=os.environ.get("CI", "") not in ("", "0", "false"))
+        report.write_timings(plan.RESULTS / "timings.json", run.stages, run.elapsed())
+    return 0 if report.print_summary(run.stages, run.elapsed()) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,78 @@
+"""What each suite builds and runs in the default, quick and long runs."""
+
+import dataclasses
+import pathlib
+import sys
+
+from .commands import ROOT
+
+RESULTS = ROOT / "build" / "test-results"
+DIRECTORIES = {"quick": "build", "asan": "build/asan", "fuzz": "build/fuzz", "release": "build/release"}    # by CMake preset
+TEST_TIMEOUT_SECONDS = 1800     # It ends a test that hangs, and is far above what a busy machine needs.
+OUTPUT_BYTES = 10_000_000       # ctest must keep a test's whole output, which names the skipped cases.
+PROGRAMS = ("warrend", "load-generators")
+
+QUICK_SYSTEM_TESTS = ["amqp_tools", "failover.confirmed", "failover.stream", "dead_letters", "exactly_once.producer", "streams.read_again",
+                      "links.dynamic_shovel", "http.objects", "ctl.queues", "releases.kept_folders_with", "manual.pages", "manual.readme"]
+
+
+@dataclasses.dataclass
+class Step:
+    name: str                   # the suite, optionally followed by "-" and a part of it
+    preset: str
+    targets: tuple[str, ...]    # If there are none, the build is only configured.
+    command: list[str]
+    has_junit: bool = True      # Otherwise the command is one test.
+
+    @property
+    def suite(self) -> str:
+        return self.name.partition("-")[0]
+
+
+def junit_path(name: str) -> pathlib.Path:
+    return RESULTS / f"{name}.xml"
+
+
+def steps_of(mode: str, jobs: int) -> list[Step]:
+    """Returns the steps of the mode "default", "quick" or "long", in the order in which they run."""
+    def ctest(name: str, preset: str, target: str, *options: str) -> Step:
+        return Step(name, preset, (target,),
+                    ["ctest", "--test-dir", DIRECTORIES[preset], "-L", f"^{name}$", *options, "-j", str(jobs), "--output-on-failure",
+                     "--timeout", str(TEST_TIMEOUT_SECONDS), "--test-output-size-passed", str(OUTPUT_BYTES),
+                     "--output-junit", str(junit_path(name))])
+
+    def lint(*options: str) -> Step:
+        return Step("lint", "asan", (), ["env", "--chdir=tests", sys.executable, "-m", "runner.lint", "--build", DIRECTORIES["asan"],
+                                         "--jobs", str(jobs), "--junit", str(junit_path("lint")), *options])
+
+    def system(preset: str, *options: str) -> Step:
+        return Step("system", preset, PROGRAMS, ["tests/system/run", "--binary", str(ROOT / DIRECTORIES[preset] / "warrend"),
+                                                 "--junitxml", str(junit_path("system")), *options])
+
+    return {
+        "default": [
+            lint(),
+            ctest("unit", "asan", "unit"),
+            ctest("unit-unsanitized", "quick", "unit_base_mem", "-C", "unsanitized"),
+            ctest("wire", "asan", "warrend"),
+            ctest("sim", "quick", "simulators"),
+            ctest("fuzz", "asan", "fuzzers"),
+            system("quick"),
+        ],
+        "quick": [
+            ctest("unit", "asan", "unit", "-E", "machine_property|cluster/layout|sys/tls|log/model"),
+            ctest("wire", "asan", "warrend"),
+            ctest("sim", "quick", "simulators", "-R", "^sim/(swarm|links)$"),
+            system("quick", *QUICK_SYSTEM_TESTS),
+        ],
+        "long": [
+            ctest("unit-long", "asan", "unit", "-C", "long"),
+            ctest("sim-long", "quick", "simulators", "-C", "long"),
+            Step("reverts", "quick", (), ["tests/sim/reverts"], has_junit=False),
+            ctest("fuzz", "fuzz", "fuzzers"),
+            lint("--deep"),
+            Step("instructions", "release", ("warrend",),
+                 ["tests/bench/instructions", "--check", "--binary", "build/release/warrend"], has_junit=False),
+            system("release", "--long"),
+        ],
+    }[mode]

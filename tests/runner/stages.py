@@ -1,0 +1,83 @@
+"""Carries out the steps of a plan: builds what they need, runs them, and collects the result of each stage."""
+
+import pathlib
+import re
+import tempfile
+import time
+
+from . import plan
+from .commands import ROOT, Commands
+from .results import Stage, Test, read_junit
+
+PROGRESS_LINE = re.compile(r"\[\d+/\d+\] |-- | +Start +\d+: ")     # of ninja, CMake and ctest
+
+
+class Run:
+    def __init__(self, steps: list[plan.Step], jobs: int) -> None:
+        self.steps = steps
+        self.jobs = jobs
+        self.commands = Commands()
+        self.stages: list[Stage] = []
+        self.built: set[str] = set()
+        self.began = time.monotonic()
+
+    def elapsed(self) -> float:
+        return time.monotonic() - self.began
+
+    def run_all(self, overlap: bool) -> None:
+        """The system tests mostly wait. With `overlap`, the other steps run in the background and use the CPU time that is left."""
+        system = [step for step in self.steps if step.suite == "system"]
+        others = [step for step in self.steps if step.suite != "system"]
+        if overlap and system:
+            self.commands.in_parallel(lambda: self.build(system[0].preset, background=False))
+            self.commands.in_parallel(lambda: self.run_steps(system, background=False), lambda: self.run_steps(others, background=True))
+        else:
+            self.commands.in_parallel(lambda: self.run_steps(self.steps, background=False))
+
+    def run_steps(self, steps: list[plan.Step], background: bool) -> None:
+        for step in steps:
+            self.build(step.preset, background)
+            stage = self.run_stage(step.name, [step.command], background, plan.junit_path(step.name) if step.has_junit else None)
+            if not stage.tests:
+                stage.tests.append(Test(step.name, "passed", "", stage.seconds, stage.cpu_seconds))
+
+    def build(self, preset: str, background: bool) -> None:
+        """Builds the targets of all steps once. It continues after an error, so that one broken module does not hide other results."""
+        if preset in self.built:
+            return
+        self.built.add(preset)
+        directory = ROOT / plan.DIRECTORIES[preset]
+        uses_make = (directory / "Makefile").exists()
+        # An existing build keeps its settings. Configuring it again adds new files to the linter's compilation database.
+        is_configured = uses_make or (directory / "build.ninja").exists()
+        commands = [["cmake", str(directory)] if is_configured else ["cmake", "--preset", preset, "-G", "Ninja"]]
+        targets = sorted({target for step in self.steps if step.preset == preset for target in step.targets})
+        if targets:
+            commands.append(["cmake", "--build", str(directory), "-j", str(self.jobs), "--target", *targets,
+                             "--", "-k" if uses_make else "-k0"])
+        self.run_stage(f"build ({preset})", commands, background, None)
+
+    def run_stage(self, name: str, commands: list[list[str]], background: bool, junit: pathlib.Path | None) -> Stage:
+        """Runs commands until one fails. The output of a stage in the background is printed at its end."""
+        began, cpu_seconds, code = self.elapsed(), 0.0, 0
+        print(f"\n== [{began:4.0f} s] {name}", flush=True)
+        if junit:
+            junit.unlink(missing_ok=True)
+        with tempfile.TemporaryFile("w+", errors="replace") as output:
+            for command in commands:
+                # The node of the wire tests must reply in time, so it keeps its priority.
+                code, used = self.commands.run(command, output if background else None, low_priority=background and name != "wire")
+                cpu_seconds += used
+                if code:
+                    break
+            output.seek(0)
+            text = "".join(line for line in output if not PROGRESS_LINE.match(line))
+        if text:
+            print(f"\n== [{self.elapsed():4.0f} s] output of {name}\n{text}", end="", flush=True)
+        tests = read_junit(junit) if junit else []
+        if code and not any(test.outcome == "failed" for test in tests):
+            tests.append(Test(name, "failed", f"exit code {code}"))
+        # The system tests also count nodes that have left their parent process.
+        stage = Stage(name, self.elapsed() - began, max(cpu_seconds, sum(test.cpu_seconds for test in tests)), tests)
+        self.stages.append(stage)
+        return stage

@@ -1,0 +1,112 @@
+#include "tests/sim/swarm/scenarios.h"
+
+#include "node/cluster/control/control_internal.h"
+#include "node/queue/leader/leader_internal.h"
+#include "tests/sim/swarm/swarm.h"
+
+enum { STEP_TIMEOUT_MS = 60000, REPLACE_FAILED_AFTER_MS = 1500, NODES = 5 };
+
+struct script {
+    struct swarm *s;
+    void (*tick)(struct swarm *s);
+};
+
+struct scenario {
+    const char *name;
+    void (*run)(const struct script *script);
+};
+
+/* Lets time pass until the condition holds. Returns from the script if the run fails first. */
+#define AWAIT(script, condition)                                                                                   \
+    for (unsigned waited_ms = 0; !(condition); waited_ms++) {                                                      \
+        (script)->tick((script)->s);                                                                               \
+        if (waited_ms == STEP_TIMEOUT_MS) world_fail((script)->s->w, "the scenario never reaches %s", #condition); \
+        if ((script)->s->w->failed) return;                                                                        \
+    }
+
+/* Returns NULL during an election. */
+static struct broker *meta_leader(const struct swarm *s)
+{
+    struct group_status status;
+    uint8_t node = world_leader_of(s->w, 0, &status);
+    return node ? node_broker(s->w->nodes[node]) : NULL;
+}
+
+/* The command that creates a queue in its group is committed only after the topology has deleted the queue and the group's
+ * leader has looked for deleted queues. The leader must still delete it. */
+static void late_queue(const struct script *script)
+{
+    struct swarm *s = script->s;
+    AWAIT(script, meta_leader(s) && broker_settled(meta_leader(s)));
+    struct broker *meta = meta_leader(s);
+    const struct topology *t = meta->params.topology;
+    struct topology_command command = {
+        .type = TOPOLOGY_QUEUE_DECLARE, .vhost = slice_str("/"), .name = slice_str("late"), .durable = true};
+    control_propose(meta, &command);
+    AWAIT(script, topology_queue(t, command.vhost, command.name));
+
+    struct queue_record record = *topology_queue(t, command.vhost, command.name);
+    record.vhost = command.vhost; /* The deletion frees the topology's strings. */
+    record.name = command.name;
+    struct command_configure creation;
+    CHECK(queue_record_configure(t, &record, &creation));
+    AWAIT(script, inspector_find_leader(s, record.group));
+    struct host *leader = inspector_find_leader(s, record.group)->hosts[record.group];
+
+    command.type = TOPOLOGY_QUEUE_DELETE;
+    control_propose(meta, &command);
+    AWAIT(script, !topology_queue_by_id(t, record.id));
+    AWAIT(script, leader->reconciled_queue >= record.id && !leader->reconcile_wanted);
+
+    struct queue_stat stat;
+    CHECK(!queue_machine_stat(leader->queues, record.id, &stat));
+    command_configure_encode(host_system_writer(leader), &creation);
+    AWAIT(script, queue_machine_stat(leader->queues, record.id, &stat));
+    AWAIT(script, !queue_machine_stat(leader->queues, record.id, &stat));
+}
+
+/* A new witness is admitted and fails before its first handshake. The cluster must not remove it as a failed server. */
+static void new_witness(const struct script *script)
+{
+    struct swarm *s = script->s;
+    struct sim_node *witness = s->w->nodes[s->plan.witness];
+    uint8_t former = witness->member;
+    AWAIT(script, wipes_is_minority(s->wipes, witness));
+    wipes_inject(s->wipes, witness);
+    AWAIT(script, !wipes_node_waits(s->wipes, witness));
+    if (witness->running) node_die(witness, DEATH_OF_MACHINE); /* It started in this millisecond. */
+    CHECK(witness->member != former);
+
+    witness->start_at_ms = NEVER;
+    uint64_t end_ms = swarm_now_ms(s) + 10 * REPLACE_FAILED_AFTER_MS;
+    AWAIT(script, swarm_now_ms(s) >= end_ms && meta_leader(s));
+    CHECK(!witness->running);
+    const struct member *member = topology_member(meta_leader(s)->params.topology, witness->member);
+    if (!member->witness || !member_is_current(member)) world_fail(s->w, "the new witness was taken for a server");
+    witness->start_at_ms = swarm_now_ms(s);
+    AWAIT(script, witness->running && wipes_are_repaired(s->wipes));
+}
+
+const struct scenario *scenario_find(const char *name)
+{
+    static const struct scenario scenarios[] = {{"late-queue", late_queue}, {"new-witness", new_witness}};
+    for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
+        if (!strcmp(scenarios[i].name, name)) return &scenarios[i];
+    return NULL;
+}
+
+void scenario_adjust_plan(struct plan *plan)
+{
+    memset(plan->faults, 0, sizeof plan->faults);
+    plan_for_many_wipes(plan);
+    plan->zones = true;
+    plan->nodes = plan->witness = NODES;
+    plan->node_id_max = plan->levels_behind = 0;
+    plan->forbids_degraded = plan->copies = false;
+    plan->replace_failed_after_ms = REPLACE_FAILED_AFTER_MS;
+}
+
+void scenario_run(const struct scenario *scenario, struct swarm *s, void (*tick)(struct swarm *s))
+{
+    if (!s->w->failed) scenario->run(&(struct script){s, tick});
+}
