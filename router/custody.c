@@ -5,6 +5,8 @@
 #include "router/members_internal.h"
 #include "router/site.h"
 
+#define UNKNOWN_QUEUES UINT64_MAX /* stands in for the IDs of deletions that were not recorded */
+
 static uint32_t last_group(const struct topology *t)
 {
     return t->group_count + t->spare_count;
@@ -38,6 +40,15 @@ uint64_t custody_nodes(const struct topology *t, uint32_t group)
     return set_of(slice_of(placed->nodes, placed->count)) | custody_of(t, group).former_nodes;
 }
 
+bool custody_is_recoverable(const struct topology *t, uint32_t group)
+{
+    uint64_t deleted = custody_of(t, group).deleted_queues;
+    uint64_t nodes = custody_nodes(t, group);
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (nodes >> node & 1 && !member_is_current(&t->members->of[node])) return false;
+    return deleted && deleted != hash_u64(UNKNOWN_QUEUES);
+}
+
 /* --- changes --- */
 
 void custody_note_placement(struct topology *t, uint32_t group, struct slice nodes)
@@ -59,7 +70,8 @@ void custody_note_deletion(struct topology *t, uint32_t group, uint64_t queue_id
 void custody_note_unknown_past(struct topology *t)
 {
     for (uint32_t group = t->group_count + 1; group <= last_group(t); group++)
-        if (topology_group_is_there(t, group)) custody_note_deletion(t, group, UINT64_MAX);
+        if (topology_group_is_there(t, group) && !custody_of(t, group).deleted_queues)
+            custody_note_deletion(t, group, UNKNOWN_QUEUES);
 }
 
 struct topology_command custody_confirm_command(uint32_t group, uint64_t version, uint64_t members, bool is_drained)
@@ -93,6 +105,7 @@ void custody_change(struct topology *t, const struct topology_command *c, bool c
     } else if (change) {
         custody->former_nodes &= c->queue_id;
         if (c->node) custody->deleted_queues = 0;
+        else if (!custody_holds_messages(t, c->group)) custody_note_deletion(t, c->group, UNKNOWN_QUEUES);
     }
 }
 

@@ -27,6 +27,9 @@ bool custody_holds_messages(const struct topology *t, uint32_t group);
 /* Returns the servers that have, are getting or may still have a replica of the group. */
 uint64_t custody_nodes(const struct topology *t, uint32_t group);
 
+/* Returns true if the group is known to have deleted queues, and all nodes that may have their messages are still members. */
+bool custody_is_recoverable(const struct topology *t, uint32_t group);
+
 /* Returns the command that reports a group's state from after the record's `version`: its `members`, and whether it is done
  * with its deleted queues. The command is refused if the version has changed. */
 struct topology_command custody_confirm_command(uint32_t group, uint64_t version, uint64_t members, bool is_drained);

@@ -35,11 +35,13 @@ void custody_report_tick(struct broker *b, uint32_t group, struct custody_report
     const struct host *host = b->hosts[group];
     struct custody custody = custody_of(t, group);
     struct group_status status;
-    if (report->is_sent || (!custody.former_nodes && !custody.deleted_queues)) return;
+    /* A group that was given up can return with messages, and is then protected again. */
+    bool counts_as_empty = !custody_holds_messages(t, group);
+    if (report->is_sent || (!custody.former_nodes && !custody.deleted_queues && !counts_as_empty)) return;
     group_status(host_group(host), &status);
     uint64_t members = group_status_nodes(&status, false);
-    bool has_drained = custody.deleted_queues && host_queues(host) && is_drained(t, host_queues(host));
-    bool has_news = has_drained || (custody.former_nodes & ~members);
+    bool has_drained = !topology_group_is_usual(t, group) && is_drained(t, host_queues(host));
+    bool has_news = (has_drained ? custody.deleted_queues != 0 : counts_as_empty) || (custody.former_nodes & ~members);
     if (!has_news || report->version != custody.version) *report = (struct custody_report){.version = custody.version};
     if (!has_news || !group_prove_quorum(host_group(host), &report->proof, b->now_ms)) return;
     struct topology_command command = custody_confirm_command(group, custody.version, members, has_drained);

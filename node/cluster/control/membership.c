@@ -290,7 +290,8 @@ bool control_group_is_abandoned(struct broker *b, uint32_t group)
  * have the only copy of a deleted queue's dead letters on a node that has just restarted. */
 static bool stays_abandoned(struct broker *b, uint32_t group)
 {
-    return control_group_is_abandoned(b, group) && b->now_ms >= b->leaders[group].lost_ms + LOST_GROUP_AFTER_MS &&
+    return control_group_is_abandoned(b, group) && !custody_is_recoverable(b->params.topology, group) &&
+           b->now_ms >= b->leaders[group].lost_ms + LOST_GROUP_AFTER_MS &&
            b->now_ms >= b->membership->incomplete_ms + LOST_GROUP_AFTER_MS;
 }
 

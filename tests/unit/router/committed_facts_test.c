@@ -165,6 +165,20 @@ static void a_group_holds_messages_until_it_reports_otherwise(void **state)
     assert_false(custody_holds_messages(t, SPARE));
     must_apply(custody_give_up_command(SPARE, declare_and_delete_in_spare_group()));
     assert_false(custody_holds_messages(t, SPARE));
+    must_apply(custody_confirm_command(SPARE, custody_of(t, SPARE).version, 1 << 1, false));
+    assert_true(custody_holds_messages(t, SPARE));
+}
+
+static void a_group_is_lost_only_with_a_node_of_its_own(void **state)
+{
+    (void)state;
+    place(SPARE, 1);
+    declare_and_delete_in_spare_group();
+    must_apply(member_state_command(3, MEMBER_GONE));
+    assert_true(custody_is_recoverable(t, SPARE));
+    must_apply(member_state_command(1, MEMBER_GONE));
+    place(SPARE, 2);
+    assert_false(custody_is_recoverable(t, SPARE));
 }
 
 static void a_node_holds_a_replica_until_its_group_reports_the_move(void **state)
@@ -215,6 +229,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_witness_has_no_say, found, destroy),
         cmocka_unit_test_setup_teardown(invalid_lists_are_refused, found, destroy),
         cmocka_unit_test_setup_teardown(a_group_holds_messages_until_it_reports_otherwise, found, destroy),
+        cmocka_unit_test_setup_teardown(a_group_is_lost_only_with_a_node_of_its_own, found, destroy),
         cmocka_unit_test_setup_teardown(a_node_holds_a_replica_until_its_group_reports_the_move, found, destroy),
         cmocka_unit_test_setup_teardown(a_removal_is_refused_if_its_check_is_outdated, found, destroy),
         cmocka_unit_test_setup_teardown(a_mixed_cluster_applies_commands_as_the_older_version_does,
