@@ -8,6 +8,7 @@ import pathlib
 import signal
 import sys
 import tempfile
+import threading
 
 import pytest
 
@@ -35,11 +36,13 @@ def interrupt_once(*_):
 
 
 def pytest_configure(config):
-    for number in isolation.STOP_SIGNALS:
-        signal.signal(number, interrupt_once)
+    if threading.current_thread() is threading.main_thread():   # xdist sometimes runs a worker in another thread.
+        for number in isolation.STOP_SIGNALS:
+            signal.signal(number, interrupt_once)
     if hasattr(config, "workerinput"):
         isolation.prctl(isolation.PR_SET_PDEATHSIG, signal.SIGTERM)
         return      # A worker inherits the environment.
+    isolation.prctl(isolation.PR_SET_CHILD_SUBREAPER, 1)
     binary = config.option.binary.resolve()
     if not (binary.exists() or config.option.list or config.option.collectonly or config.option.help):
         raise pytest.UsageError(f"{binary} is not built: cmake --build build --target warrend")
@@ -55,11 +58,14 @@ def pytest_configure(config):
 
 def pytest_keyboard_interrupt():
     """Interrupts the workers and waits for their clean-up. xdist would let their tests continue, and then kill the workers."""
-    workers = [int(pid) for pid in pathlib.Path(f"/proc/self/task/{os.getpid()}/children").read_text().split()]
-    started = [pid for worker in workers for pid in descendants(worker)]
-    for pid in workers:
-        os.kill(pid, signal.SIGTERM)
-    kit.wait_for("the tests have stopped", lambda: not any(map(start_time, started)))
+    def signal_children():
+        """The processes of a worker that has died become children too."""
+        for pid in pathlib.Path(f"/proc/self/task/{os.getpid()}/children").read_text().split():
+            os.kill(int(pid), signal.SIGTERM)
+        # Only the workers share this session. They stay until xdist closes them.
+        return all(os.getsid(pid) == os.getsid(0) for pid in descendants(os.getpid()) if start_time(pid))
+
+    kit.wait_for("the tests have stopped", signal_children)
 
 
 # Selection and order

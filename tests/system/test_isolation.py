@@ -47,7 +47,8 @@ def test_result_leaks():
 def test_result_is_long():
     assert False
 
-def test_waits():
+def test_waits(node):
+    record("fixture", node.process.pid())
     with kit.cluster(nodes=1) as cluster:
         record("node", cluster.nodes[0].process.pid())
         time.sleep(600)
@@ -78,9 +79,10 @@ def test_results(tmp_path):
 def test_signal(tmp_path, workers, name):
     """Stopping or killing pytest stops the nodes of a running test"""
     runner, pid_file = start_pytest(tmp_path, "--prefix=sample.waits", f"--numprocesses={workers}"), tmp_path / "node.pid"
-    pid = int(kit.wait_for("the node runs", lambda: pid_file.exists() and pid_file.read_text()))
+    kit.wait_for("the nodes run", lambda: pid_file.exists() and pid_file.read_text())
+    pids = [int(path.read_text()) for path in tmp_path.glob("*.pid")]
     runner.send_signal(signal.Signals[name])
     assert runner.wait() != 0
     if name == "SIGKILL":
-        kit.wait_for("the node has stopped", lambda: not start_time(pid))
-    assert not start_time(pid)
+        kit.wait_for("the nodes have stopped", lambda: not any(map(start_time, pids)))
+    assert not any(map(start_time, pids))
