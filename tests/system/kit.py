@@ -39,14 +39,6 @@ class Skip(Exception):
     """The test cannot run here; the text says why."""
 
 
-def __getattr__(name):
-    """The former names of the pytest markers."""
-    if name not in ("limit", "alone", "heavy", "long"):
-        raise AttributeError(name)
-    import pytest
-    return getattr(pytest.mark, name)
-
-
 @functools.cache
 def is_sanitized(program=None):
     """The binary under test was built with a sanitizer: what it says of time and memory is not the product's."""
@@ -67,16 +59,6 @@ def seconds(limit):
 def mebibytes(limit):
     """A limit of resident memory, for this build."""
     return limit * SANITIZER_SIZE + SANITIZER_QUARANTINE_MIB if is_sanitized() else limit
-
-
-def check(condition, text):
-    if not condition:
-        raise AssertionError(text)
-
-
-def check_equal(got, wanted, what):
-    if got != wanted:
-        raise AssertionError(f"{what}: got {shorten(got)}, wanted {shorten(wanted)}")
 
 
 def wait_for(what, question, timeout=PATIENCE, interval=0.05):
