@@ -6,8 +6,6 @@ import pathlib
 import re
 import subprocess
 
-import pytest
-
 import kit
 from http_api import Api
 from test_ctl import Tools
@@ -180,7 +178,6 @@ def test_every_reason_is_shown():
         check_metrics(cluster.nodes, queues, total)
 
 
-@pytest.mark.long
 def test_the_page_shows_discards():
     """The queue's page and the overview show the balance and the reasons"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():

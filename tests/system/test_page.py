@@ -118,7 +118,6 @@ def test_a_log_queue():
         client.close()
 
 
-@pytest.mark.long
 @pytest.mark.limit(180)
 def test_health_needs_the_monitoring_tag():
     """The header says "healthy" only to a user who may see the nodes"""

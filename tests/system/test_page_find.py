@@ -66,7 +66,6 @@ def test_browsing():
         assert [message["payload"] for message in take(api, "<u>odd</u>")] == ["<u>body</u>", "job 01"], "the destination"
 
 
-@pytest.mark.long
 @pytest.mark.limit(240)
 def test_cluster_and_vhosts():
     """The picture shows zones, a dead witness and links; the selected vhost filters lists and is remembered"""

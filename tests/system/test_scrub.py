@@ -224,7 +224,6 @@ def test_divergent_meta_replica_is_reported():
         assert f"Node {node.name} failed the check" in said, f"through another node's URL, the command says {said}"
 
 
-@pytest.mark.long
 @pytest.mark.limit(180)
 def test_page_shows_damage():
     """The node's page starts a pass, and the banner and the table of nodes show what it has found"""

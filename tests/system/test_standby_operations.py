@@ -152,7 +152,6 @@ def test_metrics() -> None:
             assert line in text, f"{line!r} is not in:\n{text}"
 
 
-@pytest.mark.long
 @pytest.mark.limit(180)
 def test_page() -> None:
     """The overview of both sites shows the RPO, and every view of the standby shows its role"""
