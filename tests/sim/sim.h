@@ -172,7 +172,7 @@ struct sim_node {
     const char *name; /* also its address */
     const char *zone; /* NULL: odd and even nodes form two zones */
     bool witness;
-    bool logs_degraded; /* This process has logged the start of degraded mode, and not its end. */
+    bool logs_degraded;    /* This process has logged the start of degraded mode, and not its end. */
     struct tokens *tokens; /* of its latest process; NULL in a run without (swarm/copies.h) */
     bool has_old_copy;     /* in the swarm */
     struct placement founding;
